@@ -93,17 +93,20 @@ fn own_files(dir: &Path, attempt: Attempt) -> Vec<Extent> {
     let mut numbers: Vec<u32> =
         names.filter_map(|entry| own_number(entry.file_name().to_str()?)).collect();
     numbers.sort_unstable();
-    let newest = numbers.last().copied();
     let begin = FILE_HEADER.len() as u64;
-    let extent = |number| {
+    let mut extents = Vec::new();
+    for number in numbers.into_iter().rev() {
         let id = FileId::PerAttempt(attempt, number);
-        let end = match Some(number) == newest {
+        // The output may end in half a frame, and a disk that has failed may leave further files
+        // without any frame.
+        let end = match extents.is_empty() {
             true => last_frame_end(dir, id),
             false => fs::metadata(id.path(dir)).map_or(0, |metadata| metadata.len()),
         };
-        (end > begin).then(|| id.extent(begin, end - begin))
-    };
-    numbers.into_iter().filter_map(extent).collect()
+        extents.extend((end > begin).then(|| id.extent(begin, end - begin)));
+    }
+    extents.reverse();
+    extents
 }
 
 /// Where the last complete frame of a file ends. What follows it was being written.

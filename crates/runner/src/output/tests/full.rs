@@ -44,6 +44,19 @@ fn output_is_found_although_its_end_was_not_written() {
 }
 
 #[test]
+fn half_a_frame_before_an_empty_file_is_not_reported_as_damage() {
+    let dir = TempDir::new().unwrap();
+    let disk = FaultyDisk::default();
+    let mut harness = Harness::on(small_config(&dir), Box::new(disk.clone()));
+    write_words_and_wait(&mut harness, 0, 600);
+    disk.set(|faults| (faults.room, faults.truncate) = (Some(100), Some(libc::EIO)));
+    write_words_and_wait(&mut harness, 20_000, 40);
+    let (_, chunks) = ended_without_room(&disk, &mut harness, &dir);
+    assert_eq!(marks(&chunks), [""; 0]);
+    assert_eq!(kept(&chunks), 600 * 8);
+}
+
+#[test]
 fn output_without_a_list_is_found_by_the_time_of_its_end() {
     let dir = TempDir::new().unwrap();
     let disk = FaultyDisk::default();
