@@ -26,7 +26,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "windlass.peer.v1.JoinRequest",
         "windlass.session.v1.OutputChunk",
     ];
-    tonic_prost_build::configure().skip_debug(redacted).compile_fds(descriptors)?;
+    tonic_prost_build::configure()
+        .skip_debug(redacted)
+        .bytes(".windlass.record.v1.SubmitJob.job")
+        .compile_fds(descriptors)?;
     // A foreign protocol, which is not part of the descriptors for reflection either.
     let traces = protox::compile(["opentelemetry/trace.proto"], ["proto"])?;
     tonic_prost_build::configure().compile_fds(traces)?;

@@ -120,7 +120,7 @@ fn submit(name: &str, array: Option<ArraySpec>, key: &str) -> Kind {
         ..JobSpec::default()
     };
     Kind::SubmitJob(record::SubmitJob {
-        job: Some(proto::job::Job::from(&spec)),
+        job: proto::encode_job(&spec),
         idempotency_key: key.to_owned(),
         payload_hash: if key.is_empty() { Vec::new() } else { vec![7; 32] },
         ..Default::default()

@@ -1,7 +1,7 @@
 //! The audit calls, which report who changed what. They require the role admin.
 
 use model::Role;
-use node::changes::ChangeStream;
+use node::ChangeStream;
 use node::{ChangeFilter, Position, Refused};
 use proto::api::*;
 use tonic::Status;
@@ -21,7 +21,8 @@ impl Service {
         let AuditRequest { since_ms, actor, action, limit, before } = request;
         let text = |text: String| (!text.is_empty()).then_some(text);
         let filter = ChangeFilter { since_ms, actor: text(actor), action: text(action) };
-        let page = self.handle.changes(filter, position(&before)?, page_limit(limit)).await?;
+        let page =
+            self.handle.activity().changes(filter, position(&before)?, page_limit(limit)).await?;
         let change =
             |((index, _), change): (Position, node::Change)| change_to_message(index, change);
         Ok(AuditResponse {
@@ -41,7 +42,7 @@ impl Service {
         let text = |text: &String| (!text.is_empty()).then(|| text.clone());
         let (actor, action) = (text(&request.actor), text(&request.action));
         let filter = ChangeFilter { since_ms: 0, actor, action };
-        self.handle.changes_after(filter, request.after).await
+        self.handle.activity().changes_after(filter, request.after).await
     }
 }
 
@@ -68,8 +69,8 @@ pub(crate) async fn forward(
 }
 
 /// Converts a batch of changes to its message.
-pub(crate) fn batch_to_message(batch: node::changes::ChangeBatch) -> ChangeBatch {
-    let node::changes::ChangeBatch { index, changes, damaged } = batch;
+pub(crate) fn batch_to_message(batch: node::ChangeBatch) -> ChangeBatch {
+    let node::ChangeBatch { index, changes, damaged } = batch;
     let changes =
         changes.into_iter().map(|(index, change)| change_to_message(index, change)).collect();
     ChangeBatch { index, changes, damaged }

@@ -18,11 +18,10 @@ use axum::body::{Body, Bytes, HttpBody};
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
+pub(crate) use denied::Denied;
 use http::header::{AUTHORIZATION, HOST, ORIGIN};
 use http::{HeaderMap, HeaderName, HeaderValue};
 use http_body::{Frame, SizeHint};
-
-pub(crate) use denied::Denied;
 pub(crate) use names::HostNames;
 
 use crate::caller::Caller;
@@ -60,12 +59,13 @@ pub(crate) trait TokenStore: Send + Sync {
 
 impl TokenStore for node::Handle {
     fn find(&self, text: &[u8]) -> Option<Caller> {
-        let node::TokenStatus { id, name, role, owner, run_as, .. } = self.token(text)?;
+        let node::TokenStatus { id, name, role, owner, run_as, .. } =
+            self.tokens().authenticate(text)?;
         Some(Caller { name, role, token: Some(id), owner, run_as, ..Caller::default() })
     }
 
     fn has(&self, id: &str) -> bool {
-        self.has_token(id)
+        self.tokens().is_valid(id)
     }
 }
 

@@ -2,8 +2,8 @@
 //!
 //! Both gRPC and REST use them, so the two cannot differ in behaviour or in the required role.
 
-use model::{Role, Selector};
-use node::cluster_snapshot::SnapshotStream;
+use model::{JobSpec, Role, Selector};
+use node::SnapshotStream;
 use node::query::Purged;
 use node::{Handle, Refused, Submitted};
 use proto::api::*;
@@ -31,7 +31,18 @@ impl Service {
         request: SubmitRequest,
     ) -> Result<SubmitResponse, Refused> {
         caller.require_role(Role::Submitter, "submit a job")?;
-        let mut job = request.job.ok_or_else(|| invalid("job: is missing"))?;
+        let job = request.job.ok_or_else(|| invalid("job: is missing"))?;
+        self.submit_spec(caller, convert::job(job).map_err(invalid)?, &request.idempotency_key)
+            .await
+    }
+
+    pub(crate) async fn submit_spec(
+        &self,
+        caller: &Caller,
+        mut job: JobSpec,
+        key: &str,
+    ) -> Result<SubmitResponse, Refused> {
+        caller.require_role(Role::Submitter, "submit a job")?;
         job.owner = caller.resolve_owner(&job.owner);
         job.actor = match job.actor.as_str() {
             "" => caller.resolve_actor(&format!("user:{}", job.owner))?,
@@ -43,8 +54,8 @@ impl Service {
         if job.tasks.iter().flat_map(|task| &task.secrets).any(|secret| secret.key != 0) {
             return Err(invalid("secrets: send the plain value; the node encrypts it"));
         }
-        let job = convert::job(job).map_err(invalid)?;
-        let submitted = self.handle_for(caller).submit(job, &request.idempotency_key).await?;
+        convert::fill_defaults(&mut job);
+        let submitted = self.handle_for(caller).submissions().submit(job, key).await?;
         Ok(submit_response(submitted))
     }
 
@@ -58,7 +69,7 @@ impl Service {
         let actor = caller.resolve_actor(&actor)?;
         let states = filter::rerun_states(failed, &states)?;
         if caller.token.is_some() {
-            let spec = self.handle.job_spec(&id).await?;
+            let spec = self.handle.runs().job_spec(&id).await?;
             caller.require_owner(&spec.owner, "rerun another user's run")?;
             // Empty means the node's own user. A token that lists users does not allow it.
             if caller.resolve_run_as(&spec.run_as)? != spec.run_as {
@@ -69,7 +80,7 @@ impl Service {
             }
         }
         Ok(submit_response(
-            self.handle_for(caller).rerun(&id, &states, actor, &idempotency_key).await?,
+            self.handle_for(caller).reruns().rerun(&id, &states, actor, &idempotency_key).await?,
         ))
     }
 
@@ -86,7 +97,7 @@ impl Service {
         let handle = self.handle_for(caller);
         let mut canceled = Vec::new();
         for id in ids {
-            let one = handle.cancel(&id, cause.clone()).await?;
+            let one = handle.run_control().cancel(&id, cause.clone()).await?;
             canceled.push(Canceled {
                 id,
                 ended: one.ended,
@@ -109,7 +120,8 @@ impl Service {
         let cause = caller.cause(&actor, reason)?;
         // Without a cause, the purge only counts the runs.
         let cause = (!dry_run).then_some(cause);
-        let purged = self.handle_for(caller).purge(filter::runs(filter)?, what, cause).await?;
+        let purged =
+            self.handle_for(caller).purges().purge(filter::runs(filter)?, what, cause).await?;
         let Purged { runs, elements, bytes } = purged;
         Ok(PurgeResponse { runs, elements, bytes })
     }
@@ -122,7 +134,7 @@ impl Service {
         let ListRunsRequest { all, limit, before, filter } = request;
         caller.require_role(Role::Viewer, "list runs")?;
         let filter = filter::runs(filter.unwrap_or_default())?;
-        let page = self.handle.runs(&filter, all, before, page_limit(limit)).await?;
+        let page = self.handle.runs().list(&filter, all, before, page_limit(limit)).await?;
         Ok(ListRunsResponse {
             runs: page.runs.iter().map(convert::run).collect(),
             next_before: page.next.map_or(0, |run| run.0),
@@ -138,19 +150,19 @@ impl Service {
         let GetRunRequest { id, limit, states } = request;
         caller.require_role(Role::Viewer, "look at a run")?;
         let states = filter::states(&states)?;
-        Ok(convert::detail(self.handle.run(&id, &states, page_limit(limit)).await?))
+        Ok(convert::detail(self.handle.runs().get(&id, &states, page_limit(limit)).await?))
     }
 
     pub(crate) async fn get_server(&self, caller: &Caller) -> Result<GetServerResponse, Refused> {
         caller.require_role(Role::Viewer, "look at the node")?;
         // The response is about this node, so it is given even without a leader.
-        Ok(convert::server(&self.handle, &self.handle.applied_view()))
+        Ok(convert::server(&self.handle, &self.handle.state().applied_view()))
     }
 
     /// Starts a snapshot of the cluster and returns its stream.
     pub(crate) async fn take_snapshot(&self, caller: &Caller) -> Result<SnapshotStream, Refused> {
         caller.require_role(Role::Admin, "take a snapshot of the cluster")?;
-        self.handle_for(caller).take_snapshot().await
+        self.handle_for(caller).snapshots().take().await
     }
 
     /// Tells the node to shut down; returns how many tasks are still running.
@@ -179,7 +191,7 @@ impl Service {
             return Ok(());
         }
         for id in ids {
-            let spec = self.handle.job_spec(id).await?;
+            let spec = self.handle.runs().job_spec(id).await?;
             caller.require_owner(&spec.owner, what)?;
         }
         Ok(())

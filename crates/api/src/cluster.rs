@@ -13,7 +13,7 @@ use crate::refusal::invalid;
 impl Service {
     pub(crate) async fn get_cluster(&self, caller: &Caller) -> Result<GetClusterResponse, Refused> {
         caller.require_role(Role::Viewer, "look at the cluster")?;
-        let status = self.handle.cluster_status().await?;
+        let status = self.handle.cluster().status().await?;
         let member = |member: &MemberStatus| member_to_message(&status, member);
         Ok(GetClusterResponse {
             cluster: status.cluster.to_string(),
@@ -29,7 +29,8 @@ impl Service {
 
     pub(crate) fn get_authority(&self, caller: &Caller) -> Result<GetAuthorityResponse, Refused> {
         caller.require_role(Role::Viewer, "see the cluster's authority")?;
-        let AuthorityCertificate { certificate, sha256 } = self.handle.authority_certificate();
+        let AuthorityCertificate { certificate, sha256 } =
+            self.handle.cluster().authority_certificate();
         Ok(GetAuthorityResponse { certificate, sha256 })
     }
 
@@ -52,7 +53,7 @@ impl Service {
         };
         let cause = caller.cause(&actor, reason)?;
         let new = NewJoinToken { roles, life, uses_max: uses_max.max(1) };
-        let (token, address) = self.handle_for(caller).create_join_token(new, cause).await?;
+        let (token, address) = self.handle_for(caller).joins().create_token(new, cause).await?;
         Ok(CreateJoinTokenResponse {
             text: token.text(),
             address,

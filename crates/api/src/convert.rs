@@ -8,6 +8,21 @@ use proto::{api, job};
 
 /// A submitted job, completed with the defaults for what the caller left out.
 pub(crate) fn job(mut job: job::Job) -> Result<JobSpec, proto::InvalidField> {
+    let usual = TaskSpec::new(Vec::new());
+    for task in &mut job.tasks {
+        task.resources.get_or_insert_with(|| usual.resources.into());
+        task.priority.get_or_insert(usual.priority);
+        task.grace_ms.get_or_insert(usual.grace_ms);
+        // Only standard input can be a file.
+        if task.items.as_ref().is_some_and(|items| items.kind() == job::items::Kind::File) {
+            return Err(proto::InvalidField("items.kind"));
+        }
+    }
+    JobSpec::try_from(job)
+}
+
+/// Fills in what a client may leave empty.
+pub(crate) fn fill_defaults(job: &mut JobSpec) {
     let default = |field: &mut String, value: String| {
         if field.is_empty() {
             *field = value;
@@ -17,23 +32,12 @@ pub(crate) fn job(mut job: job::Job) -> Result<JobSpec, proto::InvalidField> {
     default(&mut job.owner, "api".to_owned());
     default(&mut job.actor, format!("user:{}", job.owner));
     default(&mut job.origin, "api".to_owned());
-    let usual = TaskSpec::new(Vec::new());
     if let [task] = &mut job.tasks[..] {
-        default(&mut task.name, usual.name);
+        default(&mut task.name, TaskSpec::new(Vec::new()).name);
     }
-    for task in &mut job.tasks {
-        task.resources.get_or_insert_with(|| usual.resources.into());
-        task.priority.get_or_insert(usual.priority);
-        task.grace_ms.get_or_insert(usual.grace_ms);
-        if let Some(array) = &mut task.array {
-            array.step = array.step.max(1);
-        }
-        // Only standard input can be a file.
-        if task.items.as_ref().is_some_and(|items| items.kind() == job::items::Kind::File) {
-            return Err(proto::InvalidField("items.kind"));
-        }
+    for array in job.tasks.iter_mut().filter_map(|task| task.array.as_mut()) {
+        array.step = array.step.max(1);
     }
-    JobSpec::try_from(job)
 }
 
 pub(crate) fn run(run: &query::RunSummary) -> api::RunSummary {
@@ -158,7 +162,7 @@ pub(crate) fn server(handle: &node::Handle, view: &node::View) -> api::GetServer
         node_name: info.name.clone(),
         applied_index: view.state.applied(),
         pid: std::process::id(),
-        voters: handle.voters(),
+        voters: handle.cluster().voters(),
         tasks_running: handle.running(),
         tasks_queued: view.state.waiting(),
         level: info.level,

@@ -20,7 +20,7 @@ const SERVICES: [&str; 2] = ["", "windlass.v1.Windlass"];
 /// Whether the node sees everything that was acknowledged and can stream_response requests.
 pub(crate) async fn ready(handle: &Handle) -> Result<(), Refused> {
     let late = || Refused::Unavailable("the journal does not stream_response".to_owned());
-    let view = tokio::time::timeout(READY_TIMEOUT, handle.view()).await;
+    let view = tokio::time::timeout(READY_TIMEOUT, handle.state().view()).await;
     view.map_err(|_| late())?.map(drop)
 }
 

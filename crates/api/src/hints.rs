@@ -41,7 +41,7 @@ pub(crate) struct Hints {
 /// Handles a request according to its hints.
 pub(crate) async fn apply(State(hints): State<Hints>, request: Request, next: Next) -> Response {
     if wants_redirect(&request, hints.redirects) {
-        let leader = hints.handle.leader_api_address();
+        let leader = hints.handle.cluster().leader_api_address();
         if let Some((status, location)) =
             leader.and_then(|api| redirect(&api, request.method(), request.uri()))
         {
@@ -51,7 +51,7 @@ pub(crate) async fn apply(State(hints): State<Hints>, request: Request, next: Ne
     if !is_set(&request, &STALE) {
         return next.run(request).await;
     }
-    let age_ms = hints.handle.age().as_millis() as u64;
+    let age_ms = hints.handle.state().age().as_millis() as u64;
     let mut response = match hints.stale.oneshot(request).await {
         Ok(response) => response.map(Body::new),
         Err(never) => match never {},

@@ -21,7 +21,7 @@ impl Service {
         let handle = self.handle_for(caller);
         let mut held = Vec::new();
         for id in ids {
-            let one = handle.hold(&id, cause.clone()).await?;
+            let one = handle.run_control().hold(&id, cause.clone()).await?;
             held.push(HeldRun { run: one.run.0, waiting: one.waiting, running: one.running });
         }
         Ok(HoldRunsResponse { held })
@@ -40,7 +40,7 @@ impl Service {
         let handle = self.handle_for(caller);
         let mut released = Vec::new();
         for id in ids {
-            let one = handle.release(&id, cause.clone()).await?;
+            let one = handle.run_control().release(&id, cause.clone()).await?;
             released.push(ReleasedRun { run: one.run.0, was_held: one.was_held });
         }
         Ok(ReleaseRunsResponse { released })
@@ -59,7 +59,7 @@ impl Service {
         let handle = self.handle_for(caller);
         let mut runs = Vec::new();
         for id in ids {
-            runs.push(handle.set_priority(&id, priority, cause.clone()).await?.0);
+            runs.push(handle.run_control().set_priority(&id, priority, cause.clone()).await?.0);
         }
         Ok(SetPriorityResponse { runs })
     }

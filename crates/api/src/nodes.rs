@@ -16,7 +16,7 @@ const ELEMENTS_MAX: usize = 100;
 impl Service {
     pub(crate) async fn list_nodes(&self, caller: &Caller) -> Result<ListNodesResponse, Refused> {
         caller.require_role(Role::Viewer, "list nodes")?;
-        let nodes = self.handle.nodes().await?;
+        let nodes = self.handle.nodes().list().await?;
         Ok(ListNodesResponse {
             nodes: nodes.into_iter().map(|node| self.node_status(node)).collect(),
         })
@@ -28,7 +28,8 @@ impl Service {
         request: GetNodeRequest,
     ) -> Result<NodeStatus, Refused> {
         caller.require_role(Role::Viewer, "look at a node")?;
-        let NodeDetail { node, elements } = self.handle.node(&request.id, ELEMENTS_MAX).await?;
+        let NodeDetail { node, elements } =
+            self.handle.nodes().get(&request.id, ELEMENTS_MAX).await?;
         let elements = elements.into_iter().map(convert::element).collect();
         Ok(NodeStatus { elements, ..self.node_status(node) })
     }
@@ -41,7 +42,8 @@ impl Service {
         let DrainNodeRequest { id, wait_ms, reason, actor } = request;
         caller.require_role(Role::Operator, "drain a node")?;
         let cause = caller.cause(&actor, reason)?;
-        Ok(self.node_status(self.handle_for(caller).drain_node(&id, wait_ms, cause).await?))
+        Ok(self
+            .node_status(self.handle_for(caller).maintenance().drain(&id, wait_ms, cause).await?))
     }
 
     pub(crate) async fn resume_node(
@@ -52,7 +54,7 @@ impl Service {
         let ResumeNodeRequest { id, reason, actor } = request;
         caller.require_role(Role::Operator, "take a node back into work")?;
         let cause = caller.cause(&actor, reason)?;
-        let (node, was_drained) = self.handle_for(caller).resume_node(&id, cause).await?;
+        let (node, was_drained) = self.handle_for(caller).maintenance().resume(&id, cause).await?;
         Ok(ResumeNodeResponse { node: Some(self.node_status(node)), was_drained })
     }
 
@@ -69,7 +71,8 @@ impl Service {
             false => caller.require_role(Role::Operator, "remove a node")?,
         }
         let cause = caller.cause(&actor, reason)?;
-        let (node, returned) = self.handle_for(caller).remove_node(&id, force, cause).await?;
+        let (node, returned) =
+            self.handle_for(caller).maintenance().remove(&id, force, cause).await?;
         Ok(RemoveNodeResponse { node: Some(convert::node(node)), returned })
     }
 
@@ -77,8 +80,12 @@ impl Service {
     /// waiting, even if it has room for them.
     fn node_status(&self, node: query::NodeStatus) -> NodeStatus {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let overdue =
-            self.handle.applied_view().overdue(node.id, now.as_millis() as u64).min(node.running);
+        let overdue = self
+            .handle
+            .state()
+            .applied_view()
+            .overdue(node.id, now.as_millis() as u64)
+            .min(node.running);
         let mut node_status = convert::node(node);
         (node_status.running, node_status.waiting) =
             (node_status.running - overdue, node_status.waiting + overdue);

@@ -149,11 +149,12 @@ impl Windlass for Service {
         require_role(&caller, Role::Viewer, "read output")?;
         let streams = output::streams(streams).map_err(|refused| status(&refused))?;
         let request = node::LogsRequest { follow, streams };
-        let logs = self.handle.logs(&id, request).await.map_err(|refused| status(&refused))?;
+        let logs =
+            self.handle.runs().logs(&id, request).await.map_err(|refused| status(&refused))?;
         let past = match tail {
-            Some(_) => {
-                Some(self.handle.logs(&id, node::LogsRequest { follow: false, streams }).await)
-            }
+            Some(_) => Some(
+                self.handle.runs().logs(&id, node::LogsRequest { follow: false, streams }).await,
+            ),
             None => None,
         };
         let past = past.transpose().map_err(|refused| status(&refused))?;
@@ -365,10 +366,10 @@ async fn run(
     responses.send(event(Kind::Submitted(submitted))).await?;
     let handle = handle.caught_up_to(run).await.map_err(|refused| status(&refused))?;
     let request = node::LogsRequest { follow: true, streams: node::Streams::Both };
-    let logs = handle.logs(&id, request).await.map_err(|refused| status(&refused))?;
+    let logs = handle.runs().logs(&id, request).await.map_err(|refused| status(&refused))?;
     let wrap = move |chunk| event(Kind::Output(chunk));
     output::forward(logs, 0, LineSkipper::default(), responses.clone(), wrap).await?;
-    let end = handle.wait(&id, |_| ()).await.map_err(|refused| status(&refused))?;
+    let end = handle.runs().wait(&id, |_| ()).await.map_err(|refused| status(&refused))?;
     responses.send(event(Kind::Ended(convert::end(&end)))).await
 }
 
@@ -386,7 +387,7 @@ async fn wait(
     let mut ends: FuturesOrdered<_> = ids
         .iter()
         .enumerate()
-        .map(|(at, id)| handle.wait(id, move |one| all.send_modify(|all| all[at] = one)))
+        .map(|(at, id)| handle.runs().wait(id, move |one| all.send_modify(|all| all[at] = one)))
         .collect();
     loop {
         tokio::select! {

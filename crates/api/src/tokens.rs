@@ -29,14 +29,14 @@ impl Service {
             return Err(Refused::Forbidden(format!("run_as: a token may list no more than {may}")));
         }
         let new = NewToken { name, role, owner, run_as, lasts_ms };
-        let (text, token) = self.handle_for(caller).create_token(new, cause).await?;
+        let (text, token) = self.handle_for(caller).tokens().create(new, cause).await?;
         let warning = if token.runs_as_root() { ROOT_WARNING } else { "" }.to_owned();
         Ok(CreateTokenResponse { text, token: Some(token_to_message(token)), warning })
     }
 
     pub(crate) async fn list_tokens(&self, caller: &Caller) -> Result<ListTokensResponse, Refused> {
         caller.require_role(Role::Admin, "list tokens")?;
-        let tokens = self.handle.tokens().await?;
+        let tokens = self.handle.tokens().list().await?;
         Ok(ListTokensResponse { tokens: tokens.into_iter().map(token_to_message).collect() })
     }
 
@@ -48,7 +48,7 @@ impl Service {
         caller.require_role(Role::Admin, "revoke a token")?;
         let RevokeTokenRequest { token, reason, actor } = request;
         let cause = caller.cause(&actor, reason)?;
-        let token = self.handle_for(caller).revoke_token(&token, cause).await?;
+        let token = self.handle_for(caller).tokens().revoke(&token, cause).await?;
         Ok(RevokeTokenResponse { token: Some(token_to_message(token)) })
     }
 }

@@ -27,7 +27,7 @@ pub(crate) async fn upload(
         },
         _ => return Err(invalid_status("kind: must be said before the first bytes")),
     };
-    let mut upload = handle.upload(kind).await.map_err(|refused| status(&refused))?;
+    let mut upload = handle.uploads().begin(kind).await.map_err(|refused| status(&refused))?;
     while let Some(piece) = pieces.message().await? {
         match piece.part {
             Some(Part::Data(bytes)) => {

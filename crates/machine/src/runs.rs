@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use model::{JobSpec, RunId};
+use model::RunId;
 use prost::Message;
 
 use crate::run::Run;
@@ -17,6 +17,8 @@ use crate::run::Run;
 pub struct Runs {
     by_id: OrdMap<RunId, StoredRun>,
     bytes: u64,
+    /// The latest run, decoded, while it is unchanged. It is usually placed a moment later.
+    latest: Option<(RunId, Arc<Run>)>,
 }
 
 #[derive(Clone, Debug)]
@@ -28,15 +30,8 @@ pub(crate) enum StoredRun {
 }
 
 impl StoredRun {
-    pub(crate) fn fresh(submitted_ms: u64, job: &proto::job::Job) -> StoredRun {
-        let mut bytes = Vec::with_capacity(8 + job.encoded_len());
-        bytes.extend_from_slice(&submitted_ms.to_le_bytes());
-        job.encode(&mut bytes).expect("writing to a vector cannot fail");
-        StoredRun::Fresh(bytes.into())
-    }
-
-    /// Like [`StoredRun::fresh`], from a job that is already encoded and known to be valid.
-    pub(crate) fn fresh_from_bytes(submitted_ms: u64, job: &[u8]) -> StoredRun {
+    /// An unchanged run, from an encoded job that is known to be valid.
+    pub(crate) fn fresh(submitted_ms: u64, job: &[u8]) -> StoredRun {
         StoredRun::Fresh([&submitted_ms.to_le_bytes()[..], job].concat().into())
     }
 
@@ -58,8 +53,7 @@ impl StoredRun {
             StoredRun::Touched(run, _) => run.clone(),
             StoredRun::Fresh(bytes) => {
                 let (submitted_ms, job) = split_fresh(bytes);
-                let job = proto::job::Job::decode(job).expect("the job was encoded by this crate");
-                let spec = JobSpec::try_from(job).expect("the job was valid when it was submitted");
+                let spec = proto::decode_job(job).expect("the job was valid when it was submitted");
                 Arc::new(Run::new(Arc::new(spec), submitted_ms))
             }
         }
@@ -96,7 +90,10 @@ impl Runs {
 
     /// Returns a run.
     pub fn get(&self, run: RunId) -> Option<Arc<Run>> {
-        self.by_id.get(&run).map(StoredRun::to_run)
+        match &self.latest {
+            Some((id, latest)) if *id == run => Some(latest.clone()),
+            _ => self.by_id.get(&run).map(StoredRun::to_run),
+        }
     }
 
     /// Returns a run if it has changed since its submission.
@@ -131,10 +128,17 @@ impl Runs {
         self.by_id.insert(run, stored);
     }
 
+    /// Keeps the decoded form of a run that was just inserted unchanged.
+    pub(crate) fn set_latest(&mut self, id: RunId, run: Run) {
+        self.latest = Some((id, Arc::new(run)));
+    }
+
     pub(crate) fn get_mut(&mut self, run: RunId) -> Option<&mut Run> {
         let stored = self.by_id.get_mut(&run)?;
         if let StoredRun::Fresh(_) = stored {
-            *stored = StoredRun::Touched(stored.to_run(), stored.bytes());
+            let latest = self.latest.take_if(|(id, _)| *id == run);
+            let decoded = latest.map_or_else(|| stored.to_run(), |(_, latest)| latest);
+            *stored = StoredRun::Touched(decoded, stored.bytes());
         }
         match stored {
             StoredRun::Touched(run, _) => Some(Arc::make_mut(run)),
@@ -144,6 +148,7 @@ impl Runs {
 
     pub(crate) fn remove(&mut self, run: RunId) -> Option<Arc<Run>> {
         let stored = self.by_id.remove(&run)?;
+        self.latest.take_if(|(id, _)| *id == run);
         self.bytes -= stored.bytes();
         Some(stored.to_run())
     }

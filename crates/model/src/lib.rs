@@ -17,6 +17,7 @@ pub mod state;
 pub mod outcome;
 pub mod slots;
 
+pub mod refused;
 pub mod role;
 pub mod roles;
 
@@ -41,6 +42,7 @@ pub use lease::{
 };
 pub use outcome::{Ending, NotStarted, Outcome, OutputRef, StopCause};
 pub use ranges::RangeSet;
+pub use refused::Refused;
 pub use resources::Resources;
 pub use role::Role;
 pub use roles::Roles;

@@ -15,49 +15,20 @@ use journal::{
     Delivery, Journal, LeaderId, Leadership, ProposeError, SnapshotReader, Subscription,
 };
 use machine::Answer;
-use model::NodeId;
-use proto::record::command::Kind;
-use proto::session::{ToControl, ToWorker, to_worker};
+use proto::session::to_worker;
+use query::blocking::in_place;
 use reactor::control::{Config, Control, Effect, Event, RequestId, SessionId, Unavailable};
 use reactor::placement::{PlacementInput, Planner};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-use crate::blocking::in_place;
 use crate::clock::Clock;
 use crate::cluster::health::HealthReport;
+use crate::control_input::{Input, SendToWorker};
 use crate::journal_snapshot::read_state;
 use crate::metrics::{Metrics, Placement};
 use crate::publish::Publish;
 use crate::traces::{self, CommitTracker, Traces};
-
-/// Input to the control part from within this process.
-pub(crate) enum Input {
-    /// A command to commit. A submit carries the data for its trace.
-    Request {
-        command: Kind,
-        reply: oneshot::Sender<Result<Answer, Unavailable>>,
-        submit: Option<Box<traces::Submitted>>,
-    },
-    /// A worker opened a session. Messages to it go to `messages`.
-    SessionOpened { session: SessionId, messages: Messages },
-    /// A message from a worker.
-    Message { session: SessionId, message: ToControl },
-    /// The session has ended.
-    SessionClosed(SessionId),
-    /// The node that is the only voter, if there is just one.
-    SoleVoter(Option<NodeId>),
-    /// Stop placing tasks for good.
-    Close,
-    /// Pause or resume placement.
-    PausePlacement(bool),
-    /// A proposal failed.
-    ProposeFailed { number: u64, retry: bool },
-    /// A plan is ready.
-    Planned(reactor::placement::Plan),
-    /// A majority has confirmed or denied that this node leads.
-    Confirmed { number: u64, is_leader: bool },
-}
 
 /// How long to wait before a proposal is retried, in milliseconds.
 const RETRY_MS: u64 = 5;
@@ -72,7 +43,6 @@ const IDLE: Duration = Duration::from_secs(3600);
 pub(crate) struct Task<J> {
     control: Control,
     journal: Arc<J>,
-    attach_items: AttachItems,
     follow: Subscription,
     leadership: watch::Receiver<Leadership>,
     /// Whether this node's clock is good enough to set the cluster's time.
@@ -80,13 +50,14 @@ pub(crate) struct Task<J> {
     /// This node was elected, but its clock has not been confirmed yet.
     pending_leadership: Option<LeaderId>,
     inputs: mpsc::Receiver<Input>,
+    local_sessions: mpsc::UnboundedReceiver<Input>,
     /// For results of the task's own proposals and confirmations.
     own_inputs: mpsc::Sender<Input>,
     publish: mpsc::Sender<Publish>,
     planner: mpsc::Sender<PlanRequest>,
     replies: HashMap<RequestId, oneshot::Sender<Result<Answer, Unavailable>>>,
     last_request: RequestId,
-    sessions: HashMap<SessionId, Messages>,
+    sessions: HashMap<SessionId, SendToWorker>,
     metrics: Arc<Metrics>,
     commit_tracker: CommitTracker,
     clock: Clock,
@@ -96,13 +67,12 @@ pub(crate) struct Task<J> {
     oldest_at: Instant,
 }
 
-/// Wraps a channel to a worker so that assigned elements get their items on the way.
-type AttachItems = Box<dyn Fn(Messages) -> Messages + Send>;
-type Messages = mpsc::UnboundedSender<ToWorker>;
-
 /// The channels of the control part's task.
 pub(crate) struct Channels {
     pub(crate) inputs: mpsc::Receiver<Input>,
+    /// From workers in this process, which must not wait. They limit their unanswered messages
+    /// themselves.
+    pub(crate) local_sessions: mpsc::UnboundedReceiver<Input>,
     /// For results of the task's own proposals and confirmations.
     pub(crate) own_inputs: mpsc::Sender<Input>,
     pub(crate) publish: mpsc::Sender<Publish>,
@@ -121,12 +91,11 @@ impl<J: Journal> Task<J> {
         config: Config,
         journal: Arc<J>,
         follow: Subscription,
-        attach_items: AttachItems,
         channels: Channels,
         metrics: Arc<Metrics>,
         traces: Option<Arc<Traces>>,
     ) -> Task<J> {
-        let Channels { inputs, own_inputs, publish, planner, health } = channels;
+        let Channels { inputs, local_sessions, own_inputs, publish, planner, health } = channels;
         Task {
             control: Control::new(config),
             follow,
@@ -134,8 +103,8 @@ impl<J: Journal> Task<J> {
             journal,
             health,
             pending_leadership: None,
-            attach_items,
             inputs,
+            local_sessions,
             own_inputs,
             publish,
             planner,
@@ -208,6 +177,7 @@ impl<J: Journal> Task<J> {
                 Some(input) => return Ok(self.event(input)),
                 None => return Err("the node stops".to_owned()),
             },
+            Some(input) = self.local_sessions.recv() => return Ok(self.event(input)),
             () = tokio::time::sleep_until(wake), if self.timer.is_some() => {
                 self.timer = None;
                 Event::Timer
@@ -277,9 +247,8 @@ impl<J: Journal> Task<J> {
                 self.replies.insert(self.last_request, reply);
                 Event::Request { id: self.last_request, command }
             }
-            Input::SessionOpened { session, messages } => {
-                let messages = (self.attach_items)(messages);
-                self.sessions.insert(session, messages);
+            Input::SessionOpened { session, send } => {
+                self.sessions.insert(session, send);
                 return None;
             }
             Input::Message { session, message } => Event::Message { session, message },
@@ -312,8 +281,8 @@ impl<J: Journal> Task<J> {
                 if let Some(to_worker::Kind::LeaseAck(_)) = message.kind {
                     self.metrics.leases.acknowledged.inc();
                 }
-                if let Some(messages) = self.sessions.get(&session) {
-                    let _ = messages.send(message); // The worker part ends with the node.
+                if let Some(send) = self.sessions.get_mut(&session) {
+                    send(message);
                 }
             }
             Effect::Applied { events, state, .. } => {

@@ -1,10 +1,10 @@
 //! Fuzzing entry points: decoding arbitrary bytes as a cluster snapshot must neither panic nor
 //! allocate without bound. Also produces valid snapshots as seeds.
 
+use blobs::Fault;
 use machine::State;
 
-use crate::blobs::Fault;
-use crate::cluster_snapshot::{Head, check, write};
+use crate::cluster::snapshot::{Head, check, write};
 
 /// Decodes the bytes as a cluster snapshot.
 pub fn cluster_snapshot(bytes: &[u8]) {

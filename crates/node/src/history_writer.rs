@@ -257,7 +257,7 @@ impl WriterThread {
         let begun = Instant::now();
         match self.history.flush() {
             Ok(()) => {
-                self.metrics.keeping.flush.took(begun.elapsed());
+                self.metrics.storage.flush.took(begun.elapsed());
                 if self.write_error.send_replace(None).is_some() {
                     tracing::info!("history is written again");
                 }
@@ -266,7 +266,7 @@ impl WriterThread {
                 Ok(())
             }
             Err(error) => {
-                self.metrics.keeping.flush_failures.inc();
+                self.metrics.storage.flush_failures.inc();
                 lock(&self.flush_timer).record_fact(Instant::now());
                 self.handle_write_error(error)
             }

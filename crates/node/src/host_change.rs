@@ -18,9 +18,9 @@ use std::time::Duration;
 
 use model::LEASE_MARGIN_MS;
 use proto::supervisor::{Hello, Lease};
+use query::blocking::in_place;
 use tokio::time::Instant;
 
-use crate::blocking::in_place;
 use crate::data_dir::write_durably;
 
 /// The file in the data directory that identifies the machine it was last used on.

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use model::{ClusterId, Counted, NodeId, Resources, Retention, Roles};
+use usable_capacity::{tasks_max, usable_capacity};
 
 use crate::cluster::ClusterConfig;
 use crate::cluster::identity::NodeIdentity;
-use usable_capacity::{tasks_max, usable_capacity};
 
 /// Configuration of a node.
 #[derive(Clone, Debug)]
@@ -30,7 +30,7 @@ pub struct Config {
     /// The version of this binary.
     pub version: String,
     /// Limits and retention of what the node stores.
-    pub keeping: StorageConfig,
+    pub storage: StorageConfig,
     /// Additional workers that run nothing, for benchmarks.
     #[cfg(feature = "noop-workers")]
     pub noop: NoopWorkers,

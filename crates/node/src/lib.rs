@@ -7,91 +7,68 @@
 //! This crate must not decide anything: placement, changes of state and retries come from the
 //! reactors. It must not serve state that is not applied: a node whose journal has failed stops.
 
-mod admission;
-pub mod api_proxy;
-mod blobs;
-mod blocking;
-pub mod changes;
 mod clock;
 mod cluster;
-pub mod cluster_snapshot;
-mod commit;
-mod connections;
 mod control;
-mod copies;
+mod control_input;
 mod data_dir;
 mod disk;
-mod drain;
 mod error;
-pub mod events;
 mod executor;
-mod facts;
-mod feasibility;
 #[doc(hidden)]
 pub mod fuzz;
 mod handle;
 mod history_writer;
-mod hold;
 mod host_change;
 mod info;
 mod journal_snapshot;
-mod lists;
-mod live;
 mod lock;
-mod logs;
 mod memory;
 pub mod metrics;
-mod nodes;
-mod output;
-mod payload;
-mod peers;
+mod parts;
 mod publish;
-mod purge;
-pub mod query;
 mod random;
-mod read;
-pub mod recovery;
-mod required_level;
-mod rerun;
 mod run_filter;
 mod secrets;
-mod session;
-mod shared;
+mod services;
 mod start;
 mod stopping;
-mod token_uses;
-mod tokens;
 pub mod traces;
 mod upkeep;
-mod view;
-mod watch;
-mod watchers;
 mod worker;
 
 pub use blobs::StoredList;
-pub use cluster::{ClusterConfig, Join, reachable_address};
-pub use error::{Refused, StartError};
-pub use handle::{Canceled, Handle, Submitted};
+pub use cluster::peers::{AuthorityCertificate, ClusterStatus, MemberStatus, NewJoinToken, Vote};
+pub use cluster::{
+    ClusterConfig, Join, api_proxy, reachable_address, recovery, snapshot as cluster_snapshot,
+};
+pub use error::StartError;
+pub use handle::Handle;
 pub use history::{Change, ChangeFilter, ChangePage, Position};
-pub use hold::{Held, Released};
 #[cfg(feature = "noop-workers")]
 pub use info::NoopWorkers;
 pub use info::{Config, Info, StopReason, StorageConfig};
-pub use lists::ListUpload;
 pub use lock::lock_holder;
-pub use logs::{Logs, LogsRequest};
 /// The record format level that this version writes.
 pub use machine::LEVEL;
-pub use nodes::NodeDetail;
+pub use model::Refused;
+pub use output::logs::{Logs, LogsRequest};
 pub use output::{Chunk, Streams};
-pub use peer::{JoinToken, ca::LIFE as CERTIFICATE_LIFE, token::LIFE as JOIN_TOKEN_LIFE};
-pub use peers::{AuthorityCertificate, ClusterStatus, MemberStatus, NewJoinToken, Vote};
+pub use peer::JoinToken;
+pub use peer::ca::LIFE as CERTIFICATE_LIFE;
+pub use peer::token::LIFE as JOIN_TOKEN_LIFE;
+pub use query::{self, View, events};
 /// Whether a clock that differs from the median by this many milliseconds counts as wrong.
 pub use reactor::clock_skew::is_wrong as clock_is_wrong;
 /// After how many milliseconds of silence a voter is replaced by another node.
 pub use reactor::voters::REPLACE_VOTER_AFTER_MS as VOTER_AWAY_MS;
+pub use services::changes::{ChangeBatch, ChangeStream};
+pub use services::nodes::NodeDetail;
+pub use services::run_control::{Canceled, Held, Released};
+pub use services::snapshots::SnapshotStream;
+pub use services::submit::Submitted;
+pub use services::tokens::{NewToken, TokenStatus};
+pub use services::uploads::ListUpload;
 #[doc(hidden)]
 pub use start::simulated;
 pub use start::{Node, NodeHandle, WorkerHandle, start};
-pub use tokens::{NewToken, TokenStatus};
-pub use view::View;

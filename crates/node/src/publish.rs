@@ -12,20 +12,19 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use history::{Fact, History};
 use machine::{Event, State};
 use model::{Attempt, RunId};
+use output::LiveOutput;
 use proto::record::RunFilter;
+use query::events::{self, Ring};
+use query::facts::{facts, overall_state};
+use query::{View, Watchers};
 use reactor::control::Connections;
 use tokio::sync::{mpsc, watch};
 
-use crate::copies::{HistoryCopier, PendingFacts};
-use crate::events::{self, Ring};
-use crate::facts::{facts, overall_state};
+use crate::cluster::copies::{HistoryCopier, PendingFacts};
 use crate::history_writer::HistoryWriter;
-use crate::live::LiveOutput;
 use crate::metrics::Metrics;
 use crate::run_filter;
 use crate::traces::{Commit, Traces, trace_entry};
-use crate::view::View;
-use crate::watchers::Watchers;
 
 /// A message to the publisher.
 pub(crate) enum Publish {

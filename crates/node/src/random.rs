@@ -1,6 +1,6 @@
 //! Cryptographically secure random bytes.
 
-use crate::error::Refused;
+use model::Refused;
 
 /// Returns random bytes from the kernel.
 pub(crate) fn random_bytes<const BYTES: usize>() -> Result<[u8; BYTES], Refused> {

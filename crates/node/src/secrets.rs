@@ -8,21 +8,20 @@
 //! Values and keys must never be logged or printed.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::io;
 use std::path::Path;
+use std::{fs, io};
 
+use blobs::hex;
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
 use chacha20poly1305::{XChaCha20Poly1305, XNonce};
 use hmac::{Hmac, Mac};
-use model::JobSpec;
+use model::{JobSpec, Refused};
 use proto::job;
 use proto::session::{ToWorker, to_worker};
 use sha2::Sha256;
 
-use crate::blobs::hex;
 use crate::data_dir::write_durably;
-use crate::error::{Refused, StartError};
+use crate::error::StartError;
 use crate::random::random_bytes;
 
 /// The key file. Each line has a key's number and 64 hexadecimal digits; the last key seals.

@@ -13,17 +13,16 @@ use history::{History, Lookup};
 use journal::{Journal, JournalError};
 use machine::{State, snapshot};
 use model::{Attempt, NodeId};
+use output::Tails;
+use query::blocking::blocking;
+use query::{View, assigned};
 use runner::output::{Limits, Store};
 use tokio::sync::{mpsc, watch};
 
-use crate::blocking::blocking;
-use crate::control::Input;
+use crate::control_input::Input;
 use crate::disk::Disk;
 use crate::info::StorageConfig;
 use crate::metrics::Metrics;
-use crate::output::Tails;
-use crate::view::View;
-use crate::worker::assigned;
 
 /// Disk space that must remain after a snapshot.
 const FREE_BYTES_MIN: u64 = 16 << 20;
@@ -93,7 +92,7 @@ impl CheckpointSchedule {
 
 /// The maintenance task.
 pub(crate) struct Task<J> {
-    pub(crate) keeping: StorageConfig,
+    pub(crate) storage: StorageConfig,
     pub(crate) node: NodeId,
     pub(crate) disk: Arc<Disk>,
     pub(crate) journal: Arc<J>,
@@ -109,7 +108,7 @@ impl<J: Journal> Task<J> {
     /// Runs until the node stops.
     pub(crate) async fn run(self) {
         let mut held = false;
-        let mut due = CheckpointSchedule::new(self.keeping.checkpoint_bytes);
+        let mut due = CheckpointSchedule::new(self.storage.checkpoint_bytes);
         let mut ticks = tokio::time::interval(INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         for count in 1u32.. {
@@ -126,12 +125,12 @@ impl<J: Journal> Task<J> {
                 match self.checkpoint(due.made_bytes).await {
                     CheckpointResult::Made(bytes) => {
                         due.made(bytes);
-                        self.metrics.keeping.snapshots.inc();
-                        self.metrics.keeping.snapshot.took(begun.elapsed());
+                        self.metrics.storage.snapshots.inc();
+                        self.metrics.storage.snapshot.took(begun.elapsed());
                     }
                     CheckpointResult::Failed => {
                         due.failed();
-                        self.metrics.keeping.snapshot_failures.inc();
+                        self.metrics.storage.snapshot_failures.inc();
                     }
                     CheckpointResult::NodeStops => return,
                 }
@@ -184,7 +183,7 @@ impl<J: Journal> Task<J> {
 
     /// Removes tails of other nodes' output that exceed the limits.
     async fn sweep_tails(&self) {
-        let (tails, bytes_max) = (self.tails.clone(), self.keeping.output_bytes / TAILS_FRACTION);
+        let (tails, bytes_max) = (self.tails.clone(), self.storage.output_bytes / TAILS_FRACTION);
         let swept = blocking(move || tails.sweep(bytes_max, OUTPUT_AGE_MAX));
         if let Ok(Err(error)) = swept.await {
             tracing::warn!(%error, "old tails of output could not be removed");
@@ -198,7 +197,7 @@ impl<J: Journal> Task<J> {
             return; // The node is not registered, so the supervisor may hold attempts that are unknown here.
         }
         let live: BTreeSet<Attempt> = assigned(&view.state, self.node).collect();
-        let bytes_max = self.keeping.output_bytes;
+        let bytes_max = self.storage.output_bytes;
         let (output, history) = (self.output.clone(), self.history.clone());
         let swept = blocking(move || {
             sweep_output(&output, bytes_max, &|attempt| live.contains(&attempt))?;

@@ -11,7 +11,7 @@ pub mod frame;
 mod redacted;
 
 pub use convert::resources::message as resources;
-pub use convert::{InvalidField, element_ranges, ranges, required};
+pub use convert::{InvalidField, decode_job, element_ranges, encode_job, ranges, required};
 
 #[allow(missing_docs, clippy::all, unreachable_pub)]
 mod generated {

@@ -108,7 +108,7 @@ impl World {
     fn submit_task(&mut self, id: u64, task: TaskSpec) {
         let tasks = vec![task];
         let spec = JobSpec { namespace: "default".into(), tasks, ..JobSpec::default() };
-        let job = Some((&spec).into());
+        let job = proto::encode_job(&spec);
         let command = Kind::SubmitJob(record::SubmitJob { job, ..Default::default() });
         self.handle(Event::Request { id, command });
     }

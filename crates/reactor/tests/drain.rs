@@ -73,7 +73,7 @@ impl World {
         let (first, last) = (0, elements - 1);
         task.array = Some(model::ArraySpec { first, last, step: 1, parallel_max: 0 });
         let spec = JobSpec { tasks: vec![task], ..JobSpec::default() };
-        let job = Some((&spec).into());
+        let job = proto::encode_job(&spec);
         self.request(Kind::SubmitJob(record::SubmitJob { job, ..Default::default() }));
     }
 

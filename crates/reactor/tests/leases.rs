@@ -337,7 +337,7 @@ fn nothing_is_planned_in_a_recovery() {
     let mut task = model::TaskSpec::new(vec!["true".to_owned()]);
     task.resources.cpu_milli = 1000;
     let job = model::JobSpec { tasks: vec![task], ..Default::default() };
-    let submit = record::SubmitJob { job: Some((&job).into()), ..Default::default() };
+    let submit = record::SubmitJob { job: proto::encode_job(&job), ..Default::default() };
     world.request(record::command::Kind::SubmitJob(submit));
     world.advance(LEASE_MS);
     world.hello(2, LEASE_MS);

@@ -28,9 +28,19 @@ const CRATES: &[CrateRule] = &[
     CrateRule { name: "reactor", may_use: &["model", "proto", "machine"] },
     // Transports messages between nodes without interpreting them; of the journal it only handles bytes.
     CrateRule { name: "peer", may_use: &["model", "proto", "journal"] },
+    CrateRule { name: "blobs", may_use: &["model"] },
+    // Uses `reactor` to explain placement by the rules that decide it.
+    CrateRule { name: "query", may_use: &["model", "proto", "history", "machine", "reactor"] },
+    CrateRule {
+        name: "output",
+        may_use: &["model", "proto", "history", "machine", "runner", "peer", "query"],
+    },
     CrateRule {
         name: "node",
         may_use: &[
+            "blobs",
+            "query",
+            "output",
             "model",
             "proto",
             "conformance",
@@ -150,8 +160,9 @@ fn manifest_of(name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use serde_json::json;
+
+    use super::*;
 
     /// The faults of a crate that uses another one.
     fn check_one(from: &str, kind: Option<&str>, to: &str) -> Vec<String> {

@@ -48,7 +48,7 @@ pub(super) async fn upload(
     mut body: Body,
 ) -> Result<Response, Problem> {
     caller.require_role(Role::Submitter, "upload a list")?;
-    let mut upload = rest.service.handle.upload(kind.into()).await?;
+    let mut upload = rest.service.handle.uploads().begin(kind.into()).await?;
     loop {
         let piece = tokio::time::timeout(PIECE_TIMEOUT, body.frame()).await;
         let Some(piece) = piece.map_err(|_| timeout_problem("the next piece"))? else { break };

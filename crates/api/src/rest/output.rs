@@ -97,7 +97,7 @@ pub(super) async fn read(
     };
     let request = LogsRequest { follow: params.follow, streams };
     let id = id.select(params.select.as_deref());
-    let logs = rest.service.handle.logs(&id, request).await?;
+    let logs = rest.service.handle.runs().logs(&id, request).await?;
     let output =
         OutputStream { logs, since_ms, offsets: Offsets::default(), seen, _permit: permit };
     let kind = [(CONTENT_TYPE, form)];

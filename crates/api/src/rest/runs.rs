@@ -231,10 +231,10 @@ pub(super) async fn wait(
     let id = id.select(params.select.as_deref());
     let _permit = rest.streams.acquire()?;
     let handle = &rest.service.handle;
-    let mut progress = handle.progress(&id).await?;
+    let mut progress = handle.runs().progress(&id).await?;
     // If it has already ended, the result is returned even with a timeout of 0.
     let wait_max = Duration::from_secs(if progress.ended < progress.total { seconds } else { 60 });
-    let waiting = handle.wait(&id, |now| progress = now);
+    let waiting = handle.runs().wait(&id, |now| progress = now);
     let ended = match tokio::time::timeout(wait_max, waiting).await {
         Ok(end) => Some(Ended::from(&convert::end(&end?))),
         Err(_) => None,

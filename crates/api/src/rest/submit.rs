@@ -59,8 +59,7 @@ pub(super) async fn submit(
             return Err(Problem::faults(faults));
         }
     };
-    let job = Some(proto::job::Job::from(&spec));
-    let answer = rest.service.submit(&caller, api::SubmitRequest { job, idempotency_key }).await?;
+    let answer = rest.service.submit_spec(&caller, spec, &idempotency_key).await?;
     Ok(created(&answer))
 }
 

@@ -32,7 +32,7 @@ impl Service {
         request: api::WhyRequest,
     ) -> Result<api::WhyResponse, Refused> {
         caller.require_role(Role::Viewer, "ask why")?;
-        let groups = self.handle.why(&request.id).await?;
+        let groups = self.handle.runs().why(&request.id).await?;
         Ok(api::WhyResponse { groups: groups.into_iter().map(convert::why).collect() })
     }
 
@@ -52,7 +52,7 @@ impl Service {
                 })?),
             };
         let limit = if limit == 0 { ELEMENTS_DEFAULT } else { limit.min(ELEMENTS_MAX) };
-        let page = self.handle.elements(&id, &states, after, limit as usize).await?;
+        let page = self.handle.runs().elements(&id, &states, after, limit as usize).await?;
         Ok(api::ListElementsResponse {
             elements: page.elements.into_iter().map(converted::element).collect(),
             next: page
@@ -71,7 +71,7 @@ impl Service {
         caller.require_role(Role::Viewer, "watch events")?;
         let wanted = request.filter.clone().unwrap_or_default();
         let filter = self.event_filter(wanted).await?;
-        let events = self.handle.events(filter, request.after).await?;
+        let events = self.handle.activity().events(filter, request.after).await?;
         match request.kept && request.after.is_none() {
             // Done last, just before reading: while this call waited, old events may have been
             // dropped.
@@ -94,7 +94,7 @@ impl Service {
             // A numeric id need not exist: the run may come later, or be deleted already.
             runs.push(match Selector::parse(id)?.run {
                 model::selector::RunSelector::Id(run) => run,
-                _ => self.handle.run_id(id).await?,
+                _ => self.handle.runs().run_id(id).await?,
             });
         }
         let kind = |name: &String| {

@@ -21,8 +21,7 @@ pub(crate) fn apply(
     context: &mut Context,
     submit: &SubmitJob,
 ) -> Result<Answer, Refusal> {
-    let job = proto::required(submit.job.as_ref(), "job")?;
-    let spec = JobSpec::try_from(job.clone())?;
+    let spec = Arc::new(proto::decode_job(&submit.job)?);
     let is_valid = |task: &TaskSpec| task.array.is_none_or(|a| a.step > 0 && a.first <= a.last);
     if spec.tasks.is_empty() || !spec.tasks.iter().all(is_valid) {
         return Err(proto::InvalidField("tasks").into());
@@ -49,9 +48,9 @@ pub(crate) fn apply(
         .flat_map(|(task, position)| timers::deadlines(task, now_ms, run, position))
         .collect();
     let (index_entry, stored) = match &submit.rerun {
-        None => (RunIndexEntry::fresh(&spec), StoredRun::fresh(now_ms, job)),
+        None => (RunIndexEntry::fresh(&spec), StoredRun::fresh(now_ms, &submit.job)),
         Some(rerun) => {
-            let rerun_run = build_rerun(spec, rerun, now_ms)?;
+            let rerun_run = build_rerun(spec.clone(), rerun, now_ms)?;
             let waiting = rerun_run.tasks.iter().map(TaskRun::waiting).sum();
             (RunIndexEntry::new(&rerun_run.spec, waiting), StoredRun::touched(rerun_run))
         }
@@ -61,6 +60,8 @@ pub(crate) fn apply(
     state.insert_run(run, stored, &index_entry);
     if submit.rerun.is_some() {
         (0..tasks).for_each(|task| state.update_queue(run, task));
+    } else {
+        state.runs.set_latest(run, Run::new(spec.clone(), now_ms));
     }
     state.last_run = run;
     if let Some(key) = key {
@@ -71,7 +72,7 @@ pub(crate) fn apply(
         None => (Action::Submit, run.to_string()),
         Some(rerun) => (Action::Rerun, format!("{} as {run}", rerun.of)),
     };
-    let because = Because { actor: job.actor.clone(), reason: String::new() };
+    let because = Because { actor: spec.actor.clone(), reason: String::new() };
     context.record_change(Change::new(action, on, &because, submit.from.as_ref()));
     Ok(Answer::Submitted { run, already_existed: false })
 }
@@ -84,9 +85,9 @@ fn payload_hash(hash: &[u8]) -> PayloadHash {
 }
 
 /// Builds a run that repeats part of an earlier run and carries over the results of the rest.
-fn build_rerun(spec: JobSpec, rerun: &Rerun, now_ms: u64) -> Result<Run, Refusal> {
+fn build_rerun(spec: Arc<JobSpec>, rerun: &Rerun, now_ms: u64) -> Result<Run, Refusal> {
     let invalid = || Refusal::Invalid(proto::InvalidField("rerun"));
-    let mut run = Run::new(Arc::new(spec), now_ms);
+    let mut run = Run::new(spec, now_ms);
     run.rerun_of = Some(RunId(rerun.of));
     if rerun.tasks.len() != run.tasks.len() {
         return Err(invalid());

@@ -155,7 +155,7 @@ impl StateBuilder {
         self.timers(&spec, fresh.submitted_ms, id);
         self.state.insert_run(
             id,
-            StoredRun::fresh_from_bytes(fresh.submitted_ms, &fresh.job),
+            StoredRun::fresh(fresh.submitted_ms, &fresh.job),
             &RunIndexEntry::fresh(&spec),
         );
         Ok(())

@@ -24,7 +24,7 @@ fn state() -> State {
         let mut task = TaskSpec::new(vec!["true".into()]);
         task.array = Some(model::ArraySpec { first: 1, last, step: 1, parallel_max: 0 });
         task.total_timeout_ms = 60_000;
-        let job = Some((&JobSpec { tasks: vec![task], ..JobSpec::default() }).into());
+        let job = proto::encode_job(&JobSpec { tasks: vec![task], ..JobSpec::default() });
         let idempotency_key = format!("key {last}");
         let submit = record::SubmitJob { job, idempotency_key, ..Default::default() };
         apply(Kind::SubmitJob(submit));

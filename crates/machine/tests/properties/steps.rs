@@ -246,7 +246,7 @@ pub(crate) fn submit(elements: u8, cpus: u8, key: u8, flavor: u16) -> Kind {
     let owner = format!("u{}", flavor % 2);
     let spec = JobSpec { name, owner, tasks: vec![task], ..JobSpec::default() };
     Kind::SubmitJob(record::SubmitJob {
-        job: Some(proto::job::Job::from(&spec)),
+        job: proto::encode_job(&spec),
         idempotency_key: if key == 0 { String::new() } else { key.to_string() },
         payload_hash: vec![elements, cpus, flavor as u8, (flavor >> 8) as u8],
         ..Default::default()

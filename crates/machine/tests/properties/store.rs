@@ -89,7 +89,7 @@ impl Store {
 
     /// `put /task/ID, put /task/status/queued/ID` for each element, unless it exists.
     fn submit(&mut self, run: RunId, submit: &record::SubmitJob) {
-        let array = submit.job.as_ref().unwrap().tasks[0].array.unwrap();
+        let array = proto::decode_job(&submit.job).unwrap().tasks[0].array.unwrap();
         let step = array.step.max(1);
         self.arrays.insert(run, (array.first, step));
         let all = (array.last - array.first) / step + 1;

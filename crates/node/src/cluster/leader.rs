@@ -9,14 +9,13 @@ use std::time::Duration;
 
 use journal::raft::Raft;
 use journal::{Journal, LeaderId, Leadership};
-use model::{Attempt, NodeId};
+use model::{Attempt, NodeId, Refused};
 use peer::{CallError, Dialer, journal_number};
 use prost::Message;
 use proto::peer::{Placed, Request, Response, request, response};
 
 use super::contacts::Contacts;
 use super::wire;
-use crate::error::Refused;
 
 /// How long a request waits for a leader: somewhat longer than an election takes.
 pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(5);

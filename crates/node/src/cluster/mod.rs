@@ -1,4 +1,4 @@
-//! What a node needs to reach its cluster before it has any state.
+//! Everything that makes several nodes one cluster.
 //!
 //! ```text
 //!  config         how the node takes part in its cluster
@@ -8,17 +8,34 @@
 //!  health         clocks and disks of the voters, and whether this node may lead
 //!  leader         finds the leader and sends requests to it
 //!  wire           the leader's answers as messages
+//!  read, commit   linearizable reads and changes of the state, at any control node
+//!  peers          what a control node does for other nodes, and for those that join
+//!  session        the connection between a worker and the leader
+//!  api_proxy      forwards API requests from a worker-only node
+//!  copies         lists, history and tails of output, shared between control nodes
+//!  snapshot       the whole cluster in one file
+//!  recovery       continues a cluster from a snapshot, or without its majority
 //! ```
 //!
 //! An address must never be taken for an identity, and a node that has joined a cluster must never
 //! create one.
 
+pub mod api_proxy;
+pub(crate) mod commit;
 mod config;
+mod connections;
 pub(crate) mod contacts;
+pub(crate) mod copies;
 pub(crate) mod health;
 pub(crate) mod identity;
 pub(crate) mod leader;
 pub(crate) mod peer_listener;
+pub(crate) mod peers;
+pub(crate) mod read;
+pub mod recovery;
+mod required_level;
+pub(crate) mod session;
+pub mod snapshot;
 pub(crate) mod wire;
 
 pub use config::{ClusterConfig, Join, reachable_address};

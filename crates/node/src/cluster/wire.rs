@@ -7,12 +7,10 @@ use std::time::Duration;
 
 use journal::raft::Progress;
 use machine::Answer;
-use model::RunId;
-use proto::peer::{
-    Canceled, Committed, Held, Refusal, Submitted, committed, committed::Plain, refusal::Code,
-};
-
-use crate::error::Refused;
+use model::{Refused, RunId};
+use proto::peer::committed::Plain;
+use proto::peer::refusal::Code;
+use proto::peer::{Canceled, Committed, Held, Refusal, Submitted, committed};
 
 /// Encodes an answer; `None` for answers that no caller waits for.
 pub(crate) fn committed(answer: &Answer) -> Option<Committed> {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use journal::mem::MemoryJournal;
 use journal::{Index, JournalError, Snapshot};
 use model::ClusterId;
-use proto::session::{Heartbeat, Hello, to_control};
+use proto::session::{Heartbeat, Hello, ToControl, to_control};
 
 use super::*;
 
@@ -82,15 +82,16 @@ fn task(unconfirmed: u32) -> (Task<UnconfirmedJournal>, Harness) {
     let (planner, plans) = mpsc::channel(1);
     let (health, seen) = watch::channel(HealthReport::of(Clock::default().now()));
     let own_inputs = inputs.clone();
-    let channels = Channels { inputs: inbox, own_inputs, publish, planner, health: seen };
+    let local_sessions = mpsc::unbounded_channel().1;
+    let channels =
+        Channels { inputs: inbox, local_sessions, own_inputs, publish, planner, health: seen };
     let create_cluster = ClusterId::from_bytes(&[7; 16]);
     let config =
         Config { create_cluster, lease_ms: LEASE_MS, sole_voter: None, level: machine::LEVEL };
     let follow = journal.follow(0);
     let metrics = Arc::new(Metrics::new());
-    let nothing_to_put_in = Box::new(|messages| messages);
     let journal = Arc::new(journal);
-    let task = Task::new(config, journal, follow, nothing_to_put_in, channels, metrics, None);
+    let task = Task::new(config, journal, follow, channels, metrics, None);
     (task, Harness { inputs, health, _published: published, _plans: plans })
 }
 
@@ -106,7 +107,8 @@ async fn a_heartbeat_is_acknowledged_only_after_a_majority_has_confirmed_the_lea
     let (task, harness) = task(1);
     tokio::spawn(task.run());
     let (messages, mut replies) = mpsc::unbounded_channel();
-    let opened = Input::SessionOpened { session: SESSION, messages };
+    let send = Box::new(move |message| _ = messages.send(message));
+    let opened = Input::SessionOpened { session: SESSION, send };
     assert!(harness.inputs.send(opened).await.is_ok());
     let hello = Hello {
         node_id: vec![1; 16],

@@ -13,12 +13,11 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::gauge::ConstGauge;
+use query::{View, node_state};
 use tokio::sync::watch;
 
 use super::work::StateLabel;
 use crate::clock::since_boot;
-use crate::query::node_state;
-use crate::view::View;
 
 /// Number of request shapes that are searched for the oldest waiting run.
 const SHAPES_MAX: usize = 1000;

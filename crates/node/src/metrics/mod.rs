@@ -14,16 +14,14 @@ use std::fmt;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, PoisonError};
 
+pub(crate) use gauges::Gauges;
+use histogram::SIZES;
+pub use histogram::{Histogram, SECONDS};
 use prometheus_client::encoding::text;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
-
-pub(crate) use gauges::Gauges;
-pub use histogram::{Histogram, SECONDS};
 pub use registrar::Registrar;
 pub(crate) use work::Work;
-
-use histogram::SIZES;
 
 /// All metrics of a node.
 #[derive(Debug)]
@@ -33,7 +31,7 @@ pub struct Metrics {
     pub(crate) leases: Leases,
     pub(crate) placement: Placement,
     pub(crate) work: Work,
-    pub(crate) keeping: Storage,
+    pub(crate) storage: Storage,
     /// Metrics of trace export.
     pub traces: Traces,
 }
@@ -96,10 +94,10 @@ impl Metrics {
         let leases = Leases::new(registrar);
         let placement = Placement::new(registrar);
         let work = Work::new(registrar);
-        let keeping = Storage::new(registrar);
+        let storage = Storage::new(registrar);
         let traces = Traces::new(registrar);
         let registry = Mutex::new(registry);
-        Metrics { registry, journal, leases, placement, work, keeping, traces }
+        Metrics { registry, journal, leases, placement, work, storage, traces }
     }
 
     /// Registers additional metrics with the prefix `windlass_`.

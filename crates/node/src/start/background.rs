@@ -8,13 +8,13 @@ use std::panic::AssertUnwindSafe;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
-use super::parts::{BackgroundTasks, Parts};
-use crate::control;
+use super::parts::BackgroundTasks;
 use crate::error::StartError;
-use crate::history_writer;
 use crate::info::StopReason;
+use crate::parts::Parts;
 use crate::publish::{Failed, Publish, Publisher};
 use crate::stopping::stop;
+use crate::{control, history_writer};
 
 /// Starts the threads. Returns the one that ends last.
 pub(super) fn spawn_threads(

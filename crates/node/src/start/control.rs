@@ -2,46 +2,42 @@
 
 use std::net::TcpListener;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use journal::{Journal, Leadership};
 use model::NodeId;
 use peer::renew;
 use proto::peer::{Keys, request, response};
-use tokio::sync::{Semaphore, mpsc, watch};
+use query::View;
+use tokio::sync::{mpsc, watch};
 
 use super::background::spawn_threads;
 #[cfg(feature = "noop-workers")]
 use super::noop_workers;
-use super::parts::{Parts, build_parts, open_journal};
+use super::parts::{build_parts, open_journal};
 use super::shutdown::{spawn_removal_watch, spawn_shutdown};
 use super::worker_part::{self, Links, WorkerPart, wait_registered};
 use crate::clock::Clock;
 use crate::cluster::identity::NodeIdentity;
 use crate::cluster::leader::{LeaderLocation, ask_node};
+use crate::cluster::peers::announce::Announcement;
+use crate::cluster::peers::member_watcher::MemberWatcher;
+use crate::cluster::peers::voters::VoterManager;
+use crate::cluster::recovery;
+use crate::cluster::session::ControlEndpoints;
 use crate::data_dir::DataDir;
 use crate::error::StartError;
 use crate::handle::Handle;
 use crate::info::{Config, Info, StopReason};
 use crate::metrics::{Gauges, Metrics};
-use crate::peers::announce::Announcement;
-use crate::peers::member_watcher::MemberWatcher;
-use crate::peers::service::PeerService;
-use crate::peers::voters::VoterManager;
-use crate::recovery;
+use crate::parts::Parts;
 use crate::secrets::Secrets;
-use crate::session::ControlEndpoints;
-use crate::shared::Shared;
 use crate::stopping::stop;
-use crate::traces;
-use crate::upkeep;
-use crate::view::View;
 use crate::worker::AssignmentSource;
+use crate::{traces, upkeep};
 
-/// Concurrent reads of history.
-const READERS_MAX: usize = 8;
 /// How long a node with other voters waits for a leader before it starts without one.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a new control node tries to get the cluster's keys.
@@ -51,6 +47,7 @@ const KEYS_RETRY_INTERVAL: Duration = Duration::from_millis(300);
 /// A running control node.
 pub(super) struct Control {
     pub(super) handle: Handle,
+    pub(super) parts: Arc<Parts>,
     pub(super) traced: Option<mpsc::Receiver<traces::Record>>,
     publisher: std::thread::JoinHandle<()>,
     /// Stops the node if it is removed from the cluster.
@@ -60,10 +57,10 @@ pub(super) struct Control {
 impl Control {
     pub(super) async fn close(self) {
         self.removal_watch.abort();
-        let shared = &self.handle.shared;
-        shared.set_api_handler(None);
-        shared.peer_listener.close().await;
-        shared.journal.shutdown().await;
+        let parts = &self.parts;
+        parts.peers.set_api_handler(None);
+        parts.peers.peer_listener.close().await;
+        parts.journal.shutdown().await;
         let publisher = self.publisher;
         // The publisher ends with the control part, which ends with the journal.
         let _ = tokio::task::spawn_blocking(move || publisher.join()).await;
@@ -83,25 +80,16 @@ pub(super) async fn start(
     let (parts, background, traced) =
         build_parts(&config, &data_dir.path, this_node.clone(), journal, metrics, clock)?;
     let publisher = spawn_threads(background, &parts)?;
-    let service = Arc::new(PeerService::new(
-        &parts.journal,
-        &parts.sessions,
-        &parts.copies,
-        &parts.clock,
-        &parts.disk,
-    ));
-    parts.peer_listener.serve(service.clone());
+    parts.peers.peer_listener.serve(parts.peers.clone());
     let removal_watch = spawn_removal_watch(&this_node, parts.stopped.clone());
     let view = join_group(&config, data_dir, &parts, socket).await?;
 
     parts.metrics.work.start_counting();
     let cluster = view.state.cluster().map_or(this_node.cluster(), |cluster| cluster.id);
     let info = Info { cluster, ..Info::new(&config, &data_dir.path, &this_node) };
-    let running = Arc::new(AtomicU64::new(0));
-    let (down, down_rx) = watch::channel(false);
+    let down_rx = parts.down.subscribe();
     let (closed, closed_rx) = watch::channel(false);
-    let handle = handle(&config, &parts, &info, running.clone(), down);
-    let _ = service.handle.set(handle.clone());
+    let handle = Handle::start(parts.clone(), info.clone());
     let life = data_dir.next_life()?;
     #[cfg(feature = "noop-workers")]
     noop_workers::start(
@@ -109,24 +97,24 @@ pub(super) async fn start(
         info.node,
         &info.version,
         life,
-        &parts.sessions,
-        &parts.outputs.remote,
+        &parts.peers.sessions,
+        &parts.stores.outputs.remote,
     );
     let worker_part = this_node.roles.worker.then(|| {
         let links = Links {
-            endpoints: ControlEndpoints::Local(parts.sessions.clone()),
-            assignments: AssignmentSource::Local(handle.clone()),
-            output: parts.outputs.local.store.clone(),
-            live: parts.live.clone(),
-            running: running.clone(),
+            endpoints: ControlEndpoints::Local(parts.peers.sessions.clone()),
+            assignments: AssignmentSource::Local { state: handle.state().clone(), node: info.node },
+            output: parts.stores.outputs.local.store.clone(),
+            live: parts.stores.outputs.local.live.clone(),
+            running: parts.running.clone(),
             down: closed_rx,
             stopped: parts.stopped.clone(),
         };
         worker_part::start(&config, data_dir, &info, life, links)
     });
     spawn_shutdown(down_rx, Some((parts.inputs.clone(), parts.journal.clone())), closed);
-    spawn_upkeep(&config, &parts, &handle, info.node);
-    spawn_cluster(&config, data_dir, &parts, &handle, this_node.clone());
+    spawn_upkeep(&config, &parts, info.node);
+    spawn_cluster(&config, data_dir, &parts, this_node.clone());
     let (last_contact_ms, supervisor_pid) = match worker_part {
         Some(WorkerPart { last_contact_ms, supervisor_pid, registered, .. }) => {
             wait_registered(registered, parts.stopped.subscribe()).await?;
@@ -134,8 +122,8 @@ pub(super) async fn start(
         }
         None => (Arc::default(), watch::channel(0).1),
     };
-    register_gauges(&parts, &info, running, last_contact_ms, supervisor_pid.clone());
-    Ok((Control { handle, traced, publisher, removal_watch }, supervisor_pid))
+    register_gauges(&parts, &info, last_contact_ms, supervisor_pid.clone());
+    Ok((Control { handle, parts, traced, publisher, removal_watch }, supervisor_pid))
 }
 
 /// Opens the listener, announces the node, and waits until it has applied everything that is
@@ -181,14 +169,13 @@ async fn open_listener(
     socket: Option<TcpListener>,
 ) -> Result<(), StartError> {
     let Some(socket) = socket else { return Ok(()) };
-    let opened = parts.peer_listener.open(Some(socket)).await;
+    let opened = parts.peers.peer_listener.open(Some(socket)).await;
     opened.map_err(|source| StartError::Peer { address: config.cluster_config.peer, source })
 }
 
 fn register_gauges(
     parts: &Parts,
     info: &Info,
-    running: Arc<AtomicU64>,
     last_contact_ms: Arc<AtomicU64>,
     supervisor_pid: watch::Receiver<u32>,
 ) {
@@ -196,65 +183,26 @@ fn register_gauges(
         version: info.version.clone(),
         node: info.node,
         views: parts.views.clone(),
-        running,
+        running: parts.running.clone(),
         heard: last_contact_ms,
         oldest_heartbeat_ms: parts.metrics.leases.oldest_ms.clone(),
         journal: parts.journal.clone(),
-        history: parts.history.clone(),
-        write_error: parts.history_writer.write_error(),
+        history: parts.stores.history.unlimited(),
+        write_error: parts.stores.history_writer.write_error(),
         supervisor_pid,
     });
 }
 
-pub(super) fn handle(
-    config: &Config,
-    parts: &Parts,
-    info: &Info,
-    running: Arc<AtomicU64>,
-    down: watch::Sender<bool>,
-) -> Handle {
-    let shared = Shared {
-        info: info.clone(),
-        this_node: parts.this_node.clone(),
-        leader: parts.leader.clone(),
-        health: parts.health.clone(),
-        peer_listener: parts.peer_listener.clone(),
-        response: Default::default(),
-        certificate_life: config.cluster_config.certificate_life,
-        journal: parts.journal.clone(),
-        requests: parts.inputs.clone(),
-        views: parts.views.clone(),
-        history: parts.history.clone(),
-        blobs: parts.blobs.clone(),
-        lists: parts.copies.lists.clone(),
-        history_writer: parts.history_writer.clone(),
-        outputs: parts.outputs.clone(),
-        disk: parts.disk.clone(),
-        readers: Arc::new(Semaphore::new(READERS_MAX)),
-        watchers: parts.watchers.clone(),
-        metrics: parts.metrics.clone(),
-        events: parts.events.clone(),
-        token_uses: Default::default(),
-        traces: parts.traces.clone(),
-        secrets: parts.secrets.clone(),
-        api_handler: Mutex::default(),
-        running,
-        down,
-        stopped: parts.stopped.subscribe(),
-    };
-    Handle { shared: Arc::new(shared), from: None, span: None, is_stale: false }
-}
-
-pub(super) fn spawn_upkeep(config: &Config, parts: &Parts, handle: &Handle, node: NodeId) {
+pub(super) fn spawn_upkeep(config: &Config, parts: &Parts, node: NodeId) {
     let upkeep = upkeep::Task {
-        keeping: config.keeping.clone(),
+        storage: config.storage.clone(),
         node,
-        disk: handle.shared.disk.clone(),
+        disk: parts.stores.disk.clone(),
         journal: parts.journal.clone(),
-        output: parts.outputs.local.store.clone(),
-        tails: parts.outputs.tails.clone(),
+        output: parts.stores.outputs.local.store.clone(),
+        tails: parts.stores.outputs.tails.clone(),
         views: parts.views.clone(),
-        history: parts.history.clone(),
+        history: parts.stores.history.unlimited(),
         control: parts.inputs.clone(),
         metrics: parts.metrics.clone(),
     };
@@ -267,24 +215,18 @@ pub(super) fn spawn_upkeep(config: &Config, parts: &Parts, handle: &Handle, node
 }
 
 /// Starts the tasks for this node's part in the cluster. Each ends with the views or the journal.
-fn spawn_cluster(
-    config: &Config,
-    data_dir: &DataDir,
-    parts: &Parts,
-    handle: &Handle,
-    this_node: Arc<NodeIdentity>,
-) {
+fn spawn_cluster(config: &Config, data_dir: &DataDir, parts: &Parts, this_node: Arc<NodeIdentity>) {
     let follower = MemberWatcher {
         this_node: this_node.clone(),
-        peer_listener: parts.peer_listener.clone(),
+        peer_listener: parts.peers.peer_listener.clone(),
         data_dir: data_dir.path.clone(),
         views: parts.views.clone(),
         has_others: this_node.identity.joined,
     };
     tokio::spawn(follower.run());
-    tokio::spawn(parts.copies.lists.clone().follow(parts.views.clone()));
+    tokio::spawn(parts.stores.lists.clone().follow(parts.views.clone()));
     let announcement = announcement(config, parts);
-    tokio::spawn(announcement.run(handle.clone(), parts.views.clone()));
+    tokio::spawn(announcement.run(parts.peers.committer.clone(), parts.views.clone()));
     let voters = VoterManager {
         node: this_node.node(),
         journal: parts.journal.clone(),
@@ -312,7 +254,7 @@ fn announcement(config: &Config, parts: &Parts) -> Announcement {
         name: config.name.clone(),
         roles: parts.this_node.roles,
         journal_life: Some(parts.journal.member().life),
-        address: parts.peer_listener.address(),
+        address: parts.peers.peer_listener.address(),
         api_address: config.api_address.clone(),
     }
 }

@@ -18,17 +18,15 @@ use std::sync::Arc;
 
 use peer::Authority;
 use tokio::sync::{mpsc, watch};
+pub use worker::WorkerHandle;
 
 use crate::cluster::identity::NodeIdentity;
-use crate::cluster::peer_listener;
+use crate::cluster::{peer_listener, recovery};
 use crate::data_dir::DataDir;
 use crate::error::StartError;
 use crate::handle::Handle;
 use crate::info::{Config, Info, StopReason};
-use crate::memory;
-use crate::recovery;
-use crate::traces;
-pub use worker::WorkerHandle;
+use crate::{memory, traces};
 
 /// A running node. Stop it with [`Node::close`].
 pub struct Node {
@@ -116,7 +114,7 @@ impl Node {
     /// The address at which peers reach this node; empty while it does not listen.
     pub fn peer_address(&self) -> String {
         match &self.part {
-            Inner::Control(control) => control.handle.peer_address(),
+            Inner::Control(control) => control.parts.peers.peer_listener.address().borrow().clone(),
             Inner::Worker(_) => String::new(),
         }
     }
@@ -124,7 +122,7 @@ impl Node {
     /// The cluster's authority, to certify the API listener with; `None` on worker-only nodes.
     pub fn authority(&self) -> Option<Arc<Authority>> {
         match &self.part {
-            Inner::Control(control) => control.handle.authority(),
+            Inner::Control(control) => control.parts.this_node.authority.clone(),
             Inner::Worker(_) => None,
         }
     }

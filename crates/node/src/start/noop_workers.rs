@@ -6,19 +6,17 @@
 use std::sync::Arc;
 
 use model::{Counted, NodeId, Resources};
+use output::RemoteOutput;
 use reactor::worker::Config;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 use uuid::Uuid;
 
+use crate::cluster::session::{ControlEndpoints, SessionClient, SessionServer};
 use crate::executor::NoopConnector;
 use crate::info::NoopWorkers;
-use crate::output::RemoteOutput;
-use crate::session::{ControlEndpoints, SessionClient, SessionServer};
 use crate::worker::{Signals, Task};
 
-/// Messages from the control part that may queue up for such a worker.
-const MESSAGES_MAX: usize = 1024;
 /// Memory that each worker reports.
 const MEMORY_BYTES: u64 = 1 << 50;
 
@@ -48,11 +46,9 @@ pub(super) fn start(
             version: version.to_owned(),
             life,
         };
-        let (out, session_events) = mpsc::channel(MESSAGES_MAX);
-        let endpoints = ControlEndpoints::Local(sessions.clone());
-        tokio::spawn(SessionClient { node, endpoints, out }.run());
+        let (session, _) = SessionClient::start(node, ControlEndpoints::Local(sessions.clone()));
         let connector = NoopConnector::start(capacity);
-        let task = Task::new(config, connector, session_events, no_signals(), None);
+        let task = Task::new(config, connector, session, no_signals(), None);
         // Tells readers of output not to wait for this node.
         let silent = remote.silent(node);
         tokio::spawn(async move {

@@ -4,69 +4,45 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use blobs::Blobs;
 use history::{History, Settings};
-use journal::{Journal, Subscription, SyncObserver, raft, raft::Raft};
+use journal::raft::Raft;
+use journal::{Journal, Subscription, SyncObserver, raft};
 use model::NodeId;
 use peer::JournalTransport;
+use query::{HistoryReader, View};
 use runner::output::Store;
 use tokio::sync::{mpsc, watch};
 
-use crate::blobs::Blobs;
 use crate::clock::Clock;
+use crate::cluster::commit::Committer;
 use crate::cluster::contacts::Contacts;
+use crate::cluster::copies::{CopyServer, HistoryCopier, ItemLists};
 use crate::cluster::health::{HealthMonitor, HealthReport};
 use crate::cluster::identity::NodeIdentity;
 use crate::cluster::leader::{LeaderClient, LeaderLocation};
 use crate::cluster::peer_listener::PeerListener;
-use crate::control::{self, Input};
-use crate::copies::{CopyServer, HistoryCopier, ItemLists, attach_items};
+use crate::cluster::peers::service::PeerService;
+use crate::cluster::read::StateReader;
+use crate::cluster::session::SessionServer;
+use crate::control;
+use crate::control_input::Input;
 use crate::data_dir::DataDir;
 use crate::disk::{self, Disk};
 use crate::error::StartError;
-use crate::events::Ring;
 use crate::history_writer::{HistoryWriter, WriterThread};
 use crate::info::{Config, StopReason};
-use crate::live::LiveOutput;
 use crate::metrics::Metrics;
-use crate::output;
+use crate::parts::{Parts, Stores};
 use crate::publish::{Publish, Publisher};
 use crate::secrets::Secrets;
-use crate::session::SessionServer;
 use crate::stopping::stop;
 use crate::traces::{self, Traces};
-use crate::view::View;
-use crate::watchers::Watchers;
 
 /// The control part follows the journal closely. Older entries are read only at a start.
 const JOURNAL_CACHE_BYTES: usize = 1 << 20;
 const INPUTS_MAX: usize = 4096;
 const PUBLISH_MAX: usize = 1024;
-
-/// The parts of a control node that the rest is started with.
-pub(super) struct Parts {
-    pub(super) this_node: Arc<NodeIdentity>,
-    pub(super) journal: Arc<Raft>,
-    pub(super) metrics: Arc<Metrics>,
-    pub(super) history: Arc<History>,
-    pub(super) history_writer: HistoryWriter,
-    pub(super) blobs: Arc<Blobs>,
-    pub(super) copies: Arc<CopyServer>,
-    pub(super) secrets: Arc<Secrets>,
-    pub(super) outputs: Arc<output::OutputSources>,
-    pub(super) live: Arc<LiveOutput>,
-    pub(super) watchers: Arc<Watchers>,
-    pub(super) events: Arc<Ring>,
-    pub(super) traces: Option<Arc<Traces>>,
-    pub(super) views: watch::Receiver<Arc<View>>,
-    pub(super) inputs: mpsc::Sender<Input>,
-    pub(super) stopped: watch::Sender<Option<StopReason>>,
-    pub(super) leader: LeaderClient,
-    pub(super) clock: Clock,
-    pub(super) health: watch::Receiver<HealthReport>,
-    pub(super) disk: Arc<Disk>,
-    pub(super) sessions: Arc<SessionServer>,
-    pub(super) peer_listener: Arc<PeerListener>,
-}
 
 /// The background tasks and their input channels.
 pub(super) struct BackgroundTasks {
@@ -84,75 +60,132 @@ pub(super) fn build_parts(
     journal: Arc<Raft>,
     metrics: Arc<Metrics>,
     clock: Clock,
-) -> Result<(Parts, BackgroundTasks, Option<mpsc::Receiver<traces::Record>>), StartError> {
-    let history = Arc::new(open_history(config, data_dir)?);
+) -> Result<(Arc<Parts>, BackgroundTasks, Option<mpsc::Receiver<traces::Record>>), StartError> {
+    let dialer = this_node.dialer.clone();
+    let leader = LeaderClient { node: this_node.node(), journal: journal.clone(), dialer };
+    let (stores, history_thread) = open_stores(config, data_dir, &this_node, &leader, &metrics)?;
     let dropped = &metrics.traces.dropped;
     let (traces, traced) = config.traced.map(|sample| Traces::new(sample, dropped.clone())).unzip();
-    let (history_writer, history_thread) = HistoryWriter::new(history.clone(), metrics.clone());
-    let blobs = open_blobs(data_dir)?;
-    let secrets = Arc::new(Secrets::open(data_dir)?);
     let (views_tx, views) = watch::channel(Arc::new(View::default()));
     let applied_views = views.clone();
     journal.track_applied(move || applied_views.borrow().state.applied());
     let (inputs, inbox) = mpsc::channel(INPUTS_MAX);
-    let (publish, publish_inbox) = mpsc::channel(PUBLISH_MAX);
-    let (plans, plans_inbox) = mpsc::channel(1);
-    let (stopped, _) = watch::channel(None);
-    let leader = LeaderClient {
-        node: this_node.node(),
-        journal: journal.clone(),
-        dialer: this_node.dialer.clone(),
-    };
-    let disk = Arc::new(Disk::new(data_dir.to_owned()));
-    let health = spawn_health_monitor(&this_node, &leader, &clock, &disk);
-    let live = Arc::new(LiveOutput::default());
-    let outputs = outputs(data_dir, &this_node, &leader, live.clone());
-    let tails = output::TailReplicator::new(outputs.tails.clone(), outputs.control_peers.clone());
-    let sessions =
-        SessionServer::new(leader.clone(), inputs.clone(), secrets.clone(), outputs.clone(), tails);
-    let credentials = this_node.credentials.clone();
-    let peer_listener = PeerListener::new(data_dir, config.cluster_config.clone(), credentials);
-    let (dialer, contacts) = (this_node.dialer.clone(), this_node.contacts.clone());
-    let lists = Arc::new(ItemLists::new(blobs.clone(), journal.clone(), dialer, contacts));
-    let copies = CopyServer { lists, history: history.clone(), tails: outputs.tails.clone() };
+    let health = spawn_health_monitor(&this_node, &leader, &clock, &stores.disk);
+    let (sessions, local_sessions) = session_server(&leader, &inputs, &stores);
+    let peers = peer_service(config, data_dir, &this_node, sessions, &stores, &views, &clock);
     let parts = Parts {
+        this_node,
         journal,
-        history,
-        history_writer,
-        blobs,
-        copies: Arc::new(copies),
-        secrets,
-        outputs,
-        live,
+        leader,
+        health: health.clone(),
+        peers: Arc::new(peers),
+        inputs: inputs.clone(),
+        views,
+        stores,
         watchers: Arc::default(),
         events: Arc::default(),
-        traces: traces.map(Arc::new),
-        views,
-        inputs: inputs.clone(),
-        stopped,
-        leader,
-        clock,
-        health: health.clone(),
-        disk,
-        sessions: Arc::new(sessions),
-        peer_listener: Arc::new(peer_listener),
         metrics,
-        this_node,
+        traces: traces.map(Arc::new),
+        token_uses: Default::default(),
+        running: Arc::default(),
+        down: watch::Sender::new(false),
+        stopped: watch::Sender::new(None),
     };
+    let (publish, publish_inbox) = mpsc::channel(PUBLISH_MAX);
+    let (planner, plans) = mpsc::channel(1);
     let publisher = publisher(&parts, publish.downgrade(), views_tx);
-    let background =
-        BackgroundTasks { publisher, inbox: publish_inbox, history_thread, plans: plans_inbox };
-    let channels =
-        control::Channels { inputs: inbox, own_inputs: inputs, publish, planner: plans, health };
-    spawn_control(config, &parts, channels);
-    Ok((parts, background, traced))
+    let background = BackgroundTasks { publisher, inbox: publish_inbox, history_thread, plans };
+    let channels = control::Channels {
+        inputs: inbox,
+        local_sessions,
+        own_inputs: inputs,
+        publish,
+        planner,
+        health,
+    };
+    spawn_control(config, &parts, channels, clock);
+    Ok((Arc::new(parts), background, traced))
+}
+
+fn open_stores(
+    config: &Config,
+    data_dir: &Path,
+    this_node: &Arc<NodeIdentity>,
+    leader: &LeaderClient,
+    metrics: &Arc<Metrics>,
+) -> Result<(Stores, WriterThread), StartError> {
+    let history = Arc::new(open_history(config, data_dir)?);
+    let (history_writer, history_thread) = HistoryWriter::new(history.clone(), metrics.clone());
+    let (dialer, contacts) = (this_node.dialer.clone(), this_node.contacts.clone());
+    let lists = ItemLists::new(open_blobs(data_dir)?, leader.journal.clone(), dialer, contacts);
+    let stores = Stores {
+        disk: Arc::new(Disk::new(data_dir.to_owned())),
+        history: HistoryReader::new(history),
+        history_writer,
+        lists: Arc::new(lists),
+        outputs: outputs(data_dir, this_node, leader),
+        secrets: Arc::new(Secrets::open(data_dir)?),
+    };
+    Ok((stores, history_thread))
+}
+
+/// The server, and what workers in this process send to the control part.
+fn session_server(
+    leader: &LeaderClient,
+    control: &mpsc::Sender<Input>,
+    stores: &Stores,
+) -> (SessionServer, mpsc::UnboundedReceiver<Input>) {
+    let (local_sessions, received) = mpsc::unbounded_channel();
+    let outputs = stores.outputs.clone();
+    let server = SessionServer {
+        leader: leader.clone(),
+        control: control.clone(),
+        local_sessions,
+        secrets: stores.secrets.clone(),
+        lists: stores.lists.clone(),
+        tails: output::TailReplicator::new(outputs.tails.clone(), outputs.control_peers.clone()),
+        outputs,
+        last_session: Default::default(),
+    };
+    (server, received)
+}
+
+fn peer_service(
+    config: &Config,
+    data_dir: &Path,
+    this_node: &Arc<NodeIdentity>,
+    sessions: SessionServer,
+    stores: &Stores,
+    views: &watch::Receiver<Arc<View>>,
+    clock: &Clock,
+) -> PeerService {
+    let (leader, credentials) = (sessions.leader.clone(), this_node.credentials.clone());
+    let peer_listener = PeerListener::new(data_dir, config.cluster_config.clone(), credentials);
+    PeerService {
+        this_node: this_node.clone(),
+        state: StateReader::new(leader.clone(), views.clone()),
+        committer: Committer::new(leader.clone(), sessions.control.clone(), views.clone()),
+        leader,
+        sessions: Arc::new(sessions),
+        copies: CopyServer {
+            lists: stores.lists.clone(),
+            history: stores.history.unlimited(),
+            tails: stores.outputs.tails.clone(),
+        },
+        peer_listener: Arc::new(peer_listener),
+        certificate_life: config.cluster_config.certificate_life,
+        clock: clock.clone(),
+        disk: stores.disk.clone(),
+        is_started: Default::default(),
+        api_handler: Default::default(),
+    }
 }
 
 fn open_history(config: &Config, data_dir: &Path) -> Result<History, StartError> {
     let settings = Settings {
-        retention: config.keeping.retention,
-        namespaces: config.keeping.namespaces.clone(),
-        disk_bytes_max: config.keeping.history_bytes,
+        retention: config.storage.retention,
+        namespaces: config.storage.namespaces.clone(),
+        disk_bytes_max: config.storage.history_bytes,
     };
     Ok(History::open(&data_dir.join("history"), settings)?)
 }
@@ -183,7 +216,7 @@ fn publisher(
     views: watch::Sender<Arc<View>>,
 ) -> Publisher {
     let history_copier = HistoryCopier {
-        history: parts.history.clone(),
+        history: parts.stores.history.unlimited(),
         dialer: parts.this_node.dialer.clone(),
         contacts: parts.this_node.contacts.clone(),
         runtime: tokio::runtime::Handle::current(),
@@ -191,11 +224,11 @@ fn publisher(
     Publisher {
         history_copier,
         publish_sender,
-        history: parts.history.clone(),
-        history_writer: parts.history_writer.clone(),
+        history: parts.stores.history.unlimited(),
+        history_writer: parts.stores.history_writer.clone(),
         views,
         watchers: parts.watchers.clone(),
-        live: parts.live.clone(),
+        live: parts.stores.outputs.local.live.clone(),
         events: parts.events.clone(),
         metrics: parts.metrics.clone(),
         traces: parts.traces.clone(),
@@ -207,14 +240,13 @@ fn outputs(
     data_dir: &Path,
     this_node: &Arc<NodeIdentity>,
     leader: &LeaderClient,
-    live: Arc<LiveOutput>,
 ) -> Arc<output::OutputSources> {
     let store = Arc::new(Store::open(data_dir.join("output")));
     let others = Others { leader: leader.clone(), contacts: this_node.contacts.clone() };
     let peers = output::PeerClient { dialer: this_node.dialer.clone(), contacts: Arc::new(others) };
     Arc::new(output::OutputSources {
         own: this_node.node(),
-        local: output::LocalOutput { store, live },
+        local: output::LocalOutput { store, live: Arc::default() },
         remote: output::RemoteOutput::new(),
         tails: Arc::new(output::Tails::open(data_dir.join("tails"))),
         control_peers: Some(Arc::new(peers)),
@@ -240,7 +272,7 @@ impl output::Contacts for Others {
     }
 }
 
-fn spawn_control(config: &Config, parts: &Parts, channels: control::Channels) {
+fn spawn_control(config: &Config, parts: &Parts, channels: control::Channels, clock: Clock) {
     let this_node = &parts.this_node;
     let reactor_config = reactor::control::Config {
         create_cluster: (!this_node.identity.joined).then(|| this_node.cluster()),
@@ -252,17 +284,15 @@ fn spawn_control(config: &Config, parts: &Parts, channels: control::Channels) {
             .filter(|_| is_alone(&parts.journal)),
         level: machine::LEVEL,
     };
-    let lists = parts.copies.lists.clone();
     let control = control::Task::new(
         reactor_config,
         parts.journal.clone(),
-        follow(&parts.history, &parts.journal),
-        Box::new(move |messages| attach_items(lists.clone(), messages)),
+        follow(&parts.stores.history.unlimited(), &parts.journal),
         channels,
         parts.metrics.clone(),
         parts.traces.clone(),
     );
-    let control = control.with_clock(parts.clock.clone());
+    let control = control.with_clock(clock);
     let stopped = parts.stopped.clone();
     tokio::spawn(async move {
         let reason = match tokio::spawn(control.run()).await {
@@ -313,6 +343,6 @@ pub(super) async fn open_journal(
         sync_observer: SyncObserver::new(move |took| sync.took(took)),
         ..raft::Config::default()
     };
-    let carrier = Arc::new(JournalTransport::new(this_node.dialer.clone()));
-    Ok(Arc::new(Raft::open_among(config, carrier).await?))
+    let transport = Arc::new(JournalTransport::new(this_node.dialer.clone()));
+    Ok(Arc::new(Raft::open_among(config, transport).await?))
 }

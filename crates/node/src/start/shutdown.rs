@@ -7,7 +7,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
 use crate::cluster::identity::NodeIdentity;
-use crate::control::Input;
+use crate::control_input::Input;
 use crate::info::StopReason;
 use crate::stopping::stop;
 

@@ -6,7 +6,6 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use journal::raft::{Raft, Transport};
@@ -16,11 +15,12 @@ use peer::simulated::Network;
 use peer::{
     Authority, Credentials, Dialer, Identity as Certificate, JournalTransport, NodeKey, Trust,
 };
+use query::View;
 use tokio::sync::watch;
 
 use super::background::{history_failed, publishing_failed};
-use super::control::{handle, spawn_upkeep, wait_caught_up};
-use super::parts::{BackgroundTasks, Parts, build_parts};
+use super::control::{spawn_upkeep, wait_caught_up};
+use super::parts::{BackgroundTasks, build_parts};
 use crate::clock::Clock;
 use crate::cluster::ClusterConfig;
 use crate::cluster::contacts::Contacts;
@@ -31,9 +31,8 @@ use crate::error::StartError;
 use crate::handle::Handle;
 use crate::info::{Config, Info, StopReason, StorageConfig};
 use crate::metrics::Metrics;
-use crate::peers::service::PeerService;
+use crate::parts::Parts;
 use crate::stopping::stop;
-use crate::view::View;
 
 /// Validity of certificates, which are not checked here.
 const LIFE: Duration = Duration::from_secs(86_400);
@@ -67,8 +66,7 @@ pub struct Prepared {
 
 /// A running node. It ends with its runtime.
 pub struct Running {
-    parts: Parts,
-    serve: Arc<PeerService>,
+    parts: Arc<Parts>,
     config: Config,
     setup: Setup,
 }
@@ -113,21 +111,14 @@ impl Prepared {
         let (parts, background, _) =
             build_parts(&config, &setup.data_dir, this_node, journal, metrics, clock)?;
         spawn_tasks(background, &parts);
-        let serve = Arc::new(PeerService::new(
-            &parts.journal,
-            &parts.sessions,
-            &parts.copies,
-            &parts.clock,
-            &parts.disk,
-        ));
-        Ok(Running { parts, serve, config, setup })
+        Ok(Running { parts, config, setup })
     }
 }
 
 impl Running {
     /// The service that answers peers. It is available from the start.
     pub fn service(&self) -> Arc<dyn peer::Service> {
-        self.serve.clone()
+        self.parts.peers.clone()
     }
 
     /// The published views.
@@ -158,11 +149,8 @@ impl Running {
             tasks_max: None,
             roles: parts.this_node.roles,
         };
-        let (down, _) = watch::channel(false);
-        let handle = handle(config, parts, &info, Arc::new(AtomicU64::new(0)), down);
-        let _ = self.serve.handle.set(handle.clone());
-        spawn_upkeep(config, parts, &handle, self.setup.node);
-        Ok(handle)
+        spawn_upkeep(config, parts, self.setup.node);
+        Ok(Handle::start(parts.clone(), info))
     }
 }
 
@@ -176,7 +164,7 @@ fn config(setup: &Setup) -> Config {
         counted: Counted::default(),
         exe: PathBuf::new(),
         version: String::new(),
-        keeping: StorageConfig { checkpoint_bytes, ..StorageConfig::default() },
+        storage: StorageConfig { checkpoint_bytes, ..StorageConfig::default() },
         #[cfg(feature = "noop-workers")]
         noop: Default::default(),
         cluster_config: ClusterConfig {

@@ -7,7 +7,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use model::Cause;
+use model::{Cause, Refused};
+use output::{LiveOutput, LocalOutput};
 use peer::renew;
 use proto::peer::{Contacts as Asked, request, response};
 use proto::record;
@@ -17,17 +18,15 @@ use tonic::body::Body;
 
 use super::shutdown::{spawn_removal_watch, spawn_shutdown};
 use super::worker_part::{self, Links, WorkerPart, wait_registered};
-use crate::api_proxy::ApiProxy;
+use crate::cluster::api_proxy::ApiProxy;
+use crate::cluster::commit::check_lengths;
 use crate::cluster::identity::NodeIdentity;
 use crate::cluster::leader::{ask_node, ask_placed_attempts};
+use crate::cluster::recovery;
+use crate::cluster::session::ControlEndpoints;
 use crate::data_dir::DataDir;
-use crate::error::{Refused, StartError};
+use crate::error::StartError;
 use crate::info::{Config, Info, StopReason};
-use crate::live::LiveOutput;
-use crate::output::LocalOutput;
-use crate::recovery;
-use crate::session::ControlEndpoints;
-use crate::tokens::check_lengths;
 use crate::upkeep::sweep_output;
 use crate::worker::AssignmentSource;
 
@@ -159,7 +158,7 @@ pub(super) async fn start(
         session_client,
         tokio::spawn(renewer.run()),
         tokio::spawn(refresh_contacts(this_node.clone(), config.name.clone())),
-        tokio::spawn(sweep(output, this_node.clone(), config.keeping.output_bytes)),
+        tokio::spawn(sweep(output, this_node.clone(), config.storage.output_bytes)),
     ];
     let handle = WorkerHandle {
         info: Arc::new(info),

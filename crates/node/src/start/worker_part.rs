@@ -4,23 +4,21 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use output::LiveOutput;
 use runner::output::Store;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
+use crate::cluster::session::{ControlEndpoints, SessionClient};
 use crate::data_dir::DataDir;
 use crate::error::StartError;
 use crate::executor::SupervisorConnector;
 use crate::host_change::HostChangeGuard;
 use crate::info::{Config, Info, StopReason};
-use crate::live::LiveOutput;
-use crate::session::{ControlEndpoints, SessionClient};
 use crate::worker::{self, AssignmentSource, LocalTasks, Signals};
 
 /// How long a start waits for the supervisor before it continues in the background.
 const SUPERVISOR_TIMEOUT: Duration = Duration::from_secs(10);
-/// Messages from the control part that may wait for the worker part.
-const MESSAGES_MAX: usize = 1024;
 
 /// How the worker part is connected to the rest of its node and to the cluster.
 pub(super) struct Links {
@@ -56,8 +54,7 @@ pub(super) fn start(
     links: Links,
 ) -> WorkerPart {
     let Links { endpoints, assignments, output, live, running, down, stopped } = links;
-    let (out, session_events) = mpsc::channel(MESSAGES_MAX);
-    let session = tokio::spawn(SessionClient { node: info.node, endpoints, out }.run());
+    let (worker_session, session) = SessionClient::start(info.node, endpoints);
     let reactor_config = reactor::worker::Config {
         life,
         node: info.node,
@@ -86,7 +83,7 @@ pub(super) fn start(
         last_contact_ms: last_contact_ms.clone(),
     };
     let signals = Signals { running, registered: registered_tx, down };
-    let task = worker::Task::new(reactor_config, connector, session_events, signals, Some(local));
+    let task = worker::Task::new(reactor_config, connector, worker_session, signals, Some(local));
     worker::spawn(task, stopped);
     WorkerPart { last_contact_ms, supervisor_pid, registered, session }
 }

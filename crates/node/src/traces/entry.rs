@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use machine::{AttemptEnded, Event, Run, State};
 use model::{JobSpec, RunId, TaskPosition};
+use query::facts::{overall_state, run_outcome};
 
 use super::record::{Commit, EndedAttempt, Placed, PlacedPart, Record, RunEnded};
 use super::sender::Traces;
-use crate::facts::{overall_state, run_outcome};
 
 /// Only the first elements of a task get spans of their own, so that large arrays cost no more.
 pub const ELEMENTS_MAX: u32 = 100;

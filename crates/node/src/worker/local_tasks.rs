@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use model::{Attempt, Ending, NotStarted, Outcome, SupervisorId};
+use output::LiveOutput;
 use proto::job::AttemptEnd;
 use proto::supervisor::{FromSupervisor, ToSupervisor, from_supervisor, to_supervisor};
 use runner::output::Store;
@@ -18,7 +19,6 @@ use super::assignments::AssignmentSource;
 use crate::clock::since_boot;
 use crate::executor::Connection;
 use crate::host_change::HostChangeGuard;
-use crate::live::LiveOutput;
 
 /// What is known of the tasks on this machine.
 pub(crate) struct LocalTasks {

@@ -11,19 +11,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use proto::session::ToControl;
+pub(crate) use assignments::AssignmentSource;
+pub(crate) use local_tasks::LocalTasks;
 use proto::supervisor::{FromSupervisor, ToSupervisor, from_supervisor, to_supervisor};
 use reactor::worker::{Config, Effect, Event, Worker};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
-pub(crate) use assignments::{AssignmentSource, assigned, assigned_before};
-pub(crate) use local_tasks::LocalTasks;
-
 use crate::clock::Clock;
+use crate::cluster::session::WorkerSession;
 use crate::executor::{Connection, Connector};
 use crate::info::StopReason;
-use crate::session::SessionEvent;
 
 /// How long shutdown waits for a supervisor. One that cleans up after another takes a while.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -34,10 +32,7 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) struct Task<C> {
     worker: Worker,
     connector: C,
-    /// Events of the session with the control part.
-    session_events: mpsc::Receiver<SessionEvent>,
-    /// The sending half of the open session.
-    to_control: Option<mpsc::UnboundedSender<ToControl>>,
+    session: WorkerSession,
     signals: Signals,
     /// `None` for an executor that runs nothing on this machine.
     local: Option<LocalTasks>,
@@ -82,19 +77,17 @@ enum ConnectionEnd {
 }
 
 impl<C: Connector> Task<C> {
-    /// A worker part that receives its session's messages through `session_events`.
     pub(crate) fn new(
         config: Config,
         connector: C,
-        session_events: mpsc::Receiver<SessionEvent>,
+        session: WorkerSession,
         signals: Signals,
         local: Option<LocalTasks>,
     ) -> Task<C> {
         Task {
             worker: Worker::new(config),
             connector,
-            session_events,
-            to_control: None,
+            session,
             signals,
             local,
             clock: Clock::default(),
@@ -130,28 +123,13 @@ impl<C: Connector> Task<C> {
     async fn connect(&mut self) -> Result<Option<Connection>, String> {
         let mut down = self.signals.down.clone();
         loop {
-            let session_event = tokio::select! {
+            let event = tokio::select! {
                 connection = self.connector.connect() => return connection.map(Some),
-                session_event = self.session_events.recv() => session_event,
+                event = self.session.next() => event,
                 () = shutdown_timed_out(&mut down) => return Err(self.connector.unreachable()),
             };
-            let Some(session_event) = session_event else { return Ok(None) };
-            let event = self.on_session_event(session_event);
+            let Some(event) = event else { return Ok(None) };
             self.step(event, &mut Vec::new());
-        }
-    }
-
-    fn on_session_event(&mut self, session_event: SessionEvent) -> Event {
-        match session_event {
-            SessionEvent::Opened(to_control) => {
-                self.to_control = Some(to_control);
-                Event::SessionOpened
-            }
-            SessionEvent::Message(message) => Event::FromControl(*message),
-            SessionEvent::Closed => {
-                self.to_control = None;
-                Event::SessionClosed
-            }
         }
     }
 
@@ -195,8 +173,8 @@ impl<C: Connector> Task<C> {
                         Err(_) => return ConnectionEnd::Lost,
                     }
                 }
-                session_event = self.session_events.recv() => match session_event {
-                    Some(session_event) => self.on_session_event(session_event),
+                event = self.session.next() => match event {
+                    Some(event) => event,
                     None => return ConnectionEnd::NodeStops,
                 },
                 Ok(()) = down.changed() => {
@@ -255,12 +233,7 @@ impl<C: Connector> Task<C> {
     fn step(&mut self, event: Event, out: &mut Vec<ToSupervisor>) {
         for effect in self.worker.handle(self.clock.now(), event) {
             match effect {
-                Effect::ToControl(message) => {
-                    // A closed session is reported as an event.
-                    if let Some(to_control) = &self.to_control {
-                        let _ = to_control.send(message);
-                    }
-                }
+                Effect::ToControl(message) => self.session.send(message),
                 Effect::ToSupervisor(mut message) => {
                     move_secrets_to_env(&mut message);
                     if let Some(local) = &self.local {
@@ -269,9 +242,7 @@ impl<C: Connector> Task<C> {
                     out.push(*message);
                 }
                 Effect::Timer(at_ms) => self.timer = Some(self.clock.at(at_ms)),
-                // The session client opens another session, with another control node if there is
-                // one.
-                Effect::LeaveSession => self.to_control = None,
+                Effect::LeaveSession => self.session.leave(),
             }
         }
         let registered = self.worker.is_registered();

@@ -5,9 +5,21 @@ use model::{
     ArraySpec, Counted, Items, ItemsKind, JobSpec, Keep, MaxFailed, NodeSelection, OnLost,
     Placement, ProcessOptions, Retention, Retries, Runner, Secret, TaskSpec, Warn,
 };
+use prost::Message;
+use prost::bytes::Bytes;
 
 use super::{InvalidField, required, resources};
 use crate::job;
+
+/// A job as it is stored in the journal and in history.
+pub fn encode_job(spec: &JobSpec) -> Bytes {
+    job::Job::from(spec).encode_to_vec().into()
+}
+
+/// The reverse of [`encode_job`].
+pub fn decode_job(bytes: &[u8]) -> Result<JobSpec, InvalidField> {
+    job::Job::decode(bytes).map_err(|_| InvalidField("job"))?.try_into()
+}
 
 impl From<&JobSpec> for job::Job {
     fn from(spec: &JobSpec) -> Self {

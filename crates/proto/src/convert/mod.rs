@@ -7,6 +7,7 @@ pub(crate) mod resources;
 
 use std::ops::RangeInclusive;
 
+pub use jobs::{decode_job, encode_job};
 use model::{Cause, Element, Ending, NotStarted, Outcome, OutputRef, RangeSet, RunId, StopCause};
 
 use crate::{job, record};

@@ -34,7 +34,7 @@ fn submit(state: &mut State, elements: u32, change: impl FnOnce(&mut TaskSpec)) 
     let mut task = TaskSpec::new(vec!["true".into()]);
     task.array = Some(model::ArraySpec { first: 1, last: elements, step: 1, parallel_max: 0 });
     change(&mut task);
-    let job = Some((&JobSpec { tasks: vec![task], ..JobSpec::default() }).into());
+    let job = proto::encode_job(&JobSpec { tasks: vec![task], ..JobSpec::default() });
     apply(state, NOW_MS, Kind::SubmitJob(record::SubmitJob { job, ..Default::default() }));
 }
 

@@ -71,7 +71,7 @@ pub(crate) fn submit(state: &mut State, time_ms: u64, of: &Task) -> RunId {
     task.resources = of.wants();
     task.priority = of.priority;
     task.placement = of.placement;
-    let job = Some((&JobSpec { tasks: vec![task], ..JobSpec::default() }).into());
+    let job = proto::encode_job(&JobSpec { tasks: vec![task], ..JobSpec::default() });
     apply(state, time_ms, Kind::SubmitJob(record::SubmitJob { job, ..Default::default() }));
     state.last_run()
 }

@@ -101,7 +101,7 @@ impl World {
         let mut task = TaskSpec::new(vec!["true".into()]);
         task.array = Some(ArraySpec { first: 0, last: elements - 1, step: 1, parallel_max: 0 });
         task.placement = placement;
-        let job = Some((&JobSpec { tasks: vec![task], ..JobSpec::default() }).into());
+        let job = proto::encode_job(&JobSpec { tasks: vec![task], ..JobSpec::default() });
         let command = Kind::SubmitJob(record::SubmitJob { job, ..Default::default() });
         let before = self.state().last_run();
         self.control(control::Event::Request { id: 1, command });

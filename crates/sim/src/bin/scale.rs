@@ -190,7 +190,7 @@ impl Leader {
         let mut task = TaskSpec::new(vec!["noop".into()]);
         task.array = Some(ArraySpec { first: 1, last: elements, step: 1, parallel_max: 0 });
         let spec = JobSpec { tasks: vec![task], ..JobSpec::default() };
-        let submit = SubmitJob { job: Some((&spec).into()), ..SubmitJob::default() };
+        let submit = SubmitJob { job: proto::encode_job(&spec), ..SubmitJob::default() };
         self.handle(Event::Request { id: 1, command: Kind::SubmitJob(submit) });
         while self.ended < elements {
             let before = self.ended;

@@ -44,7 +44,7 @@ impl ClientRequest {
             ClientRequest::Submit { key, payload, job, rerun } => {
                 let job = JobSpec { actor: request_id.clone(), ..job.clone() };
                 Kind::SubmitJob(record::SubmitJob {
-                    job: Some((&job).into()),
+                    job: proto::encode_job(&job),
                     idempotency_key: key.clone(),
                     payload_hash: payload.to_be_bytes().to_vec(),
                     rerun: rerun.clone(),
@@ -86,7 +86,7 @@ impl ClientRequest {
 /// The id of the request behind a command. `None` if the control part made it itself.
 pub(super) fn request_id(command: &Kind) -> Option<RequestId> {
     let actor = match command {
-        Kind::SubmitJob(submit) => &submit.job.as_ref()?.actor,
+        Kind::SubmitJob(submit) => &proto::decode_job(&submit.job).ok()?.actor,
         Kind::Cancel(cancel) => &cancel.because.as_ref()?.actor,
         Kind::DrainNode(drain) => &drain.because.as_ref()?.actor,
         Kind::ResumeNode(resume) => &resume.because.as_ref()?.actor,

@@ -46,12 +46,12 @@ async fn answer(handle: &Handle, request: Request) -> Result<Reply, Refused> {
     Ok(match request {
         Request::Submit { name } => {
             let key = if Request::has_key(name) { job_name(name) } else { String::new() };
-            let submitted = handle.submit(job(name), &key).await?;
+            let submitted = handle.submissions().submit(job(name), &key).await?;
             Reply::Submitted { run: submitted.run.0, repeated: submitted.already_existed }
         }
         Request::Cancel { run } => {
             let because = Cause::new("user:ann", "");
-            match handle.cancel(&run.to_string(), because).await {
+            match handle.run_control().cancel(&run.to_string(), because).await {
                 Ok(canceled) if canceled.ended > 0 => Reply::Canceled,
                 Ok(_) => Reply::HadEnded,
                 Err(Refused::NotFound(_)) => Reply::NotThere,
@@ -64,7 +64,7 @@ async fn answer(handle: &Handle, request: Request) -> Result<Reply, Refused> {
 }
 
 async fn look(handle: &Handle, id: &str) -> Result<Reply, Refused> {
-    let detail = match handle.run(id, &[], 0).await {
+    let detail = match handle.runs().get(id, &[], 0).await {
         Ok(detail) => detail,
         Err(Refused::NotFound(_)) => return Ok(Reply::NotThere),
         Err(refused) => return Err(refused),

@@ -191,7 +191,7 @@ impl Args {
             counted: self.counted(),
             exe,
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            keeping: self.storage_config(),
+            storage: self.storage_config(),
             cluster_config,
             api_address: String::new(),
             #[cfg(feature = "noop-workers")]

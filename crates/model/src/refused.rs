@@ -1,0 +1,88 @@
+//! Why a node refused a request. Every layer that answers requests uses the same reasons, which the
+//! API maps to its status codes.
+
+use std::time::Duration;
+
+use crate::ids::RunId;
+use crate::job::Fault;
+use crate::selector::InvalidSelector;
+
+/// Why a request was refused. The request had no effect unless the variant says otherwise.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Refused {
+    /// The job specification is invalid.
+    #[error("the job is not valid: {}", list(.0))]
+    InvalidJob(Vec<Fault>),
+    /// The id is malformed.
+    #[error(transparent)]
+    InvalidSelector(#[from] InvalidSelector),
+    /// The request is invalid; the message says what is allowed.
+    #[error("{0}")]
+    Invalid(String),
+    /// The object does not exist.
+    #[error("{0}")]
+    NotFound(String),
+    /// The caller lacks the permission.
+    #[error("{0}")]
+    Forbidden(String),
+    /// The idempotency key was already used with a different payload.
+    #[error("the idempotency key was used for another job, which is run {run}")]
+    KeyUsed {
+        /// The run created with that key.
+        run: RunId,
+    },
+    /// The current state does not allow it; the message says why and what to do.
+    #[error("{0}")]
+    Conflict(String),
+    /// Too much work is queued.
+    #[error("{why}; try again in {} s", retry_after.as_secs().max(1))]
+    Overloaded {
+        /// Which limit is reached.
+        why: String,
+        /// When to retry.
+        retry_after: Duration,
+    },
+    /// Not enough disk space.
+    #[error("{why}; try again in {} s", retry_after.as_secs().max(1))]
+    NoSpace {
+        /// Which disk is full, and how to free space.
+        why: String,
+        /// When to retry.
+        retry_after: Duration,
+    },
+    /// Events right after the given index are no longer retained.
+    #[error(
+        "events right after that index are no longer kept; the oldest index to resume after is {oldest}"
+    )]
+    TooOld {
+        /// The lowest index from which a client can resume.
+        oldest: u64,
+    },
+    /// The node cannot answer at the moment. The request may be retried.
+    #[error("{0}")]
+    Unavailable(String),
+    /// The request may or may not have been executed. Retrying with the same idempotency key is
+    /// safe.
+    #[error("the outcome is unknown; ask again with the same idempotency key")]
+    OutcomeUnknown,
+    /// An internal error.
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl Refused {
+    /// `what` cannot be done to a run that has ended.
+    pub fn has_ended(run: RunId, what: &str) -> Refused {
+        Refused::Conflict(format!("cannot {what} run {run}: it has ended"))
+    }
+
+    /// The node is shutting down and no longer answers.
+    pub fn stopping() -> Refused {
+        Refused::Unavailable("the node stops".to_owned())
+    }
+}
+
+fn list(faults: &[Fault]) -> String {
+    let texts: Vec<String> = faults.iter().map(Fault::to_string).collect();
+    texts.join("; ")
+}

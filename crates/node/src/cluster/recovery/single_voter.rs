@@ -1,0 +1,106 @@
+//! A journal with a single voter, opened without a node to read its state and commit a command.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use bytes::Bytes;
+use journal::raft::{self, Raft};
+use journal::{Delivery, Journal, LeaderId, Leadership, Subscription};
+use machine::{Answer, State};
+use proto::record::command::Kind;
+use proto::record::{Batch, Command, Header};
+
+use super::error::Error;
+use crate::journal_snapshot::read_state;
+
+/// The journal, its leader, and its state.
+pub(super) struct SingleVoterJournal {
+    journal: Raft,
+    leader: LeaderId,
+    follow: Subscription,
+    pub(super) state: State,
+}
+
+impl SingleVoterJournal {
+    /// Opens the journal, waits until it leads, and applies all entries.
+    pub(super) async fn open(config: raft::Config) -> Result<SingleVoterJournal, Error> {
+        let journal = Raft::open(config).await?;
+        let mut leadership = journal.leadership();
+        let leads = |now: &Leadership| matches!(now, Leadership::Leader(_) | Leadership::Dead(_));
+        let now = leadership.wait_for(leads).await.map_err(|error| unusable(&error))?.clone();
+        let leader = match now {
+            Leadership::Leader(leader) => leader,
+            other => return Err(end_error(&other)),
+        };
+        let upto = journal.barrier().await.map_err(|error| unusable(&error))?;
+        let follow = journal.follow_from_snapshot();
+        let mut single_voter = SingleVoterJournal { journal, leader, follow, state: State::new() };
+        single_voter.apply_to(upto).await?;
+        Ok(single_voter)
+    }
+
+    /// Commits a command and applies it.
+    pub(super) async fn commit(&mut self, command: Kind) -> Result<Answer, Error> {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let header = Header {
+            leader_term: self.leader.term,
+            leader_node: self.leader.node,
+            // Other nodes may have an older version, and have to be able to join again.
+            level: self.state.level(),
+            incarnation: self.state.cluster().map_or(0, |cluster| cluster.incarnation.into()),
+            time_ms: self.state.time_ms().max(now.as_millis() as u64),
+            number: 1,
+        };
+        let commands = vec![Command { kind: Some(command) }];
+        let batch = Batch { header: Some(header), commands };
+        let record = Bytes::from(machine::encode(&batch));
+        let index = self.journal.propose(self.leader, record).await;
+        let index = index.map_err(|error| unusable(&error))?;
+        let answers = self.apply_to(index).await?;
+        answers.into_iter().next().ok_or_else(|| Error::Unusable("it refuses a batch".to_owned()))
+    }
+
+    pub(super) async fn close(self) {
+        self.journal.shutdown().await;
+    }
+
+    /// Applies all entries up to `upto`. Returns the answers of the last one.
+    async fn apply_to(&mut self, upto: u64) -> Result<Vec<Answer>, Error> {
+        let mut answers = Vec::new();
+        while self.state.applied() < upto {
+            match self.follow.next().await {
+                Some(Delivery::Entry(entry)) if entry.record.is_empty() => {
+                    self.state.skip_entry(entry.index);
+                }
+                Some(Delivery::Entry(entry)) => {
+                    let batch = machine::decode(entry.index, &entry.record);
+                    let batch = batch.map_err(|error| unusable(&error))?;
+                    let leader = (entry.leader.term, entry.leader.node);
+                    answers = self.state.apply(entry.index, leader, &batch).answers;
+                }
+                Some(Delivery::Snapshot { index, reader, .. }) => {
+                    let read = tokio::task::spawn_blocking(move || read_state(reader)).await;
+                    self.state =
+                        read.map_err(|error| unusable(&error))?.map_err(Error::Unusable)?;
+                    if index > self.state.applied() {
+                        self.state.skip_entry(index);
+                    }
+                }
+                None => {
+                    return Err(end_error(&self.journal.leadership().borrow()));
+                }
+            }
+        }
+        Ok(answers)
+    }
+}
+
+fn unusable(error: &dyn std::error::Error) -> Error {
+    Error::Unusable(error.to_string())
+}
+
+fn end_error(leadership: &Leadership) -> Error {
+    Error::Unusable(match leadership {
+        Leadership::Dead(reason) => reason.to_string(),
+        _ => "the journal has ended".to_owned(),
+    })
+}

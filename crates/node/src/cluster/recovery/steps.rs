@@ -1,0 +1,75 @@
+//! Steps that a restore and a recovery have in common.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use proto::record::command::Kind;
+use proto::record::{self};
+
+use super::error::{Error, failed};
+use super::notes::sync;
+use super::single_voter::SingleVoterJournal;
+
+/// Who requested the operation and why, for the audit.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RequestedBy {
+    /// `user:NAME`.
+    pub actor: String,
+    /// The reason that was given.
+    pub reason: String,
+}
+
+/// Called before each step that changes something. Tests use it to interrupt the operation.
+pub(super) type StepHook<'a> = &'a (dyn Fn(&'static str) -> Result<(), Error> + Sync);
+
+/// Commits the start of the new incarnation.
+pub(super) async fn commit_recovery(
+    journal: &mut SingleVoterJournal,
+    how: &str,
+    incarnation: u16,
+    by: &RequestedBy,
+) -> Result<(), Error> {
+    let because = proto::job::Because { actor: by.actor.clone(), reason: by.reason.clone() };
+    let recover = record::Recover {
+        incarnation: incarnation.into(),
+        last_run: last_run_possible(journal.state.last_run().0, incarnation),
+        how: how.to_owned(),
+        because: Some(because),
+    };
+    match journal.commit(Kind::Recover(recover)).await? {
+        machine::Answer::Recovering { .. } => Ok(()),
+        other => Err(Error::Unusable(format!("it answers {other:?}"))),
+    }
+}
+
+/// Moves these directories into a new one, and returns its path.
+pub(super) fn set_aside(
+    dir: &Path,
+    incarnation: u16,
+    names: &[&str],
+) -> Result<Option<PathBuf>, Error> {
+    let aside = dir.join(format!("before-{incarnation}"));
+    for name in names {
+        let path = dir.join(name);
+        let is_empty = fs::read_dir(&path).map_or(true, |mut files| files.next().is_none());
+        if is_empty || aside.join(name).exists() {
+            continue;
+        }
+        if !aside.exists() {
+            fs::create_dir(&aside).map_err(failed("create", &aside))?;
+        }
+        fs::rename(&path, aside.join(name)).map_err(failed("move", &path))?;
+        sync(&aside)?;
+    }
+    sync(dir)?;
+    Ok(aside.exists().then_some(aside))
+}
+
+/// The highest run id that may have been assigned without this state knowing it. It is twice the
+/// last known id, plus a thousand for each former incarnation, because a snapshot may be restored
+/// more than once. It is a round number, so that users can see where the new ids begin.
+pub(super) fn last_run_possible(last_run: u64, incarnation: u16) -> u64 {
+    const ROUND: u64 = 1_000;
+    let former = u64::from(incarnation.saturating_sub(1));
+    (last_run.saturating_mul(2) / ROUND + former) * ROUND
+}

@@ -1,0 +1,200 @@
+//! Snapshot files: complete ones are read, and truncated or damaged ones are detected.
+
+use std::io;
+use std::sync::Arc;
+
+use blobs::{Blobs, Upload};
+use model::{ArraySpec, Items, ItemsKind, JobSpec, TaskSpec};
+use proto::record::command::Kind;
+use proto::record::{self, Batch, Command, Header};
+
+use super::write::write;
+use super::*;
+
+/// A cluster with two runs, one of which has an item list.
+pub(crate) fn state(items: Items) -> machine::State {
+    let mut state = machine::State::new();
+    let mut apply = |kind| {
+        let incarnation = state.cluster().map_or(0, |cluster| cluster.incarnation.into());
+        let header =
+            Some(Header { level: machine::LEVEL, incarnation, time_ms: 5, ..Default::default() });
+        let batch = Batch { header, commands: vec![Command { kind: Some(kind) }] };
+        state.apply(state.applied() + 1, (0, 0), &batch);
+    };
+    apply(Kind::CreateCluster(record::CreateCluster { cluster_id: vec![1; 16], incarnation: 3 }));
+    for items in [None, Some(items)] {
+        let mut task = TaskSpec::new(vec!["true".into()]);
+        task.array = Some(ArraySpec { first: 1, last: 3, step: 1, parallel_max: 0 });
+        task.items = items;
+        let job = proto::encode_job(&JobSpec { tasks: vec![task], ..JobSpec::default() });
+        apply(Kind::SubmitJob(record::SubmitJob { job, ..Default::default() }));
+    }
+    state
+}
+
+pub(crate) fn head(state: &machine::State) -> Head {
+    let cluster = state.cluster().unwrap();
+    Head {
+        cluster_id: cluster.id.0,
+        incarnation: cluster.incarnation,
+        index: state.applied(),
+        taken_ms: 7,
+        version: "0.1.0".to_owned(),
+        level: machine::LEVEL,
+    }
+}
+
+pub(crate) fn blobs() -> (tempfile::TempDir, Arc<Blobs>, Items) {
+    let dir = tempfile::tempdir().unwrap();
+    let blobs = Arc::new(Blobs::open(dir.path()).unwrap());
+    let mut upload = Upload::begin(blobs.clone(), ItemsKind::Lines).unwrap().unwrap();
+    upload.write(b"one\ntwo\nthree\n").unwrap();
+    let items = upload.finish().unwrap().items;
+    (dir, blobs, items)
+}
+
+pub(crate) fn bytes(head: &Head, state: &machine::State, blobs: &Blobs) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    write(head, state, &|_, _| None, &|items| blobs.open_verified(items), &mut |piece| {
+        bytes.extend(piece);
+        Ok(())
+    })
+    .unwrap();
+    bytes
+}
+
+/// Collects lists as strings.
+#[derive(Default)]
+struct Texts(Vec<String>);
+
+impl ListSink for Texts {
+    fn begin(&mut self, kind: ItemsKind) -> io::Result<()> {
+        self.0.push(format!("{kind:?}: "));
+        Ok(())
+    }
+
+    fn take(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.0.last_mut().unwrap().push_str(std::str::from_utf8(bytes).unwrap());
+        Ok(())
+    }
+
+    fn end(&mut self) -> io::Result<()> {
+        self.0.last_mut().unwrap().push('.');
+        Ok(())
+    }
+}
+
+#[test]
+fn a_snapshot_survives_a_round_trip() {
+    let (_dir, blobs, items) = blobs();
+    let state = state(items);
+    let bytes = bytes(&head(&state), &state, &blobs);
+    let mut lists = Texts::default();
+    let SnapshotContents { checked, state: read, .. } = read(&bytes[..], &mut lists).unwrap();
+    assert_eq!(checked.head, head(&state));
+    assert_eq!((checked.runs, checked.lists, checked.bytes), (2, 1, bytes.len() as u64));
+    assert_eq!(format!("{read:?}"), format!("{state:?}"));
+    assert_eq!(lists.0, ["Lines: one\ntwo\nthree\n."]);
+    assert_eq!(check(&bytes[..]).unwrap(), checked);
+}
+
+#[test]
+fn truncation_and_trailing_bytes_are_detected() {
+    let (_dir, blobs, items) = blobs();
+    let state = state(items);
+    let bytes = bytes(&head(&state), &state, &blobs);
+    for length in 0..bytes.len() {
+        match check(&bytes[..length]) {
+            Err(Fault::Truncated { at }) => assert_eq!(at, length as u64),
+            Err(Fault::Other { .. }) if length < 8 => {}
+            other => panic!("cut at {length}: {other:?}"),
+        }
+    }
+    for behind in [&b"x"[..], &bytes] {
+        let error = check(&[&bytes, behind].concat()[..]).unwrap_err().to_string();
+        assert!(error.contains("behind its end") && error.contains("hint: "), "{error}");
+    }
+}
+
+#[test]
+fn every_flipped_bit_is_detected() {
+    let (_dir, blobs, items) = blobs();
+    let state = state(items);
+    let bytes = bytes(&head(&state), &state, &blobs);
+    for at in 0..bytes.len() {
+        for bit in 0..8 {
+            let mut flipped = bytes.clone();
+            flipped[at] ^= 1 << bit;
+            let fault = check(&flipped[..]).expect_err("the snapshot is damaged");
+            let text = fault.to_string();
+            assert!(text.contains("\nhint: "), "{at} bit {bit}: {text}");
+        }
+    }
+}
+
+#[test]
+fn a_part_of_another_snapshot_is_detected() {
+    let (_dir, blobs, items) = blobs();
+    let state = state(items);
+    let one = bytes(&head(&state), &state, &blobs);
+    let later = Head { taken_ms: 8, ..head(&state) };
+    let other = bytes(&later, &state, &blobs);
+    assert_eq!(one.len(), other.len());
+    let middle = one.len() / 2;
+    let mixed = [&one[..middle], &other[middle..]].concat();
+    assert!(matches!(check(&mixed[..]), Err(Fault::Damaged { .. })));
+}
+
+#[test]
+fn a_head_that_does_not_match_the_state_is_detected() {
+    let (_dir, blobs, items) = blobs();
+    let state = state(items);
+    let sound = head(&state);
+    for head in [
+        Head { index: sound.index + 1, ..sound.clone() },
+        Head { incarnation: sound.incarnation + 1, ..sound.clone() },
+        Head { cluster_id: uuid::Uuid::new_v4(), ..sound.clone() },
+    ] {
+        let error = check(&bytes(&head, &state, &blobs)[..]).unwrap_err().to_string();
+        assert!(error.contains("another state"), "{error}");
+    }
+}
+
+#[test]
+fn the_error_names_a_newer_version() {
+    let (_dir, blobs, items) = blobs();
+    let state = state(items);
+    let version = "9.8.7".to_owned();
+    let head = Head { level: machine::LEVEL + 1, version, ..head(&state) };
+    let error = check(&bytes(&head, &state, &blobs)[..]).unwrap_err().to_string();
+    assert!(error.contains("9.8.7") && error.contains("hint: use that version"), "{error}");
+}
+
+#[test]
+fn missing_and_damaged_lists_are_reported() {
+    let (dir, blobs, items) = blobs();
+    let state = state(items);
+    let name = blobs::hex(&items.blob_sha256);
+    let path = dir.path().join(&name);
+    std::fs::write(&path, "one\nTWO\nthree\n").unwrap();
+    let damaged = check(&bytes(&head(&state), &state, &blobs)[..]).unwrap();
+    std::fs::remove_file(&path).unwrap();
+    let gone = check(&bytes(&head(&state), &state, &blobs)[..]).unwrap();
+    for checked in [damaged, gone] {
+        assert_eq!((checked.runs, checked.lists), (2, 0));
+        assert_eq!(checked.lists_missing, std::slice::from_ref(&name));
+    }
+}
+
+#[test]
+fn other_files_are_refused() {
+    for (bytes, found) in [
+        (&b""[..], "it is empty"),
+        (b"{\"json\": 1}", "other bytes"),
+        (b"WLCLUS99 and more", "another version"),
+        (b"WLSNAP01 is the journal's own", "other bytes"),
+    ] {
+        let error = check(bytes).unwrap_err().to_string();
+        assert!(error.contains(found) && error.contains("snapshot save"), "{error}");
+    }
+}

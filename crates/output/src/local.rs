@@ -1,0 +1,289 @@
+//! Reads output stored on this node. The extents of finished attempts are listed in their end
+//! frames, those of active ones are reported by the supervisor.
+//!
+//! A slow reader only delays itself: output it has not read stays on disk.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use model::Attempt;
+use proto::supervisor::Extent;
+use runner::output::{Merge, Store};
+use tokio::sync::mpsc;
+
+use crate::chunk::{Chunk, Piece, PositionedChunk, Streams};
+use crate::live::{Follower, LiveOutput, NewOutput};
+use crate::reader::{OutputReader, ReadError};
+use crate::request::{EndedAttempt, OutputIndex, ReadRequest};
+
+/// Number of pieces buffered between the disk and a reader.
+const PIECES_MAX: usize = 1;
+/// Maximum number of chunks, and of frames including skipped ones, per call on a blocking thread.
+const CHUNKS_AT_ONCE: usize = 16;
+const FRAMES_AT_ONCE: usize = 256;
+/// Size at which a piece is complete. The last chunk may exceed it.
+const PIECE_BYTES: usize = 32 << 10;
+
+/// Shown in place of output whose records in history are damaged.
+const DAMAGED: &str = "history is damaged there: the output of this element, and perhaps of some that follow, cannot be found";
+
+/// Shown in place of output of an attempt whose node was lost before it reported the end.
+const GIVEN_UP: &str = "its node was given up while it ran, and nothing tells where it wrote";
+
+/// The output stored on this node.
+#[derive(Clone)]
+pub struct LocalOutput {
+    /// The files.
+    pub store: Arc<Store>,
+    /// What running attempts have written so far.
+    pub live: Arc<LiveOutput>,
+}
+
+/// Where output of an attempt is stored.
+enum Location {
+    /// In these extents.
+    Extents(Vec<Extent>),
+    /// In these extents, recovered after the attempt's supervisor was killed.
+    Lost(Vec<Extent>),
+    /// Unknown, for this reason.
+    Unlisted(String),
+}
+
+/// Output locations by attempt.
+type Locations = BTreeMap<Attempt, Location>;
+
+impl LocalOutput {
+    /// Starts to read.
+    pub(crate) fn read(&self, request: ReadRequest) -> OutputReader {
+        let (sender, pieces) = mpsc::channel(PIECES_MAX);
+        let reader = LocalReader {
+            local: self.clone(),
+            request,
+            follower: None,
+            merge: Some(Merge::default()),
+            sender: sender.clone(),
+            caught_up_reported: false,
+        };
+        // The task ends when its reader is dropped.
+        tokio::spawn(async move {
+            if let Err(error) = reader.run().await {
+                let _ = sender.send(Err(error)).await; // The reader may have been dropped.
+            }
+        });
+        OutputReader::new(pieces)
+    }
+}
+
+struct LocalReader {
+    local: LocalOutput,
+    request: ReadRequest,
+    follower: Option<Arc<Follower>>,
+    /// `None` while it is in use on a blocking thread.
+    merge: Option<Merge>,
+    sender: mpsc::Sender<Result<Piece, ReadError>>,
+    /// The reader has been told that it is caught up.
+    caught_up_reported: bool,
+}
+
+impl LocalReader {
+    async fn run(mut self) -> Result<(), ReadError> {
+        let mut live = BTreeMap::new();
+        if !self.request.live.is_empty() {
+            // Subscribe first, so that nothing is missed in between.
+            let (existing, follower) = self.local.live.follow(self.request.run);
+            (live, self.follower) = (existing, Some(follower));
+        }
+        let mut locations = self.locate_ended().await?;
+        for (attempt, extents) in live.into_iter().filter(|(a, _)| self.request.selects(*a)) {
+            locations.entry(attempt).or_insert(Location::Extents(extents));
+        }
+        self.read(locations).await?;
+        loop {
+            let added = self.follower.as_ref().map(|follower| follower.take()).unwrap_or_default();
+            let added: Locations = added
+                .into_iter()
+                .filter(|(attempt, _)| self.request.selects(*attempt))
+                .map(|(attempt, output)| (attempt, Location::from(output)))
+                .collect();
+            if !added.is_empty() {
+                self.read(added).await?;
+            } else if !self.request.follow {
+                return Ok(());
+            }
+            if self.sender.is_closed() {
+                return Ok(());
+            }
+            self.report_caught_up().await;
+            let ready = async {
+                match &self.follower {
+                    Some(follower) => follower.ready().await,
+                    None => std::future::pending().await,
+                }
+            };
+            if self.request.follow {
+                tokio::select! {
+                    () = ready => {}
+                    () = self.sender.closed() => return Ok(()),
+                }
+            }
+        }
+    }
+
+    async fn report_caught_up(&mut self) {
+        if self.request.follow && !std::mem::replace(&mut self.caught_up_reported, true) {
+            let _ = self.sender.send(Ok(Piece { chunks: Vec::new(), caught_up: true })).await;
+        }
+    }
+
+    /// Looks up the output of finished attempts, on a blocking thread since this opens a file for
+    /// each. If the output of one attempt cannot be found, a mark is shown for it and the others
+    /// are still read. Reading starts at the positions reached by earlier reads.
+    async fn locate_ended(&mut self) -> Result<Locations, ReadError> {
+        let LocalOutput { store, live } = self.local.clone();
+        let (ended, positions) =
+            (std::mem::take(&mut self.request.ended), std::mem::take(&mut self.request.positions));
+        let Some(mut merge) = self.merge.take() else { return Ok(Locations::new()) };
+        let work = move || {
+            for (attempt, position) in positions {
+                merge.begin_at(&store, attempt, position);
+            }
+            let locations = ended
+                .iter()
+                .filter_map(|ended| Some((ended.attempt, locate(&store, &live, ended)?)))
+                .collect();
+            (merge, locations)
+        };
+        let (merge, locations) = tokio::task::spawn_blocking(work).await.map_err(panicked)?;
+        self.merge = Some(merge);
+        Ok(locations)
+    }
+
+    /// Reads from these locations and sends the chunks. Only reading happens on a blocking thread:
+    /// if those threads also waited for the receiver, slow readers could occupy all of them.
+    async fn read(&mut self, mut locations: Locations) -> Result<(), ReadError> {
+        if locations.is_empty() {
+            return Ok(());
+        }
+        loop {
+            let Some(merge) = self.merge.take() else { return Ok(()) };
+            let (store, streams) = (self.local.store.clone(), self.request.streams);
+            let locations = std::mem::take(&mut locations);
+            let read = move || read_batch(merge, &store, locations, streams);
+            let batch = tokio::task::spawn_blocking(read).await.map_err(panicked)?;
+            self.merge = Some(batch.merge);
+            if !batch.chunks.is_empty() {
+                self.caught_up_reported = false;
+                let piece = Piece { chunks: batch.chunks, caught_up: false };
+                if self.sender.send(Ok(piece)).await.is_err() {
+                    return Ok(());
+                }
+            }
+            if let Some(why) = batch.failed {
+                return Err(ReadError::failed(why));
+            }
+            if !batch.more || self.sender.is_closed() {
+                return Ok(());
+            }
+        }
+    }
+}
+
+fn panicked(error: tokio::task::JoinError) -> ReadError {
+    ReadError::failed(error.to_string())
+}
+
+impl From<NewOutput> for Location {
+    fn from(output: NewOutput) -> Location {
+        if output.lost { Location::Lost(output.extents) } else { Location::Extents(output.extents) }
+    }
+}
+
+/// Where the output of a finished attempt is stored, if it has any.
+fn locate(store: &Store, live: &LiveOutput, ended: &EndedAttempt) -> Option<Location> {
+    let attempt = ended.attempt;
+    let found = match ended.output_index {
+        OutputIndex::End(at) => store.ended(at).map(|extents| Some(Location::Extents(extents))),
+        OutputIndex::Lost { was_running } => store.lost(attempt).map(|recovered| {
+            // If the attempt continued after its node was declared lost, only the node itself knows
+            // its output.
+            let reported = || live.extents_of(&BTreeSet::from([attempt])).remove(&attempt);
+            // Missing output must always be marked.
+            let unknown = was_running.then(|| Location::Unlisted(GIVEN_UP.to_owned()));
+            recovered.or_else(reported).map(Location::Lost).or(unknown)
+        }),
+        OutputIndex::Unwritten => {
+            Ok(Some(Location::Extents(store.search_extents(attempt, ended.ended_us))))
+        }
+        OutputIndex::Damaged => Ok(Some(Location::Unlisted(DAMAGED.to_owned()))),
+    };
+    found.unwrap_or_else(|error| Some(Location::Unlisted(describe(&error))))
+}
+
+/// The result of one call on a blocking thread.
+struct ReadBatch {
+    merge: Merge,
+    chunks: Vec<PositionedChunk>,
+    more: bool,
+    failed: Option<String>,
+}
+
+fn read_batch(merge: Merge, store: &Store, locations: Locations, streams: Streams) -> ReadBatch {
+    let mut batch = ReadBatch { merge, chunks: Vec::new(), more: true, failed: None };
+    for (attempt, location) in locations {
+        match location {
+            Location::Extents(extents) => batch.merge.extend(store, attempt, &extents),
+            Location::Lost(extents) => batch.merge.lost(store, attempt, &extents),
+            Location::Unlisted(why) => batch.merge.unlisted(store, attempt, &why),
+        }
+    }
+    let (mut bytes, mut frames) = (0, 0);
+    while batch.chunks.len() < CHUNKS_AT_ONCE && frames < FRAMES_AT_ONCE && bytes < PIECE_BYTES {
+        match batch.merge.next() {
+            Some(Ok(chunk)) => {
+                frames += 1;
+                bytes += batch.add(chunk, streams);
+            }
+            Some(Err(error)) => {
+                batch.failed = Some(describe(&error));
+                break;
+            }
+            None => {
+                batch.more = false;
+                break;
+            }
+        }
+    }
+    batch
+}
+
+impl ReadBatch {
+    fn add(&mut self, chunk: runner::output::Chunk, streams: Streams) -> usize {
+        let position = self.merge.read_position(chunk.attempt);
+        let (attempt, stream, time_us) = (chunk.attempt, chunk.stream as u8, chunk.time_us);
+        if streams.includes(stream) {
+            let length = chunk.data.len();
+            let chunk = Chunk { attempt, stream, time_us, data: chunk.data };
+            self.chunks.push(PositionedChunk { chunk, position });
+            return length;
+        }
+        // The chunk is filtered out, but the position must advance. Otherwise output would seem to
+        // be missing before the next chunk.
+        match self.chunks.last_mut() {
+            Some(last) if last.chunk.attempt == attempt && last.chunk.data.is_empty() => {
+                last.position = position;
+            }
+            _ => {
+                let chunk = Chunk { attempt, stream, time_us, data: Vec::new() };
+                self.chunks.push(PositionedChunk { chunk, position });
+            }
+        }
+        0
+    }
+}
+
+pub(crate) fn describe(error: &dyn std::error::Error) -> String {
+    match error.source() {
+        Some(source) => format!("{error}: {source}"),
+        None => error.to_string(),
+    }
+}

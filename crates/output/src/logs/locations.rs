@@ -1,0 +1,102 @@
+//! Finds the selected attempts and the nodes that store their output.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use history::{AttemptFact, ElementRecord, History, StateSet};
+use model::{Attempt, Element, Ending, NodeId, RangeSet, TaskPosition};
+use query::{Resolved, View};
+
+use crate::{EndedAttempt, OutputIndex};
+
+/// Finished attempts that may have produced output, by node.
+pub(super) type EndedByNode = BTreeMap<NodeId, Vec<EndedAttempt>>;
+
+/// The selected attempts in history. Damaged records are reported as output of the node `own`.
+pub(super) fn ended(resolved: &Resolved, history: &History, own: NodeId) -> EndedByNode {
+    let run = resolved.run;
+    let mut found = EndedByNode::new();
+    for (task, ordinals) in &resolved.tasks {
+        let array = resolved.spec.tasks[*task as usize].indices();
+        let attempt = |ordinal, number| {
+            let element = Element { run, task: *task, index: array.index(ordinal) };
+            Attempt { element, number }
+        };
+        for entry in history.elements(run, *task, ordinals, StateSet::ANY) {
+            match entry {
+                ElementRecord::Attempt(fact) => {
+                    let Some(output_index) = output_index(&fact) else { continue };
+                    if resolved.attempt.is_some_and(|number| number != fact.number) {
+                        continue;
+                    }
+                    let ended = EndedAttempt {
+                        attempt: attempt(fact.ordinal, fact.number),
+                        output_index,
+                        bytes: fact.outcome.output_bytes,
+                        ended_us: fact.outcome.ended_us,
+                    };
+                    found.entry(fact.node).or_default().push(ended);
+                }
+                ElementRecord::Ended(..) => {}
+                ElementRecord::Damaged(range) => {
+                    // Report the whole range once, at its first selected element.
+                    if let Some(first) = ordinals.ranges_from(*range.start()).next() {
+                        let first = (*first.start()).max(*range.start());
+                        let attempt = attempt(first, resolved.attempt.unwrap_or(1));
+                        let output_index = OutputIndex::Damaged;
+                        let ended =
+                            EndedAttempt { attempt, output_index, bytes: u64::MAX, ended_us: 0 };
+                        found.entry(own).or_default().push(ended);
+                    }
+                }
+            }
+        }
+    }
+    found
+}
+
+/// Where the output of a finished attempt is indexed; `None` if it has no output.
+fn output_index(fact: &AttemptFact) -> Option<OutputIndex> {
+    let outcome = &fact.outcome;
+    // After a supervisor is replaced, its node can still recover output. After a node is lost or
+    // removed, nothing more is known.
+    let actor = || fact.because.as_ref().map(|because| because.actor.as_str());
+    let is_of_a_loss = || matches!(actor(), Some("node-lost" | "node-removed"));
+    match outcome.output {
+        Some(at) => Some(OutputIndex::End(at)),
+        None if outcome.ending == Ending::Gone => {
+            Some(OutputIndex::Lost { was_running: outcome.started_us > 0 && is_of_a_loss() })
+        }
+        None => (outcome.output_bytes > 0).then_some(OutputIndex::Unwritten),
+    }
+}
+
+/// The selected indices by task.
+pub(super) fn indices(resolved: &Resolved) -> BTreeMap<TaskPosition, RangeSet> {
+    let task = |(task, ordinals): &(TaskPosition, RangeSet)| {
+        let array = resolved.spec.tasks[*task as usize].indices();
+        let mut indices = RangeSet::new();
+        for range in ordinals.ranges() {
+            // For an array with a step this includes indices in between, which belong to no
+            // element.
+            indices.insert_range(array.index(*range.start())..=array.index(*range.end()));
+        }
+        (*task, indices)
+    };
+    resolved.tasks.iter().map(task).collect()
+}
+
+/// The selected attempts that are currently placed, by node.
+pub(super) fn placed(resolved: &Resolved, view: &View) -> BTreeMap<NodeId, BTreeSet<Attempt>> {
+    let mut placed = BTreeMap::<NodeId, BTreeSet<Attempt>>::new();
+    let Some(run) = view.state.run(resolved.run) else { return placed };
+    for (task, ordinals) in &resolved.tasks {
+        let live = &run.tasks[*task as usize].live;
+        for (ordinal, one) in ordinals.ranges().flat_map(|range| live.range(range)) {
+            if resolved.attempt.is_none_or(|number| number == one.number) {
+                let attempt = run.attempt(resolved.run, *task, *ordinal, one.number);
+                placed.entry(one.node).or_default().insert(attempt);
+            }
+        }
+    }
+    placed
+}

@@ -1,0 +1,77 @@
+//! Reads the output of a run: the output of all selected attempts merged by time, so far or as it
+//! is written, whatever nodes they ran on.
+//!
+//! The node of an attempt is taken from the state while it is active, and from history once it has
+//! ended. How the output gets here from that node is the subject of the other modules. A slow client only
+//! delays itself: output it has not read stays on disk.
+
+mod locations;
+mod reader;
+mod retries;
+
+use model::{Refused, TaskPosition};
+use query::Resolved;
+use reader::Reader;
+pub use reader::{LogsRequest, ReaderContext};
+use tokio::sync::mpsc;
+
+use crate::{BufferPermit, Chunk};
+
+/// Number of chunks buffered for a client.
+const CHUNKS_MAX: usize = 64;
+
+/// The output of a run.
+#[derive(Debug)]
+pub struct Logs {
+    chunks: mpsc::Receiver<Result<(Chunk, BufferPermit), Refused>>,
+    task_names: Vec<String>,
+    many: bool,
+    merged: bool,
+}
+
+impl Logs {
+    /// The next chunk, or `None` at the end.
+    pub async fn next(&mut self) -> Option<Result<Chunk, Refused>> {
+        Some(self.next_with_permit().await?.map(|(chunk, _)| chunk))
+    }
+
+    /// Like [`Logs::next`], for a caller that buffers the chunk. The chunk counts as buffered until
+    /// the permit is dropped.
+    pub async fn next_with_permit(&mut self) -> Option<Result<(Chunk, BufferPermit), Refused>> {
+        self.chunks.recv().await
+    }
+
+    /// The name of a task.
+    pub fn task_name(&self, task: TaskPosition) -> &str {
+        self.task_names.get(task as usize).map_or("", String::as_str)
+    }
+
+    /// Whether the run has several elements, so that lines need a prefix.
+    pub fn is_many(&self) -> bool {
+        self.many
+    }
+
+    /// Whether the output of several elements is merged.
+    pub fn is_merged(&self) -> bool {
+        self.merged
+    }
+}
+
+/// Starts to read the output of a run.
+pub fn start(context: ReaderContext, resolved: Resolved, options: LogsRequest) -> Logs {
+    let (sender, chunks) = mpsc::channel(CHUNKS_MAX);
+    let task_names = resolved.spec.tasks.iter().map(|task| task.name.clone()).collect();
+    let elements: u64 =
+        (resolved.spec.tasks.iter()).map(|task| u64::from(task.indices().count())).sum();
+    let selected: u64 = resolved.tasks.iter().map(|(_, ordinals)| ordinals.len()).sum();
+    let reader = Reader::new(context, resolved, options, sender.clone());
+    tokio::spawn(async move {
+        if let Err(refused) = reader.run().await {
+            let _ = sender.send(Err(refused)).await; // The client may have disconnected.
+        }
+    });
+    Logs { chunks, task_names, many: elements > 1, merged: selected > 1 }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,270 @@
+//! The control side of reading output from workers: the nodes connected here, and the readers of
+//! their output.
+//!
+//! The credit of each reader bounds what is buffered for it; if a node exceeds the credit, that
+//! read is canceled. When a session ends, its readers are interrupted, and retry once the node is
+//! connected again, here or elsewhere.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use model::{NodeId, RunId};
+use proto::session::{Output, ReadOutput, StopReading, ToWorker, read_output, to_worker};
+use tokio::sync::{mpsc, watch};
+
+use crate::chunk::{CHUNK_COST, Piece};
+use crate::reader::{FlowControl, OutputReader, ReadError};
+use crate::request::ReadRequest;
+use crate::serve::WINDOW;
+use crate::wire;
+
+/// Maximum number of pieces buffered per reader: the credit window filled with the smallest pieces,
+/// plus the end.
+const PIECES_MAX: usize = 2 * WINDOW / CHUNK_COST;
+
+/// The nodes that have a session here.
+#[derive(Debug)]
+pub struct RemoteOutput {
+    inner: Mutex<Inner>,
+    changes: watch::Sender<u64>,
+}
+
+#[derive(Debug, Default)]
+struct Inner {
+    nodes: BTreeMap<NodeId, Session>,
+    last_session: u64,
+    last_read: u64,
+}
+
+#[derive(Debug)]
+struct Session {
+    number: u64,
+    /// `None` for a node that never has output.
+    messages: Option<mpsc::UnboundedSender<ToWorker>>,
+    reads: BTreeMap<u64, Reader>,
+}
+
+#[derive(Debug)]
+struct Reader {
+    run: RunId,
+    pieces: mpsc::Sender<Result<Piece, ReadError>>,
+}
+
+/// The session of a node. Dropping it interrupts its readers.
+#[derive(Debug)]
+pub struct NodeSession {
+    remote: Arc<RemoteOutput>,
+    node: NodeId,
+    session: u64,
+}
+
+impl RemoteOutput {
+    /// Starts without nodes.
+    pub fn new() -> Arc<RemoteOutput> {
+        Arc::new(RemoteOutput { inner: Mutex::default(), changes: watch::Sender::new(0) })
+    }
+
+    /// Registers the session of a node, replacing an older one. Requests to the node are sent to
+    /// `messages`.
+    pub fn opened(
+        self: &Arc<RemoteOutput>,
+        node: NodeId,
+        messages: mpsc::UnboundedSender<ToWorker>,
+    ) -> NodeSession {
+        self.open(node, Some(messages))
+    }
+
+    /// Registers a node of this process that never has output.
+    pub fn silent(self: &Arc<RemoteOutput>, node: NodeId) -> NodeSession {
+        self.open(node, None)
+    }
+
+    fn open(
+        self: &Arc<RemoteOutput>,
+        node: NodeId,
+        messages: Option<mpsc::UnboundedSender<ToWorker>>,
+    ) -> NodeSession {
+        let mut inner = self.lock();
+        inner.last_session += 1;
+        let session = inner.last_session;
+        let new = Session { number: session, messages, reads: BTreeMap::new() };
+        let old = inner.nodes.insert(node, new);
+        drop(inner);
+        interrupt_readers(old);
+        self.changes.send_modify(|count| *count += 1);
+        NodeSession { remote: self.clone(), node, session }
+    }
+
+    /// Starts to read from a node. `None` if it has no session here.
+    pub(crate) fn read(
+        self: &Arc<RemoteOutput>,
+        node: NodeId,
+        request: &ReadRequest,
+    ) -> Option<OutputReader> {
+        let mut inner = self.lock();
+        inner.last_read += 1;
+        let number = inner.last_read;
+        let session = inner.nodes.get_mut(&node)?;
+        let Some(messages) = &session.messages else {
+            return Some(OutputReader::empty(request.follow));
+        };
+        let message = |request| {
+            let kind = Some(read_output::Kind::Wanted(request));
+            ToWorker { kind: Some(to_worker::Kind::ReadOutput(ReadOutput { number, kind })) }
+        };
+        let mut parts = request.to_messages().into_iter().map(message);
+        if parts.any(|part| messages.send(part).is_err()) {
+            // The session has ended, but is not removed yet.
+            let old = inner.nodes.remove(&node);
+            drop(inner);
+            interrupt_readers(old);
+            return None;
+        }
+        let (pieces, inbox) = mpsc::channel(PIECES_MAX);
+        session.reads.insert(number, Reader { run: request.run, pieces });
+        let flow_control = CreditGranter {
+            remote: self.clone(),
+            node,
+            session: session.number,
+            number,
+            ungranted: 0,
+        };
+        drop(inner);
+        Some(OutputReader::with_flow_control(inbox, Box::new(flow_control)))
+    }
+
+    /// Whether a node has a session here.
+    pub(crate) fn has(&self, node: NodeId) -> bool {
+        self.lock().nodes.contains_key(&node)
+    }
+
+    /// Whether the node belongs to this process and never has output.
+    pub fn is_silent(&self, node: NodeId) -> bool {
+        self.lock().nodes.get(&node).is_some_and(|session| session.messages.is_none())
+    }
+
+    /// Signals when a node connects.
+    pub(crate) fn changes(&self) -> watch::Receiver<u64> {
+        self.changes.subscribe()
+    }
+
+    /// Calls `what` with the session, unless it has been replaced.
+    fn with<T>(
+        &self,
+        node: NodeId,
+        number: u64,
+        what: impl FnOnce(&mut Session) -> T,
+    ) -> Option<T> {
+        let mut inner = self.lock();
+        let session = inner.nodes.get_mut(&node).filter(|session| session.number == number);
+        session.map(what)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Inner> {
+        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl NodeSession {
+    /// The node of this session.
+    pub(crate) fn node(&self) -> NodeId {
+        self.node
+    }
+
+    /// Delivers output to its reader. Never blocks.
+    pub(crate) fn deliver(&self, output: Output) {
+        let number = output.number;
+        self.remote.with(self.node, self.session, |session| {
+            // The reader may have been dropped.
+            let Some(reader) = session.reads.get(&number) else { return };
+            let (piece, end) = wire::piece(reader.run, output);
+            let sent = piece.map_or(Ok(()), |piece| reader.pieces.try_send(Ok(piece)));
+            let Err(error) = sent else {
+                if let Some(end) = end {
+                    if let Err(error) = end {
+                        // If the buffer is full the error is lost, but the reader still sees the
+                        // end.
+                        let _ = reader.pieces.try_send(Err(error));
+                    }
+                    session.reads.remove(&number);
+                }
+                return;
+            };
+            if let mpsc::error::TrySendError::Full(_) = error {
+                tracing::warn!(target: crate::LOG_TARGET,
+                    node = %self.node,
+                    "the node sends more output than it may; that reading of it ends"
+                );
+                if let Some(messages) = &session.messages {
+                    let _ = messages.send(stop(number)); // Fails if the session has ended.
+                }
+            }
+            session.reads.remove(&number);
+        });
+    }
+}
+
+impl Drop for NodeSession {
+    fn drop(&mut self) {
+        let mut inner = self.remote.lock();
+        let ours = inner.nodes.get(&self.node).is_some_and(|s| s.number == self.session);
+        let old = if ours { inner.nodes.remove(&self.node) } else { None };
+        drop(inner);
+        interrupt_readers(old);
+    }
+}
+
+/// Interrupts the readers of a session that has ended.
+fn interrupt_readers(session: Option<Session>) {
+    for reader in session.into_iter().flat_map(|session| session.reads.into_values()) {
+        let error = ReadError::interrupted("its session was cut off");
+        let pieces = reader.pieces;
+        if let Err(mpsc::error::TrySendError::Full(error)) = pieces.try_send(Err(error)) {
+            // The buffer is full: deliver the error once the reader has caught up.
+            tokio::spawn(async move { pieces.send(error).await });
+        }
+    }
+}
+
+fn stop(number: u64) -> ToWorker {
+    ToWorker { kind: Some(to_worker::Kind::StopReading(StopReading { number })) }
+}
+
+/// Grants credit to the node as output is consumed, and cancels the read when dropped.
+struct CreditGranter {
+    remote: Arc<RemoteOutput>,
+    node: NodeId,
+    session: u64,
+    number: u64,
+    /// Consumed, but not granted again yet.
+    ungranted: usize,
+}
+
+impl FlowControl for CreditGranter {
+    fn consumed(&mut self, cost: usize) {
+        self.ungranted += cost;
+        if self.ungranted < WINDOW / 2 {
+            return;
+        }
+        let credit = std::mem::take(&mut self.ungranted) as u64;
+        let kind = Some(read_output::Kind::Credit(credit));
+        let message = to_worker::Kind::ReadOutput(ReadOutput { number: self.number, kind });
+        let message = ToWorker { kind: Some(message) };
+        self.remote.with(self.node, self.session, |session| {
+            // Fails if the session has ended.
+            session.messages.as_ref().map(|messages| messages.send(message))
+        });
+    }
+}
+
+impl Drop for CreditGranter {
+    fn drop(&mut self) {
+        self.remote.with(self.node, self.session, |session| {
+            if session.reads.remove(&self.number).is_some()
+                && let Some(messages) = &session.messages
+            {
+                let _ = messages.send(stop(self.number)); // Fails if the session has ended.
+            }
+        });
+    }
+}

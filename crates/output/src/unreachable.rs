@@ -1,0 +1,201 @@
+//! Shows what is known of an unreachable node's output: the stored tails, and marks in place of the
+//! rest.
+//!
+//! Missing output must always be marked, so that output without marks is known to be complete.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::sync::Arc;
+
+use model::{Attempt, NodeId};
+use runner::output::ReadPosition;
+use tokio::sync::mpsc;
+
+use crate::chunk::{Chunk, Piece, PositionedChunk};
+use crate::control_peers::ControlPeers;
+use crate::reader::{OutputReader, ReadError};
+use crate::request::{EndedAttempt, OutputIndex, ReadRequest};
+use crate::tails::{self, TailLocation, Tails};
+use crate::wire;
+
+/// Number of pieces buffered between the disk and a reader.
+const PIECES_MAX: usize = 2;
+/// Number of chunks in a piece.
+const CHUNKS_AT_ONCE: usize = 64;
+
+/// A node whose output cannot be read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct UnreachableNode {
+    pub(crate) node: NodeId,
+    /// The node and why it is unreachable, such as `node w1, which is gone`.
+    pub(crate) description: String,
+    /// Attempts running there, of which no output can be shown.
+    pub(crate) running: BTreeSet<Attempt>,
+}
+
+/// Reads the stored tails of the requested finished attempts, fetching missing ones from other
+/// control nodes.
+pub(crate) fn read(
+    tails: Arc<Tails>,
+    control_peers: Option<Arc<dyn ControlPeers>>,
+    unreachable: UnreachableNode,
+    request: ReadRequest,
+) -> OutputReader {
+    let (sender, pieces) = mpsc::channel(PIECES_MAX);
+    tokio::spawn(async move {
+        if let Some(control_peers) = control_peers {
+            tokio::select! {
+                () = tails::fetch(&tails, &*control_peers, unreachable.node, &request) => {}
+                () = sender.closed() => return,
+            }
+        }
+        let reader =
+            tokio::task::spawn_blocking(move || FallbackReader::begin(tails, unreachable, request))
+                .await;
+        let Ok(mut reader) = reader else { return };
+        loop {
+            let read = tokio::task::spawn_blocking(move || {
+                let chunks = reader.chunks();
+                (reader, chunks)
+            });
+            let (returned, chunks) = match read.await {
+                Ok(done) => done,
+                Err(error) => {
+                    // The reader may have been dropped.
+                    let _ = sender.send(Err(ReadError::failed(error.to_string()))).await;
+                    return;
+                }
+            };
+            reader = returned;
+            if chunks.is_empty()
+                || sender.send(Ok(Piece { chunks, caught_up: false })).await.is_err()
+            {
+                return;
+            }
+        }
+    });
+    OutputReader::new(pieces)
+}
+
+/// One mark for all running attempts, placed at the first of them.
+fn running(unreachable: &UnreachableNode, request: &ReadRequest) -> Option<PositionedChunk> {
+    let first = *unreachable.running.first()?;
+    let subject = match unreachable.running.len() {
+        1 => "what one attempt has".to_owned(),
+        count => format!("what {count} attempts have"),
+    };
+    let description = format!(
+        "[windlass: {subject} written so far cannot be shown: it lies on {}]",
+        unreachable.description
+    );
+    let position = request.positions.get(&first).copied().unwrap_or_default();
+    let position = ReadPosition { marks: position.marks + 1, ..position };
+    Some(PositionedChunk { chunk: Chunk::mark(first, 0, &description), position })
+}
+
+struct FallbackReader {
+    tails: Arc<Tails>,
+    unreachable: UnreachableNode,
+    request: ReadRequest,
+    found: BTreeMap<Attempt, TailLocation>,
+    /// The next chunk of each attempt, sorted by time. A tail is loaded when its turn comes, so
+    /// that only the tails of concurrent attempts are in memory at once.
+    next: BinaryHeap<Reverse<(u64, usize)>>,
+    /// The remaining chunks of attempts whose tail is loaded, in reverse order.
+    loaded: BTreeMap<usize, Vec<PositionedChunk>>,
+}
+
+impl FallbackReader {
+    fn begin(
+        tails: Arc<Tails>,
+        unreachable: UnreachableNode,
+        request: ReadRequest,
+    ) -> FallbackReader {
+        let attempts: BTreeSet<Attempt> = request.ended.iter().map(|ended| ended.attempt).collect();
+        let found = tails.find(unreachable.node, request.run, &attempts);
+        let time_us = |ended: &EndedAttempt| {
+            found.get(&ended.attempt).map_or(ended.ended_us, |location| location.time_us)
+        };
+        let all = request.ended.iter().enumerate();
+        let mut next: BinaryHeap<_> =
+            all.map(|(at, ended)| Reverse((time_us(ended), at))).collect();
+        let mut loaded = BTreeMap::new();
+        if let Some(running) = running(&unreachable, &request) {
+            next.push(Reverse((0, usize::MAX)));
+            loaded.insert(usize::MAX, vec![running]);
+        }
+        FallbackReader { tails, unreachable, request, found, next, loaded }
+    }
+
+    fn chunks(&mut self) -> Vec<PositionedChunk> {
+        let mut chunks = Vec::new();
+        while chunks.len() < CHUNKS_AT_ONCE
+            && let Some(Reverse((_, at))) = self.next.pop()
+        {
+            let mut rest = match self.loaded.remove(&at) {
+                Some(rest) => rest,
+                None => self.load(&self.request.ended[at]),
+            };
+            chunks.extend(rest.pop());
+            if let Some(next) = rest.last() {
+                self.next.push(Reverse((next.chunk.time_us, at)));
+                self.loaded.insert(at, rest);
+            }
+        }
+        chunks
+    }
+
+    /// All chunks and marks of an attempt, in reverse order.
+    fn load(&self, ended: &EndedAttempt) -> Vec<PositionedChunk> {
+        let attempt = ended.attempt;
+        let mut position = self.request.positions.get(&attempt).copied().unwrap_or_default();
+        let tail = self.found.get(&attempt).and_then(|location| self.tails.load(*location));
+        let (start, chunks) = tail.map(|tail| (tail.position, tail.chunks)).unwrap_or_default();
+        let chunks = chunks.into_iter().filter_map(|chunk| wire::positioned(attempt, chunk));
+        let chunks: Vec<PositionedChunk> =
+            chunks.filter(|positioned| positioned.position > position).collect();
+        let mut all = Vec::new();
+        if let Some(first) = chunks.first()
+            && start > position.bytes
+        {
+            all.push(self.gap(attempt, first.chunk.time_us, &mut position, start));
+        }
+        position = chunks.last().map_or(position, |last| last.position);
+        let shown =
+            |positioned: &PositionedChunk| self.request.streams.includes(positioned.chunk.stream);
+        all.extend(chunks.into_iter().filter(shown));
+        let is_lost = matches!(ended.output_index, OutputIndex::Lost { .. });
+        if !is_lost && ended.bytes > position.bytes {
+            all.push(self.gap(attempt, ended.ended_us, &mut position, ended.bytes));
+        }
+        if is_lost {
+            let description = format!(
+                "[windlass: output may be missing here: it lay on {}]",
+                self.unreachable.description
+            );
+            let position = ReadPosition { marks: position.marks + 1, ..position };
+            all.push(PositionedChunk {
+                chunk: Chunk::mark(attempt, ended.ended_us, &description),
+                position,
+            });
+        }
+        all.reverse();
+        all
+    }
+
+    /// A mark for the missing output up to this byte.
+    fn gap(
+        &self,
+        attempt: Attempt,
+        time_us: u64,
+        position: &mut ReadPosition,
+        to: u64,
+    ) -> PositionedChunk {
+        let missing = model::text::size(to - position.bytes);
+        let description = &self.unreachable.description;
+        let description =
+            format!("[windlass: {missing} of output missing here: it lay on {description}]");
+        *position = ReadPosition { bytes: to, marks: 0 };
+        PositionedChunk { chunk: Chunk::mark(attempt, time_us, &description), position: *position }
+    }
+}

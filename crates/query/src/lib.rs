@@ -1,0 +1,43 @@
+//! Queries on runs, elements, attempts and nodes, combined from the state and from history.
+//!
+//! History may be newer than the state. If it contains the end of an element, the element has
+//! ended.
+//!
+//! This crate must never change anything, or ask another node.
+
+mod assigned;
+pub mod blocking;
+mod element;
+pub mod events;
+pub mod facts;
+mod history_reader;
+mod list;
+mod live;
+mod nodes;
+mod page;
+mod resolve;
+mod runs;
+mod select;
+mod status;
+#[cfg(test)]
+mod tests;
+pub mod unsuccessful;
+mod view;
+mod watchers;
+mod why;
+
+pub use assigned::{assigned, assigned_before};
+pub use history::{Purged, RunFilter, StateSet};
+pub use history_reader::HistoryReader;
+pub use list::runs;
+pub use nodes::{nodes, placed, state as node_state};
+pub use page::{contains_position, elements};
+pub use resolve::{Resolved, ended_run, rerun_of, resolve};
+pub use runs::{code_without_attempt, detail, end, progress};
+pub use status::{
+    AttemptStatus, Draining, ElementPage, ElementPosition, ElementStatus, NodeStatus, Progress,
+    RunDetail, RunEnd, RunPage, RunSummary,
+};
+pub use view::View;
+pub use watchers::Watchers;
+pub use why::{GROUPS_MAX, Holder, NodeConditions, Reason, ReasonCode, Usual, Why, why};

@@ -1,0 +1,89 @@
+//! Queries on the elements of a task in the state. They work on ranges, never on single queued
+//! elements, since a task may have ten million.
+
+use std::ops::RangeInclusive;
+
+use machine::TaskRun;
+use model::{NodeId, RangeSet, TaskState};
+
+use crate::view::View;
+
+/// Queued and delayed elements.
+pub(crate) fn waiting(task: &TaskRun) -> [&RangeSet; 2] {
+    [&task.queued, &task.delayed]
+}
+
+/// The number of queued and delayed elements.
+pub(crate) fn waiting_count(task: &TaskRun) -> u64 {
+    waiting(task).into_iter().map(RangeSet::len).sum()
+}
+
+/// The number of these elements that have not ended.
+pub(crate) fn unfinished_of(task: &TaskRun, ordinals: &RangeSet) -> u64 {
+    let placed = |range| task.live.range(range).count() as u64;
+    let unfinished = |range: RangeInclusive<u32>| {
+        let waiting = waiting(task).into_iter().map(|set| overlap(set, &range)).sum::<u64>();
+        waiting + placed(range)
+    };
+    ordinals.ranges().map(unfinished).sum()
+}
+
+/// The number of elements that have not ended.
+pub(crate) fn unfinished(task: &TaskRun) -> u64 {
+    waiting_count(task) + task.live.len() as u64
+}
+
+/// The first `limit` of these elements that are queued or delayed.
+pub(crate) fn waiting_of(task: &TaskRun, ordinals: &RangeSet, limit: usize) -> RangeSet {
+    let mut found = RangeSet::new();
+    for set in waiting(task) {
+        let mut in_set = RangeSet::new();
+        for range in ordinals.ranges() {
+            if in_set.len() >= limit as u64 {
+                break;
+            }
+            in_set.extend_from(set, range);
+        }
+        in_set.take_first(limit as u64).ranges().for_each(|range| found.insert_range(range));
+    }
+    found.take_first(limit as u64)
+}
+
+/// The elements in `range` that have ended: those the state no longer contains.
+pub(crate) fn ended_of(
+    task: Option<&TaskRun>,
+    ordinals: &RangeSet,
+    range: RangeInclusive<u32>,
+) -> RangeSet {
+    let mut ended = RangeSet::new();
+    ended.extend_from(ordinals, range);
+    let Some(task) = task else { return ended };
+    let all: Vec<_> = ended.ranges().collect();
+    for range in all {
+        for set in waiting(task) {
+            let mut waits = RangeSet::new();
+            waits.extend_from(set, range.clone());
+            waits.ranges().for_each(|range| ended.remove_range(range));
+        }
+        for (&ordinal, _) in task.live.range(range) {
+            ended.remove(ordinal);
+        }
+    }
+    ended
+}
+
+/// The state to show: `unknown` if the attempt had started and its node does not respond.
+pub(crate) fn shown_state(view: &View, node: NodeId, state: TaskState) -> TaskState {
+    match state {
+        TaskState::Running | TaskState::Stopping if !view.is_ready(node) => TaskState::Unknown,
+        state => state,
+    }
+}
+
+fn overlap(set: &RangeSet, range: &RangeInclusive<u32>) -> u64 {
+    let (first, last) = (*range.start(), *range.end());
+    set.ranges_from(first)
+        .take_while(|found| *found.start() <= last)
+        .map(|found| u64::from((*found.end()).min(last) - (*found.start()).max(first)) + 1)
+        .sum()
+}

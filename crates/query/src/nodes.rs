@@ -1,0 +1,112 @@
+//! Queries on nodes, from the replicated state and the connections of this node.
+
+use std::collections::BTreeMap;
+
+use machine::node::Assigned;
+use machine::{Drain, Member, Node};
+use model::{Cause, Counted, NodeId, Resources};
+use reactor::control::Connection;
+
+use crate::element::{current_attempt, queued_status};
+use crate::status::{Draining, ElementStatus, NodeStatus};
+use crate::view::View;
+
+/// All nodes sorted by id, including those that never had the worker role.
+pub fn nodes(view: &View) -> Vec<NodeStatus> {
+    let works = |id: &NodeId| view.state.node(*id).is_some();
+    let others = view.state.members().iter().filter(|(id, _)| !works(id));
+    let others = others.map(|(id, other)| member(id, other));
+    let working = view.state.nodes().iter().map(|(id, node)| status(view, *id, node));
+    let mut nodes: Vec<NodeStatus> = working.chain(others).collect();
+    nodes.sort_by_key(|node| node.id);
+    nodes
+}
+
+/// The status of a member that never had the worker role. The view does not contain whether it
+/// responds.
+fn member(id: NodeId, member: &Member) -> NodeStatus {
+    let drain = member.drain.as_ref();
+    NodeStatus {
+        id,
+        name: member.name.clone(),
+        state: "disconnected",
+        reason: drain.map(|drain| describe_drain(&drain.because)).unwrap_or_default(),
+        capacity: Resources::default(),
+        reserved: Resources::default(),
+        counted: Counted::default(),
+        counted_in_use: Counted::default(),
+        running: 0,
+        waiting: 0,
+        epoch: 0,
+        version: String::new(),
+        containment: String::new(),
+        labels: BTreeMap::new(),
+        drain: drain.map(draining),
+    }
+}
+
+/// The state of a node as shown to users.
+pub fn state(node: &Node, connection: Option<&Connection>) -> &'static str {
+    match connection {
+        Some(connection) if connection.ready => match &node.drain {
+            Some(_) if node.assigned.is_empty() => "drained",
+            Some(_) => "draining",
+            None if connection.degraded.is_empty() => "ready",
+            None => "degraded",
+        },
+        _ => "disconnected",
+    }
+}
+
+/// Up to `limit` of the elements placed on a node, in order of placement.
+pub fn placed(view: &View, node: NodeId, limit: usize) -> Vec<ElementStatus> {
+    let assigned = view.state.node(node).into_iter().flat_map(|node| node.assigned.values());
+    let element = |at: &Assigned| {
+        let run = view.state.run(at.run)?;
+        let live = run.tasks[at.task as usize].live.get(&at.ordinal)?;
+        let mut status =
+            queued_status(at.run, at.task, &run.spec.tasks[at.task as usize], at.ordinal);
+        let attempt = current_attempt(view, live);
+        status.state = attempt.state;
+        status.attempts.push(attempt);
+        Some(status)
+    };
+    assigned.filter_map(element).take(limit).collect()
+}
+
+fn status(view: &View, id: NodeId, node: &Node) -> NodeStatus {
+    let connection = view.connections.get(&id);
+    let degraded = connection.map(|connection| connection.degraded.clone()).unwrap_or_default();
+    let drain = node.drain.as_ref().map(|drain| describe_drain(&drain.because));
+    let reasons: Vec<String> =
+        drain.into_iter().chain([degraded]).filter(|reason| !reason.is_empty()).collect();
+    NodeStatus {
+        id,
+        name: node.name.clone(),
+        state: state(node, connection),
+        reason: reasons.join("; "),
+        capacity: node.capacity,
+        reserved: node.allocated,
+        counted: node.counted.clone(),
+        counted_in_use: node.counted_in_use.clone(),
+        running: node.running(),
+        waiting: node.prefetched,
+        epoch: node.epoch,
+        version: node.version.clone(),
+        containment: node.containment.clone(),
+        labels: node.labels.clone(),
+        drain: node.drain.as_ref().map(draining),
+    }
+}
+
+fn draining(drain: &Drain) -> Draining {
+    let Drain { because, since_ms, until_ms, stops } = drain.clone();
+    Draining { because, since_ms, until_ms, stops, gives_vote: false }
+}
+
+/// Describes a drain, such as `drained by user:ann: new kernel`.
+pub(crate) fn describe_drain(because: &Cause) -> String {
+    let Cause { actor, reason } = because;
+    let colon = if reason.is_empty() { "" } else { ": " };
+    format!("drained by {actor}{colon}{reason}")
+}

@@ -1,0 +1,179 @@
+//! Resolves selectors to runs and elements.
+
+use std::sync::Arc;
+
+use history::{History, Lookup, RunFilter, RunHead};
+use model::selector::{RunSelector, TaskSelector};
+use model::{JobSpec, RangeSet, Refused, RunId, Selector, TaskPosition};
+
+use crate::view::View;
+
+/// A selector resolved to an existing run.
+#[derive(Clone, Debug)]
+pub struct Resolved {
+    /// The run.
+    pub run: RunId,
+    /// Its job.
+    pub spec: Arc<JobSpec>,
+    /// The record in history, if the run has ended.
+    pub ended: Option<RunHead>,
+    /// The selected tasks and ordinals.
+    pub tasks: Vec<(TaskPosition, RangeSet)>,
+    /// If set, only this attempt of each element.
+    pub attempt: Option<u32>,
+    /// Whether the selector covers the whole run.
+    pub whole: bool,
+}
+
+impl Resolved {
+    /// Whether `ended` is up to date with the view.
+    pub fn is_current(&self, view: &View) -> bool {
+        self.ended.is_some() || view.state.run(self.run).is_some()
+    }
+
+    /// The selected run, if it is selected as a whole and has not ended.
+    pub fn active_run(&self, what: &str) -> Result<RunId, Refused> {
+        let run = self.run;
+        if !self.whole || self.attempt.is_some() {
+            return Err(Refused::Invalid(format!(
+                "cannot {what} a part of a run\nhint: use the id of the whole run, `{run}`"
+            )));
+        }
+        match self.ended {
+            Some(_) => Err(Refused::has_ended(run, what)),
+            None => Ok(run),
+        }
+    }
+
+    /// Updates `ended`. The selection does not change.
+    pub fn refresh(&mut self, history: &History) -> Result<(), Refused> {
+        self.ended = ended_run(history, self.run)?;
+        Ok(())
+    }
+}
+
+/// Resolves a selector.
+pub fn resolve(view: &View, history: &History, text: &str) -> Result<Resolved, Refused> {
+    let selector = Selector::parse(text)?;
+    let run = find_run(view, history, &selector)?;
+    let (spec, ended) = match view.state.run(run) {
+        Some(live) => (live.spec.clone(), None),
+        None => {
+            let head = ended_run(history, run)?
+                .ok_or_else(|| Refused::NotFound(format!("there is no run {run}")))?;
+            (job(history, run)?, Some(head))
+        }
+    };
+    let positions = find_tasks(&spec, run, selector.task.as_ref())?;
+    let tasks: Vec<_> = positions
+        .map(|at| (at, spec.tasks[at as usize].ordinals(selector.indices.as_ref())))
+        .filter(|(_, ordinals)| !ordinals.is_empty())
+        .collect();
+    if tasks.is_empty() {
+        return Err(Refused::NotFound(format!("`{text}` selects no element of run {run}")));
+    }
+    let whole = selector.task.is_none() && selector.indices.is_none();
+    Ok(Resolved { run, spec, ended, tasks, attempt: selector.attempt, whole })
+}
+
+/// Whether the selector refers to an active run by its number, so that nothing has to be read from
+/// history.
+pub(crate) fn is_live(view: &View, text: &str) -> bool {
+    Selector::parse(text).is_ok_and(|selector| match selector.run {
+        RunSelector::Id(run) => view.state.run(run).is_some(),
+        RunSelector::Last => view.state.run(view.state.last_run()).is_some(),
+        RunSelector::Name(_) => false,
+    })
+}
+
+/// The record of a run in history, if the run has ended.
+pub fn ended_run(history: &History, run: RunId) -> Result<Option<RunHead>, Refused> {
+    // Check this first, so that a copy which completes during the lookup is not missed.
+    let is_copy_pending = history.is_copy_pending();
+    match history.head(run) {
+        Lookup::Found(head) => Ok(Some(head)),
+        Lookup::NotFound if is_copy_pending => Err(copy_pending_error()),
+        Lookup::NotFound => Ok(None),
+        Lookup::Damaged => Err(damaged(run)),
+    }
+}
+
+/// The run may be in files that are still being copied from another node.
+pub(crate) fn copy_pending_error() -> Refused {
+    Refused::Unavailable(
+        "this node is still fetching the history of another one; ask another node, or again in a moment"
+            .to_owned(),
+    )
+}
+
+/// The run whose results this one carried over.
+pub fn rerun_of(head: &RunHead) -> Option<RunId> {
+    Some(RunId(head.profile.rerun_of)).filter(|of| of.0 > 0)
+}
+
+/// The job of a finished run.
+fn job(history: &History, run: RunId) -> Result<Arc<JobSpec>, Refused> {
+    match history.job(run) {
+        Lookup::Found(bytes) => {
+            proto::decode_job(&bytes).ok().map(Arc::new).ok_or_else(|| damaged(run))
+        }
+        Lookup::NotFound | Lookup::Damaged => Err(damaged(run)),
+    }
+}
+
+fn damaged(run: RunId) -> Refused {
+    Refused::Failed(format!(
+        "run {run} cannot be shown: the part of history that may contain it is damaged; `ps --all` lists the intact runs"
+    ))
+}
+
+fn find_run(view: &View, history: &History, selector: &Selector) -> Result<RunId, Refused> {
+    match &selector.run {
+        RunSelector::Id(run) => Ok(*run),
+        RunSelector::Last => last_run(view, history),
+        RunSelector::Name(_) if history.is_copy_pending() => Err(copy_pending_error()),
+        RunSelector::Name(name) => {
+            let live = view.state.latest_named(name);
+            let ended = history.latest_named(name);
+            live.max(ended)
+                .ok_or_else(|| Refused::NotFound(format!("no run of a job named `{name}`")))
+        }
+    }
+}
+
+/// The latest existing run. The last assigned number may not exist: a restore skips numbers, and a
+/// purge deletes runs.
+fn last_run(view: &View, history: &History) -> Result<RunId, Refused> {
+    let last = view.state.last_run();
+    if view.state.run(last).is_some() || !matches!(history.head(last), Lookup::NotFound) {
+        return Ok(last);
+    }
+    if history.is_copy_pending() {
+        return Err(copy_pending_error());
+    }
+    let live = view.state.runs().ids().next_back();
+    let ended = history.list(&RunFilter::default(), RunId(u64::MAX), 1);
+    let ended = ended.heads.first().map(|head| head.run);
+    live.max(ended).ok_or_else(|| Refused::NotFound("there is no run yet".to_owned()))
+}
+
+fn find_tasks(
+    spec: &JobSpec,
+    run: RunId,
+    task: Option<&TaskSelector>,
+) -> Result<std::ops::Range<TaskPosition>, Refused> {
+    let count = spec.tasks.len() as u32;
+    let position = match task {
+        None => return Ok(0..count),
+        Some(TaskSelector::Position(position)) => Some(*position).filter(|at| *at < count),
+        Some(TaskSelector::Name(name)) => {
+            spec.tasks.iter().position(|task| task.name == *name).map(|at| at as u32)
+        }
+    };
+    let names =
+        || spec.tasks.iter().map(|t| t.name.as_str()).take(10).collect::<Vec<_>>().join(", ");
+    let position = position.ok_or_else(|| {
+        Refused::NotFound(format!("run {run} has no such task; it has: {}", names()))
+    })?;
+    Ok(position..position + 1)
+}

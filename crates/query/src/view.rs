@@ -1,0 +1,33 @@
+//! The state that readers see. All facts up to it are in history.
+
+use machine::{NodeLimits, State};
+use model::NodeId;
+use reactor::control::Connections;
+
+/// An immutable snapshot of the state. Cloning it is cheap.
+#[derive(Clone, Debug, Default)]
+pub struct View {
+    /// The machine's state.
+    pub state: State,
+    /// The worker connections as seen by this node.
+    pub connections: Connections,
+    /// Changes with every change of the connections, and differs between nodes.
+    pub connections_version: u64,
+}
+
+impl View {
+    /// Whether the node is connected and its supervisor is running.
+    pub fn is_ready(&self, node: NodeId) -> bool {
+        self.connections.get(&node).is_some_and(|connection| connection.ready)
+    }
+
+    /// What the node has reported about itself; no limits if it is not connected.
+    pub fn limits(&self, node: NodeId) -> NodeLimits {
+        self.connections.get(&node).map(|connection| connection.limits).unwrap_or_default()
+    }
+
+    /// The node's name, or its id if it has none.
+    pub fn node_name(&self, node: NodeId) -> String {
+        self.state.node_name(node).map_or_else(|| node.to_string(), str::to_owned)
+    }
+}

@@ -1,0 +1,183 @@
+//! The explanations given to clients.
+
+use std::fmt;
+use std::str::FromStr;
+
+use model::{Resources, RunId, TaskState};
+
+use crate::status::AttemptStatus;
+
+/// The explanation for a group of elements.
+#[derive(Clone, Debug)]
+pub struct Why {
+    /// The id, such as `812/main[3-9]`.
+    pub id: String,
+    /// The name of the task.
+    pub task: String,
+    /// The elements, as ranges of indices. If the array has a step, a range contains only indices
+    /// of the array. At most 256 ranges.
+    pub elements: Vec<(u32, u32)>,
+    /// The number of elements.
+    pub count: u64,
+    /// Their state.
+    pub state: TaskState,
+    /// Since when, Unix milliseconds; the earliest time for several elements. 0 if unknown.
+    pub since_ms: u64,
+    /// All reasons, at least one.
+    pub reasons: Vec<Reason>,
+    /// Typical times from history, for elements that have not ended.
+    pub usual: Option<Usual>,
+    /// The attempts so far, if the group is a single element.
+    pub attempts: Vec<AttemptStatus>,
+}
+
+/// Typical times.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Usual {
+    /// The number of successful attempts examined.
+    pub attempts: u64,
+    /// Their median run time in milliseconds.
+    pub run_ms: u64,
+    /// The estimated time until the element is placed, in milliseconds, at the speed of the last
+    /// ten minutes; `None` if it cannot be estimated.
+    pub wait_ms: Option<u64>,
+}
+
+/// A reason.
+#[derive(Clone, Debug)]
+pub struct Reason {
+    /// The kind of reason.
+    pub code: ReasonCode,
+    /// A description.
+    pub text: String,
+    /// What would change it.
+    pub change: String,
+    /// The node it refers to, or empty.
+    pub node: String,
+    /// When it will be resolved, Unix milliseconds; 0 if unknown.
+    pub until_ms: u64,
+    /// The runs that hold the missing resources, or get them first; largest first.
+    pub holders: Vec<Holder>,
+}
+
+impl Reason {
+    pub(super) fn new(
+        code: ReasonCode,
+        text: impl Into<String>,
+        change: impl Into<String>,
+    ) -> Reason {
+        Reason {
+            code,
+            text: text.into(),
+            change: change.into(),
+            node: String::new(),
+            until_ms: 0,
+            holders: Vec::new(),
+        }
+    }
+}
+
+/// A run that holds resources on a node, or waits for them there.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Holder {
+    /// The run.
+    pub run: RunId,
+    /// The name of its job; may be empty.
+    pub name: String,
+    /// The number of its elements on the node.
+    pub elements: u64,
+    /// Their total resources.
+    pub reserved: Resources,
+}
+
+macro_rules! codes {
+    ($($(#[$doc:meta])* $name:ident = $text:literal,)*) => {
+        /// The kind of a reason.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum ReasonCode {
+            $($(#[$doc])* $name,)*
+        }
+
+        impl ReasonCode {
+            /// All kinds.
+            pub const ALL: &[ReasonCode] = &[$(ReasonCode::$name,)*];
+
+            /// The name used in the API and in all output.
+            pub fn name(self) -> &'static str {
+                match self {
+                    $(ReasonCode::$name => $text,)*
+                }
+            }
+        }
+    };
+}
+
+codes! {
+    /// It is about to be placed.
+    BeingPlaced = "being_placed",
+    /// There are no nodes.
+    NoNode = "no_node",
+    /// A node has too few free resources.
+    NoRoom = "no_room",
+    /// A node is too small for it.
+    NodeTooSmall = "node_too_small",
+    /// A node has enough free resources, but must keep some of them free.
+    Headroom = "headroom",
+    /// A node does not respond, or its supervisor is not ready.
+    NodeNotReady = "node_not_ready",
+    /// A node is drained.
+    NodeDrained = "node_drained",
+    /// A node is not one of those that the job selects.
+    NodeExcluded = "node_excluded",
+    /// A node has a version that does not support an option of the task.
+    NodeTooOld = "node_too_old",
+    /// The resources of a node are reserved for something that has waited for long.
+    KeptFree = "kept_free",
+    /// Other elements are ahead of it.
+    Behind = "behind",
+    /// The parallelism limit of the array is reached.
+    ArrayLimit = "array_limit",
+    /// The run is held.
+    Held = "held",
+    /// It waits for its next attempt.
+    Backoff = "backoff",
+    /// Placement is paused because a disk is nearly full.
+    DiskReserve = "disk_reserve",
+    /// Placement is paused because the node is shutting down.
+    GoingDown = "going_down",
+    /// Placement is paused after a recovery, because earlier tasks may still be running.
+    Recovering = "recovering",
+    /// It was prefetched by a node and waits there for resources.
+    WaitsForSeat = "waits_for_seat",
+    /// It was sent to its node and has not started yet.
+    Starting = "starting",
+    /// It is running.
+    Runs = "runs",
+    /// It is being stopped.
+    Stopping = "stopping",
+    /// Its node does not respond.
+    NodeSilent = "node_silent",
+    /// It has ended.
+    Ended = "ended",
+    /// Its records on disk are damaged.
+    Damaged = "damaged",
+}
+
+impl fmt::Display for ReasonCode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.name())
+    }
+}
+
+impl FromStr for ReasonCode {
+    type Err = ();
+
+    fn from_str(name: &str) -> Result<ReasonCode, ()> {
+        ReasonCode::ALL.iter().copied().find(|code| code.name() == name).ok_or(())
+    }
+}
+
+/// Formats a count, such as `1 element` or `12 elements`.
+pub(super) fn count_of(count: u64, thing: &str) -> String {
+    format!("{count} {thing}{}", if count == 1 { "" } else { "s" })
+}

@@ -1,0 +1,74 @@
+//! What the explanations are based on.
+
+use history::History;
+use model::{RangeSet, TaskPosition, TaskSpec, TaskState};
+
+use super::answer::Why;
+use crate::resolve::Resolved;
+use crate::select::{StateFilter, selected};
+use crate::view::View;
+
+/// Maximum number of element ranges in a group.
+pub(super) const RANGES_MAX: usize = 256;
+
+/// Conditions of this node that are not part of the view.
+#[derive(Clone, Debug, Default)]
+pub struct NodeConditions {
+    /// The disk that is too full for more work.
+    pub full_disk: Option<String>,
+    /// The node is shutting down.
+    pub closing: bool,
+    /// The current time, Unix milliseconds.
+    pub now_ms: u64,
+}
+
+/// Everything an explanation is based on.
+pub(super) struct Context<'a> {
+    pub(super) view: &'a View,
+    pub(super) history: &'a History,
+    pub(super) resolved: &'a Resolved,
+    pub(super) conditions: &'a NodeConditions,
+}
+
+impl Context<'_> {
+    pub(super) fn spec(&self, task: TaskPosition) -> &TaskSpec {
+        &self.resolved.spec.tasks[task as usize]
+    }
+
+    /// A group of elements of one task, without reasons.
+    pub(super) fn group(&self, task: TaskPosition, ordinals: &RangeSet, state: TaskState) -> Why {
+        let spec = self.spec(task);
+        let array = spec.indices();
+        let index = |ordinal: u32| array.index(ordinal);
+        let range =
+            |range: std::ops::RangeInclusive<u32>| (index(*range.start()), index(*range.end()));
+        let elements: Vec<(u32, u32)> = ordinals.ranges().take(RANGES_MAX).map(range).collect();
+        let mut id = format!("{}/{}", self.resolved.run, spec.name);
+        if spec.array.is_some() {
+            let text = |(first, last): &(u32, u32)| match first == last {
+                true => first.to_string(),
+                false => format!("{first}-{last}"),
+            };
+            let ranges: Vec<String> = elements.iter().map(text).collect();
+            id.push_str(&format!("[{}]", ranges.join(",")));
+        }
+        let mut group = Why {
+            id,
+            task: spec.name.clone(),
+            elements,
+            count: ordinals.len(),
+            state,
+            since_ms: 0,
+            reasons: Vec::new(),
+            usual: None,
+            attempts: Vec::new(),
+        };
+        if group.count == 1 {
+            let resolved =
+                Resolved { tasks: vec![(task, ordinals.clone())], ..self.resolved.clone() };
+            let one = selected(self.view, self.history, &resolved, &StateFilter::new(&[]), 1);
+            group.attempts = one.elements.into_iter().flat_map(|status| status.attempts).collect();
+        }
+        group
+    }
+}
