@@ -12,7 +12,7 @@ use crate::node::Node;
 const COUNT: u32 = 10_000;
 
 /// The pace that Windlass has to reach relative to each contender; `None` if there is no target.
-const CONTAINED_MIN: Option<f64> = Some(0.85);
+const CONTAINED_MIN: Option<f64> = Some(0.88);
 const PLAIN_MIN: Option<f64> = Some(0.60);
 
 /// Runs the array alternately with the bare loops.

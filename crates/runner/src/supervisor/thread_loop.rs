@@ -61,7 +61,7 @@ fn add_thread<'scope>(
     event_loop: &'scope Mutex<EventLoop>,
     context: io::Result<ThreadContext>,
 ) {
-    let builder = thread::Builder::new().name("kernel".to_owned()).stack_size(STACK_BYTES);
+    let builder = thread::Builder::new().name("event-loop".to_owned()).stack_size(STACK_BYTES);
     let started = context.and_then(|context| {
         builder.spawn_scoped(scope, move || thread_loop(scope, event_loop, context)).map(drop)
     });

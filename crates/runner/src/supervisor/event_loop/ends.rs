@@ -12,8 +12,8 @@ use crate::supervisor::held::State;
 
 /// Ends are batched when at least this many attempts wait.
 const BATCHING_MIN: usize = 16;
-/// How long an end waits for others, in microseconds.
-const BATCH_DELAY_US: u64 = 5_000;
+/// How long an end waits for others at most, in microseconds.
+const BATCH_DELAY_US: u64 = 50_000;
 
 impl EventLoop {
     /// Passes an end to the output writer. It is reported once it is written.
@@ -28,12 +28,19 @@ impl EventLoop {
             return;
         }
         self.writer.end_deferred(attempt, outcome);
-        self.flush_ends_at.get_or_insert(clock::boot_us() + BATCH_DELAY_US);
+        self.batched_ends += 1;
+        let now = clock::boot_us();
+        let flush_at = self.flush_ends_at.get_or_insert(now + BATCH_DELAY_US);
+        // Reported ends bring new attempts, which have to arrive before the node runs out of work.
+        if self.batched_ends >= self.slots.waiting() {
+            *flush_at = now;
+        }
     }
 
     /// Writes the batched ends, if their delay is over.
     pub(super) fn flush_ends(&mut self, now: u64) {
         if self.flush_ends_at.take_if(|at| *at <= now).is_some() {
+            self.batched_ends = 0;
             self.writer.flush_ends();
         }
     }

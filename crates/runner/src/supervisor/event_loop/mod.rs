@@ -103,6 +103,8 @@ pub(super) struct EventLoop {
     reap_orphans_at: Option<u64>,
     /// When the batched ends are written at the latest.
     flush_ends_at: Option<u64>,
+    /// How many ends wait for that.
+    batched_ends: usize,
 }
 
 impl EventLoop {
@@ -148,6 +150,7 @@ impl EventLoop {
             exit_at: None,
             reap_orphans_at: None,
             flush_ends_at: None,
+            batched_ends: 0,
         }
     }
 
@@ -258,7 +261,9 @@ impl EventLoop {
     }
 
     fn set_loop_timer(&mut self, now: u64) {
-        let unwatched = self.unwatched.front().map(|(at, _, _)| *at);
+        // A thread that attends a process takes its next turn in time without a timer.
+        let unwatched = self.unwatched.front().filter(|_| self.must_watch_children());
+        let unwatched = unwatched.map(|(at, _, _)| *at);
         let [pending_starts, lease] = [self.pending_starts.next(now), self.lease.next()];
         let host_state = self.host_state.next();
         let own = [
