@@ -170,26 +170,32 @@ impl Node {
     /// Allocates free resources to prefetched attempts, in order.
     pub(crate) fn allocate(&mut self) {
         while self.prefetched > 0 {
-            let mut prefetched = self
-                .assigned
-                .range(self.prefetched_seq_min..)
-                .filter(|(_, assigned)| assigned.prefetched);
-            let Some((&first, _)) = prefetched.next() else { return };
-            self.prefetched_seq_min = first;
+            let Some(first) = self.next_prefetched(self.prefetched_seq_min) else { return };
+            self.prefetched_seq_min = first.0;
+            let (mut seq, mut wants) = first;
             // An attempt that no longer fits because the node has shrunk must not block the others.
-            let fits_node = |wants| self.capacity.has_room(Resources::default(), wants);
-            let next = self.assigned.range(first..);
-            let mut next =
-                next.filter(|(_, assigned)| assigned.prefetched && fits_node(assigned.wants));
-            let Some((&seq, assigned)) = next.next() else { return };
-            if !self.capacity.has_room(self.allocated, assigned.wants) {
+            while !self.capacity.has_room(Resources::default(), wants) {
+                let Some(next) = self.next_prefetched(seq + 1) else { return };
+                (seq, wants) = next;
+            }
+            if !self.capacity.has_room(self.allocated, wants) {
                 return;
             }
-            self.allocated.add(assigned.wants);
+            self.allocated.add(wants);
             self.prefetched -= 1;
             if let Some(assigned) = self.assigned.get_mut(&seq) {
                 assigned.prefetched = false;
             }
         }
+    }
+
+    /// The first prefetched attempt from this sequence number on, and what it wants.
+    fn next_prefetched(&self, from: u64) -> Option<(u64, Resources)> {
+        let prefetched = |(seq, at): (&u64, &Assigned)| at.prefetched.then_some((*seq, at.wants));
+        // It is nearly always one of the next two, and a lookup costs far less than a range.
+        let near = (from..from.saturating_add(2))
+            .filter_map(|seq| self.assigned.get_key_value(&seq))
+            .find_map(prefetched);
+        near.or_else(|| self.assigned.range(from..).find_map(prefetched))
     }
 }

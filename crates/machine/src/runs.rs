@@ -4,6 +4,7 @@
 //! tenth of the memory, so that a million different jobs can be queued. It is decoded at the first
 //! change.
 
+use std::fmt;
 use std::sync::Arc;
 
 use imbl::OrdMap;
@@ -13,12 +14,19 @@ use prost::Message;
 use crate::run::Run;
 
 /// The runs that have not ended, by id.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Default)]
 pub struct Runs {
     by_id: OrdMap<RunId, StoredRun>,
     bytes: u64,
     /// The latest run, decoded, while it is unchanged. It is usually placed a moment later.
     latest: Option<(RunId, Arc<Run>)>,
+}
+
+/// Without the decoded run, which is a cache and no part of the state.
+impl fmt::Debug for Runs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Runs").field("by_id", &self.by_id).field("bytes", &self.bytes).finish()
+    }
 }
 
 #[derive(Clone, Debug)]

@@ -125,20 +125,7 @@ impl World {
                     assert_eq!(old_number + 1, number, "attempts count from 1");
                 }
             }
-            Event::NodeLost { node, epoch } => {
-                let node = self.state.node(node).unwrap();
-                let recovered = self.state.cluster().unwrap().incarnation > 1;
-                assert!(node.is_lost && node.epoch == epoch);
-                assert!(node.lease_ms > 0 || recovered);
-                let waits = |at: &Assigned| {
-                    let run = self.state.run(at.run).unwrap();
-                    run.spec.tasks[at.task as usize].on_lost == OnLost::Wait
-                };
-                assert!(
-                    node.assigned.values().all(waits),
-                    "only tasks that wait for the node stay"
-                );
-            }
+            Event::NodeLost { node, epoch } => self.check_lost(node, epoch),
             Event::NodeDrained { node } => {
                 assert!(self.state.drain(node).is_some());
                 assert!(self.state.node(node).is_none_or(|node| node.assigned.is_empty()));
@@ -164,6 +151,18 @@ impl World {
             }
             _ => {}
         }
+    }
+
+    fn check_lost(&self, node: model::NodeId, epoch: u64) {
+        let node = self.state.node(node).unwrap();
+        let recovered = self.state.cluster().unwrap().incarnation > 1;
+        assert!(node.is_lost && node.epoch == epoch);
+        assert!(node.lease_ms > 0 || recovered);
+        let waits = |at: &Assigned| {
+            let run = self.state.run(at.run).unwrap();
+            run.spec.tasks[at.task as usize].on_lost == OnLost::Wait
+        };
+        assert!(node.assigned.values().all(waits), "only tasks that wait for the node stay");
     }
 
     pub(crate) fn step(&mut self, step: Step) {
