@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use model::RunId;
 
-use crate::block::{Heads, Jobs, Key, Meta, Name, Names, Table, name_hash};
+use crate::block::{Attempts, Heads, Jobs, Key, Meta, Name, Names, Spans, Table, name_hash};
 use crate::fact::RunHead;
 use crate::filter::RunFilter;
 use crate::scan::{Scan, ScanFilter, ScanItem};
@@ -59,6 +59,17 @@ impl History {
             Lookup::NotFound => Lookup::NotFound,
             Lookup::Damaged => Lookup::Damaged,
         }
+    }
+
+    /// Whether no file has facts of this run or a later one, so that reading it needs no disk.
+    pub fn is_in_memory(&self, run: RunId) -> bool {
+        let is_earlier = |block: &Meta| block.last < Key::of_run(run.0);
+        let tables = [Attempts::KIND, Spans::KIND, Heads::KIND];
+        let inner = self.catalog.read();
+        inner
+            .parts
+            .iter()
+            .all(|part| tables.iter().all(|kind| part.blocks(*kind).last().is_none_or(is_earlier)))
     }
 
     fn look_up_run<T: Table>(

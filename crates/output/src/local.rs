@@ -142,6 +142,9 @@ impl LocalReader {
         let LocalOutput { store, live } = self.local.clone();
         let (ended, positions) =
             (std::mem::take(&mut self.request.ended), std::mem::take(&mut self.request.positions));
+        if ended.is_empty() && positions.is_empty() {
+            return Ok(Locations::new());
+        }
         let Some(mut merge) = self.merge.take() else { return Ok(Locations::new()) };
         let work = move || {
             for (attempt, position) in positions {

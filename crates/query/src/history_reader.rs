@@ -9,11 +9,13 @@ use model::Refused;
 use tokio::sync::Semaphore;
 
 use crate::blocking::in_place;
-use crate::resolve::{Resolved, copy_pending_error, is_live, resolve};
+use crate::resolve::{Resolved, copy_pending_error, ended_run, resolve, run_number};
 use crate::view::View;
 
 /// Concurrent reads.
 const READS_MAX: usize = 8;
+/// The most elements that are read without waiting for a turn.
+const IN_PLACE_ELEMENTS_MAX: u64 = 16;
 
 /// Access to history within a limit on concurrent reads, which its clones share.
 #[derive(Clone)]
@@ -34,12 +36,37 @@ impl HistoryReader {
         in_place(|| read(&self.history))
     }
 
-    /// Resolves a selector. It does not wait if the state has the answer.
+    /// Calls `read` for the selected elements. A few recent ones are read in place, which takes less
+    /// time than handing this thread's other work to another one.
+    pub async fn read_selected<T>(
+        &self,
+        resolved: &Resolved,
+        read: impl FnOnce(&History) -> T,
+    ) -> T {
+        let selected: u64 = resolved.tasks.iter().map(|(_, ordinals)| ordinals.len()).sum();
+        match selected <= IN_PLACE_ELEMENTS_MAX && self.history.is_in_memory(resolved.run) {
+            true => read(&self.history),
+            false => self.read(read).await,
+        }
+    }
+
+    /// Resolves a selector.
     pub async fn resolve(&self, view: &View, id: &str) -> Result<Resolved, Refused> {
-        match is_live(view, id) {
+        let in_memory = |run| view.state.runs().contains(run) || self.history.is_in_memory(run);
+        match run_number(view, id).is_some_and(in_memory) {
             true => resolve(view, &self.history, id),
             false => self.read(|history| resolve(view, history, id)).await,
         }
+    }
+
+    /// Looks up the end of a run that the view no longer has.
+    pub async fn refresh(&self, view: &View, resolved: &mut Resolved) -> Result<(), Refused> {
+        let run = resolved.run;
+        if resolved.ended.is_none() && !view.state.runs().contains(run) {
+            resolved.ended =
+                self.read_selected(resolved, |history| ended_run(history, run)).await?;
+        }
+        Ok(())
     }
 
     /// Refuses while a part of history is still being copied from another node.

@@ -26,11 +26,6 @@ pub struct Resolved {
 }
 
 impl Resolved {
-    /// Whether `ended` is up to date with the view.
-    pub fn is_current(&self, view: &View) -> bool {
-        self.ended.is_some() || view.state.run(self.run).is_some()
-    }
-
     /// The selected run, if it is selected as a whole and has not ended.
     pub fn active_run(&self, what: &str) -> Result<RunId, Refused> {
         let run = self.run;
@@ -43,12 +38,6 @@ impl Resolved {
             Some(_) => Err(Refused::has_ended(run, what)),
             None => Ok(run),
         }
-    }
-
-    /// Updates `ended`. The selection does not change.
-    pub fn refresh(&mut self, history: &History) -> Result<(), Refused> {
-        self.ended = ended_run(history, self.run)?;
-        Ok(())
     }
 }
 
@@ -76,14 +65,15 @@ pub fn resolve(view: &View, history: &History, text: &str) -> Result<Resolved, R
     Ok(Resolved { run, spec, ended, tasks, attempt: selector.attempt, whole })
 }
 
-/// Whether the selector refers to an active run by its number, so that nothing has to be read from
-/// history.
-pub(crate) fn is_live(view: &View, text: &str) -> bool {
-    Selector::parse(text).is_ok_and(|selector| match selector.run {
-        RunSelector::Id(run) => view.state.run(run).is_some(),
-        RunSelector::Last => view.state.run(view.state.last_run()).is_some(),
-        RunSelector::Name(_) => false,
-    })
+/// The run that a selector refers to, if no search is needed to find it.
+pub(crate) fn run_number(view: &View, text: &str) -> Option<RunId> {
+    match Selector::parse(text).ok()?.run {
+        RunSelector::Id(run) => Some(run),
+        RunSelector::Last => {
+            Some(view.state.last_run()).filter(|run| view.state.runs().contains(*run))
+        }
+        RunSelector::Name(_) => None,
+    }
 }
 
 /// The record of a run in history, if the run has ended.

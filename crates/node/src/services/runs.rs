@@ -92,9 +92,7 @@ impl Runs<'_> {
         loop {
             news.mark_unchanged();
             let view = self.state.applied_view();
-            if !resolved.is_current(&view) {
-                self.history.read(|history| resolved.refresh(history)).await?;
-            }
+            self.history.refresh(&view, &mut resolved).await?;
             let now = query::progress(&view, &resolved);
             if shown != Some(now) {
                 progress(now);
@@ -103,7 +101,7 @@ impl Runs<'_> {
             if now.ended >= now.total {
                 return Ok(self
                     .history
-                    .read(|history| query::end(&view, history, &resolved))
+                    .read_selected(&resolved, |history| query::end(&view, history, &resolved))
                     .await);
             }
             let mut stopped = self.stopped.subscribe();

@@ -391,13 +391,14 @@ impl Reader {
     /// The selected attempts in history.
     async fn ended(&self) -> EndedByNode {
         let own = self.context.sources.own;
-        self.context.history.read(|history| locations::ended(&self.resolved, history, own)).await
+        self.context
+            .history
+            .read_selected(&self.resolved, |history| locations::ended(&self.resolved, history, own))
+            .await
     }
 
     async fn has_ended(&mut self, view: &View) -> Result<bool, Refused> {
-        if !self.resolved.is_current(view) {
-            self.context.history.read(|history| self.resolved.refresh(history)).await?;
-        }
+        self.context.history.refresh(view, &mut self.resolved).await?;
         let progress = query::progress(view, &self.resolved);
         Ok(progress.ended >= progress.total)
     }

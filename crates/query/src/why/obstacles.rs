@@ -154,18 +154,7 @@ impl Context<'_> {
                 )
             }
             Misfit::Full => self.full(name, node, wants),
-            Misfit::InUse(resource) => {
-                let free = node.counted.get(&resource) - node.counted_in_use.get(&resource);
-                let wants = task.counted.get(&resource);
-                with_holders(Reason::new(
-                    ReasonCode::NoRoom,
-                    format!(
-                        "node {name} has too little of `{resource}` free: it wants {wants}, {free} of {} are free",
-                        node.counted.get(&resource)
-                    ),
-                    "one of those that reserve it ends or is canceled",
-                ))
-            }
+            Misfit::InUse(resource) => with_holders(in_use(name, node, task, &resource)),
             Misfit::TasksMax => with_holders(Reason::new(
                 ReasonCode::NoRoom,
                 format!(
@@ -269,4 +258,18 @@ fn free_of(node: &Node) -> Resources {
         cpu_milli: node.capacity.cpu_milli.saturating_sub(node.allocated.cpu_milli),
         memory_bytes: node.capacity.memory_bytes.saturating_sub(node.allocated.memory_bytes),
     }
+}
+
+/// The reason for a node on which too little of a counted resource is free.
+fn in_use(name: &str, node: &Node, task: &TaskSpec, resource: &str) -> Reason {
+    let free = node.counted.get(resource) - node.counted_in_use.get(resource);
+    let wants = task.counted.get(resource);
+    Reason::new(
+        ReasonCode::NoRoom,
+        format!(
+            "node {name} has too little of `{resource}` free: it wants {wants}, {free} of {} are free",
+            node.counted.get(resource)
+        ),
+        "one of those that reserve it ends or is canceled",
+    )
 }

@@ -425,24 +425,7 @@ fn explanations_agree_with_the_planner() {
     let mut random = Random(7);
     let (mut placed, mut kept, mut passed) = (0, 0, 0);
     for _ in 0..120 {
-        let nodes: Vec<u64> = (0..1 + random.below(3)).map(|_| 1 + random.below(6)).collect();
-        let mut world = World::new(&nodes);
-        for _ in 0..2 + random.below(12) {
-            match random.below(6) {
-                0 => world.place(),
-                1 => world.conditions.now_ms += random.below(30_000),
-                2 => {
-                    let (node, ready) = (random.below(nodes.len() as u64), random.below(3) > 0);
-                    world.ready(node as u8, ready);
-                }
-                _ => {
-                    let last = 1 + random.below(8) as u32;
-                    let (cpus, most) = (1 + random.below(7), random.below(4) as u32);
-                    let priority = 50 + random.below(2) as u32;
-                    world.submit(TaskSpec { priority, ..array(cpus * 1_000, last, most) });
-                }
-            }
-        }
+        let world = random_world(&mut random);
         let picks = world.plan().into_iter().flat_map(|place| place.picks);
         let mut plan: BTreeMap<u64, u64> = Default::default();
         for pick in picks {
@@ -503,4 +486,27 @@ fn explanations_agree_with_the_planner() {
     }
     let counts = (placed, kept, passed);
     assert!(placed > 100 && kept > 100 && passed > 20, "worth looking at: {counts:?}");
+}
+
+/// A few nodes, some of them not ready, and runs of which some are placed.
+fn random_world(random: &mut Random) -> World {
+    let nodes: Vec<u64> = (0..1 + random.below(3)).map(|_| 1 + random.below(6)).collect();
+    let mut world = World::new(&nodes);
+    for _ in 0..2 + random.below(12) {
+        match random.below(6) {
+            0 => world.place(),
+            1 => world.conditions.now_ms += random.below(30_000),
+            2 => {
+                let (node, ready) = (random.below(nodes.len() as u64), random.below(3) > 0);
+                world.ready(node as u8, ready);
+            }
+            _ => {
+                let last = 1 + random.below(8) as u32;
+                let (cpus, most) = (1 + random.below(7), random.below(4) as u32);
+                let priority = 50 + random.below(2) as u32;
+                world.submit(TaskSpec { priority, ..array(cpus * 1_000, last, most) });
+            }
+        }
+    }
+    world
 }
