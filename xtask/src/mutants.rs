@@ -15,9 +15,9 @@ use std::process::{Command, ExitCode, Stdio};
 use std::time::Instant;
 
 use anyhow::{Context, Result, bail, ensure};
+use rules::{RULES, Rule};
 
 use crate::workspace;
-use rules::{RULES, Rule};
 
 /// The directories of workspace members. Cargo needs all of them, whichever is built.
 const MEMBERS: [&str; 3] = ["crates", "fuzz", "xtask"];
@@ -40,7 +40,7 @@ enum Method {
         /// Additional arguments of the program.
         more: &'static [&'static str],
     },
-    /// The names of integration tests.
+    /// The modules of the integration tests.
     Tests(&'static [&'static str]),
 }
 
@@ -222,8 +222,8 @@ fn test(copy: &Path, package: &str, tests: &[&str]) -> Result<Option<String>> {
     let run = |more: &[&str]| {
         let mut cargo = workspace::cargo();
         cargo.args(["test", "--quiet", "--offline", "--package", package]).args(more);
-        cargo.args(tests.iter().flat_map(|test| ["--test", test]));
         cargo.arg("--target-dir").arg(copy.join("target")).current_dir(copy);
+        cargo.args(["--test", "all", "--"]).args(tests.iter().map(|test| format!("{test}::")));
         cargo.output().context("run cargo")
     };
     ensure!(

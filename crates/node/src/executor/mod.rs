@@ -1,36 +1,40 @@
 //! Connects the worker part to what runs its tasks.
 //!
-//! An *executor* is whatever speaks the protocol in `supervisor.proto` over a stream. That file
+//! An *executor* is whatever speaks the protocol in `supervisor.proto`. That file
 //! lists what an executor promises, and the crate `conformance` checks it. The supervisor of the
 //! data directory is one, and benchmarks have one that runs nothing.
 //!
 //! The worker part needs a [`Connector`] and the [`Connection`] that it makes, and no more. Nothing
 //! here may know of sessions with the control part, or decide what runs.
 
-mod connection;
 // The feature is for the workers; the executor itself is tested in any case.
 #[cfg(any(test, feature = "noop-workers"))]
 mod noop;
+mod socket;
 mod supervisor;
 
-pub(crate) use connection::Connection;
+use std::io;
+
 #[cfg(feature = "noop-workers")]
 pub(crate) use noop::NoopConnector;
+use proto::supervisor::{FromSupervisor, Hello, ToSupervisor};
 pub(crate) use supervisor::{SupervisorConnector, stop_former_supervisor};
 
 /// Connects to an executor, as often as the worker part needs a new connection.
 pub(crate) trait Connector: Send + 'static {
+    type Connection: Connection;
+
     /// Connects, and starts an executor if there is none. It retries for as long as that can help,
     /// and is cancel safe. An error says why no executor can be used.
-    fn connect(&mut self) -> impl Future<Output = Result<Connection, String>> + Send;
+    fn connect(&mut self) -> impl Future<Output = Result<Self::Connection, String>> + Send;
 
     /// Whether the executor should be replaced once it is idle.
-    fn should_replace(&self, _connection: &Connection) -> bool {
+    fn should_replace(&self, _connection: &Self::Connection) -> bool {
         false
     }
 
     /// Ends an idle executor. [`Connector::connect`] starts the next one.
-    fn replace(&mut self, connection: Connection) -> impl Future<Output = ()> + Send {
+    fn replace(&mut self, connection: Self::Connection) -> impl Future<Output = ()> + Send {
         drop(connection);
         std::future::ready(())
     }
@@ -39,4 +43,25 @@ pub(crate) trait Connector: Send + 'static {
     fn unreachable(&self) -> String {
         "no executor could be reached to end the tasks".to_owned()
     }
+}
+
+/// A connection to an executor that has answered the greeting.
+pub(crate) trait Connection: Send + Sync {
+    /// The answer to the greeting.
+    fn hello(&self) -> &Hello;
+
+    /// Whether the executor has replaced an idle one, so that whatever was assigned since has not
+    /// started.
+    fn has_replaced_idle(&self) -> bool {
+        false
+    }
+
+    /// Sends messages together.
+    fn send(&mut self, messages: Vec<ToSupervisor>) -> impl Future<Output = io::Result<()>> + Send;
+
+    /// Waits for the next message. It is cancel safe.
+    fn receive(&mut self) -> impl Future<Output = io::Result<FromSupervisor>> + Send;
+
+    /// The next message that has already arrived.
+    fn try_receive(&mut self) -> io::Result<Option<FromSupervisor>>;
 }

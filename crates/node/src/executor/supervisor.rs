@@ -11,7 +11,8 @@ use runner::client;
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use tokio::net::UnixStream;
 
-use super::{Connection, Connector};
+use super::Connector;
+use super::socket::SocketConnection;
 use crate::error::StartError;
 
 /// Connects to the supervisor, and launches one if necessary.
@@ -61,18 +62,20 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 const FORMER_EXIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl Connector for SupervisorConnector {
-    async fn connect(&mut self) -> Result<Connection, String> {
+    type Connection = SocketConnection;
+
+    async fn connect(&mut self) -> Result<SocketConnection, String> {
         self.reach().await.map_err(|error| error.to_string())
     }
 
     /// An older version offers less to tasks.
-    fn should_replace(&self, connection: &Connection) -> bool {
+    fn should_replace(&self, connection: &SocketConnection) -> bool {
         self.old_supervisor != OldSupervisor::Stuck
             && connection.hello.version == proto::SUPERVISOR_VERSION
             && connection.hello.level < proto::SUPERVISOR_LEVEL
     }
 
-    async fn replace(&mut self, connection: Connection) {
+    async fn replace(&mut self, connection: SocketConnection) {
         tracing::info!("the supervisor of an older version has nothing to do, and is replaced");
         // Set before the wait: if this future is dropped while waiting, the supervisor exits all
         // the same.
@@ -104,7 +107,7 @@ impl SupervisorConnector {
     /// Connects to the supervisor of this data directory, or launches one. It retries for as long
     /// as necessary: a new supervisor answers only after it has proved that nothing of the former
     /// one is left.
-    async fn reach(&mut self) -> Result<Connection, ConnectError> {
+    async fn reach(&mut self) -> Result<SocketConnection, ConnectError> {
         let mut wait_ms = RETRY_WAIT_MS.0;
         loop {
             match self.greet().await {
@@ -159,14 +162,14 @@ impl SupervisorConnector {
         }
     }
 
-    async fn greet(&self) -> io::Result<Connection> {
+    async fn greet(&self) -> io::Result<SocketConnection> {
         let stream = client::connect(&self.data_dir).map_err(io::Error::other)?;
-        Connection::greet(UnixStream::from_std(stream)?, self.capacity).await
+        SocketConnection::greet(UnixStream::from_std(stream)?, self.capacity).await
     }
 }
 
 /// Ends an idle supervisor, and kills it if it does not exit in time.
-async fn stop_idle(mut connection: Connection) -> io::Result<()> {
+async fn stop_idle(mut connection: SocketConnection) -> io::Result<()> {
     let Some(process) = process_of(&connection.stream)? else { return Ok(()) };
     let _ = tokio::time::timeout(EXIT_TIMEOUT, connection.shut_down()).await;
     kill(&process)
@@ -179,7 +182,7 @@ pub(crate) async fn stop_former_supervisor(data_dir: &Path) -> Result<u64, Start
     let Ok(stream) = client::connect(data_dir) else { return Ok(0) };
     let stream = UnixStream::from_std(stream).map_err(failed)?;
     let Some(process) = process_of(&stream).map_err(failed)? else { return Ok(0) };
-    let connection = Connection::greet(stream, Resources::default()).await;
+    let connection = SocketConnection::greet(stream, Resources::default()).await;
     let held = connection.as_ref().map_or(0, |connection| connection.hello.held.len() as u64);
     tracing::warn!(tasks = held, "the supervisor of a former incarnation ends, with its tasks");
     if let Ok(mut connection) = connection {

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use model::{Counted, NodeId, Resources};
 use output::RemoteOutput;
 use reactor::worker::Config;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::sync::watch;
 use uuid::Uuid;
 
@@ -29,9 +28,6 @@ pub(super) fn start(
     sessions: &Arc<SessionServer>,
     remote: &Arc<RemoteOutput>,
 ) {
-    if workers.count > 0 {
-        raise_files_limit();
-    }
     for number in 1..=workers.count {
         let capacity =
             Resources { cpu_milli: u64::from(workers.slots) * 1000, memory_bytes: MEMORY_BYTES };
@@ -47,7 +43,7 @@ pub(super) fn start(
             life,
         };
         let (session, _) = SessionClient::start(node, ControlEndpoints::Local(sessions.clone()));
-        let connector = NoopConnector::start(capacity);
+        let connector = NoopConnector(capacity);
         let task = Task::new(config, connector, session, no_signals(), None);
         // Tells readers of output not to wait for this node.
         let silent = remote.silent(node);
@@ -67,11 +63,4 @@ fn no_signals() -> Signals {
         registered: watch::Sender::new(false),
         down: watch::channel(false).1,
     }
-}
-
-/// Each worker has both ends of a socket in this process, and most systems allow 1,024 files at
-/// first. Workers beyond the limit would stay away, which the benchmark reports.
-fn raise_files_limit() {
-    let maximum = getrlimit(Resource::Nofile).maximum;
-    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
 }

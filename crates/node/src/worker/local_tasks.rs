@@ -68,10 +68,10 @@ impl LocalTasks {
     /// How the attempts of a former supervisor ended, if this one is new.
     pub(super) async fn recovered(
         &self,
-        connection: &Connection,
+        connection: &impl Connection,
         mut down: watch::Receiver<bool>,
     ) -> Vec<AttemptEnd> {
-        let Some(supervisor) = SupervisorId::from_bytes(&connection.hello.supervisor_id) else {
+        let Some(supervisor) = SupervisorId::from_bytes(&connection.hello().supervisor_id) else {
             return Vec::new();
         };
         let wanted = tokio::select! {
@@ -79,7 +79,7 @@ impl LocalTasks {
             // The reports would not be delivered any more. What still runs is ended all the same.
             Ok(_) = down.wait_for(|down| *down) => BTreeSet::new(),
         };
-        if wanted.is_empty() || connection.replaced_idle {
+        if wanted.is_empty() || connection.has_replaced_idle() {
             return wanted.into_iter().map(never_started).collect();
         }
         self.take_over(wanted).await

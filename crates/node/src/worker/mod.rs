@@ -67,11 +67,11 @@ pub(crate) fn spawn<C: Connector>(task: Task<C>, stopped: watch::Sender<Option<S
 }
 
 /// Why a connection to a supervisor ended.
-enum ConnectionEnd {
+enum ConnectionEnd<C> {
     /// The supervisor is gone.
     Lost,
     /// The supervisor has an older version and is idle.
-    Idle(Connection),
+    Idle(C),
     /// The control part is gone: the node stops, and the tasks continue.
     NodeStops,
 }
@@ -100,7 +100,7 @@ impl<C: Connector> Task<C> {
         loop {
             let Some(connection) = self.connect().await? else { return Ok(()) };
             if let Some(local) = &self.local {
-                local.supervisor_pid.send_replace(connection.hello.pid);
+                local.supervisor_pid.send_replace(connection.hello().pid);
             }
             match self.serve(connection).await {
                 ConnectionEnd::NodeStops => return Ok(()),
@@ -120,7 +120,7 @@ impl<C: Connector> Task<C> {
     }
 
     /// Connects to a supervisor while handling session events; `None` if the control part is gone.
-    async fn connect(&mut self) -> Result<Option<Connection>, String> {
+    async fn connect(&mut self) -> Result<Option<C::Connection>, String> {
         let mut down = self.signals.down.clone();
         loop {
             let event = tokio::select! {
@@ -135,8 +135,8 @@ impl<C: Connector> Task<C> {
 
     /// Tells the reactor of a new supervisor, or of another connection to the same one. Returns the
     /// first messages to it.
-    async fn supervisor_up(&mut self, connection: &Connection) -> Vec<ToSupervisor> {
-        let (mut hello, mut recovered) = (connection.hello.clone(), Vec::new());
+    async fn supervisor_up(&mut self, connection: &C::Connection) -> Vec<ToSupervisor> {
+        let (mut hello, mut recovered) = (connection.hello().clone(), Vec::new());
         if let Some(local) = &self.local {
             recovered = local.recovered(connection, self.signals.down.clone()).await;
             hello = local.host_change.filter_hello(hello);
@@ -147,13 +147,13 @@ impl<C: Connector> Task<C> {
         out
     }
 
-    async fn serve(&mut self, mut connection: Connection) -> ConnectionEnd {
+    async fn serve(&mut self, mut connection: C::Connection) -> ConnectionEnd<C::Connection> {
         let mut down = self.signals.down.clone();
         down.mark_changed();
         let mut out = self.supervisor_up(&connection).await;
         let mut ended_at = None;
         loop {
-            if !out.is_empty() && connection.send(&std::mem::take(&mut out)).await.is_err() {
+            if !out.is_empty() && connection.send(std::mem::take(&mut out)).await.is_err() {
                 return ConnectionEnd::Lost;
             }
             let is_down = *self.signals.down.borrow();
@@ -209,29 +209,33 @@ impl<C: Connector> Task<C> {
     fn handle_received(
         &mut self,
         first: io::Result<FromSupervisor>,
-        connection: &mut Connection,
+        connection: &mut C::Connection,
         out: &mut Vec<ToSupervisor>,
     ) -> io::Result<()> {
-        let mut next = Some(first?);
+        let first = first?;
         if let Some(local) = &self.local {
             local.record_contact();
         }
-        while let Some(message) = next {
-            let message = match &mut self.local {
-                Some(local) => local.received(message),
-                None => Some(message),
-            };
-            if let Some(message) = message {
-                self.step(Event::FromSupervisor(message), out);
-            }
-            next = connection.try_receive()?;
-        }
-        Ok(())
+        let mut result = Ok(());
+        let more = || connection.try_receive().map_err(|error| result = Err(error)).ok()?;
+        let messages = std::iter::once(first).chain(std::iter::from_fn(more));
+        let messages = messages.filter_map(|message| match &mut self.local {
+            Some(local) => local.received(message),
+            None => Some(message),
+        });
+        let effects = self.worker.handle_all(self.clock.now(), messages.map(Event::FromSupervisor));
+        self.perform(effects, out);
+        result
     }
 
     /// Handles an event and performs the reactor's effects.
     fn step(&mut self, event: Event, out: &mut Vec<ToSupervisor>) {
-        for effect in self.worker.handle(self.clock.now(), event) {
+        let effects = self.worker.handle(self.clock.now(), event);
+        self.perform(effects, out);
+    }
+
+    fn perform(&mut self, effects: Vec<Effect>, out: &mut Vec<ToSupervisor>) {
+        for effect in effects {
             match effect {
                 Effect::ToControl(message) => self.session.send(message),
                 Effect::ToSupervisor(mut message) => {
@@ -249,9 +253,9 @@ impl<C: Connector> Task<C> {
         if registered && let Some(local) = &mut self.local {
             local.host_change.confirm_registered();
         }
-        self.signals
-            .registered
-            .send_if_modified(|known| std::mem::replace(known, registered) != registered);
+        if registered != *self.signals.registered.borrow() {
+            self.signals.registered.send_replace(registered);
+        }
     }
 }
 

@@ -10,7 +10,9 @@ mod report;
 
 use std::collections::BTreeSet;
 
+use lease::{Lease, LeaseRequest};
 use model::{Attempt, Counted, Element, NodeId, Resources, RunId};
+use offer::OfferTimer;
 use proto::job::Label;
 use proto::job::Variable;
 use proto::session::{
@@ -20,11 +22,9 @@ use proto::session::{
 use proto::supervisor::{
     self, Forget, FromSupervisor, Shutdown, Start, ToSupervisor, from_supervisor, to_supervisor,
 };
+use report::Outbox;
 
 use crate::Now;
-use lease::{Lease, LeaseRequest};
-use offer::OfferTimer;
-use report::Outbox;
 
 /// The settings of a worker part.
 #[derive(Clone, Debug)]
@@ -148,44 +148,51 @@ impl Worker {
 
     /// Handles one event and returns the effects to perform.
     pub fn handle(&mut self, now: Now, event: Event) -> Vec<Effect> {
+        self.handle_all(now, [event])
+    }
+
+    /// Handles events that have arrived together, so that a single report covers their ends.
+    pub fn handle_all(&mut self, now: Now, events: impl IntoIterator<Item = Event>) -> Vec<Effect> {
         let mut effects = Vec::new();
+        events.into_iter().for_each(|event| self.on_event(now, event, &mut effects));
+        self.report(now, &mut effects);
+        self.heartbeat(now, &mut effects);
+        self.offer(now, &mut effects);
+        self.set_timer(&mut effects);
+        effects
+    }
+
+    fn on_event(&mut self, now: Now, event: Event, effects: &mut Vec<Effect>) {
         match event {
             Event::SessionOpened => {
                 self.session_open = true;
                 self.lease.session_opened(now.steady_ms);
-                self.hello(now, &mut effects);
+                self.hello(now, effects);
             }
             Event::SessionClosed => {
                 self.session_open = false;
                 self.lease.session_closed();
                 self.leave_session();
             }
-            Event::FromControl(message) => self.on_control_message(now, message, &mut effects),
+            Event::FromControl(message) => self.on_control_message(now, message, effects),
             Event::SupervisorUp { hello, recovered } => {
                 self.recovered.extend(recovered);
                 self.held = hello.held.iter().map(|held| Attempt::from(*held)).collect();
                 self.offers.held(&self.held);
                 self.lease.adopt(hello.lease.unwrap_or_default());
                 self.supervisor = Some(hello);
-                self.hello(now, &mut effects);
+                self.hello(now, effects);
             }
-            Event::FromSupervisor(message) => {
-                self.on_supervisor_message(now, message, &mut effects)
-            }
-            Event::SupervisorLost => self.supervisor_lost(&mut effects),
+            Event::FromSupervisor(message) => self.on_supervisor_message(now, message, effects),
+            Event::SupervisorLost => self.supervisor_lost(effects),
             Event::Timer => self.timer_at_ms = None,
             Event::Down => {
                 // Stop further placements before ending the tasks.
                 self.leaving = true;
-                self.condition(&mut effects);
+                self.condition(effects);
                 effects.push(to_supervisor(to_supervisor::Kind::Shutdown(Shutdown {})));
             }
         }
-        self.report(now, &mut effects);
-        self.heartbeat(now, &mut effects);
-        self.offer(now, &mut effects);
-        self.set_timer(&mut effects);
-        effects
     }
 
     fn leave_session(&mut self) {

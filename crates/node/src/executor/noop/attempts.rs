@@ -1,7 +1,7 @@
 //! The attempts of a no-op executor, and its answers to the daemon. It does no I/O.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, VecDeque};
 
 use model::slots::Slots;
 use model::{
@@ -13,7 +13,7 @@ use proto::supervisor::{
     Ended, FromSupervisor, Greeting, Hello, Lease, Start, ToSupervisor,
     from_supervisor::Kind as Event, to_supervisor::Kind as Request,
 };
-use proto::{SUPERVISOR_LEVEL, SUPERVISOR_VERSION, frame};
+use proto::{SUPERVISOR_LEVEL, SUPERVISOR_VERSION};
 use reactor::Now;
 
 /// Everything that a no-op executor knows.
@@ -28,8 +28,8 @@ pub(super) struct Attempts {
     lease: Lease,
     lease_is_over: bool,
     shutting_down: bool,
-    /// Frames for the daemon that have not been sent yet. The number of attempts held bounds them.
-    pub(super) out: Vec<u8>,
+    /// Messages for the daemon that have not been sent yet. The number of attempts held bounds them.
+    pub(super) out: VecDeque<FromSupervisor>,
 }
 
 /// The state of an attempt. None ever runs for any time.
@@ -40,7 +40,7 @@ enum State {
         outlives_lease: bool,
     },
     /// It has ended; the daemon has not told the executor to forget it yet.
-    Ended(Outcome),
+    Ended(Box<Outcome>),
 }
 
 impl Attempts {
@@ -54,18 +54,8 @@ impl Attempts {
             lease: Lease::default(),
             lease_is_over: false,
             shutting_down: false,
-            out: Vec::new(),
+            out: VecDeque::new(),
         }
-    }
-
-    /// A new daemon has connected. What was not sent to the former one is part of the next hello.
-    pub(super) fn daemon_connected(&mut self) {
-        self.daemon_version = None;
-        self.out.clear();
-    }
-
-    pub(super) fn is_shutting_down(&self) -> bool {
-        self.shutting_down
     }
 
     /// Whether it was told to shut down, and nothing is left.
@@ -111,8 +101,10 @@ impl Attempts {
             }
             Some(Request::Forget(forget)) => {
                 for attempt in forget.attempts.into_iter().map(Attempt::from) {
-                    if let Some(State::Ended(_)) = self.held.get(&attempt) {
-                        self.held.remove(&attempt);
+                    if let Entry::Occupied(entry) = self.held.entry(attempt)
+                        && matches!(entry.get(), State::Ended(_))
+                    {
+                        entry.remove();
                     }
                 }
             }
@@ -133,6 +125,7 @@ impl Attempts {
 
     /// Answers a greeting with everything that the daemon may have missed.
     fn greet(&mut self, greeting: Greeting) {
+        self.out.clear();
         self.slots.set_capacity(greeting.capacity.unwrap_or_default().into());
         self.daemon_version = Some(greeting.version);
         if greeting.version == SUPERVISOR_VERSION {
@@ -151,7 +144,7 @@ impl Attempts {
         }));
         let ended = self.held.iter().filter_map(|(attempt, state)| match state {
             State::Waiting { .. } => None,
-            State::Ended(outcome) => Some((*attempt, outcome.clone())),
+            State::Ended(outcome) => Some((*attempt, Outcome::clone(outcome))),
         });
         for (attempt, outcome) in ended.collect::<Vec<_>>() {
             self.send_end(attempt, outcome, false);
@@ -226,7 +219,7 @@ impl Attempts {
         let waiting = self.slots.waiting_priority_max();
         let urgent = waiting.is_some_and(|waiting| priority > Some(waiting));
         self.send_end(attempt, outcome.clone(), urgent);
-        self.held.insert(attempt, State::Ended(outcome));
+        self.held.insert(attempt, State::Ended(Box::new(outcome)));
     }
 
     fn send_end(&mut self, attempt: Attempt, outcome: Outcome, urgent: bool) {
@@ -237,7 +230,7 @@ impl Attempts {
     /// Queues a message. Before a greeting it is dropped, since the hello covers it.
     fn send(&mut self, event: Event) {
         if self.daemon_version.is_some() {
-            frame::encode_into(&FromSupervisor { kind: Some(event) }, &mut self.out);
+            self.out.push_back(FromSupervisor { kind: Some(event) });
         }
     }
 }

@@ -4,73 +4,79 @@
 //! task must never be reported as run.
 
 mod attempts;
-#[cfg(feature = "noop-workers")]
-mod connector;
 #[cfg(test)]
 mod tests;
 
-use model::SupervisorId;
-use proto::frame::Decoder;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::UnixStream;
-use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep_until};
+use std::io;
+
+use attempts::Attempts;
+use model::{Resources, SupervisorId};
+use proto::supervisor::{
+    FromSupervisor, Greeting, Hello, ToSupervisor, from_supervisor, to_supervisor,
+};
 use uuid::Uuid;
 
+use super::{Connection, Connector};
 use crate::clock::Clock;
-use attempts::Attempts;
-#[cfg(feature = "noop-workers")]
-pub(crate) use connector::NoopConnector;
 
-/// Small, because a node may have a thousand of these executors.
-const READ_BYTES: usize = 16 << 10;
+/// Starts an executor with this capacity for each connection.
+pub(crate) struct NoopConnector(pub(crate) Resources);
 
-/// Runs an executor for the daemons that connect, of which the newest counts. It ends with the
-/// sender of the connections, or after a shutdown.
-async fn run(mut connections: mpsc::Receiver<UnixStream>) {
-    let mut attempts = Attempts::new(SupervisorId(Uuid::new_v4()));
-    let mut next = connections.recv().await;
-    while let Some(stream) = next {
-        attempts.daemon_connected();
-        next = tokio::select! {
-            newer = connections.recv() => newer,
-            () = serve(stream, &mut attempts) => match attempts.is_shutting_down() {
-                true => None,
-                false => connections.recv().await,
-            },
-        };
+/// The executor is a part of its connection, so that benchmarks measure scheduling and not sockets.
+pub(crate) struct NoopConnection {
+    attempts: Attempts,
+    clock: Clock,
+    hello: Hello,
+}
+
+impl Connector for NoopConnector {
+    type Connection = NoopConnection;
+
+    async fn connect(&mut self) -> Result<NoopConnection, String> {
+        let (mut attempts, clock) = (Attempts::new(SupervisorId(Uuid::new_v4())), Clock::default());
+        let greeting =
+            Greeting { version: proto::SUPERVISOR_VERSION, capacity: Some(self.0.into()) };
+        attempts.handle(
+            clock.now(),
+            ToSupervisor { kind: Some(to_supervisor::Kind::Greeting(greeting)) },
+        );
+        match attempts.out.pop_front().and_then(|message| message.kind) {
+            Some(from_supervisor::Kind::Hello(hello)) => {
+                Ok(NoopConnection { attempts, clock, hello })
+            }
+            _ => Err("the no-op executor does not answer its greeting".to_owned()),
+        }
     }
 }
 
-/// Serves a daemon until it disconnects, or until nothing is left to do after a shutdown.
-async fn serve(mut stream: UnixStream, attempts: &mut Attempts) {
-    let clock = Clock::default();
-    let (mut reader, mut writer) = stream.split();
-    let mut decoder = Decoder::new();
-    let mut buffer = vec![0; READ_BYTES];
-    while !(attempts.out.is_empty() && attempts.may_exit()) {
-        let lease_end = attempts.lease_ends_ms().map(|ends_ms| clock.at(ends_ms));
-        tokio::select! {
-            // Reading goes on meanwhile: if each side only wrote, both would wait forever.
-            written = writer.write(&attempts.out), if !attempts.out.is_empty() => match written {
-                Ok(length) => drop(attempts.out.drain(..length)),
-                Err(_) => return,
-            },
-            read = reader.read(&mut buffer) => {
-                let Ok(length @ 1..) = read else { return };
-                decoder.push(&buffer[..length]);
-                let now = clock.now();
-                loop {
-                    match decoder.next_message() {
-                        Ok(Some(request)) => attempts.handle(now, request),
-                        Ok(None) => break,
-                        Err(_) => return,
-                    }
-                }
+impl Connection for NoopConnection {
+    fn hello(&self) -> &Hello {
+        &self.hello
+    }
+
+    async fn send(&mut self, messages: Vec<ToSupervisor>) -> io::Result<()> {
+        let now = self.clock.now();
+        messages.into_iter().for_each(|message| self.attempts.handle(now, message));
+        Ok(())
+    }
+
+    async fn receive(&mut self) -> io::Result<FromSupervisor> {
+        loop {
+            if let Some(message) = self.attempts.out.pop_front() {
+                return Ok(message);
             }
-            () = sleep_until(lease_end.unwrap_or_else(Instant::now)), if lease_end.is_some() => {
-                attempts.enforce_lease(clock.now());
+            if self.attempts.may_exit() {
+                return Err(io::ErrorKind::UnexpectedEof.into());
             }
+            match self.attempts.lease_ends_ms() {
+                Some(ends_ms) => tokio::time::sleep_until(self.clock.at(ends_ms)).await,
+                None => std::future::pending().await,
+            }
+            self.attempts.enforce_lease(self.clock.now());
         }
+    }
+
+    fn try_receive(&mut self) -> io::Result<Option<FromSupervisor>> {
+        Ok(self.attempts.out.pop_front())
     }
 }

@@ -6,7 +6,7 @@ use proto::job::Label;
 use proto::record::{self, command::Kind};
 use reactor::placement::plan;
 
-use crate::support::{NOW_MS, apply, by_node, commit, input, node_id};
+use super::support::{NOW_MS, apply, by_node, commit, input, node_id};
 
 /// Three nodes with two processors and a license each. The second and the third have a fast disk.
 fn nodes() -> State {

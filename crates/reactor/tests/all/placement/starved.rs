@@ -6,7 +6,7 @@ use model::{NodeId, RunId};
 use proto::record::{self, command::Kind};
 use reactor::placement::plan;
 
-use crate::support::{NOW_MS, Task, apply, cluster, commit, input, submit};
+use super::support::{NOW_MS, Task, apply, cluster, commit, input, submit};
 
 /// Submits one big task during an endless stream of small ones, on nodes with `cpu` processors
 /// each. Returns after how many milliseconds the big one has its resources.

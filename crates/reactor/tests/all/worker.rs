@@ -112,3 +112,23 @@ fn hello_numbers_increase() {
     let numbers: Vec<u64> = world.hellos.iter().map(|hello| hello.number).collect();
     assert_eq!(numbers, [1, 2, 3]);
 }
+
+#[test]
+fn ends_that_arrive_together_are_reported_together() {
+    let mut world = World::registered();
+    world.assign(1, 3);
+    let ends = (1..=3).map(|index| {
+        let attempt = Some(proto::job::Attempt { index, ..Default::default() });
+        let ended = supervisor::Ended { attempt, outcome: Some(Default::default()), urgent: false };
+        let kind = Some(supervisor::from_supervisor::Kind::Ended(ended));
+        Event::FromSupervisor(supervisor::FromSupervisor { kind })
+    });
+    let effects = world.worker.handle_all(Now::default(), ends);
+    let reported = effects.iter().filter_map(|effect| match effect {
+        Effect::ToControl(session::ToControl { kind: Some(to_control::Kind::Report(report)) }) => {
+            Some(report.ends.len())
+        }
+        _ => None,
+    });
+    assert_eq!(reported.collect::<Vec<_>>(), [3]);
+}

@@ -7,8 +7,8 @@ use proptest::prelude::*;
 use proto::record::{self, command::Kind};
 use reactor::placement::{NodeAvailability, PlacementInput, Planner, plan};
 
-use crate::naive::task;
-use crate::support::{NOW_MS, Task, apply, cluster, node_id, submit};
+use super::naive::task;
+use super::support::{NOW_MS, Task, apply, cluster, node_id, submit};
 
 /// The most nodes. Half of them exist at the start.
 const NODES: usize = 8;
@@ -123,7 +123,7 @@ impl World {
         prop_assert_eq!(&made, &plan(&self.state, &self.input));
         if is_committed {
             self.input.turn = made.turn;
-            crate::support::commit(&mut self.state, self.now_ms, made);
+            super::support::commit(&mut self.state, self.now_ms, made);
         }
         Ok(())
     }

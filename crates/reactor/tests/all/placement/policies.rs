@@ -4,7 +4,7 @@ use machine::State;
 use model::Policy;
 use reactor::placement::{Plan, plan};
 
-use crate::support::{NOW_MS, Task, apply, by_node, cluster, commit, input, node_id, submit};
+use super::support::{NOW_MS, Task, apply, by_node, cluster, commit, input, node_id, submit};
 
 /// Nodes with four processors each, and the submitted tasks.
 fn world(nodes: usize, tasks: &[Task]) -> State {

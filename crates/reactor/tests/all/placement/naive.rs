@@ -10,7 +10,7 @@ use model::{NodeId, Placement, Policy, Resources, RunId, WhenFull};
 use proptest::prelude::*;
 use reactor::placement::{PlacementInput, Plan, plan};
 
-use crate::support::{Allocations, NOW_MS, Task, cluster, commit, input, placed, submit};
+use super::support::{Allocations, NOW_MS, Task, cluster, commit, input, placed, submit};
 
 fn placement(policies: &'static [Policy]) -> impl Strategy<Value = Placement> {
     let when_full = prop::sample::select(vec![WhenFull::Wait, WhenFull::Wait, WhenFull::Fail]);

@@ -4,7 +4,7 @@ use machine::State;
 use model::{TaskState, WhenFull};
 use reactor::placement::{Plan, plan};
 
-use crate::support::{NOW_MS, Task, cluster, commit, input, node_id, submit};
+use super::support::{NOW_MS, Task, cluster, commit, input, node_id, submit};
 
 /// Elements that must not wait.
 fn must_not_wait(elements: u32, cpu: u64, policy: &str) -> Task {

@@ -1,0 +1,9 @@
+//! Tests of the reactors. They are one program, because each program takes seconds to build.
+
+mod control;
+mod drain;
+mod leases;
+mod placement;
+mod pull;
+mod versions;
+mod worker;
