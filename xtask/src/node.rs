@@ -87,7 +87,7 @@ impl Node {
 
     /// The load generator for this node, without output: `load -N ADDR …`.
     pub(crate) fn load_command(&self, args: &[&str]) -> Command {
-        client(&self.programs.load, &self.api, args)
+        client(&self.programs.load, &self.api, &[&["-N", &self.api], args].concat())
     }
 
     /// Runs the load generator to its end; returns its line of results.
@@ -192,9 +192,9 @@ impl NodeClient {
 /// A program that calls the node at `api`, without output.
 fn client(program: &Path, api: &str, args: &[&str]) -> Command {
     let mut client = Command::new(program);
-    client.arg("-N").arg(api).args(args);
+    client.args(args);
     // Ignore the environment that the user has set for other nodes.
-    client.env_remove("WINDLASS_TOKEN").env_remove("WINDLASS_NODE");
+    client.env_remove("WINDLASS_TOKEN").env("WINDLASS_NODE", api);
     client.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     client
 }

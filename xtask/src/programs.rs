@@ -45,3 +45,15 @@ pub(crate) fn build(what: &[&str], program: &str) -> Result<PathBuf> {
     }
     Ok(workspace::target_directory()?.join(PROFILE).join(program))
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_packages_inherit_no_unoptimized_crate() {
+        let manifest = include_str!("../../Cargo.toml");
+        let (release, dist) = manifest.split_once("[profile.dist.package]").unwrap();
+        for name in release.lines().filter_map(|line| line.strip_suffix(" = { opt-level = 0 }")) {
+            assert!(dist.contains(&format!("\n{name} = {{ opt-level = 3 }}")), "{name}");
+        }
+    }
+}

@@ -178,7 +178,11 @@ mod tests {
         let array = Some(job::Array { first: 1, last: 3, ..Default::default() });
         let task = job::Task { command: vec!["true".into()], array, ..Default::default() };
         let none = job::Task { priority: Some(0), grace_ms: Some(0), ..task.clone() };
-        let spec = |task| job(job::Job { tasks: vec![task], ..Default::default() }).unwrap();
+        let spec = |task| {
+            let mut spec = job(job::Job { tasks: vec![task], ..Default::default() }).unwrap();
+            fill_defaults(&mut spec);
+            spec
+        };
         let (spec, none) = (spec(task), spec(none));
         assert_eq!(spec.faults(), []);
         assert_eq!((spec.actor.as_str(), spec.origin.as_str()), ("user:api", "api"));
@@ -219,7 +223,7 @@ mod tests {
             labels: BTreeMap::new(),
             drain: None,
         };
-        let shown = crate::json::Node::from(&node(status));
+        let shown = json::Node::from(&node(status));
         let (capacity, reserved) = (shown.capacity.unwrap(), shown.reserved.unwrap());
         assert_eq!((capacity.cpu_milli, capacity.counted["license"]), (2_000, 4));
         assert_eq!(reserved.counted["license"], 1);

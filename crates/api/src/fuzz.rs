@@ -1,6 +1,6 @@
 //! Entry points for fuzzing what REST parses.
 
-use crate::json::{self, Cancel, Job, Purge, Rerun, SetPriority};
+use json::{Cancel, Job, Purge, Rerun, SetPriority};
 
 /// Parses bytes as each of the request bodies. It must never panic, and a valid job must survive
 /// being written and parsed again.

@@ -6,7 +6,6 @@
 //! It must never make decisions that belong to the node, hold state of jobs, or let an
 //! unauthenticated call through.
 
-pub mod json;
 pub mod lines;
 
 #[doc(hidden)]
@@ -46,35 +45,37 @@ mod upload;
 mod watch;
 mod worker;
 
-use std::future::Future;
 use std::net::TcpListener;
 use std::sync::Arc;
 
 pub use caller::Caller;
+use futures::future::BoxFuture;
 pub use rest::openapi;
 pub use server::{Error, ServerConfig};
 pub use token::TokenCheck;
 
 /// Serves a control node on `listener` until `shutdown` completes; running calls then get a moment
 /// to finish.
-pub async fn serve(
+///
+/// The futures are boxed so that the server is compiled in this crate, and not in the caller's.
+pub fn serve(
     listener: TcpListener,
     handle: node::Handle,
     config: ServerConfig,
-    shutdown: impl Future<Output = ()> + Send + 'static,
-) -> Result<(), Error> {
+    shutdown: BoxFuture<'static, ()>,
+) -> BoxFuture<'static, Result<(), Error>> {
     let tokens = Arc::new(handle.clone());
     let service = Arc::new(calls::Service { handle });
-    server::serve(listener, service, config, tokens, shutdown).await
+    Box::pin(server::serve(listener, service, config, tokens, shutdown))
 }
 
 /// Serves a worker-only node, as [`serve`] does a control node. Requests that are not about the
 /// node itself are forwarded to a control node, which also decides about redirects.
-pub async fn serve_worker(
+pub fn serve_worker(
     listener: TcpListener,
     handle: node::WorkerHandle,
     config: ServerConfig,
-    shutdown: impl Future<Output = ()> + Send + 'static,
-) -> Result<(), Error> {
-    worker::serve(listener, handle, config, shutdown).await
+    shutdown: BoxFuture<'static, ()>,
+) -> BoxFuture<'static, Result<(), Error>> {
+    Box::pin(worker::serve(listener, handle, config, shutdown))
 }

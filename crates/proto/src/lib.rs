@@ -13,7 +13,7 @@ mod redacted;
 pub use convert::resources::message as resources;
 pub use convert::{InvalidField, decode_job, element_ranges, encode_job, ranges, required};
 
-#[allow(missing_docs, clippy::all, unreachable_pub)]
+#[allow(missing_docs, clippy::all, clippy::too_many_lines, unreachable_pub)]
 mod generated {
     /// Generated code refers to other packages by their path, so the modules have to mirror the
     /// packages.

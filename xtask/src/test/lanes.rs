@@ -16,8 +16,9 @@ use super::{Long, run_streamed};
 use crate::{package, workspace};
 
 /// Packages whose tests only compute, so that their run time does not matter.
-const PURE_PACKAGES: [&str; 10] = [
-    "blobs", "calendar", "history", "machine", "model", "proto", "query", "reactor", "sim", "storm",
+const PURE_PACKAGES: [&str; 11] = [
+    "blobs", "calendar", "history", "json", "machine", "model", "proto", "query", "reactor", "sim",
+    "storm",
 ];
 
 /// Tests that take minutes: their source file and the start of their names. Faster tests check the same promises one

@@ -52,11 +52,12 @@ const CRATES: &[CrateRule] = &[
             "peer",
         ],
     },
-    CrateRule { name: "api", may_use: &["node", "model", "proto"] },
+    CrateRule { name: "json", may_use: &["model", "proto"] },
+    CrateRule { name: "api", may_use: &["json", "node", "model", "proto"] },
     // Uses the certificate authority of `peer` for the API listener.
     CrateRule {
         name: "windlass",
-        may_use: &["api", "node", "runner", "model", "calendar", "proto", "peer"],
+        may_use: &["api", "json", "node", "runner", "model", "calendar", "proto", "peer"],
     },
     CrateRule { name: "sim", may_use: &["reactor", "machine", "model", "proto"] },
     // Runs the real reactor on a real journal, with its own shell instead of the threaded one of `node`.

@@ -11,6 +11,7 @@ use futures::Stream;
 use futures::stream::unfold;
 use http::header::LINK;
 use http::{HeaderMap, Uri};
+use json::{AuditPage, Change};
 use node::ChangeStream;
 use node::Refused;
 use proto::api;
@@ -27,7 +28,6 @@ use super::sse;
 use super::state::Rest;
 use crate::audit::batch_to_message;
 use crate::caller::Caller;
-use crate::json::{AuditPage, Change};
 
 /// Filters for the changes. A change must match all that are given.
 #[derive(Debug, Default, Deserialize, IntoParams)]

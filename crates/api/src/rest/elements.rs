@@ -8,6 +8,7 @@ use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use http::header::LINK;
 use http::{HeaderMap, Uri};
+use json::{Element, ElementList, Task, TaskList, TaskOfRun, counts};
 use model::{JobSpec, TaskSpec, TaskState};
 use proto::api;
 use serde::Deserialize;
@@ -19,7 +20,6 @@ use super::query::{limit, states};
 use super::request::{Id, Params};
 use super::state::Rest;
 use crate::caller::Caller;
-use crate::json::{Element, ElementList, Task, TaskList, TaskOfRun, counts};
 
 /// Filters for the elements. An element must match all that are given.
 #[derive(Debug, Default, Deserialize, IntoParams)]

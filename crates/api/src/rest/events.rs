@@ -13,6 +13,7 @@ use axum::response::sse::Event as SseEvent;
 use futures::Stream;
 use futures::stream::unfold;
 use http::HeaderMap;
+use json::{Event, Whys};
 use node::Refused;
 use node::events::EventStream;
 use proto::api;
@@ -27,7 +28,6 @@ use super::request::{Id, Params};
 use super::sse;
 use super::state::Rest;
 use crate::caller::Caller;
-use crate::json::{Event, Whys};
 use crate::watch;
 
 /// Filters for the events. An event must match all that are given.

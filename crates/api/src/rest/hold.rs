@@ -2,6 +2,7 @@
 
 use axum::Json;
 use axum::extract::State;
+use json::{HeldRuns, Hold, PrioritySet, Release, ReleasedRuns, SetPriority};
 use model::job::Fault;
 use proto::api;
 
@@ -9,7 +10,6 @@ use super::problem::Problem;
 use super::request::{Body, Id};
 use super::state::Rest;
 use crate::caller::Caller;
-use crate::json::{HeldRuns, Hold, PrioritySet, Release, ReleasedRuns, SetPriority};
 
 /// Hold a run
 ///

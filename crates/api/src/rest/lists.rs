@@ -8,6 +8,7 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
 use http_body_util::BodyExt;
+use json::{ItemsKind, List, hex};
 use model::Role;
 use serde::Deserialize;
 use utoipa::IntoParams;
@@ -16,7 +17,6 @@ use super::problem::Problem;
 use super::request::{Params, timeout_problem};
 use super::state::Rest;
 use crate::caller::Caller;
-use crate::json::{ItemsKind, List, hex};
 
 /// How long a client may take to send the next piece.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(30);

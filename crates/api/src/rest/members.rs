@@ -4,13 +4,13 @@ use axum::Json;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
+use json::{ClusterStatus, CreateJoinToken, JoinToken};
 use proto::api;
 
 use super::problem::Problem;
 use super::request::Body;
 use super::state::Rest;
 use crate::caller::Caller;
-use crate::json::{ClusterStatus, CreateJoinToken, JoinToken};
 use crate::refusal::invalid;
 
 /// List the cluster's members

@@ -8,6 +8,10 @@ use axum::response::{IntoResponse, Response};
 use futures::stream::unfold;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, StatusCode};
+use json::{
+    Cluster, ClusterAuthority, Down, Drain, GoingDown, Node, NodeDetail, Nodes, Remove, Removed,
+    Resume, Resumed, Version,
+};
 use proto::api::{self, GetNodeRequest};
 
 use super::negotiate::{BYTES, choose};
@@ -16,10 +20,6 @@ use super::request::Body;
 use super::state::Rest;
 use crate::caller::Caller;
 use crate::health;
-use crate::json::{
-    Cluster, ClusterAuthority, Down, Drain, GoingDown, Node, NodeDetail, Nodes, Remove, Removed,
-    Resume, Resumed, Version,
-};
 
 /// List the nodes
 #[utoipa::path(get, path = "/v1/nodes", tag = "nodes", operation_id = "list_nodes",

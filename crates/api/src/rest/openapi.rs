@@ -31,7 +31,7 @@ use super::{
         nodes::down, nodes::cluster, members::list, members::create_token, nodes::snapshot, nodes::authority, nodes::version,
         security::list, security::create, security::revoke, audit::list, audit::follow, serve,
     ),
-    components(schemas(super::Problem, crate::json::Output, crate::json::Event)),
+    components(schemas(super::Problem, json::Output, json::Event)),
     tags(
         (name = "runs", description = "Runs, their elements and attempts"),
         (name = "output", description = "The output of tasks"),

@@ -12,6 +12,7 @@ use futures::Stream;
 use futures::stream::unfold;
 use http::HeaderMap;
 use http::header::CONTENT_TYPE;
+use json::{Line as JsonLine, Output};
 use model::Role;
 use node::{Logs, LogsRequest, Refused, Streams};
 use proto::api::OutputChunk;
@@ -27,7 +28,6 @@ use super::request::{Id, Params};
 use super::sse;
 use super::state::Rest;
 use crate::caller::Caller;
-use crate::json::{Line as JsonLine, Output};
 use crate::lines::{Line, LineAssembler};
 use crate::output::{Offsets, is_since};
 

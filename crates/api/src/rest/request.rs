@@ -9,13 +9,13 @@ use http::header::CONTENT_TYPE;
 use http::request::Parts;
 use http::{HeaderMap, StatusCode};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
+use json::{ParseError, Parsed, RequestBody};
 use model::job::Fault;
 use serde::de::DeserializeOwned;
 
 use super::problem::Problem;
 use super::warnings::warn;
 use crate::caller::Caller;
-use crate::json::{self, ParseError, Parsed, RequestBody};
 
 /// Bytes of a JSON body.
 const BODY_BYTES_MAX: usize = 4 << 20;

@@ -7,6 +7,7 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use http::header::{CONTENT_TYPE, ETAG, IF_MATCH, IF_NONE_MATCH, LINK};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri};
+use json::{Ended, Run, RunDetail, RunList, Waited, hex};
 use model::{Role, TaskState};
 use proto::api;
 use serde::Deserialize;
@@ -20,7 +21,6 @@ use super::state::Rest;
 use super::{cursor, negotiate};
 use crate::caller::Caller;
 use crate::convert;
-use crate::json::{Ended, Run, RunDetail, RunList, Waited, hex};
 
 /// Queries to the node for one page: each of them looks at a limited number of runs.
 const QUERIES_MAX: usize = 8;

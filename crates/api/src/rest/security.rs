@@ -4,13 +4,13 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
+use json::{CreateToken, CreatedToken, Revoke, Token, Tokens};
 use proto::api;
 
 use super::problem::Problem;
 use super::request::Body;
 use super::state::Rest;
 use crate::caller::Caller;
-use crate::json::{CreateToken, CreatedToken, Revoke, Token, Tokens};
 
 /// List the tokens
 ///

@@ -5,6 +5,7 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use http::header::LOCATION;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
+use json::{Cancel, Cancellation, Job, Purge, Purged, Rerun, Submitted};
 use proto::api;
 
 use super::problem::Problem;
@@ -13,7 +14,6 @@ use super::request::{Body, Id};
 use super::runs::check_etag;
 use super::state::Rest;
 use crate::caller::Caller;
-use crate::json::{Cancel, Cancellation, Job, Purge, Purged, Rerun, Submitted};
 
 /// Makes a retry safe.
 const KEY: HeaderName = HeaderName::from_static("idempotency-key");

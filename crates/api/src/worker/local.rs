@@ -6,13 +6,13 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use http::{Method, StatusCode, Uri};
+use json::{Down, GoingDown};
 use node::{Refused, WorkerHandle};
 use proto::api::{DownEvent, DownRequest, GetServerRequest, GetServerResponse};
 use tonic::server::Grpc;
 use tonic_prost::ProstCodec;
 
 use crate::caller::Caller;
-use crate::json::{Down, GoingDown};
 use crate::protocol::is_grpc;
 use crate::refusal;
 use crate::rest::{self, Problem, RestBody};

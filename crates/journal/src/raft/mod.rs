@@ -43,23 +43,14 @@ mod wire;
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use bytes::Bytes;
-use openraft::BasicNode;
-use openraft::error::{ClientWriteError, RaftError};
-use tokio::sync::{Semaphore, mpsc, watch};
-
-use crate::free_space::FreeSpace;
-use crate::log::Disk;
-use crate::{
-    Index, Journal, JournalError, LeaderId, Leadership, Member, OpenError, ProposeError,
-    RECORD_BYTES_MAX, Snapshot, Subscription, simulated,
-};
 use age::Age;
 use barrier::{Barriers, Unconfirmed};
+use bytes::Bytes;
 use change::Members;
 pub use change::{ChangeError, Progress};
 use checkpoint::Checkpoints;
@@ -68,12 +59,22 @@ use election::{Elections, LeaderContact};
 pub use membership::{GroupMember, Membership};
 pub use offline::{Recovered, recover_as_only_voter, restore, set_aside};
 use open::{open_files, options, refused, settings};
+use openraft::BasicNode;
+use openraft::error::{ClientWriteError, RaftError};
 use raft_core::Core;
 use receive::MessageHandler;
 use source::JournalFiles;
+use tokio::sync::{Semaphore, mpsc, watch};
 use transport::{Link, NoTransport};
 pub use transport::{MESSAGE_BYTES_MAX, ResponseFuture, Transport, Unreachable};
 use types::Record;
+
+use crate::free_space::FreeSpace;
+use crate::log::Disk;
+use crate::{
+    Index, Journal, JournalError, LeaderId, Leadership, Member, OpenError, ProposeError,
+    RECORD_BYTES_MAX, Snapshot, Subscription, simulated,
+};
 
 /// A journal kept by Raft. Call `shutdown` to close it.
 pub struct Raft {
@@ -122,7 +123,16 @@ impl Raft {
         Self::open_on(Disk::simulated(disk), config, transport).await
     }
 
-    async fn open_on(
+    /// The future is boxed so that openraft is compiled here, and not again in each caller's crate.
+    fn open_on(
+        disk: Disk,
+        config: Config,
+        transport: Arc<dyn Transport>,
+    ) -> Pin<Box<dyn Future<Output = Result<Self, OpenError>> + Send>> {
+        Box::pin(Self::start(disk, config, transport))
+    }
+
+    async fn start(
         disk: Disk,
         config: Config,
         transport: Arc<dyn Transport>,

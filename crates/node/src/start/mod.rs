@@ -16,6 +16,7 @@ mod worker_part;
 use std::path::Path;
 use std::sync::Arc;
 
+use futures::future::LocalBoxFuture;
 use peer::Authority;
 use tokio::sync::{mpsc, watch};
 pub use worker::WorkerHandle;
@@ -52,7 +53,13 @@ pub enum NodeHandle {
 
 /// Starts a node. Returns once a leader is known, everything committed is applied, and the worker
 /// part is registered or has taken too long.
-pub async fn start(mut config: Config) -> Result<Node, StartError> {
+///
+/// The future is boxed so that the node is compiled in this crate, and not in the caller's.
+pub fn start(config: Config) -> LocalBoxFuture<'static, Result<Node, StartError>> {
+    Box::pin(start_parts(config))
+}
+
+async fn start_parts(mut config: Config) -> Result<Node, StartError> {
     memory::limit_arenas();
     let data_dir = DataDir::open(&config.data_dir)?;
     recovery::check_finished(&data_dir.path)?;

@@ -52,6 +52,8 @@ pub(super) struct BackgroundTasks {
     pub(super) plans: mpsc::Receiver<control::PlanRequest>,
 }
 
+type TraceRecords = mpsc::Receiver<traces::Record>;
+
 /// Builds the parts and starts the control part.
 pub(super) fn build_parts(
     config: &Config,
@@ -60,7 +62,7 @@ pub(super) fn build_parts(
     journal: Arc<Raft>,
     metrics: Arc<Metrics>,
     clock: Clock,
-) -> Result<(Arc<Parts>, BackgroundTasks, Option<mpsc::Receiver<traces::Record>>), StartError> {
+) -> Result<(Arc<Parts>, BackgroundTasks, Option<TraceRecords>), StartError> {
     let dialer = this_node.dialer.clone();
     let leader = LeaderClient { node: this_node.node(), journal: journal.clone(), dialer };
     let (stores, history_thread) = open_stores(config, data_dir, &this_node, &leader, &metrics)?;

@@ -83,7 +83,7 @@ fn the_page_matches_the_code() {
 
 #[test]
 fn every_command_that_prints_json_has_a_schema() {
-    let schemas = api::json::schemas();
+    let schemas = json::schemas();
     let mut without = Vec::new();
     each(&mut |path, command| {
         // `node` alone is `node ls`.
@@ -94,7 +94,7 @@ fn every_command_that_prints_json_has_a_schema() {
             without.push(words.to_owned());
         }
     });
-    assert!(without.is_empty(), "no schema in `api::json::schemas`: {without:?}");
+    assert!(without.is_empty(), "no schema in `json::schemas`: {without:?}");
     for schema in schemas {
         let path = format!(
             "{SCHEMAS}/{}.json",

@@ -66,7 +66,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let json = args.json;
     let ChangePage { changes, damaged, next } = list(&mut client, args).await?;
     if json {
-        out::json(&api::json::Audit::new(&changes, &next, damaged))?;
+        out::json(&json::Audit::new(&changes, &next, damaged))?;
         return Ok(0);
     }
     out::data(table(&changes))?;
@@ -147,7 +147,7 @@ async fn follow(client: &mut Client, args: Args) -> Result<u8, Failure> {
 
 fn print_change(change: &Change, json: bool) -> Result<(), Failure> {
     match json {
-        true => out::json_line(&api::json::Change::from(change)),
+        true => out::json_line(&json::Change::from(change)),
         false => out::line(line(change)),
     }
 }

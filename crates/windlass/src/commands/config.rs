@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use api::json::{Setting, Settings};
 use clap::Subcommand;
+use json::{Setting, Settings};
 
 use crate::client::Target;
 use crate::failure::{Failure, exit};

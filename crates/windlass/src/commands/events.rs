@@ -100,7 +100,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let mut last = VecDeque::new();
     while let Some(batch) = next(&client, &mut events).await? {
         let before = std::mem::replace(&mut printer.after, batch.index);
-        last.extend(api::json::Event::of(&batch, before).into_iter().zip(batch.events));
+        last.extend(json::Event::of(&batch, before).into_iter().zip(batch.events));
         while last.len() > most {
             last.pop_front();
         }
@@ -169,13 +169,13 @@ struct EventPrinter {
 impl EventPrinter {
     fn batch(&mut self, batch: &EventBatch) -> Result<(), Failure> {
         let before = std::mem::replace(&mut self.after, batch.index);
-        for (json, event) in api::json::Event::of(batch, before).iter().zip(&batch.events) {
+        for (json, event) in json::Event::of(batch, before).iter().zip(&batch.events) {
             self.event(json, event)?;
         }
         Ok(())
     }
 
-    fn event(&self, json: &api::json::Event, event: &Event) -> Result<(), Failure> {
+    fn event(&self, json: &json::Event, event: &Event) -> Result<(), Failure> {
         match self.json {
             true => out::json_line(json),
             false => out::data(line(event, color::on_stdout(), self.columns)),

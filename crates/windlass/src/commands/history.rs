@@ -1,6 +1,6 @@
 //! `windlass history`: runs that have ended, with their result and duration.
 
-use api::json::{History, PastRun};
+use json::{History, PastRun};
 use proto::api::{GetRunRequest, ListRunsRequest, ListRunsResponse, RunSummary};
 
 use crate::client::{Client, Target};

@@ -39,7 +39,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let answer = client.rpc.hold_runs(request).await;
     let held = answer.map_err(|status| client.failure(&what, &status))?.into_inner().held;
     if args.json {
-        out::json(&api::json::HeldRuns::from(&held[..]))?;
+        out::json(&json::HeldRuns::from(&held[..]))?;
         return Ok(0);
     }
     for run in &held {

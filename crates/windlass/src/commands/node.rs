@@ -9,7 +9,6 @@ mod status;
 use model::{Counted, text};
 use proto::api::{ListNodesRequest, NodeStatus};
 use proto::job::Resources;
-
 use status::has_worker;
 
 use crate::client::{Client, Target};
@@ -60,7 +59,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let answer = client.rpc.list_nodes(ListNodesRequest {}).await;
     let nodes = answer.map_err(|status| client.failure("list nodes", &status))?.into_inner().nodes;
     if args.json {
-        out::json(&api::json::Nodes::from(&nodes[..]))?;
+        out::json(&json::Nodes::from(&nodes[..]))?;
         return Ok(0);
     }
     out::data(table(&nodes))?;

@@ -43,7 +43,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let mut client = Client::connect(&target).await?;
     let answer = list(&mut client, &args).await?;
     if args.json {
-        out::json(&api::json::RunPage::new(&answer.runs, answer.next_before))?;
+        out::json(&json::RunPage::new(&answer.runs, answer.next_before))?;
         return Ok(0);
     }
     out::data(table(&answer.runs, time::now_ms()))?;

@@ -1,6 +1,6 @@
 //! `windlass purge`: deletes runs that have ended.
 
-use api::json::Purged;
+use json::Purged;
 use proto::api::{PurgeRequest, PurgeResponse, RunFilter};
 
 use crate::client::{self, Client, Target};

@@ -1,6 +1,6 @@
 //! `windlass rerun`: repeats runs that have ended, or parts of them, as a new run.
 
-use api::json::Submitted;
+use json::Submitted;
 use proto::api::RerunRequest;
 use uuid::Uuid;
 

@@ -17,7 +17,7 @@ mod working_dir;
 
 use std::ffi::OsString;
 
-use api::json::Submitted;
+use json::Submitted;
 use proto::api::SubmitRequest;
 use stdin::StdinWarning;
 use tonic::Code;

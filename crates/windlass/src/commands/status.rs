@@ -6,11 +6,10 @@ mod elements;
 mod spec;
 mod stderr;
 
-use proto::api::{ElementStatus, GetRunResponse, RunSummary};
-use proto::job::{Because, Task};
-
 pub(crate) use attempt::attempt_took;
 use attempt::{because, result};
+use proto::api::{ElementStatus, GetRunResponse, RunSummary};
+use proto::job::{Because, Task};
 
 use super::filter;
 use super::ps::took;
@@ -65,7 +64,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         let limit =
             if args.all { elements::ALL } else { args.limit.unwrap_or(elements::DEFAULT_LIMIT) };
         let answer = elements::fetch(&mut client, &args.id, limit, &args.states).await?;
-        out::json(&api::json::RunStatus::from(&answer))?;
+        out::json(&json::RunStatus::from(&answer))?;
         return Ok(0);
     }
     let room = if args.all { Some(elements::ALL) } else { args.limit };

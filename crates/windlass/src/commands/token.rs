@@ -115,7 +115,7 @@ async fn create(client: &mut Client, args: CreateArgs) -> Result<u8, Failure> {
         out::note(format!("WARNING: {}\nhint: {}", made.warning, root_hint(&made)));
     }
     if json {
-        out::json(&api::json::CreatedToken::from(&made))?;
+        out::json(&json::CreatedToken::from(&made))?;
         return Ok(0);
     }
     out::line(&made.text)?;
@@ -156,7 +156,7 @@ async fn list(client: &mut Client, json: bool) -> Result<u8, Failure> {
     let answer = answer.map_err(|status| client.failure("list tokens", &status))?;
     let tokens = answer.into_inner().tokens;
     if json {
-        out::json(&api::json::Tokens::from(&tokens[..]))?;
+        out::json(&json::Tokens::from(&tokens[..]))?;
         return Ok(0);
     }
     out::data(table(&tokens, time::now_ms()))?;

@@ -1,6 +1,6 @@
 //! `windlass version`: the versions of this client and of the node it calls.
 
-use api::json::{ServerVersion, Versions};
+use json::{ServerVersion, Versions};
 use proto::api::{GetServerRequest, GetServerResponse};
 
 use crate::client::{Client, Target};

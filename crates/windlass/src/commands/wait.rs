@@ -1,6 +1,6 @@
 //! `windlass wait`: waits until runs, or parts of them, have ended.
 
-use api::json::{EndedOf, Ends};
+use json::{EndedOf, Ends};
 use model::Selector;
 use proto::api::{ListRunsRequest, RunEnd, WaitEvent, WaitRequest, wait_event::Kind};
 use tonic::{Code, Status};

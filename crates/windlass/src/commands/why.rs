@@ -39,7 +39,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let answer = client.rpc.why(WhyRequest { id: args.id }).await;
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
     if args.json {
-        out::json(&api::json::Whys::from(&answer))?;
+        out::json(&json::Whys::from(&answer))?;
         return Ok(0);
     }
     let width = screen_width().clamp(WIDTH_MIN, WIDTH_MAX);

@@ -6,10 +6,8 @@
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal, Write};
 
-use proto::api::OutputChunk;
-
-use api::json;
 use api::lines::{Line, LineAssembler, StreamKey};
+use proto::api::OutputChunk;
 
 const STDOUT: u32 = 1;
 const STDERR: u32 = 2;

@@ -57,6 +57,10 @@ fn a_part_of_an_ended_run_is_repeated() {
     --- stderr ---
     error: cannot repeat `3`: nothing that `3` selects failed: there is nothing to repeat
     ");
+    check_failures_are_carried_over(&node);
+}
+
+fn check_failures_are_carried_over(node: &crate::node::Node) {
     let some = node.windlass(&["rerun", "--json", "1/main[3-4]"]).json();
     assert_eq!((&some["run"], &some["repeated"]), (&4.into(), &false.into()));
     // The rerun did not repeat what had failed in the first run.

@@ -108,23 +108,6 @@ fn runs_are_shown() {
     --- stderr ---
     windlass: 1 of 3 elements, failed ones first, then running ones; `--all` shows them all, `--state` or `ID[FIRST-LAST]` some
     ");
-    check!(node, ["status", "99"], @r"
-    exit code: 1
-    --- stderr ---
-    error: cannot show `99`: there is no run 99
-    hint: `windlass ps --all` lists all runs
-    ");
-    check!(node, ["status", "2/main["], @r"
-    exit code: 2
-    --- stderr ---
-    error: `2/main[` is no id: expected a run number (`812`), a task (`812/crunch`), elements (`812/crunch[3,7-9]`), an attempt (`812#2`), `last`, a job's name, or an element's UUID
-    ");
-    check!(node, ["status", "2/other"], @r"
-    exit code: 1
-    --- stderr ---
-    error: cannot show `2/other`: run 2 has no such task; it has: main
-    hint: `windlass ps --all` lists all runs
-    ");
 
     let status = node.windlass(&["status", "--json", "1"]).json();
     let uuid = status["elements"][0]["uuid"].as_str().unwrap().to_owned();
@@ -359,4 +342,27 @@ fn an_array_fits_the_screen() {
     assert!(piped[0].starts_with("1/main[70]"), "{piped:?}");
     let all: Vec<String> = elements(&["--all"]);
     assert_eq!(all.len(), 80);
+}
+
+#[test]
+fn ids_that_select_nothing_are_explained() {
+    let node = Home::new().up();
+    run_two_jobs(&node);
+    check!(node, ["status", "99"], @r"
+    exit code: 1
+    --- stderr ---
+    error: cannot show `99`: there is no run 99
+    hint: `windlass ps --all` lists all runs
+    ");
+    check!(node, ["status", "2/main["], @r"
+    exit code: 2
+    --- stderr ---
+    error: `2/main[` is no id: expected a run number (`812`), a task (`812/crunch`), elements (`812/crunch[3,7-9]`), an attempt (`812#2`), `last`, a job's name, or an element's UUID
+    ");
+    check!(node, ["status", "2/other"], @r"
+    exit code: 1
+    --- stderr ---
+    error: cannot show `2/other`: run 2 has no such task; it has: main
+    hint: `windlass ps --all` lists all runs
+    ");
 }

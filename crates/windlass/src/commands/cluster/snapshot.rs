@@ -8,7 +8,6 @@ use std::fs::File;
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
 
-use api::json::ClusterSnapshot;
 use node::cluster_snapshot::{Fault, check};
 use summary::{warn_missing_lists, words};
 
@@ -62,7 +61,7 @@ fn execute_check(args: &CheckArgs) -> Result<u8, Failure> {
     let checked = open(&args.file).and_then(check);
     let checked = checked.map_err(|fault| unusable(&args.file, &fault))?;
     match args.json {
-        true => out::json(&ClusterSnapshot::from(&checked))?,
+        true => out::json(&summary::as_json(&checked))?,
         false => out::data(words(&checked))?,
     }
     warn_missing_lists(&checked);

@@ -22,7 +22,7 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let cluster = cluster.map_err(|status| client.failure("look at the cluster", &status))?;
     let cluster = cluster.into_inner();
     if args.json {
-        out::json(&api::json::ClusterStatus::from(&cluster))?;
+        out::json(&json::ClusterStatus::from(&cluster))?;
         return Ok(0);
     }
     out::data(head(&cluster))?;

@@ -48,7 +48,7 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let made = client.rpc.create_join_token(request).await;
     let made = made.map_err(|status| client.failure("create a join token", &status))?.into_inner();
     if args.json {
-        out::json(&api::json::JoinToken::from(&made))?;
+        out::json(&json::JoinToken::from(&made))?;
         return Ok(0);
     }
     out::line(&made.text)?;

@@ -3,7 +3,6 @@
 
 use std::time::{Duration, Instant};
 
-use api::json;
 use model::text;
 use proto::api::{DrainNodeRequest, GetNodeRequest, NodeStatus};
 

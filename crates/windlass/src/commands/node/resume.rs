@@ -1,6 +1,5 @@
 //! `windlass node resume`: puts a drained node back into service.
 
-use api::json;
 use proto::api::ResumeNodeRequest;
 
 use super::status::has_worker;

@@ -1,6 +1,5 @@
 //! `windlass node rm`: removes a node from the cluster.
 
-use api::json;
 use proto::api::{GetNodeRequest, NodeStatus, RemoveNodeRequest};
 
 use crate::client::{self, Client, Target};

@@ -1,6 +1,5 @@
 //! `windlass node status`: the details of a node and the tasks placed on it.
 
-use api::json;
 use model::{Counted, text};
 use proto::api::{Drain, GetNodeRequest, GetServerRequest, NodeStatus};
 use proto::job::Resources;

@@ -6,7 +6,9 @@
 mod bar;
 mod interrupt;
 
-use api::json::Line;
+use bar::Bar;
+use interrupt::Answer;
+use json::Line;
 use proto::api::run_event::Kind;
 use proto::api::{CancelRequest, RunEnd, RunEvent, SubmitRequest};
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -21,8 +23,6 @@ use crate::commands::wait::exit_code;
 use crate::failure::{Failure, exit};
 use crate::show::output::Output;
 use crate::show::{out, progress};
-use bar::Bar;
-use interrupt::Answer;
 
 /// A run that is followed.
 pub(super) struct Follow {

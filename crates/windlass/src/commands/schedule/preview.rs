@@ -1,8 +1,8 @@
 //! `windlass schedule preview`: the next times of a cron expression, and what it means. It needs no node.
 
-use api::json::{self, SchedulePreview};
 use calendar::{Calendar, ClockChange, Expression, Schedule, SyntaxError, Tick, Zone};
 use clap_complete::{ArgValueCandidates, CompletionCandidate};
+use json::SchedulePreview;
 
 use crate::commands::filter::when;
 use crate::failure::Failure;

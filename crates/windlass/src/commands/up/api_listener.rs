@@ -113,10 +113,10 @@ impl ApiServer {
             api::ServerConfig { token: api::TokenCheck::new(&token), certificate, redirects };
         let task = match node.part() {
             NodeHandle::Control(handle) => {
-                tokio::spawn(api::serve(listener, handle, config, stopped))
+                tokio::spawn(api::serve(listener, handle, config, Box::pin(stopped)))
             }
             NodeHandle::Worker(handle) => {
-                tokio::spawn(api::serve_worker(listener, handle, config, stopped))
+                tokio::spawn(api::serve_worker(listener, handle, config, Box::pin(stopped)))
             }
         };
         if published_tokens.is_empty() {

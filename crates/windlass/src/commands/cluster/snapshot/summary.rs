@@ -1,5 +1,6 @@
 //! Describes the content of a snapshot.
 
+use json::ClusterSnapshot;
 use node::cluster_snapshot::SnapshotSummary;
 
 use crate::show::out;
@@ -27,5 +28,23 @@ pub(super) fn warn_missing_lists(checked: &SnapshotSummary) {
         out::note(format!(
             "the list of items {list} is missing from the snapshot: runs that use it start no more elements until it is uploaded again"
         ));
+    }
+}
+
+pub(super) fn as_json(checked: &SnapshotSummary) -> ClusterSnapshot {
+    let head = &checked.head;
+    ClusterSnapshot {
+        cluster_id: head.cluster_id.to_string(),
+        incarnation: head.incarnation,
+        index: head.index,
+        taken_at: model::instant::rfc3339_ms(head.taken_ms),
+        version: head.version.clone(),
+        level: head.level,
+        runs: checked.runs,
+        nodes: checked.nodes,
+        tokens: checked.tokens,
+        lists: checked.lists,
+        lists_missing: checked.lists_missing.clone(),
+        bytes: checked.bytes,
     }
 }

@@ -9,8 +9,8 @@ use model::{ProcessOptions, RawWord, UlimitResource};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::format::text;
-use super::shape::{SHA256_EXPECTED, hex, sha256};
+use crate::format::text;
+use crate::shape::{SHA256_EXPECTED, hex, sha256};
 
 /// How the process of a task is started. Responses leave out fields that have their default value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -94,7 +94,7 @@ impl From<&ProcessOptions> for Process {
 
 impl Process {
     /// The options. What cannot be converted is passed to `fault` and left out.
-    pub(super) fn into_spec(self, fault: &mut impl FnMut(&str, &str)) -> ProcessOptions {
+    pub(crate) fn into_spec(self, fault: &mut impl FnMut(&str, &str)) -> ProcessOptions {
         let stdin = self.stdin.and_then(|digits| {
             let file = sha256(&digits);
             if file.is_none() {

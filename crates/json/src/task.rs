@@ -7,12 +7,12 @@ use model::{ProcessOptions, TaskSpec};
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
-use super::format::text;
-use super::node_selection::NodeSelection;
-use super::placement::Placement;
-use super::process::Process;
-use super::retries::Retries;
-use super::shape::{Array, Items, MaxFailed, OnLost, Resources, Runner, Warn};
+use crate::format::text;
+use crate::node_selection::NodeSelection;
+use crate::placement::Placement;
+use crate::process::Process;
+use crate::retries::Retries;
+use crate::shape::{Array, Items, MaxFailed, OnLost, Resources, Runner, Warn};
 
 /// A task of a job.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -149,7 +149,7 @@ impl From<&TaskSpec> for Task {
 
 impl Task {
     /// The task specification; what cannot be converted is added to `faults`.
-    pub(super) fn into_spec(self, at: &str, faults: &mut Vec<Fault>) -> TaskSpec {
+    pub(crate) fn into_spec(self, at: &str, faults: &mut Vec<Fault>) -> TaskSpec {
         let mut fault = |field: &str, problem: &str| {
             faults.push(Fault { field: format!("{at}.{field}"), problem: problem.to_owned() });
         };

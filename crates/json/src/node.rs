@@ -6,9 +6,9 @@ use proto::api;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::element::{Because, Element};
-use super::format::{at_ms, text};
-use super::shape::Resources;
+use crate::element::{Because, Element};
+use crate::format::{at_ms, text};
+use crate::shape::Resources;
 
 /// All nodes.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]

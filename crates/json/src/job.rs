@@ -7,8 +7,8 @@ use model::{JobSpec, TaskSpec};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::format::text;
-use super::task::Task;
+use crate::format::text;
+use crate::task::Task;
 
 /// A job: tasks that form one run when it is submitted.
 ///

@@ -6,11 +6,11 @@ use proto::api;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::element::{Because, Element};
-use super::job::Job;
-use super::run::{Ended, Run};
-use super::shape::ItemsKind;
-use super::task::Task;
+use crate::element::{Because, Element};
+use crate::job::Job;
+use crate::run::{Ended, Run};
+use crate::shape::ItemsKind;
+use crate::task::Task;
 
 /// A page of runs.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]

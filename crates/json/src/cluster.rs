@@ -1,6 +1,5 @@
 //! The snapshot of a cluster, in a file.
 
-use node::cluster_snapshot::SnapshotSummary;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -35,24 +34,4 @@ pub struct ClusterSnapshot {
     pub lists_missing: Vec<String>,
     /// Its size in bytes.
     pub bytes: u64,
-}
-
-impl From<&SnapshotSummary> for ClusterSnapshot {
-    fn from(checked: &SnapshotSummary) -> ClusterSnapshot {
-        let head = &checked.head;
-        ClusterSnapshot {
-            cluster_id: head.cluster_id.to_string(),
-            incarnation: head.incarnation,
-            index: head.index,
-            taken_at: model::instant::rfc3339_ms(head.taken_ms),
-            version: head.version.clone(),
-            level: head.level,
-            runs: checked.runs,
-            nodes: checked.nodes,
-            tokens: checked.tokens,
-            lists: checked.lists,
-            lists_missing: checked.lists_missing.clone(),
-            bytes: checked.bytes,
-        }
-    }
 }

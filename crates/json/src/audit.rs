@@ -4,7 +4,7 @@ use proto::api;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::format::{at_ms, text};
+use crate::format::{at_ms, text};
 
 /// A list of changes, latest first.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]

@@ -4,8 +4,8 @@ use proto::api;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::element::Because;
-use super::format::{at_ms, text};
+use crate::element::Because;
+use crate::format::{at_ms, text};
 
 /// An event. Fields that do not apply to its kind are `null` or empty.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]

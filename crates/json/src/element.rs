@@ -4,7 +4,7 @@ use proto::{api, job};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::format::{at_ms, at_us, text};
+use crate::format::{at_ms, at_us, text};
 
 /// An element: the unit of execution, which is either a whole task or one index of an array.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]

@@ -21,7 +21,7 @@ const FEW_FAULTS: usize = 10;
 const WHOLE_MAX: f64 = (1_u64 << 53) as f64;
 
 /// A body that callers send.
-pub(crate) trait RequestBody: DeserializeOwned + Serialize + Default {
+pub trait RequestBody: DeserializeOwned + Serialize + Default {
     /// Whether a name may occur twice in one object: the last one counts, and the caller gets a
     /// warning. This is set only for bodies that have always accepted duplicates; new ones reject
     /// them.
@@ -30,17 +30,18 @@ pub(crate) trait RequestBody: DeserializeOwned + Serialize + Default {
 
 /// The result of parsing.
 #[derive(Debug)]
-pub(crate) struct Parsed<T> {
-    pub(crate) value: T,
+pub struct Parsed<T> {
+    /// What could be parsed.
+    pub value: T,
     /// Everything that could not be parsed; it is left out of `value`.
-    pub(crate) faults: Vec<Fault>,
+    pub faults: Vec<Fault>,
     /// Names that occur twice in one object, up to the limit for faults; `value` has the last one.
-    pub(crate) duplicates: Vec<String>,
+    pub duplicates: Vec<String>,
 }
 
 /// Why nothing could be parsed.
 #[derive(Debug)]
-pub(crate) enum ParseError {
+pub enum ParseError {
     /// It is not JSON.
     NotJson(serde_json::Error),
     /// Too many values have the wrong type.
@@ -48,13 +49,13 @@ pub(crate) enum ParseError {
 }
 
 /// The fault for a duplicate name.
-pub(crate) fn duplicate_fault(field: String) -> Fault {
+pub fn duplicate_fault(field: String) -> Fault {
     Fault { field, problem: "is given twice".to_owned() }
 }
 
 /// Parses JSON. A value of the wrong type is recorded as a fault and removed, and the rest is
 /// parsed again, until every fault is found.
-pub(crate) fn read<T: DeserializeOwned + Serialize>(text: &[u8]) -> Result<Parsed<T>, ParseError> {
+pub fn read<T: DeserializeOwned + Serialize>(text: &[u8]) -> Result<Parsed<T>, ParseError> {
     let (mut value, duplicates) = value(text).map_err(ParseError::NotJson)?;
     let mut faults = Vec::new();
     let most = if text.len() > LARGE_BYTES { FEW_FAULTS } else { FAULTS_MAX };
@@ -100,7 +101,7 @@ fn lists_for_objects(sent: &Value, shown: &Value, at: &str, faults: &mut Vec<Fau
 }
 
 /// The path of a field, such as `tasks[0].cwd`; `body` for the whole, and `""` for an empty key.
-pub(crate) fn name(path: &Path) -> String {
+pub fn name(path: &Path) -> String {
     match path.to_string() {
         _ if path.iter().next().is_none() => "body".to_owned(),
         empty if empty.is_empty() => "\"\"".to_owned(),
@@ -245,7 +246,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::json::Job;
+    use crate::Job;
 
     fn check(text: &str, fields: &[&str]) {
         let faults = match read::<Job>(text.as_bytes()) {

@@ -194,7 +194,7 @@ fn each_invalid_option_is_reported_by_name() {
 
 /// The JSON blocks of the documentation page.
 fn documented() -> Vec<Value> {
-    let page = include_str!("../../../../docs/reference/json.md");
+    let page = include_str!("../../../docs/reference/json.md");
     let blocks = page.split("```json\n").skip(1).filter_map(|rest| rest.split("```").next());
     blocks
         .flat_map(|block| serde_json::Deserializer::from_str(block).into_iter())

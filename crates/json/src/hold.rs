@@ -4,7 +4,7 @@ use proto::api;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::read::RequestBody;
+use crate::read::RequestBody;
 
 /// Why a run is held. All fields are optional.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

@@ -91,7 +91,7 @@ impl From<&model::Retries> for Retries {
 }
 
 impl Retries {
-    pub(super) fn into_spec(self, fault: &mut impl FnMut(&str, &str)) -> model::Retries {
+    pub(crate) fn into_spec(self, fault: &mut impl FnMut(&str, &str)) -> model::Retries {
         let factor = self.backoff.factor;
         if !(0.0..=1000.0).contains(&factor) {
             fault("retries.backoff.factor", "must be 0 to 1,000");

@@ -4,9 +4,9 @@ use proto::api;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::element::Attempt;
-use super::format::{at_ms, text};
-use super::shape::Resources;
+use crate::element::Attempt;
+use crate::format::{at_ms, text};
+use crate::shape::Resources;
 
 /// Explains the state of the selected elements.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]

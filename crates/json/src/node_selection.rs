@@ -40,7 +40,7 @@ impl From<&model::NodeSelection> for NodeSelection {
 
 impl NodeSelection {
     /// The selection. What cannot be converted is passed to `fault` and left out.
-    pub(super) fn into_spec(self, fault: &mut impl FnMut(&str, &str)) -> model::NodeSelection {
+    pub(crate) fn into_spec(self, fault: &mut impl FnMut(&str, &str)) -> model::NodeSelection {
         model::NodeSelection {
             constraints: constraints("nodes.constraints", &self.constraints, fault),
             prefer: constraints("nodes.prefer", &self.prefer, fault),

@@ -6,8 +6,8 @@ use proto::api;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::format::at_us;
-use super::run::Ended;
+use crate::format::at_us;
+use crate::run::Ended;
 
 /// A line that reports on a run: first `submitted`, then any number of `output`, and finally
 /// `ended`.

@@ -1,16 +1,16 @@
 //! How texts and instants that may be missing are represented.
 
 /// A text; `None` if it is empty.
-pub(super) fn text(text: &str) -> Option<String> {
+pub(crate) fn text(text: &str) -> Option<String> {
     (!text.is_empty()).then(|| text.to_owned())
 }
 
 /// An instant in Unix milliseconds; `None` if it is 0.
-pub(super) fn at_ms(ms: u64) -> Option<String> {
+pub(crate) fn at_ms(ms: u64) -> Option<String> {
     (ms > 0).then(|| model::instant::rfc3339_ms(ms))
 }
 
 /// An instant in Unix microseconds; `None` if it is 0.
-pub(super) fn at_us(us: u64) -> Option<String> {
+pub(crate) fn at_us(us: u64) -> Option<String> {
     (us > 0).then(|| model::instant::rfc3339_us(us))
 }

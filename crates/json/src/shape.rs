@@ -98,7 +98,7 @@ impl From<model::Items> for Items {
 
 impl Items {
     /// The reference to the list; `None` if it cannot be converted, which is passed to `fault`.
-    pub(super) fn into_spec(self, fault: &mut impl FnMut(&str, &str)) -> Option<model::Items> {
+    pub(crate) fn into_spec(self, fault: &mut impl FnMut(&str, &str)) -> Option<model::Items> {
         let blob_sha256 = sha256(&self.blob);
         if blob_sha256.is_none() {
             fault("items.blob", SHA256_EXPECTED);
@@ -112,10 +112,10 @@ impl Items {
 }
 
 /// What is wrong with a text that [`sha256`] does not accept.
-pub(super) const SHA256_EXPECTED: &str = "must be 64 hexadecimal digits, as an upload answers";
+pub(crate) const SHA256_EXPECTED: &str = "must be 64 hexadecimal digits, as an upload answers";
 
 /// Parses the hash of an upload.
-pub(super) fn sha256(text: &str) -> Option<[u8; 32]> {
+pub(crate) fn sha256(text: &str) -> Option<[u8; 32]> {
     let digits = text.as_bytes();
     if digits.len() != 64 || !digits.iter().all(u8::is_ascii_hexdigit) {
         return None;
@@ -128,7 +128,7 @@ pub(super) fn sha256(text: &str) -> Option<[u8; 32]> {
 }
 
 /// Formats bytes as hexadecimal digits.
-pub(crate) fn hex(bytes: &[u8]) -> String {
+pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
@@ -171,14 +171,14 @@ pub struct Resources {
 
 impl Resources {
     /// Combines what the model keeps apart.
-    pub(super) fn new(resources: model::Resources, counted: &model::Counted) -> Resources {
+    pub(crate) fn new(resources: model::Resources, counted: &model::Counted) -> Resources {
         let model::Resources { cpu_milli, memory_bytes } = resources;
         let counted = counted.iter().map(|(name, amount)| (name.to_owned(), amount));
         Resources { cpu_milli, memory_bytes, counted: counted.collect() }
     }
 
     /// Splits them into what the model keeps apart.
-    pub(super) fn into_spec(self) -> (model::Resources, model::Counted) {
+    pub(crate) fn into_spec(self) -> (model::Resources, model::Counted) {
         let Resources { cpu_milli, memory_bytes, counted } = self;
         (model::Resources { cpu_milli, memory_bytes }, counted.into_iter().collect())
     }

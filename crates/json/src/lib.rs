@@ -55,14 +55,14 @@ pub use page::{
 };
 pub use placement::{Placement, Policy, WhenFull};
 pub use process::{Process, SoftAndHard, Ulimit};
-pub(crate) use read::{ParseError, Parsed, RequestBody, duplicate_fault, name, read};
+pub use read::{ParseError, Parsed, RequestBody, duplicate_fault, name, read};
 pub use retries::{Backoff, Conditions, FailureClass, Retries};
-pub(crate) use run::counts;
+pub use run::counts;
 pub use run::{Ended, EndedOf, Ends, Run, RunPage, RunStatus};
 pub use schedule::{ClockChange, SchedulePreview, Tick};
 pub use schema::{CommandSchema, schemas};
 pub use settings::{Setting, Settings};
-pub(crate) use shape::hex;
+pub use shape::hex;
 pub use shape::{Array, Items, ItemsKind, MaxFailed, OnLost, Resources, Runner, Warn};
 pub use task::Task;
 pub use token::{CreateToken, CreatedToken, Revoke, Token, Tokens};

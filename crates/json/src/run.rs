@@ -6,9 +6,9 @@ use proto::api;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::element::{Because, Element};
-use super::format::{at_ms, at_us, text};
-use super::job::Job;
+use crate::element::{Because, Element};
+use crate::format::{at_ms, at_us, text};
+use crate::job::Job;
 
 /// A summary of a run.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
@@ -74,7 +74,7 @@ impl From<&api::RunSummary> for Run {
 }
 
 /// The number of elements by state.
-pub(crate) fn counts(counts: &[api::StateCount]) -> BTreeMap<String, u64> {
+pub fn counts(counts: &[api::StateCount]) -> BTreeMap<String, u64> {
     counts.iter().map(|count| (count.state.clone(), count.count)).collect()
 }
 

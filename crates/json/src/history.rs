@@ -3,7 +3,7 @@
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::run::Run;
+use crate::run::Run;
 
 /// A list of runs that have ended.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]

@@ -4,7 +4,7 @@ use serde_json::{Map, Value, json};
 use utoipa::ToSchema;
 use utoipa::openapi::{RefOr, Schema};
 
-use super::{
+use crate::{
     Audit, Cancellation, Change, ClusterSnapshot, ClusterStatus, CreatedToken, Ends, Event,
     HeldRuns, History, JoinToken, Line, Node, NodeDetail, Nodes, PrioritySet, Purged, ReleasedRuns,
     Removed, Resumed, RunPage, RunStatus, SchedulePreview, Settings, Submitted, Tokens, Versions,

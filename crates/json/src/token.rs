@@ -4,7 +4,7 @@ use proto::api;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::format::{at_ms, text};
+use crate::format::{at_ms, text};
 
 /// All tokens.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
