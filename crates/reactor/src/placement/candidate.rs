@@ -11,9 +11,9 @@ use proto::record::Pick;
 use super::input::NodeAvailability;
 use super::ranked::RankKey;
 
-/// How many elements may be prefetched beyond a node's usual limit if they are more urgent than
-/// others that wait. This keeps an urgent task from waiting for the backlog.
-pub(super) const URGENT_PREFETCHED: u64 = 16;
+/// How many elements may be prefetched on any node if they are more urgent than others that wait.
+/// This keeps an urgent task from waiting for the backlog.
+const URGENT_PREFETCHED: u64 = 16;
 /// An element that has waited this long is no longer passed by others, in milliseconds.
 pub(super) const STARVED_AFTER_MS: u64 = 10_000;
 
@@ -112,9 +112,11 @@ impl Candidate {
         let wants_prefetch = self.has_offer && !self.has_fair_share;
         RankKeys {
             free: Some((self.has_offer, self.free())),
-            prefetched: self.prefetch_load(0).map(|prefetch_load| (wants_prefetch, prefetch_load)),
+            prefetched: self
+                .prefetch_load(false)
+                .map(|prefetch_load| (wants_prefetch, prefetch_load)),
             urgent_prefetched: self
-                .prefetch_load(URGENT_PREFETCHED)
+                .prefetch_load(true)
                 .map(|prefetch_load| (wants_prefetch, prefetch_load)),
         }
     }
@@ -126,14 +128,16 @@ impl Candidate {
         (Reverse(cpu_milli), Reverse(memory_bytes), self.count)
     }
 
-    pub(super) fn prefetched_max(&self, urgent: u64) -> u64 {
-        (self.prefetch_limit + urgent).min(Node::PREFETCHED_MAX)
+    pub(super) fn prefetched_max(&self, is_urgent: bool) -> u64 {
+        // Ends are reported in batches, so the limit may have halved since the backlog was placed.
+        let more = if is_urgent { self.prefetch_limit + URGENT_PREFETCHED } else { 0 };
+        (self.prefetch_limit + more).min(Node::PREFETCHED_MAX)
     }
 
     /// Prefetched elements in thousandths of the most allowed, which approximates how long they
     /// will take to run. `None` if no more may be prefetched.
-    fn prefetch_load(&self, urgent: u64) -> Option<u64> {
-        let most = self.prefetched_max(urgent);
+    fn prefetch_load(&self, is_urgent: bool) -> Option<u64> {
+        let most = self.prefetched_max(is_urgent);
         (self.prefetched < most).then(|| self.prefetched * 1000 / most)
     }
 

@@ -6,7 +6,7 @@ use machine::{Demand, State};
 use model::{NodeId, Policy, RunId, TaskPosition};
 use proto::record::{Pick, Place};
 
-use super::candidate::{Candidate, Free, URGENT_PREFETCHED};
+use super::candidate::{Candidate, Free};
 use super::nodes::Nodes;
 use super::ranked::{NodeFilter, Slot};
 
@@ -168,8 +168,7 @@ impl<'a> Candidates<'a> {
         } else {
             u64::MAX
         };
-        let urgent = if self.is_urgent { URGENT_PREFETCHED } else { 0 };
-        let left = candidate.prefetched_max(urgent).saturating_sub(candidate.prefetched);
+        let left = candidate.prefetched_max(self.is_urgent).saturating_sub(candidate.prefetched);
         let may = request.may_use(candidate)
             && candidate.can_start_more()
             && candidate.empty_room().fit(&request.demand, 1).is_ok()

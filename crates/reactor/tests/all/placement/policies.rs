@@ -185,3 +185,13 @@ fn the_limit_of_tasks_holds_even_if_they_reserve_nothing() {
         );
     }
 }
+
+#[test]
+fn an_urgent_task_passes_a_backlog_that_exceeds_the_current_limit() {
+    let mut state = cluster(&[(1_000, 0)]);
+    submit(&mut state, NOW_MS, &Task::of(10_000, 1_000, "spread"));
+    let backlog = plan(&state, &input(1, 200));
+    commit(&mut state, NOW_MS, backlog);
+    submit(&mut state, NOW_MS, &Task { priority: 90, ..Task::of(1, 1_000, "spread") });
+    assert_eq!(by_node(&plan(&state, &input(1, 100)), 1, true), [1]);
+}
