@@ -8,12 +8,20 @@
 #[cfg(target_env = "gnu")]
 const ARENAS_MAX: i32 = 2;
 
-/// Limits the number of malloc arenas. Call it once, before many threads are started.
+/// Blocks of this size are mapped individually, and an arena keeps twice as much free at its end.
+/// Unless they are set, glibc raises both limits with every large block that is freed, and
+/// `malloc_trim` does not shorten the arenas of threads: 12 MiB more remained after a burst.
+#[cfg(target_env = "gnu")]
+const MAPPED_BYTES_MIN: i32 = 2 << 20;
+
+/// Limits the malloc arenas and what they keep. Call it once, before many threads are started.
 pub(crate) fn limit_arenas() {
     #[cfg(target_env = "gnu")]
-    // SAFETY: `mallopt` takes two integers and only affects arenas created later.
+    // SAFETY: `mallopt` takes two integers and only affects later allocations.
     unsafe {
         libc::mallopt(libc::M_ARENA_MAX, ARENAS_MAX);
+        libc::mallopt(libc::M_MMAP_THRESHOLD, MAPPED_BYTES_MIN);
+        libc::mallopt(libc::M_TRIM_THRESHOLD, 2 * MAPPED_BYTES_MIN);
     }
 }
 

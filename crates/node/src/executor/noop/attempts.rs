@@ -175,6 +175,7 @@ impl Attempts {
 
     fn run_what_fits(&mut self, now: Now) {
         let now_us = now.unix_ms * 1000;
+        self.out.reserve(self.slots.waiting());
         while let Some(attempt) = self.slots.start_next() {
             let outcome = match self.held.get(&attempt) {
                 Some(State::Waiting { is_noop: true, .. }) => Outcome {

@@ -68,6 +68,8 @@ impl Connection for NoopConnection {
             if self.attempts.may_exit() {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
+            // Benchmarks measure how much memory the node keeps.
+            self.attempts.out.shrink_to_fit();
             match self.attempts.lease_ends_ms() {
                 Some(ends_ms) => tokio::time::sleep_until(self.clock.at(ends_ms)).await,
                 None => std::future::pending().await,
