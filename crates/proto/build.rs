@@ -5,11 +5,15 @@ use std::path::PathBuf;
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let files = [
         "windlass/job/v1/job.proto",
+        "windlass/job/v1/definition.proto",
+        "windlass/record/v1/jobs.proto",
         "windlass/record/v1/record.proto",
         "windlass/record/v1/snapshot.proto",
+        "windlass/record/v1/source.proto",
         "windlass/session/v1/session.proto",
         "windlass/supervisor/v1/supervisor.proto",
         "windlass/v1/windlass.proto",
+        "windlass/v1/jobs.proto",
     ];
     println!("cargo::rerun-if-changed=proto");
     let descriptors = protox::compile(files, ["proto"])?;
@@ -22,6 +26,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     // These messages may contain secrets in plain text; their `Debug` is implemented by hand.
     let redacted = [
         "windlass.job.v1.Secret",
+        "windlass.v1.SetSecretRequest",
         "windlass.supervisor.v1.Start",
         "windlass.peer.v1.JoinRequest",
         "windlass.session.v1.OutputChunk",

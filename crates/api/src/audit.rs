@@ -21,13 +21,16 @@ impl Service {
         let AuditRequest { since_ms, actor, action, limit, before } = request;
         let text = |text: String| (!text.is_empty()).then_some(text);
         let filter = ChangeFilter { since_ms, actor: text(actor), action: text(action) };
-        let page =
-            self.handle.activity().changes(filter, position(&before)?, page_limit(limit)).await?;
+        let page = self
+            .handle
+            .activity()
+            .changes(filter, position("before", &before)?, page_limit(limit))
+            .await?;
         let change =
             |((index, _), change): (Position, node::Change)| change_to_message(index, change);
         Ok(AuditResponse {
-            changes: page.changes.into_iter().map(change).collect(),
-            next_before: page.next.map_or(String::new(), |(index, nth)| format!("{index}.{nth}")),
+            changes: page.records.into_iter().map(change).collect(),
+            next_before: position_text(page.next),
             damaged: page.damaged,
         })
     }
@@ -90,7 +93,7 @@ fn change_to_message(index: u64, change: node::Change) -> Change {
 }
 
 /// Parses an audit position, as the previous page returned it.
-fn position(text: &str) -> Result<Option<Position>, Refused> {
+pub(crate) fn position(field: &str, text: &str) -> Result<Option<Position>, Refused> {
     if text.is_empty() {
         return Ok(None);
     }
@@ -98,6 +101,11 @@ fn position(text: &str) -> Result<Option<Position>, Refused> {
         let (index, nth) = text.split_once('.')?;
         Some((index.parse().ok()?, nth.parse().ok()?))
     };
-    let none = || invalid(format!("before: `{text}` is no place such as `812.0`"));
+    let none = || invalid(format!("{field}: `{text}` is no place such as `812.0`"));
     read().map(Some).ok_or_else(none)
+}
+
+/// The reverse of [`position`].
+pub(crate) fn position_text(position: Option<Position>) -> String {
+    position.map_or(String::new(), |(index, nth)| format!("{index}.{nth}"))
 }

@@ -61,6 +61,11 @@ impl Caller {
         self.role >= Role::Operator
     }
 
+    /// Whether the caller may change what belongs to this owner.
+    pub(crate) fn may_change(&self, owner: &str) -> bool {
+        self.may_change_all() || (self.role >= Role::Submitter && self.owner == owner)
+    }
+
     /// Denies changing another owner's run, unless the caller may change all runs.
     pub(crate) fn require_owner(&self, owner: &str, what: &str) -> Result<(), Refused> {
         if self.owner == owner { Ok(()) } else { self.require_role(Role::Operator, what) }
@@ -94,6 +99,23 @@ impl Caller {
             (Some(_), _) => self.owner.clone(),
             (None, "") => "api".to_owned(),
             (None, user) => user.to_owned(),
+        }
+    }
+
+    /// The owner of what this caller creates as this actor.
+    pub(crate) fn owner_acting_as(&self, actor: &str) -> String {
+        self.resolve_owner(actor.strip_prefix("user:").unwrap_or_default())
+    }
+
+    /// Denies starting `what` again if it runs as a user that the token does not allow.
+    pub(crate) fn require_run_as(&self, run_as: &str, what: &str) -> Result<(), Refused> {
+        // Empty means the node's own user. A token that lists users does not allow it.
+        match self.resolve_run_as(run_as)? == run_as {
+            true => Ok(()),
+            false => Err(Refused::Forbidden(format!(
+                "{what} runs as the node's own user, which the token `{}` does not allow",
+                self.name
+            ))),
         }
     }
 

@@ -31,6 +31,13 @@ impl Service {
         request: SubmitRequest,
     ) -> Result<SubmitResponse, Refused> {
         caller.require_role(Role::Submitter, "submit a job")?;
+        if let Some(registered) = request.registered {
+            if request.job.is_some() {
+                return Err(invalid("job: cannot be given together with `registered`"));
+            }
+            let started = self.start_job(caller, registered, &request.idempotency_key).await?;
+            return Ok(submit_response(started));
+        }
         let job = request.job.ok_or_else(|| invalid("job: is missing"))?;
         self.submit_spec(caller, convert::job(job).map_err(invalid)?, &request.idempotency_key)
             .await
@@ -48,13 +55,8 @@ impl Service {
             "" => caller.resolve_actor(&format!("user:{}", job.owner))?,
             claimed => caller.resolve_actor(claimed)?,
         };
-        job.run_as = caller.resolve_run_as(&job.run_as)?;
-        // Only nodes encrypt secrets. An encrypted value may have been copied from another job, so
-        // it must not be decrypted for this one.
-        if job.tasks.iter().flat_map(|task| &task.secrets).any(|secret| secret.key != 0) {
-            return Err(invalid("secrets: send the plain value; the node encrypts it"));
-        }
-        convert::fill_defaults(&mut job);
+        convert::accept_job(caller, &mut job)?;
+        self.authorize_named_secrets(caller, &mut job).await?;
         let submitted = self.handle_for(caller).submissions().submit(job, key).await?;
         Ok(submit_response(submitted))
     }
@@ -71,13 +73,7 @@ impl Service {
         if caller.token.is_some() {
             let spec = self.handle.runs().job_spec(&id).await?;
             caller.require_owner(&spec.owner, "rerun another user's run")?;
-            // Empty means the node's own user. A token that lists users does not allow it.
-            if caller.resolve_run_as(&spec.run_as)? != spec.run_as {
-                return Err(Refused::Forbidden(format!(
-                    "run `{id}` runs as the node's own user, which the token `{}` does not allow",
-                    caller.name
-                )));
-            }
+            caller.require_run_as(&spec.run_as, &format!("run `{id}`"))?;
         }
         Ok(submit_response(
             self.handle_for(caller).reruns().rerun(&id, &states, actor, &idempotency_key).await?,

@@ -2,12 +2,28 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use model::{JobSpec, TaskSpec, TaskState};
-use node::query;
+use model::{JobDefinition, JobSpec, TaskSpec, TaskState};
+use node::{Refused, query};
 use proto::{api, job};
+
+use crate::caller::Caller;
+use crate::refusal::invalid;
 
 /// A submitted job, completed with the defaults for what the caller left out.
 pub(crate) fn job(mut job: job::Job) -> Result<JobSpec, proto::InvalidField> {
+    complete(&mut job)?;
+    JobSpec::try_from(job)
+}
+
+/// A definition that is to be applied, completed in the same way.
+pub(crate) fn definition(
+    mut definition: job::Definition,
+) -> Result<JobDefinition, proto::InvalidField> {
+    definition.job.iter_mut().try_for_each(complete)?;
+    JobDefinition::try_from(definition)
+}
+
+fn complete(job: &mut job::Job) -> Result<(), proto::InvalidField> {
     let usual = TaskSpec::new(Vec::new());
     for task in &mut job.tasks {
         task.resources.get_or_insert_with(|| usual.resources.into());
@@ -18,11 +34,24 @@ pub(crate) fn job(mut job: job::Job) -> Result<JobSpec, proto::InvalidField> {
             return Err(proto::InvalidField("items.kind"));
         }
     }
-    JobSpec::try_from(job)
+    Ok(())
+}
+
+/// Gives a job the user that the caller may choose, and refuses what only nodes may put into it.
+pub(crate) fn accept_job(caller: &Caller, job: &mut JobSpec) -> Result<(), Refused> {
+    job.run_as = caller.resolve_run_as(&job.run_as)?;
+    job.source = None;
+    // Only nodes encrypt secrets. An encrypted value may have been copied from another job, so it
+    // must not be decrypted for this one.
+    if job.tasks.iter().flat_map(|task| &task.secrets).any(|secret| secret.key != 0) {
+        return Err(invalid("secrets: send the plain value; the node encrypts it"));
+    }
+    fill_defaults(job);
+    Ok(())
 }
 
 /// Fills in what a client may leave empty.
-pub(crate) fn fill_defaults(job: &mut JobSpec) {
+fn fill_defaults(job: &mut JobSpec) {
     let default = |field: &mut String, value: String| {
         if field.is_empty() {
             *field = value;
@@ -75,7 +104,7 @@ fn state_counts(counts: &BTreeMap<TaskState, u64>) -> Vec<api::StateCount> {
 pub(crate) fn detail(detail: query::RunDetail) -> api::GetRunResponse {
     api::GetRunResponse {
         run: Some(run(&detail.summary)),
-        job: Some(without_secrets(&detail.spec)),
+        job: Some(proto::public_job(&detail.spec)),
         tasks: (detail.spec.tasks.iter().zip(&detail.counts))
             .map(|(task, counts)| api::TaskStatus {
                 name: task.name.clone(),
@@ -88,15 +117,6 @@ pub(crate) fn detail(detail: query::RunDetail) -> api::GetRunResponse {
         canceled: detail.canceled.map(Into::into),
         rerun_of: detail.rerun_of.map_or(0, |run| run.0),
     }
-}
-
-/// A job without the values of its secrets, sealed or not.
-fn without_secrets(spec: &JobSpec) -> job::Job {
-    let mut job = job::Job::from(spec);
-    for secret in job.tasks.iter_mut().flat_map(|task| &mut task.secrets) {
-        (secret.key, secret.value) = (0, Vec::new());
-    }
-    job
 }
 
 pub(crate) fn element(status: query::ElementStatus) -> api::ElementStatus {

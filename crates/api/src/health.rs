@@ -15,7 +15,7 @@ const READY_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often the status is polled for a watching client.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The known services; the empty name is the whole server.
-const SERVICES: [&str; 2] = ["", "windlass.v1.Windlass"];
+const SERVICES: [&str; 3] = ["", "windlass.v1.Windlass", "windlass.v1.Jobs"];
 
 /// Whether the node sees everything that was acknowledged and can stream_response requests.
 pub(crate) async fn ready(handle: &Handle) -> Result<(), Refused> {

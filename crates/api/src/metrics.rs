@@ -33,7 +33,7 @@ const TEXT: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 /// The media types of both formats; the first is the default.
 const FORMS: [&str; 2] = ["application/openmetrics-text", "text/plain"];
 /// Path prefixes of gRPC methods.
-const GRPC: [&str; 2] = ["/windlass.v1.Windlass/", "/grpc."];
+const GRPC: [&str; 3] = ["/windlass.v1.Windlass/", "/windlass.v1.Jobs/", "/grpc."];
 /// The gRPC status of an unknown method.
 const UNIMPLEMENTED: &str = "12";
 

@@ -114,6 +114,11 @@ fn list_hint(what: &str) -> &'static str {
     match () {
         () if is_of("token") => "`windlass token ls` lists all tokens",
         () if is_of("node") => "`windlass node ls` lists all nodes",
+        () if is_of("secret") => "`windlass secret ls` lists all secrets",
+        () if is_of("schedule") => "`windlass schedule ls` lists all schedules",
+        () if is_of("job") || what.starts_with("the job ") => {
+            "`windlass job ls` lists all registered jobs"
+        }
         () => "`windlass ps --all` lists all runs",
     }
 }

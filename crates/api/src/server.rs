@@ -8,6 +8,7 @@ use std::time::Duration;
 use axum::Router;
 use futures::FutureExt;
 use prometheus_client::metrics::gauge::Gauge;
+use proto::api::jobs_server::JobsServer;
 use proto::api::windlass_server::WindlassServer;
 use tonic::service::Routes;
 use tonic::transport::Server;
@@ -146,7 +147,7 @@ async fn routes(
     let grpc = calls(Arc::clone(&service));
     let handle = service.handle.clone();
     let stale = Arc::new(Service { handle: handle.stale() });
-    let stale = Routes::new(calls(Arc::clone(&stale)))
+    let stale = calls(Arc::clone(&stale))
         .into_axum_router()
         .layer(axum::middleware::from_fn(rest::only_grpc))
         .merge(rest::router(stale));
@@ -157,7 +158,7 @@ async fn routes(
             .register_encoded_file_descriptor_set(proto::DESCRIPTORS)
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
     };
-    let grpc = Routes::new(grpc)
+    let grpc = grpc
         .add_service(health)
         .add_service(reflection().build_v1().map_err(Error::Descriptors)?)
         // For `grpcio-reflection` of Python and other older tools.
@@ -173,10 +174,14 @@ async fn routes(
     Ok(router)
 }
 
-fn calls(service: Arc<Service>) -> WindlassServer<Service> {
-    WindlassServer::from_arc(service)
+fn calls(service: Arc<Service>) -> Routes {
+    let runs = WindlassServer::from_arc(service.clone())
         .max_decoding_message_size(REQUEST_BYTES_MAX)
-        .max_encoding_message_size(RESPONSE_BYTES_MAX)
+        .max_encoding_message_size(RESPONSE_BYTES_MAX);
+    let jobs = JobsServer::from_arc(service)
+        .max_decoding_message_size(REQUEST_BYTES_MAX)
+        .max_encoding_message_size(RESPONSE_BYTES_MAX);
+    Routes::new(runs).add_service(jobs)
 }
 
 #[cfg(test)]

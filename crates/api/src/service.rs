@@ -3,8 +3,8 @@
 use futures::StreamExt;
 use futures::stream::FuturesOrdered;
 use model::{Role, RunId};
+use node::Handle;
 use node::query::Progress;
-use node::{Handle, Refused};
 use proto::api::windlass_server::Windlass;
 use proto::api::*;
 use tokio::sync::watch as watched;
@@ -20,6 +20,7 @@ use crate::refusal::status;
 use crate::shutdown_progress::shutdown_progress;
 use crate::streams::{ResponseSender, ResponseStream, stream_response};
 use crate::tail::LineSkipper;
+use crate::unary::{respond, unpack};
 use crate::upload::upload;
 use crate::watch;
 
@@ -338,19 +339,8 @@ impl Windlass for Service {
     }
 }
 
-/// Splits a request into its caller and its message.
-fn unpack<T>(request: Request<T>) -> Result<(Caller, T), Status> {
-    let caller =
-        Caller::from_extensions(request.extensions()).map_err(|refused| status(&refused))?;
-    Ok((caller, request.into_inner()))
-}
-
 fn require_role(caller: &Caller, role: Role, what: &str) -> Result<(), Status> {
     caller.require_role(role, what).map_err(|refused| status(&refused))
-}
-
-fn respond<T>(answered: Result<T, Refused>) -> Result<Response<T>, Status> {
-    answered.map(Response::new).map_err(|refused| status(&refused))
 }
 
 /// Sends the run's number, all of its output, and its end.

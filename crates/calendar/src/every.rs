@@ -16,6 +16,12 @@ impl Every {
         Every { interval_ms: interval_ms.max(Every::INTERVAL_MS_MIN), from_ms }
     }
 
+    /// The same ticks, and also those that would have come before them.
+    #[must_use]
+    pub fn since_1970(self) -> Every {
+        Every { from_ms: self.from_ms % self.interval_ms, ..self }
+    }
+
     /// The first tick after an instant.
     pub(crate) fn next(&self, after_ms: u64) -> Option<u64> {
         let number = self.count_until(after_ms) + 1;

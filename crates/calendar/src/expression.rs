@@ -72,6 +72,11 @@ impl Expression {
         self.has_choice
     }
 
+    /// Whether it names certain times of day: there is neither a `*` nor a step in its minute and its hour.
+    pub fn is_fixed(&self) -> bool {
+        self.pattern.is_fixed
+    }
+
     /// The expression in words: `at 02:30, Monday to Friday`.
     pub fn describe(&self) -> String {
         words::describe(&self.pattern)

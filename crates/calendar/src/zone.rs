@@ -39,6 +39,19 @@ impl Zone {
         self.0.iana_name().unwrap_or("UTC")
     }
 
+    /// How far its clocks are ahead of UTC at an instant in Unix milliseconds, in seconds.
+    pub fn offset_s(&self, at_ms: u64) -> i32 {
+        self.offset_at((at_ms / 1_000) as i64) as i32
+    }
+
+    /// The first instant at which its clocks show this local time or a later one. Both are in
+    /// milliseconds since 1970.
+    pub fn instant_ms(&self, local_ms: u64) -> Option<u64> {
+        let local = (local_ms / 1_000) as i64;
+        let span = self.spans(local - CHANGE_MAX).find(|span| local < span.local().end)?;
+        u64::try_from((local - span.offset).max(span.start) * 1_000).ok()
+    }
+
     /// Local time minus UTC at this instant, in seconds.
     pub(crate) fn offset_at(&self, second: i64) -> i64 {
         i64::from(self.0.to_offset(timestamp(second)).seconds())

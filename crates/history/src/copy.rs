@@ -12,7 +12,7 @@ use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 
 use crate::error::failed;
-use crate::incoming::{AUDIT, Incoming};
+use crate::incoming::Incoming;
 use crate::store::History;
 use crate::{Error, OpenError, deleted, part};
 
@@ -49,8 +49,8 @@ impl History {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             deleted => files.push(deleted?),
         }
-        for (name, path) in self.audit.paths() {
-            files.push(open_file(format!("{AUDIT}{name}"), &path)?);
+        for (name, path) in self.audit.paths().into_iter().chain(self.ledger.paths()) {
+            files.push(open_file(name, &path)?);
         }
         Ok(files)
     }
@@ -82,11 +82,12 @@ impl History {
         let mut maintenance = self.maintenance();
         let mut inner = self.catalog.write();
         // Opening it moves the received files into place.
-        let History { catalog, maintenance: new_maintenance, audit, .. } =
+        let History { catalog, maintenance: new_maintenance, audit, ledger, .. } =
             History::open(&self.catalog.dir, maintenance.settings.clone())?;
         *inner = catalog.into_inner();
         *maintenance = new_maintenance.into_inner().unwrap_or_else(PoisonError::into_inner);
         self.audit.replace(audit);
+        self.ledger.replace(ledger);
         Ok(())
     }
 }

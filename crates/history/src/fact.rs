@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use crate::audit::Change;
 
-use model::{Cause, Fence, NodeId, Outcome, RangeSet, Retention, RunId, TaskPosition, TaskState};
+use model::{
+    Cause, Fence, NodeId, Outcome, RangeSet, Retention, RunId, TaskPosition, TaskState, TickRecord,
+};
 
 /// Something that has ended, or a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,6 +30,8 @@ pub enum Fact {
     Run(Box<RunFact>),
     /// A change, for the audit.
     Change(Box<Change>),
+    /// What became of a tick, for the ledger.
+    Tick(Box<TickRecord>),
 }
 
 /// An attempt that has ended.

@@ -10,11 +10,15 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::error::{failed, open_failed};
-use crate::{Error, OpenError, audit, deleted, part};
+use model::TickRecord;
 
-/// The directory of the audit files.
-pub(crate) const AUDIT: &str = "audit/";
+use crate::audit::Change;
+use crate::error::{failed, open_failed};
+use crate::log::{self, Record};
+use crate::{Error, OpenError, deleted, part};
+
+/// The directories of the logs.
+const LOGS: [&str; 2] = [Change::NAME, TickRecord::NAME];
 
 /// Receives files from another node. If it is dropped before [`Incoming::finish`], the files are
 /// discarded.
@@ -28,7 +32,8 @@ impl Incoming {
     /// Creates the directory for the files next to `dir`.
     pub(crate) fn begin_for(dir: &Path) -> Result<Incoming, Error> {
         let dir = sibling(dir, ".in");
-        let made = remove_dir(&dir).and_then(|()| fs::create_dir_all(dir.join(AUDIT)));
+        let made = remove_dir(&dir)
+            .and_then(|()| LOGS.iter().try_for_each(|log| fs::create_dir_all(dir.join(log))));
         made.map_err(failed(&dir))?;
         Ok(Incoming { dir, file: None })
     }
@@ -36,10 +41,8 @@ impl Incoming {
     /// Begins a file. The name must be one returned by [`crate::History::files`].
     pub fn begin(&mut self, name: &str) -> Result<(), Error> {
         self.end_file()?;
-        let known = match name.strip_prefix(AUDIT) {
-            Some(name) => audit::is_file_name(name),
-            None => name == deleted::NAME || part::parse_name(name).is_some(),
-        };
+        let is_of_log = log::is_path::<Change>(name) || log::is_path::<TickRecord>(name);
+        let known = is_of_log || name == deleted::NAME || part::parse_name(name).is_some();
         let path = self.dir.join(name);
         if !known {
             let why = format!("`{}` is no file of history", name.escape_debug());
@@ -63,7 +66,9 @@ impl Incoming {
         self.end_file()?;
         let new = self.dir.with_extension("new");
         let sync = |dir: &Path| File::open(dir).and_then(|dir| dir.sync_all());
-        let done = sync(&self.dir.join(AUDIT))
+        let done = LOGS
+            .iter()
+            .try_for_each(|log| sync(&self.dir.join(log)))
             .and_then(|()| sync(&self.dir))
             .and_then(|()| remove_dir(&new))
             .and_then(|()| fs::rename(&self.dir, &new))

@@ -40,8 +40,8 @@ impl MemTable {
                 self.bytes += Heads::memory_bytes(&run.head) + run.job.len();
                 self.runs.insert(run.head.run.0, (run.head, run.job.into()));
             }
-            // Changes are kept in the audit log.
-            Fact::Change(_) => {}
+            // These are kept in logs of their own.
+            Fact::Change(_) | Fact::Tick(_) => {}
         }
     }
 

@@ -6,12 +6,16 @@ use std::path::Path;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::audit::{Audit, ChangeFilter, ChangePage, ChangesAfter, Position};
+use model::TickRecord;
+
+use crate::audit::{Change, ChangeFilter};
 use crate::catalog::Catalog;
 use crate::deleted::DeletedRuns;
 use crate::error::{failed, open_failed};
 use crate::fact::Fact;
 use crate::incoming::adopt_incoming;
+use crate::ledger::TickFilter;
+use crate::log::{Log, LogPage, Position, Record, RecordsAfter};
 use crate::maintain::Maintenance;
 use crate::memory;
 use crate::part::Writer;
@@ -28,7 +32,8 @@ pub struct History {
     pub(crate) catalog: Catalog,
     /// The maintenance, whose lock is required to change files.
     pub(crate) maintenance: Mutex<Maintenance>,
-    pub(crate) audit: Audit,
+    pub(crate) audit: Log<Change>,
+    pub(crate) ledger: Log<TickRecord>,
     /// Files from another node are still expected.
     pub(crate) copy_pending: AtomicBool,
 }
@@ -51,11 +56,13 @@ impl History {
         let catalog = Catalog::open(dir)?;
         let deleted = DeletedRuns::open(dir).map_err(open_failed("open", dir))?;
         catalog.set_deleted(&deleted.runs);
-        let audit = Audit::open(dir.join("audit"));
+        let audit = Log::open(dir.join(Change::NAME));
+        let ledger = Log::open(dir.join(TickRecord::NAME));
         Ok(History {
             catalog,
             maintenance: Mutex::new(Maintenance::new(deleted, settings)),
             audit: audit.map_err(open_failed("open the audit in", dir))?,
+            ledger: ledger.map_err(open_failed("open the ledger in", dir))?,
             copy_pending: AtomicBool::new(false),
         })
     }
@@ -102,15 +109,19 @@ impl History {
             inner.last_added = Some(index);
             if inner.is_missing(index) {
                 inner.active.cover.insert_range(first, index);
-                let mut changes = Vec::new();
+                let (mut changes, mut ticks) = (Vec::new(), Vec::new());
                 for fact in facts {
                     match fact {
                         Fact::Change(change) => changes.push(*change),
+                        Fact::Tick(tick) => ticks.push(*tick),
                         fact => inner.active.add(fact),
                     }
                 }
                 if !changes.is_empty() {
                     self.audit.add(index, changes);
+                }
+                if !ticks.is_empty() {
+                    self.ledger.add(index, ticks);
                 }
             }
         }
@@ -134,7 +145,8 @@ impl History {
             facts: inner.active.facts + frozen.map_or(0, |memory| memory.facts),
             bytes: inner.active.bytes
                 + frozen.map_or(0, |memory| memory.bytes)
-                + self.audit.pending(),
+                + self.audit.pending()
+                + self.ledger.pending(),
         }
     }
 
@@ -144,7 +156,7 @@ impl History {
         let _lock = self.maintenance();
         // First retry what an earlier flush could not write. The changes of an entry are written
         // before its facts, because the part marks the whole entry as durable.
-        self.audit.flush().map_err(failed(&self.catalog.dir))?;
+        self.flush_logs().map_err(failed(&self.catalog.dir))?;
         self.flush_frozen().map_err(failed(&self.catalog.dir))?;
         {
             let mut inner = self.catalog.write();
@@ -153,8 +165,13 @@ impl History {
             }
             inner.frozen = Some(Arc::new(std::mem::take(&mut inner.active)));
         }
-        self.audit.flush().map_err(failed(&self.catalog.dir))?;
+        self.flush_logs().map_err(failed(&self.catalog.dir))?;
         self.flush_frozen().map_err(failed(&self.catalog.dir))
+    }
+
+    fn flush_logs(&self) -> io::Result<()> {
+        self.audit.flush()?;
+        self.ledger.flush()
     }
 
     fn flush_frozen(&self) -> io::Result<()> {
@@ -187,8 +204,18 @@ impl History {
         filter: &ChangeFilter,
         before: Option<Position>,
         limit: usize,
-    ) -> ChangePage {
-        self.audit.changes(filter, before, limit)
+    ) -> LogPage<Change> {
+        self.audit.page(filter, before, limit)
+    }
+
+    /// At most `limit` matching entries of the ledger before this position, latest first.
+    pub fn ticks(
+        &self,
+        filter: &TickFilter,
+        before: Option<Position>,
+        limit: usize,
+    ) -> LogPage<TickRecord> {
+        self.ledger.page(filter, before, limit)
     }
 
     /// Changes after `after`, earliest first, in whole journal entries, until there are at least
@@ -199,8 +226,8 @@ impl History {
         filter: &ChangeFilter,
         after: u64,
         limit: usize,
-    ) -> Result<ChangesAfter, u64> {
-        self.audit.changes_after(filter, after, limit)
+    ) -> Result<RecordsAfter<Change>, u64> {
+        self.audit.after(filter, after, limit)
     }
 
     /// The approximate size on disk, in bytes.

@@ -48,7 +48,8 @@ pub struct Change {
     /// What was done: `submit`, `rerun`, `cancel`, `hold`, `release`, `set-priority`, `purge`,
     /// `create-token`, `revoke-token`, `expire-token`, `down`, `register-node`, `lose-node`,
     /// `create-join-token`, `admit-node`, `drain-node`, `resume-node`, `remove-node`,
-    /// `cut-off-node`, `restore` or `recover`.
+    /// `cut-off-node`, `restore`, `recover`, `apply-job`, `remove-job`, `pause-schedule`,
+    /// `resume-schedule`, `run-schedule`, `backfill`, `set-secret`, `remove-secret` or `set-lock`.
     #[schema(example = "cancel")]
     pub action: String,
     /// What was changed.

@@ -14,3 +14,8 @@ pub(crate) fn at_ms(ms: u64) -> Option<String> {
 pub(crate) fn at_us(us: u64) -> Option<String> {
     (us > 0).then(|| model::instant::rfc3339_us(us))
 }
+
+/// A tick, which is a whole second, in Unix milliseconds; `None` if it is 0.
+pub(crate) fn at_second(ms: u64) -> Option<String> {
+    (ms > 0).then(|| model::instant::rfc3339_seconds(ms))
+}

@@ -99,6 +99,7 @@ impl Job {
             labels: self.labels.into_iter().collect(),
             retention: self.retention.map(model::Retention::from),
             tasks,
+            source: None,
         })
     }
 }

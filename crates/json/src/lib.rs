@@ -14,7 +14,10 @@ mod event;
 mod format;
 mod history;
 mod hold;
+mod import;
 mod job;
+mod ledger;
+mod lock;
 mod members;
 mod node;
 mod node_selection;
@@ -23,10 +26,12 @@ mod page;
 mod placement;
 mod process;
 mod read;
+mod registered;
 mod retries;
 mod run;
 mod schedule;
 mod schema;
+mod secret;
 mod settings;
 mod shape;
 mod task;
@@ -44,7 +49,12 @@ pub use history::{History, PastRun};
 pub use hold::{
     HeldRun, HeldRuns, Hold, PrioritySet, Release, ReleasedRun, ReleasedRuns, SetPriority,
 };
+pub use import::{Import, ImportNote, ImportedJob};
 pub use job::{Job, Keep, Retention};
+pub use ledger::{
+    Backfill, Backfilled, Ledger, RequestedTick, RunSchedule, Schedule, Schedules, TickRecord,
+};
+pub use lock::{Lock, Locks, SetLock};
 pub use members::{ClusterStatus, CreateJoinToken, JoinToken, Member};
 pub use node::{Drain, Draining, Node, NodeDetail, Nodes, Remove, Removed, Resume, Resumed};
 pub use node_selection::NodeSelection;
@@ -56,11 +66,16 @@ pub use page::{
 pub use placement::{Placement, Policy, WhenFull};
 pub use process::{Process, SoftAndHard, Ulimit};
 pub use read::{ParseError, Parsed, RequestBody, duplicate_fault, name, read};
+pub use registered::{
+    AppliedJob, AppliedJobs, ChangeRequest, JobDetail, JobVersion, ParamValue, RegisteredJob,
+    RegisteredJobs, Source, StartJob, TaskNodes,
+};
 pub use retries::{Backoff, Conditions, FailureClass, Retries};
 pub use run::counts;
 pub use run::{Ended, EndedOf, Ends, Run, RunPage, RunStatus};
 pub use schedule::{ClockChange, SchedulePreview, Tick};
 pub use schema::{CommandSchema, schemas};
+pub use secret::{Secret, Secrets, SetSecret};
 pub use settings::{Setting, Settings};
 pub use shape::hex;
 pub use shape::{Array, Items, ItemsKind, MaxFailed, OnLost, Resources, Runner, Warn};
@@ -85,3 +100,10 @@ allow_duplicates!(
     Resume
 );
 allow_duplicates!(Revoke);
+
+impl RequestBody for Backfill {}
+impl RequestBody for ChangeRequest {}
+impl RequestBody for RunSchedule {}
+impl RequestBody for SetLock {}
+impl RequestBody for SetSecret {}
+impl RequestBody for StartJob {}

@@ -8,6 +8,7 @@ use utoipa::ToSchema;
 
 use crate::element::{Because, Element};
 use crate::job::Job;
+use crate::registered::Source;
 use crate::run::{Ended, Run};
 use crate::shape::ItemsKind;
 use crate::task::Task;
@@ -36,6 +37,9 @@ pub struct RunDetail {
     /// The run of which this one repeats a part, and whose results it keeps for all other elements;
     /// `null` if it is not a rerun.
     pub rerun_of: Option<u64>,
+    /// Where it comes from, if it was made from a registered job. Otherwise this is left out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source: Option<Source>,
 }
 
 impl From<&api::GetRunResponse> for RunDetail {
@@ -45,6 +49,7 @@ impl From<&api::GetRunResponse> for RunDetail {
             job: Job::from(&answer.job.clone().unwrap_or_default()),
             canceled: answer.canceled.as_ref().map(Because::from),
             rerun_of: (answer.rerun_of > 0).then_some(answer.rerun_of),
+            source: Source::of(answer.job.as_ref()),
         }
     }
 }

@@ -9,6 +9,7 @@ use utoipa::ToSchema;
 use crate::element::{Because, Element};
 use crate::format::{at_ms, at_us, text};
 use crate::job::Job;
+use crate::registered::Source;
 
 /// A summary of a run.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
@@ -111,6 +112,9 @@ pub struct RunStatus {
     /// The run of which this one repeats a part, and whose results it keeps for all other elements;
     /// `null` if it is not a rerun.
     pub rerun_of: Option<u64>,
+    /// Where it comes from, if it was made from a registered job. Otherwise this is left out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source: Option<Source>,
 }
 
 impl From<&api::GetRunResponse> for RunStatus {
@@ -122,6 +126,7 @@ impl From<&api::GetRunResponse> for RunStatus {
             elements_total: answer.elements_total,
             canceled: answer.canceled.as_ref().map(Because::from),
             rerun_of: (answer.rerun_of > 0).then_some(answer.rerun_of),
+            source: Source::of(answer.job.as_ref()),
         }
     }
 }

@@ -5,10 +5,11 @@ use utoipa::ToSchema;
 use utoipa::openapi::{RefOr, Schema};
 
 use crate::{
-    Audit, Cancellation, Change, ClusterSnapshot, ClusterStatus, CreatedToken, Ends, Event,
-    HeldRuns, History, JoinToken, Line, Node, NodeDetail, Nodes, PrioritySet, Purged, ReleasedRuns,
-    Removed, Resumed, RunPage, RunStatus, SchedulePreview, Settings, Submitted, Tokens, Versions,
-    Whys,
+    AppliedJobs, Audit, Backfilled, Cancellation, Change, ClusterSnapshot, ClusterStatus,
+    CreatedToken, Ends, Event, HeldRuns, History, Import, JobDetail, JoinToken, Ledger, Line, Lock,
+    Locks, Node, NodeDetail, Nodes, PrioritySet, Purged, RegisteredJob, RegisteredJobs,
+    ReleasedRuns, Removed, RequestedTick, Resumed, RunPage, RunStatus, SchedulePreview, Schedules,
+    Secret, Secrets, Settings, Submitted, Tokens, Versions, Whys,
 };
 
 /// The prefix of references to types in OpenAPI, and in a self-contained schema.
@@ -62,6 +63,27 @@ pub fn schemas() -> Vec<CommandSchema> {
         one("version", schema::<Versions>("version")),
         one("wait", schema::<Ends>("wait")),
         one("why", schema::<Whys>("why")),
+        one("apply", schema::<AppliedJobs>("apply")),
+        one("plan", schema::<AppliedJobs>("plan")),
+        one("run --cron", schema::<AppliedJobs>("run --cron")),
+        one("import crontab", schema::<Import>("import crontab")),
+        one("import nomad", schema::<Import>("import nomad")),
+        one("import systemd", schema::<Import>("import systemd")),
+        one("job ls", schema::<RegisteredJobs>("job ls")),
+        one("job rm", schema::<RegisteredJob>("job rm")),
+        one("job show", schema::<JobDetail>("job show")),
+        one("job versions", schema::<JobDetail>("job versions")),
+        one("lock ls", schema::<Locks>("lock ls")),
+        one("lock set", schema::<Lock>("lock set")),
+        one("schedule backfill", schema::<Backfilled>("schedule backfill")),
+        one("schedule history", schema::<Ledger>("schedule history")),
+        one("schedule ls", schema::<Schedules>("schedule ls")),
+        one("schedule pause", schema::<Schedules>("schedule pause")),
+        one("schedule resume", schema::<Schedules>("schedule resume")),
+        one("schedule run", schema::<RequestedTick>("schedule run")),
+        one("secret ls", schema::<Secrets>("secret ls")),
+        one("secret rm", schema::<Secret>("secret rm")),
+        one("secret set", schema::<Secret>("secret set")),
     ]
 }
 

@@ -30,6 +30,11 @@ pub struct Task {
     #[schema(value_type = BTreeMap<String, Option<String>>)]
     #[serde(deserialize_with = "secrets")]
     pub secrets: BTreeMap<String, Hidden>,
+    /// Environment variables whose values are named secrets of the cluster: the name of the secret
+    /// for each variable. Responses leave it out if there are none.
+    #[schema(example = json!({ "PGPASSWORD": "db-password" }))]
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub named_secrets: BTreeMap<String, String>,
     /// The working directory, as an absolute path; `null` for `/`.
     pub cwd: Option<String>,
     /// The indices, if the task is an array. There is an element for each index.
@@ -46,6 +51,10 @@ pub struct Task {
     pub process: Option<Process>,
     /// The resources that an element reserves on its node while it runs.
     pub resources: Resources,
+    /// How much of each lock an attempt holds. Responses leave it out if there are none.
+    #[schema(example = json!({ "db": 1 }))]
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub locks: BTreeMap<String, u64>,
     /// The priority, from 0 to 100. Higher priorities are placed first.
     #[schema(maximum = 100)]
     pub priority: u32,
@@ -118,6 +127,10 @@ impl From<&TaskSpec> for Task {
             command: task.command.clone(),
             env: task.env.iter().cloned().collect(),
             secrets: task.secrets.iter().map(|s| (s.name.clone(), Hidden::default())).collect(),
+            named_secrets: (task.named_secrets.iter())
+                .map(|(variable, secret)| (variable.clone(), secret.name.clone()))
+                .collect(),
+            locks: task.locks.iter().map(|(name, amount)| (name.to_owned(), amount)).collect(),
             cwd: text(&task.cwd),
             array: task.array.map(Array::from),
             items: task.items.map(Items::from),
@@ -167,6 +180,10 @@ impl Task {
                     }
                 })
                 .collect(),
+            named_secrets: (self.named_secrets.into_iter())
+                .map(|(variable, name)| (variable, model::SecretRef::new(&name)))
+                .collect(),
+            locks: self.locks.into_iter().collect(),
             cwd: self.cwd.unwrap_or_default(),
             array: self.array.map(model::ArraySpec::from),
             items: self.items.and_then(|items| items.into_spec(&mut fault)),

@@ -42,7 +42,7 @@ async fn run(client: &mut Client, priority: u32) -> Result<Option<i32>, Status> 
     task.cwd = "/".to_owned();
     task.priority = priority;
     let job = Some(job::Job::from(&job_spec::with_task(task)));
-    let request = SubmitRequest { job, idempotency_key: String::new() };
+    let request = SubmitRequest { job, ..SubmitRequest::default() };
     let mut events = client.run(request).await?.into_inner();
     let mut code = None;
     while let Some(event) = events.message().await? {

@@ -66,7 +66,7 @@ async fn beat(client: &mut Client, payload: String) -> Result<[(u64, Duration); 
     task.env = vec![("PAYLOAD".to_owned(), payload)];
     let job = Some(job::Job::from(&job_spec::with_task(task)));
     let (at_ms, start) = (now_ms(), Instant::now());
-    let answer = client.submit(SubmitRequest { job, idempotency_key: String::new() }).await?;
+    let answer = client.submit(SubmitRequest { job, ..SubmitRequest::default() }).await?;
     let submit = (at_ms, start.elapsed());
     let ids = vec![answer.into_inner().run.to_string()];
     let (at_ms, start) = (now_ms(), Instant::now());

@@ -80,6 +80,7 @@ impl Call for Submit {
         let request = SubmitRequest {
             job: Some(job::Job::from(&self.job(number))),
             idempotency_key: key.unwrap_or_default(),
+            registered: None,
         };
         client.submit(request).await.map(drop)
     }

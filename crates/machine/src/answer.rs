@@ -1,6 +1,6 @@
 //! The answers to commands, and why a command can be refused.
 
-use model::{NodeId, Roles, RunId, TaskPosition};
+use model::{JobId, NodeId, Roles, RunId, ScheduleId, TaskPosition, TickRecord};
 
 /// The answer to a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -101,8 +101,30 @@ pub enum Answer {
     Admitted,
     /// The member's description was updated.
     MemberSet,
+    /// The jobs were applied, in the order of the command.
+    JobsApplied(Vec<AppliedJob>),
+    /// This became of the requested tick.
+    TickDecided(Box<TickRecord>),
+    /// The requested tick waits for the end of another run.
+    TickWaits,
+    /// The backfill was added, or canceled.
+    Backfilled {
+        /// How many ticks were dropped.
+        dropped: u64,
+    },
+    /// The command has had its effect, and there is nothing more to tell.
+    Done,
     /// The command was refused and has changed nothing.
     Refused(Refusal),
+}
+
+/// The version that a job has after it was applied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AppliedJob {
+    /// Its number.
+    pub version: u64,
+    /// Whether it is a new one.
+    pub changed: bool,
 }
 
 /// Why a command was refused.
@@ -250,4 +272,60 @@ pub enum Refusal {
         /// The position.
         task: TaskPosition,
     },
+    /// There is no such registered job.
+    #[error("there is no job `{job}`")]
+    UnknownJob {
+        /// The job.
+        job: JobId,
+    },
+    /// The job has no such schedule.
+    #[error("there is no schedule `{schedule}`")]
+    UnknownSchedule {
+        /// The schedule.
+        schedule: ScheduleId,
+    },
+    /// There is no such named secret.
+    #[error("there is no secret `{name}`")]
+    UnknownSecret {
+        /// Its name.
+        name: String,
+    },
+    /// The job or secret has another owner than when the caller's rights were checked.
+    #[error("`{name}` has just got another owner; try again")]
+    OtherOwner {
+        /// The job or the secret.
+        name: String,
+    },
+    /// The job does not have the version that the command requires.
+    #[error("{}", describe_version(job, *current, *expected))]
+    OtherVersion {
+        /// The job.
+        job: JobId,
+        /// Its version; 0 if it is not registered.
+        current: u64,
+        /// The version in the command.
+        expected: u64,
+    },
+    /// The token that the job was applied with is no longer valid.
+    #[error("the token that `{job}` was applied with is no longer valid; apply the job again")]
+    AuthorRevoked {
+        /// The job.
+        job: JobId,
+    },
+    /// A limit is reached.
+    #[error("there are as many {what} as may be")]
+    Full {
+        /// What there are too many of.
+        what: &'static str,
+    },
+}
+
+fn describe_version(job: &JobId, current: u64, expected: u64) -> String {
+    match (current, expected) {
+        (0, _) => {
+            format!("the job `{job}` is not registered, so it does not have version {expected}")
+        }
+        (_, 0) => format!("the job `{job}` is registered already, with version {current}"),
+        _ => format!("the job `{job}` has version {current}, not {expected}"),
+    }
 }

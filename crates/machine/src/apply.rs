@@ -7,6 +7,8 @@ use crate::command;
 use crate::context::Context;
 use crate::event::Event;
 use crate::fire;
+use crate::record::LEVEL_JOBS;
+use crate::scheduling;
 use crate::state::State;
 
 /// The result of applying a batch.
@@ -47,8 +49,14 @@ impl State {
         self.level = self.level.max(header.level);
         self.time_ms = self.time_ms.max(header.time_ms);
         let (level, now_ms) = (header.level, self.time_ms);
-        let mut context = Context { index, level, now_ms, events: Vec::new() };
+        let mut context = Context { index, level, now_ms, events: Vec::new(), settled: 0 };
         fire::due(self, &mut context);
+        // A run that has just ended must not make way for a tick before `Recover` has had its
+        // effect: the tick may have run, and the next run id may have been used.
+        let first = batch.commands.first().and_then(|command| command.kind.as_ref());
+        if !matches!(first, Some(Kind::Recover(_))) {
+            scheduling::settle(self, &mut context);
+        }
         let answers =
             (batch.commands.iter()).map(|c| self.apply_command(&mut context, c.kind.as_ref()));
         let answers = answers.collect();
@@ -62,6 +70,8 @@ impl State {
     }
 
     fn apply_command(&mut self, context: &mut Context, kind: Option<&Kind>) -> Answer {
+        // A version that supports only the level of the batch does not know later commands.
+        let kind = kind.filter(|kind| context.level >= LEVEL_JOBS || !needs_level_jobs(kind));
         let answer = match kind {
             Some(Kind::CreateCluster(create_cluster)) => {
                 command::create_cluster::apply(self, create_cluster)
@@ -95,8 +105,35 @@ impl State {
             Some(Kind::AuditEntry(audit_entry)) => {
                 command::audit_entry::apply(context, audit_entry)
             }
+            Some(Kind::ApplyJobs(apply)) => command::job::apply(self, context, apply),
+            Some(Kind::RemoveJob(remove)) => command::job::remove(self, context, remove),
+            Some(Kind::RecordTicks(ticks)) => Ok(command::schedule::record(self, context, ticks)),
+            Some(Kind::PauseSchedule(pause)) => command::schedule::pause(self, context, pause),
+            Some(Kind::RunSchedule(run)) => command::schedule::run(self, context, run),
+            Some(Kind::BackfillSchedule(fill)) => command::schedule::backfill(self, context, fill),
+            Some(Kind::EndWebhook(end)) => Ok(command::schedule::end_webhook(self, context, end)),
+            Some(Kind::SetSecret(set)) => command::secret::set(self, context, set),
+            Some(Kind::RemoveSecret(remove)) => command::secret::remove(self, context, remove),
+            Some(Kind::SetLock(set)) => command::lock::set(self, context, set),
             None => Err(Refusal::Invalid(proto::InvalidField("command"))),
         };
+        scheduling::settle(self, context);
         answer.unwrap_or_else(Answer::Refused)
     }
+}
+
+fn needs_level_jobs(kind: &Kind) -> bool {
+    matches!(
+        kind,
+        Kind::ApplyJobs(_)
+            | Kind::RemoveJob(_)
+            | Kind::RecordTicks(_)
+            | Kind::PauseSchedule(_)
+            | Kind::RunSchedule(_)
+            | Kind::BackfillSchedule(_)
+            | Kind::EndWebhook(_)
+            | Kind::SetSecret(_)
+            | Kind::RemoveSecret(_)
+            | Kind::SetLock(_)
+    )
 }

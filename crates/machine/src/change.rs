@@ -53,11 +53,29 @@ pub enum Action {
     RemoveNode,
     /// A live node lost its membership, so that it can be removed later.
     CutOffNode,
+    /// A job was registered, or has got a new version.
+    ApplyJob,
+    /// A registered job was removed.
+    RemoveJob,
+    /// A schedule was paused.
+    PauseSchedule,
+    /// A schedule was resumed.
+    ResumeSchedule,
+    /// A tick of a schedule was requested.
+    RunSchedule,
+    /// A backfill was requested or canceled.
+    Backfill,
+    /// A named secret was set.
+    SetSecret,
+    /// A named secret was removed.
+    RemoveSecret,
+    /// The size of a lock was set.
+    SetLock,
 }
 
 impl Action {
     /// All actions.
-    pub const ALL: [Action; 21] = [
+    pub const ALL: [Action; 30] = [
         Action::Submit,
         Action::Rerun,
         Action::Cancel,
@@ -79,6 +97,15 @@ impl Action {
         Action::ResumeNode,
         Action::RemoveNode,
         Action::CutOffNode,
+        Action::ApplyJob,
+        Action::RemoveJob,
+        Action::PauseSchedule,
+        Action::ResumeSchedule,
+        Action::RunSchedule,
+        Action::Backfill,
+        Action::SetSecret,
+        Action::RemoveSecret,
+        Action::SetLock,
     ];
 
     /// The name used in the API, the command line and the documentation.
@@ -105,6 +132,15 @@ impl Action {
             Action::ResumeNode => "resume-node",
             Action::RemoveNode => "remove-node",
             Action::CutOffNode => "cut-off-node",
+            Action::ApplyJob => "apply-job",
+            Action::RemoveJob => "remove-job",
+            Action::PauseSchedule => "pause-schedule",
+            Action::ResumeSchedule => "resume-schedule",
+            Action::RunSchedule => "run-schedule",
+            Action::Backfill => "backfill",
+            Action::SetSecret => "set-secret",
+            Action::RemoveSecret => "remove-secret",
+            Action::SetLock => "set-lock",
         }
     }
 }

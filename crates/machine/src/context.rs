@@ -13,6 +13,8 @@ pub(crate) struct Context {
     /// The time of the state, including this batch.
     pub(crate) now_ms: u64,
     pub(crate) events: Vec<Event>,
+    /// How many of the events the schedules have been told about.
+    pub(crate) settled: usize,
 }
 
 impl Context {

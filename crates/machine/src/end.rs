@@ -71,6 +71,7 @@ pub(crate) fn attempt(
         },
     };
     context.events.push(Event::AttemptEnded(ended));
+    state.locks.release(&spec.locks);
     if let Some(node) = state.node_mut(node) {
         node.release(live.seq);
     }

@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
+use model::definition::AlertKind;
 use model::{
-    Attempt, Cause, Fence, NodeId, Outcome, RangeSet, RunId, StopCause, TaskPosition, TaskState,
+    Attempt, Cause, Fence, JobId, NodeId, Outcome, RangeSet, RunId, ScheduleId, StopCause,
+    TaskPosition, TaskState, TickRecord,
 };
 use proto::record::RunFilter;
 
@@ -135,6 +137,68 @@ pub enum Event {
         /// When, Unix milliseconds.
         ended_ms: u64,
     },
+    /// Something has happened to a registered job.
+    Job(Box<JobEvent>),
+    /// An entry for the ledger of a schedule.
+    Tick(Box<TickRecord>),
+    /// A schedule has raised an alert.
+    Alert(Box<RaisedAlert>),
+}
+
+impl Event {
+    pub(crate) fn job(job: &JobId, change: JobChange, because: &Cause) -> Event {
+        Event::Job(Box::new(JobEvent { job: job.clone(), change, because: because.clone() }))
+    }
+}
+
+/// Something that has happened to a registered job.
+#[derive(Clone, Debug)]
+pub struct JobEvent {
+    /// The job.
+    pub job: JobId,
+    /// What has happened.
+    pub change: JobChange,
+    /// Who or what caused it, and why.
+    pub because: Cause,
+}
+
+/// What can happen to a registered job.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum JobChange {
+    /// It has a new version.
+    Applied {
+        /// The number of that version.
+        version: u64,
+    },
+    /// It was removed.
+    Removed,
+    /// One of its schedules was paused.
+    Paused {
+        /// The name of the schedule.
+        schedule: Arc<str>,
+    },
+    /// One of its schedules was resumed.
+    Resumed {
+        /// The name of the schedule.
+        schedule: Arc<str>,
+    },
+    /// One of its alerts has not reached a receiver.
+    AlertUndelivered,
+}
+
+/// An alert of a schedule.
+#[derive(Clone, Debug)]
+pub struct RaisedAlert {
+    /// The schedule.
+    pub schedule: ScheduleId,
+    /// What it is about.
+    pub kind: AlertKind,
+    /// The tick that it is about, Unix milliseconds.
+    pub tick_ms: u64,
+    /// The run that it is about.
+    pub run: Option<RunId>,
+    /// A description.
+    pub summary: String,
 }
 
 /// The facts about an ended attempt.
@@ -183,6 +247,8 @@ pub enum PickRefusal {
     Draining,
     /// The node does not have enough room, or does not meet the requirements of the task.
     NoRoom,
+    /// A lock that the task needs is held.
+    Locked,
     /// The task's limit on parallel elements would be exceeded.
     Parallel,
     /// The pick has no elements, or names a task that does not exist.
@@ -191,7 +257,7 @@ pub enum PickRefusal {
 
 impl PickRefusal {
     /// All reasons, in order.
-    pub const ALL: [PickRefusal; 11] = [
+    pub const ALL: [PickRefusal; 12] = [
         PickRefusal::NodeEpoch,
         PickRefusal::Recovering,
         PickRefusal::RunEnded,
@@ -201,6 +267,7 @@ impl PickRefusal {
         PickRefusal::JustReturned,
         PickRefusal::Draining,
         PickRefusal::NoRoom,
+        PickRefusal::Locked,
         PickRefusal::Parallel,
         PickRefusal::Invalid,
     ];
@@ -217,6 +284,7 @@ impl PickRefusal {
             PickRefusal::JustReturned => "just_returned",
             PickRefusal::Draining => "draining",
             PickRefusal::NoRoom => "no_room",
+            PickRefusal::Locked => "locked",
             PickRefusal::Parallel => "parallel",
             PickRefusal::Invalid => "invalid",
         }

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::{Counted, NodeId, RangeSet, Resources, RunId, TaskPosition};
 
+use crate::jobs::Schedule;
+use crate::locks::Locks;
 use crate::node::{Assigned, Node};
 use crate::queue::Shape;
 use crate::run::{RetryState, Run, TaskRun};
@@ -23,6 +25,7 @@ impl State {
         }
         self.check_nodes(&mut broken);
         self.check_indexes(&queue, &mut broken);
+        self.check_jobs(&mut broken);
         if !self.members.is_consistent() {
             broken.push(
                 "members: a removed node is a member, or the join tokens disagree".to_owned(),
@@ -97,6 +100,40 @@ impl State {
         check(waiting == self.waiting, "waiting: its sum disagrees with the runs");
         let owned: u64 = self.owners.values().sum();
         check(owned == self.runs.len() as u64, "owners: they disagree with the runs");
+    }
+
+    fn check_jobs(&self, broken: &mut Vec<String>) {
+        if !self.jobs.is_consistent() {
+            broken.push("jobs: the index or the sums disagree with the jobs".to_owned());
+        }
+        for (id, job) in self.jobs.iter() {
+            let faults = job.schedules.iter().filter_map(|schedule| self.schedule_fault(schedule));
+            broken.extend(faults.map(|fault| format!("a schedule of {id}: {fault}")));
+        }
+        let mut locks = Locks::default();
+        for (_, run) in self.runs.iter() {
+            let tasks = run.spec.tasks.iter().zip(&run.tasks);
+            tasks.for_each(|(spec, task)| locks.take(&spec.locks, task.live.len() as u64));
+        }
+        if !locks.all_held().eq(self.locks.all_held()) {
+            broken.push("locks: what is held disagrees with what is placed".to_owned());
+        }
+    }
+
+    /// Checks a schedule against the runs, and describes what is inconsistent.
+    pub(crate) fn schedule_fault(&self, schedule: &Schedule) -> Option<&'static str> {
+        let running = schedule.running().count();
+        if !schedule.active.iter().all(|(run, _)| self.runs.contains(*run)) {
+            Some("it waits for a run that has ended")
+        } else if running == 0 && !schedule.waiting.is_empty() {
+            Some("a tick waits although no run is in its way")
+        } else if running == schedule.active.len() && !schedule.backfill.is_empty() {
+            Some("a backfill waits although none of its runs lives")
+        } else if !schedule.deadlines.iter().is_sorted() {
+            Some("its deadlines are not in order")
+        } else {
+            None
+        }
     }
 
     /// The timers of tokens and drains.

@@ -76,6 +76,11 @@ pub(crate) fn split_fresh(bytes: &[u8]) -> (u64, &[u8]) {
 }
 
 impl Runs {
+    /// The maximum number of runs.
+    pub const MAX: usize = 2_500_000;
+    /// The maximum size of their encoded jobs, in bytes. They are kept in memory.
+    pub const BYTES_MAX: u64 = 2 << 30;
+
     /// The number of runs.
     pub fn len(&self) -> usize {
         self.by_id.len()

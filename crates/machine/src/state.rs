@@ -3,17 +3,22 @@
 //! All maps are persistent, so a clone only copies a few pointers. Planners and readers get a view
 //! of their own without blocking commits.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
-use model::{ClusterId, JobSpec, NodeId, RunId, TaskPosition, TaskSpec};
+use model::{ClusterId, Items, JobId, JobSpec, NodeId, RunId, TaskPosition, TaskSpec};
 
+use crate::answer::AppliedJob;
+use crate::jobs::{JobVersion, Jobs, Webhooks};
 use crate::keys::{IdempotencyKeys, KeyHash};
+use crate::locks::Locks;
 use crate::members::{JoinToken, JoinTokenId, Members};
 use crate::node::{Drain, Node};
 use crate::queue::{Queue, Shape};
 use crate::run::Run;
 use crate::runs::{Runs, StoredRun};
+use crate::secrets::NamedSecrets;
 use crate::timers::{self, Timer, Timers};
 use crate::token::{Token, Tokens};
 
@@ -40,6 +45,10 @@ pub struct State {
     pub(crate) keys: IdempotencyKeys,
     pub(crate) tokens: Tokens,
     pub(crate) members: Members,
+    pub(crate) jobs: Jobs,
+    pub(crate) webhooks: Webhooks,
+    pub(crate) secrets: NamedSecrets,
+    pub(crate) locks: Locks,
     /// The highest epoch of any removed node.
     pub(crate) epoch_floor: u64,
 }
@@ -148,6 +157,52 @@ impl State {
     /// The members of the cluster and its join tokens.
     pub fn members(&self) -> &Members {
         &self.members
+    }
+
+    /// The registered jobs.
+    pub fn jobs(&self) -> &Jobs {
+        &self.jobs
+    }
+
+    /// Whether the token that a version was applied with is still valid.
+    pub fn is_authorized(&self, version: &JobVersion) -> bool {
+        version.token.is_empty() || self.tokens.get(&version.token).is_some()
+    }
+
+    /// The version that a job has once a definition with this digest is applied. The same
+    /// definition is a new version only if the current one has lost its author.
+    pub fn next_version(&self, job: &JobId, digest: &[u8]) -> AppliedJob {
+        let current = self.jobs.get(job).map(|job| job.current());
+        let is_same = current.is_some_and(|now| now.digest == digest && self.is_authorized(now));
+        let version = current.map_or(0, |current| current.number) + u64::from(!is_same);
+        AppliedJob { version, changed: !is_same }
+    }
+
+    /// The alerts that wait for the leader to post them.
+    pub fn webhooks(&self) -> &Webhooks {
+        &self.webhooks
+    }
+
+    /// The named secrets.
+    pub fn secrets(&self) -> &NamedSecrets {
+        &self.secrets
+    }
+
+    /// The locks.
+    pub fn locks(&self) -> &Locks {
+        &self.locks
+    }
+
+    /// The uploaded lists and files that runs and registered jobs refer to.
+    pub fn uploads(&self) -> BTreeSet<Items> {
+        let mut uploads = BTreeSet::new();
+        let mut add = |job: &JobSpec| uploads.extend(job.tasks.iter().flat_map(TaskSpec::uploads));
+        self.runs.iter().for_each(|(_, run)| add(&run.spec));
+        let versions = self.jobs.iter().flat_map(|(_, job)| &job.versions);
+        versions
+            .filter(|version| version.has_uploads)
+            .for_each(|version| add(&version.definition().job));
+        uploads
     }
 
     /// All nodes with a worker part.

@@ -71,6 +71,26 @@ pub(crate) fn terminate_elements(
     counts
 }
 
+/// Cancels elements of a task. Returns how many have ended and how many are being stopped.
+pub(crate) fn cancel_elements(
+    state: &mut State,
+    context: &mut Context,
+    (run, task): (RunId, TaskPosition),
+    wanted: &RangeSet,
+    because: &Arc<Cause>,
+) -> (u64, u64) {
+    let termination = Termination {
+        run,
+        task,
+        wanted,
+        state: TaskState::Canceled,
+        stop: Some(StopCause::Cancel),
+        because,
+        failure: (Outcome::CANCELED_EXIT_CODE, "canceled before it started"),
+    };
+    terminate_elements(state, context, &termination)
+}
+
 /// Terminates the remaining elements of a task if more have failed than `max_failed` allows.
 pub(crate) fn if_too_many_failed(
     state: &mut State,

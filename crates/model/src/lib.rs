@@ -6,13 +6,17 @@
 //! This crate must never do I/O, read a clock or draw random numbers, and it knows no wire format;
 //! see `proto` for those.
 
+mod named;
+
 pub mod counted;
+pub mod definition;
 pub mod ids;
 pub mod job;
 pub mod ranges;
 pub mod resources;
 pub mod selector;
 pub mod state;
+pub mod tick;
 
 pub mod outcome;
 pub mod slots;
@@ -27,6 +31,7 @@ pub mod text;
 pub mod words;
 
 pub use counted::Counted;
+pub use definition::{JobDefinition, JobId, Moment, ScheduleId, ScheduleSpec};
 pub use ids::{
     Attempt, AttemptNumber, ClusterId, Element, Fence, NodeId, RunId, SupervisorId, TaskIndex,
     TaskPosition,
@@ -34,7 +39,7 @@ pub use ids::{
 pub use job::{
     ArraySpec, Constraint, Items, ItemsKind, JobSpec, Keep, MaxFailed, NodeSelection, OnLost,
     Placement, Policy, ProcessOptions, RawWord, Requirements, Retention, Retries, Runner, Secret,
-    TaskSpec, Ulimit, UlimitResource, Warn, WhenFull,
+    SecretRef, Source, TaskSpec, Ulimit, UlimitResource, Warn, WhenFull,
 };
 pub use lease::{
     LEASE_MARGIN_MS, LEASE_MS_DEFAULT, LEASE_MS_MAX, LEASE_MS_MIN, lease_heartbeat_ms,
@@ -48,3 +53,4 @@ pub use role::Role;
 pub use roles::Roles;
 pub use selector::Selector;
 pub use state::{Cause, TaskState};
+pub use tick::{TickOutcome, TickRecord, Trigger};

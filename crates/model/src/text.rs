@@ -133,6 +133,19 @@ pub fn duration_ms(ms: u64) -> String {
     }
 }
 
+/// Formats a duration so that [`parse_duration_ms`] reads the same: `1h30m`.
+pub fn exact_duration_ms(ms: u64) -> String {
+    let units = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
+    let (mut text, mut rest) = (String::new(), ms);
+    for (unit, unit_ms) in units {
+        if rest >= unit_ms {
+            text.push_str(&format!("{}{unit}", rest / unit_ms));
+            rest %= unit_ms;
+        }
+    }
+    if text.is_empty() { "0s".to_owned() } else { text }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

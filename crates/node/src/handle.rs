@@ -16,7 +16,10 @@ use crate::info::{Info, StopReason};
 use crate::metrics::Metrics;
 use crate::parts::Parts;
 use crate::services::activity::Activity;
+use crate::services::jobs::{Jobs, Schedules};
+use crate::services::locks::Locks;
 use crate::services::maintenance::Maintenance;
+use crate::services::named_secrets::NamedSecrets;
 use crate::services::nodes::Nodes;
 use crate::services::purge::Purges;
 use crate::services::rerun::Reruns;
@@ -98,6 +101,28 @@ impl Handle {
             is_traced: self.parts.traces.is_some(),
             span: self.span,
         }
+    }
+
+    /// Applies, reads and removes registered jobs.
+    pub fn jobs(&self) -> Jobs<'_> {
+        Jobs { submissions: self.submissions() }
+    }
+
+    /// Reads and changes schedules.
+    pub fn schedules(&self) -> Schedules<'_> {
+        let history = &self.parts.stores.history;
+        Schedules { state: &self.state, committer: &self.committer, history }
+    }
+
+    /// Sets and removes named secrets.
+    pub fn named_secrets(&self) -> NamedSecrets<'_> {
+        let secrets = &self.parts.stores.secrets;
+        NamedSecrets { state: &self.state, committer: &self.committer, secrets }
+    }
+
+    /// Sets and lists locks.
+    pub fn locks(&self) -> Locks<'_> {
+        Locks { state: &self.state, committer: &self.committer }
     }
 
     /// Stores the lists and files that jobs refer to.

@@ -35,6 +35,7 @@ mod start;
 mod stopping;
 pub mod traces;
 mod upkeep;
+mod webhooks;
 mod worker;
 
 pub use blobs::StoredList;
@@ -44,7 +45,7 @@ pub use cluster::{
 };
 pub use error::StartError;
 pub use handle::Handle;
-pub use history::{Change, ChangeFilter, ChangePage, Position};
+pub use history::{Change, ChangeFilter, Position, TickFilter};
 #[cfg(feature = "noop-workers")]
 pub use info::NoopWorkers;
 pub use info::{Config, Info, StopReason, StorageConfig};
@@ -63,6 +64,7 @@ pub use reactor::clock_skew::is_wrong as clock_is_wrong;
 /// After how many milliseconds of silence a voter is replaced by another node.
 pub use reactor::voters::REPLACE_VOTER_AFTER_MS as VOTER_AWAY_MS;
 pub use services::changes::{ChangeBatch, ChangeStream};
+pub use services::jobs::{Author, JobToApply};
 pub use services::nodes::NodeDetail;
 pub use services::run_control::{Canceled, Held, Released};
 pub use services::snapshots::SnapshotStream;

@@ -208,6 +208,7 @@ impl Publisher {
                 }
                 if self.metrics.work.is_counting() {
                     events.iter().for_each(|event| log(index, event));
+                    self.metrics.schedules.count_events(&events);
                 }
                 for event in &events {
                     batch.add_event(event);
@@ -244,6 +245,9 @@ impl PublishBatch {
             | Event::NodeRemoved { .. }
             | Event::Withdraw { .. }
             | Event::PickRefused { .. }
+            | Event::Job(_)
+            | Event::Tick(_)
+            | Event::Alert(_)
             | Event::Changed(_) => {}
             Event::Purge(runs) => self.purges.push((**runs).clone()),
         }
@@ -275,6 +279,10 @@ fn log(index: u64, event: &Event) {
         }
         Event::NodeRemoved { node, name } => {
             tracing::info!(%node, name, index, "a node is removed");
+        }
+        Event::Alert(alert) => {
+            let (schedule, kind, summary) = (&alert.schedule, alert.kind.name(), &alert.summary);
+            tracing::info!(%schedule, kind, summary, index, "a schedule raises an alert");
         }
         Event::PickRefused { run, reason } => {
             let reason = reason.name();

@@ -50,6 +50,8 @@ pub(crate) enum UnsealError {
     NoKey { name: String, key: u32 },
     #[error("the secret `{name}` does not open with key {key}: it, or the key, was changed")]
     Changed { name: String, key: u32 },
+    #[error("the secret `{name}` was removed, or has another owner now")]
+    Removed { name: String },
 }
 
 impl Secrets {
@@ -88,18 +90,26 @@ impl Secrets {
     pub(crate) fn seal(&self, spec: &mut JobSpec) -> Result<(), Refused> {
         let clear = spec.tasks.iter_mut().flat_map(|task| &mut task.secrets);
         for secret in clear.filter(|secret| secret.key == 0) {
-            let nonce = random_bytes::<NONCE_BYTES>()?;
-            let payload = Payload { msg: &secret.value, aad: secret.name.as_bytes() };
-            let sealed = self
-                .cipher(self.newest)
-                .and_then(|cipher| cipher.encrypt(XNonce::from_slice(&nonce), payload).ok());
-            let failed =
-                || Refused::Failed(format!("the secret `{}` cannot be sealed", secret.name));
-            let sealed = sealed.ok_or_else(failed)?;
-            secret.value = [&nonce[..], &sealed].concat();
+            secret.value = self.encrypt(&secret.name, secret.name.as_bytes(), &secret.value)?;
             secret.key = self.newest;
         }
         Ok(())
+    }
+
+    /// Seals the value of a named secret. Returns the key and the sealed value.
+    pub(crate) fn seal_named(&self, name: &str, value: &[u8]) -> Result<(u32, Vec<u8>), Refused> {
+        Ok((self.newest, self.encrypt(name, &named_context(name), value)?))
+    }
+
+    /// The value opens only with the same `context`, so that it cannot be used under another name.
+    fn encrypt(&self, name: &str, context: &[u8], value: &[u8]) -> Result<Vec<u8>, Refused> {
+        let nonce = random_bytes::<NONCE_BYTES>()?;
+        let payload = Payload { msg: value, aad: context };
+        let sealed = self
+            .cipher(self.newest)
+            .and_then(|cipher| cipher.encrypt(XNonce::from_slice(&nonce), payload).ok());
+        let failed = || Refused::Failed(format!("the secret `{name}` cannot be sealed"));
+        Ok([&nonce[..], &sealed.ok_or_else(failed)?].concat())
     }
 
     /// The key file's content, for other control nodes, which need the same keys.
@@ -140,10 +150,17 @@ impl Secrets {
     /// Decrypts a sealed secret.
     pub(crate) fn unseal(&self, secret: &job::Secret) -> Result<job::Variable, UnsealError> {
         let (name, key) = (secret.name.clone(), secret.key);
+        let context = match secret.from.as_str() {
+            "" => name.as_bytes().to_vec(),
+            from if secret.value.is_empty() => {
+                return Err(UnsealError::Removed { name: from.to_owned() });
+            }
+            from => named_context(from),
+        };
         let Some(cipher) = self.cipher(key) else { return Err(UnsealError::NoKey { name, key }) };
         let open = || {
             let (nonce, sealed) = secret.value.split_at_checked(NONCE_BYTES)?;
-            let payload = Payload { msg: sealed, aad: name.as_bytes() };
+            let payload = Payload { msg: sealed, aad: &context };
             let clear = cipher.decrypt(XNonce::from_slice(nonce), payload).ok()?;
             String::from_utf8(clear).ok()
         };
@@ -170,6 +187,11 @@ impl Secrets {
 /// Whether a job has a plaintext secret.
 pub(crate) fn has_unsealed(spec: &JobSpec) -> bool {
     spec.tasks.iter().flat_map(|task| &task.secrets).any(|secret| secret.key == 0)
+}
+
+/// No variable has a NUL in its name, so this differs from the context of every secret in a job.
+fn named_context(name: &str) -> Vec<u8> {
+    format!("named\0{name}").into_bytes()
 }
 
 fn key(line: &str) -> Option<(u32, [u8; KEY_BYTES])> {

@@ -11,7 +11,10 @@ pub mod frame;
 mod redacted;
 
 pub use convert::resources::message as resources;
-pub use convert::{InvalidField, decode_job, element_ranges, encode_job, ranges, required};
+pub use convert::{
+    InvalidField, decode_definition, decode_job, element_ranges, encode_definition, encode_job,
+    public_definition, public_job, ranges, required,
+};
 
 #[allow(missing_docs, clippy::all, clippy::too_many_lines, unreachable_pub)]
 mod generated {

@@ -2,11 +2,17 @@
 
 use std::fmt::{Debug, Formatter, Result};
 
-use crate::{job, peer, session, supervisor};
+use crate::{api, job, peer, session, supervisor};
 
 impl Debug for job::Secret {
     fn fmt(&self, f: &mut Formatter<'_>) -> Result {
         f.debug_struct("Secret").field("name", &self.name).field("key", &self.key).finish()
+    }
+}
+
+impl Debug for api::SetSecretRequest {
+    fn fmt(&self, f: &mut Formatter<'_>) -> Result {
+        f.debug_struct("SetSecretRequest").field("name", &self.name).finish_non_exhaustive()
     }
 }
 
@@ -43,7 +49,8 @@ mod tests {
 
     #[test]
     fn debug_output_contains_no_secrets() {
-        let secret = job::Secret { name: "KEY".into(), key: 0, value: b"hidden".into() };
+        let secret =
+            job::Secret { name: "KEY".into(), value: b"hidden".into(), ..Default::default() };
         let env = vec![job::Variable { name: "KEY".into(), value: "hidden".into() }];
         let start = supervisor::Start { env, ..Default::default() };
         let spec = job::Task { secrets: vec![secret], ..Default::default() };

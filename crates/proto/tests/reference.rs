@@ -13,7 +13,7 @@ const ABOUT: &str = "\
 # gRPC
 
 Made from the `.proto` files, which are the contract.
-The service is `windlass.v1.Windlass` on the node's one listener, with the standard services for health and reflection beside it.
+The services are `windlass.v1.Windlass` and `windlass.v1.Jobs` on the node's one listener, with the standard services for health and reflection beside them.
 Every call, those of reflection too, needs `authorization: Bearer TOKEN`.
 [A client in Python](../examples/python/windlass.py) shows calls without generated code.
 
@@ -53,11 +53,11 @@ fn the_page_is_up_to_date() {
 
 #[test]
 fn every_method_has_a_comment() {
-    let files = files();
-    let service = &files[0].file.service[0];
-    for at in 0..service.method.len() {
-        let comment = files[0].comment(&[6, 0, 2, at as i32]);
-        assert!(!comment.is_empty(), "{} has no comment", service.method[at].name());
+    for file in files() {
+        for (at, method) in file.file.service.iter().flat_map(|one| &one.method).enumerate() {
+            let comment = file.comment(&[6, 0, 2, at as i32]);
+            assert!(!comment.is_empty(), "{} has no comment", method.name());
+        }
     }
 }
 
@@ -77,9 +77,10 @@ impl File {
 fn files() -> Vec<File> {
     let set = FileDescriptorSet::decode(proto::DESCRIPTORS)
         .expect("the build script generates valid descriptors");
-    let wanted = ["windlass.v1", "windlass.job.v1"];
+    let wanted =
+        ["/v1/windlass.proto", "windlass/v1/jobs.proto", "/job.proto", "/definition.proto"];
     let files =
-        wanted.iter().flat_map(|package| set.file.iter().filter(move |f| f.package() == *package));
+        wanted.iter().flat_map(|name| set.file.iter().filter(|f| f.name().ends_with(*name)));
     files.map(|file| File { comments: comments(file), file: file.clone() }).collect()
 }
 
@@ -95,8 +96,9 @@ fn comments(file: &FileDescriptorProto) -> BTreeMap<Vec<i32>, String> {
 fn page() -> String {
     let mut page = ABOUT.to_owned();
     let files = files();
-    for (at, service) in files[0].file.service.iter().enumerate() {
-        page.push_str("\n## Calls\n");
+    for file in &files {
+        let Some(service) = file.file.service.first() else { continue };
+        page.push_str(&format!("\n## Calls of `{}`\n", service.name()));
         for (number, method) in service.method.iter().enumerate() {
             let stream = |on: bool| if on { "stream of " } else { "" };
             page.push_str(&format!(
@@ -107,14 +109,14 @@ fn page() -> String {
                 stream(method.server_streaming()),
                 link(method.output_type()),
             ));
-            let comment = files[0].comment(&[6, at as i32, 2, number as i32]);
+            let comment = file.comment(&[6, 0, 2, number as i32]);
             if !comment.is_empty() {
                 page.push_str(&format!("\n{}\n", sentences(comment)));
             }
         }
     }
     for file in &files {
-        page.push_str(&format!("\n## Messages of `{}`\n", file.file.package()));
+        page.push_str(&format!("\n## Messages of `{}`\n", file.file.name()));
         for (at, message) in file.file.message_type.iter().enumerate() {
             write_message(&mut page, file, message, "", &[4, at as i32]);
         }

@@ -54,6 +54,11 @@ impl User {
         })
     }
 
+    /// The user with this name, if `/etc/passwd` lists one.
+    pub fn find(name: &str) -> Option<User> {
+        find(|user| user.name == name)
+    }
+
     /// Looks up the user `run_as` for processes started by the user `own`. The flag tells whether
     /// the user has to be changed at all.
     pub fn resolve(run_as: &str, own: &User) -> Result<(User, bool), Error> {

@@ -6,9 +6,9 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::client::Target;
 use crate::commands::{
-    audit, cancel, cluster, completions, config, down, events, help, history, hold, join, logs,
-    man, node, priority, ps, purge, release, rerun, run, schedule, status, synonyms, token, top,
-    up, version, wait, why,
+    apply, audit, cancel, cluster, completions, config, down, events, help, history, hold, import,
+    job, join, lock, logs, man, node, plan, priority, ps, purge, release, rerun, run, schedule,
+    secret, status, synonyms, token, top, up, version, wait, why,
 };
 use crate::settings::Node;
 use crate::show::color;
@@ -110,8 +110,20 @@ pub(crate) enum Command {
     Priority(priority::Args),
     /// Repeat a finished run, or parts of it, as a new run
     Rerun(rerun::Args),
-    /// Show when schedules run
+    /// Register the jobs of job files
+    Apply(apply::Args),
+    /// Check job files and show what applying them would change
+    Plan(plan::Args),
+    /// List, show and remove registered jobs
+    Job(job::Args),
+    /// List, pause and backfill schedules, and show their ticks
     Schedule(schedule::Args),
+    /// Register crontabs, systemd timers and Nomad jobs
+    Import(import::Args),
+    /// Set, list and remove named secrets
+    Secret(secret::Args),
+    /// List locks and set their size
+    Lock(lock::Args),
     /// List finished runs with their duration and CPU time
     History(history::Args),
     /// Show what happens in the cluster

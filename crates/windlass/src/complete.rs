@@ -8,7 +8,10 @@ use std::time::Duration;
 
 use clap::{Command, Parser};
 use clap_complete::{CompleteEnv, CompletionCandidate};
-use proto::api::{ListNodesRequest, ListRunsRequest, ListTokensRequest, RunSummary};
+use proto::api::{
+    ListJobsRequest, ListLocksRequest, ListNodesRequest, ListRunsRequest, ListSchedulesRequest,
+    ListSecretsRequest, ListTokensRequest, RunSummary,
+};
 
 use crate::client::{Client, Target};
 
@@ -20,6 +23,8 @@ const INDEX: &str = "_CLAP_COMPLETE_INDEX";
 const TIMEOUT: Duration = Duration::from_millis(500);
 /// Nobody reads a longer list of candidates.
 const RUNS_MAX: u32 = 50;
+/// The shell narrows these down by what has been typed.
+const JOBS_MAX: u32 = 2_000;
 
 /// Prints completions and exits if the shell has called this process for them.
 pub(crate) fn exit_if_completing(line: impl Fn() -> Command) {
@@ -122,6 +127,48 @@ pub(crate) fn tokens() -> Vec<CompletionCandidate> {
         Some(client.rpc.list_tokens(ListTokensRequest {}).await.ok()?.into_inner().tokens)
     });
     tokens.unwrap_or_default().into_iter().map(|token| candidate(token.name, token.role)).collect()
+}
+
+/// Names of registered jobs.
+pub(crate) fn jobs() -> Vec<CompletionCandidate> {
+    let jobs = query_node(async |client: &mut Client| {
+        let request = ListJobsRequest { limit: JOBS_MAX, ..Default::default() };
+        Some(client.jobs().list_jobs(request).await.ok()?.into_inner().jobs)
+    });
+    let short = |command: &str| crate::show::table::truncate(command, 60);
+    jobs.unwrap_or_default()
+        .into_iter()
+        .map(|job| candidate(job.job, short(&job.command)))
+        .collect()
+}
+
+/// Names of schedules.
+pub(crate) fn schedules() -> Vec<CompletionCandidate> {
+    let schedules = query_node(async |client: &mut Client| {
+        let request = ListSchedulesRequest { limit: JOBS_MAX, ..Default::default() };
+        Some(client.jobs().list_schedules(request).await.ok()?.into_inner().schedules)
+    });
+    schedules
+        .unwrap_or_default()
+        .into_iter()
+        .map(|one| candidate(one.id, one.description))
+        .collect()
+}
+
+/// Names of secrets.
+pub(crate) fn secrets() -> Vec<CompletionCandidate> {
+    let secrets = query_node(async |client: &mut Client| {
+        Some(client.jobs().list_secrets(ListSecretsRequest {}).await.ok()?.into_inner().secrets)
+    });
+    distinct(secrets.unwrap_or_default().into_iter().map(|secret| secret.name))
+}
+
+/// Names of locks.
+pub(crate) fn locks() -> Vec<CompletionCandidate> {
+    let locks = query_node(async |client: &mut Client| {
+        Some(client.jobs().list_locks(ListLocksRequest {}).await.ok()?.into_inner().locks)
+    });
+    distinct(locks.unwrap_or_default().into_iter().map(|lock| lock.name))
 }
 
 /// The roles a token can have.

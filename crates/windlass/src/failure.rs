@@ -14,6 +14,8 @@ pub(crate) mod exit {
     pub(crate) const UNREACHABLE: u8 = 3;
     /// Replaces 1 and 3 in `run` and `wait`, where these belong to the task.
     pub(crate) const WINDLASS_ERROR: u8 = 125;
+    /// Any failure of `plan`, where 1 says that something would change.
+    pub(crate) const NO_PLAN: u8 = 255;
     /// Interrupted by Ctrl-C, with the code a shell uses.
     pub(crate) const INTERRUPTED: u8 = 130;
 }

@@ -9,10 +9,14 @@ mod commands;
 mod complete;
 mod failure;
 mod input;
+mod job_file;
 mod process;
+mod register;
 mod settings;
 mod show;
 mod size;
+mod working_dir;
+mod zone;
 
 use std::future::Future;
 use std::process::ExitCode;
@@ -21,9 +25,9 @@ use clap::CommandFactory;
 
 use cli::{Cli, Command};
 use commands::{
-    audit, cancel, cluster, completions, config, down, events, help, history, hold, join, logs,
-    man, node, priority, ps, purge, release, rerun, run, schedule, status, synonyms, token, top,
-    up, version, wait, why,
+    apply, audit, cancel, cluster, completions, config, down, events, help, history, hold, import,
+    job, join, lock, logs, man, node, plan, priority, ps, purge, release, rerun, run, schedule,
+    secret, status, synonyms, token, top, up, version, wait, why,
 };
 use failure::Failure;
 
@@ -34,7 +38,7 @@ fn main() -> ExitCode {
     }
     complete::exit_if_completing(Cli::command);
     let words: Vec<_> = std::env::args_os().collect();
-    let line = match run::words::missing_separator(&words, Cli::command) {
+    let line = match run::words::check(&words, Cli::command) {
         Some(failure) => Err(failure),
         None => settings::command_line::<Cli>(cli::parse_run_only),
     };
@@ -73,7 +77,13 @@ fn execute(line: Cli) -> Result<u8, Failure> {
         Command::Priority(args) => client(priority::execute(args, target)),
         Command::Purge(args) => client(purge::execute(args, target)),
         Command::Rerun(args) => client(rerun::execute(args, target)),
-        Command::Schedule(args) => schedule::execute(args),
+        Command::Apply(args) => client(apply::execute(args, target)),
+        Command::Plan(args) => client(plan::execute(args, target)),
+        Command::Job(args) => client(job::execute(args, target)),
+        Command::Schedule(args) => client(schedule::execute(args, target)),
+        Command::Import(args) => client(import::execute(args, target)),
+        Command::Secret(args) => client(secret::execute(args, target)),
+        Command::Lock(args) => client(lock::execute(args, target)),
         Command::Node(args) => client(node::execute(args, target)),
         Command::Cluster(args) => client(cluster::execute(args, target)),
         Command::Audit(args) => client(audit::execute(args, target)),

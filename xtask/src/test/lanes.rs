@@ -16,9 +16,22 @@ use super::{Long, run_streamed};
 use crate::{package, workspace};
 
 /// Packages whose tests only compute, so that their run time does not matter.
-const PURE_PACKAGES: [&str; 11] = [
-    "blobs", "calendar", "history", "json", "machine", "model", "proto", "query", "reactor", "sim",
+const PURE_PACKAGES: [&str; 15] = [
+    "blobs",
+    "calendar",
+    "document",
+    "history",
+    "import",
+    "jobfile",
+    "json",
+    "machine",
+    "model",
+    "proto",
+    "query",
+    "reactor",
+    "sim",
     "storm",
+    "timetable",
 ];
 
 /// Tests that take minutes: their source file and the start of their names. Faster tests check the same promises one

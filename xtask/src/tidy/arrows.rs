@@ -17,6 +17,7 @@ struct CrateRule {
 const CRATES: &[CrateRule] = &[
     CrateRule { name: "model", may_use: &[] },
     CrateRule { name: "calendar", may_use: &[] },
+    CrateRule { name: "timetable", may_use: &["model", "calendar"] },
     CrateRule { name: "proto", may_use: &["model"] },
     // Checks executors by their protocol alone, so that it fits those in every higher layer.
     CrateRule { name: "conformance", may_use: &["model", "proto"] },
@@ -25,12 +26,16 @@ const CRATES: &[CrateRule] = &[
     CrateRule { name: "history", may_use: &["model"] },
     CrateRule { name: "machine", may_use: &["model", "proto"] },
     CrateRule { name: "runner", may_use: &["model", "proto", "conformance"] },
-    CrateRule { name: "reactor", may_use: &["model", "proto", "machine"] },
+    CrateRule { name: "reactor", may_use: &["model", "timetable", "proto", "machine"] },
     // Transports messages between nodes without interpreting them; of the journal it only handles bytes.
     CrateRule { name: "peer", may_use: &["model", "proto", "journal"] },
     CrateRule { name: "blobs", may_use: &["model"] },
+    CrateRule { name: "webhook", may_use: &[] },
     // Uses `reactor` to explain placement by the rules that decide it.
-    CrateRule { name: "query", may_use: &["model", "proto", "history", "machine", "reactor"] },
+    CrateRule {
+        name: "query",
+        may_use: &["model", "timetable", "proto", "history", "machine", "reactor"],
+    },
     CrateRule {
         name: "output",
         may_use: &["model", "proto", "history", "machine", "runner", "peer", "query"],
@@ -38,7 +43,9 @@ const CRATES: &[CrateRule] = &[
     CrateRule {
         name: "node",
         may_use: &[
+            "timetable",
             "blobs",
+            "webhook",
             "query",
             "output",
             "model",
@@ -53,11 +60,31 @@ const CRATES: &[CrateRule] = &[
         ],
     },
     CrateRule { name: "json", may_use: &["model", "proto"] },
-    CrateRule { name: "api", may_use: &["json", "node", "model", "proto"] },
+    CrateRule { name: "import", may_use: &["model", "calendar", "timetable"] },
+    CrateRule { name: "document", may_use: &[] },
+    // Uses `json`, so that the JSON of a job is a valid file and its fields are defined only once.
+    CrateRule { name: "jobfile", may_use: &["model", "calendar", "timetable", "json", "document"] },
+    CrateRule {
+        name: "api",
+        may_use: &["document", "jobfile", "timetable", "json", "node", "model", "proto"],
+    },
     // Uses the certificate authority of `peer` for the API listener.
     CrateRule {
         name: "windlass",
-        may_use: &["api", "json", "node", "runner", "model", "calendar", "proto", "peer"],
+        may_use: &[
+            "api",
+            "document",
+            "import",
+            "jobfile",
+            "json",
+            "node",
+            "runner",
+            "model",
+            "calendar",
+            "timetable",
+            "proto",
+            "peer",
+        ],
     },
     CrateRule { name: "sim", may_use: &["reactor", "machine", "model", "proto"] },
     // Runs the real reactor on a real journal, with its own shell instead of the threaded one of `node`.
@@ -70,7 +97,9 @@ const CRATES: &[CrateRule] = &[
     // Fuzzes the parsers of each of these crates.
     CrateRule {
         name: "fuzz",
-        may_use: &["api", "node", "runner", "machine", "history", "journal", "model", "proto"],
+        may_use: &[
+            "api", "document", "node", "runner", "machine", "history", "journal", "model", "proto",
+        ],
     },
     // Independent of the other crates, so that it builds in seconds. `bench` starts Windlass as a program.
     CrateRule { name: "xtask", may_use: &[] },
@@ -80,7 +109,7 @@ const CRATES: &[CrateRule] = &[
 const ONLY_FOR_TESTS: &[&str] = &["conformance"];
 
 /// Crates for decisions, which must not use clocks, files, sockets, threads or random numbers.
-pub(super) const PURE: &[&str] = &["model", "calendar", "machine", "reactor"];
+pub(super) const PURE: &[&str] = &["model", "calendar", "timetable", "machine", "reactor"];
 
 /// The external dependencies allowed in pure crates. None of them does I/O; a lint forbids the random ids of `uuid`, and
 /// `jiff` has neither a clock nor files without its feature `std`.

@@ -16,6 +16,7 @@ const MAY_SLEEP: &[(&str, &str)] = &[
     ("crates/peer/tests/peers/support.rs", "looks again until a deadline"),
     ("crates/runner/tests/supervisor/support.rs", "looks again until a deadline"),
     ("xtask/tests/package/engine.rs", "looks again until a deadline"),
+    ("crates/windlass/tests/cli/jobs/schedules.rs", "is an outage of some seconds"),
     ("crates/windlass/tests/cluster/harness.rs", "polls with a time limit"),
     (
         "crates/windlass/tests/crashes/polling.rs",

@@ -9,7 +9,6 @@ use axum::response::sse::Event as SseEvent;
 use axum::response::{IntoResponse, Response};
 use futures::Stream;
 use futures::stream::unfold;
-use http::header::LINK;
 use http::{HeaderMap, Uri};
 use json::{AuditPage, Change};
 use node::ChangeStream;
@@ -65,10 +64,8 @@ pub(super) async fn list(
         before: params.cursor.unwrap_or_default(),
     };
     let page = rest.service.audit(&caller, request).await?;
+    let headers = cursor::headers(&uri, &page.next_before);
     let next_cursor = (!page.next_before.is_empty()).then_some(page.next_before);
-    let mut headers = HeaderMap::new();
-    let next = next_cursor.as_deref().and_then(|next| cursor::link(&uri, next));
-    headers.extend(next.map(|link| (LINK, link)));
     let changes = page.changes.iter().map(Change::from).collect();
     let page = AuditPage { changes, next_cursor, damaged: page.damaged };
     Ok((headers, Json(page)).into_response())

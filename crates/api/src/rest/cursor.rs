@@ -2,7 +2,8 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use http::{HeaderValue, Uri};
+use http::header::LINK;
+use http::{HeaderMap, HeaderValue, Uri};
 
 use super::problem::Problem;
 
@@ -37,6 +38,12 @@ pub(super) fn link(uri: &Uri, cursor: &str) -> Option<HeaderValue> {
         .into_bytes();
     let target = format!("<{}?{}>; rel=\"next\"", uri.path(), String::from_utf8(query).ok()?);
     HeaderValue::from_str(&target).ok()
+}
+
+/// The headers of a page whose next one has this cursor; it is empty for the last page.
+pub(super) fn headers(uri: &Uri, next: &str) -> HeaderMap {
+    let link = link(uri, next).filter(|_| !next.is_empty());
+    link.map(|link| (LINK, link)).into_iter().collect()
 }
 
 #[cfg(test)]

@@ -19,11 +19,15 @@ mod audit;
 mod elements;
 mod events;
 mod hold;
+mod jobs;
 mod lists;
+mod locks;
 mod members;
 mod nodes;
 mod output;
 mod runs;
+mod schedules;
+mod secrets;
 mod security;
 mod submit;
 

@@ -11,7 +11,8 @@ use utoipa::{Modify, OpenApi as _};
 
 use super::problem::PROBLEM;
 use super::{
-    audit, elements, events, hold, lists, members, negotiate, nodes, output, runs, security, submit,
+    audit, elements, events, hold, jobs, lists, locks, members, negotiate, nodes, output, runs,
+    schedules, secrets, security, submit,
 };
 
 /// The description.
@@ -26,6 +27,9 @@ use super::{
         runs::list, submit::submit, runs::get, elements::list, elements::tasks, elements::get,
         submit::cancel, submit::rerun, submit::purge, runs::wait, output::read,
         hold::hold, hold::release, hold::set_priority,
+        jobs::list, jobs::apply, jobs::get, jobs::start, jobs::remove, locks::list, locks::set,
+        schedules::list, schedules::get, schedules::ticks, schedules::pause, schedules::resume,
+        schedules::run, schedules::backfill, secrets::list, secrets::set, secrets::remove,
         events::watch_events, events::watch_run, events::why, lists::upload,
         nodes::list, nodes::get, nodes::elements, nodes::drain, nodes::resume, nodes::remove,
         nodes::down, nodes::cluster, members::list, members::create_token, nodes::snapshot, nodes::authority, nodes::version,
@@ -34,11 +38,13 @@ use super::{
     components(schemas(super::Problem, json::Output, json::Event)),
     tags(
         (name = "runs", description = "Runs, their elements and attempts"),
+        (name = "jobs", description = "Registered jobs, and locks"),
+        (name = "schedules", description = "The schedules of registered jobs, and their ticks"),
         (name = "output", description = "The output of tasks"),
         (name = "events", description = "Events, and explanations of the state of runs"),
         (name = "lists", description = "Lists of items for the elements of arrays"),
         (name = "nodes", description = "Nodes and the cluster"),
-        (name = "security", description = "Tokens, and the audit log"),
+        (name = "security", description = "Tokens, named secrets, and the audit log"),
     ),
     modifiers(&Common),
 )]
@@ -85,6 +91,12 @@ const BODY_OPTIONAL: &[&str] = &[
     "drain_node",
     "resume_node",
     "remove_node",
+    "start_job",
+    "remove_job",
+    "pause_schedule",
+    "resume_schedule",
+    "run_schedule",
+    "remove_secret",
 ];
 
 fn refusals(path: &str, operation: &mut Operation) {

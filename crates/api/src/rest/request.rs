@@ -110,10 +110,9 @@ impl<T: RequestBody, S: Send + Sync> FromRequest<S> for Body<T> {
             return Ok(Body { value: T::default(), faults: Vec::new() });
         }
         if !is_json(&parts.headers) {
-            let title = "the body is not of a type that is understood";
-            let detail = "the body must be JSON, with `content-type: application/json`".to_owned();
-            let status = StatusCode::UNSUPPORTED_MEDIA_TYPE;
-            return Err(Problem::new(status, "unsupported-media-type", title, detail));
+            return Err(unsupported(
+                "the body must be JSON, with `content-type: application/json`",
+            ));
         }
         let Parsed { value, mut faults, duplicates } = json::read(&bytes).map_err(Problem::from)?;
         if T::ALLOWS_DUPLICATES {
@@ -124,6 +123,31 @@ impl<T: RequestBody, S: Send + Sync> FromRequest<S> for Body<T> {
         }
         Ok(Body { value, faults })
     }
+}
+
+/// A body that is a job file, in JSON or YAML.
+pub(super) struct JobFileText(pub(super) String);
+
+impl<S: Send + Sync> FromRequest<S> for JobFileText {
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, _: &S) -> Result<JobFileText, Problem> {
+        let (parts, body) = request.into_parts();
+        let bytes = read(body).await?;
+        let yaml = ["application/yaml", "application/x-yaml", "text/yaml"];
+        if !is_json(&parts.headers) && !yaml.contains(&media_type(&parts.headers).as_str()) {
+            let detail = "the body must be a job file, with `content-type: application/yaml` or `application/json`";
+            return Err(unsupported(detail));
+        }
+        let text = String::from_utf8(bytes.into());
+        text.map(JobFileText).map_err(|_| Problem::bad_request("the body is not UTF-8"))
+    }
+}
+
+fn unsupported(detail: &str) -> Problem {
+    let (status, title) =
+        (StatusCode::UNSUPPORTED_MEDIA_TYPE, "the body is not of a type that is understood");
+    Problem::new(status, "unsupported-media-type", title, detail.to_owned())
 }
 
 impl From<ParseError> for Problem {
@@ -161,9 +185,13 @@ pub(super) fn timeout_problem(what: &str) -> Problem {
     Problem::new(StatusCode::REQUEST_TIMEOUT, "timeout", "the request takes too long", detail)
 }
 
-fn is_json(headers: &HeaderMap) -> bool {
+fn media_type(headers: &HeaderMap) -> String {
     let kind = headers.get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or_default();
-    let kind = kind.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
+    kind.split(';').next().unwrap_or_default().trim().to_ascii_lowercase()
+}
+
+fn is_json(headers: &HeaderMap) -> bool {
+    let kind = media_type(headers);
     kind == "application/json" || (kind.starts_with("application/") && kind.ends_with("+json"))
 }
 

@@ -14,8 +14,8 @@ use super::limiter::{self, Limiter};
 use super::problem::Problem;
 use super::state::Rest;
 use super::{
-    audit, elements, events, fallback, hold, lists, members, negotiate, nodes, openapi, output,
-    runs, security, submit, warnings,
+    audit, elements, events, fallback, hold, jobs, lists, locks, members, negotiate, nodes,
+    openapi, output, runs, schedules, secrets, security, submit, warnings,
 };
 use crate::calls::Service;
 
@@ -35,7 +35,7 @@ pub(crate) fn is_node_local(path: &str) -> bool {
 }
 
 /// The routes that respond with JSON.
-fn json_routes() -> [(&'static str, MethodRouter<Rest>); 30] {
+fn json_routes() -> [(&'static str, MethodRouter<Rest>); 46] {
     [
         ("/v1/runs", get(runs::list).post(submit::submit)),
         ("/v1/runs/purge", post(submit::purge)),
@@ -50,6 +50,22 @@ fn json_routes() -> [(&'static str, MethodRouter<Rest>); 30] {
         ("/v1/runs/{id}/rerun", post(submit::rerun)),
         ("/v1/runs/{id}/wait", get(runs::wait)),
         ("/v1/runs/{id}/why", get(events::why)),
+        ("/v1/jobs", get(jobs::list).post(jobs::apply)),
+        ("/v1/jobs/{job}", get(jobs::get)),
+        ("/v1/jobs/{job}/runs", post(jobs::start)),
+        ("/v1/jobs/{job}/remove", post(jobs::remove)),
+        ("/v1/schedules", get(schedules::list)),
+        ("/v1/schedules/{schedule}", get(schedules::get)),
+        ("/v1/schedules/{schedule}/ticks", get(schedules::ticks)),
+        ("/v1/schedules/{schedule}/pause", post(schedules::pause)),
+        ("/v1/schedules/{schedule}/resume", post(schedules::resume)),
+        ("/v1/schedules/{schedule}/run", post(schedules::run)),
+        ("/v1/schedules/{schedule}/backfill", post(schedules::backfill)),
+        ("/v1/secrets", get(secrets::list)),
+        ("/v1/secrets/{secret}", post(secrets::set)),
+        ("/v1/secrets/{secret}/remove", post(secrets::remove)),
+        ("/v1/locks", get(locks::list)),
+        ("/v1/locks/{lock}", post(locks::set)),
         ("/v1/lists", post(lists::upload)),
         ("/v1/nodes", get(nodes::list)),
         ("/v1/nodes/{node}", get(nodes::get)),

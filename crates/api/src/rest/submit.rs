@@ -92,7 +92,7 @@ pub(super) async fn rerun(
 }
 
 /// The response to a request that created a run.
-fn created(answer: &api::SubmitResponse) -> Response {
+pub(super) fn created(answer: &api::SubmitResponse) -> Response {
     let mut headers = HeaderMap::new();
     let location = HeaderValue::try_from(format!("/v1/runs/{}", answer.run));
     headers.insert(LOCATION, location.expect("digits are valid in a header"));
@@ -102,7 +102,7 @@ fn created(answer: &api::SubmitResponse) -> Response {
     (StatusCode::CREATED, headers, Json(Submitted::from(answer))).into_response()
 }
 
-fn key(headers: &HeaderMap) -> Result<String, Problem> {
+pub(super) fn key(headers: &HeaderMap) -> Result<String, Problem> {
     let mut keys = headers.get_all(KEY).iter();
     let Some(key) = keys.next() else { return Ok(String::new()) };
     let text = key.to_str().ok().filter(|key| (1..=255).contains(&key.len()));

@@ -46,7 +46,7 @@ fn copy(from: &History, to: &History, through: u64) {
 }
 
 fn actions(history: &History) -> Vec<String> {
-    let changes = history.changes(&ChangeFilter::default(), None, 10).changes;
+    let changes = history.changes(&ChangeFilter::default(), None, 10).records;
     changes.into_iter().map(|(_, change)| change.action).collect()
 }
 

@@ -73,7 +73,7 @@ fn changes_on_a_full_disk_are_listed_once_and_without_damage() {
     assert!(history.flush().unwrap_err().is_disk_full());
     let check = || {
         let page = history.changes(&ChangeFilter::default(), None, 10_000);
-        let listed: Vec<u64> = page.changes.iter().map(|(_, c)| c.on.parse().unwrap()).collect();
+        let listed: Vec<u64> = page.records.iter().map(|(_, c)| c.on.parse().unwrap()).collect();
         assert_eq!((listed, page.damaged), ((0..3000).rev().collect(), 0));
     };
     check();

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{Cause, JobSpec, Outcome, RunId, StopCause, TaskState};
+use model::{Cause, JobSpec, RunId};
 use proto::record::Cancel;
 
 use crate::answer::{Answer, Refusal};
@@ -10,7 +10,7 @@ use crate::change::{Action, Change};
 use crate::context::Context;
 use crate::end;
 use crate::state::State;
-use crate::termination::{self, Termination};
+use crate::termination;
 
 pub(crate) fn apply(
     state: &mut State,
@@ -38,17 +38,8 @@ pub(crate) fn apply(
                 .map(|range| *range.start()..=(*range.end()).min(count - 1))
                 .collect(),
         };
-        let termination = Termination {
-            run: run_id,
-            task,
-            wanted: &wanted,
-            state: TaskState::Canceled,
-            stop: Some(StopCause::Cancel),
-            because: &because,
-            failure: (Outcome::CANCELED_EXIT_CODE, "canceled before it started"),
-        };
         let (ended_now, stopping_now) =
-            termination::terminate_elements(state, context, &termination);
+            termination::cancel_elements(state, context, (run_id, task), &wanted, &because);
         ended += ended_now;
         stopping += stopping_now;
         already_ended += wanted.len() - ended_now - stopping_now;

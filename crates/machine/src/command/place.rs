@@ -91,6 +91,9 @@ fn check(state: &State, node: NodeId, pick: &Pick, fence: Fence) -> Result<u64, 
     if !fits {
         return Err(PickRefusal::NoRoom);
     }
+    if count > state.locks.fit_count(&spec.locks) {
+        return Err(PickRefusal::Locked);
+    }
     match count <= task.parallel_left(spec.indices().parallel_max) {
         true => Ok(count),
         false => Err(PickRefusal::Parallel),
@@ -126,7 +129,7 @@ fn count(task: &TaskRun, pick: &Pick, fence: Fence) -> Result<u64, PickRefusal> 
 fn assign(state: &mut State, context: &mut Context, node: NodeId, epoch: u64, pick: &Pick) {
     let fence = fence(state, context.index);
     let run_id = RunId(pick.run);
-    let State { runs, nodes, .. } = state;
+    let State { runs, nodes, locks, .. } = state;
     let (Some(run), Some(node_entry)) = (runs.get_mut(run_id), nodes.get_mut(&node)) else {
         return;
     };
@@ -166,6 +169,7 @@ fn assign(state: &mut State, context: &mut Context, node: NodeId, epoch: u64, pi
             items.push((spec.indices().index(ordinal), number));
         }
     }
+    locks.take(&spec.locks, items.len() as u64);
     let task = pick.task;
     context.events.push(Event::Assigned {
         node,

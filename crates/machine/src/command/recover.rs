@@ -20,6 +20,7 @@ use crate::answer::{Answer, Refusal};
 use crate::change::{Action, Change};
 use crate::context::Context;
 use crate::event::Event;
+use crate::scheduling;
 use crate::state::{Cluster, State};
 
 pub(crate) fn begin(
@@ -47,6 +48,7 @@ pub(crate) fn begin(
     state.is_recovering = true;
     state.last_run = state.last_run.max(RunId(recover.last_run));
     state.clear_members();
+    scheduling::mark_restored(state, context);
     void_nodes(state, context, cluster);
     let because = recover.because.clone().unwrap_or_default();
     context.record_change(Change::new(

@@ -2,19 +2,17 @@
 
 use std::sync::Arc;
 
-use model::{JobSpec, RunId, TaskSpec, TaskState};
+use model::{JobSpec, RunId, TaskState};
 use proto::job::Because;
 use proto::record::{Rerun, SubmitJob};
 
 use crate::answer::{Answer, Refusal};
 use crate::change::{Action, Change};
 use crate::context::Context;
-use crate::event::Event;
 use crate::keys::{IdempotencyKeys, KeyAnswer, KeyHash, PayloadHash};
-use crate::run::{Failure, Run, TaskRun};
-use crate::runs::StoredRun;
-use crate::state::{RunIndexEntry, State};
-use crate::timers::{self, Timer};
+use crate::new_run;
+use crate::run::{Failure, Run};
+use crate::state::State;
 
 pub(crate) fn apply(
     state: &mut State,
@@ -22,8 +20,7 @@ pub(crate) fn apply(
     submit: &SubmitJob,
 ) -> Result<Answer, Refusal> {
     let spec = Arc::new(proto::decode_job(&submit.job)?);
-    let is_valid = |task: &TaskSpec| task.array.is_none_or(|a| a.step > 0 && a.first <= a.last);
-    if spec.tasks.is_empty() || !spec.tasks.iter().all(is_valid) {
+    if !spec.has_elements() {
         return Err(proto::InvalidField("tasks").into());
     }
     let now_ms = context.now_ms;
@@ -43,31 +40,13 @@ pub(crate) fn apply(
             return Err(Refusal::KeysFull);
         }
     }
-    let run = RunId(state.last_run.0 + 1);
-    let timers: Vec<Timer> = (spec.tasks.iter().zip(0..))
-        .flat_map(|(task, position)| timers::deadlines(task, now_ms, run, position))
-        .collect();
-    let (index_entry, stored) = match &submit.rerun {
-        None => (RunIndexEntry::fresh(&spec), StoredRun::fresh(now_ms, &submit.job)),
-        Some(rerun) => {
-            let rerun_run = build_rerun(spec.clone(), rerun, now_ms)?;
-            let waiting = rerun_run.tasks.iter().map(TaskRun::waiting).sum();
-            (RunIndexEntry::new(&rerun_run.spec, waiting), StoredRun::touched(rerun_run))
-        }
+    let run = match &submit.rerun {
+        None => new_run::fresh(state, context, spec.clone(), &submit.job),
+        Some(rerun) => new_run::touched(state, context, build_rerun(spec.clone(), rerun, now_ms)?),
     };
-    timers.into_iter().for_each(|timer| state.timers.set(timer));
-    let tasks = index_entry.shapes.len() as u32;
-    state.insert_run(run, stored, &index_entry);
-    if submit.rerun.is_some() {
-        (0..tasks).for_each(|task| state.update_queue(run, task));
-    } else {
-        state.runs.set_latest(run, Run::new(spec.clone(), now_ms));
-    }
-    state.last_run = run;
     if let Some(key) = key {
         state.keys.insert(key, KeyAnswer { payload_hash, run, at_ms: now_ms });
     }
-    context.events.push(Event::RunCreated { run });
     let (action, on) = match &submit.rerun {
         None => (Action::Submit, run.to_string()),
         Some(rerun) => (Action::Rerun, format!("{} as {run}", rerun.of)),

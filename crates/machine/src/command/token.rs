@@ -6,6 +6,7 @@ use proto::record::{self, CreateToken, RevokeToken};
 use crate::answer::{Answer, Refusal};
 use crate::change::{Action, Change};
 use crate::context::Context;
+use crate::scheduling;
 use crate::state::State;
 use crate::token::{Token, Tokens};
 
@@ -46,6 +47,8 @@ pub(crate) fn revoke(
     let on = format!("{} ({}, {})", token.name, token.id, token.role);
     let because = revoke.because.clone().unwrap_or_default();
     context.record_change(Change::new(Action::RevokeToken, on, &because, revoke.from.as_ref()));
+    let why = format!("the token `{}` that the job was applied with is revoked", token.name);
+    scheduling::pause_unauthorized(state, context, &token.id, &why);
     Ok(Answer::TokenRevoked)
 }
 
@@ -55,6 +58,8 @@ pub(crate) fn expire(state: &mut State, context: &mut Context, id: &str) {
     let on = format!("{} ({}, {})", token.name, token.id, token.role);
     let because = model::Cause::new("timeout", "its time was over").into();
     context.record_change(Change::new(Action::ExpireToken, on, &because, None));
+    let why = format!("the token `{}` that the job was applied with has expired", token.name);
+    scheduling::pause_unauthorized(state, context, &token.id, &why);
 }
 
 /// Decodes a token, including its times.

@@ -11,6 +11,7 @@ use proto::record::{
 };
 
 use super::fields::{self, ItemResult};
+use super::jobs;
 use super::run_builder::RunBuilder;
 use crate::command;
 use crate::keys::{KeyAnswer, KeyHash};
@@ -61,6 +62,11 @@ impl StateBuilder {
             Kind::Member(member) => self.member(&member),
             Kind::JoinToken(token) => self.join_token(&token),
             Kind::RevokedNode(revoked) => self.revoked(&revoked),
+            Kind::Version(version) => jobs::add_version(&mut self.state, version),
+            Kind::Schedule(schedule) => jobs::add_schedule(&mut self.state, schedule),
+            Kind::Webhook(webhook) => jobs::add_webhook(&mut self.state, webhook),
+            Kind::Secret(secret) => jobs::add_secret(&mut self.state, secret),
+            Kind::Lock(lock) => jobs::add_lock(&mut self.state, &lock),
             _ => Err("the number of items does not match".to_owned()),
         }
     }
@@ -89,14 +95,15 @@ impl StateBuilder {
     }
 
     fn header(&mut self, header: &SnapshotHeader) -> ItemResult {
-        if header.applied > APPLIED_MAX {
-            return Err("the journal index is out of range".to_owned());
+        if header.applied > APPLIED_MAX || header.last_webhook > u64::MAX / 2 {
+            return Err("the journal index or the id of a webhook is out of range".to_owned());
         }
         let state = &mut self.state;
         (state.applied, state.time_ms) = (header.applied, header.time_ms);
         state.level = header.level;
         state.last_run = RunId(header.last_run);
         state.epoch_floor = header.epoch_floor;
+        state.webhooks.last_id = header.last_webhook;
         if !header.cluster_id.is_empty() {
             let id =
                 ClusterId::from_bytes(&header.cluster_id).ok_or("the cluster id is invalid")?;
@@ -195,6 +202,8 @@ impl StateBuilder {
         let (id, run) = run.finish()?;
         self.timers(&run.spec, run.submitted_ms, id);
         for (task, position) in run.tasks.iter().zip(0..) {
+            let locks = &run.spec.tasks[position as usize].locks;
+            self.state.locks.take(locks, task.live.len() as u64);
             let delayed = task.retry_state.iter().filter(|(_, retry_state)| retry_state.due_ms > 0);
             for (ordinal, retry_state) in delayed {
                 self.state.timers.add_retry(retry_state.due_ms, id, position, *ordinal);

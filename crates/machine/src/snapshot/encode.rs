@@ -10,6 +10,7 @@ use proto::record::{
     TouchedRun, UnsuccessfulElements, snapshot_item::Kind,
 };
 
+use super::jobs;
 use crate::members::{JoinToken, JoinTokenId, Member};
 use crate::node::Node;
 use crate::run::{ActiveAttempt, Run, TaskRun};
@@ -51,6 +52,7 @@ pub fn encode_with_unsuccessful<'a>(
         }))
         .chain(state.tokens.iter().map(|token| Kind::Token(self::token(token))))
         .chain(members(state))
+        .chain(jobs::items(state))
         .chain(overdue(state));
     let mut items = items.fuse();
     let mut ended = false;
@@ -79,6 +81,7 @@ fn header(state: &State) -> Kind {
         incarnation: state.cluster.map_or(0, |cluster| cluster.incarnation.into()),
         is_recovering: state.is_recovering,
         epoch_floor: state.epoch_floor,
+        last_webhook: state.webhooks.last_id,
     })
 }
 

@@ -1,6 +1,6 @@
 //! Decodes fields that occur in several kinds of items.
 
-use model::{JobSpec, NodeId, RunId, TaskSpec};
+use model::{JobSpec, NodeId, RunId};
 
 /// The result of reading an item, with a description of what is wrong.
 pub(super) type ItemResult = Result<(), String>;
@@ -8,8 +8,7 @@ pub(super) type ItemResult = Result<(), String>;
 /// Decodes a job and checks the properties that the state machine relies on.
 pub(super) fn job(run: RunId, job: proto::job::Job) -> Result<JobSpec, String> {
     let spec = JobSpec::try_from(job).map_err(|error| format!("run {run}: {error}"))?;
-    let is_valid = |task: &TaskSpec| task.array.is_none_or(|a| a.step > 0 && a.first <= a.last);
-    match !spec.tasks.is_empty() && spec.tasks.iter().all(is_valid) {
+    match spec.has_elements() {
         true => Ok(spec),
         false => Err(format!("run {run} has no tasks, or one without elements")),
     }

@@ -7,6 +7,7 @@
 mod builder;
 mod encode;
 mod fields;
+mod jobs;
 mod read;
 mod run_builder;
 

@@ -9,6 +9,7 @@ mod damaged;
 mod drained;
 mod full;
 mod held;
+mod jobs;
 mod members;
 mod naive;
 mod pages;

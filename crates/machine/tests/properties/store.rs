@@ -7,9 +7,10 @@
 //! it.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use machine::{AttemptEnded, Event, State, keyspace};
-use model::{Attempt, Element, NodeId, RangeSet, RunId, TaskState};
+use machine::{AttemptEnded, Event, Run, State, keyspace};
+use model::{Attempt, Element, JobSpec, NodeId, RangeSet, RunId, TaskState};
 use proto::record::{self, command::Kind};
 
 /// The key-value store.
@@ -26,7 +27,8 @@ pub(crate) struct Store {
 
 impl Store {
     /// Executes the transactions for a command and its events, in order.
-    pub(crate) fn execute(&mut self, kind: &Kind, events: &[Event], time_ms: u64) {
+    pub(crate) fn execute(&mut self, kind: &Kind, events: &[Event], state: &State) {
+        let time_ms = state.time_ms();
         for event in events {
             match event {
                 Event::NodeRegistered { node, epoch }
@@ -43,11 +45,14 @@ impl Store {
                 }
                 // A member without a worker part has no key.
                 Event::NodeRemoved { node, .. } => _ = self.keys.remove(&format!("/node/{node}")),
+                Event::Job(_) | Event::Tick(_) | Event::Alert(_) => {}
                 Event::RunCreated { run } => {
-                    let Kind::SubmitJob(submit) = kind else {
-                        panic!("only `SubmitJob` creates runs")
-                    };
-                    self.submit(*run, submit);
+                    let job = &created(*run, events, state).spec;
+                    match kind {
+                        _ if job.source.is_some() => self.submit(*run, job, None),
+                        Kind::SubmitJob(submit) => self.submit(*run, job, submit.rerun.as_ref()),
+                        _ => panic!("only `SubmitJob` and registered jobs create runs"),
+                    }
                 }
                 Event::Assigned { node, run, items, .. } => {
                     for (index, number) in items {
@@ -88,12 +93,12 @@ impl Store {
     }
 
     /// `put /task/ID, put /task/status/queued/ID` for each element, unless it exists.
-    fn submit(&mut self, run: RunId, submit: &record::SubmitJob) {
-        let array = proto::decode_job(&submit.job).unwrap().tasks[0].array.unwrap();
+    fn submit(&mut self, run: RunId, job: &JobSpec, rerun: Option<&record::Rerun>) {
+        let array = job.tasks[0].indices();
         let step = array.step.max(1);
         self.arrays.insert(run, (array.first, step));
         let all = (array.last - array.first) / step + 1;
-        let repeated = submit.rerun.as_ref().map(|rerun| &rerun.tasks[0].ordinals);
+        let repeated = rerun.map(|rerun| &rerun.tasks[0].ordinals);
         let is_new = |ordinal: &u32| {
             repeated.is_none_or(|ranges| {
                 ranges.iter().any(|range| (range.first..=range.last).contains(ordinal))
@@ -190,4 +195,13 @@ impl Store {
     fn delete(&mut self, key: &str) -> String {
         self.keys.remove(key).unwrap_or_else(|| panic!("{key} does not exist"))
     }
+}
+
+/// A run that these events have created. A later tick may have ended it at once.
+pub(crate) fn created(id: RunId, events: &[Event], state: &State) -> Arc<Run> {
+    let ended = events.iter().find_map(|event| match event {
+        Event::RunEnded { run, last, .. } if *run == id => Some(last.clone()),
+        _ => None,
+    });
+    ended.or_else(|| state.run(id)).unwrap()
 }

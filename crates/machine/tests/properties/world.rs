@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use machine::snapshot::{Reader, encode};
-use machine::{Action, Answer, Assigned, Event, State, Timer};
-use model::{OnLost, RunId};
+use machine::{Action, Answer, Assigned, Event, RaisedAlert, State, Timer};
+use model::{OnLost, RunId, TickRecord};
 use proto::record::{self, Batch, Command, Header, command::Kind};
 
 use crate::naive;
@@ -13,7 +13,7 @@ use crate::steps::{
     reject_unplaceable, release, remove, report, rerun, resume, revoke_token, set_member,
     set_priority, submit,
 };
-use crate::store::Store;
+use crate::store::{Store, created};
 
 #[derive(Default)]
 pub(crate) struct World {
@@ -30,6 +30,10 @@ pub(crate) struct World {
     /// The number of audited changes by action.
     pub(crate) changes: BTreeMap<Action, u64>,
     pub(crate) fences: BTreeMap<(RunId, u32), (u64, u32)>,
+    /// The number of runs that ticks and alerts have started.
+    pub(crate) unsubmitted: u64,
+    pub(crate) ledger: Vec<TickRecord>,
+    pub(crate) alerts: Vec<RaisedAlert>,
     /// What happened in the last batch.
     pub(crate) events: Vec<Event>,
 }
@@ -59,7 +63,7 @@ impl World {
         let batch = machine::decode(self.index, &bytes).unwrap();
         let applied = self.state.apply(self.index, (1, 1), &batch);
         let kind = batch.commands[0].kind.as_ref().unwrap();
-        self.store.execute(kind, &applied.events, self.state.time_ms());
+        self.store.execute(kind, &applied.events, &self.state);
         if self.index.is_multiple_of(5) {
             self.store.check(&self.state);
         }
@@ -90,17 +94,9 @@ impl World {
             Event::Changed(change) => {
                 *self.changes.entry(change.action).or_default() += 1;
             }
-            Event::RunCreated { run } => {
-                let made = self.state.run(run).unwrap();
-                let count = made.spec.tasks[0].indices().count();
-                let left = made.tasks[0].queued.clone();
-                for ordinal in (0..count).filter(|ordinal| !left.contains(*ordinal)) {
-                    assert!(made.rerun_of.is_some(), "only a rerun carries elements over");
-                    self.ended.insert((run, ordinal));
-                    self.carried_over += 1;
-                }
-                assert_eq!(self.runs.insert(run, count), None, "run numbers are unique");
-            }
+            Event::RunCreated { run } => self.check_created(run),
+            Event::Tick(record) => self.ledger.push(*record),
+            Event::Alert(alert) => self.alerts.push(*alert),
             Event::NodeVoided { node, epoch } => {
                 let incarnation = self.state.cluster().unwrap().incarnation;
                 assert!(self.state.node(node).unwrap().is_lost);
@@ -150,6 +146,21 @@ impl World {
                 assert_eq!(last.tasks[0].ended_count(), u64::from(count));
             }
             _ => {}
+        }
+    }
+
+    fn check_created(&mut self, run: RunId) {
+        let made = created(run, &self.events, &self.state);
+        let count = made.spec.tasks[0].indices().count();
+        assert_eq!(self.runs.insert(run, count), None, "run numbers are unique");
+        if made.spec.source.is_some() {
+            self.unsubmitted += 1;
+            return;
+        }
+        for ordinal in (0..count).filter(|ordinal| !made.tasks[0].queued.contains(*ordinal)) {
+            assert!(made.rerun_of.is_some(), "only a rerun carries elements over");
+            self.ended.insert((run, ordinal));
+            self.carried_over += 1;
         }
     }
 
@@ -248,7 +259,8 @@ impl World {
         let outlived = self.state.timers().iter().any(|(timer, _)| is_of_task(timer));
         assert!(!outlived, "a timer outlived its run");
         let count = |action| self.changes.get(&action).copied().unwrap_or_default();
-        assert_eq!(count(Action::Submit) + count(Action::Rerun), self.runs.len() as u64);
+        let submitted = count(Action::Submit) + count(Action::Rerun);
+        assert_eq!(submitted + self.unsubmitted, self.runs.len() as u64);
         let gone = count(Action::RevokeToken) + count(Action::ExpireToken);
         assert_eq!(count(Action::CreateToken), gone + self.state.tokens().len() as u64);
         assert!(self.state.runs().is_empty(), "some elements never ended: {:?}", self.state.runs());

@@ -4,6 +4,8 @@ mod process;
 
 use std::collections::BTreeSet;
 
+pub(crate) use process::script_position;
+
 use super::{JobSpec, MaxFailed, Placement, Policy, Runner, TaskSpec};
 
 /// A fault in a job.
@@ -36,6 +38,12 @@ pub mod limits {
     pub const NODE_RULES_MAX: usize = 64;
     /// The maximum number of counted resources that a task reserves.
     pub const COUNTED_MAX: usize = 16;
+    /// The maximum number of locks that a task holds.
+    pub const LOCKS_MAX: usize = 16;
+    /// The maximum size of a lock.
+    pub const LOCK_SIZE_MAX: u64 = 1_000_000;
+    /// The maximum size of a named secret, in bytes. Linux allows 128 KiB for one variable.
+    pub const NAMED_SECRET_BYTES_MAX: usize = 64 << 10;
     /// The maximum number of retries per element.
     pub const RETRIES_MAX: u32 = 1_000;
     /// The maximum length of a name, in bytes.
@@ -52,7 +60,7 @@ pub mod limits {
 impl JobSpec {
     /// All faults of the job, at most [`limits::FAULTS_MAX`]; empty if it is valid.
     pub fn faults(&self) -> Vec<Fault> {
-        let mut faults = Faults(Vec::new());
+        let mut faults = Faults::default();
         faults.name("name", &self.name, true);
         faults.name("namespace", &self.namespace, false);
         for (field, text) in [
@@ -77,23 +85,46 @@ impl JobSpec {
     }
 }
 
-struct Faults(Vec<Fault>);
+/// Whether this can be the name of a job, a task or a namespace. A selector must not mistake it for
+/// a run.
+pub fn is_name(name: &str) -> bool {
+    is_plain_name(name) && name != "last"
+}
+
+/// Whether this can be the name of a secret or a lock.
+pub fn is_plain_name(name: &str) -> bool {
+    name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_')
+        && name.len() <= limits::NAME_BYTES_MAX
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c))
+}
+
+/// Collects faults, up to [`limits::FAULTS_MAX`].
+#[derive(Default)]
+pub(crate) struct Faults(Vec<Fault>);
+
+impl From<Faults> for Vec<Fault> {
+    fn from(faults: Faults) -> Vec<Fault> {
+        faults.0
+    }
+}
 
 impl Faults {
-    fn check(&mut self, good: bool, field: &str, problem: &str) {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn secret_name(&mut self, field: &str, name: &str) {
+        self.check(is_plain_name(name), field, &format!("`{name}` is not the name of a secret"));
+    }
+
+    pub(crate) fn check(&mut self, good: bool, field: &str, problem: &str) {
         if !good && self.0.len() < limits::FAULTS_MAX {
             self.0.push(Fault { field: field.to_owned(), problem: problem.to_owned() });
         }
     }
 
     fn name(&mut self, field: &str, name: &str, may_be_empty: bool) {
-        let plain = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
-        let start = name.chars().next().is_none_or(|c| c.is_ascii_alphabetic() || c == '_');
-        let good = (may_be_empty || !name.is_empty())
-            && name.len() <= limits::NAME_BYTES_MAX
-            && start
-            && name.chars().all(plain)
-            && name != "last";
+        let good = (may_be_empty && name.is_empty()) || is_name(name);
         let problem = format!(
             "`{name}` is not a name: letters, digits, `.`, `_` and `-`, a letter first, at most 200, and not `last`"
         );
@@ -217,6 +248,21 @@ impl Faults {
             let own = name.starts_with("WINDLASS_");
             self.check(!own, &field, &format!("`{name}`: names in WINDLASS_ are Windlass's own"));
             self.check(names.insert(name), &field, &format!("`{name}` is set twice"));
+        }
+        let field = field.replace("secrets", "named_secrets");
+        let count = task.named_secrets.len() <= limits::SECRETS_MAX;
+        self.check(count, &field, &format!("there are at most {}", limits::SECRETS_MAX));
+        for (name, secret) in task.named_secrets.iter().take(limits::SECRETS_MAX) {
+            // Secrets often have names like `db-password`, which a shell drops from its variables.
+            let is_word = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+            let good = is_word && !name.is_empty() && !name.starts_with("WINDLASS_");
+            let problem = format!(
+                "`{name}` cannot be the name of a variable; write `VARIABLE={}`",
+                secret.name
+            );
+            self.check(good, &field, &problem);
+            self.check(names.insert(name), &field, &format!("`{name}` is set twice"));
+            self.secret_name(&field, &secret.name);
         }
     }
 }

@@ -6,12 +6,14 @@
 mod array;
 mod faults;
 mod items;
+mod locks;
 mod placement;
 mod process;
 mod requirements;
 mod retention;
 mod retry;
 mod secret;
+mod source;
 
 use std::sync::Arc;
 
@@ -20,14 +22,17 @@ use crate::ranges::RangeSet;
 use crate::resources::Resources;
 
 pub use array::ArraySpec;
-pub use faults::{Fault, limits};
+pub use faults::{Fault, is_name, is_plain_name, limits};
+pub(crate) use faults::{Faults, script_position};
 pub use items::{Items, ItemsKind};
+pub use locks::parse_lock;
 pub use placement::{Placement, Policy, WhenFull};
 pub use process::{ProcessOptions, RawWord, Ulimit, UlimitResource, parse_umask};
 pub use requirements::{Constraint, NodeSelection, Requirements};
 pub use retention::{Keep, Retention};
 pub use retry::{Conditions, FailureClass, Retries};
-pub use secret::Secret;
+pub use secret::{Secret, SecretRef};
+pub use source::Source;
 
 /// A job: named tasks that form one run when it is started.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -50,6 +55,8 @@ pub struct JobSpec {
     pub retention: Option<Retention>,
     /// Its tasks; at least one.
     pub tasks: Vec<TaskSpec>,
+    /// Where it comes from, if it was made from a registered job.
+    pub source: Option<Box<Source>>,
 }
 
 /// A task of a job.
@@ -64,6 +71,8 @@ pub struct TaskSpec {
     /// Environment variables whose values are secret. Their names are unique and differ from those
     /// in `env`.
     pub secrets: Vec<Secret>,
+    /// Environment variables whose values are named secrets of the cluster.
+    pub named_secrets: Vec<(String, SecretRef)>,
     /// The working directory, as an absolute path; empty for `/`.
     pub cwd: String,
     /// The indices, if the task is an array.
@@ -80,6 +89,8 @@ pub struct TaskSpec {
     pub resources: Resources,
     /// The counted resources it needs as well.
     pub counted: Counted,
+    /// How much of each lock an attempt holds.
+    pub locks: Counted,
     /// From 0 to 100; the highest is placed first.
     pub priority: u32,
     /// Which nodes may run it.
@@ -150,11 +161,39 @@ pub mod level {
     /// Options for the process, requirements on the node, counted resources, and lists whose items
     /// are separated by NUL.
     pub const PROCESS_OPTIONS: u32 = 7;
+    /// Registered jobs, schedules, named secrets and locks. Only control nodes need to know them.
+    pub const REGISTERED_JOBS: u32 = 8;
 }
 
 impl JobSpec {
-    /// The highest level that any of its tasks needs.
+    /// Whether it has tasks, and each of them has elements. The state machine relies on that.
+    pub fn has_elements(&self) -> bool {
+        let has_any = |task: &TaskSpec| task.array.is_none_or(|a| a.step > 0 && a.first <= a.last);
+        !self.tasks.is_empty() && self.tasks.iter().all(has_any)
+    }
+
+    /// Whether any of its tasks needs an uploaded list or file.
+    pub fn has_uploads(&self) -> bool {
+        self.tasks.iter().flat_map(TaskSpec::uploads).next().is_some()
+    }
+
+    /// The named secrets that its tasks use, each with the field that names it.
+    pub fn named_secrets(&mut self) -> Vec<(String, &mut SecretRef)> {
+        let mut secrets = Vec::new();
+        for (at, task) in self.tasks.iter_mut().enumerate() {
+            for (_, secret) in &mut task.named_secrets {
+                secrets.push((format!("tasks[{at}].named_secrets"), secret));
+            }
+        }
+        secrets
+    }
+
+    /// The level that every control node has to support to accept it.
     pub fn level(&self) -> u32 {
+        let names_any = |task: &TaskSpec| !task.locks.is_empty() || !task.named_secrets.is_empty();
+        if self.source.is_some() || self.tasks.iter().any(names_any) {
+            return level::REGISTERED_JOBS;
+        }
         self.tasks.iter().map(TaskSpec::level).max().unwrap_or(level::FIRST)
     }
 }
@@ -213,6 +252,7 @@ impl TaskSpec {
             command,
             env: Vec::new(),
             secrets: Vec::new(),
+            named_secrets: Vec::new(),
             cwd: String::new(),
             array: None,
             items: None,
@@ -221,6 +261,7 @@ impl TaskSpec {
             process: ProcessOptions::default(),
             resources: Resources { cpu_milli: 1000, memory_bytes: 0 },
             counted: Counted::default(),
+            locks: Counted::default(),
             priority: Self::PRIORITY_DEFAULT,
             nodes: NodeSelection::default(),
             placement: Placement::default(),
@@ -238,7 +279,7 @@ impl TaskSpec {
         }
     }
 
-    /// The level that every part of the cluster has to support to run it: see [`level`].
+    /// The level that a node has to support to run it: see [`level`].
     pub fn level(&self) -> u32 {
         let is_new_list = self.items.is_some_and(|items| items.kind == ItemsKind::NulSeparated);
         let is_plain = self.process == ProcessOptions::default()
@@ -258,10 +299,11 @@ impl TaskSpec {
     /// for most tasks.
     pub fn requirements(&self) -> Option<Arc<Requirements>> {
         let level = self.level();
-        (level > level::FIRST).then(|| {
+        (level > level::FIRST || !self.locks.is_empty()).then(|| {
             Arc::new(Requirements {
                 nodes: self.nodes.clone(),
                 counted: self.counted.clone(),
+                locks: self.locks.clone(),
                 level,
                 has_stdin: self.process.stdin.is_some(),
             })

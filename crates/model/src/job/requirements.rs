@@ -38,6 +38,8 @@ pub struct Requirements {
     pub nodes: NodeSelection,
     /// The counted resources that an element reserves.
     pub counted: Counted,
+    /// The locks that an element holds.
+    pub locks: Counted,
     /// The level that the node has to support.
     pub level: u32,
     /// Whether it reads a file from standard input.
@@ -46,10 +48,10 @@ pub struct Requirements {
 
 impl Requirements {
     /// Whether its elements may wait on a node for free processors and memory. Counted resources
-    /// are only reserved when an element is placed, and files for standard input would take up the
-    /// node's memory.
+    /// and locks are taken when an element is placed, and files for standard input would take up
+    /// the node's memory.
     pub fn allow_prefetch(&self) -> bool {
-        self.counted.is_empty() && !self.has_stdin
+        self.counted.is_empty() && self.locks.is_empty() && !self.has_stdin
     }
 }
 

@@ -13,6 +13,23 @@ pub struct Secret {
     pub value: Vec<u8>,
 }
 
+/// Refers to a named secret of the cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SecretRef {
+    /// The name of the secret.
+    pub name: String,
+    /// Its owner when the job was accepted. A later secret of the same name and another owner is
+    /// not used, because nobody has checked that the job may read it.
+    pub owner: String,
+}
+
+impl SecretRef {
+    /// A reference that no node has checked yet.
+    pub fn new(name: &str) -> SecretRef {
+        SecretRef { name: name.to_owned(), owner: String::new() }
+    }
+}
+
 /// Omits the value, because the debug output of a job may end up anywhere.
 impl fmt::Debug for Secret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -94,6 +94,14 @@ impl Committer {
         self.commit_traced(command, None).await
     }
 
+    /// Commits a command that has nothing to answer.
+    pub(crate) async fn commit_done(&self, command: Kind) -> Result<(), Refused> {
+        match self.commit(command).await? {
+            Answer::Done => Ok(()),
+            other => Err(unexpected(other)),
+        }
+    }
+
     /// Commits a command. A submit carries the data for its trace.
     pub(crate) async fn commit_traced(
         &self,
@@ -215,6 +223,10 @@ fn is_idempotent(command: &Kind) -> bool {
         Kind::SetMember(_) | Kind::AdmitNode(_) | Kind::Cancel(_) => true,
         Kind::DrainNode(_) | Kind::ResumeNode(_) => true,
         Kind::HoldRun(_) | Kind::ReleaseRun(_) | Kind::SetPriority(_) => true,
+        Kind::ApplyJobs(apply) => apply.jobs.iter().all(|job| job.if_version.is_none()),
+        Kind::PauseSchedule(_) | Kind::EndWebhook(_) | Kind::SetSecret(_) | Kind::SetLock(_) => {
+            true
+        }
         _ => false,
     }
 }
@@ -228,7 +240,14 @@ fn refused(refusal: Refusal) -> Refused {
         Refusal::UnknownRun { .. } | Refusal::UnknownTask { .. } => {
             Refused::NotFound(refusal.to_string())
         }
-        Refusal::UnknownToken { .. } => Refused::NotFound(refusal.to_string()),
+        Refusal::UnknownToken { .. }
+        | Refusal::UnknownJob { .. }
+        | Refusal::UnknownSchedule { .. }
+        | Refusal::UnknownSecret { .. } => Refused::NotFound(refusal.to_string()),
+        Refusal::OtherOwner { .. }
+        | Refusal::OtherVersion { .. }
+        | Refusal::AuthorRevoked { .. }
+        | Refusal::Full { .. } => Refused::Conflict(refusal.to_string()),
         Refusal::TokenThere { .. } | Refusal::TokensFull => Refused::Invalid(refusal.to_string()),
         Refusal::UnknownNode { node } => Refused::NotFound(format!("there is no node `{node}`")),
         Refusal::NotRemovable { .. } => Refused::Conflict(refusal.to_string()),

@@ -6,11 +6,13 @@
 use std::time::Duration;
 
 use journal::raft::Progress;
-use machine::Answer;
+use machine::{Answer, AppliedJob};
 use model::{Refused, RunId};
 use proto::peer::committed::Plain;
 use proto::peer::refusal::Code;
-use proto::peer::{Canceled, Committed, Held, Refusal, Submitted, committed};
+use proto::peer::{
+    Canceled, Committed, Held, JobsApplied, Refusal, Submitted, committed, jobs_applied,
+};
 
 /// Encodes an answer; `None` for answers that no caller waits for.
 pub(crate) fn committed(answer: &Answer) -> Option<Committed> {
@@ -38,6 +40,14 @@ pub(crate) fn committed(answer: &Answer) -> Option<Committed> {
         Answer::Resumed { was_drained: false } => plain(Plain::WasNotDrained),
         Answer::NodeCutOff => plain(Plain::NodeCutOff),
         Answer::NodeRemoved { returned } => Sent::NodeRemoved(returned),
+        Answer::JobsApplied(ref jobs) => {
+            let job = |&AppliedJob { version, changed }| jobs_applied::Job { version, changed };
+            Sent::JobsApplied(JobsApplied { jobs: jobs.iter().map(job).collect() })
+        }
+        Answer::TickDecided(ref record) => Sent::TickDecided((&**record).into()),
+        Answer::TickWaits => plain(Plain::TickWaits),
+        Answer::Backfilled { dropped } => Sent::Backfilled(dropped),
+        Answer::Done => plain(Plain::Done),
         Answer::Founded
         | Answer::Registered { .. }
         | Answer::NodeLost { .. }
@@ -77,6 +87,12 @@ pub(crate) fn answer(committed: Committed) -> Option<Answer> {
         Sent::Held(Held { waiting, running }) => Answer::Held { waiting, running },
         Sent::TokenCreated(expires_ms) => Answer::TokenCreated { expires_ms },
         Sent::NodeRemoved(returned) => Answer::NodeRemoved { returned },
+        Sent::JobsApplied(JobsApplied { jobs }) => {
+            let job = |jobs_applied::Job { version, changed }| AppliedJob { version, changed };
+            Answer::JobsApplied(jobs.into_iter().map(job).collect())
+        }
+        Sent::TickDecided(record) => Answer::TickDecided(Box::new(record.try_into().ok()?)),
+        Sent::Backfilled(dropped) => Answer::Backfilled { dropped },
         Sent::Plain(plain) => match Plain::try_from(plain).ok()? {
             Plain::TokenRevoked => Answer::TokenRevoked,
             Plain::Noted => Answer::Noted,
@@ -90,6 +106,8 @@ pub(crate) fn answer(committed: Committed) -> Option<Answer> {
             Plain::Released => Answer::Released { was_held: true },
             Plain::WasNotHeld => Answer::Released { was_held: false },
             Plain::PrioritySet => Answer::PrioritySet,
+            Plain::Done => Answer::Done,
+            Plain::TickWaits => Answer::TickWaits,
             Plain::Unspecified => return None,
         },
     })
@@ -165,6 +183,10 @@ mod tests {
             Answer::Resumed { was_drained: true },
             Answer::Resumed { was_drained: false },
             Answer::NodeRemoved { returned: 4 },
+            Answer::JobsApplied(vec![AppliedJob { version: 3, changed: true }]),
+            Answer::TickWaits,
+            Answer::Backfilled { dropped: 2 },
+            Answer::Done,
         ] {
             assert_eq!(answer(committed(&told).unwrap()), Some(told));
         }

@@ -52,6 +52,7 @@ impl Collector for Gauges {
         let view = self.views.borrow().clone();
         let mut out = GaugeWriter(&mut encoder);
         self.queue(&view, &mut out)?;
+        self.jobs(&view, &mut out)?;
         self.nodes(&view, &mut out)?;
         self.disk(&view, &mut out)?;
         self.memory(&mut out)
@@ -84,6 +85,15 @@ impl Gauges {
         let waits = oldest.map_or(0, |run| (now_ms as u64).saturating_sub(run.submitted_ms));
         let help = "How long the oldest run has lived of those that want a node";
         out.float("oldest_waiting_seconds", help, waits as f64 / 1e3)
+    }
+
+    fn jobs(&self, view: &View, out: &mut GaugeWriter<'_, '_>) -> fmt::Result {
+        let (jobs, totals) = (view.state.jobs(), view.state.jobs().totals());
+        out.gauge("jobs", "Registered jobs", jobs.len() as u64)?;
+        let states = [("active", totals.schedules - totals.paused), ("paused", totals.paused)];
+        out.by_state("schedules", "Schedules of registered jobs, by state", &states)?;
+        let waiting = view.state.webhooks().len() as u64;
+        out.gauge("webhooks_waiting", "Alerts that wait for their delivery to a webhook", waiting)
     }
 
     fn nodes(&self, view: &View, out: &mut GaugeWriter<'_, '_>) -> fmt::Result {

@@ -8,6 +8,7 @@
 mod gauges;
 mod histogram;
 mod registrar;
+mod schedules;
 mod work;
 
 use std::fmt;
@@ -21,6 +22,7 @@ use prometheus_client::encoding::text;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
 pub use registrar::Registrar;
+use schedules::Schedules;
 pub(crate) use work::Work;
 
 /// All metrics of a node.
@@ -31,6 +33,7 @@ pub struct Metrics {
     pub(crate) leases: Leases,
     pub(crate) placement: Placement,
     pub(crate) work: Work,
+    pub(crate) schedules: Schedules,
     pub(crate) storage: Storage,
     /// Metrics of trace export.
     pub traces: Traces,
@@ -94,10 +97,11 @@ impl Metrics {
         let leases = Leases::new(registrar);
         let placement = Placement::new(registrar);
         let work = Work::new(registrar);
+        let schedules = Schedules::new(registrar);
         let storage = Storage::new(registrar);
         let traces = Traces::new(registrar);
         let registry = Mutex::new(registry);
-        Metrics { registry, journal, leases, placement, work, storage, traces }
+        Metrics { registry, journal, leases, placement, work, schedules, storage, traces }
     }
 
     /// Registers additional metrics with the prefix `windlass_`.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use history::{ChangeFilter, ChangePage, Position};
+use history::{Change, ChangeFilter, LogPage, Position};
 use model::Refused;
 use query::HistoryReader;
 use query::events::{EventFilter, EventStream, Ring};
@@ -38,7 +38,7 @@ impl Activity<'_> {
         filter: ChangeFilter,
         before: Option<Position>,
         limit: usize,
-    ) -> Result<ChangePage, Refused> {
+    ) -> Result<LogPage<Change>, Refused> {
         self.state.view().await?;
         self.history.require_complete()?;
         Ok(self.history.read(|history| history.changes(&filter, before, limit)).await)

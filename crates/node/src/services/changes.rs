@@ -81,8 +81,8 @@ impl ChangeStream {
                 true => found.index,
                 false => latest.index,
             };
-            if !found.changes.is_empty() || found.damaged > 0 {
-                let history::ChangesAfter { changes, damaged, .. } = found;
+            if !found.records.is_empty() || found.damaged > 0 {
+                let history::RecordsAfter { records: changes, damaged, .. } = found;
                 return Ok(Some(ChangeBatch { index: self.resume_index, changes, damaged }));
             }
         }
@@ -104,7 +104,7 @@ impl ChangeStream {
         }
     }
 
-    async fn read_history(&self, limit: usize) -> Result<history::ChangesAfter, Refused> {
+    async fn read_history(&self, limit: usize) -> Result<history::RecordsAfter<Change>, Refused> {
         let read =
             |history: &History| history.changes_after(&self.filter, self.resume_index, limit);
         let found = self.history.read(read).await;

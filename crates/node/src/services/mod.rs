@@ -6,7 +6,10 @@
 
 pub(crate) mod activity;
 pub(crate) mod changes;
+pub(crate) mod jobs;
+pub(crate) mod locks;
 pub(crate) mod maintenance;
+pub(crate) mod named_secrets;
 pub(crate) mod nodes;
 pub(crate) mod purge;
 pub(crate) mod rerun;

@@ -12,7 +12,7 @@ use model::{JobSpec, Outcome, RangeSet, Refused, RunId, TaskPosition, TaskState}
 use proto::record;
 use query::{HistoryReader, Resolved};
 
-use super::submit::{Submissions, Submitted};
+use super::submit::{Origin, Submissions, Submitted};
 use crate::cluster::read::StateReader;
 
 /// Maximum length of a chain of reruns that carried over results from one another.
@@ -75,7 +75,7 @@ impl Reruns<'_> {
             return Err(Refused::Invalid(format!("{what}: there is nothing to repeat")));
         }
         let spec = JobSpec { actor, origin: "rerun".to_owned(), ..JobSpec::clone(&spec) };
-        self.submissions.submit_with(spec, key, Some(rerun)).await
+        self.submissions.submit_with(spec, key, Origin::Rerun(rerun)).await
     }
 }
 

@@ -9,7 +9,7 @@ use model::Refused;
 use query::HistoryReader;
 use tokio::sync::{Semaphore, mpsc};
 
-use crate::cluster::copies::{ItemLists, lists_of_live_runs};
+use crate::cluster::copies::ItemLists;
 use crate::cluster::read::StateReader;
 use crate::cluster::snapshot::{Aborted, Head, write};
 
@@ -55,7 +55,7 @@ impl Snapshots<'_> {
         };
         let view = self.state.view().await?;
         self.history.require_complete()?;
-        for list in lists_of_live_runs(&view) {
+        for list in view.state.uploads() {
             // If the list cannot be found, the snapshot is taken without it and says so.
             let _ = self.lists.count(list).await;
         }

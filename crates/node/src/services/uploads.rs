@@ -7,7 +7,7 @@ use blobs::{Fault, StoredList, Upload, hex};
 use model::job::Fault as JobFault;
 use model::{Items, ItemsKind, JobSpec, Refused, TaskSpec};
 
-use crate::cluster::copies::{ItemLists, lists_of_live_runs};
+use crate::cluster::copies::ItemLists;
 use crate::cluster::read::StateReader;
 
 /// When to retry after space has to be freed.
@@ -36,7 +36,7 @@ impl Uploads<'_> {
         let begun = blocking(move || {
             let now = SystemTime::now();
             if blobs.has_expired(now).map_err(|error| Fault::io("look through", error))? {
-                let live = lists_of_live_runs(&view);
+                let live = view.state.uploads();
                 let live: BTreeSet<_> = live.into_iter().map(|items| items.blob_sha256).collect();
                 let swept = blobs.sweep(now, &|blob| live.contains(blob));
                 swept.map_err(|error| Fault::io("remove", error))?;

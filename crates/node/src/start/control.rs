@@ -35,6 +35,7 @@ use crate::metrics::{Gauges, Metrics};
 use crate::parts::Parts;
 use crate::secrets::Secrets;
 use crate::stopping::stop;
+use crate::webhooks::Webhooks;
 use crate::worker::AssignmentSource;
 use crate::{traces, upkeep};
 
@@ -225,6 +226,9 @@ fn spawn_cluster(config: &Config, data_dir: &DataDir, parts: &Parts, this_node: 
     };
     tokio::spawn(follower.run());
     tokio::spawn(parts.stores.lists.clone().follow(parts.views.clone()));
+    let (committer, secrets) = (parts.peers.committer.clone(), parts.stores.secrets.clone());
+    let webhooks = Webhooks::new(parts.views.clone(), committer, secrets, parts.metrics.clone());
+    tokio::spawn(webhooks.run(parts.journal.leadership()));
     let announcement = announcement(config, parts);
     tokio::spawn(announcement.run(parts.peers.committer.clone(), parts.views.clone()));
     let voters = VoterManager {

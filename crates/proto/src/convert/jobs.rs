@@ -21,6 +21,15 @@ pub fn decode_job(bytes: &[u8]) -> Result<JobSpec, InvalidField> {
     job::Job::decode(bytes).map_err(|_| InvalidField("job"))?.try_into()
 }
 
+/// A job as clients see it: without the values of its secrets, sealed or not.
+pub fn public_job(spec: &JobSpec) -> job::Job {
+    let mut job = job::Job::from(spec);
+    for secret in job.tasks.iter_mut().flat_map(|task| &mut task.secrets) {
+        (secret.key, secret.value) = (0, Vec::new());
+    }
+    job
+}
+
 impl From<&JobSpec> for job::Job {
     fn from(spec: &JobSpec) -> Self {
         job::Job {
@@ -33,6 +42,7 @@ impl From<&JobSpec> for job::Job {
             tasks: spec.tasks.iter().map(job::Task::from).collect(),
             labels: variables(&spec.labels),
             retention: spec.retention.map(job::Retention::from),
+            source: spec.source.as_deref().map(job::Source::from),
         }
     }
 }
@@ -51,6 +61,7 @@ impl TryFrom<job::Job> for JobSpec {
             tasks: job.tasks.into_iter().map(TaskSpec::try_from).collect::<Result<_, _>>()?,
             labels: pairs(job.labels),
             retention: job.retention.map(Retention::from),
+            source: job.source.map(|source| Box::new(source.into())),
         })
     }
 }
@@ -88,6 +99,8 @@ impl From<&TaskSpec> for job::Task {
                 Runner::Noop => job::Runner::Noop,
             } as i32,
             secrets: task.secrets.iter().map(job::Secret::from).collect(),
+            named_secrets: task.named_secrets.iter().map(job::SecretVariable::from).collect(),
+            locks: resources::amounts(&task.locks),
             process: (task.process != ProcessOptions::default()).then(|| (&task.process).into()),
             nodes: (task.nodes != NodeSelection::default()).then(|| (&task.nodes).into()),
             placement: (task.placement != Placement::default()).then(|| task.placement.into()),
@@ -98,13 +111,13 @@ impl From<&TaskSpec> for job::Task {
 impl From<&Secret> for job::Secret {
     fn from(secret: &Secret) -> Self {
         let Secret { name, key, value } = secret.clone();
-        job::Secret { name, key, value }
+        job::Secret { name, key, value, from: String::new() }
     }
 }
 
 impl From<job::Secret> for Secret {
     fn from(secret: job::Secret) -> Self {
-        let job::Secret { name, key, value } = secret;
+        let job::Secret { name, key, value, .. } = secret;
         Secret { name, key, value }
     }
 }
@@ -150,6 +163,8 @@ impl TryFrom<job::Task> for TaskSpec {
                 Err(_) => return Err(InvalidField("runner")),
             },
             secrets: task.secrets.into_iter().map(Secret::from).collect(),
+            named_secrets: task.named_secrets.into_iter().map(Into::into).collect(),
+            locks: task.locks.into_iter().map(|lock| (lock.name, lock.amount)).collect(),
             process: task.process.map(ProcessOptions::try_from).transpose()?.unwrap_or_default(),
             nodes: task.nodes.map(NodeSelection::try_from).transpose()?.unwrap_or_default(),
             placement: task.placement.map(Placement::try_from).transpose()?.unwrap_or_default(),
@@ -171,7 +186,7 @@ impl From<job::Array> for ArraySpec {
     }
 }
 
-fn variables(pairs: &[(String, String)]) -> Vec<job::Variable> {
+pub(super) fn variables(pairs: &[(String, String)]) -> Vec<job::Variable> {
     let variable = |(name, value): &(String, String)| job::Variable {
         name: name.clone(),
         value: value.clone(),
@@ -179,7 +194,7 @@ fn variables(pairs: &[(String, String)]) -> Vec<job::Variable> {
     pairs.iter().map(variable).collect()
 }
 
-fn pairs(variables: Vec<job::Variable>) -> Vec<(String, String)> {
+pub(super) fn pairs(variables: Vec<job::Variable>) -> Vec<(String, String)> {
     variables.into_iter().map(|variable| (variable.name, variable.value)).collect()
 }
 

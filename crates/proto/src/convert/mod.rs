@@ -1,13 +1,16 @@
 //! Conversions between the types of `model` and their messages.
 
+mod definition;
 mod jobs;
 mod placement;
 mod process;
+mod references;
 pub(crate) mod resources;
 
 use std::ops::RangeInclusive;
 
-pub use jobs::{decode_job, encode_job};
+pub use definition::{decode_definition, encode_definition, public_definition};
+pub use jobs::{decode_job, encode_job, public_job};
 use model::{Cause, Element, Ending, NotStarted, Outcome, OutputRef, RangeSet, RunId, StopCause};
 
 use crate::{job, record};

@@ -8,8 +8,12 @@ use crate::job;
 /// All resources of a node or a task.
 pub fn message(resources: Resources, counted: &Counted) -> job::Resources {
     let Resources { cpu_milli, memory_bytes } = resources;
-    let counted = counted.iter().map(|(name, amount)| job::Counted { name: name.into(), amount });
-    job::Resources { cpu_milli, memory_bytes, counted: counted.collect() }
+    job::Resources { cpu_milli, memory_bytes, counted: amounts(counted) }
+}
+
+/// Amounts of counted resources or of locks.
+pub(super) fn amounts(counted: &Counted) -> Vec<job::Counted> {
+    counted.iter().map(|(name, amount)| job::Counted { name: name.into(), amount }).collect()
 }
 
 impl From<Resources> for job::Resources {

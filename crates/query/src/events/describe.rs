@@ -9,6 +9,7 @@ use model::{Attempt, Cause, Element, NodeId, RangeSet, RunId, TaskPosition, Task
 
 use super::draft::{AttemptChange, Draft, Job};
 use super::event::{Event, EventKind, node_name};
+use super::jobs;
 use crate::facts::{describe_stop, overall_state, run_outcome};
 
 /// How many of the latest drafts are searched for one to merge a change into.
@@ -83,9 +84,16 @@ impl Describer<'_> {
             machine::Event::RunEnded { run, last, ended_ms } => {
                 self.run_ended(*run, last, *ended_ms);
             }
-            // Audit changes have a stream of their own, for admins only. The others change nothing
-            // that clients see, or are reported when the node is lost.
+            machine::Event::Job(event) => {
+                self.push(jobs::job(event, self.state.time_ms()), 0, None)
+            }
+            machine::Event::Alert(alert) => {
+                self.push(jobs::alert(alert, self.state.time_ms()), 0, None)
+            }
+            // Audit changes have a stream of their own, and ticks show as runs or alerts. The others
+            // change nothing that clients see, or are reported when the node is lost.
             machine::Event::Changed(_)
+            | machine::Event::Tick(_)
             | machine::Event::Purge(_)
             | machine::Event::PickRefused { .. }
             | machine::Event::NodeVoided { .. }

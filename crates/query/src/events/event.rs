@@ -47,11 +47,29 @@ pub enum EventKind {
     NodeDegraded,
     /// The problem of a node is resolved.
     NodeRecovered,
+    /// A job was registered, or has a new version.
+    JobApplied,
+    /// A registered job was removed.
+    JobRemoved,
+    /// A schedule was paused.
+    SchedulePaused,
+    /// A schedule was resumed.
+    ScheduleResumed,
+    /// Ticks of a schedule did not run.
+    ScheduleMissed,
+    /// No run of a tick has succeeded by its deadline.
+    ScheduleLate,
+    /// A run of a schedule has failed.
+    ScheduleFailed,
+    /// A run of a schedule has succeeded, for the first time after an alert.
+    ScheduleRecovered,
+    /// An alert has not reached a receiver.
+    AlertUndelivered,
 }
 
 impl EventKind {
     /// All kinds.
-    pub const ALL: [EventKind; 17] = [
+    pub const ALL: [EventKind; 26] = [
         EventKind::RunCreated,
         EventKind::Assigned,
         EventKind::Started,
@@ -69,6 +87,15 @@ impl EventKind {
         EventKind::NodeDisconnected,
         EventKind::NodeDegraded,
         EventKind::NodeRecovered,
+        EventKind::JobApplied,
+        EventKind::JobRemoved,
+        EventKind::SchedulePaused,
+        EventKind::ScheduleResumed,
+        EventKind::ScheduleMissed,
+        EventKind::ScheduleLate,
+        EventKind::ScheduleFailed,
+        EventKind::ScheduleRecovered,
+        EventKind::AlertUndelivered,
     ];
 
     /// Whether the event is observed by the control part and not part of the journal.
@@ -102,6 +129,15 @@ impl EventKind {
             EventKind::NodeDisconnected => "node_disconnected",
             EventKind::NodeDegraded => "node_degraded",
             EventKind::NodeRecovered => "node_recovered",
+            EventKind::JobApplied => "job_applied",
+            EventKind::JobRemoved => "job_removed",
+            EventKind::SchedulePaused => "schedule_paused",
+            EventKind::ScheduleResumed => "schedule_resumed",
+            EventKind::ScheduleMissed => "schedule_missed",
+            EventKind::ScheduleLate => "schedule_late",
+            EventKind::ScheduleFailed => "schedule_failed",
+            EventKind::ScheduleRecovered => "schedule_recovered",
+            EventKind::AlertUndelivered => "alert_undelivered",
         }
     }
 }

@@ -10,6 +10,7 @@ mod describe;
 mod draft;
 mod event;
 mod filter;
+mod jobs;
 mod packed;
 mod reader;
 mod ring;

@@ -139,6 +139,8 @@ codes! {
     ArrayLimit = "array_limit",
     /// The run is held.
     Held = "held",
+    /// It cannot get a lock.
+    Locked = "locked",
     /// It waits for its next attempt.
     Backoff = "backoff",
     /// Placement is paused because a disk is nearly full.

@@ -9,6 +9,7 @@
 mod answer;
 mod context;
 mod ended;
+mod locks;
 mod obstacles;
 mod overdue;
 mod placed;

@@ -17,6 +17,8 @@ use reactor::control::Connection;
 use super::super::resolve::resolve;
 use super::*;
 
+mod locks;
+
 /// A cluster in which some nodes may be disconnected.
 struct World {
     view: View,

@@ -91,6 +91,7 @@ fn obstacles(
             "one of them ends; a new submit may have a higher limit (`--array …%MAX`)",
         ));
     }
+    reasons.extend(super::locks::reasons(&context.view.state, run, spec, chosen));
     let obstacles = context.obstacles(spec);
     reasons.extend(obstacles.reasons);
     if !obstacles.any_free {
@@ -106,7 +107,8 @@ fn obstacles(
             format!("run {starved} is placed, or canceled with `windlass cancel {starved}`"),
         ));
     }
-    if obstacles.any_free && chosen > 0 {
+    let is_locked = reasons.iter().any(|reason| reason.code == ReasonCode::Locked);
+    if obstacles.any_free && chosen > 0 && !is_locked {
         let text = format!(
             "{} of the same task {} before it and take the remaining room",
             count_of(chosen, "element"),

@@ -22,6 +22,8 @@ pub(super) enum Origin {
         number: u64,
     },
     Plan,
+    /// The ticks of schedules that are due.
+    Ticks,
     Internal,
 }
 
@@ -44,6 +46,10 @@ pub(super) struct Batcher {
     last_number: u64,
     /// Commands of a plan that wait or are in flight. A large plan takes several batches.
     plan_commands: usize,
+    /// A command with ticks waits or is in flight.
+    has_ticks: bool,
+    /// The last batch had no room for all commands that were waiting.
+    was_full: bool,
 }
 
 #[derive(Debug)]
@@ -86,6 +92,21 @@ impl Batcher {
         self.plan_commands > 0
     }
 
+    /// Whether the open batch is about to be sealed, and has no ticks yet.
+    pub(super) fn takes_ticks(&self) -> bool {
+        self.in_flight.is_none() && !self.has_ticks
+    }
+
+    /// Adds ticks before all waiting commands, which might change or remove their schedules. After
+    /// a full batch they queue like any other command, or a large one might never get its turn.
+    pub(super) fn push_ticks(&mut self, command: Kind) {
+        self.has_ticks = true;
+        match self.was_full {
+            true => _ = self.push(Origin::Ticks, command),
+            false => self.push_first(Origin::Ticks, command),
+        }
+    }
+
     /// Whether nothing is waiting or in flight.
     pub(super) fn is_idle(&self) -> bool {
         self.open.is_empty() && self.in_flight.is_none()
@@ -122,6 +143,7 @@ impl Batcher {
             batch.commands.push(next.command);
         }
         self.open_bytes -= bytes;
+        self.was_full = !self.open.is_empty();
         for command in more(&batch) {
             batch.commands.push(Command { kind: Some(command) });
             origins.push(Origin::Plan);
@@ -160,13 +182,16 @@ impl Batcher {
     fn take_origins(&mut self, flight: InFlight) -> Vec<Origin> {
         let plan_commands = flight.origins.iter().filter(|origin| **origin == Origin::Plan);
         self.plan_commands -= plan_commands.count();
+        self.has_ticks &= !flight.origins.contains(&Origin::Ticks);
         flight.origins
     }
 
     /// Drops the waiting commands of sessions after a batch was lost. A report of recovered ends
     /// and the registration that depends on it must stay in order, so both are sent again.
     pub(super) fn drop_session_commands(&mut self) {
-        self.open.retain(|next| matches!(next.origin, Origin::Request(_) | Origin::Plan));
+        self.open.retain(|next| {
+            matches!(next.origin, Origin::Request(_) | Origin::Plan | Origin::Ticks)
+        });
         self.open_bytes = self.open.iter().map(|next| next.bytes).sum();
     }
 
@@ -174,7 +199,8 @@ impl Batcher {
     /// those that were only waiting.
     pub(super) fn drop_all(&mut self) -> (Vec<Origin>, Vec<Origin>) {
         let in_flight = self.in_flight.take().map(|flight| flight.origins).unwrap_or_default();
-        (self.open_bytes, self.plan_commands) = (0, 0);
+        (self.open_bytes, self.plan_commands, self.has_ticks) = (0, 0, false);
+        self.was_full = false;
         (in_flight, self.open.drain(..).map(|next| next.origin).collect())
     }
 }

@@ -30,7 +30,11 @@ pub(super) fn plan(
     placement_input: impl FnOnce() -> PlacementInput,
 ) -> Option<Plan> {
     let mut commands = batch.commands.iter();
-    let makes_a_run = commands.any(|command| matches!(command.kind, Some(Kind::SubmitJob(_))));
+    let makes_a_run = commands.any(|command| match &command.kind {
+        Some(Kind::SubmitJob(_)) => true,
+        Some(Kind::RecordTicks(due)) => due.schedules.len() as u64 <= ELEMENTS_MAX,
+        _ => false,
+    });
     if !makes_a_run || batch.commands.len() > COMMANDS_MAX || !state.queue().is_empty() {
         return None;
     }

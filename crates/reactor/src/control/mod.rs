@@ -12,6 +12,7 @@ mod end_rate;
 mod inline_placement;
 mod leases;
 mod sessions;
+mod ticker;
 
 use machine::{Answer, Node, State};
 use model::{ClusterId, NodeId};
@@ -26,6 +27,7 @@ pub use effect::{
 };
 use leases::Leases;
 use sessions::{Context, Sessions};
+use ticker::Ticker;
 
 /// The longest timer, in milliseconds. During a suspend the monotonic clock goes on but a sleep
 /// does not, so this limits how late an expired timer is noticed.
@@ -61,6 +63,7 @@ pub struct Control {
     batcher: Batcher,
     sessions: Sessions,
     leases: Leases,
+    ticker: Ticker,
     /// The leader for which a plan is being made. The plan is discarded if leadership changes.
     planning: Option<LeaderId>,
     /// Something has changed since the last plan was started.
@@ -92,6 +95,7 @@ impl Control {
             batcher: Batcher::default(),
             sessions: Sessions::new(config.lease_ms, config.sole_voter),
             leases: Leases::default(),
+            ticker: Ticker::default(),
             planning: None,
             needs_plan: false,
             turn: None,
@@ -119,7 +123,9 @@ impl Control {
         let mut effects = Vec::new();
         match event {
             Event::Leadership(leader) => self.leadership(now, leader, &mut effects),
-            Event::Request { id, command } => self.request(id, command, &mut effects),
+            Event::Request { id, command } => {
+                self.request(id, ticker::stamped(command, now), &mut effects)
+            }
             Event::Delivered { index, leader, record } => {
                 self.delivered(now, index, leader, &record, &mut effects);
             }
@@ -210,6 +216,7 @@ impl Control {
                 self.cluster_clock = ClusterClock::since(self.elected_at);
             }
             self.leases.begin(now.steady_ms);
+            self.ticker.begin(now);
             self.create_cluster();
             self.register_sessions(effects);
         }
@@ -329,7 +336,7 @@ impl Control {
                 Origin::Report { session, number } => {
                     self.sessions.reported(session, number, effects);
                 }
-                Origin::Plan | Origin::Internal => {}
+                Origin::Plan | Origin::Ticks | Origin::Internal => {}
             }
         }
     }
@@ -373,7 +380,8 @@ impl Control {
         }
     }
 
-    /// Commits the current time if a timer of the state is due and no other batch would do so.
+    /// Commits what has become due: lost nodes, ticks, and the current time if a timer of the state
+    /// waits for it and no other batch would bring it.
     fn advance_time(&mut self, now: Now, effects: &mut Vec<Effect>) {
         let stamp_ms = self.cluster_clock.stamp(now, self.state.time_ms());
         if self.leader.is_none() || !self.caught_up {
@@ -384,10 +392,12 @@ impl Control {
         }
         let lease_ms = self.config.lease_ms;
         self.leases.end_recovery(&self.state, lease_ms, now.steady_ms, &mut self.batcher);
+        let is_sole_voter = self.sessions.has_sole_voter();
+        self.ticker.propose(&self.state, now, is_sole_voter, &mut self.batcher);
         if !self.batcher.is_idle() {
             return; // This is called again when the batch is delivered.
         }
-        let look_ms = self.leases.due_ms();
+        let look_ms = self.leases.due_ms().into_iter().chain(ticker::wake_ms(&self.state, now));
         let next_timer_ms = self.state.timers().next_timer_ms();
         let is_due = next_timer_ms.is_some_and(|next_timer_ms| next_timer_ms <= stamp_ms);
         // Jobs can use the features of a new level once a batch of that level is committed.

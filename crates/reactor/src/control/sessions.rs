@@ -122,6 +122,10 @@ impl Sessions {
         }
     }
 
+    pub(super) fn has_sole_voter(&self) -> bool {
+        self.sole_voter.is_some()
+    }
+
     pub(super) fn set_sole_voter(&mut self, sole_voter: Option<NodeId>) {
         self.sole_voter = sole_voter;
     }
@@ -351,7 +355,7 @@ impl Sessions {
                     let item = |&(index, attempt)| AssignedElement { index, attempt, item: None };
                     let items = items.iter().map(item).collect();
                     let assignment =
-                        assignment((*run, &run_state), *task, *first_seq, *fence, items);
+                        assignment(state, (*run, &run_state), *task, *first_seq, *fence, items);
                     effects.push(assign(id, *epoch, vec![assignment]));
                 }
                 machine::Event::Stop { node, attempts, cause } => {

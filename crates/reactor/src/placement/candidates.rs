@@ -109,6 +109,12 @@ impl<'a> Candidates<'a> {
         self.fits(&Request::one(demand), NodeFilter::All).next().is_some()
     }
 
+    /// Whether any node could run such an element if it were empty.
+    pub(super) fn could_ever_run(&self, demand: &Demand<'_>) -> bool {
+        let mut candidates = self.nodes.ids.iter().map(|(_, slot)| &self.nodes.candidates[*slot]);
+        candidates.any(|candidate| candidate.empty_room().fit(demand, 1).is_ok())
+    }
+
     /// The nodes with free resources for the request, the most free first.
     pub(super) fn fits(
         &self,

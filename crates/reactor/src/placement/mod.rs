@@ -18,6 +18,7 @@ mod input;
 mod candidate;
 mod candidates;
 mod chunks;
+mod locks;
 mod nodes;
 mod pack;
 mod prefetched;
@@ -41,6 +42,7 @@ use candidate::STARVED_AFTER_MS;
 use candidates::{Candidates, Request};
 use chunks::Chunks;
 pub use input::{NodeAvailability, PlacementInput, Plan};
+use locks::PlannedLocks;
 use nodes::Nodes;
 
 /// The most elements placed by one plan, or `ELEMENTS_MAX_PER_NODE` times the number of nodes if
@@ -83,6 +85,7 @@ struct PlanBuilder<'a> {
     state: &'a State,
     candidates: Candidates<'a>,
     rejected: Vec<RejectUnplaceable>,
+    locks: PlannedLocks,
     /// How many more elements may be placed.
     left: u64,
     /// How many more tasks may be examined.
@@ -97,6 +100,8 @@ enum Placed {
     All,
     /// No node has free resources for the elements from this ordinal on.
     NoRoom(u32),
+    /// The remaining elements cannot get their locks.
+    Locked,
 }
 
 impl<'a> PlanBuilder<'a> {
@@ -106,6 +111,7 @@ impl<'a> PlanBuilder<'a> {
             state,
             candidates: Candidates::new(nodes, state, turn),
             rejected: Vec::new(),
+            locks: PlannedLocks::new(state),
             left,
             tasks_left: TASKS_MAX,
             has_reserved_node: false,
@@ -145,12 +151,15 @@ impl<'a> PlanBuilder<'a> {
             let left = self.left;
             let demand = Demand::of(shape);
             self.candidates.count_others_capacity(demand);
-            let placed = match share::has_room(&self.candidates, demand) {
-                true => self.place_task(run, task, demand),
-                false => Placed::NoRoom(0),
+            let placed = match self.locks.fit_count(demand) {
+                0 => Placed::Locked,
+                _ if !share::has_room(&self.candidates, demand) => Placed::NoRoom(0),
+                unlocked => self.place_task(run, task, demand, unlocked),
             };
+            self.locks.take(demand, left - self.left);
             let goes_on = match placed {
                 Placed::All => true,
+                Placed::Locked => false,
                 Placed::NoRoom(from) if shape.placement.when_full == WhenFull::Fail => {
                     self.reject((run, task), shape, from, left - self.left)
                 }
@@ -163,21 +172,32 @@ impl<'a> PlanBuilder<'a> {
             if goes_on {
                 let behind = (Bound::Excluded((run, task)), Bound::Unbounded);
                 next_tasks.extend(tasks.range(behind).next().map(|next| (*next, at)));
+            } else {
+                self.locks.wait(demand, || self.candidates.could_ever_run(&demand));
             }
         }
         true
     }
 
-    fn place_task(&mut self, id: RunId, position: TaskPosition, demand: Demand<'_>) -> Placed {
+    /// Places elements of a task, of which `unlocked` can get their locks.
+    fn place_task(
+        &mut self,
+        id: RunId,
+        position: TaskPosition,
+        demand: Demand<'_>,
+        unlocked: u64,
+    ) -> Placed {
         self.tasks_left -= 1;
         let Some(run) = self.state.run(id) else { return Placed::All };
         let task = &run.tasks[position as usize];
         let spec = &run.spec.tasks[position as usize];
         let parallel = task.parallel_left(spec.indices().parallel_max);
-        let mut wanted = task.queued.len().min(parallel).min(self.left);
+        let placeable = task.queued.len().min(parallel).min(self.left);
+        let done = if unlocked < placeable { Placed::Locked } else { Placed::All };
+        let mut wanted = placeable.min(unlocked);
         let mut chunks = Chunks::new(task);
         for _ in 0..CHUNKS_MAX {
-            let Some(mut chunk) = chunks.next(wanted) else { return Placed::All };
+            let Some(mut chunk) = chunks.next(wanted) else { return done };
             let request = Request {
                 run: id,
                 task: position,

@@ -11,6 +11,8 @@ use reactor::Now;
 use reactor::control::{Config, Control, Effect, Event, LeaderId, SessionId, Unavailable};
 use reactor::placement::Plan;
 
+mod ticks;
+
 const LEADER: LeaderId = (1, 1);
 const LEASE_MS: u64 = 10_000;
 

@@ -47,9 +47,14 @@ impl PreparedTask {
         let spec = start.spec.ok_or_else(|| refused("the assignment has no task"))?;
         if let Some(secret) = spec.secrets.first() {
             let (name, key) = (&secret.name, secret.key);
-            return Err(refused(format!(
-                "the secret `{name}` could not be opened with key {key}; the daemon's log says why"
-            )));
+            return Err(refused(match secret.from.as_str() {
+                from if secret.value.is_empty() && !from.is_empty() => {
+                    format!("the secret `{from}` was removed")
+                }
+                _ => format!(
+                    "the secret `{name}` could not be opened with key {key}; the daemon's log says why"
+                ),
+            }));
         }
         let noop = spec.runner() == Runner::Noop;
         let resolved = User::resolve(&start.run_as, own_user);

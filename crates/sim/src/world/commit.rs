@@ -177,6 +177,9 @@ impl World {
             | Event::Withdraw { .. }
             | Event::PickRefused { .. }
             | Event::Started { .. }
+            | Event::Job(_)
+            | Event::Tick(_)
+            | Event::Alert(_)
             | Event::Purge(_)
             | Event::Changed(_) => None,
         };

@@ -19,6 +19,7 @@ use http::HeaderValue;
 use model::RunId;
 use model::selector::{RunSelector, Selector};
 use proto::api::GetRunRequest;
+use proto::api::jobs_client::JobsClient;
 use proto::api::windlass_client::WindlassClient;
 use tonic::transport::Endpoint;
 use tonic::{Code, Status};
@@ -46,6 +47,7 @@ const SELECTS_NOTHING: &str = "selects no element of run";
 #[derive(Clone)]
 pub(crate) struct Client {
     pub(crate) rpc: WindlassClient<AuthorizedChannel>,
+    channel: AuthorizedChannel,
     /// Canonical, always with a port.
     pub(crate) addr: String,
     target: Arc<Target>,
@@ -82,10 +84,22 @@ impl Client {
             Failure::new("the token contains characters that cannot be sent")
                 .hint("copy it from the file `token` in the node's data directory")
         })?;
-        let authorized_channel = AuthorizedChannel::new(channel, bearer, target.stale);
+        let channel = AuthorizedChannel::new(channel, bearer, target.stale);
         let rpc =
-            WindlassClient::new(authorized_channel).max_decoding_message_size(RESPONSE_BYTES_MAX);
-        Ok(Client { rpc, addr, target: Arc::new(target.clone()), other_nodes, discovery: None })
+            WindlassClient::new(channel.clone()).max_decoding_message_size(RESPONSE_BYTES_MAX);
+        Ok(Client {
+            rpc,
+            channel,
+            addr,
+            target: Arc::new(target.clone()),
+            other_nodes,
+            discovery: None,
+        })
+    }
+
+    /// The calls for registered jobs, schedules, secrets and locks.
+    pub(crate) fn jobs(&self) -> JobsClient<AuthorizedChannel> {
+        JobsClient::new(self.channel.clone()).max_decoding_message_size(RESPONSE_BYTES_MAX)
     }
 
     /// Call this before a wait that may take long: the client then learns the addresses of the other nodes in the
@@ -161,6 +175,11 @@ pub(crate) fn check_id(id: &str) -> Result<Selector, Failure> {
 pub(crate) fn user() -> String {
     let named = |name| std::env::var(name).ok().filter(|user| !user.is_empty());
     named("USER").or_else(|| named("LOGNAME")).unwrap_or_else(|| runner::user::User::own().name)
+}
+
+/// The local user as the author of a change.
+pub(crate) fn actor() -> String {
+    format!("user:{}", user())
 }
 
 /// Whether the connection failed, as opposed to an error returned by the node. Only then does a status have a source.

@@ -16,10 +16,10 @@ Examples:
   windlass audit --actor token:ci --action cancel --json
 
 The audit log lists submissions, cancels, reruns and purges, runs that were
-held, released or got another priority, tokens that were created, revoked or
-have expired, and nodes that joined, were stopped or were lost. Reading it
-requires the role admin. Requests that were refused because of a missing role
-are only in the node's log.
+held, released or got another priority, changes of jobs, schedules, secrets and
+locks, tokens that were created, revoked or have expired, and nodes that joined,
+were stopped or were lost. Reading it requires the role admin. Requests that
+were refused because of a missing role are only in the node's log.
 
 With `-f` and `--after`, the earliest changes come first, one per line, and the
 last line on stderr shows the `--after` to continue with. No change is then

@@ -34,7 +34,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     }
     let mut client = Client::connect(&target).await?;
     let what = format!("cancel `{}`", args.ids.join(" "));
-    let actor = format!("user:{}", client::user());
+    let actor = client::actor();
     let request = CancelRequest { ids: args.ids, reason: args.reason, actor };
     let answer = client.rpc.cancel(request).await;
     let canceled = answer.map_err(|status| client.failure(&what, &status))?.into_inner().canceled;

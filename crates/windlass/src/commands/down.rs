@@ -55,7 +55,7 @@ pub(crate) async fn execute(args: Args, mut target: Target) -> Result<u8, Failur
     let process = listener::listener(&client.addr, server.pid).await;
 
     list_remaining(&mut client, &server.node_name).await;
-    let request = DownRequest { reason: args.reason, actor: format!("user:{}", client::user()) };
+    let request = DownRequest { reason: args.reason, actor: client::actor() };
     let events = client.rpc.down(request).await;
     let mut events = events.map_err(|status| fail(&client, status))?.into_inner();
     let mut progress = Progress::new();

@@ -23,7 +23,9 @@ Examples:
 Kinds: run_created, assigned, started, stopping, attempt_ended,
 elements_ended, run_ended, node_registered, node_lost, node_draining,
 node_drained, node_resumed, node_removed, node_connected, node_disconnected,
-node_degraded, node_recovered.
+node_degraded, node_recovered, job_applied, job_removed, schedule_paused,
+schedule_resumed, schedule_missed, schedule_late, schedule_failed,
+schedule_recovered, alert_undelivered.
 
 The last line on stderr shows the `--after` to continue with. No event is then
 missed or repeated, except for changes of connections between nodes.";
@@ -195,7 +197,9 @@ const INDENT: usize = 21;
 /// `2026-11-20 16:50:00  attempt_ended   812/main#1  failed, exit code 3, on n1`
 fn line(event: &Event, colored: bool, columns: Option<usize>) -> String {
     let mut what = if event.id.is_empty() { event.node.clone() } else { event.id.clone() };
-    if !event.name.is_empty() {
+    if what.is_empty() {
+        what.clone_from(&event.name);
+    } else if !event.name.is_empty() {
         what.push_str(&format!(" ({})", event.name));
     }
     let mut details = Vec::new();

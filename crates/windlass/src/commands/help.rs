@@ -36,11 +36,9 @@ const TOPICS: &[Topic] = &[
     topic!("selectors", "how runs, elements and attempts are named", "reference/selectors.md"),
     topic!("states", "the states of a task, and what they mean", "concepts/states.md"),
     topic!("placement", "how the node for a task is chosen", "concepts/placement.md"),
-    topic!(
-        "schedules",
-        "cron expressions, time zones, and changes of clocks",
-        "concepts/schedules.md"
-    ),
+    topic!("schedules", "cron expressions, overlap, outages and alerts", "concepts/schedules.md"),
+    topic!("job-file", "the fields of a job file", "reference/job-file.md"),
+    topic!("importing", "how crontabs, timers and Nomad jobs are read", "reference/import.md"),
     topic!("output", "how a task's output is stored and shown", "reference/output.md"),
     topic!("environment", "the variables and limits of a task", "reference/environment.md"),
     topic!("tokens", "roles, and protection against attacks", "concepts/security.md"),

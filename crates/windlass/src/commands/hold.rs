@@ -34,7 +34,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     }
     let mut client = Client::connect(&target).await?;
     let what = format!("hold `{}`", args.ids.join(" "));
-    let actor = format!("user:{}", client::user());
+    let actor = client::actor();
     let request = HoldRunsRequest { ids: args.ids, reason: args.reason, actor };
     let answer = client.rpc.hold_runs(request).await;
     let held = answer.map_err(|status| client.failure(&what, &status))?.into_inner().held;

@@ -2,6 +2,7 @@
 
 pub(crate) mod up;
 
+pub(crate) mod apply;
 pub(crate) mod audit;
 pub(crate) mod cancel;
 pub(crate) mod cluster;
@@ -13,10 +14,14 @@ pub(crate) mod filter;
 pub(crate) mod help;
 pub(crate) mod history;
 pub(crate) mod hold;
+pub(crate) mod import;
+pub(crate) mod job;
 pub(crate) mod join;
+pub(crate) mod lock;
 pub(crate) mod logs;
 pub(crate) mod man;
 pub(crate) mod node;
+pub(crate) mod plan;
 pub(crate) mod priority;
 pub(crate) mod ps;
 pub(crate) mod purge;
@@ -25,6 +30,7 @@ pub(crate) mod release;
 pub(crate) mod rerun;
 pub(crate) mod run;
 pub(crate) mod schedule;
+pub(crate) mod secret;
 pub(crate) mod status;
 pub(crate) mod synonyms;
 pub(crate) mod top;

@@ -38,7 +38,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     }
     let mut client = Client::connect(&target).await?;
     let what = format!("change the priority of `{}`", args.ids.join(" "));
-    let actor = format!("user:{}", client::user());
+    let actor = client::actor();
     let Args { priority, ids, reason, json } = args;
     let answer = client.rpc.set_priority(SetPriorityRequest { ids, priority, reason, actor }).await;
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();

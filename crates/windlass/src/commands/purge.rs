@@ -92,7 +92,7 @@ async fn purge(
     reason: &str,
     dry_run: bool,
 ) -> Result<PurgeResponse, Failure> {
-    let actor = format!("user:{}", client::user());
+    let actor = client::actor();
     let filter = Some(filter.clone());
     let request = PurgeRequest { filter, dry_run, reason: reason.to_owned(), actor };
     let answer = client.rpc.purge(request).await;

@@ -31,7 +31,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     }
     let mut client = Client::connect(&target).await?;
     let what = format!("release `{}`", args.ids.join(" "));
-    let actor = format!("user:{}", client::user());
+    let actor = client::actor();
     let request = ReleaseRunsRequest { ids: args.ids, reason: args.reason, actor };
     let answer = client.rpc.release_runs(request).await;
     let released = answer.map_err(|status| client.failure(&what, &status))?.into_inner().released;

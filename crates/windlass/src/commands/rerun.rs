@@ -54,7 +54,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         failed: args.failed,
         states: args.states,
         idempotency_key: key,
-        actor: format!("user:{}", client::user()),
+        actor: client::actor(),
     };
     let what = format!("repeat `{}`", args.id);
     let mut backoff = Backoff::new();

@@ -1,6 +1,7 @@
 //! `windlass run`: submits a command, prints its output, and exits with its exit code.
 
 mod env;
+mod file;
 mod flag_names;
 mod follow;
 mod items;
@@ -10,24 +11,28 @@ mod nodes;
 pub(crate) mod policy;
 mod process;
 mod program;
+mod schedule;
 mod secret;
 mod stdin;
 pub(crate) mod words;
-mod working_dir;
 
 use std::ffi::OsString;
+use std::path::PathBuf;
 
 use json::Submitted;
-use proto::api::SubmitRequest;
+use model::JobSpec;
+use proto::api::{RegisteredRun, SubmitRequest};
+use proto::job::Variable;
 use stdin::StdinWarning;
 use tonic::Code;
 use uuid::Uuid;
 
 use crate::client::backoff::Backoff;
-use crate::client::{Client, Target};
+use crate::client::{self, Client, Target};
 use crate::failure::Failure;
 use crate::show::out;
 use crate::show::output::{Output, OutputFormat};
+use crate::working_dir;
 
 const EXIT_CODES: &str = "\
 Exit codes: the task's own; 128+N if signal N ended it; 124 if it ran longer
@@ -54,16 +59,29 @@ Examples:
   windlass run --array 1-100%8 --cpus 0.5 -- sh -c 'echo $WINDLASS_INDEX'
   windlass run --each-line hosts.txt --replace {} -- ping -c1 {}
   cat words.txt | windlass run --stdin --constraint disk=ssd -- sort
-  windlass run -d --retries 3 --retry-on 75,timeout --timeout 1h -- ./nightly";
+  windlass run -d --retries 3 --retry-on 75,timeout --timeout 1h -- ./nightly
+  windlass run --cron '30 2 * * *' --name backup -- ./backup
+  windlass run nightly --param day=2026-12-24
+  windlass run --file nightly.yaml --env STAGE=test";
 
 #[derive(clap::Args, Debug, Default)]
 #[command(after_help = EXIT_CODES_SHORT, after_long_help = format!("{EXIT_CODES}\n\n{EXAMPLES}"))]
+#[command(override_usage = "windlass run [OPTIONS] [JOB | -- COMMAND...]")]
 pub(crate) struct Args {
     /// Print the number of the run and exit without waiting
     #[arg(short, long)]
     detach: bool,
     #[command(flatten)]
     job: job::JobArgs,
+    /// Run the job in FILE without registering it
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["words", "command"])]
+    file: Option<PathBuf>,
+    /// Give a value to a parameter of a registered job or a job file
+    #[arg(long = "param", value_name = "NAME=VALUE", value_parser = param)]
+    #[arg(conflicts_with = "command", hide_short_help = true)]
+    params: Vec<(String, String)>,
+    #[command(flatten)]
+    schedule: schedule::ScheduleArgs,
     /// Submit only once, even if called again with the same KEY
     #[arg(long, value_name = "KEY", hide_short_help = true)]
     idempotency_key: Option<String>,
@@ -85,19 +103,51 @@ impl Args {
     }
 }
 
-pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
-    submitted(args, target).await.map_err(flag_names::with_flags)
+fn param(text: &str) -> Result<(String, String), String> {
+    let (name, value) = text.split_once('=').ok_or("a parameter is written NAME=VALUE")?;
+    Ok((name.to_owned(), value.to_owned()))
 }
 
-async fn submitted(args: Args, target: Target) -> Result<u8, Failure> {
+pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
+    if let Some(path) = &args.file {
+        let job = file::job(path, &args.params, &args.job)?;
+        let request = SubmitRequest { job: Some((&job).into()), ..SubmitRequest::default() };
+        return start(&args, Client::connect(&target).await?, request, &target).await;
+    }
+    match args.job.registered() {
+        Some(name) => registered(&args, name, &target).await,
+        None => command(&args, &target).await.map_err(flag_names::with_flags),
+    }
+}
+
+/// Starts the registered job with this name.
+async fn registered(args: &Args, name: &str, target: &Target) -> Result<u8, Failure> {
+    let params =
+        args.params.iter().cloned().map(|(name, value)| Variable { name, value }).collect();
+    let run = RegisteredRun {
+        job: name.to_owned(),
+        params,
+        actor: client::actor(),
+        origin: "cli".to_owned(),
+    };
+    let request = SubmitRequest { registered: Some(run), ..SubmitRequest::default() };
+    let started = start(args, Client::connect(target).await?, request, target).await;
+    started.map_err(|failure| match failure.message.starts_with("cannot submit: there is no job") {
+        true => words::no_job(&[], &[name]),
+        false => Failure { message: failure.message.replace("params.", "--param "), ..failure },
+    })
+}
+
+/// Runs the command of the command line, or registers it with a schedule.
+async fn command(args: &Args, target: &Target) -> Result<u8, Failure> {
     let mut job = args.job.job()?;
-    let idempotency_key =
-        args.idempotency_key.clone().unwrap_or_else(|| format!("cli-{}", Uuid::new_v4()));
-    let mut client = Client::connect(&target).await?;
-    let path_warning = job.tasks.first().and_then(|task| program::path_warning(task, &client.addr));
-    path_warning.iter().for_each(out::note);
-    args.job.memory_warning().iter().for_each(out::note);
-    let mut stdin_warning = StdinWarning::new(args.job.reads_stdin());
+    let schedule = args.schedule.schedule()?;
+    let scheduled = |job: &JobSpec| {
+        schedule.clone().map(|one| schedule::definition(job.clone(), one)).transpose()
+    };
+    // Faults of the schedule are reported before a node is needed.
+    scheduled(&job)?;
+    let mut client = Client::connect(target).await?;
     let mut uploaded = Vec::new();
     for (path, kind) in args.job.uploads() {
         uploaded.push(items::upload(&mut client, path, kind).await?);
@@ -105,8 +155,37 @@ async fn submitted(args: Args, target: Target) -> Result<u8, Failure> {
     if !uploaded.is_empty() {
         job = args.job.job_with(&uploaded)?;
     }
-    let bar_wanted = !args.raw && job.tasks.iter().any(|task| task.array.is_some());
-    let request = SubmitRequest { job: Some(job), idempotency_key };
+    let (definition, job) = (scheduled(&job)?, proto::job::Job::from(&job));
+    let path_warning = job.tasks.first().and_then(|task| program::path_warning(task, &client.addr));
+    path_warning.iter().for_each(out::note);
+    args.job.memory_warning().iter().for_each(out::note);
+    match definition {
+        Some(definition) => schedule::register(&client, definition, args.json).await,
+        None => {
+            start(
+                args,
+                client,
+                SubmitRequest { job: Some(job), ..SubmitRequest::default() },
+                target,
+            )
+            .await
+        }
+    }
+}
+
+/// Submits the request, and follows its run unless the flags say otherwise.
+async fn start(
+    args: &Args,
+    mut client: Client,
+    mut request: SubmitRequest,
+    target: &Target,
+) -> Result<u8, Failure> {
+    request.idempotency_key =
+        args.idempotency_key.clone().unwrap_or_else(|| format!("cli-{}", Uuid::new_v4()));
+    let reads_stdin = args.job.reads_stdin() || args.file.as_deref().is_some_and(items::is_stdin);
+    let mut stdin_warning = StdinWarning::new(reads_stdin);
+    let mut tasks = request.job.iter().flat_map(|job| &job.tasks);
+    let bar_wanted = !args.raw && tasks.any(|task| task.array.is_some());
     if args.detach {
         let submitted = submit(&mut client, request, args.json).await;
         stdin_warning.check();

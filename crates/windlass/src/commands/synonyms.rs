@@ -7,7 +7,7 @@ use clap::builder::UnknownArgumentValueParser;
 use crate::failure::Failure;
 
 /// Each name with its replacement.
-const WORDS: [(&str, &str); 17] = [
+const WORDS: [(&str, &str); 20] = [
     ("submit", "`windlass run -d -- COMMAND` submits a command and does not wait for it"),
     ("exec", "`windlass run -- COMMAND` runs a command"),
     ("kill", "`windlass cancel ID` stops a run"),
@@ -16,7 +16,13 @@ const WORDS: [(&str, &str); 17] = [
     ("start", "`windlass up` starts a node, `windlass run -- COMMAND` a command"),
     ("list", "`windlass ps` lists runs, `windlass node ls` nodes"),
     ("ls", "`windlass ps` lists runs, `windlass node ls` nodes"),
-    ("jobs", "`windlass ps` lists runs"),
+    ("jobs", "`windlass ps` lists runs, `windlass job ls` registered jobs"),
+    ("cron", "`windlass run --cron EXPR --name NAME -- COMMAND` registers a schedule"),
+    (
+        "crontab",
+        "`windlass schedule ls` lists schedules, `windlass import crontab` takes over yours",
+    ),
+    ("validate", "`windlass plan FILE` checks a job file"),
     ("show", "`windlass status ID` shows a run"),
     ("tail", "`windlass logs -f ID` follows the output of a run"),
     ("attach", "`windlass logs -f ID` follows the output of a run"),

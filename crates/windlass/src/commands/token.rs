@@ -18,11 +18,11 @@ Examples:
   windlass token ls
   windlass token revoke ci --reason 'it was in a log'
 
-Roles: a viewer can see runs, output and nodes; a submitter can also submit
-runs, and cancel and repeat its own; an operator can also cancel, repeat and
-purge those of all users, and drain, remove and stop nodes; an admin can also
-create tokens and read the audit log. The token in a node's data directory has
-the role admin.";
+Roles: a viewer can see runs, jobs, output and nodes; a submitter can also
+submit runs, and change its own runs, jobs and secrets; an operator can also
+change those of all users, purge runs, set locks, and drain, remove and stop
+nodes; an admin can also create tokens and read the audit log. The token in a
+node's data directory has the role admin.";
 
 #[derive(clap::Args, Debug)]
 #[command(args_conflicts_with_subcommands = true, after_long_help = EXAMPLES)]
@@ -107,7 +107,7 @@ async fn create(client: &mut Client, args: CreateArgs) -> Result<u8, Failure> {
         run_as,
         lasts_ms: expires.unwrap_or(0),
         reason,
-        actor: actor(),
+        actor: client::actor(),
     };
     let made = client.rpc.create_token(request).await;
     let made = made.map_err(|status| client.failure("create a token", &status))?.into_inner();
@@ -143,7 +143,7 @@ fn root_hint(made: &CreateTokenResponse) -> String {
 async fn revoke(client: &mut Client, args: RevokeArgs) -> Result<u8, Failure> {
     let RevokeArgs { token, reason } = args;
     let what = format!("revoke `{token}`");
-    let request = RevokeTokenRequest { token, reason, actor: actor() };
+    let request = RevokeTokenRequest { token, reason, actor: client::actor() };
     let gone = client.rpc.revoke_token(request).await;
     let gone = gone.map_err(|status| client.failure(&what, &status))?.into_inner();
     let token = gone.token.unwrap_or_default();
@@ -196,10 +196,6 @@ fn table(tokens: &[Token], now_ms: u64) -> String {
         ]);
     }
     table.render()
-}
-
-fn actor() -> String {
-    format!("user:{}", client::user())
 }
 
 fn role(text: &str) -> Result<Role, String> {

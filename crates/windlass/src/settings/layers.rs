@@ -5,8 +5,8 @@ use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, Command};
+use document::{Fault, Position};
 
-use super::fault::{Fault, Position};
 use super::paths::{self, File};
 use super::reading::{self, Checker};
 use super::tree::{self, Setting, Tree, ValueKind};

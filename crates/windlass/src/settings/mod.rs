@@ -5,8 +5,6 @@
 //! and not maintained separately. Values become defaults of the flags before the command line is parsed, so every value
 //! passes the same validation. A file with any fault is rejected as a whole, so that nothing starts half-configured.
 
-mod document;
-pub(crate) mod fault;
 mod join_settings;
 pub(crate) mod layers;
 pub(crate) mod paths;

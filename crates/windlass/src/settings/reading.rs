@@ -2,10 +2,12 @@
 
 use clap::Command;
 use clap::error::ErrorKind;
+use document::{Fault, Node, Position, closest};
 
-use super::document::{self, Node};
-use super::fault::{Fault, Position, closest};
 use super::tree::{Setting, Tree, ValueKind};
+
+/// The size limit of a file of settings.
+const BYTES_MAX: usize = 1 << 20;
 
 /// The most values of one flag.
 const VALUES_MAX: usize = 1000;
@@ -31,10 +33,10 @@ pub(crate) struct ParsedFile {
 /// Parses a configuration file. If there is any fault, none of the values may be used.
 pub(crate) fn read(command: &Command, tree: &Tree, text: &str) -> ParsedFile {
     let mut parsed = ParsedFile::default();
-    match document::read(text) {
+    match document::read(text, BYTES_MAX) {
         Ok(Node::Empty) => {}
         Ok(Node::Map(entries)) => parsed.section(tree, &[], entries),
-        Ok(Node::Value(_) | Node::Number | Node::List(_)) => {
+        Ok(Node::Value(_) | Node::List(_)) => {
             let position = Position { line: 1, column: 1, width: 1 };
             let fault = Fault::at(position, "expected settings, each `KEY: VALUE`");
             parsed.faults.push(fault.hint("such as `node: 127.0.0.1:7400`"));

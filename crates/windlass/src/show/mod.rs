@@ -5,6 +5,7 @@
 pub(crate) mod ask;
 pub(crate) mod color;
 pub(crate) mod command;
+pub(crate) mod diff;
 pub(crate) mod fold;
 pub(crate) mod out;
 pub(crate) mod output;

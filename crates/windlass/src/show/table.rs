@@ -26,17 +26,23 @@ pub(crate) struct Table {
     rows: Vec<Vec<String>>,
     /// The index of the state column.
     states: Option<usize>,
+    truncates: bool,
 }
 
 impl Table {
     pub(crate) fn new(columns: &[(&'static str, Align)]) -> Table {
-        Table { columns: columns.to_vec(), rows: Vec::new(), states: None }
+        Table { columns: columns.to_vec(), rows: Vec::new(), states: None, truncates: true }
     }
 
     /// Colors the states in this column if colors are enabled.
     pub(crate) fn with_state_column(mut self, column: usize) -> Table {
         self.states = Some(column);
         self
+    }
+
+    /// Keeps the last column whole, for text that no other command shows.
+    pub(crate) fn without_truncation(self) -> Table {
+        Table { truncates: false, ..self }
     }
 
     pub(crate) fn row(&mut self, cells: Vec<String>) {
@@ -51,7 +57,9 @@ impl Table {
     }
 
     fn render_colored(mut self, colored: bool) -> String {
-        self.truncate_last_column();
+        if self.truncates {
+            self.truncate_last_column();
+        }
         let mut table = comfy_table::Table::new();
         table.load_style(presets::NOTHING);
         table.set_header(Row::from(

@@ -70,7 +70,7 @@ fn commands_of_other_programs_are_translated() {
 
       tip: `--reserve gpu=1` reserves one, on nodes that were started with `--resource gpu=N`
 
-    Usage: windlass run [OPTIONS] [-- <COMMAND>...]
+    Usage: windlass run [OPTIONS] [JOB | -- COMMAND...]
 
     For more information, try '--help'.
     ");
@@ -81,7 +81,7 @@ fn commands_of_other_programs_are_translated() {
 
       tip: `run` follows by default, unless you use `--detach`; `windlass logs -f ID` follows later
 
-    Usage: windlass run [OPTIONS] [-- <COMMAND>...]
+    Usage: windlass run [OPTIONS] [JOB | -- COMMAND...]
 
     For more information, try '--help'.
     ");

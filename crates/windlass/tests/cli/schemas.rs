@@ -67,6 +67,41 @@ fn json_output_matches_the_schemas() {
 }
 
 #[test]
+fn json_output_about_jobs_matches_the_schemas() {
+    let node = Home::new().up();
+    let write = |name, text| std::fs::write(node.home().path().join(name), text).unwrap();
+    write("j.yaml", "name: j\nschedule: '@daily'\ntasks: [{command: [sleep, '600'], locks: [db]}]");
+    write("crontab", "@yearly true\n61 * * * * true\n");
+    for (name, line) in [
+        ("plan", "plan j.yaml"),
+        ("apply", "apply j.yaml"),
+        ("schedule-run", "schedule run j"),
+        ("status", "status 1"),
+        ("schedule-pause", "schedule pause j"),
+        ("schedule-ls", "schedule ls"),
+        ("schedule-resume", "schedule resume j"),
+        ("schedule-backfill", "schedule backfill j --from 2026-01-01 --to 2026-01-02"),
+        ("why", "why 2"),
+        ("schedule-history", "schedule history j"),
+        ("schedule-preview", "schedule preview j"),
+        ("job-ls", "job ls"),
+        ("job-show", "job show j"),
+        ("job-versions", "job versions j"),
+        ("lock-ls", "lock ls"),
+        ("lock-set", "lock set db 2"),
+        ("secret-set", "secret set s --file j.yaml"),
+        ("secret-ls", "secret ls"),
+        ("secret-rm", "secret rm s"),
+        ("import-crontab", "import crontab crontab"),
+        ("job-rm", "job rm j"),
+        ("events", "events -n 100"),
+        ("audit", "audit"),
+    ] {
+        check(&node, name, &line.split(' ').chain(["--json"]).collect::<Vec<_>>());
+    }
+}
+
+#[test]
 fn the_schemas_reject_other_documents() {
     assert!(!schema("ps").is_valid(&serde_json::json!({ "runs": [{}], "next_before": null })));
     assert!(!schema("run").is_valid(&serde_json::json!({ "event": "weather" })));

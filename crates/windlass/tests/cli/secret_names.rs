@@ -79,7 +79,7 @@ async fn secrets_are_shown_by_name_only() {
 }
 
 fn task_with_secret() -> Task {
-    let secret = Secret { name: "KEY".into(), key: 0, value: SECRET.into() };
+    let secret = Secret { name: "KEY".into(), value: SECRET.into(), ..Default::default() };
     Task { command: vec!["true".into()], secrets: vec![secret], ..Default::default() }
 }
 

@@ -59,8 +59,8 @@ fn without_a_node_there_is_a_hint() {
 
 #[test]
 fn invalid_arguments_of_run_exit_with_2() {
-    let no_node = NoNode::new();
-    check!(no_node, ["run", "ls"], @r"
+    let (node, no_node) = (Home::new().up(), NoNode::new());
+    check!(node, ["run", "ls"], @r"
     exit code: 2
     --- stderr ---
     error: `ls` is not a registered job

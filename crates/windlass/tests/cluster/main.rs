@@ -16,6 +16,7 @@ mod mount;
 mod permanent_loss;
 mod rejoin;
 mod rolling_restart;
+mod schedules;
 mod secured;
 mod stale_reads;
 mod voters;

@@ -77,7 +77,11 @@ impl RetryingClient {
 
     /// Submits until the job is acknowledged.
     pub(crate) fn submit(&self, job: &Job, key: &str) -> u64 {
-        let request = SubmitRequest { job: Some(job.clone()), idempotency_key: key.to_owned() };
+        let request = SubmitRequest {
+            job: Some(job.clone()),
+            idempotency_key: key.to_owned(),
+            registered: None,
+        };
         let submit = |mut rpc: Rpc| {
             let request = request.clone();
             async move { rpc.submit(request).await }

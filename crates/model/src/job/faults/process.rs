@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Faults, limits};
+use super::{Faults, is_plain_name, limits};
 use crate::counted;
 use crate::job::{NodeSelection, ProcessOptions, TaskSpec};
 
@@ -43,7 +43,8 @@ impl Faults {
             let problem = format!(
                 "`{replace}` would become part of a shell script, which could then run what an item says; write \"$WINDLASS_ITEM\" there"
             );
-            self.check(!is_in_script(&task.command, replace), &at, &problem);
+            let script = script_position(&task.command).map(|at| &task.command[at]);
+            self.check(!script.is_some_and(|script| script.contains(replace)), &at, &problem);
         }
     }
 
@@ -66,18 +67,27 @@ impl Faults {
             let problem = format!("`{name}` is not the name of a counted resource");
             self.check(counted::is_name(name), &field("resources.counted"), &problem);
         }
+        let few = task.locks.iter().count() <= limits::LOCKS_MAX;
+        self.check(few, &field("locks"), "has more than 16 locks");
+        for (name, _) in task.locks.iter().take(limits::LOCKS_MAX) {
+            let problem = format!("`{name}` is not the name of a lock");
+            self.check(is_plain_name(name), &field("locks"), &problem);
+        }
     }
 }
 
-/// Whether `text` occurs in a script that a shell gets as an argument.
-fn is_in_script(command: &[String], text: &str) -> bool {
+/// The position of the word that a shell in this command runs as a script.
+pub(crate) fn script_position(command: &[String]) -> Option<usize> {
     let is_shell = |word: &String| SHELLS.contains(&word.rsplit('/').next().unwrap_or(word));
-    let Some(shell) = command.iter().position(is_shell) else { return false };
+    let shell = command.iter().position(is_shell)?;
     let takes_script = |word: &str| {
         word.strip_prefix('-').is_some_and(|flags| !flags.starts_with('-') && flags.contains('c'))
     };
-    let arguments = &command[shell..];
-    arguments.windows(2).any(|pair| takes_script(&pair[0]) && pair[1].contains(text))
+    let flag = (shell..command.len()).find(|at| takes_script(&command[*at]))?;
+    // Further options may stand between `-c` and the script, and `-o` has a value.
+    let is_option = |word: &str| word.starts_with(['-', '+']) && !word.contains([' ', '$', '{']);
+    let has_value = |word: &str| is_option(word) && word.ends_with(['o', 'O']);
+    (flag + 1..command.len()).find(|at| !is_option(&command[*at]) && !has_value(&command[at - 1]))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use blobs::{Blobs, Fault, Upload};
 use journal::raft::Raft;
-use model::{Items, NodeId, Refused, TaskSpec};
+use model::{Items, NodeId, Refused};
 use peer::service::Refused as ServiceRefusal;
 use peer::{Dialer, journal_number};
 use proto::peer::Piece;
@@ -113,7 +113,7 @@ impl ItemLists {
         let mut seen = BTreeSet::new();
         loop {
             let view = views.borrow().clone();
-            let named = lists_of_live_runs(&view);
+            let named = view.state.uploads();
             for list in &named {
                 if !seen.contains(list) && self.count(*list).await.is_ok() {
                     seen.insert(*list);
@@ -179,15 +179,6 @@ impl ItemLists {
             _ => Err(Fault::Changed),
         }
     }
-}
-
-/// The lists that live runs refer to.
-pub(crate) fn lists_of_live_runs(view: &View) -> BTreeSet<Items> {
-    let mut named = BTreeSet::new();
-    for (_, run) in view.state.runs().iter() {
-        named.extend(run.spec.tasks.iter().flat_map(TaskSpec::uploads));
-    }
-    named
 }
 
 async fn blocking<T: Send + 'static>(

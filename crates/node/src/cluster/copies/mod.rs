@@ -18,7 +18,7 @@ mod pieces;
 mod server;
 
 pub(crate) use attach_items::ItemAttacher;
-pub(crate) use lists::{ItemLists, lists_of_live_runs};
+pub(crate) use lists::ItemLists;
 pub(crate) use server::CopyServer;
 
 pub(crate) use self::history::{HistoryCopier, PendingFacts};

@@ -6,7 +6,7 @@ use std::io::Read;
 use blobs::{Fault, hex};
 use machine::State;
 use machine::snapshot::UnsuccessfulLookup;
-use model::{Items, ItemsKind, TaskSpec};
+use model::{Items, ItemsKind};
 
 use super::format::{self, End, Head, Kind, MAGIC, PART_MAX};
 
@@ -52,14 +52,9 @@ pub(crate) fn write(
     Ok(())
 }
 
-/// The lists that live runs need.
+/// The lists that live runs and registered jobs need.
 pub(super) fn referenced_lists(state: &State) -> BTreeMap<[u8; 32], ItemsKind> {
-    let mut referenced_lists = BTreeMap::new();
-    for (_, run) in state.runs().iter() {
-        let uploads = run.spec.tasks.iter().flat_map(TaskSpec::uploads);
-        referenced_lists.extend(uploads.map(|items| (items.blob_sha256, items.kind)));
-    }
-    referenced_lists
+    state.uploads().into_iter().map(|items| (items.blob_sha256, items.kind)).collect()
 }
 
 struct Parts<'a> {

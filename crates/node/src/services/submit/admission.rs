@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use machine::Runs;
 use model::job::Fault;
 use model::{JobSpec, NodeId, Refused};
 use prost::Message;
@@ -15,12 +16,8 @@ use crate::cluster::health::HealthReport;
 use crate::disk::Disk;
 use crate::history_writer::HistoryWriter;
 
-/// Maximum number of unfinished runs in the cluster.
-const RUNS_MAX: usize = 2_500_000;
 /// Maximum number of unfinished runs per owner.
 const OWNER_RUNS_MAX: u64 = 2_000_000;
-/// Maximum total size of the jobs of all unfinished runs. They are kept in memory.
-const BYTES_MAX: u64 = 2 << 30;
 /// Maximum size of one job as written to the journal.
 const JOB_BYTES_MAX: usize = 4 << 20;
 /// Retry delays sent to the client: when runs have to finish first, and when an operator has to
@@ -60,6 +57,29 @@ impl Admission<'_> {
             );
             return Err(Refused::InvalidJob(vec![Fault { field: "job".to_owned(), problem }]));
         }
+        self.check_space(view)?;
+        let overloaded = |why: String| Err(Refused::Overloaded { why, retry_after: QUEUE_RETRY });
+        if view.state.runs().bytes() + bytes as u64 > Runs::BYTES_MAX {
+            let most = model::text::size(Runs::BYTES_MAX);
+            return overloaded(format!(
+                "the jobs of all unfinished runs take {most}, which is the limit"
+            ));
+        }
+        let (all, of_owner) = (view.state.runs().len(), view.state.owner_run_count(&spec.owner));
+        if all >= Runs::MAX {
+            return overloaded(format!("{all} runs are unfinished, which is the limit"));
+        }
+        if of_owner >= OWNER_RUNS_MAX {
+            let owner = &spec.owner;
+            return overloaded(format!(
+                "{of_owner} runs of `{owner}` are unfinished, which is the limit"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns an error if the disks have no room for anything new.
+    pub(crate) fn check_space(&self, view: &View) -> Result<(), Refused> {
         if self.disk.is_low() {
             return Err(Refused::NoSpace {
                 why: format!(
@@ -78,23 +98,6 @@ impl Admission<'_> {
         }
         if let Some(why) = &*self.history_writer.write_error().borrow() {
             return Err(Refused::NoSpace { why: why.clone(), retry_after: SPACE_RETRY });
-        }
-        let overloaded = |why: String| Err(Refused::Overloaded { why, retry_after: QUEUE_RETRY });
-        if view.state.runs().bytes() + bytes as u64 > BYTES_MAX {
-            let most = model::text::size(BYTES_MAX);
-            return overloaded(format!(
-                "the jobs of all unfinished runs take {most}, which is the limit"
-            ));
-        }
-        let (all, of_owner) = (view.state.runs().len(), view.state.owner_run_count(&spec.owner));
-        if all >= RUNS_MAX {
-            return overloaded(format!("{all} runs are unfinished, which is the limit"));
-        }
-        if of_owner >= OWNER_RUNS_MAX {
-            let owner = &spec.owner;
-            return overloaded(format!(
-                "{of_owner} runs of `{owner}` are unfinished, which is the limit"
-            ));
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use machine::{Demand, Misfit, Node, Room};
+use machine::{Demand, Locks, Misfit, Node, Room};
 use model::job::Fault;
 use model::{JobSpec, Resources, TaskSpec};
 
@@ -14,6 +14,22 @@ pub(crate) fn faults<'a>(nodes: impl Iterator<Item = &'a Arc<Node>>, spec: &JobS
         true => Vec::new(),
         false => spec.tasks.iter().enumerate().filter_map(fault).collect(),
     }
+}
+
+/// A fault for each lock of which a task wants more than its size.
+pub(crate) fn lock_faults(locks: &Locks, spec: &JobSpec) -> Vec<Fault> {
+    let mut faults = Vec::new();
+    for (at, task) in spec.tasks.iter().enumerate() {
+        for (name, amount) in task.locks.iter().filter(|(name, amount)| *amount > locks.size(name))
+        {
+            let size = locks.size(name);
+            let problem = format!(
+                "the lock `{name}` has the size {size}, so nobody can take {amount}; `windlass lock set {name} {amount}` makes it larger"
+            );
+            faults.push(Fault { field: format!("tasks[{at}].locks"), problem });
+        }
+    }
+    faults
 }
 
 fn fault(nodes: &[&Node], at: usize, task: &TaskSpec) -> Option<Fault> {

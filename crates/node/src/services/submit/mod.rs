@@ -27,6 +27,16 @@ pub struct Submitted {
     pub already_existed: bool,
 }
 
+/// What a submitted job was made from.
+pub(crate) enum Origin<'a> {
+    /// Nothing: the caller has sent it.
+    Job,
+    /// A registered job, by this encoded request.
+    Registered(&'a [u8]),
+    /// A run that has ended.
+    Rerun(record::Rerun),
+}
+
 /// Submits jobs.
 #[derive(Clone, Copy)]
 pub struct Submissions<'a> {
@@ -43,21 +53,41 @@ impl Submissions<'_> {
     /// Submits a job and returns once it is committed. Repeating the same key with the same job
     /// returns the same run.
     pub async fn submit(&self, spec: JobSpec, key: &str) -> Result<Submitted, Refused> {
-        self.submit_with(spec, key, None).await
+        self.submit_with(spec, key, Origin::Job).await
     }
 
-    /// Submits a job, or a rerun of part of one.
+    /// Submits a job that was made from a registered one. The key stands for `request`, since the
+    /// job depends on the time and on the current version.
+    pub async fn submit_registered(
+        &self,
+        spec: JobSpec,
+        key: &str,
+        request: &[u8],
+    ) -> Result<Submitted, Refused> {
+        self.submit_with(spec, key, Origin::Registered(request)).await
+    }
+
+    /// What keeps a valid job from running in this cluster.
+    pub(crate) async fn cluster_faults(&self, spec: &JobSpec) -> Result<Vec<Fault>, Refused> {
+        let view = self.state.applied_view();
+        let mut faults = feasibility::faults(view.state.nodes().values(), spec);
+        if spec.tasks.iter().any(|task| !task.locks.is_empty()) {
+            faults.extend(feasibility::lock_faults(self.state.view().await?.state.locks(), spec));
+        }
+        faults.extend(self.uploads.faults(spec).await?);
+        Ok(faults)
+    }
+
     pub(crate) async fn submit_with(
         &self,
         mut spec: JobSpec,
         key: &str,
-        rerun: Option<record::Rerun>,
+        origin: Origin<'_>,
     ) -> Result<Submitted, Refused> {
         let begun_us = self.is_traced.then(traces::now_us);
         let mut faults = spec.faults();
         if faults.is_empty() {
-            faults = feasibility::faults(self.state.applied_view().state.nodes().values(), &spec);
-            faults.extend(self.uploads.faults(&spec).await?);
+            faults = self.cluster_faults(&spec).await?;
         }
         if key.len() > 255 {
             let problem = "must be at most 255 bytes".to_owned();
@@ -69,9 +99,14 @@ impl Submissions<'_> {
         self.committer.require_level(spec.level()).await?;
         let mut job = proto::encode_job(&spec);
         let has_secrets = secrets::has_unsealed(&spec);
+        let (payload, rerun) = match origin {
+            Origin::Job => (&job[..], None),
+            Origin::Registered(request) => (request, None),
+            Origin::Rerun(rerun) => (&job[..], Some(rerun)),
+        };
         let payload_hash = match key {
             "" => Vec::new(),
-            _ => payload::hash(&job, rerun.as_ref(), has_secrets.then_some(self.secrets)),
+            _ => payload::hash(payload, rerun.as_ref(), has_secrets.then_some(self.secrets)),
         };
         if has_secrets {
             self.secrets.seal(&mut spec)?;

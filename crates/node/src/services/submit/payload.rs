@@ -95,6 +95,7 @@ mod tests {
             labels: vec![pair("team", "a")],
             retention: Some(Retention { success: keep(1), failure: keep(2) }),
             tasks: vec![task, TaskSpec::new(vec![text("true")])],
+            source: None,
         }
     }
 

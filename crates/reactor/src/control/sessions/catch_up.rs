@@ -52,7 +52,7 @@ pub(super) fn send(
             Some(last) => last.items.push(item),
             None => {
                 let of_run = (at.run, &*run);
-                assignments.push(assignment(of_run, at.task, seq, live.fence, vec![item]));
+                assignments.push(assignment(state, of_run, at.task, seq, live.fence, vec![item]));
             }
         }
     }

@@ -1,8 +1,8 @@
 //! Builds the messages to workers, and the commands for what workers report.
 
-use machine::Run;
-use model::{Attempt, Fence, NodeId, RunId, StopCause, TaskPosition};
-use proto::job::{AssignedElement, AttemptEnd, AttemptStart, StopAttempts, WithdrawAttempts};
+use machine::{Run, State};
+use model::{Attempt, Fence, NodeId, RunId, StopCause, TaskPosition, instant};
+use proto::job::{self, AssignedElement, AttemptEnd, AttemptStart, StopAttempts, WithdrawAttempts};
 use proto::record::{self, command::Kind};
 use proto::session::{Assign, Assignment, RequestHello, ToWorker, to_worker};
 
@@ -22,6 +22,7 @@ pub(super) fn assign(session: SessionId, epoch: u64, assignments: Vec<Assignment
 
 /// An assignment of elements of one task. `seq` is the sequence number of the first item.
 pub(super) fn assignment(
+    state: &State,
     (id, run): (RunId, &Run),
     task: TaskPosition,
     seq: u64,
@@ -34,11 +35,28 @@ pub(super) fn assignment(
         task,
         items,
         fence: fence.0,
-        spec: Some((&run.spec.tasks[task as usize]).into()),
+        spec: Some(task_for_node(state, run, task)),
         job_name: run.spec.name.clone(),
         run_as: run.spec.run_as.clone(),
         stdin: None,
     }
+}
+
+/// A task as its node needs it: with the current values of its named secrets, and with its tick.
+fn task_for_node(state: &State, run: &Run, position: TaskPosition) -> job::Task {
+    let spec = &run.spec.tasks[position as usize];
+    let mut task = job::Task::from(spec);
+    task.named_secrets.clear();
+    let sealed = spec
+        .named_secrets
+        .iter()
+        .map(|(variable, secret)| state.secrets().sealed(variable, secret));
+    task.secrets.extend(sealed);
+    if let Some(source) = run.spec.source.as_ref().filter(|source| source.tick_ms > 0) {
+        let value = instant::rfc3339_seconds(source.tick_ms);
+        task.env.push(job::Variable { name: "WINDLASS_TICK".to_owned(), value });
+    }
+    task
 }
 
 pub(super) fn stop(session: SessionId, attempts: &[Attempt], cause: StopCause) -> Effect {

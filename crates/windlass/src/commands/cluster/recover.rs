@@ -40,7 +40,7 @@ pub(super) async fn execute(args: Args) -> Result<u8, Failure> {
     if !args.yes && !is_confirmed()? {
         return Ok(1);
     }
-    let by = RequestedBy { actor: format!("user:{}", client::user()), reason: args.reason };
+    let by = RequestedBy { actor: client::actor(), reason: args.reason };
     let recovered = recover(&dir, &by).await.map_err(|error| Failure::new(chain(&error)))?;
     out::data(words(&recovered, &dir))?;
     Ok(0)

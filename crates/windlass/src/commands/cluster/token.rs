@@ -43,7 +43,7 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         lasts_ms: args.expires,
         uses_max: args.uses,
         reason: args.reason,
-        actor: format!("user:{}", client::user()),
+        actor: client::actor(),
     };
     let made = client.rpc.create_join_token(request).await;
     let made = made.map_err(|status| client.failure("create a join token", &status))?.into_inner();

@@ -68,7 +68,7 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         id: args.name,
         wait_ms: (!args.no_deadline).then_some(args.deadline),
         reason: args.reason,
-        actor: format!("user:{}", client::user()),
+        actor: client::actor(),
     };
     let answer = client.rpc.drain_node(request).await;
     let mut node = answer.map_err(|status| client.failure(&what, &status))?.into_inner();

@@ -31,7 +31,7 @@ pub(super) struct Args {
 pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let mut client = Client::connect(&target).await?;
     let what = format!("resume `{}`", args.name);
-    let actor = format!("user:{}", client::user());
+    let actor = client::actor();
     let request = ResumeNodeRequest { id: args.name, reason: args.reason, actor };
     let answer = client.rpc.resume_node(request).await;
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();

@@ -67,7 +67,7 @@ pub(in crate::commands) async fn execute(args: Args, target: Target) -> Result<u
             return Ok(1);
         }
     }
-    let actor = format!("user:{}", client::user());
+    let actor = client::actor();
     let request = RemoveNodeRequest { id: name, force, reason, actor };
     let answer = client.rpc.remove_node(request).await;
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();

@@ -3,7 +3,9 @@
 use crate::failure::Failure;
 
 /// Fields of the task, and the flags that set them.
-const FLAGS: [(&str, &str); 10] = [
+const FLAGS: [(&str, &str); 12] = [
+    ("locks", "--lock"),
+    ("named_secrets", "--secret"),
     ("nodes", "--constraint, --prefer and --on"),
     ("nodes.constraints", "--constraint"),
     ("nodes.names", "--on"),
@@ -19,8 +21,14 @@ const FLAGS: [(&str, &str); 10] = [
 const ASK_FOR_LESS: &str = "ask for less; `windlass node ls` shows what nodes have";
 
 /// The flag that sets this field; `None` if the name of the field is clear enough.
-pub(super) fn flag(field: &str) -> Option<&'static str> {
+fn flag(field: &str) -> Option<&'static str> {
     FLAGS.iter().find(|(name, _)| *name == field).map(|(_, flag)| *flag)
+}
+
+/// A fault of the job, with the flag that has caused it.
+pub(super) fn describe(field: &str, problem: &str) -> String {
+    let field = field.strip_prefix("tasks[0].").unwrap_or(field);
+    format!("{}: {problem}", flag(field).unwrap_or(field))
 }
 
 /// An error of a node about the job. It names flags instead of fields, and what to do.

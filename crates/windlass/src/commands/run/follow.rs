@@ -15,7 +15,6 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tonic::{Code, Status};
 
 use super::stdin::StdinWarning;
-use super::working_dir;
 use crate::client::backoff::Backoff;
 use crate::client::{self, Client};
 use crate::commands::queue_reporter::QueueReporter;
@@ -23,6 +22,7 @@ use crate::commands::wait::exit_code;
 use crate::failure::{Failure, exit};
 use crate::show::output::Output;
 use crate::show::{out, progress};
+use crate::working_dir;
 
 /// A run that is followed.
 pub(super) struct Follow {
@@ -208,7 +208,7 @@ impl Follow {
     async fn send_cancel(&mut self) -> Option<Stop> {
         let (Cancel::Wanted, Some(run)) = (self.cancel, self.run) else { return None };
         let mut rpc = self.client.rpc.clone();
-        let (reason, actor) = ("Ctrl-C".to_owned(), format!("user:{}", client::user()));
+        let (reason, actor) = ("Ctrl-C".to_owned(), client::actor());
         let call = rpc.cancel(CancelRequest { ids: vec![run.to_string()], reason, actor });
         tokio::select! {
             answer = call => match answer {

@@ -3,9 +3,9 @@
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use model::job::{ArraySpec, OnLost};
-use model::{Counted, Items, ItemsKind, JobSpec, Runner, TaskSpec, text};
-use proto::job;
+use clap_complete::ArgValueCandidates;
+use model::job::{ArraySpec, OnLost, parse_lock};
+use model::{Counted, Items, ItemsKind, JobId, JobSpec, Runner, Secret, TaskSpec, text};
 
 use super::env::EnvArgs;
 use super::items::{self, ItemsArgs};
@@ -13,11 +13,12 @@ use super::nodes::NodeArgs;
 use super::policy::PolicyArgs;
 use super::process::ProcessArgs;
 use super::secret::SecretArgs;
-use super::{flag_names, memory, words, working_dir};
+use super::{flag_names, memory, words};
 use crate::commands::filter;
 use crate::commands::synonyms::UnsupportedRunFlags;
 use crate::failure::Failure;
 use crate::show::command;
+use crate::{complete, job_file, working_dir};
 
 #[derive(clap::Args, Debug, Default)]
 pub(super) struct JobArgs {
@@ -68,6 +69,13 @@ pub(super) struct JobArgs {
     /// Nodes have such resources if they are started with `up --resource license=4`. This can be repeated.
     #[arg(long, value_name = "NAME=N", value_parser = Counted::parse_one, hide_short_help = true)]
     reserve: Vec<(String, u64)>,
+    /// Hold a lock while each element runs, or N of it: `db`, `api=2`
+    ///
+    /// Only as many attempts in the whole cluster hold a lock as its size allows: one, unless `windlass lock set` says
+    /// otherwise. This can be repeated.
+    #[arg(long = "lock", value_name = "NAME[=N]", value_parser = parse_lock, hide_short_help = true)]
+    #[arg(add = ArgValueCandidates::new(complete::locks))]
+    locks: Vec<(String, u64)>,
     #[command(flatten)]
     nodes: NodeArgs,
     /// Exit codes that count as success, in addition to 0: `1,3`
@@ -86,8 +94,8 @@ pub(super) struct JobArgs {
     /// What runs the task: `process`, or `noop` for nothing, in benchmarks
     #[arg(long, value_name = "WHAT", default_value = "process", hide = true)]
     runner: RunnerArg,
-    /// The command, if there is one before `--`
-    #[arg(value_name = "WORD", hide = true)]
+    /// A registered job to start instead: `nightly`, `nightly@3`
+    #[arg(value_name = "JOB", add = ArgValueCandidates::new(complete::jobs))]
     words: Vec<OsString>,
     /// The command and its arguments
     #[arg(value_name = "COMMAND", last = true)]
@@ -115,6 +123,37 @@ impl JobArgs {
         JobArgs { command: command.to_vec(), ..JobArgs::default() }
     }
 
+    /// The registered job that the line names. With `--` its words are a command.
+    pub(super) fn registered(&self) -> Option<&str> {
+        let [word] = &self.words[..] else { return None };
+        word.to_str().filter(|word| !has_separator() && JobId::parse_with_version(word).is_ok())
+    }
+
+    /// The secrets that are given by value.
+    pub(super) fn secrets(&self) -> Result<Vec<Secret>, Failure> {
+        self.secrets.secrets()
+    }
+
+    /// Adds the name, the labels and the variables to the job of a file. They replace its own.
+    pub(super) fn add_to(&self, job: &mut JobSpec) -> Result<(), Failure> {
+        fn replace<T: Clone>(all: &mut Vec<(String, T)>, given: &[(String, T)]) {
+            all.retain(|(name, _)| !given.iter().any(|(other, _)| other == name));
+            all.extend_from_slice(given);
+        }
+        if !self.name.is_empty() {
+            job.name = self.name.clone();
+        }
+        replace(&mut job.labels, &self.labels);
+        let secrets = job.tasks.iter().flat_map(|task| &task.secrets);
+        let variables =
+            self.env.variables(&secrets.map(|secret| secret.name.as_str()).collect::<Vec<_>>())?;
+        for task in &mut job.tasks {
+            replace(&mut task.env, &variables);
+            replace(&mut task.named_secrets, &self.secrets.named());
+        }
+        Ok(())
+    }
+
     /// What has to be uploaded first: the list of items for the elements, and the file for standard input.
     pub(super) fn uploads(&self) -> impl Iterator<Item = (&Path, ItemsKind)> {
         let stdin = self.process.stdin().map(|path| (path, ItemsKind::File));
@@ -132,7 +171,7 @@ impl JobArgs {
     }
 
     /// Builds the job and validates it locally.
-    pub(super) fn job(&self) -> Result<job::Job, Failure> {
+    pub(super) fn job(&self) -> Result<JobSpec, Failure> {
         if self.uploads().filter(|(path, _)| items::is_stdin(path)).count() > 1 {
             let message = "the list of items and `--stdin` are both read from standard input";
             return Err(Failure::usage(message).hint("put one of them into a file: `--stdin=FILE`"));
@@ -141,7 +180,7 @@ impl JobArgs {
     }
 
     /// Builds the job with what was uploaded for it. A list becomes an array with one element per item.
-    pub(super) fn job_with(&self, uploaded: &[(Items, u32)]) -> Result<job::Job, Failure> {
+    pub(super) fn job_with(&self, uploaded: &[(Items, u32)]) -> Result<JobSpec, Failure> {
         let mut spec = self.spec()?;
         let task = &mut spec.tasks[0];
         for (items, count) in uploaded {
@@ -158,14 +197,14 @@ impl JobArgs {
     }
 
     fn spec(&self) -> Result<JobSpec, Failure> {
-        let dashes = std::env::args_os().any(|word| word == "--");
-        let words = self.words(dashes)?;
+        let words = self.words(has_separator())?;
         let mut task = TaskSpec::new(words.iter().map(|word| command::readable(word)).collect());
         task.process = self.process.options(&words);
         task.array = self.array;
         task.secrets = self.secrets.secrets()?;
         let secrets: Vec<_> = task.secrets.iter().map(|secret| secret.name.as_str()).collect();
         task.env = self.env.variables(&secrets)?;
+        task.named_secrets = self.secrets.named();
         task.cwd = working_dir::directory(self.cwd.as_deref())?;
         if let (Some(array), Some(most)) = (&mut task.array, self.parallel) {
             array.parallel_max = most;
@@ -179,6 +218,7 @@ impl JobArgs {
         task.resources.cpu_milli = self.cpus.unwrap_or(task.resources.cpu_milli);
         task.resources.memory_bytes = self.memory.unwrap_or(task.resources.memory_bytes);
         task.counted = self.reserve.iter().cloned().collect();
+        task.locks = self.locks.iter().cloned().collect();
         task.nodes = self.nodes.selection();
         task.success_codes = self.success_codes.clone();
         task.at_most_once = self.at_most_once;
@@ -198,22 +238,18 @@ impl JobArgs {
             labels: self.labels.clone(),
             retention: self.policy.retention(),
             tasks: vec![task],
+            source: None,
         })
     }
 
-    fn checked(&self, spec: JobSpec) -> Result<job::Job, Failure> {
+    fn checked(&self, spec: JobSpec) -> Result<JobSpec, Failure> {
         let faults = spec.faults();
         if faults.is_empty() {
-            return Ok(job::Job::from(&spec));
+            return Ok(spec);
         }
-        let faults: Vec<_> = faults
-            .iter()
-            .map(|fault| {
-                let field = fault.field.strip_prefix("tasks[0].").unwrap_or(&fault.field);
-                format!("{}: {}", flag_names::flag(field).unwrap_or(field), fault.problem)
-            })
-            .collect();
-        Err(Failure::usage(faults.join("\nerror: ")))
+        Err(job_file::failure(
+            faults.iter().map(|fault| flag_names::describe(&fault.field, &fault.problem)),
+        ))
     }
 
     /// The words before and after `--`. Without `--` the first word would be the name of a registered job.
@@ -230,6 +266,10 @@ impl JobArgs {
             _ => Ok(self.words.iter().chain(&self.command).cloned().collect()),
         }
     }
+}
+
+fn has_separator() -> bool {
+    std::env::args_os().any(|word| word == "--")
 }
 
 fn success_code(text: &str) -> Result<u8, String> {
@@ -289,11 +329,11 @@ mod tests {
             --keep 7,10 --keep-failed 90,20 --placement spread,headroom=25% --when-full fail \
             --merge-output --replace x --umask 027 --nice -5 --ulimit nofile=1:2 --ulimit core=0 \
             --reserve license=2 --constraint gpu=a100 --constraint !slow --prefer disk=ssd \
-            --on alpha --on beta --runner noop -- x";
+            --on alpha --on beta --lock db --lock api=2 --secret B=b --runner noop -- x";
         let job = args(&line.split_whitespace().collect::<Vec<_>>());
         // `words` checks the arguments of the test process for `--`, so only set the command.
         let job = JobArgs { words: vec![], ..job }.job().unwrap();
-        let task = TaskSpec::try_from(job.tasks[0].clone()).unwrap();
+        let task = job.tasks[0].clone();
         let expected = TaskSpec {
             array: Some(ArraySpec { first: 1, last: 9, step: 2, parallel_max: 3 }),
             env: vec![("A".into(), "b=c".into())],
@@ -333,6 +373,8 @@ mod tests {
                 replace: "x".into(),
                 ..ProcessOptions::default()
             },
+            locks: [("api".to_owned(), 2), ("db".to_owned(), 1)].into_iter().collect(),
+            named_secrets: vec![("B".into(), model::SecretRef::new("b"))],
             counted: [("license".to_owned(), 2)].into_iter().collect(),
             nodes: NodeSelection {
                 constraints: ["gpu=a100", "!slow"]
@@ -344,7 +386,7 @@ mod tests {
             ..TaskSpec::new(vec!["x".into()])
         };
         assert_eq!((job.name.as_str(), task), ("n", expected));
-        let spec = JobSpec::try_from(job).unwrap();
+        let spec = job;
         let label = |key: &str, value: &str| (key.to_owned(), value.to_owned());
         assert_eq!(spec.labels, [label("team", "a"), label("b", "")]);
         let (success, failure) = (Keep { days: 7, runs: 10 }, Keep { days: 90, runs: 20 });
@@ -360,7 +402,7 @@ mod tests {
             // Words without `--` would be the name of a registered job.
             let args = JobArgs { runner: RunnerArg::Noop, words: vec![], ..args };
             let job = args.job_with(&[(items, 9), (stdin, 1)]).unwrap();
-            let task = TaskSpec::try_from(job.tasks[0].clone()).unwrap();
+            let task = job.tasks[0].clone();
             let expected = ArraySpec::parse(expected).unwrap();
             assert_eq!((task.items, task.array), (Some(items), Some(expected)));
             assert_eq!(task.process.stdin, Some(stdin.blob_sha256));
@@ -393,7 +435,7 @@ mod tests {
         let line = ["run", "--", "cat"].map(OsString::from);
         let line = line.into_iter().chain([name]);
         let job = Line::try_parse_from(line).ok().unwrap().args.job().unwrap();
-        let task = TaskSpec::try_from(job.tasks[0].clone()).unwrap();
+        let task = job.tasks[0].clone();
         assert_eq!(task.command, ["cat", r"caf\xe9"]);
         let raw_word = RawWord { position: 1, bytes: b"caf\xe9".to_vec() };
         assert_eq!(task.process.raw_words, [raw_word]);

@@ -11,7 +11,7 @@ pub(super) struct PolicyArgs {
     timeout: Option<u64>,
     /// Time from SIGTERM to SIGKILL when a task is stopped (default: 30s)
     #[arg(long, value_name = "TIME", value_parser = text::parse_duration_ms)]
-    #[arg(allow_negative_numbers = true)]
+    #[arg(allow_negative_numbers = true, hide_short_help = true)]
     grace: Option<u64>,
     /// Send SIGNAL this long before `--timeout` stops the task: `USR1:30s`
     #[arg(long, value_name = "SIGNAL:TIME", value_parser = warn, requires = "timeout")]

@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::Read;
 
-use model::Secret;
+use model::{Secret, SecretRef};
 
 use crate::failure::Failure;
 use crate::input;
@@ -19,9 +19,18 @@ pub(super) struct SecretArgs {
     /// Pass the text of FILE as a secret variable
     #[arg(long = "secret-file", value_name = "NAME=FILE", hide_short_help = true)]
     secret_file: Vec<String>,
+    /// Pass a secret of `windlass secret set` as a variable: `TOKEN`, `PGPASSWORD=db`
+    #[arg(long = "secret", value_name = "[VARIABLE=]NAME", hide_short_help = true)]
+    secret: Vec<String>,
 }
 
 impl SecretArgs {
+    /// The variables whose values are named secrets.
+    pub(super) fn named(&self) -> Vec<(String, SecretRef)> {
+        let pairs = self.secret.iter().map(|text| text.split_once('=').unwrap_or((text, text)));
+        pairs.map(|(variable, name)| (variable.to_owned(), SecretRef::new(name))).collect()
+    }
+
     /// The secrets in plain text; the node encrypts them.
     pub(super) fn secrets(&self) -> Result<Vec<Secret>, Failure> {
         let here = self.secret_env.iter().map(|text| match text.split_once('=') {

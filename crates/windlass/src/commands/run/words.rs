@@ -1,10 +1,12 @@
-//! Detects a `run` command line without `--`, whose first word would be the name of a registered job.
+//! Checks a `run` command line without `--`, whose first word is the name of a registered job.
 //!
-//! clap would take the flags of such a command for flags of `run`, so this is checked before parsing.
+//! clap would take the flags of a command that lacks its `--` for flags of `run`, so this is done before parsing. It
+//! also sees which flags are on the line itself, and do not come from settings.
 
 use std::ffi::OsString;
 
 use clap::{Arg, Command};
+use model::JobId;
 use model::words::shell_line;
 
 use crate::failure::Failure;
@@ -12,8 +14,13 @@ use crate::failure::Failure;
 /// Characters with a meaning in a shell.
 const SHELL_CHARS: [char; 8] = ['|', ';', '&', '<', '>', '$', '`', '\n'];
 
-/// The error for a `run` without `--`, if the command line contains a command.
-pub(crate) fn missing_separator(words: &[OsString], line: impl Fn() -> Command) -> Option<Failure> {
+/// The flags that apply to a registered job, apart from those of every command, and those that apply to a file as well.
+const OF_JOB: [&str; 5] = ["detach", "param", "idempotency-key", "raw", "json"];
+const OF_FILE: [&str; 8] =
+    ["file", "name", "label", "env", "env-all", "secret", "secret-env", "secret-file"];
+
+/// The error for a `run` without `--` that has a command, or a flag that only applies to one.
+pub(crate) fn check(words: &[OsString], line: impl Fn() -> Command) -> Option<Failure> {
     let has = |wanted: &str| words.iter().skip(1).any(|word| word == wanted);
     if !has("run") || has("--") || has("--help") || has("-h") {
         return None;
@@ -21,11 +28,31 @@ pub(crate) fn missing_separator(words: &[OsString], line: impl Fn() -> Command) 
     let words: Vec<&str> = words.iter().skip(1).map(|word| word.to_str()).collect::<Option<_>>()?;
     let mut line = line();
     line.build();
-    let (_, of_run) = words.split_at_checked(first_word(&line, &words)?)?;
+    let (_, of_run) = words.split_at_checked(flags(&line, &words)?.1)?;
     let (&verb, of_run) = of_run.split_first()?;
     let run = line.find_subcommand("run").filter(|run| run.get_name() == verb)?;
-    let (flags, command) = of_run.split_at_checked(first_word(run, of_run)?)?;
-    Some(no_job(flags, command))
+    let (mut given, at) = flags(run, of_run)?;
+    let (before, command) = of_run.split_at_checked(at)?;
+    let applies = |arg: &Arg, known: &[&str]| {
+        arg.is_global_set() || known.contains(&arg.get_long().unwrap_or_default())
+    };
+    let Some((name, rest)) = command.split_first() else {
+        let other = given.iter().find(|arg| !applies(arg, &OF_JOB) && !applies(arg, &OF_FILE))?;
+        let message = format!("`--{}` cannot be used with `--file`", other.get_long()?);
+        let has_file = given.iter().any(|arg| arg.get_long() == Some("file"));
+        return has_file.then(|| {
+            Failure::usage(message)
+                .hint("write it into the file; `windlass help job-file` tells how")
+        });
+    };
+    let after = flags(run, rest)
+        .filter(|(_, end)| *end >= rest.len() && JobId::parse_with_version(name).is_ok());
+    let Some((after, _)) = after else { return Some(no_job(before, command)) };
+    given.extend(after);
+    let other = given.iter().find(|arg| !applies(arg, &OF_JOB))?.get_long()?;
+    let message =
+        format!("`{name}` would be a registered job, and `--{other}` only applies to commands");
+    Some(Failure { message, ..no_job(before, command) })
 }
 
 /// The error for a command without `--`, with the corrected command line.
@@ -39,32 +66,34 @@ pub(super) fn no_job(flags: &[&str], command: &[&str]) -> Failure {
         .hint(format!("to run a command, put `--` before it: {}", shell_line(line.copied())))
 }
 
-/// The index of the first word that is neither a flag nor its value. Returns `None` if a flag is unknown, which clap
-/// reports better.
-fn first_word(command: &Command, words: &[&str]) -> Option<usize> {
+/// The flags at the beginning of these words, and the index of the first word that is neither a flag nor its value.
+/// Returns `None` if a flag is unknown, which clap reports better.
+fn flags<'a>(command: &'a Command, words: &[&str]) -> Option<(Vec<&'a Arg>, usize)> {
     // The value of `--stdin=FILE` is never a word of its own.
     let takes = |arg: &Arg| arg.get_action().takes_values() && !arg.is_require_equals_set();
-    let mut at = 0;
+    let (mut flags, mut at) = (Vec::new(), 0);
     while let Some(word) = words.get(at) {
         at += 1;
         if let Some(long) = word.strip_prefix("--") {
             let (name, value) =
                 long.split_once('=').map_or((long, None), |(name, value)| (name, Some(value)));
             let arg = command.get_arguments().find(|arg| arg.get_long() == Some(name))?;
+            flags.push(arg);
             at += usize::from(value.is_none() && takes(arg));
         } else if let Some(short) = word.strip_prefix('-').filter(|short| !short.is_empty()) {
             for (place, letter) in short.char_indices() {
                 let arg = command.get_arguments().find(|arg| arg.get_short() == Some(letter))?;
+                flags.push(arg);
                 if takes(arg) {
                     at += usize::from(place + letter.len_utf8() == short.len());
                     break;
                 }
             }
         } else {
-            return Some(at - 1);
+            return Some((flags, at - 1));
         }
     }
-    None
+    Some((flags, at))
 }
 
 #[cfg(test)]
@@ -78,7 +107,7 @@ mod tests {
     fn the_hint_adds_the_missing_separator() {
         let check = |line: &[&str], expected: Option<&str>| {
             let words: Vec<_> = ["windlass"].iter().chain(line).map(OsString::from).collect();
-            let hint = missing_separator(&words, Cli::command).and_then(|failure| failure.hint);
+            let hint = super::check(&words, Cli::command).and_then(|failure| failure.hint);
             let hint = hint.map(|hint| hint.split_once(": ").unwrap().1.to_owned());
             assert_eq!(hint.as_deref(), expected, "{line:?}");
         };
@@ -89,8 +118,11 @@ mod tests {
             Some("windlass run -dN alpha --name=x --cpus 2 -- make --jobs 4"),
         );
         check(&["run", "--stdin", "sort", "-n"], Some("windlass run --stdin -- sort -n"));
+        check(&["run", "--cpus", "2", "make"], Some("windlass run --cpus 2 -- make"));
         for other in [
-            &["run", "--", "ls"][..],
+            &["run", "-d", "nightly@3", "--param", "day=today", "-v"][..],
+            &["run", "--file", "job.yaml", "--env", "A=1"],
+            &["run", "--", "ls"],
             &["ps", "run"],
             &["run", "--what", "x"],
             &["run", "-d"],

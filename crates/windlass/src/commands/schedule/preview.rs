@@ -1,17 +1,23 @@
-//! `windlass schedule preview`: the next times of a cron expression, and what it means. It needs no node.
+//! `windlass schedule preview`: the next times of a schedule, and what it means. A cron expression needs no node.
 
 use calendar::{Calendar, ClockChange, Expression, Schedule, SyntaxError, Tick, Zone};
-use clap_complete::{ArgValueCandidates, CompletionCandidate};
+use clap_complete::ArgValueCandidates;
 use json::SchedulePreview;
+use model::definition::Timing;
+use model::{JobId, ScheduleSpec};
+use timetable::{Timetable, Zones};
 
+use super::list;
+use crate::client::{Client, Target};
 use crate::commands::filter::when;
 use crate::failure::Failure;
-use crate::settings::fault::closest;
 use crate::show::table::{Align, Table, printable, width};
 use crate::show::{out, time};
+use crate::{complete, zone};
 
 const EXAMPLES: &str = "\
 Examples:
+  windlass schedule preview nightly
   windlass schedule preview '30 2 * * MON-FRI'
   windlass schedule preview '*/15 9-17 * * *' --zone Europe/Berlin -n 20
   windlass schedule preview 'H H(0-5) * * *' --name nightly
@@ -26,16 +32,16 @@ changed.";
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = EXAMPLES)]
 pub(super) struct Args {
-    /// Cron expression in quotes: `'30 2 * * *'`, `@daily`
-    #[arg(value_name = "EXPR")]
+    /// Name of a schedule, or a cron expression in quotes: `'30 2 * * *'`
+    #[arg(value_name = "NAME|EXPR", add = ArgValueCandidates::new(complete::schedules))]
     expression: String,
     /// What follows an expression without quotes
     #[arg(value_name = "WORD", hide = true)]
     unquoted: Vec<String>,
-    /// Time zone of the schedule: `Europe/Berlin`
-    #[arg(long, value_name = "ZONE", default_value = "UTC", value_parser = zone)]
-    #[arg(add = ArgValueCandidates::new(zones))]
-    zone: Zone,
+    /// Time zone: `Europe/Berlin` (default: that of the schedule, or UTC)
+    #[arg(long, value_name = "ZONE", value_parser = zone::parse)]
+    #[arg(add = ArgValueCandidates::new(zone::candidates))]
+    zone: Option<Zone>,
     /// Show times after TIME: `2026-03-28`, `2h` (default: now)
     ///
     /// `2h` means two hours ago. Dates and times, such as `2026-03-28T16:50`, are in UTC.
@@ -45,7 +51,7 @@ pub(super) struct Args {
     #[arg(short = 'n', long, value_name = "N", default_value_t = 5)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
     limit: u32,
-    /// Name of the schedule, which decides what `H` stands for
+    /// Name of the job, which decides what `H` stands for
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
     /// Read a field for seconds before the others
@@ -56,37 +62,77 @@ pub(super) struct Args {
     json: bool,
 }
 
-pub(super) fn execute(args: &Args) -> Result<u8, Failure> {
+/// What is previewed.
+struct Subject {
+    /// As it was written.
+    expression: String,
+    /// With the values that `H` stands for.
+    resolved: String,
+    description: String,
+    calendar: Calendar,
+}
+
+pub(super) async fn execute(args: &Args, target: &Target) -> Result<u8, Failure> {
     if !args.unquoted.is_empty() {
         return Err(Failure::usage("the expression consists of several words")
             .hint("put it in quotes: windlass schedule preview '30 2 * * *'"));
     }
-    let expression = Expression::parse(&args.expression, args.seconds)
-        .map_err(|error| refusal(&args.expression, args.seconds, &error))?;
-    let resolved = expression.resolve(args.name.as_deref().unwrap_or_default());
-    let calendar = Calendar {
-        zone: args.zone.clone(),
-        ..Calendar::new(Schedule::Expression(resolved.clone()))
+    let subject = match JobId::parse_with_schedule(&args.expression) {
+        Ok((job, _)) => registered(args, &job, target).await?,
+        Err(_) => written(args)?,
     };
+    let calendar = &subject.calendar;
     let first = calendar.next(args.from.unwrap_or_else(time::now_ms));
     let ticks = std::iter::successors(first, |tick| calendar.next(tick.at_ms));
     let ticks: Vec<Tick> = ticks.take(args.limit as usize).collect();
-    if args.json {
-        out::json(&SchedulePreview {
-            expression: expression.to_string(),
-            resolved: resolved.to_string(),
-            description: resolved.describe(),
-            zone: args.zone.name().to_owned(),
-            zone_data: Zone::data_version().to_owned(),
-            ticks: ticks.iter().map(tick_json).collect(),
-        })?;
-    } else {
-        out::data(format!("{}\n{}", facts(&expression, &resolved, &args.zone), table(&ticks)))?;
+    if !args.json {
+        return out::data(format!("{}\n{}", facts(&subject), table(&ticks))).map(|()| 0);
     }
+    let Subject { expression, resolved, description, calendar } = subject;
+    let (zone, zone_data) = (calendar.zone.name().to_owned(), Zone::data_version().to_owned());
+    let ticks = ticks.iter().map(tick_json).collect();
+    out::json(&SchedulePreview { expression, resolved, description, zone, zone_data, ticks })
+        .map(|()| 0)
+}
+
+fn written(args: &Args) -> Result<Subject, Failure> {
+    let expression = Expression::parse(&args.expression, args.seconds)
+        .map_err(|error| refusal(&args.expression, args.seconds, &error))?;
     if expression.has_choice() && args.name.is_none() {
-        out::note("`H` depends on the name of the schedule: give it with `--name`");
+        out::note("`H` depends on the name of the job: give it with `--name`");
     }
-    Ok(0)
+    let resolved = expression.resolve(args.name.as_deref().unwrap_or_default());
+    let zone = args.zone.clone().unwrap_or_default();
+    Ok(Subject {
+        expression: expression.to_string(),
+        resolved: resolved.to_string(),
+        description: resolved.describe(),
+        calendar: Calendar { zone, ..Calendar::new(Schedule::Expression(resolved)) },
+    })
+}
+
+async fn registered(args: &Args, job: &JobId, target: &Target) -> Result<Subject, Failure> {
+    let schedules = list::fetch(&Client::connect(target).await?, &args.expression).await?;
+    let [status] = &schedules[..] else {
+        let ids: Vec<_> = schedules.iter().map(|one| one.id.as_str()).collect();
+        return Err(Failure::usage(format!("the job `{job}` has several schedules"))
+            .hint(format!("name one of `{}`", ids.join("`, `"))));
+    };
+    let unknown = || Failure::new(format!("this version cannot read the schedule `{}`", status.id));
+    let mut spec = ScheduleSpec::try_from(status.schedule.clone().unwrap_or_default())
+        .map_err(|_| unknown())?;
+    spec.zone = args.zone.as_ref().map_or(spec.zone, |zone| zone.name().to_owned());
+    let timetable =
+        Timetable::new(&spec, job.name(), status.first_applied_ms, &mut Zones::default());
+    let timetable = timetable.map_err(|_| unknown())?;
+    let (description, calendar) = (timetable.describe(), timetable.calendar().clone());
+    let (expression, resolved) = match (spec.timing, &calendar.schedule) {
+        (Timing::Cron { expression, .. }, Schedule::Expression(resolved)) => {
+            (expression, resolved.to_string())
+        }
+        _ => (description.clone(), description.clone()),
+    };
+    Ok(Subject { expression, resolved, description, calendar })
 }
 
 /// An error that marks the part of the expression that is wrong.
@@ -107,13 +153,12 @@ fn refusal(text: &str, seconds: bool, error: &SyntaxError) -> Failure {
     if error.advice.is_empty() { failure } else { failure.hint(&error.advice) }
 }
 
-fn facts(expression: &Expression, resolved: &Expression, zone: &Zone) -> String {
-    let mut facts = vec![("expression", expression.to_string())];
-    if expression.has_choice() {
-        facts.push(("resolved", resolved.to_string()));
-    }
-    facts.push(("description", resolved.describe()));
-    facts.push(("zone", format!("{} (data of {})", zone.name(), Zone::data_version())));
+fn facts(Subject { expression, resolved, description, calendar }: &Subject) -> String {
+    let mut facts = Vec::new();
+    facts.extend((expression != description).then(|| ("expression", expression.clone())));
+    facts.extend((resolved != expression).then(|| ("resolved", resolved.clone())));
+    facts.push(("description", description.clone()));
+    facts.push(("zone", format!("{} (data of {})", calendar.zone.name(), Zone::data_version())));
     facts.iter().map(|(name, value)| format!("{name:<13}{value}\n")).collect()
 }
 
@@ -151,8 +196,7 @@ fn table(ticks: &[Tick]) -> String {
 
 fn tick_json(tick: &Tick) -> json::Tick {
     json::Tick {
-        // Ticks are at whole seconds.
-        at: model::instant::rfc3339_ms(tick.at_ms).replace(".000", ""),
+        at: model::instant::rfc3339_seconds(tick.at_ms),
         local: tick.to_string(),
         scheduled: tick.scheduled().to_string(),
         clock_change: tick.clock_change.map(|change| match change {
@@ -161,24 +205,6 @@ fn tick_json(tick: &Tick) -> json::Tick {
             ClockChange::Second => json::ClockChange::Second,
         }),
     }
-}
-
-fn zone(text: &str) -> Result<Zone, String> {
-    Zone::find(text).ok_or_else(|| {
-        let names: Vec<String> = Zone::names().map(str::to_owned).collect();
-        let wanted = text.to_lowercase().replace(' ', "_");
-        // `berlin` means `Europe/Berlin`, which is not similar as a whole.
-        let of_city =
-            names.iter().find(|name| name.to_lowercase().ends_with(&format!("/{wanted}")));
-        match of_city.map(String::as_str).or_else(|| closest(text, &names)) {
-            Some(name) => format!("there is no such time zone; did you mean `{name}`?"),
-            None => "there is no such time zone; write a name such as `Europe/Berlin`".to_owned(),
-        }
-    })
-}
-
-fn zones() -> Vec<CompletionCandidate> {
-    Zone::names().map(CompletionCandidate::new).collect()
 }
 
 #[cfg(test)]
@@ -214,17 +240,5 @@ mod tests {
         2012-01-05 22:00  Fri 2012-01-06 12:00 +14:00
         2012-01-12 22:00  Fri 2012-01-13 12:00 +14:00
         ");
-    }
-
-    #[test]
-    fn zones_are_suggested() {
-        let check = |text, wanted: &str| {
-            let error = zone(text).unwrap_err();
-            assert!(error.contains(wanted), "{text}: {error}");
-        };
-        check("berlin", "`Europe/Berlin`?");
-        check("New York", "`America/New_York`?");
-        check("Europe/Berln", "`Europe/Berlin`?");
-        check("x", "such as `Europe/Berlin`");
     }
 }

@@ -3,8 +3,8 @@
 use model::job::{Conditions, Keep, Retries};
 use model::outcome::signal_name;
 use model::{
-    Constraint, JobSpec, MaxFailed, NodeSelection, Placement, ProcessOptions, TaskSpec, Ulimit,
-    WhenFull,
+    Constraint, JobId, JobSpec, MaxFailed, NodeSelection, Placement, ProcessOptions, Source,
+    TaskSpec, Ulimit, WhenFull,
 };
 use proto::job::Job;
 
@@ -19,9 +19,18 @@ pub(super) fn facts(job: &Job) -> Facts {
             facts.push((name, values.join(", ")));
         }
     };
+    tell("job", spec.source.iter().map(|source| self::source(&spec, source)).collect());
     tell("labels", spec.labels.iter().map(|(key, value)| format!("{key}={value}")).collect());
     if let Some(task) = spec.tasks.first() {
-        tell("secrets", task.secrets.iter().map(|secret| secret.name.clone()).collect());
+        let named = task
+            .named_secrets
+            .iter()
+            .map(|(variable, secret)| format!("{variable} from {}", secret.name));
+        tell(
+            "secrets",
+            task.secrets.iter().map(|secret| secret.name.clone()).chain(named).collect(),
+        );
+        tell("locks", task.locks.iter().map(|(name, n)| format!("{name} {n}")).collect());
         tell("retries", retries(&task.retries).into_iter().collect());
         tell("timeouts", timeouts(task));
         tell("max failed", task.max_failed.map(max_failed).into_iter().collect());
@@ -40,6 +49,15 @@ pub(super) fn facts(job: &Job) -> Facts {
         },
     );
     facts
+}
+
+/// `nightly@3, for the tick of 2026-12-24 01:30:00 UTC`
+fn source(spec: &JobSpec, source: &Source) -> String {
+    let version = format!("{}@{}", JobId::new(&spec.namespace, &spec.name), source.version);
+    match source.tick_ms {
+        0 => version,
+        tick_ms => format!("{version}, for the tick of {}", model::instant::human_utc_ms(tick_ms)),
+    }
 }
 
 /// `3, after 10s ×2 up to 5m ±25%, on 75 SIGKILL timeout`

@@ -95,8 +95,7 @@ impl NodePoller {
     fn cancel(&self, id: String) {
         let (mut client, sender) = (self.client.clone(), self.sender.clone());
         tokio::spawn(async move {
-            let (reason, actor) =
-                ("asked for in top".to_owned(), format!("user:{}", client::user()));
+            let (reason, actor) = ("asked for in top".to_owned(), client::actor());
             let request = CancelRequest { ids: vec![id.clone()], reason, actor };
             let message = match client.rpc.cancel(request).await {
                 Ok(_) => format!("`{id}` is being canceled"),

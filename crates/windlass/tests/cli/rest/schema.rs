@@ -16,6 +16,8 @@ fn every_response_is_documented() {
     let job = json!({ "name": "known", "tasks": [task] });
     Call::post(&node, "/v1/runs", &job).answer().with(201);
     Call::get(&node, "/v1/runs/1/wait").answer().with(200);
+    let job = json!({ "name": "known", "schedule": "@yearly", "tasks": [{ "command": ["true"] }] });
+    Call::post(&node, "/v1/jobs", &job).answer().with(200);
     let description = Call::get(&node, "/v1/openapi.json").answer().body;
     std::fs::write(node.home().path().join("openapi.json"), description).unwrap();
     let config = node.home().path().join("schemathesis.toml");
@@ -26,6 +28,8 @@ fn every_response_is_documented() {
         "path.index" = [1, 2]
         "path.node" = "alpha"
         "path.token" = "ci"
+        "path.job" = "known"
+        "path.schedule" = "known"
         "query.timeout" = [0, 1]
         "query.follow" = "false"
         "query.after" = 1

@@ -1,0 +1,160 @@
+//! The calls for registered jobs, their schedules, named secrets and locks.
+
+mod grpc;
+mod locks;
+mod rights;
+mod schedules;
+mod secrets;
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use model::{JobId, Role, ScheduleSpec, Source};
+use node::query::jobs::{self, FoundJob};
+use node::{Author, JobToApply, Refused};
+use prost::Message;
+use proto::api::*;
+use timetable::Zones;
+
+use crate::caller::Caller;
+use crate::calls::{Service, page_limit};
+use crate::convert;
+use crate::refusal::invalid;
+
+/// The maximum number of jobs in one request.
+const JOBS_MAX: usize = 1_000;
+
+impl Service {
+    pub(crate) async fn apply_jobs(
+        &self,
+        caller: &Caller,
+        request: ApplyJobsRequest,
+    ) -> Result<ApplyJobsResponse, Refused> {
+        let ApplyJobsRequest { jobs: sent, dry_run, reason, actor } = request;
+        caller.require_role(Role::Submitter, "apply a job")?;
+        let because = caller.cause(&actor, reason)?;
+        if !(1..=JOBS_MAX).contains(&sent.len()) {
+            return Err(invalid(format!(
+                "jobs: {} given, 1 to {JOBS_MAX} are allowed",
+                sent.len()
+            )));
+        }
+        let mut jobs = Vec::new();
+        for JobToRegister { definition, if_version } in sent {
+            let definition =
+                convert::definition(definition.unwrap_or_default()).map_err(invalid)?;
+            jobs.push(JobToApply { definition, if_version });
+        }
+        let view = self.handle.state().view().await?;
+        rights::authorize_jobs(caller, &view, &because.actor, &mut jobs)?;
+        let author = (!dry_run).then(|| Author { because, is_operator: caller.may_change_all() });
+        Ok(ApplyJobsResponse { jobs: self.handle_for(caller).jobs().apply(jobs, author).await? })
+    }
+
+    pub(crate) async fn list_jobs(
+        &self,
+        caller: &Caller,
+        request: ListJobsRequest,
+    ) -> Result<ListJobsResponse, Refused> {
+        caller.require_role(Role::Viewer, "list jobs")?;
+        self.handle.jobs().list(after(&request.after)?, page_limit(request.limit)).await
+    }
+
+    pub(crate) async fn get_job(
+        &self,
+        caller: &Caller,
+        request: GetJobRequest,
+    ) -> Result<GetJobResponse, Refused> {
+        caller.require_role(Role::Viewer, "look at a job")?;
+        let (id, version) = JobId::parse_with_version(&request.job).map_err(invalid)?;
+        let mut found = self.handle.jobs().find(&id, version).await?;
+        if !caller.may_change(&found.job.owner) {
+            found.definition.schedules.iter_mut().for_each(ScheduleSpec::hide_urls);
+        }
+        Ok(GetJobResponse {
+            job: Some(FoundJob::current(&id, &found.job).summary(&mut Zones::default())),
+            version: found.version.number,
+            definition: Some(proto::public_definition(&found.definition)),
+            versions: found
+                .job
+                .versions
+                .iter()
+                .rev()
+                .map(|version| jobs::version(version))
+                .collect(),
+        })
+    }
+
+    pub(crate) async fn remove_job(
+        &self,
+        caller: &Caller,
+        request: RemoveJobRequest,
+    ) -> Result<RemoveJobResponse, Refused> {
+        let RemoveJobRequest { job, reason, actor } = request;
+        let found = self.own_job(caller, &job.parse().map_err(invalid)?, "remove").await?;
+        self.handle_for(caller).jobs().remove(&found, caller.cause(&actor, reason)?).await?;
+        Ok(RemoveJobResponse { job: Some(found.summary(&mut Zones::default())) })
+    }
+
+    /// Starts a registered job with the rights of the caller, who owns the run.
+    pub(crate) async fn start_job(
+        &self,
+        caller: &Caller,
+        request: RegisteredRun,
+        key: &str,
+    ) -> Result<node::Submitted, Refused> {
+        let actor = caller.resolve_actor(&request.actor)?;
+        let owner = caller.owner_acting_as(&actor);
+        let (id, version) = JobId::parse_with_version(&request.job).map_err(invalid)?;
+        let view = self.handle.state().view().await?;
+        let found = match (
+            FoundJob::find(&view, &id, version),
+            view.state.run_by_idempotency_key(&owner, key),
+        ) {
+            // The job was removed between a request and its repetition.
+            (Err(_), Some(run)) => return Ok(node::Submitted { run, already_existed: true }),
+            (found, _) => found?,
+        };
+        rights::authorize_start(caller, &found)?;
+        let given: Vec<_> =
+            request.params.iter().map(|one| (one.name.clone(), one.value.clone())).collect();
+        let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let now = timetable::moment(&found.definition, since_epoch.as_millis() as u64);
+        let mut job = found.definition.instantiate(&given, now).map_err(Refused::InvalidJob)?;
+        rights::authorize_secrets(caller, &view, job.named_secrets())?;
+        job.origin =
+            if request.origin.is_empty() { "api".to_owned() } else { request.origin.clone() };
+        job.source = Some(Box::new(Source { version: found.version.number, ..Source::default() }));
+        (job.owner, job.actor) = (owner, actor);
+        self.handle_for(caller)
+            .submissions()
+            .submit_registered(job, key, &request.encode_to_vec())
+            .await
+    }
+
+    /// Checks that the caller may use the named secrets of a job, and notes their owners.
+    pub(crate) async fn authorize_named_secrets(
+        &self,
+        caller: &Caller,
+        job: &mut model::JobSpec,
+    ) -> Result<(), Refused> {
+        if job.tasks.iter().all(|task| task.named_secrets.is_empty()) {
+            return Ok(());
+        }
+        rights::authorize_secrets(caller, &*self.handle.state().view().await?, job.named_secrets())
+    }
+
+    /// The current version of a job that the caller may change.
+    async fn own_job(&self, caller: &Caller, id: &JobId, verb: &str) -> Result<FoundJob, Refused> {
+        caller.require_role(Role::Submitter, &format!("{verb} a job"))?;
+        let found = self.handle.jobs().find(id, None).await?;
+        caller.require_owner(&found.job.owner, &format!("{verb} another user's job"))?;
+        Ok(found)
+    }
+}
+
+/// The job after which a page begins.
+fn after(text: &str) -> Result<Option<JobId>, Refused> {
+    (!text.is_empty())
+        .then(|| text.parse().map_err(|error| invalid(format!("after: {error}"))))
+        .transpose()
+}

@@ -1,0 +1,136 @@
+//! What the caller may put into a job that it registers or starts.
+//!
+//! A schedule later acts without a caller, so everything that it will do is checked when its job is
+//! applied.
+
+use model::definition::{Alert, AlertTarget};
+use model::job::Fault;
+use model::job::limits::FAULTS_MAX;
+use model::{JobDefinition, JobId, SecretRef};
+use node::query::jobs::FoundJob;
+use node::{JobToApply, Refused, View};
+
+use crate::caller::Caller;
+use crate::convert;
+
+/// Gives each job its owner and its user, and checks what it refers to.
+pub(super) fn authorize_jobs(
+    caller: &Caller,
+    view: &View,
+    actor: &str,
+    jobs: &mut [JobToApply],
+) -> Result<(), Refused> {
+    for JobToApply { definition, .. } in jobs.iter_mut() {
+        let registered = view.state.jobs().get(&definition.id());
+        let job = &mut definition.job;
+        job.owner = match registered {
+            // It keeps its owner if an operator changes it.
+            Some(registered) => {
+                caller.require_owner(&registered.owner, "change another user's job")?;
+                // The owner's token may have chosen the user. A file that names none must not run
+                // with more rights because somebody else applies it.
+                if job.run_as.is_empty() && caller.owner_acting_as(actor) != *registered.owner {
+                    job.run_as = registered.current().definition().job.run_as;
+                }
+                registered.owner.to_string()
+            }
+            None if job.owner.is_empty() => caller.owner_acting_as(actor),
+            None => caller.resolve_owner(&job.owner),
+        };
+        convert::accept_job(caller, job)?;
+    }
+    let mut faults = Vec::new();
+    for at in 0..jobs.len() {
+        let mut of_job = alert_faults(caller, view, &jobs[at].definition, jobs)?;
+        match authorize_secrets(caller, view, jobs[at].definition.named_secrets()) {
+            Err(Refused::InvalidJob(missing)) => of_job.extend(missing),
+            other => other?,
+        }
+        faults.extend(
+            of_job
+                .into_iter()
+                .map(|fault| Fault { field: format!("jobs[{at}].{}", fault.field), ..fault }),
+        );
+    }
+    faults.truncate(FAULTS_MAX);
+    if faults.is_empty() { Ok(()) } else { Err(Refused::InvalidJob(faults)) }
+}
+
+/// Checks the jobs that alerts start. They may be part of the same request.
+fn alert_faults(
+    caller: &Caller,
+    view: &View,
+    definition: &JobDefinition,
+    request: &[JobToApply],
+) -> Result<Vec<Fault>, Refused> {
+    let find = |id: &JobId| {
+        let in_request = request
+            .iter()
+            .find(|job| job.definition.job.name == id.name() && job.definition.id() == *id);
+        let registered = || view.state.jobs().get(id).map(|job| job.current().definition());
+        in_request.map(|job| job.definition.clone()).or_else(registered)
+    };
+    let mut faults = Vec::new();
+    for (at, schedule) in definition.schedules.iter().enumerate() {
+        for Alert { on, target } in &schedule.alerts {
+            let AlertTarget::Job(id) = target else { continue };
+            let problem = match find(id) {
+                None => format!("there is no job `{id}`; apply it first, or both at once"),
+                Some(target) if target.job.owner != definition.job.owner => {
+                    format!(
+                        "the job `{id}` belongs to `{}`, and an alert only starts jobs of `{}`",
+                        target.job.owner, definition.job.owner
+                    )
+                }
+                Some(target) if target.params.iter().any(|param| param.default.is_none()) => {
+                    format!(
+                        "the job `{id}` has a parameter without a default, which an alert cannot give"
+                    )
+                }
+                Some(target) => {
+                    caller.require_run_as(&target.job.run_as, &format!("the job `{id}`"))?;
+                    continue;
+                }
+            };
+            faults.push(Fault { field: format!("schedule[{at}].on.{on}"), problem });
+        }
+    }
+    Ok(faults)
+}
+
+/// Checks that the caller may start a registered job with parameters of its choice.
+pub(super) fn authorize_start(caller: &Caller, found: &FoundJob) -> Result<(), Refused> {
+    let job = &found.definition.job;
+    if job.tasks.iter().any(|task| !task.secrets.is_empty()) {
+        caller.require_owner(&job.owner, "start another user's job that has secrets")?;
+    }
+    caller.require_run_as(&job.run_as, &format!("the job `{}`", found.id))
+}
+
+/// Checks that these secrets exist and that the caller may use them, and notes their owners.
+pub(super) fn authorize_secrets(
+    caller: &Caller,
+    view: &View,
+    secrets: Vec<(String, &mut SecretRef)>,
+) -> Result<(), Refused> {
+    let mut faults = Vec::new();
+    for (field, wanted) in secrets {
+        let name = &wanted.name;
+        match view.state.secrets().get(name) {
+            Some(secret) => {
+                caller.require_owner(
+                    &secret.owner,
+                    &format!("use the secret `{name}` of another user"),
+                )?;
+                wanted.owner = secret.owner.clone();
+            }
+            None if faults.len() < FAULTS_MAX => {
+                let problem =
+                    format!("there is no secret `{name}`; `windlass secret set {name}` sets it");
+                faults.push(Fault { field, problem });
+            }
+            None => {}
+        }
+    }
+    if faults.is_empty() { Ok(()) } else { Err(Refused::InvalidJob(faults)) }
+}

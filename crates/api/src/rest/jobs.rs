@@ -1,0 +1,187 @@
+//! Registered jobs.
+
+use axum::Json;
+use axum::extract::{Path, State};
+use axum::response::Response;
+use http::{HeaderMap, Uri};
+use json::{
+    AppliedJobs, ChangeRequest, JobDetail, RegisteredJob, RegisteredJobs, StartJob, Submitted,
+};
+use model::job::Fault;
+use node::Refused;
+use proto::api;
+use serde::Deserialize;
+use utoipa::IntoParams;
+
+use super::cursor;
+use super::problem::Problem;
+use super::query::limit;
+use super::request::{Body, JobFileText, Params};
+use super::state::Rest;
+use super::submit::{created, key};
+use crate::caller::Caller;
+
+/// A page of a list.
+#[derive(Debug, Default, Deserialize, IntoParams)]
+#[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(super) struct Page {
+    /// The maximum number of entries.
+    #[param(minimum = 1, maximum = 1000, default = 100)]
+    pub(super) limit: Option<u32>,
+    /// The `next_cursor` of the previous page.
+    pub(super) cursor: Option<String>,
+}
+
+/// List the registered jobs
+#[utoipa::path(get, path = "/v1/jobs", tag = "jobs", operation_id = "list_jobs", params(Page),
+    responses((status = 200, description = "A page of jobs; `Link` refers to the next one", body = RegisteredJobs)))]
+pub(super) async fn list(
+    State(rest): State<Rest>,
+    caller: Caller,
+    uri: Uri,
+    Params(page): Params<Page>,
+) -> Result<(HeaderMap, Json<RegisteredJobs>), Problem> {
+    let request =
+        api::ListJobsRequest { limit: limit(page.limit)?, after: page.cursor.unwrap_or_default() };
+    let page = rest.service.list_jobs(&caller, request).await?;
+    Ok((cursor::headers(&uri, &page.next_after), Json((&page).into())))
+}
+
+/// How a job is applied.
+#[derive(Debug, Default, Deserialize, IntoParams)]
+#[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(super) struct Apply {
+    /// Changes nothing, and tells what would change and where the tasks could run.
+    dry_run: Option<bool>,
+    /// The version that the job must have now; 0 if it must not exist.
+    if_version: Option<u64>,
+    /// A human-readable reason.
+    reason: Option<String>,
+    /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
+    actor: Option<String>,
+}
+
+/// Register a job, or a new version of it
+///
+/// The body is a job file, in JSON or YAML. A file that equals the current version changes nothing.
+#[utoipa::path(post, path = "/v1/jobs", tag = "jobs", operation_id = "apply_job", params(Apply),
+    request_body(description = "A job file", content((Object = "application/json"), (Object = "application/yaml"))),
+    responses((status = 200, description = "The version of the job", body = AppliedJobs),
+        (status = 409, description = "The job has another version, or a control node has an older one of Windlass", body = super::Problem, content_type = "application/problem+json"),
+        (status = 507, description = "There is not enough disk space", body = super::Problem, content_type = "application/problem+json")))]
+pub(super) async fn apply(
+    State(rest): State<Rest>,
+    caller: Caller,
+    Params(params): Params<Apply>,
+    JobFileText(text): JobFileText,
+) -> Result<Json<AppliedJobs>, Problem> {
+    // Reading a file takes long enough to ask first.
+    caller.require_role(model::Role::Submitter, "apply a job")?;
+    let options = jobfile::Options { needs_name: true, ..jobfile::Options::default() };
+    let file =
+        node::query::blocking::in_place(|| jobfile::read(&text, &options)).map_err(problem)?;
+    let job = api::JobToRegister {
+        definition: Some((&file.definition).into()),
+        if_version: params.if_version,
+    };
+    let request = api::ApplyJobsRequest {
+        jobs: vec![job],
+        dry_run: params.dry_run.unwrap_or_default(),
+        reason: params.reason.unwrap_or_default(),
+        actor: params.actor.unwrap_or_default(),
+    };
+    match rest.service.apply_jobs(&caller, request).await {
+        Ok(answer) => Ok(Json(AppliedJobs::new(&answer.jobs, jobfile::diff))),
+        Err(Refused::InvalidJob(faults)) => {
+            let in_file = |Fault { field, problem }| {
+                let field = field.strip_prefix("jobs[0].").unwrap_or(&field).to_owned();
+                file.locate(&Fault { field, problem })
+            };
+            Err(problem(faults.into_iter().map(in_file).collect()))
+        }
+        Err(refused) => Err(refused.into()),
+    }
+}
+
+/// The faults of a file, each with its field and its place.
+fn problem(faults: Vec<document::Fault>) -> Problem {
+    let fault = |document::Fault { position, problem, hint }| {
+        let split = problem.split_once(": ").filter(|(field, _)| !field.contains(' '));
+        let (field, problem) = split.unwrap_or(("body", &problem));
+        let hint = hint.map(|hint| format!("; {hint}")).unwrap_or_default();
+        let document::Position { line, column, .. } = position;
+        let place =
+            if line > 0 { format!(" (line {line}, column {column})") } else { String::new() };
+        Fault { field: field.to_owned(), problem: format!("{problem}{hint}{place}") }
+    };
+    Problem::faults(faults.into_iter().map(fault).collect())
+}
+
+/// Show a registered job and its versions
+#[utoipa::path(get, path = "/v1/jobs/{job}", tag = "jobs", operation_id = "get_job",
+    params(("job" = String, Path, description = "`nightly`, `nightly@3` for a version, or `NAMESPACE%2Fnightly`")),
+    responses((status = 200, description = "The job", body = JobDetail)))]
+pub(super) async fn get(
+    State(rest): State<Rest>,
+    caller: Caller,
+    Path(job): Path<String>,
+) -> Result<Json<JobDetail>, Problem> {
+    let answer = rest.service.get_job(&caller, api::GetJobRequest { job }).await?;
+    Ok(Json(JobDetail::new(&answer, jobfile::to_value)))
+}
+
+/// Start a registered job
+///
+/// The run belongs to the caller, and has the caller's rights.
+#[utoipa::path(post, path = "/v1/jobs/{job}/runs", tag = "jobs", operation_id = "start_job",
+    params(("job" = String, Path, description = "`nightly`, or `nightly@3` for a version"),
+        ("Idempotency-Key" = Option<String>, Header, description = "As for submitting a job")),
+    request_body = StartJob,
+    responses((status = 201, description = "The new run", body = Submitted,
+        headers(("Location" = String, description = "The path of the run"),
+            ("Idempotent-Replayed" = String, description = "`true` if the key had been used before"))),
+        (status = 507, description = "There is not enough disk space", body = super::Problem, content_type = "application/problem+json")))]
+pub(super) async fn start(
+    State(rest): State<Rest>,
+    caller: Caller,
+    Path(job): Path<String>,
+    headers: HeaderMap,
+    body: Body<StartJob>,
+) -> Result<Response, Problem> {
+    let StartJob { params, actor } = body.validated()?;
+    let params =
+        params.into_iter().map(|(name, value)| proto::job::Variable { name, value: value.into() });
+    let registered = api::RegisteredRun {
+        job,
+        params: params.collect(),
+        actor: actor.unwrap_or_default(),
+        origin: "rest".to_owned(),
+    };
+    let request = api::SubmitRequest {
+        job: None,
+        registered: Some(registered),
+        idempotency_key: key(&headers)?,
+    };
+    Ok(created(&rest.service.submit(&caller, request).await?))
+}
+
+/// Remove a registered job
+///
+/// Its versions and schedules are removed with it. Its runs continue.
+#[utoipa::path(post, path = "/v1/jobs/{job}/remove", tag = "jobs", operation_id = "remove_job",
+    params(("job" = String, Path, description = "The name of the job")),
+    request_body = ChangeRequest,
+    responses((status = 200, description = "The job as it was", body = RegisteredJob)))]
+pub(super) async fn remove(
+    State(rest): State<Rest>,
+    caller: Caller,
+    Path(job): Path<String>,
+    body: Body<ChangeRequest>,
+) -> Result<Json<RegisteredJob>, Problem> {
+    let (reason, actor) = body.validated()?.into_parts();
+    let answer =
+        rest.service.remove_job(&caller, api::RemoveJobRequest { job, reason, actor }).await?;
+    Ok(Json((&answer.job.unwrap_or_default()).into()))
+}

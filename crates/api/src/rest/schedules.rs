@@ -1,0 +1,149 @@
+//! The schedules of registered jobs.
+
+use axum::Json;
+use axum::extract::{Path, State};
+use http::{HeaderMap, Uri};
+use json::{Backfill, Backfilled, ChangeRequest, Ledger, RequestedTick, RunSchedule, Schedules};
+use proto::api;
+
+use super::cursor;
+use super::jobs::Page;
+use super::problem::Problem;
+use super::query::{instant, limit};
+use super::request::{Body, Params};
+use super::state::Rest;
+use crate::caller::Caller;
+
+/// List the schedules, with their last and their next tick
+#[utoipa::path(get, path = "/v1/schedules", tag = "schedules", operation_id = "list_schedules", params(Page),
+    responses((status = 200, description = "A page of schedules; `Link` refers to the next one", body = Schedules)))]
+pub(super) async fn list(
+    State(rest): State<Rest>,
+    caller: Caller,
+    uri: Uri,
+    Params(page): Params<Page>,
+) -> Result<(HeaderMap, Json<Schedules>), Problem> {
+    let (limit, after) = (limit(page.limit)?, page.cursor.unwrap_or_default());
+    let request = api::ListSchedulesRequest { schedule: String::new(), limit, after };
+    let page = rest.service.list_schedules(&caller, request).await?;
+    Ok((
+        cursor::headers(&uri, &page.next_after),
+        Json(Schedules::new(&page.schedules, &page.next_after)),
+    ))
+}
+
+/// Show a schedule, or those of a job
+#[utoipa::path(get, path = "/v1/schedules/{schedule}", tag = "schedules", operation_id = "get_schedule",
+    params(("schedule" = String, Path, description = "`nightly:weekend`, or the name of a job")),
+    responses((status = 200, description = "The schedules", body = Schedules)))]
+pub(super) async fn get(
+    State(rest): State<Rest>,
+    caller: Caller,
+    Path(schedule): Path<String>,
+) -> Result<Json<Schedules>, Problem> {
+    let request = api::ListSchedulesRequest { schedule, ..Default::default() };
+    Ok(Json(Schedules::new(&rest.service.list_schedules(&caller, request).await?.schedules, "")))
+}
+
+/// List what became of the ticks of a schedule
+#[utoipa::path(get, path = "/v1/schedules/{schedule}/ticks", tag = "schedules", operation_id = "list_ticks",
+    params(("schedule" = String, Path, description = "`nightly:weekend`, or the name of a job"), Page),
+    responses((status = 200, description = "A page of the ledger; `Link` refers to the next one", body = Ledger)))]
+pub(super) async fn ticks(
+    State(rest): State<Rest>,
+    caller: Caller,
+    Path(schedule): Path<String>,
+    uri: Uri,
+    Params(page): Params<Page>,
+) -> Result<(HeaderMap, Json<Ledger>), Problem> {
+    let (limit, cursor) = (limit(page.limit)?, page.cursor.unwrap_or_default());
+    let page =
+        rest.service.list_ticks(&caller, api::ListTicksRequest { schedule, limit, cursor }).await?;
+    Ok((cursor::headers(&uri, &page.next_cursor), Json((&page).into())))
+}
+
+/// Pause a schedule, or those of a job
+///
+/// Its ticks are recorded as missed. Runs and backfills that have begun continue.
+#[utoipa::path(post, path = "/v1/schedules/{schedule}/pause", tag = "schedules", operation_id = "pause_schedule",
+    params(("schedule" = String, Path, description = "`nightly:weekend`, or the name of a job")),
+    request_body = ChangeRequest,
+    responses((status = 200, description = "The schedules", body = Schedules)))]
+pub(super) async fn pause(
+    State(rest): State<Rest>,
+    caller: Caller,
+    Path(schedule): Path<String>,
+    body: Body<ChangeRequest>,
+) -> Result<Json<Schedules>, Problem> {
+    let (reason, actor) = body.validated()?.into_parts();
+    let request = api::PauseScheduleRequest { schedule, reason, actor };
+    Ok(Json(Schedules::new(
+        &rest.service.pause_schedule(&caller, request, false).await?.schedules,
+        "",
+    )))
+}
+
+/// Resume a schedule, or those of a job
+#[utoipa::path(post, path = "/v1/schedules/{schedule}/resume", tag = "schedules", operation_id = "resume_schedule",
+    params(("schedule" = String, Path, description = "`nightly:weekend`, or the name of a job")),
+    request_body = ChangeRequest,
+    responses((status = 200, description = "The schedules", body = Schedules),
+        (status = 409, description = "The token that the job was applied with is no longer valid", body = super::Problem, content_type = "application/problem+json")))]
+pub(super) async fn resume(
+    State(rest): State<Rest>,
+    caller: Caller,
+    Path(schedule): Path<String>,
+    body: Body<ChangeRequest>,
+) -> Result<Json<Schedules>, Problem> {
+    let (reason, actor) = body.validated()?.into_parts();
+    let request = api::PauseScheduleRequest { schedule, reason, actor };
+    Ok(Json(Schedules::new(
+        &rest.service.pause_schedule(&caller, request, true).await?.schedules,
+        "",
+    )))
+}
+
+/// Start a tick of a schedule now
+///
+/// The overlap policy of the schedule applies, unless the tick is forced.
+#[utoipa::path(post, path = "/v1/schedules/{schedule}/run", tag = "schedules", operation_id = "run_schedule",
+    params(("schedule" = String, Path, description = "`nightly:weekend`, or the name of a job with one schedule")),
+    request_body = RunSchedule,
+    responses((status = 200, description = "What became of the tick", body = RequestedTick),
+        (status = 409, description = "The token that the job was applied with is no longer valid", body = super::Problem, content_type = "application/problem+json")))]
+pub(super) async fn run(
+    State(rest): State<Rest>,
+    caller: Caller,
+    Path(schedule): Path<String>,
+    body: Body<RunSchedule>,
+) -> Result<Json<RequestedTick>, Problem> {
+    let RunSchedule { force, reason, actor } = body.validated()?;
+    let (reason, actor) = (reason.unwrap_or_default(), actor.unwrap_or_default());
+    let request = api::RunScheduleRequest { schedule, force, reason, actor };
+    Ok(Json((&rest.service.run_schedule(&caller, request).await?).into()))
+}
+
+/// Run the ticks of a past range, one after another
+#[utoipa::path(post, path = "/v1/schedules/{schedule}/backfill", tag = "schedules", operation_id = "backfill_schedule",
+    params(("schedule" = String, Path, description = "`nightly:weekend`, or the name of a job with one schedule")),
+    request_body = Backfill,
+    responses((status = 200, description = "The ticks", body = Backfilled),
+        (status = 409, description = "Too many ticks wait, or the token that the job was applied with is no longer valid", body = super::Problem, content_type = "application/problem+json")))]
+pub(super) async fn backfill(
+    State(rest): State<Rest>,
+    caller: Caller,
+    Path(schedule): Path<String>,
+    body: Body<Backfill>,
+) -> Result<Json<Backfilled>, Problem> {
+    let Backfill { from, to, dry_run, cancel, reason, actor } = body.validated()?;
+    let request = api::BackfillScheduleRequest {
+        schedule,
+        from_ms: instant("from", from.as_deref())?,
+        to_ms: if to.is_some() { instant("to", to.as_deref())? } else { u64::MAX },
+        dry_run,
+        cancel,
+        reason: reason.unwrap_or_default(),
+        actor: actor.unwrap_or_default(),
+    };
+    Ok(Json((&rest.service.backfill_schedule(&caller, request).await?).into()))
+}

@@ -1,0 +1,98 @@
+//! Tests of what is read, and of the faults for what is not.
+
+use crate::{Node, read};
+
+const BYTES_MAX: usize = 4 << 20;
+
+fn flat(node: &Node) -> String {
+    let join = |parts: Vec<String>| parts.join(" ");
+    match node {
+        Node::Empty => "-".to_owned(),
+        Node::Value(text) => text.clone(),
+        Node::List(items) => {
+            format!("[{}]", join(items.iter().map(|item| flat(&item.1)).collect()))
+        }
+        Node::Map(entries) => {
+            let entries = entries.iter().map(|(_, key, _, value)| format!("{key}={}", flat(value)));
+            format!("{{{}}}", join(entries.collect()))
+        }
+    }
+}
+
+#[track_caller]
+fn check(text: &str, expected: &str) {
+    assert_eq!(flat(&read(text, BYTES_MAX).unwrap()), expected);
+}
+
+#[track_caller]
+fn check_fault(text: &str, place: &str, words: &str) {
+    let shown = read(text, BYTES_MAX).unwrap_err().show("f", text);
+    assert!(shown.starts_with(&format!("f:{place}")) && shown.contains(words), "{shown}");
+}
+
+#[test]
+fn scalars_keep_their_spelling() {
+    let scalars = "007 1.10 0x1F 1_000 +5 -0 1e3 12e4567 .inf True no 06:00 99999999999999999999";
+    check(&format!("[{}]", scalars.replace(' ', ", ")), &format!("[{scalars}]"));
+    check("\u{feff}ä: 1.0\r\nö: [ü, 02] # 3\r\n", "{ä=1.0 ö=[ü 02]}");
+    check("a: ~\nb:\nc: 'null'\n1: !!int \"5\"", "{a=- b=- c=null 1=5}");
+    check("1.50", "1.50");
+}
+
+#[test]
+fn a_document_may_be_empty() {
+    ["", "\n", "# only this\n", "---\n"].into_iter().for_each(|text| check(text, "-"));
+}
+
+#[test]
+fn json_is_read() {
+    check("{\n\t\"a\":\t[1.0,null],\n\t\"b\":\"\\ud83d\\ude00\\/\"\n}", "{a=[1.0 -] b=😀/}");
+}
+
+#[test]
+fn anchors_and_merge_keys_work() {
+    check("a: &n 010\nb: *n", "{a=010 b=010}");
+    check("a: &m {x: 1.0, y: [2]}\nb: *m", "{a={x=1.0 y=[2]} b={x=1.0 y=[2]}}");
+    check("a: &m {x: 01, y: [02]}\nb: {<<: *m, x: 3}", "{a={x=01 y=[02]} b={x=3 y=[02]}}");
+    let many = format!("- &m {{x: 1}}\n{}", "- {<<: *m}\n".repeat(11_000));
+    assert!(read(&many, BYTES_MAX).is_ok());
+}
+
+#[test]
+fn aliases_that_multiply_are_refused() {
+    let level = |n: u32| format!("a{n}: &a{n} [{}]\n", format!("*a{}, ", n - 1).repeat(9));
+    let text = format!("a0: &a0 x\n{}", (1..12).map(level).collect::<String>());
+    assert!(read(&text, text.len()).is_err());
+    assert!(read(&"[".repeat(10_000), BYTES_MAX).is_err());
+}
+
+/// It has more values than the parser's default budget allows, and too many for a quadratic search.
+#[test]
+fn a_large_document_on_one_line_is_read() {
+    let text = format!("{{\"a\":[{}1]}}", "1.50,".repeat(260_000));
+    let Ok(Node::Map(entries)) = read(&text, BYTES_MAX) else { panic!() };
+    assert!(matches!(&entries[0].3, Node::List(items) if items.len() == 260_001));
+    assert!(read(&text, 100).unwrap_err().problem.ends_with("at most 100 are read"));
+}
+
+#[test]
+fn syntax_errors_name_their_cause() {
+    check_fault("PATH: 1\nPATH: 2", "2:1", "PATH");
+    check_fault("a: 1\n---\nb: 2", "3:1", "second document");
+    check_fault("a:\n\tb: 1", "2:", "not with tabs");
+    check_fault("cron: */5 * * * *", "1:7", "needs quotes");
+    check_fault("cron: @daily", "1:7", "needs quotes");
+    check_fault("a: [b, ${c}]", "1:", "needs quotes");
+    check_fault("```yaml\na: 1\n```", "1:1", "Markdown");
+    check_fault("{\n// a\n\"b\": 1}", "2:1", "a comment begins");
+    check_fault("a:\u{a0}1\nb: 2", "2:", "U+00A0");
+    check_fault("a: 1\nb\0: 2", "2:2", "NUL");
+}
+
+#[test]
+fn characters_that_only_look_like_syntax_are_refused() {
+    check_fault("a: [echo, “b, c”]", "1:11", "typographic");
+    check_fault("a:\n\u{a0}\u{a0}b: 1", "2:1", "U+00A0");
+    check_fault("a: b\u{200b}", "1:4", "U+200B");
+    check("a: \"“b”\"\nc: it’s\nd: |\n  “e”\n", "{a=“b” c=it’s d=“e”\n}");
+}

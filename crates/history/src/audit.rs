@@ -1,0 +1,80 @@
+//! The audit log, which records who changed what.
+
+use crate::bytes::{Decoder, Encoder};
+use crate::log::{Filter, Record};
+
+/// A change recorded in the audit.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Change {
+    /// When it was made, Unix milliseconds.
+    pub time_ms: u64,
+    /// The kind of change: `submit`, `cancel`, …
+    pub action: String,
+    /// What was changed.
+    pub on: String,
+    /// Who changed it.
+    pub actor: String,
+    /// The reason they gave.
+    pub reason: String,
+    /// The id of the token; empty for the data directory's own, or if there was none.
+    pub token: String,
+    /// The address of the caller; empty if the cluster itself made the change.
+    pub address: String,
+}
+
+/// A filter for changes; a field that is not set matches every change.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ChangeFilter {
+    /// Made at this time or later, Unix milliseconds.
+    pub since_ms: u64,
+    /// By this actor.
+    pub actor: Option<String>,
+    /// Of this kind.
+    pub action: Option<String>,
+}
+
+impl Change {
+    fn texts(&self) -> [&String; 6] {
+        [&self.action, &self.on, &self.actor, &self.reason, &self.token, &self.address]
+    }
+}
+
+impl Record for Change {
+    const NAME: &'static str = "audit";
+
+    fn time_ms(&self) -> u64 {
+        self.time_ms
+    }
+
+    fn heap_bytes(&self) -> usize {
+        self.texts().iter().map(|text| text.len() + 8).sum()
+    }
+
+    fn encode(&self, to: &mut Encoder) {
+        self.texts().iter().for_each(|text| to.text(text));
+    }
+
+    fn decode(time_ms: u64, from: &mut Decoder<'_>) -> Option<Change> {
+        Some(Change {
+            time_ms,
+            action: from.text()?,
+            on: from.text()?,
+            actor: from.text()?,
+            reason: from.text()?,
+            token: from.text()?,
+            address: from.text()?,
+        })
+    }
+}
+
+impl Filter<Change> for ChangeFilter {
+    fn since_ms(&self) -> u64 {
+        self.since_ms
+    }
+
+    fn matches(&self, change: &Change) -> bool {
+        let is =
+            |wanted: &Option<String>, has: &String| wanted.as_ref().is_none_or(|one| one == has);
+        is(&self.actor, &change.actor) && is(&self.action, &change.action)
+    }
+}

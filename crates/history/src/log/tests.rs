@@ -1,0 +1,171 @@
+//! Tests a log, that of the audit, with restarts, damaged files and a failing disk.
+
+use std::path::Path;
+
+use super::*;
+use crate::audit::{Change, ChangeFilter};
+
+type Audit = Log<Change>;
+
+fn change(n: u64) -> Change {
+    Change {
+        time_ms: 1_000 + n,
+        action: if n.is_multiple_of(2) { "submit" } else { "cancel" }.to_owned(),
+        on: n.to_string(),
+        actor: format!("user:u{}", n % 3),
+        reason: "because".repeat(n as usize % 4),
+        ..Change::default()
+    }
+}
+
+/// A log with three changes for each of the entries 1 to `last`.
+fn filled(dir: &Path, last: u64) -> Audit {
+    let audit = Audit::open(dir.to_owned()).unwrap();
+    for index in 1..=last {
+        audit.add(index, (0..3).map(|nth| change(3 * index + nth)).collect());
+        if index.is_multiple_of(7) {
+            audit.flush().unwrap();
+        }
+    }
+    audit
+}
+
+fn all(audit: &Audit, filter: &ChangeFilter, limit: usize) -> Vec<u64> {
+    let (mut found, mut before) = (Vec::new(), None);
+    loop {
+        let page = audit.page(filter, before, limit);
+        assert_eq!(page.damaged, 0);
+        found.extend(page.records.iter().map(|(_, change)| change.on.parse::<u64>().unwrap()));
+        before = page.next;
+        if before.is_none() {
+            return found;
+        }
+    }
+}
+
+#[test]
+fn changes_are_listed_latest_first_in_pages_of_any_size() {
+    let dir = tempfile::tempdir().unwrap();
+    let audit = filled(dir.path(), 50);
+    let every: Vec<u64> = (3..=152).rev().collect();
+    for limit in [1, 2, 7, 1000] {
+        assert_eq!(all(&audit, &ChangeFilter::default(), limit), every);
+    }
+    let filter = ChangeFilter {
+        since_ms: 1_100,
+        actor: Some("user:u1".into()),
+        action: Some("submit".into()),
+    };
+    let wanted = |n: &u64| *n >= 100 && n % 3 == 1 && n.is_multiple_of(2);
+    assert_eq!(all(&audit, &filter, 2), every.iter().copied().filter(wanted).collect::<Vec<_>>());
+}
+
+#[test]
+fn a_replayed_entry_is_written_once_and_a_lost_one_is_restored() {
+    let dir = tempfile::tempdir().unwrap();
+    // Changes after the last flush are lost with the process.
+    drop(filled(dir.path(), 50));
+    let audit = filled(dir.path(), 50);
+    audit.flush().unwrap();
+    assert_eq!(all(&audit, &ChangeFilter::default(), 1000).len(), 150);
+    drop(audit);
+    assert_eq!(all(&filled(dir.path(), 50), &ChangeFilter::default(), 1000).len(), 150);
+}
+
+#[test]
+fn damage_affects_one_block_and_is_reported() {
+    let dir = tempfile::tempdir().unwrap();
+    drop(filled(dir.path(), 49));
+    let file = dir.path().join(file_name::<Change>(1));
+    let whole = fs::read(&file).unwrap();
+    for at in (0..whole.len()).step_by(41) {
+        let mut bytes = whole.clone();
+        bytes[at] ^= 0x10;
+        fs::write(&file, &bytes).unwrap();
+        let audit = Audit::open(dir.path().to_owned()).unwrap();
+        let page = audit.page(&ChangeFilter::default(), None, 1000);
+        assert_eq!((page.records.len(), page.damaged), (147 - 21, 1), "flipped at {at}");
+        fs::write(&file, &whole[..at]).unwrap();
+        // The journal restores what was cut off.
+        let audit = filled(dir.path(), 49);
+        assert_eq!(all(&audit, &ChangeFilter::default(), 1000).len(), 147, "cut at {at}");
+        drop(audit);
+    }
+}
+
+#[test]
+fn the_oldest_files_are_removed() {
+    let dir = tempfile::tempdir().unwrap();
+    let audit = Audit::open(dir.path().to_owned()).unwrap();
+    let old = |n: u64| Change { time_ms: n * RETENTION_MS, ..change(n) };
+    for index in 1..=5 {
+        audit.add(index, vec![old(index)]);
+        audit.flush().unwrap();
+        audit.lock().length = FILE_BYTES;
+    }
+    let left = all(&audit, &ChangeFilter::default(), 10);
+    assert_eq!(left, [5, 4], "one has just reached the retention period");
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2);
+}
+
+/// The changes after an index, read page by page, and the index reached.
+fn follow(audit: &Audit, filter: &ChangeFilter, after: u64, limit: usize) -> (Vec<u64>, u64) {
+    let (mut found, mut index) = (Vec::new(), after);
+    loop {
+        let page = audit.after(filter, index, limit).unwrap();
+        assert_eq!(page.damaged, 0);
+        let of_last = page.records.iter().filter(|(at, _)| *at == page.index).count();
+        assert!(
+            page.records.len() - of_last < limit.max(1),
+            "only the last entry may exceed the limit"
+        );
+        found.extend(page.records.iter().map(|(_, change)| change.on.parse::<u64>().unwrap()));
+        if page.index == index {
+            return (found, index);
+        }
+        index = page.index;
+    }
+}
+
+#[test]
+fn followed_changes_come_once_and_in_order() {
+    let dir = tempfile::tempdir().unwrap();
+    let audit = filled(dir.path(), 50);
+    for after in 0..=50 {
+        let expected: Vec<u64> = (3 * after + 3..=152).collect();
+        for limit in [1, 2, 7, 1000] {
+            let expected = if after == 50 { Vec::new() } else { expected.clone() };
+            assert_eq!(follow(&audit, &ChangeFilter::default(), after, limit), (expected, 50));
+        }
+    }
+    let filter = ChangeFilter { action: Some("submit".into()), ..ChangeFilter::default() };
+    let even: Vec<u64> = (63..=152).filter(|n| n % 2 == 0).collect();
+    assert_eq!(follow(&audit, &filter, 20, 4), (even, 50));
+    // Entries without changes advance the index, too.
+    audit.add(51, Vec::new());
+    assert_eq!(follow(&audit, &filter, 50, 4), (Vec::new(), 51));
+}
+
+#[test]
+fn missing_or_damaged_changes_are_reported_to_followers() {
+    let dir = tempfile::tempdir().unwrap();
+    drop(filled(dir.path(), 49));
+    let audit = Audit::open(dir.path().to_owned()).unwrap();
+    // As if older files had been removed.
+    let from = dir.path().join(file_name::<Change>(1));
+    let bytes = fs::read(&from).unwrap();
+    fs::rename(&from, dir.path().join(file_name::<Change>(10))).unwrap();
+    let changes_after = |audit: &Audit, after| audit.after(&ChangeFilter::default(), after, 1000);
+    let begun = Audit::open(dir.path().to_owned()).unwrap();
+    assert_eq!(changes_after(&begun, 5), Err(9));
+    assert!(changes_after(&begun, 9).is_ok() && changes_after(&begun, 0).is_ok());
+    // A file that cannot be read, or one with a flipped byte.
+    assert_eq!(changes_after(&audit, 5).unwrap().damaged, 1);
+    let mut flipped = bytes;
+    let last = flipped.len() - 1;
+    flipped[last] ^= 0x10;
+    fs::write(from, flipped).unwrap();
+    let damaged = changes_after(&audit, 5).unwrap();
+    assert_eq!((damaged.damaged, damaged.index), (1, 49));
+    assert_eq!(damaged.records.first().unwrap().0, 6);
+}

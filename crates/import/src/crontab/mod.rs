@@ -1,0 +1,152 @@
+//! Reads crontabs line by line, as crontab(5) describes them.
+//!
+//! Only comments and blank lines get no note, and a refused line does not stop the others.
+
+mod advice;
+mod entry;
+mod name;
+mod shell;
+mod times;
+mod variables;
+
+use std::collections::BTreeMap;
+
+use model::ScheduleSpec;
+use model::definition::{Overlap, Timing};
+
+use crate::context::Context;
+use crate::job::{Draft, NO_CATCH_UP};
+use crate::report::{Import, ImportedJob, JOBS_MAX, Place, Verdict, without_mark};
+use entry::Entry;
+use variables::Variables;
+
+/// Imports a crontab. One of the system has a user before each command.
+pub fn crontab(text: &str, is_system: bool, context: &Context<'_>) -> Import {
+    if let Some(refusal) = Import::unreadable(&[text]) {
+        return refusal;
+    }
+    let mut reader = Reader {
+        context,
+        is_system,
+        import: Import::default(),
+        variables: Variables::new(&context.zone),
+        names: BTreeMap::new(),
+        continued: None,
+    };
+    if without_mark(text).trim().is_empty() {
+        reader.import.note(Place::FILE, "file", Verdict::Warning, "is empty");
+    }
+    if text.contains("\r\n") {
+        let text =
+            "its lines end in CR LF; the CR is dropped, whereas cron passes it to the command";
+        reader.import.note(Place::FILE, "file", Verdict::Warning, text);
+    }
+    for (number, line) in (1..).zip(without_mark(text).split_inclusive('\n')) {
+        reader.line(number, line);
+    }
+    reader.import.sorted()
+}
+
+/// The same crontab with the lines of these jobs commented out, and every other byte unchanged.
+pub fn comment_out(text: &str, jobs: &[ImportedJob]) -> String {
+    let jobs: BTreeMap<_, _> = jobs.iter().map(|job| (job.line, job.definition.id())).collect();
+    let lines = without_mark(text);
+    let mut result = text[..text.len() - lines.len()].to_owned();
+    for (number, line) in (1..).zip(lines.split_inclusive('\n')) {
+        if let Some(id) = jobs.get(&number) {
+            result += &format!("# taken over by the Windlass job {id}: ");
+        }
+        result += line;
+    }
+    result
+}
+
+struct Reader<'a> {
+    context: &'a Context<'a>,
+    is_system: bool,
+    import: Import,
+    variables: Variables,
+    /// How many lines have been given each name.
+    names: BTreeMap<String, u32>,
+    /// The line that the next one is meant to continue.
+    continued: Option<u32>,
+}
+
+impl Reader<'_> {
+    fn line(&mut self, number: u32, whole: &str) {
+        let place = Place::line(number);
+        let line = whole.trim_matches([' ', '\t', '\r', '\n']);
+        let continued = self.continued.take();
+        let continues = line.chars().rev().take_while(|c| *c == '\\').count() % 2 == 1;
+        if line.contains('\r') {
+            let text = "has a CR in its middle; save the file with LF";
+            return self.import.note(place, "line", Verdict::Refused, text);
+        }
+        if line.trim().is_empty() || line.starts_with('#') {
+            return;
+        }
+        if let Some(first) = continued.filter(|_| times::read(line).is_err()) {
+            self.continued = continues.then_some(first);
+            let text = format!("is not a job, but seems to continue line {first}");
+            return self.import.note(place, "line", Verdict::Refused, text);
+        }
+        if let Some((name, value)) = variables::assignment(line) {
+            let (verdict, text) = self.variables.set(name, value, number);
+            return self.import.note(place, name, verdict, text);
+        }
+        if continues {
+            self.continued = Some(number);
+            let text = "ends in `\\`, but a crontab has no continuation lines; join the lines";
+            return self.import.note(place, "job", Verdict::Refused, text);
+        }
+        match self.job(number, line) {
+            Err(text) => {
+                let subject = if times::begins(line) { "job" } else { "line" };
+                self.import.note(place, subject, Verdict::Refused, text);
+            }
+            Ok(()) if !whole.ends_with('\n') => {
+                let text =
+                    "has no newline at its end, so cron may have ignored it or the whole file";
+                self.import.note(place, "line", Verdict::Warning, text);
+            }
+            Ok(()) => {}
+        }
+    }
+
+    fn job(&mut self, number: u32, line: &str) -> Result<(), String> {
+        let entry = Entry::parse(line, self.is_system, self.context)?;
+        let zone = self.variables.zone()?.to_owned();
+        if self.import.jobs.len() == JOBS_MAX {
+            return Err("a file may have at most 1,000 jobs".to_owned());
+        }
+        let user = entry.user.as_ref().unwrap_or(&self.context.user);
+        let mut draft = Draft::new(self.context);
+        draft.env = self.variables.env()?.clone();
+        draft.name = name::of(&self.context.prefix, &user.name, &zone, &entry, &draft.env);
+        let count = self.names.entry(draft.name.clone()).or_default();
+        *count += 1;
+        if *count > 1 {
+            draft.name += &format!("-{count}");
+        }
+        if entry.user.is_some() {
+            draft.run_as = user.name.clone();
+        }
+        let shell = draft.env["SHELL"].clone();
+        let advice = advice::on(&entry.command, &shell);
+        draft.task.command = vec![shell, "-c".to_owned(), entry.command];
+        let home = draft.env.get("HOME").unwrap_or(&user.home);
+        // Debian gives this home to users who have none, and its cron starts their jobs anyway.
+        draft.task.cwd = if home == "/nonexistent" { "/".to_owned() } else { home.clone() };
+        draft.stdin = entry.input.map(String::into_bytes);
+        let schedule = ScheduleSpec::new(Timing::cron(&entry.expression));
+        draft.schedules =
+            vec![ScheduleSpec { zone, overlap: Overlap::Allow, catch_up: NO_CATCH_UP, ..schedule }];
+        if draft.finish(&mut self.import, number, self.context.now_ms) {
+            let warnings = entry.warnings.into_iter().map(|text| ("job", text));
+            for (subject, text) in warnings.chain(advice.into_iter().map(|text| ("advice", text))) {
+                self.import.note(Place::line(number), subject, Verdict::Warning, text);
+            }
+        }
+        Ok(())
+    }
+}

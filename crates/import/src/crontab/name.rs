@@ -1,0 +1,71 @@
+//! Makes up the name of a job from its line.
+//!
+//! The name must never depend on the position of the line. A change to these rules renames jobs, so
+//! that importing a file again would register them twice.
+
+use std::collections::BTreeMap;
+
+use sha2::{Digest, Sha256};
+
+use super::entry::Entry;
+use super::shell::{self, Command, base_name};
+use crate::job::name_part;
+
+/// Commands that only prepare the real one.
+const PREPARATIONS: [&str; 11] =
+    ["cd", "sleep", "test", "[", "[[", ".", "source", "export", "command", "umask", "set"];
+
+/// Programs that start the real one. Versions such as that of `python3.12` are left out.
+const WRAPPERS: [&str; 18] = [
+    "env", "exec", "nice", "ionice", "nohup", "timeout", "flock", "chronic", "sudo", "time", "sh",
+    "bash", "python", "php", "perl", "ruby", "node", "java",
+];
+
+const PROGRAM_BYTES_MAX: usize = 40;
+
+/// `PREFIX-PROGRAM-HASH`.
+pub(super) fn of(
+    prefix: &str,
+    user: &str,
+    zone: &str,
+    entry: &Entry,
+    env: &BTreeMap<String, String>,
+) -> String {
+    let input = entry.input.as_deref().unwrap_or_default();
+    let variables = env.iter().flat_map(|(name, value)| [name.as_str(), value]);
+    let mut hash = Sha256::new();
+    for part in [user, &entry.expression, zone, &entry.command, input].into_iter().chain(variables)
+    {
+        hash.update(part);
+        hash.update([0]);
+    }
+    let hash: String = hash.finalize()[..4].iter().map(|byte| format!("{byte:02x}")).collect();
+    let program = shell::parse(&entry.command).commands.iter().find_map(program);
+    let name = format!("{}-{hash}", program.as_deref().unwrap_or("job"));
+    if prefix.is_empty() { name } else { format!("{prefix}-{name}") }
+}
+
+fn program(command: &Command) -> Option<String> {
+    let mut words = command.words.iter().map(|word| word.trim_start_matches(['(', '{']));
+    let mut awaits_lock_file = false;
+    while let Some(word) = words.next() {
+        let name = base_name(word.split(' ').next().unwrap_or(word));
+        let is_number = word.starts_with(|c: char| c.is_ascii_digit());
+        if word == "-u" {
+            words.next();
+        }
+        let is_option = word.is_empty() || word.starts_with('-') || word.contains('=') || is_number;
+        if is_option || std::mem::take(&mut awaits_lock_file) {
+            continue;
+        }
+        if WRAPPERS.contains(&name.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.')) {
+            awaits_lock_file = name == "flock";
+        } else {
+            let stem = name.rsplit_once('.').map_or(name, |(stem, _)| stem);
+            let mut part = name_part(stem);
+            part.truncate(PROGRAM_BYTES_MAX);
+            return Some(part).filter(|part| !part.is_empty() && !PREPARATIONS.contains(&name));
+        }
+    }
+    None
+}

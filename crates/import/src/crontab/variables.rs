@@ -1,0 +1,115 @@
+//! The variables of a crontab, each of which holds for the lines below it.
+
+use std::collections::BTreeMap;
+
+use calendar::Zone;
+
+use crate::report::Verdict;
+
+/// Every job gets a copy of all variables, so their size is limited.
+const BYTES_MAX: usize = 64 << 10;
+
+/// The variables above the current line.
+pub(super) struct Variables {
+    env: BTreeMap<String, String>,
+    env_bytes: usize,
+    default_zone: String,
+    /// The zone, or the line that names an unknown one.
+    zone: Result<String, u32>,
+    has_warned_of_mail: bool,
+}
+
+/// The name and the value, if this line sets a variable.
+pub(super) fn assignment(line: &str) -> Option<(&str, &str)> {
+    let (name, value) = line.split_once('=')?;
+    let name = unquoted(name.trim_ascii());
+    let is_name = name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_')
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || "_.-".contains(c));
+    is_name.then(|| (name, unquoted(value.trim_ascii())))
+}
+
+fn unquoted(text: &str) -> &str {
+    let inside = |quote| text.strip_prefix(quote)?.strip_suffix(quote);
+    inside('"').or_else(|| inside('\'')).unwrap_or(text)
+}
+
+impl Variables {
+    /// What cron sets otherwise than Windlass.
+    pub(super) fn new(zone: &str) -> Variables {
+        let env = [("PATH", "/usr/bin:/bin"), ("SHELL", "/bin/sh")];
+        Variables {
+            env: env.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
+            env_bytes: 0,
+            default_zone: zone.to_owned(),
+            zone: Ok(zone.to_owned()),
+            has_warned_of_mail: false,
+        }
+    }
+
+    pub(super) fn env(&self) -> Result<&BTreeMap<String, String>, String> {
+        if self.env_bytes > BYTES_MAX {
+            return Err("the variables above it are larger than 64 KiB".to_owned());
+        }
+        Ok(&self.env)
+    }
+
+    pub(super) fn zone(&self) -> Result<&str, String> {
+        self.zone.as_deref().map_err(|line| format!("its time zone, from line {line}, is unknown"))
+    }
+
+    /// Sets a variable, and returns the note for its line. Values may be passwords, so it has none.
+    pub(super) fn set(&mut self, name: &str, value: &str, line: u32) -> (Verdict, String) {
+        match name {
+            "CRON_TZ" => return self.set_zone(value, line),
+            "LOGNAME" => {
+                return (Verdict::Warning, "is ignored, as cron does not let it be set".into());
+            }
+            _ => {}
+        }
+        self.env_bytes += name.len() + value.len();
+        self.env.insert(name.to_owned(), value.to_owned());
+        let is_variable =
+            |rest: &str| rest.starts_with(|c: char| c.is_ascii_alphabetic() || "_{(".contains(c));
+        let (verdict, text) = match name {
+            "MAILTO" if value.is_empty() || self.has_warned_of_mail => {
+                (Verdict::Taken, "no mail is sent")
+            }
+            "MAILTO" => {
+                self.has_warned_of_mail = true;
+                (
+                    Verdict::Warning,
+                    "Windlass sends no mail; it keeps the output, and an alert can report failures",
+                )
+            }
+            "RANDOM_DELAY" => {
+                (Verdict::Warning, "jobs are not delayed; `H` in a schedule spreads them")
+            }
+            _ if value.split('$').skip(1).any(is_variable) || value.starts_with("~/") => (
+                Verdict::Warning,
+                "is taken literally: cron expands neither `$NAME` nor `~` in a value",
+            ),
+            _ if value.contains(" #") => {
+                (Verdict::Taken, "is set for the jobs below, with the `#` and what follows")
+            }
+            "TZ" => (
+                Verdict::Taken,
+                "is set for the commands below; only `CRON_TZ` changes when they run",
+            ),
+            "SHELL" => (Verdict::Taken, "runs the commands below"),
+            "HOME" => (Verdict::Taken, "is set for the jobs below, which start there"),
+            _ => (Verdict::Taken, "is set for the jobs below"),
+        };
+        (verdict, text.to_owned())
+    }
+
+    fn set_zone(&mut self, name: &str, line: u32) -> (Verdict, String) {
+        let name = if name.is_empty() { &self.default_zone } else { name };
+        self.zone = Zone::find(name).map(|zone| zone.name().to_owned()).ok_or(line);
+        match &self.zone {
+            Ok(zone) => (Verdict::Taken, format!("the jobs below run in {zone}")),
+            Err(_) => {
+                (Verdict::Refused, format!("`{name}` is not a time zone such as `Europe/Berlin`"))
+            }
+        }
+    }
+}

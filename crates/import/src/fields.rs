@@ -1,0 +1,90 @@
+//! Tables that say for each field of a format whether it is taken, warned about or refused.
+//!
+//! The importers follow these tables and a test compares them with the reference, so the two cannot
+//! differ. A field that no table names is refused, because it could change what runs.
+
+use crate::report::{Import, Place, Verdict};
+
+/// The fields of one part of a file.
+pub(crate) struct Table(pub(crate) &'static [Row]);
+
+/// Fields that are treated alike.
+pub(crate) struct Row {
+    /// The names, separated by blanks. A final `*` stands for any ending.
+    names: &'static str,
+    /// The verdict, unless the value calls for a worse one.
+    verdict: Verdict,
+    text: &'static str,
+}
+
+/// Why the value of a field is not simply taken.
+#[derive(Debug)]
+pub(crate) enum Objection {
+    Warning(String),
+    Refusal(String),
+}
+
+/// What came of reading a value.
+pub(crate) type Outcome<T = ()> = Result<T, Objection>;
+
+pub(crate) fn warn(text: impl Into<String>) -> Outcome {
+    Err(Objection::Warning(text.into()))
+}
+
+pub(crate) fn refusal(text: impl ToString) -> Objection {
+    Objection::Refusal(text.to_string())
+}
+
+pub(crate) const fn taken(names: &'static str, text: &'static str) -> Row {
+    Row { names, verdict: Verdict::Taken, text }
+}
+
+pub(crate) const fn warned(names: &'static str, text: &'static str) -> Row {
+    Row { names, verdict: Verdict::Warning, text }
+}
+
+pub(crate) const fn refused(names: &'static str, text: &'static str) -> Row {
+    Row { names, verdict: Verdict::Refused, text }
+}
+
+const UNKNOWN: Row = refused("", "is not a known field here, and could change what runs");
+
+impl Table {
+    /// The first row that names this field.
+    pub(crate) fn row(&self, field: &str) -> &'static Row {
+        let matches = |name: &str| match name.strip_suffix('*') {
+            Some(start) => field.starts_with(start),
+            None => field == name,
+        };
+        self.0.iter().find(|row| row.names.split(' ').any(matches)).unwrap_or(&UNKNOWN)
+    }
+
+    /// The table as the reference shows it.
+    #[cfg(test)]
+    pub(crate) fn markdown(&self) -> String {
+        let mut table = "| field | verdict | result |\n| --- | --- | --- |\n".to_owned();
+        for Row { names, verdict, text } in self.0 {
+            let verdict = format!("{verdict:?}").to_lowercase();
+            table += &format!("| `{}` | {verdict} | {text} |\n", names.replace(' ', "`, `"));
+        }
+        table + "\n"
+    }
+}
+
+impl Row {
+    /// Reads a field unless it is refused anyway, and writes its note.
+    pub(crate) fn read(
+        &self,
+        import: &mut Import,
+        place: Place,
+        subject: &str,
+        read: impl FnOnce() -> Outcome,
+    ) {
+        let outcome = if self.verdict == Verdict::Refused { Ok(()) } else { read() };
+        match outcome {
+            Ok(()) => import.note(place, subject, self.verdict, self.text),
+            Err(Objection::Warning(text)) => import.note(place, subject, Verdict::Warning, text),
+            Err(Objection::Refusal(text)) => import.note(place, subject, Verdict::Refused, text),
+        }
+    }
+}

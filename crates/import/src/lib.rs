@@ -1,0 +1,37 @@
+//! Turns crontabs, systemd timers and periodic jobs of Nomad into job definitions.
+//!
+//! Whoever moves a job here must be able to see what became of it, so each line or field gets a
+//! note: it was taken, taken with a warning, or refused.
+//!
+//! This crate must never do I/O, and never silently change what runs or when.
+
+mod context;
+mod report;
+
+mod crontab;
+mod nomad;
+mod systemd;
+
+mod fields;
+mod job;
+
+pub use context::{Context, User};
+pub use crontab::{comment_out, crontab};
+pub use nomad::nomad;
+pub use report::{BYTES_MAX, Import, ImportedJob, Note, Verdict};
+pub use systemd::{service_of_timer, systemd};
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_reference_has_the_tables_of_fields() {
+        let page = include_str!("../../../docs/reference/import.md");
+        for table in crate::systemd::TABLES.iter().chain(&crate::nomad::TABLES) {
+            let expected = table.markdown();
+            assert!(
+                page.contains(&expected),
+                "docs/reference/import.md must contain:\n\n{expected}"
+            );
+        }
+    }
+}

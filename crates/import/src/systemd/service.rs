@@ -1,0 +1,267 @@
+//! The fields of a service, which become the task.
+
+use std::collections::BTreeMap;
+
+use model::job::parse_umask;
+use model::{Retries, Ulimit, UlimitResource};
+
+use super::exec::{Replacements, Steps, quote};
+use super::unit::{self, Field};
+use super::values::{Specifiers, boolean, span_ms, words};
+use crate::context::{Context, User};
+use crate::fields::{Outcome, refusal, warn};
+use crate::job::Draft;
+
+/// The names of the exit codes from 64 on, as in sysexits.h.
+const EXIT_NAMES: [&str; 15] = [
+    "USAGE",
+    "DATAERR",
+    "NOINPUT",
+    "NOUSER",
+    "NOHOST",
+    "UNAVAILABLE",
+    "SOFTWARE",
+    "OSERR",
+    "OSFILE",
+    "CANTCREAT",
+    "IOERR",
+    "TEMPFAIL",
+    "PROTOCOL",
+    "NOPERM",
+    "CONFIG",
+];
+
+/// The conditions on paths, with the option of `test` for each.
+const PATH_TESTS: [(&str, &str); 4] = [
+    ("PathExists", "-e"),
+    ("PathIsDirectory", "-d"),
+    ("FileNotEmpty", "-s"),
+    ("FileIsExecutable", "-x"),
+];
+
+pub(super) struct Service<'a> {
+    context: &'a Context<'a>,
+    draft: Draft,
+    user: User,
+    is_oneshot: bool,
+    replacements: Replacements<'a>,
+    steps: Steps,
+}
+
+impl<'a> Service<'a> {
+    /// Looks ahead for the type, the user and the variables, which hold for the fields above them too.
+    pub(super) fn new(
+        context: &'a Context<'a>,
+        name: &'a str,
+        fields: &[Field],
+        mut draft: Draft,
+    ) -> Service<'a> {
+        let specifiers = Specifiers { unit: name, user: Some(&context.user) };
+        let named = unit::last(fields, "User")
+            .and_then(|name| (context.find_user)(&specifiers.expand(name).ok()?));
+        for field in fields.iter().filter(|field| field.name == "Environment") {
+            if field.value.is_empty() {
+                draft.env.clear();
+            }
+            draft.env.extend(assignments(&field.value, &specifiers).unwrap_or_default());
+        }
+        let mut variables = BTreeMap::new();
+        if let Some(User { name, home }) = &named {
+            let implicit = [("HOME", home), ("USER", name), ("LOGNAME", name)];
+            variables
+                .extend(implicit.map(|(variable, value)| (variable.to_owned(), value.clone())));
+        }
+        variables.extend(draft.env.clone());
+        draft.task.grace_ms = 90_000;
+        let is_unprivileged = named.as_ref().is_some_and(|user| user.name != "root");
+        Service {
+            context,
+            draft,
+            user: named.unwrap_or_else(|| context.user.clone()),
+            is_oneshot: unit::last(fields, "Type") == Some("oneshot"),
+            replacements: Replacements {
+                specifiers,
+                variables,
+                is_unprivileged,
+                inserted_bytes: 0,
+            },
+            steps: Steps::default(),
+        }
+    }
+
+    pub(super) fn read(&mut self, field: &Field) -> Outcome {
+        let (name, value) = (field.name.as_str(), field.value.as_str());
+        let expanded = || self.replacements.specifiers.expand(value);
+        let task = &mut self.draft.task;
+        match name {
+            "ExecCondition" | "ExecStartPre" | "ExecStart" | "ExecStartPost" => {
+                self.exec(name, value)?
+            }
+            "SuccessExitStatus" if value.is_empty() => task.success_codes.clear(),
+            _ if value.is_empty() && name != "Environment" => {
+                return warn("is empty, and is ignored");
+            }
+            "Type" if !["oneshot", "simple", "exec", "idle"].contains(&value) => {
+                return Err(refusal(format!(
+                    "`{value}` is for daemons; a task ends with its process"
+                )));
+            }
+            "User" => {
+                self.draft.run_as = self.context.known_user(&expanded()?).map_err(refusal)?.name
+            }
+            "Group" if expanded()? != self.user.name => {
+                return warn("is not applied: the process has the groups of its user");
+            }
+            "WorkingDirectory" => {
+                let path = expanded()?;
+                let path = path.trim_start_matches('-');
+                task.cwd = if path == "~" { &self.user.home } else { path }.to_owned();
+            }
+            "Environment" => drop(assignments(value, &self.replacements.specifiers)?),
+            "Nice" => {
+                task.process.nice = Some(value.parse().map_err(|_| refusal("must be -20 to 19"))?)
+            }
+            "UMask" => task.process.umask = Some(parse_umask(value).map_err(refusal)?),
+            "TimeoutSec" | "TimeoutStartSec" | "TimeoutStopSec" | "RuntimeMaxSec" => {
+                self.timeout(name, span_ms(value)?)?
+            }
+            "SuccessExitStatus" => {
+                for word in value.split_ascii_whitespace() {
+                    task.success_codes.push(exit_code(word)?);
+                }
+                task.success_codes.retain(|code| *code != 0);
+            }
+            "Restart" | "RestartSec" => restart(&mut task.retries, name, value)?,
+            "RemainAfterExit" if boolean(value)? => {
+                return Err(refusal("makes the timer start the service only once"));
+            }
+            "StandardInput" if value != "null" => return Err(refusal("only `null` is supported")),
+            "StandardOutput" | "StandardError" if value.contains(':') => {
+                return warn("the file is not written; Windlass keeps the output");
+            }
+            _ if name.starts_with("Limit") => limit(&mut task.process.ulimits, name, value)?,
+            _ => self.path_test(name, value)?,
+        }
+        Ok(())
+    }
+
+    fn exec(&mut self, name: &str, value: &str) -> Outcome {
+        let lines = match name {
+            "ExecCondition" => &mut self.steps.conditions,
+            "ExecStartPre" => &mut self.steps.before,
+            "ExecStart" => &mut self.steps.main,
+            _ if self.is_oneshot => &mut self.steps.after,
+            _ => return Err(refusal("would run beside the command; this needs `Type=oneshot`")),
+        };
+        if value.is_empty() {
+            lines.clear();
+        }
+        lines.extend(self.replacements.lines(value)?);
+        if self.steps.main.len() > 1 && !self.is_oneshot {
+            return Err(refusal("several commands need `Type=oneshot`"));
+        }
+        Ok(())
+    }
+
+    fn timeout(&mut self, name: &str, ms: u64) -> Outcome {
+        let task = &mut self.draft.task;
+        let limits_run = if self.is_oneshot {
+            ["TimeoutSec", "TimeoutStartSec"].contains(&name)
+        } else {
+            name == "RuntimeMaxSec"
+        };
+        if limits_run {
+            task.timeout_ms = ms;
+        }
+        match (name, ms) {
+            ("TimeoutSec" | "TimeoutStopSec", 0) => {
+                return warn("SIGKILL still follows 90 seconds after SIGTERM");
+            }
+            ("TimeoutSec" | "TimeoutStopSec", _) => task.grace_ms = ms,
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn path_test(&mut self, name: &str, value: &str) -> Outcome {
+        let (kind, exit) = match name.strip_prefix("Condition") {
+            Some(kind) => (kind, 0),
+            None => (name.strip_prefix("Assert").unwrap_or_default(), 1),
+        };
+        let Some((_, option)) = PATH_TESTS.iter().find(|(known, _)| *known == kind) else {
+            return Ok(());
+        };
+        if value.starts_with('|') {
+            return Err(refusal("alternatives with `|` are not supported"));
+        }
+        let (not, path) = value.strip_prefix('!').map_or(("", value), |path| ("! ", path));
+        let path = quote(&self.replacements.specifiers.expand(path)?);
+        self.steps.tests.push(format!("[ {not}{option} {path} ] || exit {exit}"));
+        Ok(())
+    }
+
+    pub(super) fn finish(mut self) -> Result<Draft, String> {
+        let task = &mut self.draft.task;
+        if self.steps.main.is_empty() {
+            return Err("the service has no `ExecStart=`".to_owned());
+        }
+        if self.steps.count() > 1 && !task.success_codes.is_empty() {
+            return Err("`SuccessExitStatus=` is supported only with a single command".to_owned());
+        }
+        task.command = self.steps.command();
+        Ok(self.draft)
+    }
+}
+
+fn assignments(value: &str, specifiers: &Specifiers<'_>) -> Outcome<Vec<(String, String)>> {
+    let assignment = |text: &str| {
+        let (name, value) = text
+            .split_once('=')
+            .ok_or_else(|| refusal("has a word without `=`; quote values with blanks"))?;
+        Ok((name.to_owned(), specifiers.expand(value)?))
+    };
+    words(value)?.iter().map(|word| assignment(&word.text)).collect()
+}
+
+fn exit_code(word: &str) -> Outcome<u8> {
+    let named = (64..).zip(EXIT_NAMES).find(|(_, name)| *name == word).map(|(code, _)| code);
+    named.or(word.parse().ok()).ok_or_else(|| {
+        refusal(format!("`{word}` is not an exit code; a signal is always a failure"))
+    })
+}
+
+fn restart(retries: &mut Retries, name: &str, value: &str) -> Outcome {
+    match (name, value) {
+        ("RestartSec", _) => {
+            let ms = span_ms(value)?;
+            (retries.base_ms, retries.max_ms, retries.jitter_percent) = (ms, ms, 0);
+        }
+        (_, "no") => retries.attempts = 0,
+        (_, "on-failure") => {
+            retries.attempts = 4;
+            return warn("a failed run is retried four times, whereas systemd may go on for ever");
+        }
+        _ => return Err(refusal("only `no` and `on-failure` are supported")),
+    }
+    Ok(())
+}
+
+fn limit(ulimits: &mut Vec<Ulimit>, name: &str, value: &str) -> Outcome {
+    let Some(resource) = UlimitResource::named(&name["Limit".len()..].to_lowercase()) else {
+        return Ok(());
+    };
+    let amount = |text: &str| {
+        let is_time = matches!(resource, UlimitResource::Cpu | UlimitResource::Rttime);
+        let unit =
+            (1..).zip(["K", "M", "G", "T"]).find(|(_, unit)| !is_time && text.ends_with(unit));
+        let (digits, power) = unit.map_or((text, 0), |(power, _)| (&text[..text.len() - 1], power));
+        let amount =
+            digits.parse::<u64>().ok().and_then(|number| number.checked_mul(1024u64.pow(power)));
+        let amount = if text == "infinity" { Some(Ulimit::UNLIMITED) } else { amount };
+        amount.ok_or_else(|| refusal(format!("`{text}` is not a number, a size or `infinity`")))
+    };
+    let (soft, hard) = value.split_once(':').unwrap_or((value, value));
+    ulimits.retain(|ulimit| ulimit.resource != resource);
+    ulimits.push(Ulimit { resource, soft: amount(soft)?, hard: amount(hard)? });
+    Ok(())
+}

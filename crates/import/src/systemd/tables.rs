@@ -1,0 +1,126 @@
+//! What becomes of each field of a timer and of its service.
+
+use crate::fields::{Table, refused, taken, warned};
+
+/// The section `[Timer]`.
+pub(super) const TIMER: Table = Table(&[
+    taken("OnCalendar", "becomes a schedule"),
+    taken("Persistent", "if true, the latest tick of an outage runs afterwards"),
+    taken("Unit", "names the service"),
+    taken("DeferReactivation", "if true, a tick during a run is skipped instead of waiting"),
+    taken(
+        "AccuracySec FixedRandomDelay RemainAfterElapse",
+        "is not needed: runs start at their ticks",
+    ),
+    warned(
+        "OnUnitActiveSec",
+        "becomes a fixed interval that counts from the import, not from the last start",
+    ),
+    warned(
+        "OnBootSec OnStartupSec OnActiveSec",
+        "is left out: no run starts with the machine or the timer",
+    ),
+    warned(
+        "RandomizedDelaySec RandomizedOffsetSec",
+        "runs are not delayed; `H` in a schedule spreads them",
+    ),
+    warned("WakeSystem", "a suspended machine is not woken"),
+    refused(
+        "OnUnitInactiveSec",
+        "no schedule counts from the end of a run; use `OnUnitActiveSec=`",
+    ),
+    refused("OnClockChange OnTimezoneChange", "no job starts on such an event"),
+]);
+
+/// The section `[Service]`.
+pub(super) const SERVICE: Table = Table(&[
+    taken("Type", "`oneshot`, `simple`, `exec` and `idle` are ordinary processes"),
+    taken("ExecStart", "becomes the command"),
+    taken(
+        "ExecCondition ExecStartPre ExecStartPost",
+        "runs in order with `ExecStart=`, in one shell script",
+    ),
+    taken("User", "becomes `run_as`"),
+    taken("Group", "is the user's own group"),
+    taken("WorkingDirectory", "becomes the working directory"),
+    taken("Environment", "sets variables"),
+    taken("Nice UMask", "is set for the process"),
+    taken(
+        "LimitAS LimitCORE LimitCPU LimitDATA LimitFSIZE LimitMEMLOCK LimitMSGQUEUE LimitNOFILE LimitNPROC LimitRSS LimitRTPRIO LimitRTTIME LimitSIGPENDING LimitSTACK",
+        "becomes a resource limit of the process",
+    ),
+    taken("TimeoutStartSec", "becomes the timeout, with `Type=oneshot`"),
+    taken("RuntimeMaxSec", "becomes the timeout, except with `Type=oneshot`"),
+    taken("TimeoutStopSec", "becomes the time between SIGTERM and SIGKILL"),
+    taken("TimeoutSec", "is read as both `TimeoutStartSec=` and `TimeoutStopSec=`"),
+    taken("SuccessExitStatus", "these exit codes count as success"),
+    taken("Restart RestartSec", "`no` means no retries, and `on-failure` four with this delay"),
+    taken("RemainAfterExit", "must be false, or the timer would start the service only once"),
+    taken("StandardInput", "must be `null`: the input is empty"),
+    taken(
+        "StandardOutput StandardError Syslog* LogLevelMax LogExtraFields LogRateLimit*",
+        "Windlass keeps the output instead of the journal",
+    ),
+    warned(
+        "KillMode KillSignal SendSIGKILL SendSIGHUP",
+        "all processes get SIGTERM, and then SIGKILL",
+    ),
+    warned(
+        "CPU* IO* BlockIO* Memory* Tasks* OOM* ManagedOOM* Allowed* Slice Limit* TimerSlackNSec",
+        "is not applied: the process runs without this limit or priority",
+    ),
+    warned(
+        "Protect* Private* Restrict* SystemCall* NoNewPrivileges LockPersonality CapabilityBoundingSet ReadOnly* ReadWrite* Inaccessible* NoExecPaths ExecPaths Device* IPAddress* ProcSubset RemoveIPC KeyringMode SecureBits DynamicUser AppArmorProfile SELinuxContext",
+        "is not applied: the process runs without this sandboxing",
+    ),
+    warned(
+        "SupplementaryGroups AmbientCapabilities PAMName",
+        "is not applied: the process has only the rights of its user",
+    ),
+    warned(
+        "StateDirectory* CacheDirectory* LogsDirectory* RuntimeDirectory* ConfigurationDirectory*",
+        "the directory is not created, and its variable is not set",
+    ),
+    warned("StartLimit* PassEnvironment IgnoreSIGPIPE NotifyAccess", "is not applied"),
+    refused(
+        "EnvironmentFile UnsetEnvironment",
+        "is not read; write the variables as `Environment=`, or give the job secrets",
+    ),
+    refused("ExecStop ExecStopPost ExecReload", "nothing runs after a task has ended"),
+    refused(
+        "LoadCredential* SetCredential* ImportCredential",
+        "credentials are not passed; give the job secrets",
+    ),
+    refused(
+        "Root* Bind* TemporaryFileSystem Mount* NetworkNamespacePath",
+        "the process would see other files or networks",
+    ),
+]);
+
+/// The sections `[Unit]` and `[Install]` of both files.
+pub(super) const UNIT: Table = Table(&[
+    taken("Description Documentation", "is not needed"),
+    taken(
+        "WantedBy RequiredBy Also Alias DefaultInstance DefaultDependencies RefuseManual*",
+        "is not needed: a registered job is active",
+    ),
+    taken(
+        "ConditionPathExists ConditionPathIsDirectory ConditionFileNotEmpty ConditionFileIsExecutable",
+        "is tested before the command; a run succeeds without it if the test fails",
+    ),
+    taken(
+        "AssertPathExists AssertPathIsDirectory AssertFileNotEmpty AssertFileIsExecutable",
+        "is tested before the command; a run fails if the test fails",
+    ),
+    warned(
+        "ConditionACPower ConditionVirtualization ConditionCapability",
+        "is not tested; a constraint can choose suitable nodes",
+    ),
+    warned(
+        "After Before Wants* Requires* Requisite BindsTo PartOf Conflicts",
+        "other units are not started, stopped or waited for",
+    ),
+    warned("OnFailure* OnSuccess*", "no unit is started; an alert can report failures"),
+    warned("StartLimit* JobTimeout* IgnoreOnIsolate CollectMode", "is not applied"),
+    refused("Condition* Assert*", "cannot be tested, so the job would run when it should not"),
+]);

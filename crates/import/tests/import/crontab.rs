@@ -1,0 +1,159 @@
+//! Single lines of crontabs, names, and taking lines over.
+
+use import::{BYTES_MAX, Context, Verdict, comment_out, crontab};
+use model::Moment;
+
+use crate::common::{self, context, show};
+
+#[track_caller]
+fn check(lines: &str, expected: &str) {
+    common::check(&crontab(&format!("{lines}\n"), false, &context()), lines, expected);
+}
+
+#[track_caller]
+fn check_system(lines: &str, expected: &str) {
+    common::check(&crontab(&format!("{lines}\n"), true, &context()), lines, expected);
+}
+
+fn names(text: &str) -> Vec<String> {
+    crontab(text, false, &context()).jobs.into_iter().map(|job| job.definition.job.name).collect()
+}
+
+#[test]
+fn times_are_read_as_cron_reads_them() {
+    check(" 5\t4  * * sat   a", "<5 4 * * sat> Europe/Vienna, overlap allow, catch up skip");
+    check("@weekly a", "<0 0 * * 0>");
+    check("-1 2 * jul * a", "<1 2 * jul *>");
+    check("CRON_TZ=asia/tokyo\nTZ=UTC\n@daily a", "(Asia/Tokyo)");
+    check("CRON_TZ=UTC\nCRON_TZ=\n@daily a", "(Europe/Vienna)");
+    check("~20 3~ * * * a", "Warning job: cronie draws");
+    check("H 3 * * * a", "Warning job: cron does not know `H`");
+    check("0 3 L * * a", "Warning job: cron does not know `L`");
+}
+
+#[test]
+fn mistakes_are_refused_with_their_reason() {
+    check("0 24 * * * a", "Refused job: ");
+    check("0 3 * * /bin/a", "Refused job: has 4 time fields");
+    check("0 0 3 * * MON a", "Refused job: seems to have six");
+    check("0 3 * * *", "Refused job: has no command");
+    check("0 3 * * * %input", "Refused job: has no command");
+    check("0 3 * * * -n a", "Refused job: has `-n`");
+    check("0\u{a0}3 * * * a", "Refused job: has the invisible character U+00A0");
+    check("@reboot a", "Refused job: `@reboot` has no time");
+    check("@Daily a", "Refused job: cron does not know `@Daily`; write `@daily`");
+    check("no crontab for ada", "Refused line: is neither");
+    check("export A=1", "Refused line: a crontab has no `export`");
+    check("# a\r@daily a", "Refused line: has a CR");
+    check(
+        "@daily a \\\n  b=1 \\\n  c",
+        "0:3 Refused line: is not a job, but seems to continue line 1",
+    );
+    check("CRON_TZ=Nowhere\n@daily a", "Refused job: its time zone, from line 1");
+    check("WINDLASS_A=1\n@daily a", "Refused job: tasks[0].env");
+}
+
+#[test]
+fn a_percent_sign_begins_the_input() {
+    check(r"@daily date +\%F '\n'", r#""date +%F '\\n'"]"#);
+    check(r"@daily cat%a%%b\%", r#"stdin "a\n\nb%\n""#);
+    check("@daily cat%a%", r#"stdin "a\n""#);
+    check(r"@daily echo \\%a", r#"stdin "a\n""#);
+    check("@daily echo $(date +%F)", "Warning job: the command ends at the first `%`");
+    check("@daily curl http://localhost/a%20b", "Warning job: the command ends");
+}
+
+#[test]
+fn variables_hold_for_the_lines_below() {
+    check(
+        "A = ' 1 '\nB=x # y\n@daily a\nA=2",
+        r#"[("A", " 1 "), ("B", "x # y"), ("PATH", "/usr/bin:/bin"), ("SHELL", "/bin/sh")]"#,
+    );
+    check("SHELL=/bin/bash\n@daily a &> /tmp/log", r#"["/bin/bash", "-c", "a &> /tmp/log"]"#);
+    check("HOME=/srv\n@daily a", r#"cwd "/srv""#);
+    check("PATH=$PATH:/opt\n@daily a", "Warning PATH: is taken literally");
+    check("LOGNAME=b\n@daily a", "Warning LOGNAME");
+    check(
+        "MAILTO=a\nMAILTO=b\n@daily a",
+        "0:1 Warning MAILTO: Windlass sends no mail; it keeps the output, and an alert can report failures\n0:2 Taken MAILTO",
+    );
+}
+
+#[test]
+fn a_system_crontab_names_users() {
+    check_system("@daily postgres a", "run_as postgres");
+    check_system("@daily postgres a", r#"cwd "/home/postgres""#);
+    check_system("@daily nobody a", r#"cwd "/""#);
+    check_system("@daily bob a", "Refused job: `bob` is not a user");
+    check_system("@daily /bin/a b", "Refused job: has `/bin/a` where");
+    check_system("@daily root", "Refused job: has the user `root`, but no command");
+    check("@daily postgres /bin/a", "Warning job: runs the program `postgres`");
+    check("@daily mail -s a ada", r#"cwd "/home/ada""#);
+    let as_root = Context { run_as: Some("root".to_owned()), ..context() };
+    assert_eq!(crontab("@daily a\n", false, &as_root).jobs[0].definition.job.run_as, "root");
+}
+
+#[test]
+fn workarounds_get_advice() {
+    check("@daily flock -n /a b", "Warning advice: `flock -n`");
+    check("@daily flock /a b && c", "Warning advice: `flock` holds");
+    check("@daily nice timeout 5 a", "Warning advice: `timeout`");
+    check("@daily a >/dev/null 2>&1", "Warning advice: output is thrown away");
+    check("@daily a 2>>a.log", "Warning advice: `a.log` is relative to the home");
+    check("@daily sleep $RANDOM; a", "Warning advice: `RANDOM`");
+    check("@daily a &>/a", "Warning advice: `&>`");
+    check("@daily a &", "Warning advice: `&` puts");
+    check("@daily a 'b & c' \"$(d & e)\" --timeout 2>&1 | f # &", "Taken job");
+}
+
+#[test]
+fn names_are_readable_stable_and_unique() {
+    for command in [
+        "/opt/sync.sh",
+        "cd /a && A=1 nice -n 5 flock -n /a.lock python3 b/sync.py",
+        "sudo -u ada sync",
+    ] {
+        assert!(names(&format!("@daily {command}"))[0].starts_with("cron-sync-"), "{command}");
+    }
+    let name = &names("@daily a\n")[0];
+    assert_eq!(
+        names("# b\n@hourly b\n0  0 * * * a\r\n@daily a\n")[1..],
+        [name.clone(), format!("{name}-2")]
+    );
+    for other in ["@hourly a", "@daily a b", "@daily a%b", "A=1\n@daily a", "CRON_TZ=UTC\n@daily a"]
+    {
+        assert_ne!(&names(other)[0], name, "{other}");
+    }
+}
+
+#[test]
+fn references_of_job_files_stay_text() {
+    let import = crontab("A=${params.a}\n@daily echo ${schedule.tick}\n", false, &context());
+    let job = import.jobs[0].definition.instantiate(&[], Moment::default()).unwrap();
+    assert_eq!(
+        (&*job.tasks[0].command[2], &*job.tasks[0].env[0].1),
+        ("echo ${schedule.tick}", "${params.a}")
+    );
+}
+
+#[test]
+fn only_the_lines_of_jobs_are_commented_out() {
+    let text = "\u{feff}@daily a\r\n@reboot b\n\n  @hourly c";
+    let import = crontab(text, false, &context());
+    assert!(
+        show(&import).contains("0:0 Warning file") && show(&import).contains("0:4 Warning line")
+    );
+    let [a, c] = [0, 1].map(|at| {
+        format!("# taken over by the Windlass job {}: ", import.jobs[at].definition.id())
+    });
+    let rest = comment_out(text, &import.jobs);
+    assert_eq!(rest, format!("\u{feff}{a}@daily a\r\n@reboot b\n\n{c}  @hourly c"));
+    assert!(names(&rest).is_empty());
+}
+
+#[test]
+fn files_are_limited() {
+    check(&"#".repeat(BYTES_MAX), "Refused file: is larger than 1 MiB");
+    let import = crontab(&"@daily a\n".repeat(1_001), false, &context());
+    assert_eq!((import.jobs.len(), import.notes[1_000].verdict), (1_000, Verdict::Refused));
+}

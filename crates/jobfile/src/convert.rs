@@ -1,0 +1,260 @@
+//! Converts a document to JSON with long spellings, guided by the schema.
+//!
+//! The schema decides whether a scalar is a number or a text. Deserializing with `serde` instead
+//! would stop at the first fault, and could not suggest a key.
+
+use std::fmt::Write;
+
+use document::{Node, Position, closest};
+use serde_json::{Map, Number, Value, json};
+
+use crate::faults::Faults;
+use crate::schema::{self, Alternative, EXTENSION, UNAVAILABLE, alternatives};
+use crate::spelling;
+
+/// Up to this value, a float represents every integer exactly.
+const WHOLE_MAX: f64 = (1_u64 << 53) as f64;
+
+/// The job in a document, without the values that are faulty.
+pub(crate) fn job(document: &Node, faults: &mut Faults) -> Option<Value> {
+    if !matches!(document, Node::Map(_)) {
+        let problem = if *document == Node::Empty { "the file is empty" } else { "must be a map" };
+        let hint = "a file has one job, such as `tasks: [{command: [echo, hello]}]`";
+        faults.add_with_hint("", problem, Some(hint.to_owned()));
+        return None;
+    }
+    Converter { path: String::new(), faults }.value(document, schema::root())
+}
+
+struct Converter<'a, 'b> {
+    /// The path of the current value.
+    path: String,
+    faults: &'a mut Faults<'b>,
+}
+
+impl Converter<'_, '_> {
+    fn value(&mut self, node: &Node, schema: &'static Value) -> Option<Value> {
+        let all = alternatives(schema);
+        let with =
+            |types: &[&str]| all.iter().find(|one| types.iter().any(|name| one.allows(name)));
+        let converted = match node {
+            Node::Empty => with(&["null"]).map(|_| Some(Value::Null)),
+            Node::Value(text) => {
+                with(&["string", "integer", "number", "boolean"]).map(|one| self.scalar(text, *one))
+            }
+            Node::List(items) => with(&["array"]).map(|one| self.list(items, &one.schema["items"])),
+            Node::Map(entries) => with(&["object"]).map(|one| self.object(entries, *one)),
+        };
+        converted.unwrap_or_else(|| {
+            self.wrong_type(node, &all);
+            None
+        })
+    }
+
+    fn wrong_type(&mut self, node: &Node, all: &[Alternative]) {
+        let mut expected: Vec<String> = all.iter().filter_map(expected).collect();
+        expected.dedup();
+        let expected = expected.join(" or ");
+        let wants_text = all.iter().any(|one| one.allows("string") && one.allows("boolean"));
+        let (problem, hint) = match node {
+            Node::Empty => (
+                format!("has no value; it must be {expected}"),
+                wants_text.then_some("an empty text, `~` and `null` need quotes"),
+            ),
+            Node::Value(_) => (
+                format!("must be {expected}, not a single value"),
+                (self.path.ends_with("].command")).then_some(
+                    "write a list such as `[echo, hello]`, or use `script` to have a shell run it",
+                ),
+            ),
+            Node::List(_) => (
+                format!("must be {expected}, not a list"),
+                wants_text.then_some("a text that begins with `[` needs quotes"),
+            ),
+            Node::Map(_) => (
+                format!("must be {expected}, not a map"),
+                wants_text.then_some("a text that begins with `{` or contains `: ` needs quotes"),
+            ),
+        };
+        self.faults.add_with_hint(&self.path, &problem, hint.map(str::to_owned));
+    }
+
+    fn scalar(&mut self, text: &str, wanted: Alternative) -> Option<Value> {
+        let names = wanted.schema["enum"].as_array();
+        let value = if wanted.allows("string") {
+            names.is_none_or(|names| names.iter().any(|name| name == text)).then(|| text.into())
+        } else if wanted.allows("boolean") {
+            text.to_ascii_lowercase().parse().ok().map(Value::Bool)
+        } else {
+            number(text, wanted).map(Value::Number)
+        };
+        if value.is_none() && !self.faults.is_full() {
+            let names = names.into_iter().flatten().filter_map(Value::as_str);
+            let names: Vec<String> = names.map(str::to_owned).collect();
+            let hint =
+                closest(&text.to_lowercase(), &names).map(|name| format!("did you mean `{name}`?"));
+            let problem = format!("`{text}` is not {}", expected(&wanted).unwrap_or_default());
+            self.faults.add_with_hint(&self.path, &problem, hint);
+        }
+        value
+    }
+
+    /// A list with a faulty item is left out as a whole, because the other items would move.
+    fn list(&mut self, items: &[(Position, Node)], schema: &'static Value) -> Option<Value> {
+        let mut values = Vec::new();
+        for (at, (_, item)) in items.iter().enumerate() {
+            let length = self.path.len();
+            let _ = write!(self.path, "[{at}]");
+            values.extend(self.value(item, schema).or_else(|| placeholder(schema)));
+            self.path.truncate(length);
+        }
+        if values.len() < items.len() {
+            self.faults.leave_out(&self.path);
+            return None;
+        }
+        Some(values.into())
+    }
+
+    fn object(
+        &mut self,
+        entries: &[(Position, String, Position, Node)],
+        object: Alternative,
+    ) -> Option<Value> {
+        let mut fields = Map::new();
+        let length = self.path.len();
+        for (_, key, _, node) in entries {
+            self.path.push_str(if length == 0 { "" } else { "." });
+            self.path.push_str(key);
+            fields.extend(self.entry(key, node, object).map(|value| (key.clone(), value)));
+            self.path.truncate(length);
+        }
+        let (path, faults) = (&self.path, &mut *self.faults);
+        let field =
+            |key: &str| if path.is_empty() { key.to_owned() } else { format!("{path}.{key}") };
+        spelling::expand(object.name, &mut fields, &mut |key, problem| {
+            faults.add(&field(key), problem)
+        });
+        // `oneOf` lists the short and the long spelling of a required field.
+        let either = |at: usize| object.schema["oneOf"][at]["required"][0].as_str();
+        let required = object.required().map(|key| (key, key)).chain(either(0).zip(either(1)));
+        let missing: Vec<_> = required.filter(|(_, long)| !fields.contains_key(*long)).collect();
+        missing.iter().for_each(|(key, _)| faults.add(&field(key), "is missing"));
+        missing.is_empty().then(|| fields.into())
+    }
+
+    fn entry(&mut self, key: &str, node: &Node, object: Alternative) -> Option<Value> {
+        if object.name == "Job" && key.starts_with(EXTENSION) {
+            return None;
+        }
+        let Some(schema) = object.property(key) else {
+            self.unknown_key(key, object);
+            return None;
+        };
+        if let Some(feature) = schema[UNAVAILABLE].as_str() {
+            let hint = (key == "timeout").then(|| "a task can have a `timeout`".to_owned());
+            self.faults.add_at_key(&self.path, &format!("this version has no {feature}"), hint);
+            return None;
+        }
+        // Other values may refer to the names in a map, so those stay.
+        let is_name = object.schema.get("properties").is_none();
+        self.value(node, schema).or_else(|| placeholder(schema).filter(|_| is_name))
+    }
+
+    fn unknown_key(&mut self, key: &str, object: Alternative) {
+        if self.faults.is_full() {
+            return;
+        }
+        let keys = |object: &Value| -> Vec<String> {
+            let all = object["properties"].as_object().into_iter().flatten();
+            all.filter(|(_, schema)| schema.get(UNAVAILABLE).is_none())
+                .map(|(key, _)| key.clone())
+                .collect()
+        };
+        let known = keys(object.schema);
+        let outer = &self.path[..self.path.len() - key.len()];
+        let belongs_to =
+            |name: &str| keys(&schema::root()["$defs"][name]).iter().any(|one| one == key);
+        let home = match object.name {
+            "Job" => [("Task", "a task in `tasks`"), ("Schedule", "`schedule`")].as_slice(),
+            "Task" => &[
+                ("Resources", "`resources`"),
+                ("Process", "`process`"),
+                ("Job", "the top of the job"),
+            ],
+            _ => &[],
+        };
+        let hint = if let Some((_, place)) = home.iter().find(|(name, _)| belongs_to(name)) {
+            Some(format!("it is a field of {place}"))
+        } else if let Some(meant) = closest(&key.to_lowercase(), &known) {
+            let long = spelling::of(object.name).find(|one| one.short == meant).map(|one| one.long);
+            for meant in long.into_iter().chain([meant]) {
+                self.faults.leave_out_if_missing(&format!("{outer}{meant}"));
+            }
+            Some(format!("did you mean `{meant}`?"))
+        } else {
+            (known.len() <= 10).then(|| format!("the fields are `{}`", known.join("`, `")))
+        };
+        self.faults.add_at_key(&self.path, "there is no such field", hint);
+    }
+}
+
+/// An empty object in place of a faulty value, if the schema allows one.
+fn placeholder(schema: &'static Value) -> Option<Value> {
+    let mut all = alternatives(schema).into_iter();
+    all.any(|one| one.allows("object") && one.required().next().is_none()).then(|| json!({}))
+}
+
+/// The least and the greatest number of a type.
+fn range(wanted: &Alternative) -> (i128, i128) {
+    let bound = |keyword: &str| wanted.schema[keyword].as_f64().map(|bound| bound as i128);
+    let is_unsigned = bound("minimum").is_some_and(|minimum| minimum >= 0);
+    let (least, greatest): (i128, i128) = match (wanted.schema["format"] == "int32", is_unsigned) {
+        (true, true) => (0, u32::MAX.into()),
+        (true, false) => (i32::MIN.into(), i32::MAX.into()),
+        (false, true) => (0, u64::MAX.into()),
+        (false, false) => (i64::MIN.into(), i64::MAX.into()),
+    };
+    (bound("minimum").unwrap_or(least), bound("maximum").unwrap_or(greatest))
+}
+
+fn number(text: &str, wanted: Alternative) -> Option<Number> {
+    let (least, greatest) = range(&wanted);
+    let float = text.parse::<f64>().ok();
+    if wanted.allows("number") {
+        return Number::from_f64(
+            float.filter(|float| (least as f64..=greatest as f64).contains(float))?,
+        );
+    }
+    // Programs without integers write `50.0`.
+    let whole = float.filter(|float| float.fract() == 0.0 && float.abs() <= WHOLE_MAX);
+    let whole = text.parse().ok().or(whole.map(|whole| whole as i128));
+    Number::from_i128(whole.filter(|whole| (least..=greatest).contains(whole))?)
+}
+
+/// A type in words; `None` for `null`.
+fn expected(wanted: &Alternative) -> Option<String> {
+    if let Some(names) = wanted.schema["enum"].as_array() {
+        let names: Vec<&str> = names.iter().filter_map(Value::as_str).collect();
+        return Some(format!("one of `{}`", names.join("`, `")));
+    }
+    if let Some(title) = wanted.schema["title"].as_str() {
+        return Some(format!("a {title}"));
+    }
+    let words = [
+        ("string", "a text"),
+        ("boolean", "`true` or `false`"),
+        ("array", "a list"),
+        ("object", "a map"),
+        ("integer", "a whole number"),
+        ("number", "a number"),
+    ];
+    let (name, words) = words.into_iter().find(|(name, _)| wanted.allows(name))?;
+    let (least, greatest) = range(wanted);
+    Some(match name {
+        "integer" | "number" if greatest < i64::MAX.into() => {
+            format!("{words} from {least} to {greatest}")
+        }
+        "integer" | "number" if least >= 0 => format!("{words} of at least {least}"),
+        _ => words.to_owned(),
+    })
+}

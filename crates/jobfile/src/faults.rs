@@ -1,0 +1,99 @@
+//! Collects the faults of a file, but not those that only follow from others.
+//!
+//! A faulty value is left out of the job. The user wrote a `command`, however, so a later step must
+//! not add that it is missing.
+
+use document::{Fault, Node};
+use model::job::limits::FAULTS_MAX;
+
+use crate::locate::{self, strip_path};
+
+/// Fields of a task that are faulty without another field.
+const DEPENDENCIES: [(&str, &str); 2] =
+    [(".warn", ".timeout"), (".placement.headroom", ".placement.policy")];
+
+/// The faults of a file. Fields are given by their path, in any spelling.
+pub(crate) struct Faults<'a> {
+    document: &'a Node,
+    found: Vec<Fault>,
+    /// The paths of the values that were left out, as the file spells them.
+    left_out: Vec<String>,
+}
+
+impl<'a> Faults<'a> {
+    pub(crate) fn new(document: &'a Node) -> Faults<'a> {
+        Faults { document, found: Vec::new(), left_out: Vec::new() }
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.found.len() >= FAULTS_MAX
+    }
+
+    /// Adds a fault of a value that is left out.
+    pub(crate) fn add(&mut self, field: &str, problem: &str) {
+        self.add_with_hint(field, problem, None);
+    }
+
+    pub(crate) fn add_with_hint(&mut self, field: &str, problem: &str, hint: Option<String>) {
+        if !self.is_left_out(field) {
+            self.push(Fault { hint, ..locate::find(self.document, field).fault(problem) });
+            self.leave_out(field);
+        }
+    }
+
+    /// Adds a fault that points to the key of the field instead of its value.
+    pub(crate) fn add_at_key(&mut self, field: &str, problem: &str, hint: Option<String>) {
+        if !self.is_full() {
+            let place = locate::find(self.document, field);
+            self.push(Fault { position: place.key, hint, ..place.fault(problem) });
+        }
+    }
+
+    /// Adds the faults that a validation has found in what is left of the job.
+    pub(crate) fn add_from_model(&mut self, faults: &[model::job::Fault]) {
+        for model::job::Fault { field, problem } in faults {
+            let lacks_other = DEPENDENCIES.iter().any(|(dependent, other)| {
+                let task = field.strip_suffix(dependent);
+                task.is_some_and(|task| self.is_left_out(&format!("{task}{other}")))
+            });
+            if !lacks_other && !self.is_left_out(field) {
+                self.push(locate::find(self.document, field).fault(problem));
+            }
+        }
+    }
+
+    /// Suppresses further faults of this field and its parts.
+    pub(crate) fn leave_out(&mut self, field: &str) {
+        if !self.is_full() {
+            self.left_out.push(locate::find(self.document, field).path);
+        }
+    }
+
+    /// Suppresses the faults of a field that the file lacks, because its key is misspelled.
+    pub(crate) fn leave_out_if_missing(&mut self, field: &str) {
+        if !locate::find(self.document, field).exists {
+            self.leave_out(field);
+        }
+    }
+
+    /// Whether this field, or one that contains it, was left out. Once no more faults are
+    /// collected, any field may have been.
+    pub(crate) fn is_left_out(&self, field: &str) -> bool {
+        self.is_full() || {
+            let path = locate::find(self.document, field).path;
+            self.left_out.iter().any(|outer| strip_path(&path, outer).is_some())
+        }
+    }
+
+    pub(crate) fn into_sorted(mut self) -> Vec<Fault> {
+        self.found.sort_by_key(|fault| fault.position);
+        self.found
+    }
+
+    fn push(&mut self, fault: Fault) {
+        // What the top of the job sets for all schedules or tasks is faulty in each of them.
+        if !self.found.contains(&fault) {
+            self.found.push(fault);
+        }
+    }
+}

@@ -1,0 +1,28 @@
+//! Reads and writes job files: a job with its parameters and schedules, in YAML or JSON.
+//!
+//! The format is the JSON of a job, plus short spellings, parameters and schedules. One schema
+//! describes it, and guides the reader and the writer, so a new field of `json::Task` needs no
+//! change here.
+//!
+//! This crate must never read a file or the environment, or write the value of a secret.
+
+mod read;
+mod write;
+
+mod schema;
+mod spelling;
+
+mod convert;
+mod faults;
+mod locate;
+mod params;
+mod schedules;
+mod tasks;
+mod yaml;
+
+mod options;
+
+pub use options::Options;
+pub use read::{JobFile, read};
+pub use schema::schema;
+pub use write::{diff, to_value, to_yaml};

@@ -1,0 +1,14 @@
+//! What the reader of a job file needs to know besides its text.
+
+/// How a job file is read.
+#[derive(Clone, Debug, Default)]
+pub struct Options {
+    /// An absolute path. A task without `cwd` runs here, and a relative `cwd` counts from here.
+    /// Without it, a task without `cwd` runs in `/`, and a relative `cwd` is a fault.
+    pub directory: Option<String>,
+    /// Values for the secrets that the file lists with `null`. They are also added to every task
+    /// that does not list them.
+    pub secrets: Vec<model::Secret>,
+    /// Whether a job without `name` is a fault, as it is for registering.
+    pub needs_name: bool,
+}

@@ -1,0 +1,273 @@
+//! What job files have beyond `json::Job`: parameters, schedules, and the fields of task graphs.
+
+use std::fmt::Display;
+
+use model::definition::{CatchUp, CatchUpPolicy, DstGap, DstOverlap, Overlap, ParamType};
+use serde_json::{Value, json};
+
+use crate::spelling::{Form, Spelling, TIMEOUTS};
+
+/// The keyword that marks a field of a feature that this version lacks, with the feature's name.
+pub(crate) const UNAVAILABLE: &str = "x-unavailable";
+/// Keys at the top of a file that begin like this are ignored. They are a place for anchors.
+pub(crate) const EXTENSION: &str = "x-";
+
+/// Adds to the types of `json::Job`, which are given by name.
+pub(super) fn add(types: &mut Value) {
+    job(types);
+    task(&mut types["Task"]["properties"]);
+    schedule(types);
+    catch_up(types);
+    alerts(types);
+    param(types);
+    graphs(types);
+    types[TIMEOUTS] = object("The time limits of a task, in one place.", json!({}));
+    // OpenAPI has no type for a byte.
+    for (name, list) in
+        [("Task", "success_codes"), ("Conditions", "codes"), ("Conditions", "signals")]
+    {
+        types[name]["properties"][list]["items"]["maximum"] = u8::MAX.into();
+    }
+}
+
+/// The description of a short spelling, given the schema of the long one.
+pub(super) fn short_description(spelling: &Spelling, of_long: &Value) -> String {
+    let description = match spelling.form {
+        Form::Script => "A script that `/bin/sh -c` runs, instead of `command`.",
+        Form::Secrets => {
+            "Environment variables that only the task may see. A list refers to named secrets of the \
+             cluster, as `NAME` or `VARIABLE=NAME`. A map gives the values themselves."
+        }
+        Form::Cpus => "The number of processors, with at most three decimals.",
+        Form::Signal => "The signal, by name or number.",
+        Form::Attempts => {
+            "How often and when failed attempts are retried. A number is short for `attempts`."
+        }
+        _ => description_of(of_long),
+    };
+    let mut description = description.split_whitespace().collect::<Vec<_>>().join(" ");
+    if spelling.short != spelling.long {
+        for unit in [", in milliseconds", ", in bytes", ", in percent", "; `null` for no limit"] {
+            description = description.replace(unit, "");
+        }
+    }
+    description
+}
+
+/// For an optional object, the description is next to the reference.
+fn description_of(property: &Value) -> &str {
+    let inner = || property["oneOf"].as_array()?.iter().find_map(|one| one["description"].as_str());
+    property["description"].as_str().or_else(inner).unwrap_or_default()
+}
+
+pub(super) fn reference(name: &str) -> Value {
+    json!({ "$ref": format!("#/$defs/{name}") })
+}
+
+fn described(mut schema: Value, description: &str) -> Value {
+    schema["description"] = description.into();
+    schema
+}
+
+fn with_default(mut schema: Value, default: impl Into<Value>) -> Value {
+    schema["default"] = default.into();
+    schema
+}
+
+fn object(description: &str, properties: Value) -> Value {
+    json!({ "type": "object", "description": description, "properties": properties, "additionalProperties": false })
+}
+
+fn text(description: &str) -> Value {
+    json!({ "type": "string", "description": description })
+}
+
+fn texts(description: &str) -> Value {
+    json!({ "type": "array", "items": { "type": "string" }, "description": description, "default": [] })
+}
+
+fn flag(description: &str) -> Value {
+    json!({ "type": "boolean", "description": description, "default": false })
+}
+
+fn count(description: &str) -> Value {
+    json!({ "type": "integer", "format": "int32", "minimum": 0, "description": description })
+}
+
+fn milliseconds(description: &str) -> Value {
+    json!({ "type": "integer", "format": "int64", "minimum": 0, "description": description })
+}
+
+fn one_of(names: &[impl Display], description: &str) -> Value {
+    let names: Vec<String> = names.iter().map(ToString::to_string).collect();
+    json!({ "type": "string", "enum": names, "description": description })
+}
+
+fn one_or_list(one: Value, description: &str) -> Value {
+    json!({ "anyOf": [one, { "type": "array", "items": one }], "description": description })
+}
+
+fn deadline(description: &str) -> Value {
+    json!({ "title": "time of day or duration", "type": "string", "description": description, "examples": ["06:00", "2h"] })
+}
+
+fn job(types: &mut Value) {
+    types["Job"]["description"] = "A job with its parameters and schedules.".into();
+    types["Job"]["patternProperties"] = json!({ format!("^{EXTENSION}"): {} });
+    let locks = types["Task"]["properties"]["locks"].clone();
+    let job = &mut types["Job"]["properties"];
+    job["$schema"] = text("The schema for editors; ignored.");
+    for key in ["actor", "origin"] {
+        job[key]["description"] =
+            "Ignored, so that the `job` of `status --json` is a valid file.".into();
+    }
+    job["name"]["description"] = "Its name. A job needs one to be registered.".into();
+    let param = json!({ "anyOf": [{ "type": ["string", "null"] }, reference("Param")] });
+    job["params"] = json!({
+        "type": "object",
+        "additionalProperties": param,
+        "default": {},
+        "description": "Its parameters by name. A text is short for a string with this default.",
+    });
+    let cron = json!({ "title": "cron expression", "type": "string" });
+    let schedule = json!({ "anyOf": [cron, reference("Schedule")] });
+    job["schedule"] = one_or_list(schedule, "When it runs by itself.");
+    job["deadline"] = deadline("The `deadline` of each schedule that has none of its own.");
+    job["on"] = described(
+        reference("Alerts"),
+        "The receivers for each schedule that does not name its own for that kind of alert.",
+    );
+    job["locks"] = described(locks, "Locks that every task holds, in addition to its own.");
+}
+
+fn task(task: &mut Value) {
+    task["cwd"] = json!({
+        "type": ["string", "null"],
+        "description": "The working directory, absolute or relative to the default one; `null` for `/`.",
+    });
+}
+
+fn schedule(types: &mut Value) {
+    let overlaps =
+        [Overlap::Allow, Overlap::Skip, Overlap::QueueOne, Overlap::Replace, Overlap::Terminate];
+    let mut overlaps = overlaps.map(|overlap| overlap.to_string()).to_vec();
+    overlaps.extend(["queue_all", "queue_all(10)"].map(str::to_owned));
+    let mut overlap = text(
+        "What happens to a tick while the run of an earlier one has not ended: `allow`, `skip`, \
+         `queue_one`, `queue_all`, `queue_all(10)` with a limit, `replace` or `terminate`.",
+    );
+    overlap["examples"] = overlaps.into();
+    let properties = json!({
+        "name": text("Its name, unique within the job; its position, counted from 1, if omitted."),
+        "cron": text("A cron expression with five fields, or a name such as `@daily`."),
+        "seconds": flag("Whether `cron` has six fields, of which the first is for seconds."),
+        "every_ms": milliseconds("An interval, counted from when the schedule was first applied, in milliseconds."),
+        "at": text("A single time such as `2026-12-24T18:00`, in `zone` unless it ends with `Z` or an offset."),
+        "zone": with_default(text("The IANA time zone, such as `Europe/Berlin`."), "UTC"),
+        "dst_gap": one_of(DstGap::ALL, "What happens to a local time that the clock skips; if omitted, the expression decides."),
+        "dst_overlap": one_of(DstOverlap::ALL, "What happens to a local time that the clock shows twice; if omitted, the expression decides."),
+        "exclude": texts("Dates such as `2026-12-24` and cron expressions at which it does not run."),
+        "params": {
+            "type": "object",
+            "additionalProperties": { "type": "string" },
+            "default": {},
+            "description": "Values for the parameters of the job. They may contain `${schedule.tick}`.",
+        },
+        "overlap": with_default(overlap, Overlap::default().to_string()),
+        "catch_up": described(reference("CatchUp"), "What happens to ticks that fell into an outage."),
+        "pause_after_failures": with_default(count("It pauses after this many failed runs in a row; 0 for never."), 0),
+        "deadline": deadline("When a run of each tick must have succeeded: a time of day in `zone`, or a duration after the tick."),
+        "on": with_default(described(reference("Alerts"), "Who is told if something goes wrong."), json!({})),
+    });
+    types["Schedule"] =
+        object("A schedule. It has exactly one of `cron`, `every` and `at`.", properties);
+}
+
+fn catch_up(types: &mut Value) {
+    let CatchUp { policy, window_ms, max } = CatchUp::default();
+    let default = json!({ "policy": policy.name(), "window_ms": window_ms, "max": max });
+    types["Schedule"]["properties"]["catch_up"]["default"] = default;
+    let which =
+        "Which ticks of an outage run afterwards: none, the latest, or all, one after another.";
+    types["CatchUpPolicy"] = one_of(CatchUpPolicy::ALL, which);
+    let window = "How old a tick may be to run, in milliseconds; if omitted, the policy decides.";
+    let properties = json!({
+        "policy": with_default(described(reference("CatchUpPolicy"), which), policy.name()),
+        "window_ms": with_default(milliseconds(window), window_ms),
+        "max": with_default(count("With `all`, only this many of the latest ticks run."), max),
+    });
+    types["CatchUp"] = object("What happens to ticks that fell into an outage.", properties);
+}
+
+fn alerts(types: &mut Value) {
+    let receivers = |description| one_or_list(reference("Receiver"), description);
+    let properties = json!({
+        "missed": receivers("A tick did not run."),
+        "late": receivers("No run of a tick has succeeded by the `deadline`."),
+        "failed": receivers("A run has failed."),
+        "recovered": receivers("A run has succeeded, for the first time after one of the other alerts."),
+    });
+    types["Alerts"] = object("The receivers for each kind of alert.", properties);
+    let properties = json!({
+        "webhook": text("The `http` or `https` URL to which the alert is posted."),
+        "secret": text("The named secret that signs the requests to `webhook`."),
+        "job": text("The registered job that is started: `NAME`, or `NAMESPACE/NAME` outside of the default namespace."),
+    });
+    types["Receiver"] =
+        object("The receiver of an alert. It has either `webhook` or `job`.", properties);
+}
+
+fn param(types: &mut Value) {
+    let kind =
+        "The values that it takes. A date is `2026-12-24`, `today`, `yesterday` or `tomorrow`.";
+    let properties = json!({
+        "type": with_default(one_of(ParamType::ALL, kind), ParamType::String.name()),
+        "default": { "type": ["string", "null"], "description": "Its value unless another is given. Without a default, each run needs a value." },
+        "choices": texts("If there are any, the only values that it takes."),
+        "description": with_default(text("What it is for."), ""),
+    });
+    types["Param"] = object("A parameter of a job.", properties);
+}
+
+/// The fields that are reserved for features which this version does not have.
+fn graphs(types: &mut Value) {
+    let rules = [
+        "all_success",
+        "all_done",
+        "all_failed",
+        "any_success",
+        "any_failed",
+        "none_failed",
+        "always",
+    ];
+    let tasks = json!({ "type": "array", "items": reference("Task") });
+    let approval = json!({ "anyOf": [{ "type": "boolean" }, { "type": "string" }] });
+    let graphs = [
+        ("Task", "needs", texts("The tasks that it waits for.")),
+        ("Task", "rule", one_of(&rules, "How the tasks in `needs` must have ended for it to run.")),
+        ("Task", "if", text("A condition on parameters and results, without which it is skipped.")),
+        ("Task", "allow_failure", flag("Whether the run may succeed although this task fails.")),
+        ("Task", "each", text("The list of another task, for whose items it runs.")),
+        (
+            "Task",
+            "approval",
+            described(approval, "Whether it waits for a person, or what that person is asked."),
+        ),
+        ("Task", "children", flag("Whether it may submit runs of its own.")),
+        ("Job", "finally", described(tasks, "Tasks that run at the end, whatever happened.")),
+        (
+            "Job",
+            "max_parallel",
+            count("How many elements of a run may be placed at the same time."),
+        ),
+        ("Job", "timeout", described(Form::Duration.schema(), "How long a run may take.")),
+    ];
+    let properties = json!({ "cpus": Form::Cpus.schema(), "memory": Form::Size.schema() });
+    let limits = ("Task", "limits", object("The most that an attempt may use.", properties));
+    let graphs = graphs.into_iter().map(|field| ("task graphs", field));
+    for (feature, (object, key, mut schema)) in graphs.chain([("limits", limits)]) {
+        let description = format!("{} Not available in this version.", description_of(&schema));
+        schema[UNAVAILABLE] = feature.into();
+        types[object]["properties"][key] = described(schema, &description);
+    }
+}

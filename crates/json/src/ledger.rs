@@ -1,0 +1,224 @@
+//! The schedules of registered jobs, and what became of their ticks.
+
+use model::{TickOutcome, instant};
+use proto::{api, job};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::element::Because;
+use crate::format::{at_ms, at_second, text};
+
+/// A page of schedules.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct Schedules {
+    /// The schedules, by the name of their job.
+    pub schedules: Vec<Schedule>,
+    /// The `cursor` of the next page; `null` on the last page.
+    pub next_cursor: Option<String>,
+}
+
+impl Schedules {
+    /// A page; `next` is empty for the last one.
+    pub fn new(schedules: &[api::ScheduleStatus], next: &str) -> Schedules {
+        Schedules {
+            schedules: schedules.iter().map(Schedule::from).collect(),
+            next_cursor: text(next),
+        }
+    }
+}
+
+/// A schedule of a registered job.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct Schedule {
+    /// `nightly:weekend`, or `nightly` if the job has no other schedule.
+    pub id: String,
+    /// The name of its job.
+    pub job: String,
+    /// Its name within the job.
+    pub name: String,
+    /// Its cron expression, if it has one.
+    pub cron: Option<String>,
+    /// Its ticks in words.
+    #[schema(example = "at 02:30 on every day")]
+    pub description: String,
+    /// Its time zone.
+    pub zone: String,
+    /// Its next tick; `null` if there is none.
+    pub next_at: Option<String>,
+    /// What became of its last tick; `null` if there has been none.
+    pub last: Option<TickRecord>,
+    /// Who or what has paused it, and why; `null` unless it is paused.
+    pub paused: Option<Because>,
+    /// Since when it is paused.
+    pub paused_at: Option<String>,
+    /// Its runs that have not ended.
+    pub running: Vec<u64>,
+    /// The number of ticks that wait for the end of a run.
+    pub waiting: u64,
+    /// The number of ticks of backfills that wait.
+    pub backfill: u64,
+    /// The number of its runs that have failed since the last one succeeded.
+    pub failures: u32,
+}
+
+impl From<&api::ScheduleStatus> for Schedule {
+    fn from(status: &api::ScheduleStatus) -> Schedule {
+        let spec = status.schedule.clone().unwrap_or_default();
+        Schedule {
+            id: status.id.clone(),
+            job: status.job.clone(),
+            name: spec.name,
+            cron: match spec.timing {
+                Some(job::schedule::Timing::Cron(expression)) => Some(expression),
+                _ => None,
+            },
+            description: status.description.clone(),
+            zone: spec.zone,
+            next_at: at_second(status.next_ms),
+            last: status.last.as_ref().map(TickRecord::from),
+            paused: status.paused.as_ref().map(Because::from),
+            paused_at: at_ms(status.paused_ms),
+            running: status.running.clone(),
+            waiting: status.waiting,
+            backfill: status.backfill,
+            failures: status.failures,
+        }
+    }
+}
+
+/// A page of a ledger.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct Ledger {
+    /// The entries, latest decision first. A page may contain fewer than requested, or none, even if
+    /// more pages follow.
+    pub ticks: Vec<TickRecord>,
+    /// The `cursor` of the next page; `null` on the last page.
+    pub next_cursor: Option<String>,
+    /// The number of damaged sections of the ledger, which may have contained further entries.
+    pub damaged: u64,
+}
+
+impl From<&api::ListTicksResponse> for Ledger {
+    fn from(page: &api::ListTicksResponse) -> Ledger {
+        let ticks = page.ticks.iter().map(TickRecord::from).collect();
+        Ledger { ticks, next_cursor: text(&page.next_cursor), damaged: page.damaged }
+    }
+}
+
+/// An entry of a ledger: one tick, or consecutive ticks that did not run for the same reason.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct TickRecord {
+    /// The name of the job.
+    pub job: String,
+    /// The name of the schedule within the job.
+    pub schedule: String,
+    /// The first tick, in UTC.
+    #[schema(example = "2026-03-29T01:00:00Z")]
+    pub at: String,
+    /// The same instant in the zone of the schedule.
+    #[schema(example = "2026-03-29T03:00:00+02:00")]
+    pub local: String,
+    /// The last tick, in UTC.
+    pub last_at: String,
+    /// The number of ticks.
+    pub count: u64,
+    /// What made it due: `schedule`, `failover`, `catch_up`, `backfill` or `manual`.
+    pub trigger: String,
+    /// `ran`, `skipped`, `missed`, `refused`, `suppressed` or `unknown`.
+    pub outcome: String,
+    /// Why it did not run: `overlap`, `replaced` or `excluded` if it was skipped, `window`, `paused`
+    /// or `max` if it was missed, `dst`, `restore`, or a sentence if it was refused.
+    pub reason: Option<String>,
+    /// The run that it started, or the run that was in its way.
+    pub run: Option<u64>,
+    /// The state of the run that it started, as long as history has that.
+    pub run_state: Option<String>,
+    /// When this was decided.
+    pub decided_at: Option<String>,
+}
+
+impl From<&api::TickStatus> for TickRecord {
+    fn from(status: &api::TickStatus) -> TickRecord {
+        let record = status.record.clone().unwrap_or_default();
+        let parts = record.outcome.parse().map(TickOutcome::parts);
+        let (outcome, reason) = parts.unwrap_or((&record.outcome, ""));
+        TickRecord {
+            at: instant::rfc3339_seconds(record.tick_ms),
+            local: instant::rfc3339_local(record.tick_ms, record.offset_s),
+            last_at: instant::rfc3339_seconds(record.last_ms),
+            count: record.count,
+            outcome: outcome.to_owned(),
+            reason: text(reason).or(text(&record.detail)),
+            run: (record.run > 0).then_some(record.run),
+            run_state: text(&status.run_state),
+            decided_at: at_ms(record.decided_ms),
+            job: record.job,
+            schedule: record.schedule,
+            trigger: record.trigger,
+        }
+    }
+}
+
+/// A request to start a tick of a schedule now. All fields are optional.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct RunSchedule {
+    /// Runs it even if another run of the schedule has not ended.
+    pub force: bool,
+    /// A human-readable reason.
+    #[schema(max_length = 1000)]
+    pub reason: Option<String>,
+    /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
+    pub actor: Option<String>,
+}
+
+/// What became of a requested tick.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct RequestedTick {
+    /// Its entry of the ledger; `null` while it waits for the end of another run.
+    pub tick: Option<TickRecord>,
+}
+
+impl From<&api::RunScheduleResponse> for RequestedTick {
+    fn from(answer: &api::RunScheduleResponse) -> RequestedTick {
+        let status = |record| api::TickStatus { record: Some(record), run_state: String::new() };
+        RequestedTick { tick: answer.record.clone().map(|record| (&status(record)).into()) }
+    }
+}
+
+/// A request to run the ticks of a past range.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct Backfill {
+    /// The beginning of the range. A tick at this time is part of it.
+    #[schema(format = "date-time")]
+    pub from: Option<String>,
+    /// Its end, which is part of it too; `null` for now.
+    #[schema(format = "date-time")]
+    pub to: Option<String>,
+    /// Only lists the ticks.
+    pub dry_run: bool,
+    /// Drops the ticks of earlier backfills that have not started, instead of adding any.
+    pub cancel: bool,
+    /// A human-readable reason.
+    #[schema(max_length = 1000)]
+    pub reason: Option<String>,
+    /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
+    pub actor: Option<String>,
+}
+
+/// The ticks of a backfill.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct Backfilled {
+    /// The ticks of the range, earliest first.
+    pub ticks: Vec<String>,
+    /// The number of ticks that were dropped.
+    pub dropped: u64,
+}
+
+impl From<&api::BackfillScheduleResponse> for Backfilled {
+    fn from(answer: &api::BackfillScheduleResponse) -> Backfilled {
+        let ticks = answer.ticks_ms.iter().copied().map(instant::rfc3339_seconds).collect();
+        Backfilled { ticks, dropped: answer.dropped }
+    }
+}

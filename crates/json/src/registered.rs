@@ -1,0 +1,244 @@
+//! Registered jobs and their versions.
+
+use std::collections::BTreeMap;
+
+use model::JobDefinition;
+use proto::{api, job};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use utoipa::ToSchema;
+
+use crate::format::{at_ms, at_second, text};
+
+/// A page of registered jobs.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct RegisteredJobs {
+    /// The jobs, by name.
+    pub jobs: Vec<RegisteredJob>,
+    /// The `cursor` of the next page; `null` on the last page.
+    pub next_cursor: Option<String>,
+}
+
+impl From<&api::ListJobsResponse> for RegisteredJobs {
+    fn from(page: &api::ListJobsResponse) -> RegisteredJobs {
+        let jobs = page.jobs.iter().map(RegisteredJob::from).collect();
+        RegisteredJobs { jobs, next_cursor: text(&page.next_after) }
+    }
+}
+
+/// A registered job.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct RegisteredJob {
+    /// Its name; `NAMESPACE/NAME` outside of the default namespace.
+    #[schema(example = "nightly")]
+    pub name: String,
+    /// Its owner, who also owns the runs that its schedules start.
+    pub owner: String,
+    /// Its current version.
+    #[serde(flatten)]
+    pub current: JobVersion,
+    /// The beginning of the first task's command, for display.
+    pub command: String,
+    /// The number of its schedules.
+    pub schedules: u32,
+    /// The next tick of any of its schedules that is not paused.
+    pub next_at: Option<String>,
+}
+
+impl From<&api::JobSummary> for RegisteredJob {
+    fn from(job: &api::JobSummary) -> RegisteredJob {
+        RegisteredJob {
+            name: job.job.clone(),
+            owner: job.owner.clone(),
+            current: (&job.version.clone().unwrap_or_default()).into(),
+            command: job.command.clone(),
+            schedules: job.schedules,
+            next_at: at_second(job.next_ms),
+        }
+    }
+}
+
+/// A version of a registered job.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct JobVersion {
+    /// Its number, from 1.
+    pub version: u64,
+    /// Who has applied it: `user:NAME` or `token:NAME`.
+    pub author: String,
+    /// The reason they gave.
+    pub reason: Option<String>,
+    /// When it was applied.
+    pub applied_at: Option<String>,
+}
+
+impl From<&api::JobVersion> for JobVersion {
+    fn from(version: &api::JobVersion) -> JobVersion {
+        let job::Because { actor, reason } = version.because.clone().unwrap_or_default();
+        let (reason, applied_at) = (text(&reason), at_ms(version.applied_ms));
+        JobVersion { version: version.number, author: actor, reason, applied_at }
+    }
+}
+
+/// A version of a registered job in full.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct JobDetail {
+    /// The job, with its current version.
+    pub job: RegisteredJob,
+    /// The version that was asked for.
+    pub version: u64,
+    /// That version as a job file.
+    #[schema(value_type = Object)]
+    pub definition: Value,
+    /// The versions that are kept, latest first.
+    pub versions: Vec<JobVersion>,
+}
+
+impl JobDetail {
+    /// `to_file` writes a definition as a job file.
+    pub fn new(answer: &api::GetJobResponse, to_file: fn(&JobDefinition) -> Value) -> JobDetail {
+        JobDetail {
+            job: (&answer.job.clone().unwrap_or_default()).into(),
+            version: answer.version,
+            definition: to_file(&definition(answer.definition.as_ref()).unwrap_or_default()),
+            versions: answer.versions.iter().map(JobVersion::from).collect(),
+        }
+    }
+}
+
+/// A node sends valid definitions, so only one from another version can fail to convert.
+fn definition(sent: Option<&job::Definition>) -> Option<JobDefinition> {
+    sent.cloned()?.try_into().ok()
+}
+
+/// What applying jobs has changed, or would change.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct AppliedJobs {
+    /// In the order in which they were given.
+    pub jobs: Vec<AppliedJob>,
+}
+
+/// What applying a job has changed, or would change.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct AppliedJob {
+    /// The name of the job.
+    pub name: String,
+    /// The version that it has now, or would have.
+    pub version: u64,
+    /// Whether that version is a new one.
+    pub changed: bool,
+    /// The next tick of any of its schedules.
+    pub next_at: Option<String>,
+    /// Only in a plan: how it differs from what is registered, as a unified diff of job files.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub diff: Option<String>,
+    /// Only in a plan: where its tasks could run.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub tasks: Vec<TaskNodes>,
+}
+
+/// The nodes that could run a task.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct TaskNodes {
+    /// The name of the task.
+    pub task: String,
+    /// The number of nodes on which an element fits now.
+    pub free: u32,
+    /// The number of nodes on which it fits once other tasks have ended.
+    pub busy: u32,
+    /// The names of up to ten of them, the free ones first.
+    pub nodes: Vec<String>,
+}
+
+impl AppliedJobs {
+    /// `diff` compares two definitions.
+    pub fn new(
+        applied: &[api::AppliedJob],
+        diff: fn(Option<&JobDefinition>, &JobDefinition) -> String,
+    ) -> AppliedJobs {
+        let nodes = |nodes: &api::TaskNodes| {
+            let api::TaskNodes { task, free, busy, names } = nodes.clone();
+            TaskNodes { task, free, busy, nodes: names }
+        };
+        let job = |job: &api::AppliedJob| AppliedJob {
+            name: job.job.clone(),
+            version: job.version,
+            changed: job.changed,
+            next_at: at_second(job.next_ms),
+            diff: definition(job.after.as_ref())
+                .map(|after| diff(definition(job.before.as_ref()).as_ref(), &after)),
+            tasks: job.tasks.iter().map(nodes).collect(),
+        };
+        AppliedJobs { jobs: applied.iter().map(job).collect() }
+    }
+}
+
+/// Where a run of a registered job comes from.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct Source {
+    /// The version of the job.
+    pub version: u64,
+    /// The name of the schedule that started it; `null` if none did.
+    pub schedule: Option<String>,
+    /// The tick of that schedule.
+    pub tick: Option<String>,
+}
+
+impl Source {
+    /// The source of a run, if it has one.
+    pub fn of(job: Option<&job::Job>) -> Option<Source> {
+        let job::Source { version, schedule, tick_ms } = job?.source.as_ref()?;
+        Some(Source { version: *version, schedule: text(schedule), tick: at_second(*tick_ms) })
+    }
+}
+
+/// A request to start a registered job. All fields are optional.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct StartJob {
+    /// The values of its parameters.
+    #[schema(example = json!({ "day": "2026-12-24" }))]
+    pub params: BTreeMap<String, ParamValue>,
+    /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
+    pub actor: Option<String>,
+}
+
+/// The value of a parameter.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(untagged, expecting = "must be a text, a number, `true` or `false`")]
+pub enum ParamValue {
+    /// A text.
+    Text(String),
+    /// A number.
+    #[schema(value_type = f64)]
+    Number(serde_json::Number),
+    /// `true` or `false`.
+    Boolean(bool),
+}
+
+impl From<ParamValue> for String {
+    fn from(value: ParamValue) -> String {
+        match value {
+            ParamValue::Text(text) => text,
+            ParamValue::Number(number) => number.to_string(),
+            ParamValue::Boolean(boolean) => boolean.to_string(),
+        }
+    }
+}
+
+/// Who requests a change, and why. All fields are optional.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct ChangeRequest {
+    /// A human-readable reason.
+    #[schema(max_length = 1000)]
+    pub reason: Option<String>,
+    /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
+    pub actor: Option<String>,
+}
+
+impl ChangeRequest {
+    /// The reason and the actor, each empty if it is missing.
+    pub fn into_parts(self) -> (String, String) {
+        (self.reason.unwrap_or_default(), self.actor.unwrap_or_default())
+    }
+}

@@ -1,0 +1,63 @@
+//! Named secrets. No response contains a value.
+
+use proto::api;
+use serde::{Deserialize, Deserializer, Serialize};
+use utoipa::ToSchema;
+
+use crate::format::at_ms;
+
+/// All named secrets.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct Secrets {
+    /// The secrets, by name.
+    pub secrets: Vec<Secret>,
+}
+
+impl From<&api::ListSecretsResponse> for Secrets {
+    fn from(answer: &api::ListSecretsResponse) -> Secrets {
+        Secrets { secrets: answer.secrets.iter().map(Secret::from).collect() }
+    }
+}
+
+/// A named secret, without its value.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct Secret {
+    /// Its name.
+    #[schema(example = "db-password")]
+    pub name: String,
+    /// Only this owner, and operators, may use it in a job.
+    pub owner: String,
+    /// When it was last set.
+    pub set_at: Option<String>,
+    /// Who has last set it.
+    pub set_by: String,
+}
+
+impl From<&api::SecretStatus> for Secret {
+    fn from(secret: &api::SecretStatus) -> Secret {
+        let api::SecretStatus { name, owner, set_ms, author } = secret.clone();
+        Secret { name, owner, set_at: at_ms(set_ms), set_by: author }
+    }
+}
+
+/// A request to set a named secret.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct SetSecret {
+    /// Its value: at most 64 KiB, without a NUL.
+    #[schema(required, value_type = String)]
+    #[serde(deserialize_with = "value")]
+    pub value: Option<String>,
+    /// The owner of a new secret; `null` for the caller. Only operators may name another.
+    pub owner: Option<String>,
+    /// A human-readable reason.
+    #[schema(max_length = 1000)]
+    pub reason: Option<String>,
+    /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
+    pub actor: Option<String>,
+}
+
+/// Parses the value; an error never quotes it.
+fn value<'de, D: Deserializer<'de>>(read: D) -> Result<Option<String>, D::Error> {
+    Option::deserialize(read).map_err(|_| serde::de::Error::custom("must be a text"))
+}

@@ -1,0 +1,200 @@
+//! `ApplyJobs` and `RemoveJob`: registered jobs and their versions.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use model::{Cause, JobDefinition, JobId, Moment, RunId, Trigger};
+use proto::record::{ApplyJobs, JobToApply, RemoveJob};
+
+use crate::answer::{Answer, Refusal};
+use crate::change::{Action, Change};
+use crate::context::Context;
+use crate::event::{Event, JobChange};
+use crate::jobs::{JobVersion, Jobs, Pause, PendingTick, RegisteredJob, Schedule, Sparse};
+use crate::scheduling::{self, Scheduler};
+use crate::state::State;
+
+pub(crate) fn apply(
+    state: &mut State,
+    context: &mut Context,
+    apply: &ApplyJobs,
+) -> Result<Answer, Refusal> {
+    let definitions = check(state, apply)?;
+    let mut applied = Vec::new();
+    for (definition, wanted) in definitions.iter().zip(&apply.jobs) {
+        let id = definition.id();
+        let next = state.next_version(&id, &wanted.digest);
+        if next.changed {
+            let because = apply.because.clone().unwrap_or_default();
+            let version = JobVersion {
+                number: next.version,
+                definition: wanted.definition[..].into(),
+                has_uploads: definition.job.has_uploads(),
+                digest: wanted.digest[..].try_into().expect("its length was checked"),
+                applied_ms: context.now_ms,
+                because: Arc::new(because.clone().into()),
+                token: apply.from.as_ref().map_or("", |from| &from.token).into(),
+                is_operator: apply.is_operator,
+            };
+            let change = JobChange::Applied { version: next.version };
+            context.events.push(Event::job(&id, change, &version.because));
+            add_version(state, context, definition, version, apply.now_ms);
+            let on = format!("{id}@{}", next.version);
+            context.record_change(Change::new(Action::ApplyJob, on, &because, apply.from.as_ref()));
+        }
+        applied.push(next);
+    }
+    // The token was valid when the request arrived, but may have been revoked or expired since.
+    let token = apply.from.as_ref().map_or("", |from| &from.token);
+    if !token.is_empty() && state.tokens.get(token).is_none() {
+        let why = "the token that the job was applied with is no longer valid";
+        scheduling::pause_unauthorized(state, context, token, why);
+    }
+    Ok(Answer::JobsApplied(applied))
+}
+
+/// Decodes the definitions, if all of them can be applied.
+fn check(state: &State, apply: &ApplyJobs) -> Result<Vec<JobDefinition>, Refusal> {
+    let (mut definitions, mut ids, mut new) = (Vec::new(), BTreeSet::new(), 0);
+    for JobToApply { definition, digest, if_version } in &apply.jobs {
+        let definition = decode(definition)?;
+        let id = definition.id();
+        if digest.len() != 16 || !ids.insert(id.clone()) {
+            return Err(proto::InvalidField("jobs").into());
+        }
+        let job = state.jobs.get(&id);
+        if job.is_some_and(|job| *job.owner != *definition.job.owner) {
+            return Err(Refusal::OtherOwner { name: id.to_string() });
+        }
+        let current = job.map_or(0, |job| job.current().number);
+        if let Some(expected) = if_version.filter(|expected| *expected != current) {
+            return Err(Refusal::OtherVersion { job: id, current, expected });
+        }
+        new += usize::from(job.is_none());
+        definitions.push(definition);
+    }
+    let bytes: u64 = apply.jobs.iter().map(|job| job.definition.len() as u64).sum();
+    if state.jobs.len() + new > Jobs::MAX || state.jobs.totals().bytes + bytes > Jobs::BYTES_MAX {
+        return Err(Refusal::Full { what: "registered jobs" });
+    }
+    Ok(definitions)
+}
+
+/// Decodes a definition and checks the properties that the state machine relies on.
+pub(crate) fn decode(bytes: &[u8]) -> Result<JobDefinition, Refusal> {
+    let definition = proto::decode_definition(bytes)?;
+    let names: BTreeSet<_> = definition.schedules.iter().map(|schedule| &schedule.name).collect();
+    let is_valid = definition.job.has_elements()
+        && definition.id().as_str().parse::<JobId>().is_ok()
+        && names.len() == definition.schedules.len();
+    if is_valid { Ok(definition) } else { Err(proto::InvalidField("definition").into()) }
+}
+
+/// Makes a version the current one. A schedule keeps its state as long as it keeps its name.
+fn add_version(
+    state: &mut State,
+    context: &mut Context,
+    definition: &JobDefinition,
+    version: JobVersion,
+    now_ms: u64,
+) {
+    let id = definition.id();
+    let earlier = state.jobs.get(&id).map(|job| job.current().definition().schedules);
+    let earlier = earlier.unwrap_or_default();
+    for (position, spec) in earlier.iter().enumerate() {
+        if definition.schedule(&spec.name).is_none() {
+            Scheduler::with(state, context, &id, position, |removed| {
+                removed.drop_all("its schedule was removed")
+            });
+        }
+    }
+    let before = state.jobs.get(&id);
+    let schedules = definition.schedules.iter().map(|spec| {
+        let kept = before.and_then(|job| Some((job, job.position(&spec.name)?)));
+        let Some((job, position)) = kept else {
+            let active = surviving_runs(state, definition, &spec.name);
+            return Arc::new(Schedule { active, ..Schedule::new(&spec.name, now_ms) });
+        };
+        let mut schedule = job.schedules[position].clone();
+        if !earlier[position].has_same_ticks(spec) {
+            let schedule = Arc::make_mut(&mut schedule);
+            schedule.until_ms = schedule.until_ms.max(now_ms);
+            (schedule.next_ms, schedule.local_s) = (Some(0), 0);
+        }
+        if spec.deadline.is_none() && !schedule.deadlines.is_empty() {
+            Arc::make_mut(&mut schedule).deadlines.clear();
+        }
+        schedule
+    });
+    let kept = before.map_or(&[][..], |job| &job.versions);
+    let kept = &kept[kept.len().saturating_sub(RegisteredJob::VERSIONS_MAX - 1)..];
+    let because = version.because.clone();
+    let job = RegisteredJob {
+        owner: definition.job.owner.as_str().into(),
+        versions: kept.iter().cloned().chain([Arc::new(version)]).collect(),
+        schedules: schedules.collect(),
+    };
+    let positions = if before.is_some() { 0..job.schedules.len() } else { 0..0 };
+    state.jobs.insert(id.clone(), job);
+    for position in positions {
+        Scheduler::with(state, context, &id, position, |scheduler| {
+            let paused = scheduler.schedule.paused.as_ref();
+            if paused.is_some_and(|pause| pause.because.actor == Pause::TOKEN) {
+                scheduler.resume(&because);
+            }
+        });
+    }
+}
+
+/// The live runs of an earlier schedule of this name, oldest first. A schedule that is removed and
+/// applied again must not overlap them.
+fn surviving_runs(
+    state: &State,
+    definition: &JobDefinition,
+    schedule: &str,
+) -> Sparse<(RunId, PendingTick)> {
+    let (job, name) = (&definition.job, Arc::<str>::from(definition.job.name.as_str()));
+    let named = state.names.range((name.clone(), RunId(0))..=(name, RunId::MAX));
+    let surviving = named.take(Schedule::ACTIVE_MAX).filter_map(|(_, id)| {
+        let run = state.run(*id)?;
+        let source = run.spec.source.as_ref().filter(|source| source.schedule == schedule)?;
+        let is_own = (&run.spec.namespace, &run.spec.owner) == (&job.namespace, &job.owner);
+        let tick = Moment { at_ms: source.tick_ms, offset_s: 0 };
+        (is_own && run.rerun_of.is_none())
+            .then_some((*id, PendingTick { tick, trigger: Trigger::Schedule }))
+    });
+    surviving.collect()
+}
+
+pub(crate) fn remove(
+    state: &mut State,
+    context: &mut Context,
+    remove: &RemoveJob,
+) -> Result<Answer, Refusal> {
+    let (id, job) = owned(state, &remove.job, &remove.owner)?;
+    for position in 0..job.schedules.len() {
+        Scheduler::with(state, context, &id, position, |removed| {
+            removed.drop_all("its job was removed")
+        });
+    }
+    state.jobs.remove(&id);
+    let because = remove.because.clone().unwrap_or_default();
+    context.events.push(Event::job(&id, JobChange::Removed, &Cause::from(because.clone())));
+    let on = id.to_string();
+    context.record_change(Change::new(Action::RemoveJob, on, &because, remove.from.as_ref()));
+    Ok(Answer::Done)
+}
+
+/// The job, if it still has the owner for whom the caller's rights were checked.
+pub(super) fn owned(
+    state: &State,
+    job: &str,
+    owner: &str,
+) -> Result<(JobId, Arc<RegisteredJob>), Refusal> {
+    let id: JobId = job.parse().map_err(|_| proto::InvalidField("job"))?;
+    match state.jobs.get(&id) {
+        None => Err(Refusal::UnknownJob { job: id }),
+        Some(found) if *found.owner != *owner => Err(Refusal::OtherOwner { name: job.to_owned() }),
+        Some(found) => Ok((id, found.clone())),
+    }
+}

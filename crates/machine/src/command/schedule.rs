@@ -1,0 +1,175 @@
+//! The commands for schedules: the leader's `RecordTicks` and `EndWebhook`, and those of users.
+
+use model::{Cause, JobId, Moment, ScheduleId, TickOutcome, Trigger, instant};
+use proto::record::{
+    BackfillSchedule, DueTick, EndWebhook, PauseSchedule, RecordTicks, RunSchedule, ScheduleTicks,
+};
+
+use super::job::owned;
+use crate::answer::{Answer, Refusal};
+use crate::change::{Action, Change};
+use crate::context::Context;
+use crate::event::{Event, JobChange};
+use crate::jobs::{PendingTick, Schedule};
+use crate::scheduling::Scheduler;
+use crate::state::State;
+
+/// Records the ticks of each schedule that has got exactly as far as the leader assumed. So no tick
+/// counts twice, however often it is proposed.
+pub(crate) fn record(state: &mut State, context: &mut Context, record: &RecordTicks) -> Answer {
+    for due in &record.schedules {
+        let Some((id, position, ticks)) = current(state, due) else { continue };
+        Scheduler::with(state, context, &id, position, |scheduler| {
+            let has_backlog = !scheduler.schedule.waiting.is_empty();
+            for (pending, outcome, sent) in ticks {
+                match outcome {
+                    Some(outcome) => {
+                        scheduler.record_range(pending, sent.last_ms, sent.more + 1, outcome)
+                    }
+                    None => scheduler.admit_due(pending, sent.deadline_ms, has_backlog),
+                }
+            }
+            let schedule = &mut scheduler.schedule;
+            (schedule.until_ms, schedule.next_ms) = (due.until_ms, due.next_ms);
+            schedule.local_s = due.local_s;
+            scheduler.check_deadlines(record.now_ms);
+        });
+    }
+    Answer::Done
+}
+
+type Decoded<'a> = Vec<(PendingTick, Option<TickOutcome>, &'a DueTick)>;
+
+/// The schedule and its decoded ticks, unless they are stale or invalid.
+fn current<'a>(state: &State, due: &'a ScheduleTicks) -> Option<(JobId, usize, Decoded<'a>)> {
+    let id: JobId = due.job.parse().ok()?;
+    let job = state.jobs.get(&id).filter(|job| job.current().number == due.version)?;
+    let position = job.position(&due.schedule)?;
+    if job.schedules[position].until_ms != due.after_ms || due.until_ms < due.after_ms {
+        return None;
+    }
+    let decode = |tick: &'a DueTick| {
+        let outcome = (!tick.outcome.is_empty()).then(|| tick.outcome.parse()).transpose().ok()?;
+        let is_valid = tick.more < u64::MAX && outcome != Some(TickOutcome::Ran);
+        is_valid.then_some((pending(tick, tick.trigger.parse().ok()?), outcome, tick))
+    };
+    Some((id, position, due.ticks.iter().map(decode).collect::<Option<_>>()?))
+}
+
+fn pending(tick: &DueTick, trigger: Trigger) -> PendingTick {
+    PendingTick { tick: Moment { at_ms: tick.at_ms, offset_s: tick.offset_s }, trigger }
+}
+
+pub(crate) fn pause(
+    state: &mut State,
+    context: &mut Context,
+    pause: &PauseSchedule,
+) -> Result<Answer, Refusal> {
+    let (id, job) = owned(state, &pause.job, &pause.owner)?;
+    let (positions, on) = match pause.schedule.as_str() {
+        "" => (0..job.schedules.len(), id.to_string()),
+        name => {
+            let (_, position, on) = find(state, &pause.job, name, &pause.owner)?;
+            (position..position + 1, on)
+        }
+    };
+    if pause.resume && !state.is_authorized(job.current()) {
+        return Err(Refusal::AuthorRevoked { job: id });
+    }
+    let because = pause.because.clone().unwrap_or_default();
+    let cause = Cause::from(because.clone());
+    for position in positions {
+        Scheduler::with(state, context, &id, position, |scheduler| match pause.resume {
+            true => scheduler.resume(&cause),
+            false => scheduler.pause(cause.clone()),
+        });
+    }
+    let action = if pause.resume { Action::ResumeSchedule } else { Action::PauseSchedule };
+    context.record_change(Change::new(action, on, &because, pause.from.as_ref()));
+    Ok(Answer::Done)
+}
+
+pub(crate) fn run(
+    state: &mut State,
+    context: &mut Context,
+    run: &RunSchedule,
+) -> Result<Answer, Refusal> {
+    let (id, position, on) = find(state, &run.job, &run.schedule, &run.owner)?;
+    let tick = pending(proto::required(run.tick.as_ref(), "tick")?, Trigger::Manual);
+    require_author(state, &id)?;
+    let decided = Scheduler::with(state, context, &id, position, |scheduler| match run.force {
+        true => Some(scheduler.start(tick)),
+        false => scheduler.admit(tick),
+    });
+    let because = run.because.clone().unwrap_or_default();
+    context.record_change(Change::new(Action::RunSchedule, on, &because, run.from.as_ref()));
+    Ok(decided.map_or(Answer::TickWaits, |record| Answer::TickDecided(Box::new(record))))
+}
+
+pub(crate) fn backfill(
+    state: &mut State,
+    context: &mut Context,
+    backfill: &BackfillSchedule,
+) -> Result<Answer, Refusal> {
+    let (id, position, on) = find(state, &backfill.job, &backfill.schedule, &backfill.owner)?;
+    let because = backfill.because.clone().unwrap_or_default();
+    let (Some(first), Some(last)) = (backfill.ticks.first(), backfill.ticks.last()) else {
+        let why = format!("{} canceled its backfill", because.actor);
+        let dropped = Scheduler::with(state, context, &id, position, |scheduler| {
+            scheduler.drop_backfill(&why)
+        });
+        let on = format!("{on}, canceled");
+        context.record_change(Change::new(Action::Backfill, on, &because, backfill.from.as_ref()));
+        return Ok(Answer::Backfilled { dropped });
+    };
+    require_author(state, &id)?;
+    let waiting = state.jobs.get(&id).map_or(0, |job| job.schedules[position].backfill.len());
+    if waiting + backfill.ticks.len() > Schedule::WAITING_MAX {
+        return Err(Refusal::Full { what: "ticks of backfills for this schedule" });
+    }
+    Scheduler::with(state, context, &id, position, |scheduler| {
+        let ticks = backfill.ticks.iter().map(|tick| pending(tick, Trigger::Backfill));
+        scheduler.schedule.backfill.extend(ticks);
+    });
+    let [from, to] = [first, last].map(|tick| instant::rfc3339_seconds(tick.at_ms));
+    let on = format!("{on} from {from} to {to}");
+    context.record_change(Change::new(Action::Backfill, on, &because, backfill.from.as_ref()));
+    Ok(Answer::Backfilled { dropped: 0 })
+}
+
+pub(crate) fn end_webhook(state: &mut State, context: &mut Context, end: &EndWebhook) -> Answer {
+    if let Some(webhook) = state.webhooks.remove(end.id)
+        && let Ok(job) = webhook.job.parse()
+        && !end.error.is_empty()
+    {
+        let why = format!("the webhook for `{}` was not delivered: {}", webhook.kind, end.error);
+        context.events.push(Event::job(
+            &job,
+            JobChange::AlertUndelivered,
+            &Cause::new("schedule", why),
+        ));
+    }
+    Answer::Done
+}
+
+/// The job, the position of the schedule, and its id as users write it.
+fn find(
+    state: &State,
+    job: &str,
+    name: &str,
+    owner: &str,
+) -> Result<(JobId, usize, String), Refusal> {
+    let (id, job) = owned(state, job, owner)?;
+    let schedule = ScheduleId { job: id.clone(), name: name.into() };
+    match job.position(name) {
+        Some(position) => Ok((id, position, job.schedule_label(&schedule))),
+        None => Err(Refusal::UnknownSchedule { schedule }),
+    }
+}
+
+fn require_author(state: &State, id: &JobId) -> Result<(), Refusal> {
+    match state.jobs.get(id).is_some_and(|job| state.is_authorized(job.current())) {
+        true => Ok(()),
+        false => Err(Refusal::AuthorRevoked { job: id.clone() }),
+    }
+}

@@ -1,0 +1,245 @@
+//! Registered jobs: their versions, and how far their schedules have got.
+//!
+//! A definition is stored encoded, which takes a tenth of the memory, and is decoded when one of
+//! its schedules has a tick.
+
+mod schedule;
+mod sparse;
+mod webhooks;
+
+use std::ops::Bound;
+use std::sync::Arc;
+
+use imbl::{OrdMap, OrdSet};
+use model::{Cause, JobDefinition, JobId, ScheduleId};
+
+pub use schedule::{Pause, PendingTick, Schedule};
+pub use sparse::Sparse;
+pub use webhooks::Webhooks;
+
+/// The registered jobs.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Jobs {
+    by_id: OrdMap<JobId, Arc<RegisteredJob>>,
+    /// When the leader has to look at each schedule next, and its position in its job.
+    due: OrdSet<(u64, JobId, u32)>,
+    totals: Totals,
+}
+
+/// Sums over all registered jobs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Totals {
+    /// The size of all versions that are kept, in bytes.
+    pub bytes: u64,
+    /// The number of schedules.
+    pub schedules: u64,
+    /// How many of them are paused.
+    pub paused: u64,
+}
+
+/// A registered job.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RegisteredJob {
+    /// The owner of the job, and of the runs that its schedules start.
+    pub owner: Arc<str>,
+    /// The versions that are kept, oldest first; at least one.
+    pub versions: Vec<Arc<JobVersion>>,
+    /// The schedules of the current version, in its order.
+    pub schedules: Vec<Arc<Schedule>>,
+}
+
+/// A version of a registered job.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct JobVersion {
+    /// Its number, from 1.
+    pub number: u64,
+    /// The encoded definition, which is known to be valid.
+    pub(crate) definition: Box<[u8]>,
+    /// Whether it refers to uploaded lists or files.
+    pub(crate) has_uploads: bool,
+    /// The same for definitions that differ only in their author.
+    pub digest: [u8; 16],
+    /// When it was applied, Unix milliseconds.
+    pub applied_ms: u64,
+    /// Who applied it, and why.
+    pub because: Arc<Cause>,
+    /// The id of the author's token; empty for that of a data directory.
+    pub token: Box<str>,
+    /// Whether the author could change all jobs.
+    pub is_operator: bool,
+}
+
+impl JobVersion {
+    /// The size of the encoded definition, in bytes.
+    pub fn bytes(&self) -> usize {
+        self.definition.len()
+    }
+
+    /// Decodes the definition.
+    pub fn definition(&self) -> JobDefinition {
+        proto::decode_definition(&self.definition).expect("it was valid when it was applied")
+    }
+}
+
+impl RegisteredJob {
+    /// How many versions of a job are kept.
+    pub const VERSIONS_MAX: usize = 100;
+
+    /// The version that schedules and `run NAME` use.
+    pub fn current(&self) -> &Arc<JobVersion> {
+        self.versions.last().expect("a job has at least one version")
+    }
+
+    /// The version with this number, if it is kept.
+    pub fn version(&self, number: u64) -> Option<&Arc<JobVersion>> {
+        self.versions.iter().find(|version| version.number == number)
+    }
+
+    /// The position of the schedule with this name.
+    pub fn position(&self, name: &str) -> Option<usize> {
+        self.schedules.iter().position(|schedule| *schedule.name == *name)
+    }
+
+    /// The id of a schedule as users write it: that of the job if it has no other.
+    pub fn schedule_label(&self, id: &ScheduleId) -> String {
+        if self.schedules.len() == 1 { id.job.to_string() } else { id.to_string() }
+    }
+
+    /// Uses the other job's copies of what both have, since most jobs have the same owner, author and
+    /// name of a schedule.
+    fn share_with(&mut self, other: &RegisteredJob) {
+        fn share<T: PartialEq + ?Sized>(own: &mut Arc<T>, other: &Arc<T>) {
+            if own == other {
+                *own = other.clone();
+            }
+        }
+        share(&mut self.owner, &other.owner);
+        if let Some(version) = self.versions.last_mut().and_then(Arc::get_mut) {
+            share(&mut version.because, &other.current().because);
+        }
+        for (schedule, other) in self.schedules.iter_mut().zip(&other.schedules) {
+            if let Some(schedule) = Arc::get_mut(schedule) {
+                share(&mut schedule.name, &other.name);
+            }
+        }
+    }
+
+    fn totals(&self) -> Totals {
+        let paused = self.schedules.iter().filter(|schedule| schedule.paused.is_some());
+        Totals {
+            bytes: self.versions.iter().map(|version| version.definition.len() as u64).sum(),
+            schedules: self.schedules.len() as u64,
+            paused: paused.count() as u64,
+        }
+    }
+
+    fn due(&self, id: &JobId) -> impl Iterator<Item = (u64, JobId, u32)> {
+        let schedules = self.schedules.iter().zip(0..);
+        schedules
+            .filter_map(|(schedule, position)| Some((schedule.due_ms()?, id.clone(), position)))
+    }
+}
+
+impl Jobs {
+    /// The maximum number of jobs.
+    pub const MAX: usize = 1_000_000;
+    /// The maximum size of all versions, in bytes. They are kept in memory.
+    pub const BYTES_MAX: u64 = 1 << 30;
+
+    /// The number of jobs.
+    pub fn len(&self) -> usize {
+        self.by_id.len()
+    }
+
+    /// Whether there are no jobs.
+    pub fn is_empty(&self) -> bool {
+        self.by_id.is_empty()
+    }
+
+    /// Sums over all jobs.
+    pub fn totals(&self) -> Totals {
+        self.totals
+    }
+
+    /// Returns a job.
+    pub fn get(&self, id: &JobId) -> Option<&Arc<RegisteredJob>> {
+        self.by_id.get(id)
+    }
+
+    /// All jobs, ordered by id.
+    pub fn iter(&self) -> impl Iterator<Item = (&JobId, &Arc<RegisteredJob>)> {
+        self.by_id.iter()
+    }
+
+    /// The jobs after this id, or all of them.
+    pub fn after(&self, id: Option<JobId>) -> impl Iterator<Item = (&JobId, &Arc<RegisteredJob>)> {
+        self.by_id.range((id.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded))
+    }
+
+    /// When a schedule is due next, Unix milliseconds.
+    pub fn next_due_ms(&self) -> Option<u64> {
+        self.due.get_min().map(|(due_ms, ..)| *due_ms)
+    }
+
+    /// The schedules that are due at this time, with their positions, earliest first.
+    pub fn due(&self, now_ms: u64) -> impl Iterator<Item = (&JobId, &RegisteredJob, usize)> {
+        let due = self.due.iter().take_while(move |(due_ms, ..)| *due_ms <= now_ms);
+        due.filter_map(|(_, id, position)| Some((id, &**self.by_id.get(id)?, *position as usize)))
+    }
+
+    /// Adds a job, or replaces it.
+    pub(crate) fn insert(&mut self, id: JobId, mut job: RegisteredJob) {
+        // All indexes share the text of the id.
+        let id = self.by_id.get_key_value(&id).map_or(id, |(known, _)| known.clone());
+        if let Some((_, neighbor)) = self.by_id.get_prev(&id) {
+            job.share_with(neighbor);
+        }
+        let job = Arc::new(job);
+        if let Some(before) = self.by_id.insert(id.clone(), job.clone()) {
+            self.unindex(&id, &before);
+        }
+        self.due.extend(job.due(&id));
+        let Totals { bytes, schedules, paused } = job.totals();
+        self.totals.bytes += bytes;
+        self.totals.schedules += schedules;
+        self.totals.paused += paused;
+    }
+
+    /// Replaces one schedule of a job.
+    pub(crate) fn set_schedule(&mut self, id: &JobId, position: usize, mut schedule: Schedule) {
+        let Some(id) = self.by_id.get_key_value(id).map(|(known, _)| known.clone()) else { return };
+        let Some(job) = self.by_id.get_mut(&id).map(Arc::make_mut) else { return };
+        schedule.name = job.schedules[position].name.clone();
+        schedule.shrink();
+        let before = std::mem::replace(&mut job.schedules[position], Arc::new(schedule));
+        let after = &job.schedules[position];
+        self.totals.paused += u64::from(after.paused.is_some());
+        self.totals.paused -= u64::from(before.paused.is_some());
+        if before.due_ms() != after.due_ms() {
+            let entry = |due_ms| (due_ms, id.clone(), position as u32);
+            before.due_ms().into_iter().for_each(|due_ms| _ = self.due.remove(&entry(due_ms)));
+            self.due.extend(after.due_ms().map(entry));
+        }
+    }
+
+    pub(crate) fn remove(&mut self, id: &JobId) {
+        if let Some(job) = self.by_id.remove(id) {
+            self.unindex(id, &job);
+        }
+    }
+
+    fn unindex(&mut self, id: &JobId, job: &RegisteredJob) {
+        job.due(id).for_each(|entry| _ = self.due.remove(&entry));
+        let Totals { bytes, schedules, paused } = job.totals();
+        self.totals.bytes -= bytes;
+        self.totals.schedules -= schedules;
+        self.totals.paused -= paused;
+    }
+
+    /// Whether the index and the sums agree with the jobs.
+    pub(crate) fn is_consistent(&self) -> bool {
+        let mut rebuilt = Jobs::default();
+        self.iter().for_each(|(id, job)| rebuilt.insert(id.clone(), RegisteredJob::clone(job)));
+        rebuilt == *self
+    }
+}

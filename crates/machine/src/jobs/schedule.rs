@@ -1,0 +1,119 @@
+//! The state of a schedule: which ticks are recorded, which wait, and which of its runs live.
+
+use std::sync::Arc;
+
+use model::{Cause, Moment, RunId, TickRecord, Trigger};
+
+use super::Sparse;
+
+/// A schedule of a registered job.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Schedule {
+    /// Its name within the job.
+    pub name: Arc<str>,
+    /// When it was first applied, Unix milliseconds. An interval counts from then.
+    pub first_applied_ms: u64,
+    /// All ticks up to this instant are in the ledger, or wait.
+    pub until_ms: u64,
+    /// When the leader expects the next tick: 0 until it has looked, `None` if there is none.
+    pub next_ms: Option<u64>,
+    /// The latest local time that has had its tick, in seconds since 1970.
+    pub local_s: i64,
+    /// Ticks up to this instant may have run before the cluster was restored.
+    pub unknown_until_ms: u64,
+    /// The pause, if it is paused.
+    pub paused: Option<Box<Pause>>,
+    /// The number of its runs that have failed since the last one succeeded.
+    pub failures: u32,
+    /// There has been an alert since its last run succeeded.
+    pub is_alerting: bool,
+    /// Its runs that have not ended, oldest first.
+    pub active: Sparse<(RunId, PendingTick)>,
+    /// The ticks that wait for the end of a run, oldest first.
+    pub waiting: Sparse<PendingTick>,
+    /// The ticks of backfills that have not started. They run beside the others.
+    pub backfill: Sparse<PendingTick>,
+    /// Deadlines that have not been met, earliest first, each with its tick.
+    pub deadlines: Sparse<(u64, u64)>,
+    /// What became of its latest tick, apart from backfills.
+    pub last: Option<Box<TickRecord>>,
+}
+
+/// Why a schedule is paused.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Pause {
+    /// Who or what paused it, and why.
+    pub because: Cause,
+    /// Since when, Unix milliseconds.
+    pub since_ms: u64,
+}
+
+/// A tick that should run, or runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PendingTick {
+    /// Its time.
+    pub tick: Moment,
+    /// What made it due.
+    pub trigger: Trigger,
+}
+
+impl Pause {
+    /// The actor of a pause after too many failures.
+    pub(crate) const FAILURES: &str = "failures";
+    /// The actor of a pause because the author's token is no longer valid.
+    pub(crate) const TOKEN: &str = "token-revoked";
+
+    /// Whether nobody has asked for it, so that somebody has to be told about missed ticks.
+    pub(crate) fn is_automatic(&self) -> bool {
+        [Pause::FAILURES, Pause::TOKEN].contains(&self.because.actor.as_str())
+    }
+}
+
+impl Schedule {
+    /// The maximum number of ticks that wait, and of those of backfills.
+    pub const WAITING_MAX: usize = model::definition::limits::QUEUED_TICKS_MAX as usize;
+    /// The maximum number of its runs that have not ended.
+    pub(crate) const ACTIVE_MAX: usize = 1_000;
+    /// The maximum number of deadlines that are watched at once.
+    pub(crate) const DEADLINES_MAX: usize = 1_000;
+
+    /// A schedule whose ticks begin after `now_ms`.
+    pub(crate) fn new(name: &str, now_ms: u64) -> Schedule {
+        Schedule {
+            name: name.into(),
+            first_applied_ms: now_ms,
+            until_ms: now_ms,
+            next_ms: Some(0),
+            local_s: 0,
+            unknown_until_ms: 0,
+            paused: None,
+            failures: 0,
+            is_alerting: false,
+            active: Sparse::default(),
+            waiting: Sparse::default(),
+            backfill: Sparse::default(),
+            deadlines: Sparse::default(),
+            last: None,
+        }
+    }
+
+    /// Frees what it does not need while it is idle.
+    pub(super) fn shrink(&mut self) {
+        self.active.shrink();
+        self.waiting.shrink();
+        self.backfill.shrink();
+        self.deadlines.shrink();
+    }
+
+    /// When the leader has to look at it next: for a tick, or for a deadline.
+    pub fn due_ms(&self) -> Option<u64> {
+        let deadline_ms = self.deadlines.front().map(|(deadline_ms, _)| *deadline_ms);
+        self.next_ms.into_iter().chain(deadline_ms).min()
+    }
+
+    /// Its runs that count for its overlap policy: all but those of backfills.
+    pub(crate) fn running(&self) -> impl Iterator<Item = (RunId, Trigger)> + '_ {
+        let runs = self.active.iter().map(|(run, pending)| (*run, pending.trigger));
+        runs.filter(|(_, trigger)| *trigger != Trigger::Backfill)
+    }
+}

@@ -1,0 +1,234 @@
+//! Decides what becomes of the ticks of a schedule.
+//!
+//! ```text
+//!  due tick ──paused───────────────────────────────> missed(paused)
+//!      ├──no run is in its way──────> start ───────> ran
+//!      ├──waiting ──its turn────────> start
+//!      │     └──a later tick, with `replace`───────> skipped(replaced)
+//!      └──a run is in its way, and it may not wait─> skipped(overlap), missed(max)
+//! ```
+//!
+//! Each arrow to the right is one entry of the ledger. All of this is decided here, in the step that
+//! changes the state, so that a new leader has nothing to reconstruct.
+
+mod alerts;
+mod overlap;
+mod results;
+
+use std::sync::Arc;
+
+use model::definition::AlertKind;
+use model::{
+    Cause, JobDefinition, JobId, JobSpec, RunId, ScheduleId, ScheduleSpec, Source, TickOutcome,
+    TickRecord, Trigger, instant,
+};
+
+use crate::context::Context;
+use crate::event::{Event, JobChange};
+use crate::jobs::{JobVersion, Pause, PendingTick, Schedule};
+use crate::new_run;
+use crate::runs::Runs;
+use crate::state::State;
+
+pub(crate) use results::{mark_restored, pause_unauthorized, settle};
+
+/// The actor of what a schedule does.
+const ACTOR: &str = "schedule";
+
+/// Changes one schedule.
+pub(crate) struct Scheduler<'a> {
+    state: &'a mut State,
+    context: &'a mut Context,
+    id: ScheduleId,
+    version: Arc<JobVersion>,
+    definition: JobDefinition,
+    position: usize,
+    /// The schedule, which is written back at the end.
+    pub(crate) schedule: Schedule,
+}
+
+impl Scheduler<'_> {
+    /// Changes the schedule at this position of a job, and then starts the ticks whose turn it is.
+    pub(crate) fn with<T>(
+        state: &mut State,
+        context: &mut Context,
+        job: &JobId,
+        position: usize,
+        change: impl FnOnce(&mut Scheduler<'_>) -> T,
+    ) -> T {
+        let registered = state.jobs.get(job).expect("the caller has found the job");
+        let version = registered.current().clone();
+        let schedule = Schedule::clone(&registered.schedules[position]);
+        let id = ScheduleId { job: job.clone(), name: schedule.name.clone() };
+        let definition = version.definition();
+        let mut scheduler =
+            Scheduler { state, context, id, version, definition, position, schedule };
+        let result = change(&mut scheduler);
+        scheduler.start_waiting();
+        let Scheduler { state, schedule, .. } = scheduler;
+        state.jobs.set_schedule(job, position, schedule);
+        result
+    }
+
+    fn spec(&self) -> &ScheduleSpec {
+        &self.definition.schedules[self.position]
+    }
+
+    /// Creates the run of a tick, whatever else runs.
+    pub(crate) fn start(&mut self, pending: PendingTick) -> TickRecord {
+        match self.job_of(pending) {
+            Ok(job) => {
+                let run = new_run::create(self.state, self.context, job);
+                self.schedule.active.push_back((run, pending));
+                self.record(pending, TickOutcome::Ran, Some(run), "")
+            }
+            Err(why) => self.record(pending, TickOutcome::Refused, None, &why),
+        }
+    }
+
+    /// The job for a tick, or why it cannot run.
+    fn job_of(&self, pending: PendingTick) -> Result<JobSpec, String> {
+        if self.schedule.active.len() >= Schedule::ACTIVE_MAX {
+            return Err(format!("{} runs of the schedule have not ended", Schedule::ACTIVE_MAX));
+        }
+        let job = self.definition.instantiate_tick(self.spec(), pending.tick);
+        let job =
+            job.map_err(|faults| faults.first().map(ToString::to_string).unwrap_or_default())?;
+        let (schedule, tick_ms) = (self.id.name.to_string(), pending.tick.at_ms);
+        let source = Source { version: self.version.number, schedule, tick_ms };
+        with_authors_rights(self.state, &self.version, job, source)
+    }
+
+    /// Adds a tick to the ledger.
+    fn record(
+        &mut self,
+        pending: PendingTick,
+        outcome: TickOutcome,
+        run: Option<RunId>,
+        detail: &str,
+    ) -> TickRecord {
+        let record = TickRecord { run, detail: detail.to_owned(), ..self.entry(pending, outcome) };
+        self.add_to_ledger(record.clone());
+        record
+    }
+
+    /// Adds consecutive ticks that do not run to the ledger.
+    pub(crate) fn record_range(
+        &mut self,
+        first: PendingTick,
+        last_ms: u64,
+        count: u64,
+        outcome: TickOutcome,
+    ) {
+        let last_ms = last_ms.max(first.tick.at_ms);
+        self.add_to_ledger(TickRecord { last_ms, count, ..self.entry(first, outcome) });
+    }
+
+    fn entry(
+        &self,
+        PendingTick { tick, trigger }: PendingTick,
+        outcome: TickOutcome,
+    ) -> TickRecord {
+        TickRecord {
+            schedule: self.id.clone(),
+            tick,
+            last_ms: tick.at_ms,
+            count: 1,
+            trigger,
+            outcome,
+            run: None,
+            detail: String::new(),
+            decided_ms: self.context.now_ms,
+        }
+    }
+
+    fn add_to_ledger(&mut self, record: TickRecord) {
+        self.context.events.push(Event::Tick(Box::new(record.clone())));
+        // Those who request a tick or a pause know what they have done.
+        let is_requested = matches!(record.trigger, Trigger::Backfill | Trigger::Manual)
+            || (record.outcome == TickOutcome::Paused
+                && !self.schedule.paused.as_ref().is_some_and(|pause| pause.is_automatic()));
+        if record.outcome.is_missed() && !is_requested {
+            self.raise(AlertKind::Missed, record.tick.at_ms, record.run, describe_missed(&record));
+        }
+        let is_latest =
+            self.schedule.last.as_ref().is_none_or(|last| last.last_ms <= record.last_ms);
+        if is_latest && record.trigger != Trigger::Backfill {
+            self.schedule.last = Some(Box::new(record));
+        }
+    }
+
+    /// Pauses the schedule. Ticks that wait are missed; backfills go on.
+    pub(crate) fn pause(&mut self, because: Cause) {
+        let change = JobChange::Paused { schedule: self.id.name.clone() };
+        self.context.events.push(Event::job(&self.id.job, change, &because));
+        let since_ms =
+            self.schedule.paused.as_ref().map_or(self.context.now_ms, |pause| pause.since_ms);
+        let pause = Pause { because, since_ms };
+        if !pause.is_automatic() {
+            self.schedule.deadlines.clear();
+        }
+        self.schedule.paused = Some(Box::new(pause));
+        for pending in self.schedule.waiting.take() {
+            self.record(pending, TickOutcome::Paused, None, "");
+        }
+    }
+
+    pub(crate) fn resume(&mut self, because: &Cause) {
+        if self.schedule.paused.take().is_some() {
+            self.schedule.failures = 0;
+            let change = JobChange::Resumed { schedule: self.id.name.clone() };
+            self.context.events.push(Event::job(&self.id.job, change, because));
+        }
+    }
+
+    /// Refuses all ticks that wait. Nobody needs an alert for a schedule that they remove.
+    pub(crate) fn drop_all(&mut self, why: &str) {
+        for pending in self.schedule.waiting.take() {
+            let record =
+                TickRecord { detail: why.to_owned(), ..self.entry(pending, TickOutcome::Refused) };
+            self.context.events.push(Event::Tick(Box::new(record)));
+        }
+        self.drop_backfill(why);
+    }
+
+    /// Refuses the ticks of backfills that have not started; returns how many there were.
+    pub(crate) fn drop_backfill(&mut self, why: &str) -> u64 {
+        let dropped = self.schedule.backfill.take();
+        dropped
+            .iter()
+            .for_each(|pending| _ = self.record(*pending, TickOutcome::Refused, None, why));
+        dropped.len() as u64
+    }
+}
+
+/// The job as the cluster itself starts it for the author of its version, or why it may not.
+fn with_authors_rights(
+    state: &State,
+    version: &JobVersion,
+    job: JobSpec,
+    source: Source,
+) -> Result<JobSpec, String> {
+    if !state.is_authorized(version) {
+        return Err("the token of the job's author is no longer valid".to_owned());
+    }
+    if state.runs.len() >= Runs::MAX || state.runs.bytes() >= Runs::BYTES_MAX {
+        return Err("the cluster has as many unfinished runs as it can hold".to_owned());
+    }
+    let (actor, origin) = (ACTOR.to_owned(), ACTOR.to_owned());
+    Ok(JobSpec { actor, origin, source: Some(Box::new(source)), ..job })
+}
+
+fn describe_missed(record: &TickRecord) -> String {
+    let first = instant::rfc3339_seconds(record.tick.at_ms);
+    let ticks = match record.count {
+        1 => format!("the tick of {first}"),
+        count => {
+            format!("{count} ticks from {first} to {}", instant::rfc3339_seconds(record.last_ms))
+        }
+    };
+    let colon = if record.detail.is_empty() { "" } else { ": " };
+    let verb =
+        if record.outcome == TickOutcome::Restore { "may not have run" } else { "did not run" };
+    format!("{ticks} {verb}: {}{colon}{}", record.outcome, record.detail)
+}

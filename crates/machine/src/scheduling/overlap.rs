@@ -1,0 +1,106 @@
+//! Whether a tick starts, waits or is skipped while runs of earlier ticks have not ended.
+//!
+//! A run counts until it has left the state: also while it is queued, waits for a retry, is being
+//! stopped, or its node does not answer.
+
+use std::sync::Arc;
+
+use model::definition::Overlap;
+use model::{Cause, TickOutcome, TickRecord, Trigger, instant};
+
+use super::{ACTOR, Scheduler};
+use crate::jobs::{PendingTick, Schedule};
+use crate::{end, termination};
+
+impl Scheduler<'_> {
+    /// Takes a tick whose time has come. `has_backlog` says whether ticks were waiting before this
+    /// command.
+    pub(crate) fn admit_due(&mut self, pending: PendingTick, deadline_ms: u64, has_backlog: bool) {
+        if self.schedule.paused.is_some() {
+            self.record(pending, TickOutcome::Paused, None, "");
+            return;
+        }
+        self.watch_deadline(deadline_ms, pending.tick.at_ms);
+        // Ticks of an election or an outage arrive together. They would not have overlapped.
+        let runs_in_turn = match (pending.trigger, self.spec().overlap) {
+            (Trigger::CatchUp, _) => true,
+            (_, Overlap::Allow | Overlap::Replace | Overlap::Terminate) => false,
+            (trigger, _) => trigger == Trigger::Failover && !has_backlog,
+        };
+        match runs_in_turn {
+            true => self.wait(pending, Schedule::WAITING_MAX, TickOutcome::Max),
+            false => self.admit(pending),
+        };
+    }
+
+    /// Applies the overlap policy to a tick. Returns its entry of the ledger, unless it waits.
+    pub(crate) fn admit(&mut self, pending: PendingTick) -> Option<TickRecord> {
+        self.start_waiting();
+        let is_free = self.schedule.running().next().is_none();
+        match self.spec().overlap {
+            Overlap::Allow => Some(self.start(pending)),
+            _ if is_free => Some(self.start(pending)),
+            Overlap::Skip => self.wait(pending, 0, TickOutcome::Overlap),
+            Overlap::QueueOne => self.wait(pending, 1, TickOutcome::Overlap),
+            Overlap::QueueAll(most) => self.wait(pending, most as usize, TickOutcome::Max),
+            Overlap::Replace | Overlap::Terminate => self.replace(pending),
+        }
+    }
+
+    /// Lets a tick wait, unless `most` do already.
+    fn wait(
+        &mut self,
+        pending: PendingTick,
+        most: usize,
+        otherwise: TickOutcome,
+    ) -> Option<TickRecord> {
+        if self.schedule.waiting.len() < most.min(Schedule::WAITING_MAX) {
+            self.schedule.waiting.push_back(pending);
+            return None;
+        }
+        let in_the_way = self.schedule.running().next().map(|(run, _)| run);
+        Some(self.record(pending, otherwise, in_the_way, ""))
+    }
+
+    /// Cancels the runs of earlier ticks. This one starts when nothing of them can run any more.
+    fn replace(&mut self, pending: PendingTick) -> Option<TickRecord> {
+        for earlier in std::mem::replace(&mut *self.schedule.waiting, [pending].into()) {
+            self.record(earlier, TickOutcome::Replaced, None, "");
+        }
+        let tick = instant::rfc3339_seconds(pending.tick.at_ms);
+        let because = Arc::new(Cause::new(ACTOR, format!("the tick of {tick} replaces it")));
+        for (id, _) in self.schedule.running() {
+            let Some(run) = self.state.run_mut(id) else { continue };
+            run.canceled.get_or_insert_with(|| because.clone());
+            for (task, position) in run.spec.clone().tasks.iter().zip(0..) {
+                let all = task.ordinals(None);
+                termination::cancel_elements(
+                    self.state,
+                    self.context,
+                    (id, position),
+                    &all,
+                    &because,
+                );
+            }
+            end::remove_run_if_ended(self.state, self.context, id);
+        }
+        None
+    }
+
+    /// Starts the ticks whose turn it is: the next one that waits, and the next of a backfill.
+    pub(super) fn start_waiting(&mut self) {
+        // With `allow`, ticks that are caught up only wait for each other.
+        let allows_overlap = self.spec().overlap == Overlap::Allow;
+        let is_in_the_way = |(_, trigger)| !allows_overlap || trigger == Trigger::CatchUp;
+        while !self.schedule.running().any(is_in_the_way)
+            && let Some(pending) = self.schedule.waiting.pop_front()
+        {
+            self.start(pending);
+        }
+        while !self.schedule.active.iter().any(|(_, active)| active.trigger == Trigger::Backfill)
+            && let Some(pending) = self.schedule.backfill.pop_front()
+        {
+            self.start(pending);
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! What a schedule does when its runs end, its deadlines pass, or its author loses their token.
+
+use std::sync::Arc;
+
+use model::definition::AlertKind;
+use model::{Cause, JobId, RunId, TickOutcome, Trigger, instant};
+
+use super::Scheduler;
+use crate::context::Context;
+use crate::event::Event;
+use crate::jobs::{Pause, RegisteredJob, Schedule};
+use crate::run::Run;
+use crate::state::State;
+
+/// Tells the schedules about the runs that have ended since the last call.
+///
+/// This follows each command, and is not part of the end of a run: a schedule may end a run itself,
+/// in the middle of its own change.
+pub(crate) fn settle(state: &mut State, context: &mut Context) {
+    if state.jobs.is_empty() {
+        context.settled = context.events.len();
+    }
+    while let Some(event) = context.events.get(context.settled) {
+        context.settled += 1;
+        let Event::RunEnded { run, last, .. } = event else { continue };
+        let Some(source) = &last.spec.source else { continue };
+        let id = JobId::new(&last.spec.namespace, &last.spec.name);
+        let job = state.jobs.get(&id);
+        if let Some(position) = job.and_then(|job| job.position(&source.schedule)) {
+            let (run, last) = (*run, last.clone());
+            Scheduler::with(state, context, &id, position, |scheduler| {
+                scheduler.run_ended(run, &last)
+            });
+        }
+    }
+}
+
+/// Pauses the schedules whose author had this token.
+pub(crate) fn pause_unauthorized(state: &mut State, context: &mut Context, token: &str, why: &str) {
+    let of_token = state.jobs.iter().filter(|(_, job)| *job.current().token == *token);
+    let jobs: Vec<(JobId, Arc<RegisteredJob>)> =
+        of_token.map(|(id, job)| (id.clone(), job.clone())).collect();
+    let reason = format!("{why}; apply the job again with a valid one");
+    for (id, job) in jobs {
+        // One that a person has paused stays so when the job is applied again.
+        for position in (0..job.schedules.len()).filter(|at| job.schedules[*at].paused.is_none()) {
+            let because = Cause::new(Pause::TOKEN, reason.clone());
+            Scheduler::with(state, context, &id, position, |scheduler| scheduler.pause(because));
+        }
+    }
+}
+
+/// Notes that ticks up to now may have run in an earlier incarnation of the cluster. That
+/// includes those that wait, whose turn may have come there.
+pub(crate) fn mark_restored(state: &mut State, context: &mut Context) {
+    let unknown_until_ms = context.now_ms;
+    for (id, job) in state.jobs.clone().iter() {
+        for (position, schedule) in job.schedules.iter().enumerate() {
+            let marked = Schedule { unknown_until_ms, ..Schedule::clone(schedule) };
+            state.jobs.set_schedule(id, position, marked);
+            if !schedule.waiting.is_empty() || !schedule.backfill.is_empty() {
+                Scheduler::with(state, context, id, position, |of| of.give_up_waiting());
+            }
+        }
+    }
+}
+
+impl Scheduler<'_> {
+    fn give_up_waiting(&mut self) {
+        let waiting = self.schedule.waiting.take();
+        for pending in waiting.into_iter().chain(self.schedule.backfill.take()) {
+            self.record(pending, TickOutcome::Restore, None, "");
+        }
+    }
+
+    fn run_ended(&mut self, run: RunId, last: &Run) {
+        // A rerun names the schedule too, but does not belong to it.
+        let at = self.schedule.active.iter().position(|(active, _)| *active == run);
+        let Some((_, pending)) = at.and_then(|at| self.schedule.active.remove(at)) else { return };
+        let tick_ms = pending.tick.at_ms;
+        let has_failed =
+            last.canceled.is_none() && last.tasks.iter().any(|task| task.failed_count() > 0);
+        if last.first_failure().is_none() {
+            self.schedule.deadlines.retain(|(_, of_tick_ms)| *of_tick_ms > tick_ms);
+        }
+        match last.first_failure() {
+            _ if pending.trigger == Trigger::Backfill => {}
+            None => self.succeeded(run, tick_ms),
+            Some(failure) if has_failed => self.failed(run, tick_ms, &failure.summary),
+            // A run that was canceled says nothing about the job.
+            Some(_) => {}
+        }
+    }
+
+    fn succeeded(&mut self, run: RunId, tick_ms: u64) {
+        self.schedule.failures = 0;
+        if self.schedule.is_alerting {
+            self.raise(AlertKind::Recovered, tick_ms, Some(run), format!("run {run} succeeded"));
+        }
+    }
+
+    fn failed(&mut self, run: RunId, tick_ms: u64, summary: &str) {
+        self.schedule.failures = self.schedule.failures.saturating_add(1);
+        let (failures, most) = (self.schedule.failures, self.spec().pause_after_failures);
+        let pauses = most > 0 && failures >= most && self.schedule.paused.is_none();
+        let consequence = if pauses { "; the schedule is paused" } else { "" };
+        self.raise(
+            AlertKind::Failed,
+            tick_ms,
+            Some(run),
+            format!("run {run} {summary}{consequence}"),
+        );
+        if pauses {
+            let reason = match failures {
+                1 => format!("run {run} has failed"),
+                _ => format!("{failures} runs in a row have failed, the last was run {run}"),
+            };
+            self.pause(Cause::new(Pause::FAILURES, reason));
+        }
+    }
+
+    /// Expects a run of this tick, or of a later one, to succeed by the deadline; 0 stands for none.
+    pub(super) fn watch_deadline(&mut self, deadline_ms: u64, tick_ms: u64) {
+        let deadlines = &mut self.schedule.deadlines;
+        if let Err(at) = deadlines.binary_search_by_key(&deadline_ms, |(known_ms, _)| *known_ms)
+            && deadline_ms > 0
+            && deadlines.len() < Schedule::DEADLINES_MAX
+        {
+            deadlines.insert(at, (deadline_ms, tick_ms));
+        }
+    }
+
+    /// Raises an alert for each deadline that has passed.
+    pub(crate) fn check_deadlines(&mut self, now_ms: u64) {
+        let passed =
+            self.schedule.deadlines.partition_point(|(deadline_ms, _)| *deadline_ms <= now_ms);
+        for (deadline_ms, tick_ms) in self.schedule.deadlines.drain(..passed).collect::<Vec<_>>() {
+            let of_tick =
+                self.schedule.active.iter().find(|(_, active)| active.tick.at_ms == tick_ms);
+            let [tick, deadline] = [tick_ms, deadline_ms].map(instant::rfc3339_seconds);
+            let summary = format!("the tick of {tick} has not succeeded by {deadline}");
+            self.raise(AlertKind::Late, tick_ms, of_tick.map(|(run, _)| *run), summary);
+        }
+    }
+}

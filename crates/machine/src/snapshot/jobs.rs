@@ -1,0 +1,156 @@
+//! The items for registered jobs, named secrets and locks, in both directions.
+
+use std::sync::Arc;
+
+use model::{Cause, JobId, Moment, RunId, TickRecord};
+use proto::record::{
+    NamedSecret, SnapshotDeadline, SnapshotSchedule, SnapshotTick, SnapshotVersion, Webhook,
+    snapshot_item::Kind,
+};
+
+use super::fields::ItemResult;
+use crate::command;
+use crate::jobs::{JobVersion, Pause, PendingTick, RegisteredJob, Schedule};
+use crate::state::State;
+
+pub(super) fn items(state: &State) -> impl Iterator<Item = Kind> + '_ {
+    let jobs = state.jobs.iter().flat_map(|(id, job)| {
+        let versions = job.versions.iter().map(|version| Kind::Version(version_item(version)));
+        versions.chain(job.schedules.iter().map(move |one| Kind::Schedule(schedule_item(id, one))))
+    });
+    let webhooks = state.webhooks.after(0).map(|webhook| Kind::Webhook(Webhook::clone(webhook)));
+    let secrets = state.secrets.iter().cloned().map(Kind::Secret);
+    let lock =
+        |(name, amount): (&str, u64)| Kind::Lock(proto::job::Counted { name: name.into(), amount });
+    jobs.chain(webhooks).chain(secrets).chain(state.locks.sizes().map(lock))
+}
+
+fn version_item(version: &JobVersion) -> SnapshotVersion {
+    SnapshotVersion {
+        number: version.number,
+        definition: version.definition.to_vec(),
+        digest: version.digest.to_vec(),
+        applied_ms: version.applied_ms,
+        because: Some(Cause::clone(&version.because).into()),
+        token: version.token.to_string(),
+        is_operator: version.is_operator,
+    }
+}
+
+fn schedule_item(job: &JobId, schedule: &Schedule) -> SnapshotSchedule {
+    let tick = |run: RunId, PendingTick { tick, trigger }: &PendingTick| SnapshotTick {
+        at_ms: tick.at_ms,
+        offset_s: tick.offset_s,
+        trigger: trigger.to_string(),
+        run: run.0,
+    };
+    let deadline = |&(deadline_ms, tick_ms)| SnapshotDeadline { deadline_ms, tick_ms };
+    SnapshotSchedule {
+        job: job.to_string(),
+        name: schedule.name.to_string(),
+        first_applied_ms: schedule.first_applied_ms,
+        until_ms: schedule.until_ms,
+        next_ms: schedule.next_ms,
+        local_s: schedule.local_s,
+        unknown_until_ms: schedule.unknown_until_ms,
+        paused: schedule.paused.as_ref().map(|pause| pause.because.clone().into()),
+        paused_ms: schedule.paused.as_ref().map_or(0, |pause| pause.since_ms),
+        failures: schedule.failures,
+        is_alerting: schedule.is_alerting,
+        active: schedule.active.iter().map(|(run, pending)| tick(*run, pending)).collect(),
+        waiting: schedule.waiting.iter().map(|pending| tick(RunId(0), pending)).collect(),
+        backfill: schedule.backfill.iter().map(|pending| tick(RunId(0), pending)).collect(),
+        deadlines: schedule.deadlines.iter().map(deadline).collect(),
+        last: schedule.last.as_deref().map(Into::into),
+    }
+}
+
+/// Adds the next version of a job. Its schedules are new until their own items follow.
+pub(super) fn add_version(state: &mut State, item: SnapshotVersion) -> ItemResult {
+    let definition =
+        command::job::decode(&item.definition).map_err(|refusal| refusal.to_string())?;
+    let mut versions =
+        state.jobs.get(&definition.id()).map(|job| job.versions.clone()).unwrap_or_default();
+    let last = versions.last().map_or(0, |version| version.number);
+    if !(last + 1..u64::MAX).contains(&item.number) || versions.len() >= RegisteredJob::VERSIONS_MAX
+    {
+        return Err("the versions of a job are too many, or not in order".to_owned());
+    }
+    versions.push(Arc::new(JobVersion {
+        number: item.number,
+        definition: item.definition.into(),
+        has_uploads: definition.job.has_uploads(),
+        digest: item.digest.try_into().map_err(|_| "the digest of a job has the wrong length")?,
+        applied_ms: item.applied_ms,
+        because: Arc::new(item.because.unwrap_or_default().into()),
+        token: item.token.into(),
+        is_operator: item.is_operator,
+    }));
+    versions.shrink_to_fit();
+    let new = |spec: &model::ScheduleSpec| Arc::new(Schedule::new(&spec.name, state.time_ms));
+    let schedules = definition.schedules.iter().map(new).collect();
+    let owner = definition.job.owner.as_str().into();
+    state.jobs.insert(definition.id(), RegisteredJob { owner, versions, schedules });
+    Ok(())
+}
+
+pub(super) fn add_schedule(state: &mut State, item: SnapshotSchedule) -> ItemResult {
+    let id = item.job.parse::<JobId>().map_err(|error| error.to_string())?;
+    let position = state.jobs.get(&id).and_then(|job| job.position(&item.name));
+    let position = position.ok_or("a schedule belongs to no job")?;
+    let pending = |tick: &SnapshotTick| {
+        let trigger = tick.trigger.parse().map_err(|()| "a tick has an unknown trigger")?;
+        Ok::<_, &str>(PendingTick {
+            tick: Moment { at_ms: tick.at_ms, offset_s: tick.offset_s },
+            trigger,
+        })
+    };
+    let active = |tick: &SnapshotTick| pending(tick).map(|pending| (RunId(tick.run), pending));
+    let last =
+        item.last.map(TickRecord::try_from).transpose().map_err(|error| error.to_string())?;
+    let since_ms = item.paused_ms;
+    let schedule = Schedule {
+        name: item.name.into(),
+        first_applied_ms: item.first_applied_ms,
+        until_ms: item.until_ms,
+        next_ms: item.next_ms,
+        local_s: item.local_s,
+        unknown_until_ms: item.unknown_until_ms,
+        paused: item.paused.map(|because| Box::new(Pause { because: because.into(), since_ms })),
+        failures: item.failures,
+        is_alerting: item.is_alerting,
+        active: item.active.iter().map(active).collect::<Result<_, _>>()?,
+        waiting: item.waiting.iter().map(pending).collect::<Result<_, _>>()?,
+        backfill: item.backfill.iter().map(pending).collect::<Result<_, _>>()?,
+        deadlines: item.deadlines.iter().map(|one| (one.deadline_ms, one.tick_ms)).collect(),
+        last: last.map(Box::new),
+    };
+    if let Some(fault) = state.schedule_fault(&schedule) {
+        return Err(format!("a schedule of {id}: {fault}"));
+    }
+    state.jobs.set_schedule(&id, position, schedule);
+    Ok(())
+}
+
+pub(super) fn add_webhook(state: &mut State, webhook: Webhook) -> ItemResult {
+    if !(1..=state.webhooks.last_id).contains(&webhook.id) || state.webhooks.contains(webhook.id) {
+        return Err("a webhook occurs twice, or its id is above the last one".to_owned());
+    }
+    state.webhooks.insert(webhook);
+    Ok(())
+}
+
+pub(super) fn add_secret(state: &mut State, secret: NamedSecret) -> ItemResult {
+    match state.secrets.0.insert(secret.name.as_str().into(), Arc::new(secret)) {
+        None => Ok(()),
+        Some(_) => Err("a secret occurs twice".to_owned()),
+    }
+}
+
+pub(super) fn add_lock(state: &mut State, lock: &proto::job::Counted) -> ItemResult {
+    if lock.amount < 2 || state.locks.size(&lock.name) != 1 {
+        return Err("a lock occurs twice, or has no size".to_owned());
+    }
+    state.locks.set_size(&lock.name, lock.amount);
+    Ok(())
+}

@@ -1,0 +1,138 @@
+//! Deadlines, and alerts with their receivers.
+
+use model::definition::AlertKind::{self, Failed, Late, Missed, Recovered};
+use model::definition::{Alert, AlertTarget, Deadline, Overlap};
+use model::{JobDefinition, RunId};
+use proto::record::{EndWebhook, command::Kind};
+
+use super::support::*;
+use crate::steps::{create_token, revoke_token};
+use crate::world::World;
+
+fn start(on: AlertKind, job: &str) -> Alert {
+    Alert { on, target: AlertTarget::Job(job.parse().unwrap()) }
+}
+
+fn look(world: &mut World, now_ms: u64) {
+    world.accept(world.proposal(now_ms, vec![]));
+}
+
+/// Raises one alert of each kind.
+fn go_wrong_and_recover(world: &mut World) {
+    world.tick_with_deadline(1, 2_500);
+    world.tick([2]);
+    look(world, 2_500);
+    world.end(1, FAILURE);
+    for second in [3, 4] {
+        world.tick([second]);
+        world.end(world.state.last_run().0, SUCCESS);
+    }
+    assert_eq!(world.raised(), [(2, Missed), (1, Late), (1, Failed), (3, Recovered)]);
+}
+
+#[test]
+fn each_kind_of_alert_reaches_only_its_own_webhook() {
+    for (kind, tick_ms) in [(Missed, 2_000), (Late, 1_000), (Failed, 1_000), (Recovered, 3_000)] {
+        let mut world = World::with_job(&nightly(|schedule| schedule.alerts = vec![webhook(kind)]));
+        go_wrong_and_recover(&mut world);
+        let waiting: Vec<_> = world.state.webhooks().after(0).collect();
+        let [one] = waiting[..] else { panic!("{waiting:?}") };
+        assert_eq!((&*one.job, &*one.kind, one.tick_ms), ("nightly", kind.name(), tick_ms));
+        assert!(one.url.ends_with(kind.name()) && !one.allow_loopback, "{one:?}");
+    }
+}
+
+#[test]
+fn each_kind_of_alert_can_start_a_job_that_is_told_about_it() {
+    for (kind, of_run) in [(Missed, "1"), (Late, "1"), (Failed, "1"), (Recovered, "2")] {
+        let definition = nightly(|schedule| schedule.alerts = vec![start(kind, "page")]);
+        let mut world = World::with_job(&definition);
+        world.accept(apply(&job("page")));
+        go_wrong_and_recover(&mut world);
+        let [page] = world.live_runs()[..] else { panic!("{:?}", world.live_runs()) };
+        let run = world.state.run(RunId(page)).unwrap();
+        for (name, value) in [("KIND", kind.name()), ("JOB", "nightly"), ("RUN", of_run)] {
+            let env = &run.spec.tasks[0].env;
+            assert!(env.contains(&(format!("ALERT_{name}"), value.into())), "{env:?}");
+        }
+    }
+}
+
+#[test]
+fn a_job_that_is_its_own_alert_does_not_loop() {
+    let definition = nightly(|schedule| schedule.alerts = vec![start(Failed, "nightly")]);
+    let mut world = World::with_job(&definition);
+    world.tick([1]);
+    [1, 2].into_iter().for_each(|run| world.end(run, FAILURE));
+    assert_eq!((world.raised(), world.live_runs()), (vec![(1, Failed)], vec![]));
+}
+
+#[test]
+fn an_alert_starts_only_a_job_of_the_same_owner_with_a_valid_author() {
+    let mut of_bob = job("page");
+    of_bob.job.owner = "bob".into();
+    let revoked = vec![create_token(0, 0), apply_with("t0", &job("page")), revoke_token(0)];
+    for commands in [vec![], vec![apply(&of_bob)], revoked] {
+        let definition = nightly(|schedule| schedule.alerts = vec![start(Failed, "page")]);
+        let mut world = World::with_job(&definition);
+        commands.into_iter().for_each(|command| _ = world.accept(command));
+        world.tick([1]);
+        world.end(1, FAILURE);
+        assert!(world.has_lost_an_alert() && world.live_runs().is_empty());
+    }
+}
+
+#[test]
+fn a_hundred_webhooks_of_a_job_wait_until_they_are_delivered_or_given_up() {
+    let mut world = World::with_job(&nightly(|schedule| schedule.alerts = vec![webhook(Missed)]));
+    world.record(model::Trigger::Schedule, 1..=101);
+    assert!(!world.has_lost_an_alert());
+    world.tick([102]);
+    assert!(world.has_lost_an_alert());
+    for (id, error, is_lost) in [(1, "", false), (2, "timed out", true), (2, "timed out", false)] {
+        world.accept(Kind::EndWebhook(EndWebhook { id, error: error.into() }));
+        assert_eq!(world.has_lost_an_alert(), is_lost);
+    }
+    world.tick([103]);
+    assert!(world.state.webhooks().after(0).map(|webhook| webhook.id).eq(3..=101));
+}
+
+fn with_deadline() -> JobDefinition {
+    nightly(|schedule| {
+        (schedule.overlap, schedule.deadline) = (Overlap::Allow, Some(Deadline::After(500)));
+    })
+}
+
+#[test]
+fn a_deadline_wakes_the_leader_and_alerts_once_when_it_has_passed() {
+    let mut world = World::with_job(&with_deadline());
+    world.tick_with_deadline(1, 1_500);
+    assert_eq!(world.state.jobs().next_due_ms(), Some(1_500));
+    for (now_ms, alerts) in [(1_499, vec![]), (1_500, vec![(1, Late)]), (1_501, vec![])] {
+        look(&mut world, now_ms);
+        assert_eq!(world.raised(), alerts, "at {now_ms}");
+    }
+    assert_eq!(world.state.jobs().next_due_ms(), Some(2_000));
+}
+
+#[test]
+fn a_deadline_is_met_by_a_success_of_its_tick_or_of_a_later_one() {
+    let mut world = World::with_job(&with_deadline());
+    (1..=4).for_each(|second| world.tick_with_deadline(second, 10_000 + second));
+    world.end(2, SUCCESS);
+    world.end(3, FAILURE);
+    world.accept(cancel(4));
+    look(&mut world, 20_000);
+    assert_eq!(world.raised(), [(3, Failed), (3, Late), (4, Late)]);
+}
+
+#[test]
+fn a_pause_or_a_version_without_a_deadline_ends_the_watch() {
+    for command in [set_paused(true), apply(&overlapping(Overlap::Allow))] {
+        let mut world = World::with_job(&with_deadline());
+        world.tick_with_deadline(1, 1_500);
+        world.accept(command);
+        look(&mut world, 1_500);
+        assert_eq!(world.raised(), []);
+    }
+}

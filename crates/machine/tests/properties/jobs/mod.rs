@@ -1,0 +1,12 @@
+//! Registered jobs, their schedules, named secrets and locks.
+
+mod alerts;
+mod limits;
+mod locks;
+mod overlap;
+mod random;
+mod schedules;
+mod secrets;
+mod stored;
+mod support;
+mod versions;

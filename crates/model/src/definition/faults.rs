@@ -1,0 +1,246 @@
+//! Validates definitions and reports all faults at once.
+//!
+//! Cron expressions and time zones are checked by the crate `timetable`.
+
+use std::collections::BTreeSet;
+
+use super::alerts::{Alert, AlertTarget};
+use super::params::{self, ParamSpec, ParamType};
+use super::references::{Piece, pieces};
+use super::schedule::{Deadline, Overlap, ScheduleSpec, Timing};
+use super::{JobDefinition, Moment, limits};
+use crate::job::limits::{DURATION_MS_MAX, NAME_BYTES_MAX, REASON_BYTES_MAX};
+use crate::job::{Fault, Faults, TaskSpec, script_position};
+
+/// Any tick will do for validation: its text always has the same form.
+const SAMPLE: Moment = Moment { at_ms: 1_800_000_000_000, offset_s: 0 };
+
+impl JobDefinition {
+    /// All faults of the definition, but for those of cron expressions and zones.
+    pub fn faults(&self) -> Vec<Fault> {
+        let mut faults = Faults::default();
+        faults.check(self.params.len() <= limits::PARAMS_MAX, "params", "more than 100 parameters");
+        let few = self.schedules.len() <= limits::SCHEDULES_MAX;
+        faults.check(few, "schedule", "more than 100 schedules");
+        if !faults.is_empty() {
+            return faults.into();
+        }
+        faults.params(&self.params);
+        if self.has_references() {
+            faults.references(self);
+        }
+        let mut names = BTreeSet::new();
+        for (at, schedule) in self.schedules.iter().enumerate() {
+            let field = |name: &str| format!("schedule[{at}].{name}");
+            faults.schedule(&field, schedule);
+            let problem = format!("`{}` is the name of an earlier schedule", schedule.name);
+            faults.check(names.insert(&schedule.name), &field("name"), &problem);
+        }
+        faults.instances(self);
+        faults.into()
+    }
+}
+
+impl Faults {
+    fn params(&mut self, params: &[ParamSpec]) {
+        let mut variables = BTreeSet::new();
+        for param in params {
+            let field = format!("params.{}", param.name);
+            let is_name = param.name.starts_with(|c: char| c.is_ascii_alphabetic())
+                && param.name.len() <= 64
+                && param.name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+            let problem = "is not a name: letters, digits and `_`, a letter first, at most 64";
+            self.check(is_name, &field, problem);
+            let variable = params::variable(&param.name);
+            let problem = format!("would set `{variable}`, as an earlier parameter does");
+            self.check(variables.insert(variable), &field, &problem);
+            let short = param.description.len() <= REASON_BYTES_MAX;
+            self.check(short, &format!("{field}.description"), "must be at most 1,000 bytes");
+            let few = param.choices.len() <= limits::CHOICES_MAX;
+            self.check(few, &format!("{field}.choices"), "has more than 1,000 entries");
+            let choices =
+                param.choices.iter().take(limits::CHOICES_MAX).map(|one| ("choices", one));
+            for (part, text) in choices.chain(param.default.iter().map(|one| ("default", one))) {
+                if let Err(problem) = param.value(text, SAMPLE) {
+                    self.check(false, &format!("{field}.{part}"), &problem);
+                }
+            }
+        }
+    }
+
+    fn references(&mut self, definition: &JobDefinition) {
+        let JobDefinition { job, params, .. } = definition;
+        self.no_reference("run_as", &job.run_as, |_| "the user must be written out".to_owned());
+        for (key, value) in &job.labels {
+            self.known_references(&format!("labels.{key}"), value, params);
+        }
+        for (at, task) in job.tasks.iter().enumerate() {
+            self.task_references(&format!("tasks[{at}]"), task, params);
+        }
+        for (at, schedule) in definition.schedules.iter().enumerate() {
+            for (name, value) in &schedule.params {
+                self.known_references(&format!("schedule[{at}].params.{name}"), value, &[]);
+            }
+        }
+    }
+
+    fn task_references(&mut self, at: &str, task: &TaskSpec, params: &[ParamSpec]) {
+        let script = script_position(&task.command);
+        for (position, word) in task.command.iter().enumerate() {
+            let field = format!("{at}.command[{position}]");
+            if position == 0 {
+                self.no_reference(&field, word, |_| "the program must be written out".to_owned());
+            } else if Some(position) == script {
+                self.no_reference(&field, word, |variable| {
+                    format!(
+                        "the shell would run what its value says; write \"${variable}\" instead"
+                    )
+                });
+            } else {
+                self.known_references(&field, word, params);
+            }
+        }
+        self.known_references(&format!("{at}.cwd"), &task.cwd, params);
+        for (name, value) in &task.env {
+            self.known_references(&format!("{at}.env.{name}"), value, params);
+        }
+    }
+
+    /// Refuses every reference. `why` gets the variable that has the same value.
+    fn no_reference(&mut self, field: &str, text: &str, why: impl Fn(&str) -> String) {
+        for piece in pieces(text) {
+            let (reference, variable) = match piece {
+                Piece::Param(name) => (format!("params.{name}"), params::variable(name)),
+                Piece::Tick => ("schedule.tick".to_owned(), "WINDLASS_TICK".to_owned()),
+                other => {
+                    self.known_reference(field, other, &[]);
+                    continue;
+                }
+            };
+            let problem = format!("`${{{reference}}}` cannot be used here: {}", why(&variable));
+            self.check(false, field, &problem);
+        }
+    }
+
+    fn known_references(&mut self, field: &str, text: &str, params: &[ParamSpec]) {
+        pieces(text).into_iter().for_each(|piece| self.known_reference(field, piece, params));
+    }
+
+    fn known_reference(&mut self, field: &str, piece: Piece<'_>, params: &[ParamSpec]) {
+        let problem = match piece {
+            Piece::Param(name) if !params.iter().any(|param| param.name == name) => {
+                format!("`{name}` {}", params::unknown(params))
+            }
+            Piece::Task => {
+                "`${tasks.…}` needs task graphs, which this version does not have".into()
+            }
+            Piece::Unclosed => "a reference lacks its `}`".to_owned(),
+            Piece::Text(_) | Piece::Tick | Piece::Param(_) => return,
+        };
+        self.check(false, field, &problem);
+    }
+
+    fn schedule(&mut self, field: &dyn Fn(&str) -> String, schedule: &ScheduleSpec) {
+        let is_name = (1..=NAME_BYTES_MAX).contains(&schedule.name.len())
+            && schedule.name.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
+        self.check(is_name, &field("name"), "must be 1 to 200 letters, digits, `.`, `_` and `-`");
+        match schedule.timing {
+            Timing::Every(ms) => {
+                let good = (1_000..=DURATION_MS_MAX).contains(&ms) && ms % 1_000 == 0;
+                self.check(good, &field("every"), "must be whole seconds, from 1s to ten years");
+            }
+            Timing::At(ms) => {
+                let good = ms % 1_000 == 0 && ms < 253_402_300_800_000;
+                self.check(good, &field("at"), "must be a whole second before the year 10000");
+            }
+            Timing::Cron { .. } => {}
+        }
+        let few = schedule.exclude.len() <= limits::EXCLUSIONS_MAX;
+        self.check(few, &field("exclude"), "has more than 1,000 entries");
+        let allowed = 1..=limits::QUEUED_TICKS_MAX;
+        if let Overlap::QueueAll(most) = schedule.overlap {
+            self.check(allowed.contains(&most), &field("overlap"), "must queue 1 to 10,000 ticks");
+        }
+        let catch_up = schedule.catch_up;
+        self.check(allowed.contains(&catch_up.max), &field("catch_up.max"), "must be 1 to 10,000");
+        let short = catch_up.window_ms <= DURATION_MS_MAX;
+        self.check(short, &field("catch_up.window"), "must be at most ten years");
+        let is_deadline = schedule.deadline.is_none_or(|deadline| match deadline {
+            Deadline::TimeOfDay(minute) => minute < 24 * 60,
+            Deadline::After(ms) => (1..=DURATION_MS_MAX).contains(&ms),
+        });
+        self.check(is_deadline, &field("deadline"), "must be a time of day, or at most ten years");
+        let few = schedule.alerts.len() <= limits::ALERTS_MAX;
+        self.check(few, &field("on"), "has more than 16 receivers");
+        for Alert { on, target } in schedule.alerts.iter().take(limits::ALERTS_MAX) {
+            if let AlertTarget::Webhook { url, secret } = target {
+                let field = field(&format!("on.{on}"));
+                let problem =
+                    format!("`{url}` is not an `http://` or `https://` URL without a user");
+                self.check(is_url(url), &field, &problem);
+                secret.iter().for_each(|secret| self.secret_name(&field, &secret.name));
+            }
+        }
+    }
+
+    /// Checks the jobs that are made from the definition: one with sample values, and that of each
+    /// schedule.
+    fn instances(&mut self, definition: &JobDefinition) {
+        let samples: Vec<_> = definition.params.iter().map(sample).collect();
+        let of_sample = match definition.instantiate(&samples, SAMPLE) {
+            Ok(job) => job.faults(),
+            Err(faults) if self.is_empty() => faults,
+            // The faults of the parameters are known, and must not hide those of the job.
+            Err(_) => definition.job.faults(),
+        };
+        of_sample.iter().for_each(|fault| self.check(false, &fault.field, &fault.problem));
+        if definition.params.is_empty() && definition.schedules.iter().all(|s| s.params.is_empty())
+        {
+            return;
+        }
+        for (at, schedule) in definition.schedules.iter().enumerate() {
+            let faults = match definition.instantiate_tick(schedule, SAMPLE) {
+                Ok(job) => job.faults(),
+                Err(faults) => faults,
+            };
+            let is_given = |field: &str| {
+                let name = field.strip_prefix("params.");
+                let param = definition.params.iter().find(|param| Some(&*param.name) == name);
+                let has_default = param.is_some_and(|param| param.default.is_some());
+                !has_default || schedule.params.iter().any(|(given, _)| Some(&**given) == name)
+            };
+            for Fault { field, problem } in faults.iter().filter(|fault| !of_sample.contains(fault))
+            {
+                match field.starts_with("params") {
+                    true => {
+                        self.check(!is_given(field), &format!("schedule[{at}].{field}"), problem)
+                    }
+                    false => self.check(
+                        false,
+                        &format!("schedule[{at}].params"),
+                        &format!("{field}: {problem}"),
+                    ),
+                }
+            }
+        }
+    }
+}
+
+/// A value that the parameter takes. The text is one that a working directory may begin with.
+fn sample(param: &ParamSpec) -> (String, String) {
+    let any = match param.kind {
+        ParamType::String => "/",
+        ParamType::Integer | ParamType::Number => "1",
+        ParamType::Boolean => "true",
+        ParamType::Date => "today",
+    };
+    let known = param.default.as_ref().or(param.choices.first());
+    (param.name.clone(), known.map_or(any, String::as_str).to_owned())
+}
+
+fn is_url(url: &str) -> bool {
+    let rest = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"));
+    let host = rest.and_then(|rest| rest.split(['/', '?', '#']).next()).unwrap_or_default();
+    let is_plain = url.bytes().all(|byte| byte.is_ascii_graphic());
+    is_plain && url.len() <= limits::URL_BYTES_MAX && !host.is_empty() && !host.contains('@')
+}

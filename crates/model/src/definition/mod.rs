@@ -1,0 +1,116 @@
+//! Job definitions: a job with its parameters and schedules, as a job file describes it.
+//!
+//! A definition is not run itself. [`JobDefinition::instantiate`] fills in its parameters, and the
+//! result is an ordinary job.
+
+mod alerts;
+mod faults;
+mod id;
+pub mod limits;
+mod params;
+mod references;
+mod schedule;
+
+pub use alerts::{Alert, AlertKind, AlertTarget};
+pub use id::{InvalidId, JobId, ScheduleId};
+pub use params::{ParamSpec, ParamType};
+pub use references::escape;
+pub use schedule::{
+    CatchUp, CatchUpPolicy, Deadline, DstGap, DstOverlap, Overlap, ScheduleSpec, Timing,
+};
+
+use crate::job::{Fault, JobSpec, SecretRef};
+use references::Values;
+
+/// A job with its parameters and schedules.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct JobDefinition {
+    /// The job. Its texts may contain references such as `${params.day}`.
+    pub job: JobSpec,
+    /// The parameters that it takes.
+    pub params: Vec<ParamSpec>,
+    /// When it runs by itself.
+    pub schedules: Vec<ScheduleSpec>,
+}
+
+/// The moment that a run is for: a tick of a schedule, or the time of a request.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Moment {
+    /// Unix milliseconds.
+    pub at_ms: u64,
+    /// How far the zone of the schedule is ahead of UTC then, in seconds.
+    pub offset_s: i32,
+}
+
+impl JobDefinition {
+    /// A definition without parameters and schedules.
+    pub fn new(job: JobSpec) -> JobDefinition {
+        JobDefinition { job, ..JobDefinition::default() }
+    }
+
+    /// The id under which it is registered.
+    pub fn id(&self) -> JobId {
+        JobId::new(&self.job.namespace, &self.job.name)
+    }
+
+    /// The job for these values of its parameters.
+    ///
+    /// The state machine calls this for each tick, so the result for a given input must never
+    /// change without a new level.
+    pub fn instantiate(
+        &self,
+        given: &[(String, String)],
+        moment: Moment,
+    ) -> Result<JobSpec, Vec<Fault>> {
+        let params = params::resolve(&self.params, given, moment)?;
+        let mut job = self.job.clone();
+        if !self.has_references() {
+            return Ok(job);
+        }
+        references::fill_job(&mut job, &Values { params: &params, moment })?;
+        for task in &mut job.tasks {
+            let variables =
+                params.iter().map(|(name, value)| (params::variable(name), value.clone()));
+            task.env.extend(variables);
+        }
+        Ok(job)
+    }
+
+    /// The job for a tick of one of its schedules, whose parameters may refer to the tick.
+    pub fn instantiate_tick(
+        &self,
+        schedule: &ScheduleSpec,
+        tick: Moment,
+    ) -> Result<JobSpec, Vec<Fault>> {
+        let values = Values { params: &[], moment: tick };
+        let filled =
+            |(name, value): &(String, String)| (name.clone(), references::fill(value, &values));
+        self.instantiate(&schedule.params.iter().map(filled).collect::<Vec<_>>(), tick)
+    }
+
+    /// The named secrets that its tasks and its webhooks use, each with the field that names it.
+    pub fn named_secrets(&mut self) -> Vec<(String, &mut SecretRef)> {
+        let mut secrets = self.job.named_secrets();
+        for (at, schedule) in self.schedules.iter_mut().enumerate() {
+            for Alert { on, target } in &mut schedule.alerts {
+                if let AlertTarget::Webhook { secret: Some(secret), .. } = target {
+                    secrets.push((format!("schedule[{at}].on.{on}"), secret));
+                }
+            }
+        }
+        secrets
+    }
+
+    /// The schedule with this name.
+    pub fn schedule(&self, name: &str) -> Option<&ScheduleSpec> {
+        self.schedules.iter().find(|schedule| schedule.name == name)
+    }
+
+    /// In a job without parameters and schedules, `${params.day}` is text like any other.
+    fn has_references(&self) -> bool {
+        !self.params.is_empty() || !self.schedules.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,12 @@
+//! Where a run of a registered job comes from.
+
+/// The version of the registered job that a run was made from, and the tick that it is for.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Source {
+    /// The version.
+    pub version: u64,
+    /// The name of the schedule that started it; empty if none did.
+    pub schedule: String,
+    /// The tick of that schedule, Unix milliseconds.
+    pub tick_ms: u64,
+}

@@ -1,0 +1,82 @@
+//! What became of the ticks of a schedule: the entries of its ledger.
+
+use crate::definition::{Moment, ScheduleId};
+use crate::ids::RunId;
+use crate::named::named_enum;
+
+/// An entry of the ledger: one tick, or consecutive ticks that did not run for the same reason.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TickRecord {
+    /// The schedule.
+    pub schedule: ScheduleId,
+    /// The first tick.
+    pub tick: Moment,
+    /// The last tick, Unix milliseconds.
+    pub last_ms: u64,
+    /// The number of ticks.
+    pub count: u64,
+    /// What started it.
+    pub trigger: Trigger,
+    /// What became of it.
+    pub outcome: TickOutcome,
+    /// The run that it started, or the run that was in its way.
+    pub run: Option<RunId>,
+    /// Why it was refused; otherwise empty.
+    pub detail: String,
+    /// When this was decided, Unix milliseconds.
+    pub decided_ms: u64,
+}
+
+named_enum! {
+    /// What made a tick due.
+    Trigger {
+        /// Its time had come.
+        Schedule = "schedule",
+        /// Its time had come while a new leader was elected.
+        Failover = "failover",
+        /// Its time had come during an outage.
+        CatchUp = "catch_up",
+        /// It was in the range of a backfill.
+        Backfill = "backfill",
+        /// It was requested with `schedule run`.
+        Manual = "manual",
+    }
+}
+
+named_enum! {
+    /// What became of a tick.
+    TickOutcome {
+        /// It started a run.
+        Ran = "ran",
+        /// The run of an earlier tick had not ended.
+        Overlap = "skipped(overlap)",
+        /// A later tick took its place while it waited.
+        Replaced = "skipped(replaced)",
+        /// The schedule excludes its time.
+        Excluded = "skipped(excluded)",
+        /// It fell into an outage, and was not caught up.
+        Window = "missed(window)",
+        /// The schedule was paused.
+        Paused = "missed(paused)",
+        /// More ticks were to be caught up or queued than may be.
+        Max = "missed(max)",
+        /// Its run could not be created.
+        Refused = "refused",
+        /// A change of the clock skipped or repeated its local time.
+        Dst = "suppressed(dst)",
+        /// It may have run before the cluster was restored.
+        Restore = "unknown(restore)",
+    }
+}
+
+impl TickOutcome {
+    /// The outcome and its reason, such as `skipped` and `overlap`. The reason may be empty.
+    pub fn parts(self) -> (&'static str, &'static str) {
+        self.name().trim_end_matches(')').split_once('(').unwrap_or((self.name(), ""))
+    }
+
+    /// Whether the tick should have run, but has not.
+    pub fn is_missed(self) -> bool {
+        !matches!(self, TickOutcome::Ran | TickOutcome::Excluded | TickOutcome::Dst)
+    }
+}

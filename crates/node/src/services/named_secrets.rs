@@ -1,0 +1,80 @@
+//! Named secrets: they are sealed here, and no request returns a value.
+
+use machine::LEVEL_JOBS;
+use model::job::is_plain_name;
+use model::job::limits::NAMED_SECRET_BYTES_MAX;
+use model::{Cause, Refused};
+use proto::record::{self, NamedSecret, command::Kind};
+use query::blocking::in_place;
+
+use crate::cluster::commit::Committer;
+use crate::cluster::read::StateReader;
+use crate::secrets::Secrets;
+
+/// Sets and removes named secrets.
+#[derive(Clone, Copy)]
+pub struct NamedSecrets<'a> {
+    pub(crate) state: &'a StateReader,
+    pub(crate) committer: &'a Committer,
+    pub(crate) secrets: &'a Secrets,
+}
+
+impl NamedSecrets<'_> {
+    /// Sets a secret that is new or has this owner. Attempts that are assigned from now on get it.
+    pub async fn set(
+        &self,
+        name: &str,
+        owner: &str,
+        value: &[u8],
+        because: Cause,
+    ) -> Result<(), Refused> {
+        let invalid = |why: String| Err(Refused::Invalid(why));
+        if !is_plain_name(name) {
+            return invalid("the name of a secret has at most 200 letters, digits, `.`, `_` and `-`, and a letter first".to_owned());
+        }
+        if value.len() > NAMED_SECRET_BYTES_MAX
+            || value.contains(&0)
+            || std::str::from_utf8(value).is_err()
+        {
+            return invalid(format!(
+                "the value of `{name}` must be UTF-8 without a NUL byte, and at most 64 KiB\nhint: encode other data with `base64`"
+            ));
+        }
+        self.committer.require_level(LEVEL_JOBS).await?;
+        let (key, value) = self.secrets.seal_named(name, value)?;
+        let secret = NamedSecret {
+            name: name.to_owned(),
+            owner: owner.to_owned(),
+            key,
+            value,
+            ..NamedSecret::default()
+        };
+        let set = record::SetSecret {
+            secret: Some(secret),
+            because: Some(because.into()),
+            from: self.committer.source(),
+        };
+        self.committer.commit_done(Kind::SetSecret(set)).await
+    }
+
+    /// Removes a secret of this owner, unless the current version of a job uses it.
+    pub async fn remove(&self, name: &str, owner: &str, because: Cause) -> Result<(), Refused> {
+        let view = self.state.view().await?;
+        let uses = |job: &machine::RegisteredJob| {
+            job.current().definition().named_secrets().iter().any(|(_, secret)| secret.name == name)
+        };
+        if let Some((id, _)) = in_place(|| view.state.jobs().iter().find(|(_, job)| uses(job))) {
+            return Err(Refused::Conflict(format!(
+                "the job `{id}` uses the secret `{name}`\nhint: change or remove that job first"
+            )));
+        }
+        let (name, owner) = (name.to_owned(), owner.to_owned());
+        let remove = record::RemoveSecret {
+            name,
+            owner,
+            because: Some(because.into()),
+            from: self.committer.source(),
+        };
+        self.committer.commit_done(Kind::RemoveSecret(remove)).await
+    }
+}

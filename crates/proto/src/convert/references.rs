@@ -1,0 +1,43 @@
+//! Conversions of what a job refers to: named secrets, and the registered job that it was made from.
+
+use model::{SecretRef, Source};
+
+use crate::job;
+
+impl From<&SecretRef> for job::SecretRef {
+    fn from(secret: &SecretRef) -> Self {
+        job::SecretRef { name: secret.name.clone(), owner: secret.owner.clone() }
+    }
+}
+
+impl From<job::SecretRef> for SecretRef {
+    fn from(secret: job::SecretRef) -> Self {
+        SecretRef { name: secret.name, owner: secret.owner }
+    }
+}
+
+impl From<&(String, SecretRef)> for job::SecretVariable {
+    fn from((variable, secret): &(String, SecretRef)) -> Self {
+        job::SecretVariable { variable: variable.clone(), secret: Some(secret.into()) }
+    }
+}
+
+impl From<job::SecretVariable> for (String, SecretRef) {
+    fn from(named: job::SecretVariable) -> Self {
+        (named.variable, named.secret.unwrap_or_default().into())
+    }
+}
+
+impl From<&Source> for job::Source {
+    fn from(source: &Source) -> Self {
+        let Source { version, schedule, tick_ms } = source.clone();
+        job::Source { version, schedule, tick_ms }
+    }
+}
+
+impl From<job::Source> for Source {
+    fn from(source: job::Source) -> Self {
+        let job::Source { version, schedule, tick_ms } = source;
+        Source { version, schedule, tick_ms }
+    }
+}

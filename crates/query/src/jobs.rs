@@ -1,0 +1,175 @@
+//! Answers about registered jobs and their schedules.
+
+use std::sync::Arc;
+
+use history::{History, Lookup};
+use machine::{Demand, JobVersion, RegisteredJob, Room};
+use model::{Cause, JobDefinition, JobId, Refused, ScheduleId, TaskSpec, TickOutcome, TickRecord};
+use proto::api;
+use timetable::{Timetable, Zones};
+
+use crate::facts;
+use crate::view::View;
+
+/// The maximum number of nodes that are named for a task.
+const NAMES_MAX: usize = 10;
+
+/// A version of a registered job.
+#[derive(Clone, Debug)]
+pub struct FoundJob {
+    /// Its id.
+    pub id: JobId,
+    /// The job with all its versions.
+    pub job: Arc<RegisteredJob>,
+    /// The version.
+    pub version: Arc<JobVersion>,
+    /// Its definition.
+    pub definition: JobDefinition,
+}
+
+impl FoundJob {
+    /// The current version of a job.
+    pub fn current(id: &JobId, job: &Arc<RegisteredJob>) -> FoundJob {
+        let version = job.current().clone();
+        FoundJob { id: id.clone(), job: job.clone(), definition: version.definition(), version }
+    }
+
+    /// Finds a version of a job, or the current one.
+    pub fn find(view: &View, id: &JobId, number: Option<u64>) -> Result<FoundJob, Refused> {
+        let unknown = || format!("there is no job `{id}`");
+        let job = view.state.jobs().get(id).ok_or_else(|| Refused::NotFound(unknown()))?;
+        let Some(number) = number else { return Ok(FoundJob::current(id, job)) };
+        let (oldest, current) = (job.versions[0].number, job.current().number);
+        let gone = || format!("the job `{id}` has no version {number}, only {oldest} to {current}");
+        let version = job.version(number).ok_or_else(|| Refused::NotFound(gone()))?.clone();
+        Ok(FoundJob { id: id.clone(), job: job.clone(), definition: version.definition(), version })
+    }
+
+    /// The positions of the schedule with this name, or of all; at least one.
+    pub fn positions(&self, name: Option<&str>) -> Result<std::ops::Range<usize>, Refused> {
+        let id = &self.id;
+        match name.map(|name| (name, self.job.position(name))) {
+            _ if self.job.schedules.is_empty() => {
+                Err(Refused::NotFound(format!("the job `{id}` has no schedule")))
+            }
+            None => Ok(0..self.job.schedules.len()),
+            Some((_, Some(position))) => Ok(position..position + 1),
+            Some((name, None)) => Err(Refused::NotFound(format!(
+                "there is no schedule `{id}:{name}`, only {}",
+                self.schedule_ids()
+            ))),
+        }
+    }
+
+    /// The position of the schedule with this name, or of the only one.
+    pub fn position(&self, name: Option<&str>) -> Result<usize, Refused> {
+        match self.positions(name)? {
+            one if one.len() == 1 => Ok(one.start),
+            _ => Err(Refused::Invalid(format!(
+                "the job `{}` has several schedules: name one of {}",
+                self.id,
+                self.schedule_ids()
+            ))),
+        }
+    }
+
+    fn schedule_ids(&self) -> String {
+        let ids =
+            self.job.schedules.iter().map(|schedule| format!("`{}:{}`", self.id, schedule.name));
+        ids.collect::<Vec<_>>().join(", ")
+    }
+
+    /// The ticks of a schedule of the current version.
+    pub fn timetable(&self, position: usize, zones: &mut Zones) -> Result<Timetable, Refused> {
+        let first_applied_ms = self.job.schedules[position].first_applied_ms;
+        let spec = &self.definition.schedules[position];
+        Timetable::new(spec, self.id.name(), first_applied_ms, zones).map_err(Refused::InvalidJob)
+    }
+
+    /// The next tick of a schedule that would run. The state may expect one that is excluded.
+    fn next_ms(&self, position: usize, timetable: &Timetable) -> Option<u64> {
+        timetable.ticks(self.job.schedules[position].until_ms).next().map(|tick| tick.at_ms)
+    }
+
+    /// What lists show of the current version.
+    pub fn summary(&self, zones: &mut Zones) -> api::JobSummary {
+        let schedules = &self.job.schedules;
+        let running = (0..schedules.len()).filter(|position| schedules[*position].paused.is_none());
+        let next = running.filter_map(|at| self.next_ms(at, &self.timetable(at, zones).ok()?));
+        api::JobSummary {
+            job: self.id.to_string(),
+            owner: self.job.owner.to_string(),
+            version: Some(version(&self.version)),
+            command: facts::command(&self.definition.job),
+            schedules: schedules.len() as u32,
+            next_ms: next.min().unwrap_or(0),
+        }
+    }
+
+    /// The status of a schedule of the current version.
+    pub fn schedule_status(
+        &self,
+        view: &View,
+        history: &History,
+        position: usize,
+        zones: &mut Zones,
+    ) -> api::ScheduleStatus {
+        let mut spec = self.definition.schedules[position].clone();
+        spec.hide_urls();
+        let schedule = &self.job.schedules[position];
+        let timetable = self.timetable(position, zones).ok();
+        let id = ScheduleId { job: self.id.clone(), name: schedule.name.clone() };
+        api::ScheduleStatus {
+            id: self.job.schedule_label(&id),
+            job: self.id.to_string(),
+            schedule: Some((&spec).into()),
+            description: timetable.as_ref().map(Timetable::describe).unwrap_or_default(),
+            first_applied_ms: schedule.first_applied_ms,
+            next_ms: timetable
+                .and_then(|timetable| self.next_ms(position, &timetable))
+                .unwrap_or(0),
+            last: schedule.last.as_ref().map(|last| tick_status(view, history, last)),
+            paused: schedule.paused.as_ref().map(|pause| pause.because.clone().into()),
+            paused_ms: schedule.paused.as_ref().map_or(0, |pause| pause.since_ms),
+            running: schedule.active.iter().map(|(run, _)| run.0).collect(),
+            waiting: schedule.waiting.len() as u64,
+            backfill: schedule.backfill.len() as u64,
+            failures: schedule.failures,
+        }
+    }
+}
+
+/// Who has applied a version, and when.
+pub fn version(version: &JobVersion) -> api::JobVersion {
+    let because = Some(Cause::clone(&version.because).into());
+    api::JobVersion { number: version.number, because, applied_ms: version.applied_ms }
+}
+
+/// An entry of the ledger, with the state of the run that it started.
+pub fn tick_status(view: &View, history: &History, record: &TickRecord) -> api::TickStatus {
+    let started = record.run.filter(|_| record.outcome == TickOutcome::Ran);
+    let state = started.and_then(|run| match (view.state.run(run), history.head(run)) {
+        (_, Lookup::Found(head)) => Some(head.profile.state),
+        (live, _) => live.map(|live| facts::overall_state(live.counts().into_keys())),
+    });
+    let run_state = state.map(|state| state.to_string()).unwrap_or_default();
+    api::TickStatus { record: Some(record.into()), run_state }
+}
+
+/// The nodes on which an element of a task fits, now or later.
+pub fn task_nodes(view: &View, task: &TaskSpec) -> api::TaskNodes {
+    let requirements = task.requirements();
+    let demand = Demand::new(task, requirements.as_deref());
+    let nodes = view.state.nodes().values();
+    let suitable =
+        nodes.filter(|node| node.takes_work() && Room::empty(node).fit(&demand, 1).is_ok());
+    let (free, busy): (Vec<_>, Vec<_>) = suitable.partition(|node| {
+        view.is_ready(node.id) && Room::now(node, view.limits(node.id)).fit(&demand, 1).is_ok()
+    });
+    api::TaskNodes {
+        task: task.name.clone(),
+        free: free.len() as u32,
+        busy: busy.len() as u32,
+        names: free.iter().chain(&busy).take(NAMES_MAX).map(|node| node.name.clone()).collect(),
+    }
+}

@@ -1,0 +1,72 @@
+//! Tests of the explanations for locks, and of the list of locks.
+
+use super::*;
+
+fn locking(amount: u64, task: TaskSpec) -> TaskSpec {
+    TaskSpec { locks: [("db".to_owned(), amount)].into_iter().collect(), ..task }
+}
+
+/// A cluster with the lock `db`, in which runs with these amounts are placed as far as possible.
+fn with_lock(size: u64, amounts: &[u64]) -> World {
+    let mut world = World::new(&[8]);
+    world.apply(Kind::SetLock(record::SetLock { name: "db".into(), size, ..Default::default() }));
+    amounts.iter().for_each(|amount| world.submit(locking(*amount, task(1000))));
+    world.place();
+    world
+}
+
+fn lock_reason(world: &World, run: &str) -> Option<Reason> {
+    let reasons = world.why(run).into_iter().flat_map(|why| why.reasons);
+    reasons.into_iter().find(|reason| reason.code == Locked)
+}
+
+#[test]
+fn a_held_lock_is_reported_with_its_holders() {
+    let mut world = with_lock(1, &[1, 1]);
+    let reason = lock_reason(&world, "2").unwrap();
+    assert_eq!(reason.text, "the lock `db` is held by run 1");
+    assert!(reason.change.contains("`windlass lock set db 2`"), "{reason:?}");
+    assert!(matches!(reason.holders[..], [Holder { run: RunId(1), elements: 1, .. }]));
+    world.report(1, exited(0));
+    assert!(lock_reason(&world, "2").is_none() && !world.plan().is_empty());
+}
+
+#[test]
+fn a_lock_with_room_names_the_run_that_is_ahead() {
+    let world = with_lock(3, &[1, 1, 2, 1]);
+    let text = |run| lock_reason(&world, run).unwrap().text;
+    assert_eq!(text("3"), "it needs 2 of the lock `db`; 2 of 3 are held by runs 1, 2");
+    assert_eq!(text("4"), "run 3 is ahead of it in the queue for the lock `db`");
+    let lock = &crate::locks::locks(&world.view.state)["db"];
+    assert_eq!((lock.size, lock.held, &lock.holders[..], lock.waiting), (3, 2, &[1, 2][..], 2));
+}
+
+#[test]
+fn a_lock_that_is_too_small_says_which_size_would_do() {
+    let reason = lock_reason(&with_lock(2, &[3]), "1").unwrap();
+    assert_eq!(reason.text, "it needs 3 of the lock `db`, whose size is only 2");
+    assert!(reason.change.contains("`windlass lock set db 3`"), "{reason:?}");
+}
+
+#[test]
+fn the_elements_of_an_array_wait_for_those_that_are_being_placed() {
+    let mut world = with_lock(2, &[]);
+    world.submit(locking(1, array(1000, 5, 0)));
+    let text = lock_reason(&world, "1").unwrap().text;
+    assert!(text.ends_with("held by elements that are being placed"), "{text}");
+}
+
+#[test]
+fn a_run_that_needs_more_than_the_size_is_ahead_of_nobody() {
+    let world = with_lock(2, &[3, 1, 2, 1]);
+    let reason = lock_reason(&world, "4").unwrap();
+    assert_eq!(reason.text, "run 3 is ahead of it in the queue for the lock `db`");
+}
+
+#[test]
+fn a_lock_with_enough_for_all_who_wait_is_no_reason() {
+    let mut world = with_lock(3, &[]);
+    (0..3).for_each(|_| world.submit(locking(1, task(8000))));
+    world.place();
+    assert!(lock_reason(&world, "3").is_none());
+}

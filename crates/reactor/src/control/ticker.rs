@@ -1,0 +1,124 @@
+//! Proposes the ticks of schedules when they are due.
+//!
+//! Ticks follow the wall clock, and not the cluster's time, which takes hours to catch up with a
+//! clock that was corrected. Everything that matters is in the state: a new leader goes on from
+//! there, and the machine ignores ticks that it has seen before.
+
+use machine::{RegisteredJob, State};
+use model::JobId;
+use proto::record::{self, RecordTicks, ScheduleTicks, command::Kind};
+use timetable::{Due, DueTick, Leadership, Progress, Timetable, Zones};
+
+use super::batch::Batcher;
+use crate::Now;
+
+/// A command takes no further schedule once it has this many schedules and ticks together, or once
+/// this many bytes of definitions were read for it. Other commands get their turn in between.
+const ENTRIES_MAX: usize = 4_096;
+const BYTES_MAX: usize = 4 << 20;
+/// The wall clock is read again after this many milliseconds, in case it has been set.
+const SLEEP_MS_MAX: u64 = 1_000;
+/// When a schedule is tried again whose zone this version does not know, in milliseconds.
+const RETRY_MS: u64 = 60_000;
+
+#[derive(Debug, Default)]
+pub(super) struct Ticker {
+    /// Since when this node leads, Unix milliseconds.
+    leading_since_ms: u64,
+    zones: Zones,
+}
+
+impl Ticker {
+    /// Notes that this node leads from now on.
+    pub(super) fn begin(&mut self, now: Now) {
+        self.leading_since_ms = now.unix_ms;
+    }
+
+    /// Adds the ticks that are due to the open batch, when that is about to be sealed.
+    pub(super) fn propose(
+        &mut self,
+        state: &State,
+        now: Now,
+        is_sole_voter: bool,
+        batcher: &mut Batcher,
+    ) {
+        let now_ms = now.unix_ms;
+        if !batcher.takes_ticks() || state.jobs().next_due_ms().is_none_or(|due_ms| due_ms > now_ms)
+        {
+            return;
+        }
+        // The clock may have been set back since the election.
+        self.leading_since_ms = self.leading_since_ms.min(now_ms);
+        let leadership = Leadership { since_ms: self.leading_since_ms, is_sole_voter };
+        let (mut schedules, mut entries, mut bytes) = (Vec::new(), 0, 0);
+        for (id, job, position) in state.jobs().due(now_ms) {
+            let ticks = self.ticks_of(id, job, position, leadership, now_ms);
+            entries += 1 + ticks.ticks.len();
+            bytes += job.current().bytes();
+            schedules.push(ticks);
+            if entries >= ENTRIES_MAX || bytes >= BYTES_MAX {
+                break;
+            }
+        }
+        batcher.push_ticks(Kind::RecordTicks(RecordTicks { now_ms, schedules }));
+    }
+
+    fn ticks_of(
+        &mut self,
+        id: &JobId,
+        job: &RegisteredJob,
+        position: usize,
+        leadership: Leadership,
+        now_ms: u64,
+    ) -> ScheduleTicks {
+        let (version, schedule) = (job.current(), &job.schedules[position]);
+        let machine::Schedule { until_ms, local_s, unknown_until_ms, first_applied_ms, .. } =
+            **schedule;
+        let progress =
+            Progress { until_ms, local_s, unknown_until_ms, is_paused: schedule.paused.is_some() };
+        let spec = &version.definition().schedules[position];
+        let due = match Timetable::new(spec, id.name(), first_applied_ms, &mut self.zones) {
+            Ok(timetable) => timetable.due(progress, leadership, now_ms),
+            Err(_) => {
+                Due { ticks: Vec::new(), until_ms, local_s, next_ms: Some(now_ms + RETRY_MS) }
+            }
+        };
+        ScheduleTicks {
+            job: id.to_string(),
+            schedule: schedule.name.to_string(),
+            version: version.number,
+            after_ms: until_ms,
+            until_ms: due.until_ms,
+            next_ms: due.next_ms,
+            local_s: due.local_s,
+            ticks: due.ticks.iter().map(message).collect(),
+        }
+    }
+}
+
+/// When to look for ticks next, on the monotonic clock.
+pub(super) fn wake_ms(state: &State, now: Now) -> Option<u64> {
+    let wait_ms = state.jobs().next_due_ms()?.saturating_sub(now.unix_ms);
+    Some(now.steady_ms + wait_ms.min(SLEEP_MS_MAX))
+}
+
+/// The command with the time from which new schedules count. It has to be that of the leader, who
+/// computes their ticks.
+pub(super) fn stamped(mut command: Kind, now: Now) -> Kind {
+    if let Kind::ApplyJobs(apply) = &mut command {
+        apply.now_ms = now.unix_ms;
+    }
+    command
+}
+
+fn message(due: &DueTick) -> record::DueTick {
+    record::DueTick {
+        at_ms: due.tick.at_ms,
+        offset_s: due.tick.offset_s,
+        trigger: due.trigger.to_string(),
+        outcome: due.outcome.map(|outcome| outcome.to_string()).unwrap_or_default(),
+        more: due.count.saturating_sub(1),
+        last_ms: if due.count > 1 { due.last_ms } else { 0 },
+        deadline_ms: due.deadline_ms.unwrap_or(0),
+    }
+}

@@ -1,0 +1,63 @@
+//! Which addresses a webhook may go to.
+//!
+//! Services on the machine itself often trust whoever can reach them, and link-local addresses are
+//! where clouds hand out the credentials of a machine.
+
+use std::net::{IpAddr, Ipv6Addr};
+
+use tokio::net::{TcpStream, lookup_host};
+
+use crate::Error;
+
+/// The metadata service of EC2 over IPv6, which is not link-local.
+const EC2_METADATA: Ipv6Addr = Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x254);
+
+/// Connects to the addresses that were checked, so that a second lookup cannot give another.
+pub(crate) async fn connect(
+    host: &str,
+    port: u16,
+    allow_loopback: bool,
+) -> Result<TcpStream, Error> {
+    let found = lookup_host((host, port)).await;
+    let addresses: Vec<_> =
+        found.map_err(|error| Error::Retry(format!("cannot look up `{host}`: {error}")))?.collect();
+    if let Some(why) = addresses.iter().find_map(|address| refusal(address.ip(), allow_loopback)) {
+        return Err(Error::Permanent(format!("`{host}` is {why}")));
+    }
+    let connected = TcpStream::connect(&addresses[..]).await;
+    connected.map_err(|error| Error::Retry(format!("cannot connect to `{host}`: {error}")))
+}
+
+fn refusal(address: IpAddr, allow_loopback: bool) -> Option<&'static str> {
+    let address = address.to_canonical();
+    let is_link_local = match address {
+        IpAddr::V4(address) => address.is_link_local(),
+        IpAddr::V6(address) => address.is_unicast_link_local() || address == EC2_METADATA,
+    };
+    if is_link_local {
+        return Some("a link-local address, to which no webhook may go");
+    }
+    let is_loopback = address.is_loopback() || address.is_unspecified();
+    (is_loopback && !allow_loopback)
+        .then_some("the leader's own machine, which only the jobs of operators may call")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn link_local_addresses_are_refused_and_loopback_needs_a_right() {
+        let allowed =
+            |text: &str| [false, true].map(|right| refusal(text.parse().unwrap(), right).is_none());
+        for address in ["169.254.7.7", "::ffff:169.254.7.7", "fe80::7", &EC2_METADATA.to_string()] {
+            assert_eq!(allowed(address), [false, false], "{address}");
+        }
+        for address in ["127.0.0.2", "::1", "0.0.0.0", "::", "::ffff:127.0.0.1"] {
+            assert_eq!(allowed(address), [false, true], "{address}");
+        }
+        for address in ["10.0.0.5", "192.0.2.1", "2001:db8::1"] {
+            assert_eq!(allowed(address), [true, true], "{address}");
+        }
+    }
+}

@@ -1,0 +1,47 @@
+//! `windlass apply`: registers the jobs of job files.
+
+use std::path::PathBuf;
+
+use crate::client::{Client, Target};
+use crate::failure::Failure;
+use crate::job_file::JobFile;
+use crate::register::{self, Registration};
+
+const EXAMPLES: &str = "\
+Examples:
+  windlass apply nightly.yaml
+  windlass apply jobs/*.yaml --reason \"$(git log -1 --format=%h)\"
+  windlass apply nightly.yaml --if-version 3
+
+Either all files are applied, or none. A file that equals the current version
+changes nothing. `windlass help job-file` describes the format.";
+
+#[derive(clap::Args, Debug)]
+#[command(after_long_help = EXAMPLES)]
+pub(crate) struct Args {
+    /// Job files in YAML or JSON (`-`: stdin)
+    #[arg(value_name = "FILE", required = true)]
+    files: Vec<PathBuf>,
+    /// Only if the job has version N now; 0: only if it is new
+    #[arg(long, value_name = "N")]
+    if_version: Option<u64>,
+    /// Record a reason with the version
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    reason: String,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
+    let Args { files, if_version, reason, json } = args;
+    let files = JobFile::read_all(&files)?;
+    let client = Client::connect(&target).await?;
+    let definitions = files.iter().map(|file| file.definition().clone()).collect();
+    let registration = Registration { definitions, if_version, dry_run: false, reason };
+    let applied = registration.send(&client).await;
+    let applied = applied.map_err(|status| {
+        registration.failure(&client, &status, |at, fault| files[at].show(fault))
+    })?;
+    register::print(&applied, json).map(|()| 0)
+}

@@ -1,0 +1,100 @@
+//! Reads and replaces a crontab: a file, or the user's own by the program `crontab`.
+
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use crate::failure::Failure;
+use crate::job_file::read_text;
+
+/// A crontab as it was read.
+pub(super) struct Crontab {
+    /// `None` for the user's own.
+    file: Option<PathBuf>,
+    /// For messages.
+    pub(super) name: String,
+    pub(super) text: String,
+}
+
+impl Crontab {
+    pub(super) fn read(file: Option<PathBuf>) -> Result<Crontab, Failure> {
+        let (name, text) = match &file {
+            Some(path) => read_text(path, import::BYTES_MAX)?,
+            None => {
+                let failed = |error| {
+                    Failure::new(format!("cannot read your crontab: {error}"))
+                        .hint("name a file, or `-` for stdin")
+                };
+                ("crontab".to_owned(), crontab("-l", "").map_err(failed)?)
+            }
+        };
+        Ok(Crontab { file, name, text })
+    }
+
+    /// Whether it lies where cron reads a user in each line.
+    pub(super) fn is_of_system(&self) -> bool {
+        let path = self.file.as_ref().and_then(|path| std::path::absolute(path).ok());
+        path.is_some_and(|path| {
+            path == Path::new("/etc/crontab") || path.parent() == Some(Path::new("/etc/cron.d"))
+        })
+    }
+
+    /// Replaces the text, unless somebody has changed it since it was read.
+    pub(super) fn replace(&self, text: &str) -> Result<(), Failure> {
+        let failed = |why: String| {
+            Failure::new(format!(
+                "cannot comment out the lines of `{}`: {why}; nothing is registered",
+                self.name
+            ))
+        };
+        if Crontab::read(self.file.clone())?.text != self.text {
+            return Err(failed("it has just been changed".to_owned()));
+        }
+        self.write(text).map_err(|error| failed(error.to_string()))
+    }
+
+    /// Puts back the text that was read.
+    pub(super) fn restore(&self) -> io::Result<()> {
+        self.write(&self.text)
+    }
+
+    fn write(&self, text: &str) -> io::Result<()> {
+        let Some(file) = &self.file else { return crontab("-", text).map(drop) };
+        let file = fs::canonicalize(file)?;
+        let before = fs::metadata(&file)?;
+        // Cron ignores files whose name begins with a dot, and never sees half a crontab.
+        let new = file.with_file_name(format!(".windlass-{}", std::process::id()));
+        let mut written = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&new)?;
+        let replaced = (|| {
+            written.write_all(text.as_bytes())?;
+            std::os::unix::fs::fchown(&written, Some(before.uid()), Some(before.gid()))?;
+            written.set_permissions(before.permissions())?;
+            written.sync_all()?;
+            fs::rename(&new, &file)
+        })();
+        replaced.inspect_err(|_| _ = fs::remove_file(&new))
+    }
+}
+
+/// Runs `crontab` with one argument and this input, and returns its output.
+fn crontab(argument: &str, input: &str) -> io::Result<String> {
+    let mut command = Command::new("crontab");
+    let child = command
+        .arg(argument)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn();
+    let mut child =
+        child.map_err(|error| io::Error::other(format!("cannot start `crontab`: {error}")))?;
+    let sent = child.stdin.take().map_or(Ok(()), |mut stdin| stdin.write_all(input.as_bytes()));
+    let output = child.wait_with_output()?;
+    if !output.status.success() {
+        return Err(io::Error::other(String::from_utf8_lossy(&output.stderr).trim().to_owned()));
+    }
+    sent.and_then(|()| {
+        String::from_utf8(output.stdout).map_err(|_| io::Error::other("it is not UTF-8"))
+    })
+}

@@ -1,0 +1,234 @@
+//! `windlass job`: registered jobs and their versions.
+
+use clap_complete::ArgValueCandidates;
+use model::{JobDefinition, JobId};
+use proto::api::{
+    GetJobRequest, GetJobResponse, JobSummary, JobVersion, ListJobsRequest, RemoveJobRequest,
+};
+
+use crate::client::{self, Client, Target};
+use crate::complete;
+use crate::failure::Failure;
+use crate::show::table::{Align, Table, printable};
+use crate::show::{diff, out, time};
+
+const EXAMPLES: &str = "\
+Examples:
+  windlass job ls
+  windlass job show nightly > nightly.yaml
+  windlass job versions nightly --diff
+  windlass job show nightly@2 | windlass apply - --reason 'back to 2'
+  windlass job rm nightly
+
+`windlass apply FILE` registers a job, and `windlass run NAME` starts it.";
+
+/// The number of jobs that one call asks for.
+pub(crate) const PAGE: u32 = 1_000;
+
+#[derive(clap::Args, Debug)]
+#[command(args_conflicts_with_subcommands = true, after_long_help = EXAMPLES)]
+pub(crate) struct Args {
+    #[command(subcommand)]
+    command: Option<Command>,
+    #[command(flatten)]
+    list: ListArgs,
+}
+
+#[derive(clap::Subcommand, Debug)]
+enum Command {
+    /// List registered jobs (the default)
+    Ls(ListArgs),
+    /// Print a job as a job file
+    Show(ShowArgs),
+    /// List the versions of a job, with their authors
+    Versions(VersionsArgs),
+    /// Remove a job and its schedules; its runs continue
+    Rm(RemoveArgs),
+    /// Print the JSON Schema of job files, for editors
+    Schema,
+}
+
+#[derive(clap::Args, Debug)]
+struct ListArgs {
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(clap::Args, Debug)]
+struct ShowArgs {
+    /// Name of the job; `nightly@2` for an earlier version
+    #[arg(value_name = "NAME", add = ArgValueCandidates::new(complete::jobs))]
+    job: String,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(clap::Args, Debug)]
+struct VersionsArgs {
+    /// Name of the job
+    #[arg(value_name = "NAME", add = ArgValueCandidates::new(complete::jobs))]
+    job: JobId,
+    /// Show what each version has changed
+    #[arg(long)]
+    diff: bool,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(clap::Args, Debug)]
+struct RemoveArgs {
+    /// Name of the job
+    #[arg(value_name = "NAME", add = ArgValueCandidates::new(complete::jobs))]
+    job: JobId,
+    /// Record a reason in the audit log
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    reason: String,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
+    let client = Client::connect(&target);
+    match args.command.unwrap_or(Command::Ls(args.list)) {
+        Command::Ls(args) => list(&client.await?, args.json).await,
+        Command::Show(args) => show(&client.await?, args).await,
+        Command::Versions(args) => versions(&client.await?, args).await,
+        Command::Rm(args) => remove(&client.await?, args).await,
+        Command::Schema => out::json(&jobfile::schema()),
+    }
+    .map(|()| 0)
+}
+
+async fn list(client: &Client, json: bool) -> Result<(), Failure> {
+    let mut all = proto::api::ListJobsResponse::default();
+    loop {
+        let page =
+            client.jobs().list_jobs(ListJobsRequest { limit: PAGE, after: all.next_after }).await;
+        let page = page.map_err(|status| client.failure("list jobs", &status))?.into_inner();
+        all.jobs.extend(page.jobs);
+        all.next_after = page.next_after;
+        if all.next_after.is_empty() {
+            break;
+        }
+    }
+    if json {
+        return out::json(&json::RegisteredJobs::from(&all));
+    }
+    out::data(table(&all.jobs, time::now_ms()))?;
+    if all.jobs.is_empty() {
+        out::note("no job is registered; `windlass apply FILE` registers one");
+    }
+    Ok(())
+}
+
+fn table(jobs: &[JobSummary], now_ms: u64) -> String {
+    let (left, right) = (Align::Left, Align::Right);
+    let columns = [
+        ("NAME", left),
+        ("VERSION", right),
+        ("OWNER", left),
+        ("APPLIED", left),
+        ("NEXT", left),
+        ("COMMAND", left),
+    ];
+    let mut table = Table::new(&columns);
+    for job in jobs {
+        let version = job.version.clone().unwrap_or_default();
+        let next = if job.next_ms > 0 { time::until(now_ms, job.next_ms) } else { String::new() };
+        let (number, applied) = (version.number.to_string(), time::ago(now_ms, version.applied_ms));
+        table.row(vec![
+            job.job.clone(),
+            number,
+            job.owner.clone(),
+            applied,
+            next,
+            job.command.clone(),
+        ]);
+    }
+    table.render()
+}
+
+/// Fetches a version of a job, and its definition.
+pub(crate) async fn get(
+    client: &Client,
+    job: String,
+) -> Result<(GetJobResponse, JobDefinition), Failure> {
+    let what = format!("show `{job}`");
+    let answer = client.jobs().get_job(GetJobRequest { job }).await;
+    let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
+    let definition = answer.definition.clone().unwrap_or_default().try_into();
+    let unknown = |error| {
+        Failure::new(format!("cannot {what}: {error}"))
+            .hint("the node may have a newer version: see `windlass version`")
+    };
+    Ok((answer, definition.map_err(unknown)?))
+}
+
+async fn show(client: &Client, args: ShowArgs) -> Result<(), Failure> {
+    let (answer, definition) = get(client, args.job).await?;
+    if args.json {
+        return out::json(&json::JobDetail::new(&answer, jobfile::to_value));
+    }
+    let version = answer.versions.iter().find(|version| version.number == answer.version);
+    let heading = version.map(|version| format!("# {}\n", heading(version))).unwrap_or_default();
+    out::data(heading + &jobfile::to_yaml(&definition))
+}
+
+/// `version 3, applied by user:ann at …: why`.
+fn heading(version: &JobVersion) -> String {
+    let because = version.because.clone().unwrap_or_default();
+    let colon = if because.reason.is_empty() { "" } else { ": " };
+    let (number, at) = (version.number, time::human_utc_ms(version.applied_ms));
+    printable(&format!(
+        "version {number}, applied by {} at {at}{colon}{}",
+        because.actor, because.reason
+    ))
+}
+
+async fn versions(client: &Client, args: VersionsArgs) -> Result<(), Failure> {
+    let (answer, mut definition) = get(client, args.job.to_string()).await?;
+    if args.json {
+        return out::json(&json::JobDetail::new(&answer, jobfile::to_value));
+    }
+    if !args.diff {
+        let left = Align::Left;
+        let mut table = Table::new(&[
+            ("VERSION", Align::Right),
+            ("APPLIED", left),
+            ("BY", left),
+            ("REASON", left),
+        ]);
+        for version in answer.versions {
+            let (because, at) =
+                (version.because.unwrap_or_default(), time::human_utc_ms(version.applied_ms));
+            table.row(vec![version.number.to_string(), at, because.actor, because.reason]);
+        }
+        return out::data(table.render());
+    }
+    for (at, version) in answer.versions.iter().enumerate() {
+        let before = match answer.versions.get(at + 1) {
+            Some(before) => Some(get(client, format!("{}@{}", args.job, before.number)).await?.1),
+            None => None,
+        };
+        let changes = diff::colored(&jobfile::diff(before.as_ref(), &definition));
+        out::data(format!("{}{}\n{changes}", if at > 0 { "\n" } else { "" }, heading(version)))?;
+        definition = before.unwrap_or_default();
+    }
+    Ok(())
+}
+
+async fn remove(client: &Client, args: RemoveArgs) -> Result<(), Failure> {
+    let request =
+        RemoveJobRequest { job: args.job.to_string(), reason: args.reason, actor: client::actor() };
+    let answer = client.jobs().remove_job(request).await;
+    let answer =
+        answer.map_err(|status| client.failure(&format!("remove `{}`", args.job), &status))?;
+    match args.json {
+        true => out::json(&json::RegisteredJob::from(&answer.into_inner().job.unwrap_or_default())),
+        false => out::line(format!("{}: removed", args.job)),
+    }
+}

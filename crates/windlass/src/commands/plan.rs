@@ -1,0 +1,87 @@
+//! `windlass plan`: checks job files, and shows what applying them would change.
+
+use std::path::PathBuf;
+
+use proto::api::AppliedJob;
+
+use crate::client::{Client, Target};
+use crate::failure::{Failure, exit};
+use crate::job_file::JobFile;
+use crate::register::{self, Registration};
+use crate::show::{diff, out, time};
+
+const EXIT_CODES: &str = "\
+Exit codes: 0 if nothing would change, 1 if something would, 255 if a file has
+faults or the plan cannot be made.";
+
+const EXAMPLES: &str = "\
+Examples:
+  windlass plan nightly.yaml
+  windlass plan jobs/*.yaml --json
+
+`windlass help job-file` describes the format.";
+
+#[derive(clap::Args, Debug)]
+#[command(after_help = EXIT_CODES, after_long_help = format!("{EXIT_CODES}\n\n{EXAMPLES}"))]
+pub(crate) struct Args {
+    /// Job files in YAML or JSON (`-`: stdin)
+    #[arg(value_name = "FILE", required = true)]
+    files: Vec<PathBuf>,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
+    plan(args, target).await.map_err(|failure| Failure { exit: exit::NO_PLAN, ..failure })
+}
+
+async fn plan(args: Args, target: Target) -> Result<u8, Failure> {
+    let files = JobFile::read_all(&args.files)?;
+    let client = Client::connect(&target).await?;
+    let definitions = files.iter().map(|file| file.definition().clone()).collect();
+    let registration = Registration { definitions, dry_run: true, ..Registration::default() };
+    let planned = registration.send(&client).await;
+    let planned = planned.map_err(|status| {
+        registration.failure(&client, &status, |at, fault| files[at].show(fault))
+    })?;
+    let plan = json::AppliedJobs::new(&planned, jobfile::diff);
+    if args.json {
+        out::json(&plan)?;
+    } else {
+        let texts = planned.iter().zip(&plan.jobs).map(|(job, shown)| text(job, shown));
+        out::data(texts.collect::<Vec<_>>().join("\n"))?;
+    }
+    Ok(u8::from(planned.iter().any(|job| job.changed)))
+}
+
+fn text(job: &AppliedJob, shown: &json::AppliedJob) -> String {
+    let changes = shown.diff.as_deref().unwrap_or_default();
+    let what = match (job.changed, job.version) {
+        (false, version) => format!("no change to version {version}"),
+        (true, 1) => "would be registered".to_owned(),
+        (true, version) if changes.is_empty() => {
+            format!("would be version {version}, with another author or other secrets")
+        }
+        (true, version) => format!("would be version {version}"),
+    };
+    let mut text = format!(
+        "{}: {what}{}\n{}",
+        job.job,
+        register::next_tick(job, time::now_ms()),
+        diff::colored(changes)
+    );
+    for task in &shown.tasks {
+        let more = (task.free + task.busy) as usize - task.nodes.len();
+        let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+        let nodes = format!("{}{more}", task.nodes.join(", "));
+        let place = match (task.free, task.busy) {
+            (0, 0) => "would wait: no node that takes work is suitable".to_owned(),
+            (0, _) => format!("would wait for room on {nodes}"),
+            (_, 0) => format!("can run now on {nodes}"),
+            (free, _) => format!("can run on {nodes}; now on {free} of them"),
+        };
+        text.push_str(&format!("task {} {place}\n", task.task));
+    }
+    text
+}

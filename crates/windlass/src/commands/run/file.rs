@@ -1,0 +1,37 @@
+//! `run --file`: runs the job of a job file without registering it.
+
+use std::path::Path;
+
+use model::JobSpec;
+
+use super::job::JobArgs;
+use crate::client;
+use crate::failure::Failure;
+use crate::job_file::{self, JobFile};
+use crate::show::{out, time};
+
+/// The job of the file, with these parameters and with what the flags add.
+pub(super) fn job(
+    path: &Path,
+    params: &[(String, String)],
+    flags: &JobArgs,
+) -> Result<JobSpec, Failure> {
+    let file = JobFile::read(path, false, flags.secrets()?)?;
+    let definition = file.definition();
+    let job = definition.instantiate(params, timetable::moment(definition, time::now_ms()));
+    let mut job = job.map_err(|faults| {
+        let by_flag =
+            |fault: &model::job::Fault| fault.to_string().replacen("params.", "--param ", 1);
+        job_file::failure(faults.iter().map(by_flag))
+    })?;
+    flags.add_to(&mut job)?;
+    (job.owner, job.actor, job.origin) = (client::user(), client::actor(), "cli".to_owned());
+    let faults = job.faults();
+    if !faults.is_empty() {
+        return Err(job_file::failure(faults.iter().map(|fault| file.show(fault))));
+    }
+    if !definition.schedules.is_empty() {
+        out::note("the job runs once; `windlass apply` registers it with its schedule");
+    }
+    Ok(job)
+}

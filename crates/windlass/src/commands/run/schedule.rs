@@ -1,0 +1,121 @@
+//! The flags with which `run` registers its command with a schedule, instead of running it now.
+
+use calendar::Zone;
+use clap_complete::ArgValueCandidates;
+use model::definition::{CatchUp, CatchUpPolicy, Overlap, Timing};
+use model::job::Fault;
+use model::{JobDefinition, JobSpec, ScheduleSpec, text};
+use timetable::{Timetable, Zones};
+
+use super::flag_names;
+use crate::client::Client;
+use crate::failure::Failure;
+use crate::register::{self, Registration};
+use crate::show::out;
+use crate::{job_file, zone};
+
+#[derive(clap::Args, Debug, Default)]
+#[command(group = clap::ArgGroup::new("timing").requires("name").conflicts_with_all(["file", "idempotency_key"]))]
+pub(super) struct ScheduleArgs {
+    /// Register a job that runs at the times of EXPR: `'30 2 * * *'`
+    ///
+    /// It needs `--name`, and replaces the job of that name. `windlass help schedules` explains the syntax.
+    #[arg(long, value_name = "EXPR", group = "timing")]
+    cron: Option<String>,
+    /// Register a job that runs at this interval: `90s`
+    #[arg(long, value_name = "TIME", value_parser = text::parse_duration_ms, group = "timing")]
+    #[arg(hide_short_help = true)]
+    every: Option<u64>,
+    /// Register a job that runs once, at a time of its zone: `2026-12-24T18:00`
+    #[arg(long, value_name = "TIME", group = "timing", hide_short_help = true)]
+    at: Option<String>,
+    /// Time zone of the schedule: `Europe/Berlin` (default: UTC)
+    #[arg(long, value_name = "ZONE", value_parser = zone::parse, requires = "timing")]
+    #[arg(add = ArgValueCandidates::new(zone::candidates), hide_short_help = true)]
+    zone: Option<Zone>,
+    /// The first field of `--cron` is for seconds
+    #[arg(long, requires = "cron", hide_short_help = true)]
+    seconds: bool,
+    /// What a tick does while an earlier run has not ended (default: `skip`)
+    ///
+    /// `allow`, `skip`, `queue_one`, `queue_all`, `replace` or `terminate`.
+    #[arg(long, value_name = "WHAT", value_parser = Overlap::parse, requires = "timing")]
+    #[arg(hide_short_help = true)]
+    overlap: Option<Overlap>,
+    /// Which ticks of an outage run: `skip`, `latest` (default) or `all`
+    #[arg(long, value_name = "WHICH", value_parser = catch_up, requires = "timing")]
+    #[arg(hide_short_help = true)]
+    catch_up: Option<CatchUpPolicy>,
+}
+
+fn catch_up(text: &str) -> Result<CatchUpPolicy, String> {
+    text.parse().map_err(|()| "it is `skip`, `latest` or `all`".to_owned())
+}
+
+impl ScheduleArgs {
+    /// The schedule, if there is one.
+    pub(super) fn schedule(&self) -> Result<Option<ScheduleSpec>, Failure> {
+        let zone = || self.zone.clone().unwrap_or_default();
+        let timing = match (&self.cron, self.every, &self.at) {
+            (Some(expression), ..) => {
+                Timing::Cron { expression: expression.clone(), seconds: self.seconds }
+            }
+            (_, Some(ms), _) => Timing::Every(ms),
+            (.., Some(at)) => Timing::At(timetable::parse_time(at, &zone()).ok_or_else(|| {
+                Failure::usage(format!("--at: `{at}` is not a time such as `2026-12-24T18:00`"))
+            })?),
+            (None, None, None) => return Ok(None),
+        };
+        let usual = CatchUp::default();
+        Ok(Some(ScheduleSpec {
+            zone: zone().name().to_owned(),
+            overlap: self.overlap.unwrap_or_default(),
+            catch_up: CatchUp { policy: self.catch_up.unwrap_or(usual.policy), ..usual },
+            ..ScheduleSpec::new(timing)
+        }))
+    }
+}
+
+/// The job with its schedule, if both are valid.
+pub(super) fn definition(job: JobSpec, schedule: ScheduleSpec) -> Result<JobDefinition, Failure> {
+    let definition = JobDefinition { schedules: vec![schedule], ..JobDefinition::new(job) };
+    let faults = timetable::faults(&definition, &mut Zones::default());
+    if faults.is_empty() {
+        Ok(definition)
+    } else {
+        Err(job_file::failure(faults.iter().map(by_flag)))
+    }
+}
+
+pub(super) async fn register(
+    client: &Client,
+    definition: JobDefinition,
+    json: bool,
+) -> Result<u8, Failure> {
+    let words = in_words(&definition);
+    let registration = Registration { definitions: vec![definition], ..Registration::default() };
+    let applied = registration.send(client).await;
+    let applied = applied
+        .map_err(|status| registration.failure(client, &status, |_, fault| by_flag(fault)))?;
+    register::print(&applied, json)?;
+    if let Some(words) = words.filter(|_| !json) {
+        out::note(format!("it runs {words}"));
+    }
+    Ok(0)
+}
+
+/// What the cron expression of the job means, which is not always what was meant.
+fn in_words(definition: &JobDefinition) -> Option<String> {
+    let schedule =
+        definition.schedules.first().filter(|one| matches!(one.timing, Timing::Cron { .. }))?;
+    let timetable =
+        Timetable::new(schedule, &definition.job.name, 0, &mut Zones::default()).ok()?;
+    Some(format!("{} ({})", timetable.describe(), schedule.zone))
+}
+
+fn by_flag(Fault { field, problem }: &Fault) -> String {
+    match field.strip_prefix("schedule[0].") {
+        Some(flag) => format!("--{flag}: {}", problem.replace("`seconds: true`", "`--seconds`")),
+        None => flag_names::describe(field, problem),
+    }
+}

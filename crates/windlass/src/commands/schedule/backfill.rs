@@ -1,0 +1,109 @@
+//! `windlass schedule backfill`: runs the ticks of a past range.
+
+use calendar::Zone;
+use clap_complete::ArgValueCandidates;
+use model::instant;
+use proto::api::BackfillScheduleRequest;
+
+use super::list;
+use crate::client::{self, Client, Target};
+use crate::commands::filter::when;
+use crate::failure::Failure;
+use crate::show::{out, time};
+use crate::{complete, zone};
+
+const DAY_MS: u64 = 86_400_000;
+
+const EXAMPLES: &str = "\
+Examples:
+  windlass schedule backfill nightly --from 2026-12-01 --to 2026-12-07 --dry-run
+  windlass schedule backfill nightly --from 3d
+  windlass schedule backfill nightly --cancel
+
+Each tick of the range runs, whether it has run before or not. They run one
+after another, beside the regular ticks, and also while the schedule is paused.";
+
+#[derive(clap::Args, Debug)]
+#[command(after_long_help = EXAMPLES)]
+pub(super) struct Args {
+    /// Name of the job, or `JOB:SCHEDULE`
+    #[arg(value_name = "NAME", add = ArgValueCandidates::new(complete::schedules))]
+    schedule: String,
+    /// Begin at TIME in the zone of the schedule: `2026-12-01`, or `3d` ago
+    #[arg(long, value_name = "TIME", value_parser = checked, required_unless_present = "cancel")]
+    from: Option<String>,
+    /// End at TIME; a date includes its whole day (default: now)
+    #[arg(long, value_name = "TIME", value_parser = checked)]
+    to: Option<String>,
+    /// Only list the ticks
+    #[arg(long)]
+    dry_run: bool,
+    /// Drop the ticks of backfills that have not started
+    #[arg(long, conflicts_with_all = ["from", "to", "dry_run"])]
+    cancel: bool,
+    /// Record a reason in the audit log
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    reason: String,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+/// Refuses a text that is a time in no zone.
+fn checked(text: &str) -> Result<String, String> {
+    instant_ms(text, &Zone::default()).map(|_| text.to_owned())
+}
+
+fn instant_ms(text: &str, zone: &Zone) -> Result<u64, String> {
+    timetable::parse_time(text, zone).map_or_else(|| when(text), Ok)
+}
+
+/// A date ends just before the next one begins, which is not always 24 hours later.
+fn end_ms(text: &str, zone: &Zone) -> Result<u64, String> {
+    let next_day_ms = calendar::Date::parse(text)
+        .and_then(|_| zone.instant_ms(instant::parse_ms(text)? + DAY_MS));
+    next_day_ms.map_or_else(|| instant_ms(text, zone), |ms| Ok(ms.saturating_sub(1)))
+}
+
+/// The zone of the schedule. If the name stands for several, the node refuses the backfill.
+async fn zone_of(client: &Client, name: &str) -> Result<Zone, Failure> {
+    let first = list::fetch(client, name).await?.into_iter().find_map(|status| status.schedule);
+    zone::parse(&first.unwrap_or_default().zone).map_err(Failure::new)
+}
+
+pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> {
+    let Args { schedule: name, from, to, dry_run, cancel, reason, json } = args;
+    let client = Client::connect(target).await?;
+    let zone = zone_of(&client, &name).await?;
+    let from_ms = from.map_or(Ok(0), |from| instant_ms(&from, &zone)).map_err(Failure::usage)?;
+    let to_ms = to.map_or(Ok(u64::MAX), |to| end_ms(&to, &zone)).map_err(Failure::usage)?;
+    let request = BackfillScheduleRequest {
+        schedule: name.clone(),
+        from_ms,
+        to_ms,
+        dry_run,
+        cancel,
+        reason,
+        actor: client::actor(),
+    };
+    let answer = client.jobs().backfill_schedule(request).await;
+    let answer = answer
+        .map_err(|status| client.failure(&format!("backfill `{name}`"), &status))?
+        .into_inner();
+    let ticks = |count: u64| format!("{count} tick{}", if count == 1 { "" } else { "s" });
+    let count = ticks(answer.ticks_ms.len() as u64);
+    match (answer.ticks_ms.first(), answer.ticks_ms.last()) {
+        _ if json => out::json(&json::Backfilled::from(&answer))?,
+        _ if cancel => out::line(format!("{name}: {} dropped", ticks(answer.dropped)))?,
+        (Some(_), _) if dry_run => {
+            answer.ticks_ms.iter().try_for_each(|ms| out::line(time::human_utc_ms(*ms)))?;
+            out::note(format!("{count} would run"));
+        }
+        (Some(first), Some(last)) => {
+            let [first, last] = [*first, *last].map(time::human_utc_ms);
+            out::line(format!("{name}: {count} queued, from {first} to {last}"))?;
+        }
+        _ => out::note(format!("`{name}` has no tick in this range")),
+    }
+    Ok(0)
+}

@@ -1,0 +1,148 @@
+//! `windlass schedule history`: the ledger, which tells what became of each tick.
+
+use clap_complete::ArgValueCandidates;
+use model::instant::{rfc3339_local, rfc3339_seconds};
+use model::{ScheduleId, TickOutcome, Trigger};
+use proto::api::{ListTicksRequest, ListTicksResponse, TickStatus};
+use proto::job::TickRecord;
+
+use crate::client::{Client, Target};
+use crate::complete;
+use crate::failure::Failure;
+use crate::show::out;
+use crate::show::table::{Align, Table, printable};
+
+#[derive(clap::Args, Debug)]
+pub(super) struct Args {
+    /// Name of the job, or `JOB:SCHEDULE`
+    #[arg(value_name = "NAME", add = ArgValueCandidates::new(complete::schedules))]
+    schedule: String,
+    /// Show the last N entries
+    #[arg(short = 'n', long, value_name = "N", default_value_t = 50)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    limit: u32,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> {
+    let client = Client::connect(target).await?;
+    let what = format!("read the ledger of `{}`", args.schedule);
+    let mut all = ListTicksResponse::default();
+    loop {
+        let limit = args.limit - all.ticks.len() as u32;
+        let request =
+            ListTicksRequest { schedule: args.schedule.clone(), limit, cursor: all.next_cursor };
+        let page = client.jobs().list_ticks(request).await;
+        let page = page.map_err(|status| client.failure(&what, &status))?.into_inner();
+        all.ticks.extend(page.ticks);
+        (all.next_cursor, all.damaged) = (page.next_cursor, all.damaged + page.damaged);
+        if all.next_cursor.is_empty() || all.ticks.len() >= args.limit as usize {
+            break;
+        }
+    }
+    if args.json {
+        return out::json(&json::Ledger::from(&all)).map(|()| 0);
+    }
+    // A tick that has waited is decided after later ones.
+    all.ticks
+        .sort_by_key(|tick| std::cmp::Reverse(tick.record.as_ref().map(|record| record.tick_ms)));
+    out::data(table(&all.ticks))?;
+    if all.damaged > 0 {
+        out::note("parts of the ledger are damaged, so entries may be missing");
+    }
+    if !all.next_cursor.is_empty() {
+        out::note("there may be earlier ticks; `--limit` shows more");
+    }
+    Ok(0)
+}
+
+fn table(ticks: &[TickStatus]) -> String {
+    let records = || ticks.iter().filter_map(|tick| tick.record.as_ref());
+    let has_names = records().any(|record| record.schedule != ScheduleId::FIRST_NAME);
+    let has_zone = records().any(|record| record.offset_s != 0);
+    let shown = [(true, "UTC"), (has_zone, "LOCAL"), (has_names, "SCHEDULE"), (true, "RESULT")];
+    let columns: Vec<_> =
+        shown.iter().filter(|(is, _)| *is).map(|(_, name)| (*name, Align::Left)).collect();
+    let mut table = Table::new(&columns).without_truncation();
+    for tick in ticks {
+        let Some(record) = &tick.record else { continue };
+        let local = rfc3339_local(record.tick_ms, record.offset_s);
+        let local = format!("{} {}", &local[11..16], &local[19..]);
+        let cells =
+            [utc(record.tick_ms), local, record.schedule.clone(), result(tick) + &notes(record)];
+        table.row(
+            cells.into_iter().zip(shown).filter(|(_, (is, _))| *is).map(|(cell, _)| cell).collect(),
+        );
+    }
+    table.render()
+}
+
+fn utc(ms: u64) -> String {
+    rfc3339_seconds(ms).replace('T', " ").replace('Z', "")
+}
+
+/// What became of a tick, in a few words: `run 7 succeeded`, `missed(window)`.
+pub(super) fn result(tick: &TickStatus) -> String {
+    let record = tick.record.clone().unwrap_or_default();
+    match record.outcome.parse() {
+        Ok(TickOutcome::Ran) => {
+            format!("run {} {}", record.run, tick.run_state).trim_end().to_owned()
+        }
+        _ => record.outcome,
+    }
+}
+
+/// Everything else that there is to say about it.
+pub(super) fn notes(record: &TickRecord) -> String {
+    let has_run = record.outcome == TickOutcome::Ran.name();
+    let trigger = match record.trigger.parse() {
+        Ok(Trigger::Failover) if has_run => "after a change of leader",
+        Ok(Trigger::CatchUp) if has_run => "caught up",
+        Ok(Trigger::Backfill) => "backfill",
+        Ok(Trigger::Manual) => "on request",
+        _ => "",
+    };
+    let notes = [
+        (record.count > 1).then(|| format!("{} ticks until {}", record.count, utc(record.last_ms))),
+        (!has_run && record.run > 0).then(|| format!("run {} had not ended", record.run)),
+        Some(printable(&record.detail)),
+        Some(trigger.to_owned()),
+    ];
+    notes.iter().flatten().filter(|note| !note.is_empty()).map(|note| format!(", {note}")).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_entry_says_what_became_of_its_ticks() {
+        let tick = |outcome: &str, trigger: &str, run, count: u64| TickStatus {
+            record: Some(TickRecord {
+                schedule: "1".into(),
+                tick_ms: 5_400_000,
+                offset_s: 3_600,
+                last_ms: 5_400_000 + (count - 1) * 60_000,
+                count,
+                trigger: trigger.into(),
+                outcome: outcome.into(),
+                run,
+                ..TickRecord::default()
+            }),
+            run_state: "failed".into(),
+        };
+        let ticks = [
+            tick("ran", "catch_up", 7, 1),
+            tick("skipped(overlap)", "schedule", 6, 1),
+            tick("missed(window)", "catch_up", 0, 9),
+        ];
+        insta::assert_snapshot!(table(&ticks), @r"
+        UTC                  LOCAL         RESULT
+        1970-01-01 01:30:00  02:30 +01:00  run 7 failed, caught up
+        1970-01-01 01:30:00  02:30 +01:00  skipped(overlap), run 6 had not ended
+        1970-01-01 01:30:00  02:30 +01:00  missed(window), 9 ticks until 1970-01-01 01:38:00
+        ");
+    }
+}

@@ -1,0 +1,138 @@
+//! `windlass schedule ls`: schedules with their last and their next tick.
+
+use clap_complete::ArgValueCandidates;
+use proto::api::{ListSchedulesRequest, ScheduleStatus};
+use proto::job::schedule::Timing;
+
+use super::history::result;
+use crate::client::{Client, Target};
+use crate::commands::job::PAGE;
+use crate::complete;
+use crate::failure::Failure;
+use crate::show::table::{Align, Table, printable};
+use crate::show::{out, time};
+
+#[derive(clap::Args, Debug)]
+pub(super) struct Args {
+    /// Only the schedules of this job
+    #[arg(value_name = "NAME", add = ArgValueCandidates::new(complete::schedules))]
+    pub(super) schedule: Option<String>,
+    #[command(flatten)]
+    pub(super) format: Format,
+}
+
+#[derive(clap::Args, Debug)]
+pub(super) struct Format {
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> {
+    let schedules =
+        fetch(&Client::connect(target).await?, &args.schedule.unwrap_or_default()).await?;
+    if args.format.json {
+        return out::json(&json::Schedules::new(&schedules, "")).map(|()| 0);
+    }
+    out::data(table(&schedules, time::now_ms()))?;
+    if schedules.is_empty() {
+        out::note(
+            "there are no schedules; `windlass run --cron` and `windlass apply` register them",
+        );
+    }
+    Ok(0)
+}
+
+/// The schedules with this name, or all for an empty one.
+pub(super) async fn fetch(client: &Client, schedule: &str) -> Result<Vec<ScheduleStatus>, Failure> {
+    let (mut schedules, mut after) = (Vec::new(), String::new());
+    loop {
+        let request = ListSchedulesRequest { schedule: schedule.to_owned(), limit: PAGE, after };
+        let page = client.jobs().list_schedules(request).await;
+        let page = page.map_err(|status| client.failure("list schedules", &status))?.into_inner();
+        schedules.extend(page.schedules);
+        after = page.next_after;
+        if after.is_empty() {
+            return Ok(schedules);
+        }
+    }
+}
+
+/// The table, and below it why schedules are paused.
+fn table(schedules: &[ScheduleStatus], now_ms: u64) -> String {
+    let mut table = Table::new(
+        &["NAME", "WHEN", "ZONE", "NEXT", "LAST", "RESULT"].map(|name| (name, Align::Left)),
+    );
+    let mut notes = String::new();
+    for status in schedules {
+        let spec = status.schedule.clone().unwrap_or_default();
+        let when = match spec.timing {
+            Some(Timing::Cron(expression)) => expression,
+            _ => status.description.clone(),
+        };
+        let next = match (&status.paused, status.next_ms) {
+            (Some(_), _) => "paused".to_owned(),
+            (None, 0) => "never".to_owned(),
+            (None, next_ms) => time::until(now_ms, next_ms),
+        };
+        let record = status.last.as_ref().and_then(|last| last.record.as_ref());
+        let last = record.map(|record| time::ago(now_ms, record.last_ms)).unwrap_or_default();
+        let waiting = [(status.waiting, "waiting"), (status.backfill, "to backfill")];
+        let waiting = waiting
+            .iter()
+            .filter(|(count, _)| *count > 0)
+            .map(|(count, what)| format!("{count} {what}"));
+        let results: Vec<_> = status.last.iter().map(result).chain(waiting).collect();
+        table.row(vec![status.id.clone(), when, spec.zone, next, last, results.join(", ")]);
+        if let Some(because) = &status.paused {
+            let colon = if because.reason.is_empty() { "" } else { ": " };
+            let note =
+                format!("{} is paused ({}){colon}{}", status.id, because.actor, because.reason);
+            notes.push_str(&format!("{}\n", printable(&note)));
+        }
+    }
+    let gap = if notes.is_empty() { "" } else { "\n" };
+    format!("{}{gap}{notes}", table.render())
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::api::TickStatus;
+    use proto::job::{Because, Schedule, TickRecord};
+
+    use super::*;
+
+    #[test]
+    fn a_schedule_shows_its_ticks_and_why_it_is_paused() {
+        let spec = Schedule {
+            timing: Some(Timing::Cron("30 2 * * *".into())),
+            zone: "UTC".into(),
+            ..Schedule::default()
+        };
+        let record =
+            TickRecord { last_ms: 400_000, outcome: "ran".into(), run: 7, ..TickRecord::default() };
+        let nightly = ScheduleStatus {
+            id: "nightly".into(),
+            schedule: Some(spec),
+            next_ms: 8_200_000,
+            last: Some(TickStatus { record: Some(record), run_state: "running".into() }),
+            waiting: 2,
+            ..ScheduleStatus::default()
+        };
+        let because = Because { actor: "user:ann".into(), reason: "moving".into() };
+        let paused = ScheduleStatus {
+            id: "sync:2".into(),
+            paused: Some(because),
+            last: None,
+            waiting: 0,
+            ..nightly.clone()
+        };
+        insta::assert_snapshot!(table(&[nightly, paused], 1_000_000), @r"
+        NAME     WHEN        ZONE  NEXT    LAST  RESULT
+        nightly  30 2 * * *  UTC   in 2h   10m   run 7 running, 2 waiting
+        sync:2   30 2 * * *  UTC   paused
+
+        sync:2 is paused (user:ann): moving
+        ");
+    }
+}

@@ -1,0 +1,159 @@
+//! `windlass secret`: named secrets, which jobs use without containing them.
+
+use std::io::IsTerminal;
+use std::path::{Path, PathBuf};
+
+use clap_complete::ArgValueCandidates;
+use model::job::limits::NAMED_SECRET_BYTES_MAX;
+use proto::api::{ListSecretsRequest, RemoveSecretRequest, SecretStatus, SetSecretRequest};
+
+use crate::client::{self, Client, Target};
+use crate::failure::Failure;
+use crate::show::table::{Align, Table};
+use crate::show::{ask, out, time};
+use crate::{complete, job_file};
+
+const EXAMPLES: &str = "\
+Examples:
+  windlass secret set db-password
+  windlass secret set api-token --file token.txt
+  pass show db | windlass secret set db-password --owner ci
+  windlass run --secret PGPASSWORD=db-password -- psql -c 'select 1'
+
+In a job file: `secrets: [PGPASSWORD=db-password]`. Only the owner of a secret
+and operators may use it. No command prints its value.";
+
+#[derive(clap::Args, Debug)]
+#[command(args_conflicts_with_subcommands = true, after_long_help = EXAMPLES)]
+pub(crate) struct Args {
+    #[command(subcommand)]
+    command: Option<Command>,
+    #[command(flatten)]
+    list: ListArgs,
+}
+
+#[derive(clap::Subcommand, Debug)]
+enum Command {
+    /// Set a secret from a file, from stdin, or by asking for it
+    Set(SetArgs),
+    /// List secrets, without their values (the default)
+    Ls(ListArgs),
+    /// Remove a secret that no registered job uses
+    Rm(RemoveArgs),
+}
+
+#[derive(clap::Args, Debug)]
+#[command(after_long_help = EXAMPLES)]
+struct SetArgs {
+    /// Name of the secret
+    #[arg(add = ArgValueCandidates::new(complete::secrets))]
+    name: String,
+    /// What follows the name
+    #[arg(value_name = "WORD", hide = true)]
+    value: Vec<String>,
+    /// Read the value from FILE, without its final line break
+    #[arg(long, value_name = "FILE")]
+    file: Option<PathBuf>,
+    /// Owner of a new secret (default: you)
+    #[arg(long, value_name = "USER", default_value = "", hide_default_value = true)]
+    owner: String,
+    /// Record a reason in the audit log
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    reason: String,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(clap::Args, Debug)]
+struct ListArgs {
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(clap::Args, Debug)]
+struct RemoveArgs {
+    /// Name of the secret
+    #[arg(add = ArgValueCandidates::new(complete::secrets))]
+    name: String,
+    /// Record a reason in the audit log
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    reason: String,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
+    match args.command.unwrap_or(Command::Ls(args.list)) {
+        Command::Set(args) => set(args, &target).await,
+        Command::Ls(args) => list(&Client::connect(&target).await?, args.json).await,
+        Command::Rm(args) => remove(&Client::connect(&target).await?, args).await,
+    }
+    .map(|()| 0)
+}
+
+async fn set(args: SetArgs, target: &Target) -> Result<(), Failure> {
+    let SetArgs { name, value, file, owner, reason, json } = args;
+    if !value.is_empty() || name.contains('=') {
+        return Err(Failure::usage("others could see a value on the command line")
+            .hint("leave it out to be asked for it, or use `--file FILE` or a pipe"));
+    }
+    let value = match file {
+        None if std::io::stdin().is_terminal() => ask::hidden(&format!("value of `{name}`: "))?,
+        file => {
+            job_file::read_text(
+                file.as_deref().unwrap_or(Path::new("-")),
+                NAMED_SECRET_BYTES_MAX + 2,
+            )?
+            .1
+        }
+    };
+    let value =
+        value.strip_suffix('\n').map_or(&*value, |line| line.strip_suffix('\r').unwrap_or(line));
+    if value.is_empty() {
+        // A command before the pipe may have failed.
+        return Err(Failure::usage(format!("the value for `{name}` is empty, so it is not set")));
+    }
+    let client = Client::connect(target).await?;
+    let what = format!("set the secret `{name}`");
+    let request =
+        SetSecretRequest { name, value: value.into(), owner, reason, actor: client::actor() };
+    let secret =
+        client.jobs().set_secret(request).await.map_err(|status| client.failure(&what, &status))?;
+    print(secret.get_ref(), "set", json)
+}
+
+async fn remove(
+    client: &Client,
+    RemoveArgs { name, reason, json }: RemoveArgs,
+) -> Result<(), Failure> {
+    let what = format!("remove the secret `{name}`");
+    let secret = client
+        .jobs()
+        .remove_secret(RemoveSecretRequest { name, reason, actor: client::actor() })
+        .await;
+    print(secret.map_err(|status| client.failure(&what, &status))?.get_ref(), "removed", json)
+}
+
+fn print(secret: &SecretStatus, what: &str, json: bool) -> Result<(), Failure> {
+    if json {
+        out::json(&json::Secret::from(secret))
+    } else {
+        out::line(format!("{}: {what}", secret.name))
+    }
+}
+
+async fn list(client: &Client, json: bool) -> Result<(), Failure> {
+    let answer = client.jobs().list_secrets(ListSecretsRequest {}).await;
+    let answer = answer.map_err(|status| client.failure("list secrets", &status))?.into_inner();
+    if json {
+        return out::json(&json::Secrets::from(&answer));
+    }
+    let mut table = Table::new(&["NAME", "OWNER", "SET", "BY"].map(|name| (name, Align::Left)));
+    for SecretStatus { name, owner, set_ms, author } in answer.secrets {
+        table.row(vec![name, owner, time::ago(time::now_ms(), set_ms), author]);
+    }
+    out::data(table.render())
+}

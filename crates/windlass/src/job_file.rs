@@ -1,0 +1,110 @@
+//! Job files on this machine: reads them, and shows faults at the line that they are in.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use model::definition::limits::BYTES_MAX;
+use model::job::Fault;
+use model::{JobDefinition, Secret};
+use tonic::Status;
+use tonic_types::StatusExt;
+
+use crate::failure::Failure;
+use crate::{input, working_dir};
+
+/// A job file without faults.
+pub(crate) struct JobFile {
+    name: String,
+    text: String,
+    file: jobfile::JobFile,
+}
+
+/// Reads a whole text file, or standard input for `-`. Returns its name for messages, and its text.
+pub(crate) fn read_text(path: &Path, bytes_max: usize) -> Result<(String, String), Failure> {
+    let is_stdin = path == Path::new("-");
+    let name = if is_stdin { "stdin".to_owned() } else { path.display().to_string() };
+    let read = || {
+        let file: Box<dyn Read> =
+            if is_stdin { Box::new(io::stdin().lock()) } else { Box::new(File::open(path)?) };
+        let mut bytes = Vec::new();
+        input::text(file)?.take(bytes_max as u64 + 1).read_to_end(&mut bytes).map(|_| bytes)
+    };
+    let failed = |why: String| Failure::usage(format!("cannot read `{name}`: {why}"));
+    let bytes = read().map_err(|error| failed(error.to_string()))?;
+    if bytes.len() > bytes_max {
+        return Err(failed(format!("it is larger than {}", model::text::size(bytes_max as u64))));
+    }
+    let text = String::from_utf8(bytes).map_err(|error| {
+        let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
+        let line = valid.iter().filter(|byte| **byte == b'\n').count() + 1;
+        failed(format!("line {line} is not UTF-8"))
+            .hint("save it as UTF-8, or convert it: `iconv -f LATIN1 -t UTF-8`")
+    })?;
+    Ok((name, text))
+}
+
+impl JobFile {
+    /// Reads a file. Its tasks run in its directory unless they name another.
+    pub(crate) fn read(
+        path: &Path,
+        needs_name: bool,
+        secrets: Vec<Secret>,
+    ) -> Result<JobFile, Failure> {
+        let (name, text) = read_text(path, BYTES_MAX)?;
+        // A pipe such as `/dev/fd/63` has no directory that a task could use.
+        let parent = path.parent().filter(|dir| {
+            !dir.as_os_str().is_empty() && path.is_file() && !path.starts_with("/dev")
+        });
+        let directory = Some(without_dots(&working_dir::directory(parent)?));
+        match jobfile::read(&text, &jobfile::Options { directory, secrets, needs_name }) {
+            Ok(file) => Ok(JobFile { name, text, file }),
+            Err(faults) => Err(failure(faults.iter().map(|fault| fault.show(&name, &text)))),
+        }
+    }
+
+    /// Reads files to register, and reports the faults of all of them at once.
+    pub(crate) fn read_all(paths: &[PathBuf]) -> Result<Vec<JobFile>, Failure> {
+        let (mut files, mut failures) = (Vec::new(), Vec::new());
+        for path in paths {
+            match JobFile::read(path, true, Vec::new()) {
+                Ok(file) => files.push(file),
+                Err(failure) => failures.push(failure.to_string().replacen("error: ", "", 1)),
+            }
+        }
+        if failures.is_empty() { Ok(files) } else { Err(failure(failures.into_iter())) }
+    }
+
+    pub(crate) fn definition(&self) -> &JobDefinition {
+        &self.file.definition
+    }
+
+    /// Shows a fault of the job at its place in the file.
+    pub(crate) fn show(&self, fault: &Fault) -> String {
+        self.file.locate(fault).show(&self.name, &self.text)
+    }
+}
+
+/// One error with all these messages.
+pub(crate) fn failure(messages: impl Iterator<Item = String>) -> Failure {
+    Failure::usage(messages.collect::<Vec<_>>().join("\nerror: "))
+}
+
+/// The faults that a node has found in the jobs of a request, each with the position of its job.
+pub(crate) fn faults_of(status: &Status) -> Vec<(usize, Fault)> {
+    let violations = status.get_details_bad_request().map(|details| details.field_violations);
+    let fault = |violation: tonic_types::FieldViolation| {
+        let of_job = violation.field.strip_prefix("jobs[").and_then(|rest| rest.split_once("]."));
+        let (at, field) = of_job.unwrap_or(("0", &violation.field));
+        (at.parse().unwrap_or(0), Fault { field: field.to_owned(), problem: violation.description })
+    };
+    violations.into_iter().flatten().map(fault).collect()
+}
+
+/// The same directory however the file was named, so that applying it again changes nothing.
+fn without_dots(directory: &str) -> String {
+    let path: PathBuf = Path::new(directory).components().collect();
+    let has_parent = path.components().any(|part| part == std::path::Component::ParentDir);
+    let path = if has_parent { path.canonicalize().unwrap_or(path) } else { path };
+    path.to_string_lossy().into_owned()
+}

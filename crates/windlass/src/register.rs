@@ -1,0 +1,84 @@
+//! Registers jobs: what `apply`, `plan`, `import` and `run --cron` have in common.
+
+use model::JobDefinition;
+use model::job::Fault;
+use proto::api::{AppliedJob, ApplyJobsRequest, JobToRegister};
+use tonic::Status;
+
+use crate::client::{self, Client};
+use crate::failure::Failure;
+use crate::job_file;
+use crate::show::{out, time};
+
+/// A request to register jobs.
+#[derive(Clone, Default)]
+pub(crate) struct Registration {
+    pub(crate) definitions: Vec<JobDefinition>,
+    pub(crate) if_version: Option<u64>,
+    pub(crate) dry_run: bool,
+    pub(crate) reason: String,
+}
+
+impl Registration {
+    pub(crate) async fn send(&self, client: &Client) -> Result<Vec<AppliedJob>, Status> {
+        let job = |definition: &JobDefinition| JobToRegister {
+            definition: Some(definition.into()),
+            if_version: self.if_version,
+        };
+        let request = ApplyJobsRequest {
+            jobs: self.definitions.iter().map(job).collect(),
+            dry_run: self.dry_run,
+            reason: self.reason.clone(),
+            actor: client::actor(),
+        };
+        Ok(client.jobs().apply_jobs(request).await?.into_inner().jobs)
+    }
+
+    /// The error for a refusal. `show` describes a fault of the job at a position.
+    pub(crate) fn failure(
+        &self,
+        client: &Client,
+        status: &Status,
+        show: impl Fn(usize, &Fault) -> String,
+    ) -> Failure {
+        let mut faults = job_file::faults_of(status);
+        faults.retain(|(at, _)| *at < self.definitions.len());
+        if !faults.is_empty() {
+            return job_file::failure(faults.iter().map(|(at, fault)| show(*at, fault)));
+        }
+        let verb = if self.dry_run { "plan" } else { "apply" };
+        match &self.definitions[..] {
+            [one] => client.failure(&format!("{verb} `{}`", one.id()), status),
+            many => client.failure(&format!("{verb} {} jobs", many.len()), status),
+        }
+    }
+}
+
+/// Prints what was applied.
+pub(crate) fn print(applied: &[AppliedJob], json: bool) -> Result<(), Failure> {
+    match json {
+        true => out::json(&json::AppliedJobs::new(applied, jobfile::diff)),
+        false => applied.iter().try_for_each(|job| out::line(line(job, time::now_ms()))),
+    }
+}
+
+fn line(job: &AppliedJob, now_ms: u64) -> String {
+    let what = match (job.changed, job.version) {
+        (true, 1) => "registered as version 1".to_owned(),
+        (true, version) => format!("updated to version {version}"),
+        (false, version) => format!("unchanged, version {version}"),
+    };
+    format!("{}: {what}{}", job.job, next_tick(job, now_ms))
+}
+
+/// `; next tick at …`, or nothing.
+pub(crate) fn next_tick(job: &AppliedJob, now_ms: u64) -> String {
+    match job.next_ms {
+        0 => String::new(),
+        next_ms => format!(
+            "; next tick {} ({})",
+            time::human_utc_ms(next_ms),
+            time::until(now_ms, next_ms)
+        ),
+    }
+}

@@ -1,0 +1,13 @@
+//! Job files and their differences on a terminal.
+
+use super::color::{self, Tone};
+
+/// A unified diff, with colors if they are enabled.
+pub(crate) fn colored(diff: &str) -> String {
+    let line = |line: &str| match line.as_bytes().first().filter(|_| color::on_stdout()) {
+        Some(b'+') => color::paint(line, Tone::Good) + "\n",
+        Some(b'-') => color::paint(line, Tone::Bad) + "\n",
+        _ => format!("{line}\n"),
+    };
+    diff.lines().map(line).collect()
+}

@@ -1,0 +1,133 @@
+//! Alerts reach webhooks and jobs.
+
+use std::collections::BTreeMap;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpListener;
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::{FAR, apply, done, read, refused, run_tick, write};
+use crate::node::{Home, unique_addr, until};
+
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// A server for webhooks. Each request waits until the test chooses its status.
+struct Hook {
+    url: String,
+    requests: Receiver<Request>,
+}
+
+struct Request {
+    headers: BTreeMap<String, String>,
+    body: Value,
+    status: Sender<u16>,
+}
+
+impl Hook {
+    fn new() -> Hook {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}/hook", listener.local_addr().unwrap());
+        let (sender, requests) = channel();
+        std::thread::spawn(move || {
+            for stream in listener.incoming() {
+                let mut stream = BufReader::new(stream.unwrap());
+                let lines = stream.by_ref().lines().map(Result::unwrap).skip(1);
+                let header =
+                    |line: String| line.split_once(": ").map(|(a, b)| (a.into(), b.into()));
+                let headers: BTreeMap<String, String> = lines.map_while(header).collect();
+                let mut body = vec![0; headers["content-length"].parse().unwrap()];
+                stream.read_exact(&mut body).unwrap();
+                let (body, (status, chosen)) = (serde_json::from_slice(&body).unwrap(), channel());
+                let _ = sender.send(Request { headers, body, status });
+                if let Ok(status) = chosen.recv() {
+                    let _ = write!(
+                        stream.get_mut(),
+                        "HTTP/1.1 {status} -\r\ncontent-length: 0\r\n\r\n"
+                    );
+                }
+            }
+        });
+        Hook { url, requests }
+    }
+
+    fn next(&self) -> Request {
+        self.requests.recv_timeout(PATIENCE).unwrap()
+    }
+
+    fn answer(&self, status: u16) -> Request {
+        let request = self.next();
+        request.status.send(status).unwrap();
+        request
+    }
+}
+
+fn job_with(alerts: &str) -> String {
+    format!("name: check\nschedule: {FAR}\non: {alerts}\ntasks: [{{command: [test, -e, fine]}}]")
+}
+
+#[test]
+fn webhooks_are_signed_retried_and_in_order() {
+    let (node, hook) = (Home::new().up(), Hook::new());
+    write(&node, "key", "hidden");
+    done(node.windlass(&["secret", "set", "key", "--file", "key"]));
+    let target = format!("{{webhook: '{}', secret: key}}", hook.url);
+    apply(&node, &job_with(&format!("{{failed: {target}, recovered: {target}}}")));
+    run_tick(&node, "check");
+    write(&node, "fine", "");
+    done(run_tick(&node, "check"));
+
+    let [first, again, recovered] = [503, 200, 200].map(|status| hook.answer(status));
+    assert_eq!(
+        (&first.body["type"], &first.body["data"]["run"]),
+        (&"schedule.failed".into(), &1.into())
+    );
+    assert_eq!(
+        (&again.body, &again.headers["webhook-id"]),
+        (&first.body, &first.headers["webhook-id"])
+    );
+    assert!(first.headers["webhook-signature"].starts_with("v1,"));
+    assert_eq!(recovered.body["type"], "schedule.recovered");
+    assert_ne!(recovered.headers["webhook-id"], first.headers["webhook-id"]);
+}
+
+#[test]
+fn a_webhook_survives_a_crash() {
+    let address = unique_addr();
+    let (node, hook) = (Home::new().up_at(address), Hook::new());
+    apply(&node, &job_with(&format!("{{failed: {{webhook: '{}'}}}}", hook.url)));
+    run_tick(&node, "check");
+    let Request { headers, status, .. } = hook.next();
+    let home = node.crash();
+    drop(status);
+    let _node = home.up_at(address);
+    assert_eq!(hook.answer(200).headers["webhook-id"], headers["webhook-id"]);
+}
+
+#[test]
+fn a_submitter_cannot_reach_the_machine_of_the_leader() {
+    let (node, hook) = (Home::new().up(), Hook::new());
+    let token = done(node.windlass(&["token", "create", "ci", "--role", "submitter"]));
+    write(&node, "job.yaml", &job_with(&format!("{{failed: {{webhook: '{}'}}}}", hook.url)));
+    let applied = node.command(&["apply", "job.yaml"]).env("WINDLASS_TOKEN", token.trim()).output();
+    assert!(applied.unwrap().status.success());
+    run_tick(&node, "check");
+    until(|| done(node.windlass(&["events"])).contains("alert_undelivered").then_some(()));
+    assert!(hook.requests.try_recv().is_err());
+}
+
+#[test]
+fn a_run_that_is_late_starts_another_job() {
+    let node = Home::new().up();
+    apply(&node, "name: page\ntasks: [{script: echo $ALERT_KIND $ALERT_JOB $ALERT_RUN >> paged}]");
+    let schedule = "schedule: {every: 1s, deadline: 1s}\non: {late: {job: page}}";
+    apply(&node, &format!("name: slow\n{schedule}\ntasks: [{{command: [sleep, '600']}}]"));
+    until(|| read(&node, "paged").lines().any(|line| line == "late slow 1").then_some(()));
+    refused(node.windlass(&["job", "rm", "page"]), "an alert of the job `slow` starts it");
+    let metrics = crate::rest::client::Call::get(&node, "/metrics").answer().body;
+    let metrics = String::from_utf8(metrics).unwrap();
+    let late =
+        metrics.lines().find_map(|line| line.strip_prefix("windlass_alerts_total{kind=\"late\"} "));
+    assert!(late.is_some_and(|count| count != "0"), "{metrics}");
+}

@@ -1,0 +1,77 @@
+//! `import` registers what it has read. How each format is read is tested in the crate `import`.
+
+use super::{done, read, refused, run_tick, write};
+use crate::node::{Home, Node};
+
+/// Its ticks are years apart, and hardly fall into a test.
+const CRONTAB: &str = "GREETING=hello\n7 3 29 2 * echo $GREETING; cat%from stdin\n";
+
+fn names(node: &Node) -> Vec<String> {
+    let listed = node.windlass(&["job", "ls", "--json"]).json();
+    let jobs = listed["jobs"].as_array().unwrap().iter();
+    jobs.map(|job| job["name"].as_str().unwrap().to_owned()).collect()
+}
+
+#[test]
+fn a_line_that_is_taken_over_runs_here_and_no_longer_in_cron() {
+    let node = Home::new().up();
+    write(&node, "crontab", &format!("{CRONTAB}61 * * * * broken\n"));
+    node.windlass(&["import", "crontab", "crontab", "--dry-run"]);
+    assert!(names(&node).is_empty());
+
+    refused(node.windlass(&["import", "crontab", "crontab", "--take-over"]), "`61`");
+    let left = read(&node, "crontab");
+    let active: Vec<&str> = left.lines().filter(|line| !line.starts_with('#')).collect();
+    assert_eq!(active, ["GREETING=hello", "61 * * * * broken"]);
+    let [name] = &names(&node)[..] else { panic!("{:?}", names(&node)) };
+    done(run_tick(&node, name));
+    assert_eq!(done(node.windlass(&["logs", "last"])), "hello\nfrom stdin\n");
+}
+
+#[test]
+fn importing_twice_registers_once() {
+    let node = Home::new().up();
+    write(&node, "crontab", CRONTAB);
+    for _ in 0..2 {
+        done(node.windlass(&["import", "crontab", "crontab"]));
+    }
+    let listed = node.windlass(&["job", "ls", "--json"]).json();
+    assert_eq!((names(&node).len(), &listed["jobs"][0]["version"]), (1, &1.into()));
+    assert_eq!(read(&node, "crontab"), CRONTAB);
+}
+
+#[test]
+fn cron_keeps_the_lines_that_could_not_be_registered() {
+    let node = Home::new().up();
+    let token = done(node.windlass(&["token", "create", "v", "--role", "viewer"]));
+    write(&node, "crontab", CRONTAB);
+    let mut import = node.command(&["import", "crontab", "crontab", "--take-over"]);
+    assert!(!import.env("WINDLASS_TOKEN", token.trim()).output().unwrap().status.success());
+    assert_eq!(read(&node, "crontab"), CRONTAB);
+}
+
+#[test]
+fn timers_and_nomad_jobs_are_registered_and_run() {
+    let node = Home::new().up();
+    write(&node, "hi@moon.timer", "[Timer]\nOnCalendar=*-02-29 03:07\n");
+    write(&node, "hi@.service", "[Service]\nType=oneshot\nExecStart=/bin/echo timer %i\n");
+    done(node.windlass(&["import", "systemd", "hi@moon.timer"]));
+    let nomad = r#"job "nomad" {
+      type = "batch"
+      periodic { crons = ["7 3 29 2 *"] }
+      group "g" {
+        task "t" {
+          driver = "raw_exec"
+          config {
+            command = "/bin/echo"
+            args    = ["nomad"]
+          }
+        }
+      }
+    }"#;
+    write(&node, "job.nomad", nomad);
+    done(node.windlass(&["import", "nomad", "job.nomad"]));
+    let said: Vec<String> =
+        names(&node).iter().map(|name| done(node.windlass(&["run", name]))).collect();
+    assert_eq!(said, ["timer moon\n", "nomad\n"]);
+}

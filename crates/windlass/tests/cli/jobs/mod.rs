@@ -1,0 +1,60 @@
+//! Registered jobs and what belongs to them: files, schedules, alerts, secrets, locks and imports.
+
+mod alerts;
+mod files;
+mod import;
+mod locks;
+mod preview;
+mod rest;
+mod rights;
+mod schedules;
+mod secrets;
+
+use serde_json::Value;
+
+use crate::node::{CommandOutput, Node, until};
+
+/// A schedule that has no tick while a test runs.
+const FAR: &str = "{at: 2099-01-01 00:00}";
+
+fn write(node: &Node, name: &str, text: &str) {
+    std::fs::write(node.home().path().join(name), text).unwrap();
+}
+
+fn read(node: &Node, name: &str) -> String {
+    std::fs::read_to_string(node.home().path().join(name)).unwrap_or_default()
+}
+
+/// The output of a command that has to succeed.
+#[track_caller]
+fn done(shown: CommandOutput) -> String {
+    assert!(shown.0.status.success(), "{shown}");
+    shown.stdout()
+}
+
+#[track_caller]
+fn refused(shown: CommandOutput, why: &str) {
+    assert!(!shown.0.status.success() && shown.to_string().contains(why), "{shown}");
+}
+
+/// Applies a job file with this text.
+#[track_caller]
+fn apply(node: &Node, text: &str) {
+    write(node, "job.yaml", text);
+    done(node.windlass(&["apply", "job.yaml"]));
+}
+
+/// The ledger of a job, oldest entry first, once it is as wanted.
+fn ledger(node: &Node, job: &str, is_wanted: impl Fn(&[Value]) -> bool) -> Vec<Value> {
+    until(|| {
+        let ledger = node.windlass(&["schedule", "history", job, "--json", "-n", "1000"]).json();
+        let ticks: Vec<Value> = ledger["ticks"].as_array()?.iter().rev().cloned().collect();
+        is_wanted(&ticks).then_some(ticks)
+    })
+}
+
+/// Requests a tick and waits for the end of its run.
+fn run_tick(node: &Node, job: &str) -> CommandOutput {
+    let run = done(node.windlass(&["schedule", "run", job]));
+    node.windlass(&["wait", run.trim()])
+}

@@ -1,0 +1,97 @@
+//! Who may change and start jobs, and whose rights a schedule has.
+
+use super::{FAR, apply, done, refused, run_tick, write};
+use crate::node::{CommandOutput, Home, Node};
+
+/// Creates a token, and returns a function that runs commands with it.
+fn caller<'a>(node: &'a Node, create: &str) -> impl Fn(&str) -> CommandOutput + use<'a> {
+    let create: Vec<&str> = ["token", "create"].into_iter().chain(create.split(' ')).collect();
+    let token = done(node.windlass(&create));
+    move |line| {
+        let mut command = node.command(&line.split(' ').collect::<Vec<_>>());
+        CommandOutput(command.env("WINDLASS_TOKEN", token.trim()).output().unwrap())
+    }
+}
+
+fn job(more: &str) -> String {
+    format!("name: j\nschedule: {FAR}\ntasks: [{{command: [id, -un], cwd: /}}]\n{more}")
+}
+
+#[test]
+fn a_submitter_changes_only_its_own_jobs_and_secrets() {
+    let node = Home::new().up();
+    let [own, other] =
+        ["own", "other"].map(|name| caller(&node, &format!("{name} --role submitter")));
+    let viewer = caller(&node, "viewer --role viewer");
+    let operator = caller(&node, "operator --role operator");
+    write(&node, "job.yaml", &job(""));
+    done(own("apply job.yaml"));
+    done(own("secret set key --file job.yaml"));
+    write(&node, "job.yaml", &job("labels: {changed: yes}"));
+
+    let changes = [
+        "apply job.yaml",
+        "schedule pause j",
+        "schedule resume j",
+        "schedule run j",
+        "schedule backfill j --cancel",
+        "run --secret KEY=key -- true",
+        "secret set key --file job.yaml",
+        "secret rm key",
+        "job rm j",
+    ];
+    for read in ["job show j", "schedule ls", "schedule history j", "lock ls"] {
+        done(viewer(read));
+    }
+    for change in changes {
+        refused(viewer(change), "takes the role");
+        refused(other(change), "another user");
+        done(own(change));
+    }
+    refused(own("lock set db 2"), "takes the role operator");
+    done(own("apply job.yaml"));
+    done(operator("job rm j"));
+}
+
+#[test]
+fn only_those_who_may_change_a_job_see_its_webhooks() {
+    let node = Home::new().up();
+    let [own, other] =
+        ["own", "other"].map(|name| caller(&node, &format!("{name} --role submitter")));
+    write(&node, "job.yaml", &job("on: {failed: {webhook: 'http://127.0.0.1/credential'}}"));
+    done(own("apply job.yaml"));
+    assert!(done(own("job show j")).contains("credential"));
+    assert!(done(other("job show j")).contains("webhook: hidden"));
+}
+
+#[test]
+fn starting_a_job_needs_the_right_to_its_user() {
+    let node = Home::new().up();
+    let plain = caller(&node, "plain --role operator");
+    let listed = caller(&node, "listed --role submitter --run-as nobody");
+    write(&node, "job.yaml", &job("run_as: nobody"));
+    refused(plain("apply job.yaml"), "`nobody`");
+    apply(&node, &job("run_as: nobody"));
+    refused(plain("run j"), "`nobody`");
+    assert_eq!(done(listed("run j")), "nobody\n");
+    assert_eq!(node.windlass(&["status", "last", "--json"]).json()["job"]["owner"], "listed");
+}
+
+#[test]
+fn a_schedule_has_the_rights_of_its_author_while_the_token_is_valid() {
+    let node = Home::new().up();
+    let author = caller(&node, "author --role submitter --run-as nobody");
+    write(&node, "job.yaml", &job(""));
+    done(author("apply job.yaml"));
+    done(run_tick(&node, "j"));
+    assert_eq!(done(node.windlass(&["logs", "last"])), "nobody\n");
+
+    done(node.windlass(&["token", "revoke", "author"]));
+    let listed = done(node.windlass(&["schedule", "ls"]));
+    assert!(listed.contains("j is paused (token-revoked)"), "{listed}");
+    refused(node.windlass(&["schedule", "resume", "j"]), "apply");
+    refused(node.windlass(&["schedule", "run", "j"]), "no longer valid");
+    done(node.windlass(&["apply", "job.yaml"]));
+    assert!(!done(node.windlass(&["schedule", "ls"])).contains("paused"));
+    assert_eq!(done(node.windlass(&["run", "j"])), "nobody\n", "it keeps its user");
+}

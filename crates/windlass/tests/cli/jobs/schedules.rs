@@ -1,0 +1,146 @@
+//! Schedules on a single node: ticks, outages, restores, and what people do with them.
+
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::{FAR, apply, done, ledger, read, refused, run_tick};
+use crate::node::{Home, unique_addr, until};
+
+/// Long enough for a tick to be too old.
+const OUTAGE: Duration = Duration::from_secs(3);
+const EACH_SECOND: [&str; 4] = ["run", "--cron", "* * * * * *", "--seconds"];
+
+fn unix_seconds(time: &Value) -> u64 {
+    model::instant::parse_ms(time.as_str().unwrap()).unwrap() / 1_000
+}
+
+/// Checks that the entries of a schedule with a tick each second leave none out and have none twice.
+#[track_caller]
+fn assert_complete(ticks: &[Value]) {
+    let mut ranges: Vec<_> = (ticks.iter())
+        .map(|tick| (unix_seconds(&tick["at"]), tick["count"].as_u64().unwrap()))
+        .collect();
+    ranges.sort_unstable();
+    let is_complete = ranges.windows(2).all(|pair| pair[0].0 + pair[0].1 == pair[1].0);
+    assert!(is_complete, "{ticks:#?}");
+}
+
+/// Whether a tick has run after one with this reason.
+fn has_run_after(ticks: &[Value], reason: &str) -> bool {
+    ticks.iter().skip_while(|tick| tick["reason"] != reason).any(|tick| tick["outcome"] == "ran")
+}
+
+#[test]
+fn each_tick_runs_once_and_knows_its_time() {
+    let node = Home::new().up();
+    let job = ["--overlap", "allow", "--name", "note", "--", "sh", "-c", "echo $WINDLASS_TICK"];
+    done(node.windlass(&[&EACH_SECOND[..], &job].concat()));
+    let ticks = ledger(&node, "note", |ticks| ticks.len() >= 3);
+    assert_complete(&ticks);
+    for tick in ticks {
+        let run = tick["run"].to_string();
+        done(node.windlass(&["wait", &run]));
+        assert_eq!(done(node.windlass(&["logs", &run])).trim(), tick["at"]);
+    }
+}
+
+#[test]
+fn a_tick_is_skipped_while_the_last_one_runs_unless_it_is_forced() {
+    let node = Home::new().up();
+    apply(&node, &format!("name: nap\nschedule: {FAR}\ntasks: [{{command: [sleep, '600']}}]"));
+    assert_eq!(done(node.windlass(&["schedule", "run", "nap"])), "1\n");
+    refused(node.windlass(&["schedule", "run", "nap"]), "--force");
+    assert_eq!(done(node.windlass(&["schedule", "run", "nap", "--force"])), "2\n");
+    let ticks = ledger(&node, "nap", |ticks| ticks.len() == 3);
+    assert_eq!((&ticks[1]["reason"], &ticks[1]["run"]), (&"overlap".into(), &1.into()));
+}
+
+#[test]
+fn ticks_of_an_outage_are_recorded() {
+    let address = unique_addr();
+    let node = Home::new().up_at(address);
+    let job = ["--catch-up", "skip", "--overlap", "allow", "--name", "t", "--", "true"];
+    done(node.windlass(&[&EACH_SECOND[..], &job].concat()));
+    ledger(&node, "t", |ticks| !ticks.is_empty());
+    let home = node.crash();
+    std::thread::sleep(OUTAGE);
+    let node = home.up_at(address);
+    assert_complete(&ledger(&node, "t", |ticks| has_run_after(ticks, "window")));
+    let events = done(node.windlass(&["events", "--kind", "schedule_missed"]));
+    assert!(events.contains("missed(window)"), "{events}");
+}
+
+#[test]
+fn ticks_since_a_snapshot_are_not_repeated_after_its_restore() {
+    let lease = ["--lease", "1s"];
+    let node = Home::new().up_with(&lease);
+    let job =
+        ["--catch-up", "all", "--overlap", "allow", "--name", "t", "--cwd", "/", "--", "true"];
+    done(node.windlass(&[&EACH_SECOND[..], &job].concat()));
+    done(node.windlass(&["lock", "set", "db", "3"]));
+    done(node.windlass(&["cluster", "snapshot", "save", "c.snap"]));
+    let saved = ledger(&node, "t", |_| true).len();
+    ledger(&node, "t", |ticks| ticks.len() > saved);
+    done(node.windlass(&["down"]));
+
+    let (home, snapshot) = (Home::new(), node.home().path().join("c.snap"));
+    let restore = ["cluster", "snapshot", "restore", "--data-dir", "data", "--reason", "fire"];
+    done(home.windlass(&[&restore[..], &[snapshot.to_str().unwrap()]].concat()));
+    let again = home.up_with(&lease);
+    let ticks = ledger(&again, "t", |ticks| has_run_after(ticks, "restore"));
+    assert_eq!(ticks[0]["outcome"], "unknown", "{ticks:#?}");
+    assert_complete(&ticks);
+    assert_eq!(again.windlass(&["lock", "ls", "--json"]).json()["locks"][0]["size"], 3);
+}
+
+#[test]
+fn a_paused_schedule_records_its_ticks_and_says_why() {
+    let node = Home::new().up();
+    done(node.windlass(&[&EACH_SECOND[..], &["--name", "t", "--", "true"]].concat()));
+    done(node.windlass(&["schedule", "pause", "t", "--reason", "new disk"]));
+    assert!(done(node.windlass(&["schedule", "ls"])).contains("t is paused (user:ann): new disk"));
+    ledger(&node, "t", |ticks| ticks.iter().any(|tick| tick["reason"] == "paused"));
+    done(node.windlass(&["schedule", "resume", "t"]));
+    assert_complete(&ledger(&node, "t", |ticks| has_run_after(ticks, "paused")));
+    let audit = done(node.windlass(&["audit"]));
+    for action in ["apply-job", "pause-schedule", "resume-schedule"] {
+        assert!(audit.contains(action), "{audit}");
+    }
+}
+
+#[test]
+fn a_schedule_pauses_itself_after_failures() {
+    let node = Home::new().up();
+    let schedule = "{at: 2099-01-01 00:00, pause_after_failures: 2}";
+    apply(&node, &format!("name: bad\nschedule: {schedule}\ntasks: [{{command: ['false']}}]"));
+    let paused =
+        || node.windlass(&["schedule", "ls", "--json"]).json()["schedules"][0]["paused"].take();
+    run_tick(&node, "bad");
+    assert_eq!(paused(), Value::Null);
+    run_tick(&node, "bad");
+    assert_eq!(paused()["reason"], "2 runs in a row have failed, the last was run 2");
+}
+
+#[test]
+fn a_backfill_runs_past_ticks_in_order_with_their_dates() {
+    let node = Home::new().up();
+    apply(
+        &node,
+        "name: load
+params: {day: {type: date, default: yesterday}}
+schedule: {cron: '30 0 * * *', zone: Europe/Berlin}
+tasks: [{script: echo $PARAM_DAY $WINDLASS_TICK >> days}]",
+    );
+    done(node.windlass(&["schedule", "pause", "load"]));
+    let backfill = ["schedule", "backfill", "load", "--from", "2026-03-28", "--to", "2026-03-30"];
+    assert_eq!(done(node.windlass(&[&backfill[..], &["--dry-run"]].concat())).lines().count(), 3);
+    assert_eq!(node.windlass(&["ps", "--all", "--json"]).json()["runs"], serde_json::json!([]));
+    done(node.windlass(&backfill));
+    let days = until(|| Some(read(&node, "days")).filter(|days| days.lines().count() >= 3));
+    insta::assert_snapshot!(days, @r"
+    2026-03-27 2026-03-27T23:30:00Z
+    2026-03-28 2026-03-28T23:30:00Z
+    2026-03-29 2026-03-29T22:30:00Z
+    ");
+}
