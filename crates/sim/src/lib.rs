@@ -61,6 +61,29 @@ pub struct Summary {
     pub restores: u64,
     /// How often it was recovered from a single control part.
     pub recoveries: u64,
+    /// What became of the ticks of schedules.
+    pub ticks: Ticks,
+}
+
+/// The numbers of entries in the ledgers of schedules.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Ticks {
+    /// Ticks that ran at their time.
+    pub on_time: u64,
+    /// Ticks that fell into a change of leader, and ran.
+    pub failed_over: u64,
+    /// Ticks that fell into an outage, and ran.
+    pub caught_up: u64,
+    /// Ticks that ran on request, alone or in a backfill.
+    pub requested: u64,
+    /// Ticks that were skipped because of an earlier run.
+    pub overlapped: u64,
+    /// Ticks whose place a later one took.
+    pub replaced: u64,
+    /// Ranges of ticks that were too old, or too many.
+    pub missed: u64,
+    /// Ranges of ticks that may have run before the cluster lost data.
+    pub unknown: u64,
 }
 
 /// An invariant was violated.

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use sim::{Options, Summary};
+use sim::{Options, Summary, Ticks};
 
 const USAGE: &str = "usage: sim (--seed N | --seeds A-B) [--steps N] [--trace] [--once]
 
@@ -69,9 +69,9 @@ fn run(arguments: &Arguments) -> bool {
     }
     let seeds = arguments.last - arguments.first + 1;
     let Summary { trace, steps, entries, runs, elements, processes, crashes, lost, .. } = total;
-    let Summary { restores, recoveries, .. } = total;
+    let Summary { restores, recoveries, ticks, .. } = total;
     println!(
-        "{seeds} seeds, {failed} failed: {steps} steps, {entries} entries, {runs} runs, {elements} elements, {processes} processes, {crashes} crashes, {lost} nodes lost, {restores} restores, {recoveries} recoveries; trace {trace:016x}"
+        "{seeds} seeds, {failed} failed: {steps} steps, {entries} entries, {runs} runs, {elements} elements, {processes} processes, {crashes} crashes, {lost} nodes lost, {restores} restores, {recoveries} recoveries, {ticks:?}; trace {trace:016x}"
     );
     failed == 0
 }
@@ -88,5 +88,15 @@ fn add(a: Summary, b: Summary) -> Summary {
         lost: a.lost + b.lost,
         restores: a.restores + b.restores,
         recoveries: a.recoveries + b.recoveries,
+        ticks: Ticks {
+            on_time: a.ticks.on_time + b.ticks.on_time,
+            failed_over: a.ticks.failed_over + b.ticks.failed_over,
+            caught_up: a.ticks.caught_up + b.ticks.caught_up,
+            requested: a.ticks.requested + b.ticks.requested,
+            overlapped: a.ticks.overlapped + b.ticks.overlapped,
+            replaced: a.ticks.replaced + b.ticks.replaced,
+            missed: a.ticks.missed + b.ticks.missed,
+            unknown: a.ticks.unknown + b.ticks.unknown,
+        },
     }
 }

@@ -31,6 +31,14 @@ fn check_fixed(seeds: impl IntoIterator<Item = u64>) {
     assert!(count(|world| world.restores) >= 5, "hardly a cluster is restored");
     assert!(count(|world| world.recoveries) >= 5, "hardly a cluster is recovered");
     assert!(count(|world| world.lost) >= 5, "hardly a node is lost");
+    assert!(count(|world| world.ticks.on_time) >= 100, "hardly a tick runs at its time");
+    assert!(count(|world| world.ticks.failed_over) >= 10, "hardly a tick falls into a failover");
+    assert!(count(|world| world.ticks.caught_up) >= 10, "hardly a tick is caught up");
+    assert!(count(|world| world.ticks.requested) >= 10, "hardly a tick is requested");
+    assert!(count(|world| world.ticks.overlapped) >= 10, "hardly a tick is skipped");
+    assert!(count(|world| world.ticks.replaced) >= 10, "hardly a tick is replaced");
+    assert!(count(|world| world.ticks.missed) >= 10, "hardly a tick is missed");
+    assert!(count(|world| world.ticks.unknown) >= 5, "hardly a tick falls into a restore");
 }
 
 #[test]

@@ -76,7 +76,7 @@ impl World {
     }
 
     /// The machine loses its power: all processes and all unsynced writes are lost.
-    fn reboot(&mut self, node: usize) {
+    pub(super) fn reboot(&mut self, node: usize) {
         note!(self, "node {node}: reboots");
         self.crash_daemon(node);
         self.crash_supervisor(node);
@@ -188,6 +188,7 @@ impl World {
         !self.hostile
             && !self.stream.is_active()
             && self.all_answered()
+            && self.oracle.state.jobs().is_empty()
             && self.oracle.state.runs().is_empty()
             && self.processes.live().next().is_none()
             && (0..self.nodes.len()).all(|node| self.is_quiet(node))

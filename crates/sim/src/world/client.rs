@@ -40,6 +40,9 @@ impl World {
     }
 
     fn act(&mut self) {
+        if self.act_on_schedules() {
+            return;
+        }
         match self.rng.below(11) {
             10 => self.operate(),
             0..6 => self.submit_new(),
@@ -64,7 +67,8 @@ impl World {
     }
 
     fn submit_new(&mut self) {
-        let job = task::draw_job(&mut self.rng, &self.profile);
+        let mut job = task::draw_job(&mut self.rng, &self.profile);
+        self.add_locks(&mut job);
         if self.rng.chance(100) {
             return self.rerun(job);
         }
@@ -193,6 +197,10 @@ impl World {
             ) => true,
             (ClientRequest::Remove { .. }, Refusal::UnknownNode { .. }) => true,
             (ClientRequest::Remove { .. }, Refusal::NotRemovable { .. }) => true,
+            (
+                ClientRequest::Jobs(_),
+                Refusal::UnknownJob { .. } | Refusal::UnknownSchedule { .. },
+            ) => true,
             _ => false,
         };
         if !fair {
@@ -214,6 +222,7 @@ impl World {
     /// is left.
     fn sweep(&mut self) {
         self.check_timers();
+        self.sweep_jobs();
         let nodes: Vec<_> = self.nodes.iter().map(|node| node.capacity).collect();
         for run in self.oracle.need_cancel(&nodes) {
             let asked = |request: &ClientRequest| matches!(request, ClientRequest::Cancel { run: r, task: None, ordinals: None } if *r == run);
@@ -228,6 +237,17 @@ impl World {
             }
         }
         self.after(SECOND, Event::Client(ClientEvent::Sweep));
+    }
+
+    /// Stops using the keys so far, because they may expire.
+    pub(super) fn give_up_keys(&mut self) {
+        self.clients.keys.clear();
+        self.clients.open.retain(|_, request| !matches!(request, ClientRequest::Submit { .. }));
+    }
+
+    /// Whether a request for a registered job or a lock has no answer yet.
+    pub(super) fn is_changing_jobs(&self) -> bool {
+        self.clients.open.values().any(|request| matches!(request, ClientRequest::Jobs(_)))
     }
 
     pub(super) fn all_answered(&self) -> bool {

@@ -264,6 +264,11 @@ impl World {
         self.clock.suspends += 1;
         let slept_us = self.rng.skewed(MINUTE, 300 * MINUTE);
         note!(self, "everything is suspended for {} s", slept_us / SECOND);
+        self.skip_time(slept_us);
+    }
+
+    /// Advances the clocks, and delays all pending events by the same time.
+    pub(super) fn skip_time(&mut self, slept_us: u64) {
         let queue = std::mem::take(&mut self.queue).into_iter();
         self.queue = queue.map(|((at_us, number), e)| ((at_us + slept_us, number), e)).collect();
         self.links.sleep(slept_us);

@@ -44,8 +44,9 @@ impl World {
         self.check_time(now);
         let reruns = reruns(&batch, &applied.answers);
         for event in &applied.events {
-            self.apply_event(event, &registers, &reruns, now);
+            self.apply_event(event, &applied.events, &registers, &reruns, now);
         }
+        self.check_ticks(made_by, &batch, &applied);
         let missed = [
             self.oracle.missed_deadline(now),
             self.oracle.missed_drain(now),
@@ -113,12 +114,13 @@ impl World {
     fn apply_event(
         &mut self,
         event: &Event,
+        all: &[Event],
         registers: &BTreeMap<NodeId, SupervisorId>,
         reruns: &BTreeMap<RunId, &Rerun>,
         now: Moment,
     ) {
         let broken = match event {
-            Event::RunCreated { run } => self.run_created(*run, reruns.get(run).copied(), now),
+            Event::RunCreated { run } => self.run_created(*run, all, reruns.get(run).copied(), now),
             Event::Assigned { node, run, task, items, fence, .. } => {
                 if self.is_placed_too_early() {
                     self.broken(format!("run {run} is placed while a former incarnation may run"));
@@ -187,13 +189,22 @@ impl World {
     }
 
     /// Records a new run.
-    fn run_created(&mut self, run: RunId, rerun: Option<&Rerun>, now: Moment) -> Option<String> {
-        // A run without any work could end within its own batch, but the simulation creates
-        // none.
-        let Some(made) = self.oracle.state.run(run) else {
+    fn run_created(
+        &mut self,
+        run: RunId,
+        events: &[Event],
+        rerun: Option<&Rerun>,
+        now: Moment,
+    ) -> Option<String> {
+        // The run of a tick may be replaced within its own batch.
+        let ended = events.iter().find_map(|event| match event {
+            Event::RunEnded { run: ended, last, .. } if *ended == run => Some(last.spec.clone()),
+            _ => None,
+        });
+        let Some(spec) = self.oracle.state.run(run).map(|made| made.spec.clone()).or(ended) else {
             return Some(format!("run {run} was created but does not exist"));
         };
-        let mut made = Run::new(made.spec.clone(), now);
+        let mut made = Run::new(spec, now);
         if let Some(rerun) = rerun {
             retry_checks::taken_over(run, rerun, &mut made);
         }

@@ -80,6 +80,7 @@ impl World {
     pub(super) fn control(&mut self, life: u64, event: control::Event) {
         let Some(host) = self.host(life) else { return };
         let now = self.control_now(host);
+        self.note_leader_clock(host, now.unix_ms);
         let Some(control) = &mut self.hosts[host].control else { return };
         let effects = control.handle(now, event);
         let torn = self.hostile && self.rng.chance(self.profile.torn);
@@ -101,6 +102,7 @@ impl World {
         match effect {
             Effect::Propose { number, leader, record, .. } => {
                 self.check_stamp(number, leader, &record);
+                self.note_sealed(host, (leader, number));
                 self.propose(life, number, leader, record);
             }
             Effect::Answer { id, answer } => {

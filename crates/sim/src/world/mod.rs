@@ -25,6 +25,7 @@ mod profile;
 mod request;
 mod retry_checks;
 mod retry_counts;
+mod schedules;
 mod snapshot;
 mod split;
 mod stream;
@@ -84,6 +85,7 @@ struct World {
     incarnations: incarnation::Incarnations,
     versions: versions::Versions,
     stream: stream::Stream,
+    schedules: schedules::Schedules,
     crashes: u64,
     /// States at some indices, as computed by the first host.
     compared: BTreeMap<u64, String>,
@@ -97,10 +99,10 @@ struct World {
 pub(crate) fn run(options: Options) -> Result<Summary, String> {
     let mut world = World::new(options);
     world.begin();
-    // Leases need time to expire.
-    let Profile { isolates_nodes, forgets, splits, .. } = world.profile;
+    // Leases need time to expire, and ticks to come.
+    let Profile { isolates_nodes, forgets, splits, schedules, .. } = world.profile;
     let steps = match () {
-        () if splits => 4 * options.steps,
+        () if splits || schedules => 4 * options.steps,
         () if isolates_nodes || forgets => 2 * options.steps,
         () => options.steps,
     };
@@ -150,6 +152,7 @@ impl World {
             incarnations: incarnation::Incarnations::default(),
             versions: versions::Versions::default(),
             stream: stream::Stream::default(),
+            schedules: schedules::Schedules::default(),
             crashes: 0,
             compared: BTreeMap::new(),
             lost: 0,
@@ -213,7 +216,9 @@ impl World {
         }
         self.trace.number(self.rng.fingerprint());
         if self.processes.started() != started {
-            self.check_processes(); // Only a start can violate these invariants.
+            // Only a start can violate these invariants.
+            self.check_processes();
+            self.check_exclusion();
         }
         match self.broken.take() {
             Some(what) => {
@@ -241,6 +246,7 @@ impl World {
             lost: self.lost,
             restores: self.incarnations.restores,
             recoveries: self.incarnations.recoveries,
+            ticks: self.schedules.ticks,
         }
     }
 }

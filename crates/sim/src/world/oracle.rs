@@ -11,6 +11,7 @@ use reactor::control::RequestId;
 
 use super::clock::Moment;
 use super::retry_counts::RetryCounts;
+use super::schedules::{Ledger, LockSizes};
 use super::task;
 
 /// The deadline of a task: when it is, the run and the task, and whether it ends all elements or
@@ -41,6 +42,8 @@ pub(super) struct Oracle {
     pub(super) drained_away: BTreeSet<Attempt>,
     /// The recorded outcome of each attempt.
     pub(super) outcomes: BTreeMap<Attempt, Outcome>,
+    pub(super) ledger: Ledger,
+    pub(super) lock_sizes: LockSizes,
 }
 
 #[derive(Clone, Debug)]

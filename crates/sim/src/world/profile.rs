@@ -55,6 +55,8 @@ pub(super) struct Profile {
     pub(super) upgrades: bool,
     /// The cluster loses part of its journal and continues in another incarnation.
     pub(super) forgets: bool,
+    /// Jobs with schedules are registered, and tasks need locks.
+    pub(super) schedules: bool,
 }
 
 impl Profile {
@@ -62,7 +64,14 @@ impl Profile {
         let mut profile = Profile::draw_faults(rng);
         // Drawn from a copy of the generator, so that it does not change the other parameters of
         // existing seeds.
-        profile.forgets = rng.clone().chance(200);
+        let mut copy = rng.clone();
+        profile.forgets = copy.chance(200);
+        profile.schedules = copy.chance(250);
+        if profile.schedules {
+            profile.forgets |= copy.chance(200);
+            // Ticks are at least a second apart, so the hostile phase has to last for many of them.
+            profile.act_every_us = profile.act_every_us.max(200 * MS);
+        }
         if profile.forgets && !profile.isolates_nodes {
             profile.lease_ms /= 5; // Lets a recovery end within the hostile phase.
         }
@@ -121,6 +130,7 @@ impl Profile {
             splits: false,
             upgrades: false,
             forgets: false,
+            schedules: false,
         }
     }
 }

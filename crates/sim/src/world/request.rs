@@ -33,6 +33,8 @@ pub(super) enum ClientRequest {
         force: bool,
         hello: u64,
     },
+    /// A command for registered jobs, their schedules, or locks.
+    Jobs(Kind),
 }
 
 impl ClientRequest {
@@ -79,6 +81,27 @@ impl ClientRequest {
                 from: None,
                 ..Default::default()
             }),
+            ClientRequest::Jobs(command) => {
+                let mut command = command.clone();
+                // The milliseconds tell requests for the same tick apart in the ledger.
+                let mark = |tick: &mut record::DueTick| tick.at_ms += id % 1_000;
+                match &mut command {
+                    Kind::ApplyJobs(apply) => apply.because = because(),
+                    Kind::RemoveJob(remove) => remove.because = because(),
+                    Kind::PauseSchedule(pause) => pause.because = because(),
+                    Kind::RunSchedule(run) => {
+                        run.because = because();
+                        run.tick.iter_mut().for_each(mark);
+                    }
+                    Kind::BackfillSchedule(backfill) => {
+                        backfill.because = because();
+                        backfill.ticks.iter_mut().for_each(mark);
+                    }
+                    Kind::SetLock(set) => set.because = because(),
+                    _ => {}
+                }
+                command
+            }
         }
     }
 }
@@ -91,6 +114,12 @@ pub(super) fn request_id(command: &Kind) -> Option<RequestId> {
         Kind::DrainNode(drain) => &drain.because.as_ref()?.actor,
         Kind::ResumeNode(resume) => &resume.because.as_ref()?.actor,
         Kind::RemoveNode(remove) => &remove.because.as_ref()?.actor,
+        Kind::ApplyJobs(apply) => &apply.because.as_ref()?.actor,
+        Kind::RemoveJob(remove) => &remove.because.as_ref()?.actor,
+        Kind::PauseSchedule(pause) => &pause.because.as_ref()?.actor,
+        Kind::RunSchedule(run) => &run.because.as_ref()?.actor,
+        Kind::BackfillSchedule(backfill) => &backfill.because.as_ref()?.actor,
+        Kind::SetLock(set) => &set.because.as_ref()?.actor,
         _ => return None,
     };
     actor.strip_prefix("request:")?.parse().ok()
@@ -122,6 +151,10 @@ impl fmt::Display for ClientRequest {
             ClientRequest::Remove { node, force, .. } => {
                 write!(f, "remove {node}, by force: {force}")
             }
+            ClientRequest::Jobs(Kind::ApplyJobs(apply)) => {
+                write!(f, "apply {} jobs", apply.jobs.len())
+            }
+            ClientRequest::Jobs(command) => write!(f, "{command:?}"),
         }
     }
 }
