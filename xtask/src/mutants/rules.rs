@@ -196,4 +196,58 @@ pub(super) const RULES: &[Rule] = &[
         from: "Some(_) => self.known_level.min(self.config.level).max(self.state.level()),",
         to: "Some(_) => self.config.level,",
     },
+    Rule {
+        name: "stale ticks recorded",
+        file: "crates/machine/src/command/schedule.rs",
+        from: "job.schedules[position].until_ms != due.after_ms || due.until_ms < due.after_ms",
+        to: "due.until_ms < due.after_ms",
+    },
+    Rule {
+        name: "stopping run does not count for overlap",
+        file: "crates/machine/src/scheduling/overlap.rs",
+        from: "let is_free = self.schedule.running().next().is_none();",
+        to: "let is_free = self.schedule.running().all(|(id, _)| self.state.run(id).is_none_or(|run| run.canceled.is_some()));",
+    },
+    Rule {
+        name: "ticks of a failover skipped",
+        file: "crates/machine/src/scheduling/overlap.rs",
+        from: "trigger == Trigger::Failover && !has_backlog",
+        to: "trigger == Trigger::Failover && has_backlog",
+    },
+    Rule {
+        name: "no lock check",
+        file: "crates/machine/src/command/place.rs",
+        from: "if count > state.locks.fit_count(&spec.locks) {",
+        to: "if count > state.locks.fit_count(&spec.locks) && spec.locks.is_empty() {",
+    },
+    Rule {
+        name: "recovery repeats ticks",
+        file: "crates/machine/src/scheduling/results.rs",
+        from: "let unknown_until_ms = context.now_ms;",
+        to: "let unknown_until_ms = 0;",
+    },
+    Rule {
+        name: "recovery keeps waiting ticks",
+        file: "crates/machine/src/scheduling/results.rs",
+        from: "if !schedule.waiting.is_empty() || !schedule.backfill.is_empty() {",
+        to: "if !schedule.backfill.is_empty() {",
+    },
+    Rule {
+        name: "tick starts before the recovery",
+        file: "crates/machine/src/apply.rs",
+        from: "if !matches!(first, Some(Kind::Recover(_))) {",
+        to: "if first.is_some() {",
+    },
+    Rule {
+        name: "catch-up window halved",
+        file: "crates/timetable/src/due.rs",
+        from: "self.timetable.window_ms(latest) + 1",
+        to: "self.timetable.window_ms(latest) / 2",
+    },
+    Rule {
+        name: "ticks queue behind requests",
+        file: "crates/reactor/src/control/batch.rs",
+        from: "match self.was_full {",
+        to: "match self.was_full || self.has_ticks {",
+    },
 ];
