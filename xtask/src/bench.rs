@@ -21,6 +21,7 @@ mod pairs;
 mod queued;
 mod rest;
 mod scale;
+mod schedules;
 mod shapes;
 mod snapshot;
 mod submit;
@@ -59,6 +60,7 @@ const SCALE: &[Work] = &[
     Work { name: "rest", rows: rest::rows },
     Work { name: "shapes", rows: shapes::rows },
     Work { name: "queued", rows: queued::rows },
+    Work { name: "schedules", rows: schedules::rows },
     Work { name: "scale", rows: scale::rows },
     Work { name: "cluster", rows: cluster::rows },
     Work { name: "workers", rows: workers::rows },
