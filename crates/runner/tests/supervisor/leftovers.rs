@@ -5,6 +5,7 @@ use std::process::Command;
 
 use model::{Ending, Outcome, StopCause, TaskSpec};
 use runner::containment::Kind;
+use rustix::process::{Pid, Signal, kill_process};
 
 use super::support::*;
 
@@ -87,6 +88,25 @@ fn check_ended(timeout_ms: u64, end: impl Fn(&mut Node)) {
 #[test]
 fn a_cancel_ends_leftover_processes_at_once() {
     check_ended(0, |node| node.stop(1, StopCause::Cancel));
+}
+
+#[test]
+fn a_stop_that_is_read_before_the_exit_is_not_its_cause() {
+    for kind in Kind::ALL {
+        let mut node = Node::with(Some(kind), 4000);
+        let spec = script(&node, "until [ -e FILE ]; do :; done");
+        let main = node.started(&spec, 1);
+        let supervisor = Pid::from_raw(supervisor_pid(&node) as i32).unwrap();
+        kill_process(supervisor, Signal::STOP).unwrap();
+        let stat = format!("/proc/{}/stat", supervisor.as_raw_pid());
+        wait_until("it is frozen", || std::fs::read_to_string(&stat).unwrap().contains(") T "));
+        node.stop(1, StopCause::Cancel);
+        File::create(node.path("file")).unwrap();
+        wait_until("the main process has ended", || !is_alive(main));
+        kill_process(supervisor, Signal::CONT).unwrap();
+        let outcome = node.end(1);
+        assert_eq!((&outcome.ending, outcome.stopped), (&DONE, None), "{kind}");
+    }
 }
 
 #[test]

@@ -130,9 +130,31 @@ impl EventLoop {
 
     /// Asks an attempt to end.
     pub(super) fn stop(&mut self, key: usize, cause: StopCause) {
+        // At a shutdown or the end of a lease, something else may have ended it for the same cause.
+        let unseen = if cause == StopCause::Cancel { self.unseen_exit(key) } else { None };
         let Some(running) = self.running.get(key) else { return };
+        if let Some(exit) = unseen {
+            running.main_exit = Some(exit);
+            running.ended_at = clock::boot_us();
+        }
         running.stop(clock::boot_us(), cause);
         self.advance(key);
+    }
+
+    /// The end of a main process whose SIGCHLD has not had its turn yet. It has ended by itself, so
+    /// a cancel that comes first must not count as the cause.
+    fn unseen_exit(&mut self, key: usize) -> Option<MainExit> {
+        let running = self.running.get(key).filter(|running| running.main_exit.is_none())?;
+        if running.start_failure.is_some() {
+            return None;
+        }
+        let pid = running.main_pid;
+        if running.tree.needs_main() {
+            return has_ended(pid).then_some(MainExit { reaped: None });
+        }
+        let (_, reaped) = wait_for(pid)?;
+        self.running.main_reaped(pid);
+        Some(MainExit { reaped: Some(reaped) })
     }
 
     /// Kills an attempt that is being stopped.
