@@ -46,3 +46,18 @@ fn nomad_job_in_json() {
         nomad(&files[0], &context())
     });
 }
+
+/// util-linux installs this timer on every common distribution.
+#[test]
+fn the_timer_of_fstrim_on_this_machine() {
+    let read = |name: &str| {
+        let paths = ["/usr/lib", "/lib"].map(|lib| format!("{lib}/systemd/system/{name}"));
+        let found = paths.iter().find_map(|path| std::fs::read_to_string(path).ok());
+        found.unwrap_or_else(|| panic!("there is no {name}: install util-linux"))
+    };
+    let import =
+        systemd("fstrim.timer", &read("fstrim.timer"), &read("fstrim.service"), &context());
+    let [job] = &import.jobs[..] else { panic!("{}", show(&import)) };
+    assert!(job.definition.job.tasks[0].command[0].ends_with("/fstrim"), "{}", show(&import));
+    assert!(show(&import).contains("<0 0 * * MON> Europe/Vienna"), "{}", show(&import));
+}
