@@ -36,8 +36,11 @@ const PURE_PACKAGES: [&str; 15] = [
 
 /// Tests that take minutes: their source file and the start of their names. Faster tests check the same promises one
 /// by one.
-pub(super) const LONG: [(&str, &str); 2] =
-    [("tests/chaos/main.rs", "storm::"), ("tests/package/main.rs", "")];
+pub(super) const LONG: [(&str, &str); 3] = [
+    ("tests/chaos/main.rs", "storm::"),
+    ("tests/cluster/main.rs", "schedules::for_two_minutes"),
+    ("tests/package/main.rs", ""),
+];
 
 /// How many tests with real processes run at once for each processor. They use about a third of one.
 const WAITING_TESTS_PER_PROCESSOR: usize = 3;

@@ -6,9 +6,7 @@ use serde_json::Value;
 
 use crate::harness::{Harness, Node, PATIENCE, text, until};
 
-/// For how long leaders are killed.
-const KILLING: Duration = Duration::from_secs(120);
-/// For how many ticks each of them leads.
+/// For how many ticks a leader leads before it is killed.
 const LEADING: usize = 3;
 
 fn unix_seconds(time: &str) -> i64 {
@@ -30,6 +28,15 @@ fn ran(ledger: &[Value]) -> Vec<String> {
 
 #[test]
 fn no_tick_is_lost_or_doubled_while_leaders_are_killed() {
+    kill_leaders(Duration::from_secs(15));
+}
+
+#[test]
+fn for_two_minutes_no_tick_is_lost_or_doubled() {
+    kill_leaders(Duration::from_secs(120));
+}
+
+fn kill_leaders(killing: Duration) {
     // A task that is lost with its lease would rightly run again.
     let harness = Harness::with_lease(PATIENCE);
     let mut nodes = harness.three();
@@ -40,7 +47,7 @@ fn no_tick_is_lost_or_doubled_while_leaders_are_killed() {
     harness.json(&nodes[0], &[&register[..], &task].concat()).unwrap();
 
     let begun = Instant::now();
-    while begun.elapsed() < KILLING {
+    while begun.elapsed() < killing {
         let count = || std::fs::read_to_string(&notes).unwrap_or_default().lines().count();
         let before = count();
         until("more ticks have run", || (count() >= before + LEADING).then_some(()));
@@ -64,7 +71,7 @@ fn no_tick_is_lost_or_doubled_while_leaders_are_killed() {
     let noted = std::fs::read_to_string(notes).unwrap();
     let mut noted: Vec<&str> = noted.lines().collect();
     noted.sort_unstable();
-    assert!(noted.len() as u64 >= KILLING.as_secs() - 1, "{noted:?}");
+    assert!(noted.len() as u64 >= killing.as_secs() - 1, "{noted:?}");
     assert!(
         noted.windows(2).all(|pair| unix_seconds(pair[0]) + 1 == unix_seconds(pair[1])),
         "{noted:?}"
@@ -73,7 +80,9 @@ fn no_tick_is_lost_or_doubled_while_leaders_are_killed() {
         let ledger = until("it shows the ledger", || ledger(&harness, node, "t"));
         assert_eq!(ran(&ledger), noted, "at {}", node.name);
         assert_eq!(ledger.len(), noted.len());
-        assert!(ledger.iter().any(|tick| tick["trigger"] == "failover"));
+        // An election may fit between two ticks, but not all of two minutes.
+        let has_failed_over = ledger.iter().any(|tick| tick["trigger"] == "failover");
+        assert!(has_failed_over || killing.as_secs() < 120);
     }
 }
 
