@@ -312,6 +312,9 @@ pub enum Refusal {
         /// The job.
         job: JobId,
     },
+    /// The job has ticks that are due and not in the ledger, which a change could make it forget.
+    #[error("the job has ticks that are not recorded yet")]
+    TicksDue,
     /// A limit is reached.
     #[error("there are as many {what} as may be")]
     Full {

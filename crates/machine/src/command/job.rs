@@ -70,6 +70,9 @@ fn check(state: &State, apply: &ApplyJobs) -> Result<Vec<JobDefinition>, Refusal
         if let Some(expected) = if_version.filter(|expected| *expected != current) {
             return Err(Refusal::OtherVersion { job: id, current, expected });
         }
+        if let Some(job) = job.filter(|_| state.next_version(&id, digest).changed) {
+            require_ticks_recorded(job, apply.ticks_until_ms)?;
+        }
         new += usize::from(job.is_none());
         definitions.push(definition);
     }
@@ -78,6 +81,15 @@ fn check(state: &State, apply: &ApplyJobs) -> Result<Vec<JobDefinition>, Refusal
         return Err(Refusal::Full { what: "registered jobs" });
     }
     Ok(definitions)
+}
+
+/// Ticks that are not recorded before their schedule is removed or gets other times never are.
+fn require_ticks_recorded(job: &RegisteredJob, until_ms: Option<u64>) -> Result<(), Refusal> {
+    let next_ms = job.schedules.iter().filter_map(|schedule| schedule.next_ms).min();
+    match next_ms.zip(until_ms).is_some_and(|(next_ms, until_ms)| next_ms <= until_ms) {
+        true => Err(Refusal::TicksDue),
+        false => Ok(()),
+    }
 }
 
 /// Decodes a definition and checks the properties that the state machine relies on.
@@ -172,6 +184,7 @@ pub(crate) fn remove(
     remove: &RemoveJob,
 ) -> Result<Answer, Refusal> {
     let (id, job) = owned(state, &remove.job, &remove.owner)?;
+    require_ticks_recorded(&job, remove.ticks_until_ms)?;
     for position in 0..job.schedules.len() {
         Scheduler::with(state, context, &id, position, |removed| {
             removed.drop_all("its job was removed")

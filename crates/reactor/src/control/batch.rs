@@ -6,7 +6,7 @@ use bytes::Bytes;
 use prost::Message;
 use proto::record::{Batch, Command, Header, command::Kind};
 
-use super::effect::{RequestId, SessionId};
+use super::effect::{Effect, RequestId, SessionId, Unavailable};
 
 /// Where a command came from, and so where its answer goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -203,4 +203,15 @@ impl Batcher {
         self.was_full = false;
         (in_flight, self.open.drain(..).map(|next| next.origin).collect())
     }
+}
+
+/// Tells the callers among `origins` that their commands have no answer.
+pub(super) fn unavailable(
+    origins: impl IntoIterator<Item = Origin>,
+    why: Unavailable,
+) -> impl Iterator<Item = Effect> {
+    origins.into_iter().filter_map(move |origin| match origin {
+        Origin::Request(id) => Some(Effect::Answer { id, answer: Err(why) }),
+        _ => None,
+    })
 }

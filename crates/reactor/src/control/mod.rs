@@ -14,13 +14,13 @@ mod leases;
 mod sessions;
 mod ticker;
 
-use machine::{Answer, Node, State};
+use machine::{Answer, Node, Refusal, State};
 use model::{ClusterId, NodeId};
 use proto::record::{self, Batch, Header, command::Kind};
 
 use crate::Now;
 use crate::placement::Plan;
-use batch::{Batcher, Origin};
+use batch::{Batcher, Origin, unavailable};
 use cluster_clock::ClusterClock;
 pub use effect::{
     Connection, Connections, Effect, Event, LeaderId, RequestId, SessionId, Unavailable,
@@ -123,9 +123,7 @@ impl Control {
         let mut effects = Vec::new();
         match event {
             Event::Leadership(leader) => self.leadership(now, leader, &mut effects),
-            Event::Request { id, command } => {
-                self.request(id, ticker::stamped(command, now), &mut effects)
-            }
+            Event::Request { id, command } => self.request(now, id, command, &mut effects),
             Event::Delivered { index, leader, record } => {
                 self.delivered(now, index, leader, &record, &mut effects);
             }
@@ -232,11 +230,11 @@ impl Control {
 
     /// Adds a request to the batch. If another node leads, the request is refused at once, instead
     /// of waiting for this node to be elected.
-    fn request(&mut self, id: RequestId, command: Kind, effects: &mut Vec<Effect>) {
+    fn request(&mut self, now: Now, id: RequestId, command: Kind, effects: &mut Vec<Effect>) {
         if self.leader.is_none() {
             return effects.extend(unavailable([Origin::Request(id)], Unavailable::NotLeader));
         }
-        if let Err(origin) = self.batcher.push(Origin::Request(id), command) {
+        if let Err(origin) = self.batcher.push(Origin::Request(id), ticker::stamped(command, now)) {
             effects.extend(unavailable([origin], Unavailable::Overloaded));
         }
     }
@@ -266,8 +264,12 @@ impl Control {
             let number = batch.header.map_or(0, |header| header.number);
             let mine = self.leader == Some(leader);
             if let Some(origins) = self.batcher.delivered(mine, number) {
-                let refused = applied.refused.is_some();
-                self.answer(origins, applied.answers, refused, effects);
+                if applied.refused.is_some() {
+                    effects.extend(unavailable(origins, Unavailable::NotLeader));
+                    self.retry_lost(effects);
+                } else {
+                    self.answer(now, origins, batch, applied.answers, effects);
+                }
             }
             for event in &applied.events {
                 if let machine::Event::NodeRegistered { node, .. } = event {
@@ -311,18 +313,19 @@ impl Control {
 
     fn answer(
         &mut self,
+        now: Now,
         origins: Vec<Origin>,
+        batch: Batch,
         answers: Vec<Answer>,
-        refused: bool,
         effects: &mut Vec<Effect>,
     ) {
-        if refused {
-            effects.extend(unavailable(origins, Unavailable::NotLeader));
-            return self.retry_lost(effects);
-        }
         let term = self.leader.map_or(0, |(term, _)| term);
-        for (origin, answer) in origins.into_iter().zip(answers) {
+        let commands = batch.commands.into_iter().filter_map(|command| command.kind);
+        for ((origin, answer), command) in origins.into_iter().zip(answers).zip(commands) {
             match origin {
+                Origin::Request(id) if answer == Answer::Refused(Refusal::TicksDue) => {
+                    self.request(now, id, command, effects);
+                }
                 Origin::Request(id) => effects.push(Effect::Answer { id, answer: Ok(answer) }),
                 Origin::Register { session, hello } => {
                     let batcher = Some(&mut self.batcher);
@@ -486,14 +489,4 @@ impl Control {
         self.planning = self.leader;
         effects.push(Effect::Plan { state: self.state.clone(), placement_input });
     }
-}
-
-fn unavailable(
-    origins: impl IntoIterator<Item = Origin>,
-    why: Unavailable,
-) -> impl Iterator<Item = Effect> {
-    origins.into_iter().filter_map(move |origin| match origin {
-        Origin::Request(id) => Some(Effect::Answer { id, answer: Err(why) }),
-        _ => None,
-    })
 }

@@ -102,11 +102,19 @@ pub(super) fn wake_ms(state: &State, now: Now) -> Option<u64> {
     Some(now.steady_ms + wait_ms.min(SLEEP_MS_MAX))
 }
 
-/// The command with the time from which new schedules count. It has to be that of the leader, who
-/// computes their ticks.
+/// The command with the time from which new schedules count, and up to which the old ones need their
+/// ticks recorded. It has to be that of the leader, who computes the ticks.
+///
+/// A command that is proposed again keeps its time, or it might wait for ever for a busy schedule.
 pub(super) fn stamped(mut command: Kind, now: Now) -> Kind {
-    if let Kind::ApplyJobs(apply) = &mut command {
-        apply.now_ms = now.unix_ms;
+    let earliest = |first_ms: Option<u64>| first_ms.unwrap_or(u64::MAX).min(now.unix_ms);
+    match &mut command {
+        Kind::ApplyJobs(apply) => {
+            apply.now_ms = earliest(apply.ticks_until_ms);
+            apply.ticks_until_ms = Some(apply.now_ms);
+        }
+        Kind::RemoveJob(remove) => remove.ticks_until_ms = Some(earliest(remove.ticks_until_ms)),
+        _ => {}
     }
     command
 }

@@ -102,7 +102,6 @@ impl World {
         match effect {
             Effect::Propose { number, leader, record, .. } => {
                 self.check_stamp(number, leader, &record);
-                self.note_sealed(host, (leader, number));
                 self.propose(life, number, leader, record);
             }
             Effect::Answer { id, answer } => {

@@ -77,8 +77,13 @@ impl Jobs<'_> {
             Some(Author { because, is_operator }) => {
                 admission.check_space(&view)?;
                 let (because, from) = (Some(because.into()), committer.source());
-                let apply =
-                    record::ApplyJobs { jobs: encoded, now_ms: 0, is_operator, because, from };
+                let apply = record::ApplyJobs {
+                    jobs: encoded,
+                    is_operator,
+                    because,
+                    from,
+                    ..Default::default()
+                };
                 match committer.commit(Kind::ApplyJobs(apply)).await? {
                     Answer::JobsApplied(versions) => versions,
                     other => return Err(unexpected(other)),
@@ -181,6 +186,7 @@ impl Jobs<'_> {
             owner,
             because: Some(because.into()),
             from: committer.source(),
+            ticks_until_ms: None,
         };
         committer.commit_done(Kind::RemoveJob(remove)).await
     }

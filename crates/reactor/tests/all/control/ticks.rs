@@ -96,6 +96,23 @@ fn a_tick_whose_proposal_fails_runs_once_whether_or_not_it_was_written() {
 }
 
 #[test]
+fn a_job_is_removed_only_after_its_ticks_are_recorded() {
+    let mut world = World::with_job(&nightly());
+    world.pass(10_000);
+    let (_, first_tick) = world.proposed[0].clone();
+    world.now.unix_ms += 10_000;
+    let remove = record::RemoveJob { job: "nightly".into(), ..Default::default() };
+    world.handle(Event::Request { id: 2, command: Kind::RemoveJob(remove) });
+    // The leader proposes both ticks, which the machine ignores since it has seen the first.
+    world.fail();
+    world.deliver(LEADER, first_tick);
+    while !world.proposed.is_empty() {
+        world.commit();
+    }
+    assert_eq!((world.state().jobs().len(), world.state().runs().len()), (0, 2));
+}
+
+#[test]
 fn a_clock_that_is_set_back_repeats_no_tick() {
     let mut world = World::with_job(&nightly());
     world.pass(10_000);

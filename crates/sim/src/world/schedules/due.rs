@@ -69,8 +69,6 @@ pub(super) struct Author {
     pub(super) since_ms: u64,
     pub(super) is_sole_voter: bool,
     pub(super) stamp_ms: u64,
-    /// Its wall clock when it sealed the batch, if it had applied all earlier entries then.
-    pub(super) informed_ms: Option<u64>,
 }
 
 /// The overlap policies of a new version of a job.
@@ -188,9 +186,23 @@ impl Due {
         Vec::new()
     }
 
-    /// A schedule whose next tick is not after this instant.
-    pub(super) fn overdue(&self, now_ms: u64) -> Option<&ScheduleId> {
-        self.schedules.iter().find(|(_, of)| of.next_ms() <= now_ms).map(|(id, _)| id)
+    /// A schedule that this command has changed or removed, although a tick was due at its arrival.
+    pub(super) fn overdue(&self, kind: &Kind, answer: &Answer) -> Option<&ScheduleId> {
+        let (jobs, until_ms): (Vec<JobId>, _) = match (kind, answer) {
+            (Kind::ApplyJobs(apply), Answer::JobsApplied(applied)) => {
+                let changed = apply.jobs.iter().zip(applied).filter(|(_, job)| job.changed);
+                let decoded =
+                    changed.flat_map(|(job, _)| proto::decode_definition(&job.definition));
+                (decoded.map(|definition| definition.id()).collect(), apply.ticks_until_ms)
+            }
+            (Kind::RemoveJob(remove), Answer::Done) => {
+                (remove.job.parse().into_iter().collect(), remove.ticks_until_ms)
+            }
+            _ => return None,
+        };
+        let until_ms = until_ms.expect("the leader has stamped the command");
+        let due = self.schedules.iter().filter(|(_, of)| of.next_ms() <= until_ms);
+        due.map(|(id, _)| id).find(|id| jobs.contains(&id.job))
     }
 
     /// A schedule goes on as long as it keeps its name. Other ticks count from now.

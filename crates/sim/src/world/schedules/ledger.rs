@@ -58,12 +58,9 @@ impl Ledger {
     ) -> Result<Vec<TickRun>, String> {
         let (mut versions, mut forced, mut started) = (VecDeque::new(), Vec::new(), Vec::new());
         let kinds = batch.commands.iter().filter_map(|command| command.kind.as_ref());
-        let mut informed_ms = author.informed_ms;
         for (kind, answer) in kinds.zip(&applied.answers) {
             // Ticks that are not recorded before their schedule is changed or removed never are.
-            if matches!(kind, Kind::ApplyJobs(_) | Kind::RemoveJob(_))
-                && let Some(id) = informed_ms.take().and_then(|now_ms| self.due.overdue(now_ms))
-            {
+            if let Some(id) = self.due.overdue(kind, answer) {
                 return Err(format!("jobs are changed while a tick of {id} is overdue"));
             }
             versions.extend(self.due.apply(kind, answer, author));

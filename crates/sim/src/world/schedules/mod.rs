@@ -30,8 +30,6 @@ pub(super) struct Schedules {
     clients: clients::Clients,
     /// The earliest time that the wall clock of each leader has shown while it led.
     led_since_ms: BTreeMap<LeaderId, u64>,
-    /// For each batch, the last entry that its leader had applied, and its wall clock.
-    sealed: BTreeMap<(LeaderId, u64), (u64, u64)>,
     runs: BTreeMap<RunId, TickRun>,
     /// The incarnation in which each tick has last run, unless that was on request.
     ran: BTreeMap<((ScheduleId, u64), u64), u16>,
@@ -45,12 +43,6 @@ impl World {
         let Some(leader) = self.hosts[host].leads_as else { return };
         let since_ms = self.schedules.led_since_ms.entry(leader).or_insert(unix_ms);
         *since_ms = unix_ms.min(*since_ms);
-    }
-
-    /// Records what a control part knew when it first proposed a batch.
-    pub(super) fn note_sealed(&mut self, host: usize, batch: (LeaderId, u64)) {
-        let known = (self.hosts[host].delivered, self.control_now(host).unix_ms);
-        self.schedules.sealed.entry(batch).or_insert(known);
     }
 
     /// Checks what a batch has done to schedules.
@@ -67,11 +59,7 @@ impl World {
                 count_entry(&mut self.schedules.ticks, entry);
             }
         }
-        let number = batch.header.map_or(0, |header| header.number);
-        let sealed = self.schedules.sealed.get(&(leader, number));
-        let informed = sealed.filter(|(index, _)| index + 1 == self.oracle.state.applied());
         let author = Author {
-            informed_ms: informed.map(|(_, wall_ms)| *wall_ms),
             leader,
             since_ms: self.schedules.led_since_ms.get(&leader).copied().unwrap_or_default(),
             is_sole_voter: self.profile.sole_voter,
