@@ -34,6 +34,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     tonic_prost_build::configure()
         .skip_debug(redacted)
         .bytes(".windlass.record.v1.SubmitJob.job")
+        .bytes(".windlass.record.v1.StageTasks.part")
+        .btree_map(".windlass.record.v1.TaskResults.results")
         .compile_fds(descriptors)?;
     // A foreign protocol, which is not part of the descriptors for reflection either.
     let traces = protox::compile(["opentelemetry/trace.proto"], ["proto"])?;

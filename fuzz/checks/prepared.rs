@@ -107,7 +107,7 @@ fn submit(name: &str, array: Option<ArraySpec>, key: &str) -> Kind {
     let mut task = TaskSpec::new(vec!["/bin/true".to_owned(), name.to_owned()]);
     task.array = array;
     if array.is_some() {
-        task.retries = Retries { attempts: 2, base_ms: 500, ..Retries::default() };
+        task.retries = Retries { attempts: 2, base_ms: 500, ..Retries::default() }.into();
         task.max_failed = Some(MaxFailed::Percent(50));
         task.total_timeout_ms = 120_000;
         task.pending_timeout_ms = 60_000;
@@ -134,14 +134,14 @@ fn rerun(of: u64, ordinal: u32) -> Kind {
     };
     let carried_over = vec![record::StateCount { state: "succeeded".to_owned(), count: 8 }];
     let ordinals = vec![record::Range { first: ordinal, last: ordinal }];
-    let task = record::RerunTask { ordinals, carried_over, failure: None };
+    let task = record::RerunTask { ordinals, carried_over, ..Default::default() };
     submit.rerun = Some(record::Rerun { of, tasks: vec![task] });
     Kind::SubmitJob(submit)
 }
 
 fn place(to: u128, run: u64, first: u32, last: u32) -> Kind {
     let ordinals = vec![record::Range { first, last }];
-    let picks = vec![record::Pick { run, task: 0, ordinals, prefetched: false }];
+    let picks = vec![record::Pick { run, task: 0, ordinals, ..Default::default() }];
     Kind::Place(record::Place { node_id: node(to), epoch: 1, picks })
 }
 

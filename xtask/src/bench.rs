@@ -11,6 +11,7 @@ mod cluster;
 mod crowd;
 mod durable;
 mod failover;
+mod graphs;
 mod harness;
 mod history;
 mod idle;
@@ -61,6 +62,7 @@ const SCALE: &[Work] = &[
     Work { name: "shapes", rows: shapes::rows },
     Work { name: "queued", rows: queued::rows },
     Work { name: "schedules", rows: schedules::rows },
+    Work { name: "graphs", rows: graphs::rows },
     Work { name: "scale", rows: scale::rows },
     Work { name: "cluster", rows: cluster::rows },
     Work { name: "workers", rows: workers::rows },

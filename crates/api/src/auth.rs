@@ -53,19 +53,25 @@ pub(crate) struct Authenticator {
 pub(crate) trait TokenStore: Send + Sync {
     /// The caller that this token text belongs to.
     fn find(&self, text: &[u8]) -> Option<Caller>;
-    /// Whether the token with this id is still valid.
-    fn has(&self, id: &str) -> bool;
+    /// Whether the token of this caller is still valid.
+    fn has(&self, caller: &Caller) -> bool;
 }
 
 impl TokenStore for node::Handle {
     fn find(&self, text: &[u8]) -> Option<Caller> {
+        if let Some(task) = self.tokens().authenticate_task(text) {
+            return Some(Caller::from_task(task));
+        }
         let node::TokenStatus { id, name, role, owner, run_as, .. } =
             self.tokens().authenticate(text)?;
         Some(Caller { name, role, token: Some(id), owner, run_as, ..Caller::default() })
     }
 
-    fn has(&self, id: &str) -> bool {
-        self.tokens().is_valid(id)
+    fn has(&self, caller: &Caller) -> bool {
+        match caller.task {
+            Some(task) => self.tokens().is_current(task),
+            None => caller.token.as_ref().is_some_and(|id| self.tokens().is_valid(id)),
+        }
     }
 }
 
@@ -154,12 +160,14 @@ pub(crate) async fn authenticate(
         caller.address = address;
     }
     caller.span = traces::caller_span(request.headers());
-    let (token_id, was_forwarded) =
-        (caller.token.clone(), forwarded::is_forwarded(request.extensions()));
+    let (revocable, was_forwarded) = (
+        caller.token.is_some().then(|| caller.clone()),
+        forwarded::is_forwarded(request.extensions()),
+    );
     request.extensions_mut().insert(caller);
-    let mut answer = match token_id {
+    let mut answer = match revocable {
         None => next.run(request).await,
-        Some(id) => while_valid(&auth.tokens, id, request, next).await,
+        Some(caller) => while_valid(&auth.tokens, caller, request, next).await,
     };
     forwarded::mark_authenticated(was_forwarded, &mut answer);
     answer
@@ -169,26 +177,26 @@ pub(crate) async fn authenticate(
 /// expires.
 async fn while_valid(
     tokens: &Arc<dyn TokenStore>,
-    id: String,
+    caller: Caller,
     request: Request,
     next: Next,
 ) -> Response {
     let headers = request.headers().clone();
-    let revoked = |tokens: Arc<dyn TokenStore>, id: String| async move {
+    let revoked = |tokens: Arc<dyn TokenStore>, caller: Caller| async move {
         let mut interval = tokio::time::interval(CHECK_INTERVAL);
         loop {
             interval.tick().await;
-            if !tokens.has(&id) {
+            if !tokens.has(&caller) {
                 return;
             }
         }
     };
     let response = tokio::select! {
         response = next.run(request) => response,
-        () = revoked(tokens.clone(), id.clone()) => return Denied::Token.response(&headers),
+        () = revoked(tokens.clone(), caller.clone()) => return Denied::Token.response(&headers),
     };
     let grpc = is_grpc(&headers);
-    let revoked = revoked(tokens.clone(), id);
+    let revoked = revoked(tokens.clone(), caller);
     response.map(|body| {
         Body::new(UntilRevoked { body, revoked: Box::pin(revoked), grpc, ended: false })
     })
@@ -246,8 +254,8 @@ mod tests {
             (text == b"made").then(|| Caller { token: Some("id".into()), ..Caller::default() })
         }
 
-        fn has(&self, id: &str) -> bool {
-            id == "id"
+        fn has(&self, caller: &Caller) -> bool {
+            caller.token.as_deref() == Some("id")
         }
     }
 

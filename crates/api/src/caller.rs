@@ -7,9 +7,9 @@
 
 use http::Extensions;
 use model::job::limits::{NAME_BYTES_MAX, REASON_BYTES_MAX};
-use model::{Cause, Role};
-use node::Refused;
+use model::{Cause, Parent, Role};
 use node::traces::SpanRef;
+use node::{Refused, TaskCaller};
 
 /// The caller of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,6 +29,9 @@ pub struct Caller {
     pub address: String,
     /// The span of the caller's own trace, if it sent one.
     pub span: Option<SpanRef>,
+    /// The attempt, if the token is that of a task. It may submit and cancel children, and has the role
+    /// of a viewer otherwise.
+    pub task: Option<Parent>,
 }
 
 impl Caller {
@@ -36,6 +39,19 @@ impl Caller {
     pub(crate) fn from_data_directory() -> Caller {
         let name = "the data directory's token".to_owned();
         Caller { name, role: Role::Admin, ..Caller::default() }
+    }
+
+    /// A task that has presented its token.
+    pub(crate) fn from_task(TaskCaller { parent, owner, run_as }: TaskCaller) -> Caller {
+        let name = format!("run:{}", parent.attempt.element.run);
+        let run_as = (!run_as.is_empty()).then_some(run_as).into_iter().collect();
+        let (token, task) = (Some(name.clone()), Some(parent));
+        Caller { name, role: Role::Viewer, token, owner, run_as, task, ..Caller::default() }
+    }
+
+    /// Denies callers that are neither submitters nor tasks.
+    pub(crate) fn require_submitter_or_task(&self, what: &str) -> Result<(), Refused> {
+        if self.task.is_some() { Ok(()) } else { self.require_role(Role::Submitter, what) }
     }
 
     /// The caller that authentication has attached to a request.
@@ -48,6 +64,11 @@ impl Caller {
     pub(crate) fn require_role(&self, role: Role, what: &str) -> Result<(), Refused> {
         if self.role >= role {
             return Ok(());
+        }
+        if self.task.is_some() {
+            return Err(Refused::Forbidden(format!(
+                "a task may submit and cancel children, but not {what}"
+            )));
         }
         let Caller { name, role: has, address, .. } = self;
         tracing::warn!(token = name, role = %has, address, needed = %role, what, "a call was refused for its role");
@@ -63,7 +84,8 @@ impl Caller {
 
     /// Whether the caller may change what belongs to this owner.
     pub(crate) fn may_change(&self, owner: &str) -> bool {
-        self.may_change_all() || (self.role >= Role::Submitter && self.owner == owner)
+        let may_submit = self.role >= Role::Submitter || self.task.is_some();
+        self.may_change_all() || (may_submit && self.owner == owner)
     }
 
     /// Denies changing another owner's run, unless the caller may change all runs.
@@ -74,6 +96,7 @@ impl Caller {
     /// The author recorded for a change: `user:NAME` of this machine, or `token:NAME`.
     pub(crate) fn resolve_actor(&self, claimed: &str) -> Result<String, Refused> {
         match (&self.token, claimed) {
+            _ if self.task.is_some() => Ok(self.name.clone()),
             (Some(_), _) => Ok(format!("token:{}", self.name)),
             (None, "") => Ok("user:api".to_owned()),
             (None, long) if long.len() > NAME_BYTES_MAX => {

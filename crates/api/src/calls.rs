@@ -30,7 +30,7 @@ impl Service {
         caller: &Caller,
         request: SubmitRequest,
     ) -> Result<SubmitResponse, Refused> {
-        caller.require_role(Role::Submitter, "submit a job")?;
+        caller.require_submitter_or_task("submit a job")?;
         if let Some(registered) = request.registered {
             if request.job.is_some() {
                 return Err(invalid("job: cannot be given together with `registered`"));
@@ -49,7 +49,7 @@ impl Service {
         mut job: JobSpec,
         key: &str,
     ) -> Result<SubmitResponse, Refused> {
-        caller.require_role(Role::Submitter, "submit a job")?;
+        caller.require_submitter_or_task("submit a job")?;
         job.owner = caller.resolve_owner(&job.owner);
         job.actor = match job.actor.as_str() {
             "" => caller.resolve_actor(&format!("user:{}", job.owner))?,
@@ -85,15 +85,16 @@ impl Service {
         caller: &Caller,
         request: CancelRequest,
     ) -> Result<CancelResponse, Refused> {
-        let CancelRequest { ids, reason, actor } = request;
-        caller.require_role(Role::Submitter, "cancel a run")?;
+        let CancelRequest { ids, reason, actor, force } = request;
+        caller.require_submitter_or_task("cancel a run")?;
         let cause = caller.cause(&actor, reason)?;
         let ids = checked_ids(ids)?;
         self.require_owner_of(caller, &ids, "cancel another user's run").await?;
+        self.require_parent_of(caller, &ids).await?;
         let handle = self.handle_for(caller);
         let mut canceled = Vec::new();
         for id in ids {
-            let one = handle.run_control().cancel(&id, cause.clone()).await?;
+            let one = handle.run_control().cancel(&id, cause.clone(), force).await?;
             canceled.push(Canceled {
                 id,
                 ended: one.ended,
@@ -189,6 +190,20 @@ impl Service {
         for id in ids {
             let spec = self.handle.runs().job_spec(id).await?;
             caller.require_owner(&spec.owner, what)?;
+        }
+        Ok(())
+    }
+
+    /// Denies a task to change any run but the children of its own.
+    async fn require_parent_of(&self, caller: &Caller, ids: &[String]) -> Result<(), Refused> {
+        let run_of = |task: model::Parent| task.attempt.element.run;
+        let Some(own) = caller.task.map(run_of) else { return Ok(()) };
+        for id in ids {
+            if self.handle.runs().job_spec(id).await?.graph.parent.map(run_of) != Some(own) {
+                return Err(Refused::Forbidden(format!(
+                    "`{id}` is not a child of run {own}, so its tasks cannot cancel it"
+                )));
+            }
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use model::{JobDefinition, JobSpec, TaskSpec, TaskState};
+use model::{JobDefinition, JobGraph, JobSpec, TaskSpec, TaskState};
 use node::{Refused, query};
 use proto::{api, job};
 
@@ -41,6 +41,12 @@ fn complete(job: &mut job::Job) -> Result<(), proto::InvalidField> {
 pub(crate) fn accept_job(caller: &Caller, job: &mut JobSpec) -> Result<(), Refused> {
     job.run_as = caller.resolve_run_as(&job.run_as)?;
     job.source = None;
+    job.graph = JobGraph { parent: caller.task, ..JobGraph::clone(&job.graph) }.into();
+    // Its list gives a task with `each` its size.
+    job.tasks
+        .iter_mut()
+        .filter(|task| task.graph.each.is_some())
+        .for_each(|task| task.array = None);
     // Only nodes encrypt secrets. An encrypted value may have been copied from another job, so it
     // must not be decrypted for this one.
     if job.tasks.iter().flat_map(|task| &task.secrets).any(|secret| secret.key != 0) {
@@ -86,6 +92,9 @@ pub(crate) fn run(run: &query::RunSummary) -> api::RunSummary {
             .collect(),
         exit_code: run.exit_code,
         held: run.held.clone().map(Into::into),
+        tasks: run.tasks,
+        running_tasks: run.running_tasks.clone(),
+        awaiting_approval: run.awaiting_approval.clone(),
     }
 }
 
@@ -105,18 +114,29 @@ pub(crate) fn detail(detail: query::RunDetail) -> api::GetRunResponse {
     api::GetRunResponse {
         run: Some(run(&detail.summary)),
         job: Some(proto::public_job(&detail.spec)),
-        tasks: (detail.spec.tasks.iter().zip(&detail.counts))
-            .map(|(task, counts)| api::TaskStatus {
-                name: task.name.clone(),
-                elements: u64::from(task.indices().count()),
-                counts: state_counts(counts),
-            })
+        tasks: detail
+            .spec
+            .tasks
+            .iter()
+            .zip(&detail.counts)
+            .map(|(of, counts)| task(of, counts))
             .collect(),
+        children: detail.children.into_iter().map(child).collect(),
         elements: detail.elements.into_iter().map(element).collect(),
         elements_total: detail.elements_total,
         canceled: detail.canceled.map(Into::into),
         rerun_of: detail.rerun_of.map_or(0, |run| run.0),
     }
+}
+
+pub(crate) fn task(task: &TaskSpec, counts: &BTreeMap<TaskState, u64>) -> api::TaskStatus {
+    let (name, elements) = (task.name.clone(), u64::from(task.indices().count()));
+    api::TaskStatus { name, elements, counts: state_counts(counts) }
+}
+
+pub(crate) fn child(child: query::ChildStatus) -> api::Child {
+    let query::ChildStatus { run, name, state, task, index } = child;
+    api::Child { run: run.0, name, state: state.to_string(), task, index }
 }
 
 pub(crate) fn element(status: query::ElementStatus) -> api::ElementStatus {
@@ -132,7 +152,12 @@ pub(crate) fn element(status: query::ElementStatus) -> api::ElementStatus {
 }
 
 pub(crate) fn attempt(status: query::AttemptStatus) -> api::AttemptStatus {
-    let outcome = status.outcome;
+    let mut outcome = status.outcome;
+    // A list may be larger than a whole response.
+    outcome
+        .iter_mut()
+        .filter(|of| of.results.items.is_some())
+        .for_each(|of| of.results.items = None);
     api::AttemptStatus {
         number: status.number,
         state: status.state.to_string(),

@@ -14,6 +14,7 @@ pub mod fuzz;
 mod auth;
 mod caller;
 mod forwarded;
+mod graph;
 mod health;
 mod hints;
 mod jobs;

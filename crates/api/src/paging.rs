@@ -20,10 +20,22 @@ pub(crate) async fn page<T: Message, F: Future<Output = Result<T, Refused>>>(
     entries: impl Fn(&T) -> usize,
     ask: impl Fn(u32) -> F,
 ) -> Result<T, Refused> {
+    page_beside(limit, entries, |_| 0, ask).await
+}
+
+/// The same for an answer with a `rest` of this many bytes. If that alone is too large, the client has to
+/// accept more anyway, and only the entries are limited.
+pub(crate) async fn page_beside<T: Message, F: Future<Output = Result<T, Refused>>>(
+    limit: u32,
+    entries: impl Fn(&T) -> usize,
+    rest: impl Fn(&T) -> usize,
+    ask: impl Fn(u32) -> F,
+) -> Result<T, Refused> {
     let mut limit = calls::page_limit(limit) as u32;
     loop {
         let answer = ask(limit).await?;
-        let (bytes, has) = (answer.encoded_len(), entries(&answer) as u32);
+        let exempt = Some(rest(&answer)).filter(|rest| *rest > BYTES_MAX).unwrap_or(0);
+        let (bytes, has) = (answer.encoded_len() - exempt, entries(&answer) as u32);
         if bytes <= BYTES_MAX || has <= 1 {
             return Ok(answer);
         }

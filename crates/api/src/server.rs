@@ -29,7 +29,7 @@ use crate::token::TokenCheck;
 const REQUEST_BYTES_MAX: usize = 4 << 20;
 /// Bytes of one response. Pages are smaller ([`crate::paging`]), and output is sent in chunks. Only
 /// responses without pages can be this large, for clients that allow it.
-const RESPONSE_BYTES_MAX: usize = 16 << 20;
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
 /// Concurrent calls on one connection.
 const STREAMS_MAX: u32 = 256;
 /// How often remote clients are pinged, and how long they have to respond.
@@ -176,7 +176,7 @@ async fn routes(
 
 fn calls(service: Arc<Service>) -> Routes {
     let runs = WindlassServer::from_arc(service.clone())
-        .max_decoding_message_size(REQUEST_BYTES_MAX)
+        .max_decoding_message_size(model::job::limits::JOB_BYTES_MAX)
         .max_encoding_message_size(RESPONSE_BYTES_MAX);
     let jobs = JobsServer::from_arc(service)
         .max_decoding_message_size(REQUEST_BYTES_MAX)

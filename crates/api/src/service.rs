@@ -5,6 +5,7 @@ use futures::stream::FuturesOrdered;
 use model::{Role, RunId};
 use node::Handle;
 use node::query::Progress;
+use prost::Message;
 use proto::api::windlass_server::Windlass;
 use proto::api::*;
 use tokio::sync::watch as watched;
@@ -15,7 +16,7 @@ use crate::caller::Caller;
 use crate::calls::{Service, checked_ids};
 use crate::convert;
 use crate::output;
-use crate::paging::page;
+use crate::paging::{page, page_beside};
 use crate::refusal::status;
 use crate::shutdown_progress::shutdown_progress;
 use crate::streams::{ResponseSender, ResponseStream, stream_response};
@@ -58,7 +59,7 @@ impl Windlass for Service {
         request: Request<Streaming<UploadRequest>>,
     ) -> Result<Response<UploadResponse>, Status> {
         let (caller, pieces) = unpack(request)?;
-        require_role(&caller, Role::Submitter, "upload a list")?;
+        caller.require_submitter_or_task("upload a list").map_err(|refused| status(&refused))?;
         Ok(Response::new(upload(&self.handle, pieces).await?))
     }
 
@@ -95,7 +96,10 @@ impl Windlass for Service {
         let (caller, request) = unpack(request)?;
         let ask =
             |limit| Service::get_run(self, &caller, GetRunRequest { limit, ..request.clone() });
-        respond(page(request.limit, |answer| answer.elements.len(), ask).await)
+        let rest = |answer: &GetRunResponse| {
+            answer.encoded_len() - answer.elements.iter().map(Message::encoded_len).sum::<usize>()
+        };
+        respond(page_beside(request.limit, |answer| answer.elements.len(), rest, ask).await)
     }
 
     async fn wait(
@@ -115,6 +119,22 @@ impl Windlass for Service {
     ) -> Result<Response<CancelResponse>, Status> {
         let (caller, request) = unpack(request)?;
         respond(Service::cancel(self, &caller, request).await)
+    }
+
+    async fn get_graph(
+        &self,
+        request: Request<GetGraphRequest>,
+    ) -> Result<Response<GetGraphResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::get_graph(self, &caller, request).await)
+    }
+
+    async fn approve(
+        &self,
+        request: Request<ApproveRequest>,
+    ) -> Result<Response<ApproveResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::approve(self, &caller, request).await)
     }
 
     async fn hold_runs(
@@ -371,7 +391,7 @@ async fn wait(
 ) -> Result<(), Status> {
     use wait_event::Kind;
     let event = |kind| WaitEvent { kind: Some(kind) };
-    let nothing = Progress { ended: 0, total: 0 };
+    let nothing = Progress { ended: 0, total: 0, is_done: false };
     let (all, mut seen) = watched::channel(vec![nothing; ids.len()]);
     let (handle, all) = (&handle, &all);
     let mut ends: FuturesOrdered<_> = ids

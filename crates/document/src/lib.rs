@@ -7,9 +7,12 @@
 
 mod fault;
 mod node;
+mod read;
+mod simple;
 mod syntax;
 #[cfg(test)]
 mod tests;
 
 pub use fault::{Fault, Position, closest};
-pub use node::{Node, read};
+pub use node::Node;
+pub use read::read;

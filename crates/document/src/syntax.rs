@@ -114,6 +114,8 @@ fn hint(line: &str) -> Option<String> {
         "the line contains typographic quotes; write `\"` instead"
     } else if has(&[": * ", ": */", ": @", "- * ", "- */", "- @", "[@", "[* ", "[*/"]) {
         "a value that begins with `*` or `@` needs quotes"
+    } else if line.contains("[*]") && line.matches('[').count() > line.matches("[*]").count() {
+        "inside of `[…]`, a value with `[*]` needs quotes"
     } else if has(&[" ${", "[${", "=${"]) && has(&["[", ": {"]) {
         "inside of `[…]` and `{…}`, a value with `${…}` needs quotes"
     } else {

@@ -96,3 +96,8 @@ fn characters_that_only_look_like_syntax_are_refused() {
     check_fault("a: b\u{200b}", "1:4", "U+200B");
     check("a: \"“b”\"\nc: it’s\nd: |\n  “e”\n", "{a=“b” c=it’s d=“e”\n}");
 }
+
+#[test]
+fn brackets_within_a_list_need_quotes() {
+    check_fault("needs: [fetch, crunch[*]]", "1:", "a value with `[*]` needs quotes");
+}

@@ -16,7 +16,10 @@ pub(crate) const fn state_code(state: TaskState) -> u8 {
         TaskState::Canceled => 4,
         TaskState::Lost => 5,
         TaskState::Dead => 6,
+        TaskState::Skipped => 7,
+        TaskState::UpstreamFailed => 8,
         // Not final, so history never contains them; they have codes for completeness.
+        TaskState::Waiting => 9,
         TaskState::Queued => 10,
         TaskState::Scheduled => 11,
         TaskState::Running => 12,

@@ -53,6 +53,25 @@ impl Iterator for Elements<'_> {
 }
 
 impl History {
+    /// The attempts of all tasks of a run that `wanted` accepts, in one pass; `None` if some of its
+    /// records are damaged.
+    pub fn attempts_of_run(
+        &self,
+        run: RunId,
+        wanted: fn(&AttemptFact) -> bool,
+    ) -> Option<Vec<AttemptFact>> {
+        let inner = self.catalog.read();
+        let in_memory = inner.mem_tables().flat_map(|memory| &memory.attempts);
+        let in_memory =
+            in_memory.filter(|attempt| attempt.run == run && wanted(attempt)).cloned().collect();
+        let (parts, deleted) = (inner.parts.clone(), inner.deleted.clone());
+        drop(inner);
+        let (from, to) = (Key::of_run(run.0), Key { run: run.0, ..Key::MAX });
+        let filter = ScanFilter { row: Box::new(wanted), ..ScanFilter::all(from, to, deleted) };
+        let row = |step| if let ScanItem::Row(attempt) = step { Some(attempt) } else { None };
+        Scan::<Attempts>::begin(filter, &parts, in_memory).map(row).collect()
+    }
+
     /// The records of a task's elements with these ordinals and states. [`StateSet::FINAL`] selects
     /// the final record of each element; attempts that were followed by another one are only in
     /// [`StateSet::ANY`].

@@ -137,8 +137,12 @@ impl StateSet {
     /// All final states.
     pub const FINAL: StateSet = StateSet(u16::MAX >> 1);
 
-    /// The final states of elements that did not succeed.
+    /// The final states that count as a failure.
     pub const UNSUCCESSFUL: StateSet = StateSet::of(TaskState::UNSUCCESSFUL);
+
+    /// All final states but `succeeded`.
+    pub const NOT_SUCCEEDED: StateSet =
+        StateSet(Self::UNSUCCESSFUL.0 | StateSet::of(&[TaskState::Skipped]).0);
 
     const fn of(states: &[TaskState]) -> StateSet {
         let (mut bits, mut at) = (0, 0);

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use calendar::{Expression, Zone};
 use model::definition::{CatchUp, CatchUpPolicy, Overlap, escape};
-use model::job::is_name;
+use model::job::{is_name, is_plain_name};
 use model::{JobDefinition, JobSpec, OnLost, ScheduleSpec, TaskSpec};
 use timetable::{Timetable, Zones};
 
@@ -124,7 +124,7 @@ pub(crate) fn name_part(text: &str) -> String {
 /// A name for a job that had this name before. It gets the prefix only if it needs one.
 pub(crate) fn kept_name(name: &str, context: &Context<'_>) -> String {
     let name = name_part(name);
-    if is_name(&name) { name } else { format!("{}-{name}", context.prefix) }
+    if is_name(&name) && is_plain_name(&name) { name } else { format!("{}-{name}", context.prefix) }
 }
 
 /// Parses a duration such as `1h 30min` or `1.5s`. `unit_ms` gives the length of a unit.

@@ -3,7 +3,9 @@
 //! The schema decides whether a scalar is a number or a text. Deserializing with `serde` instead
 //! would stop at the first fault, and could not suggest a key.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
+use std::rc::Rc;
 
 use document::{Node, Position, closest};
 use serde_json::{Map, Number, Value, json};
@@ -23,24 +25,34 @@ pub(crate) fn job(document: &Node, faults: &mut Faults) -> Option<Value> {
         faults.add_with_hint("", problem, Some(hint.to_owned()));
         return None;
     }
-    Converter { path: String::new(), faults }.value(document, schema::root())
+    Converter { path: String::new(), faults, resolved: BTreeMap::new() }
+        .value(document, schema::root())
 }
 
 struct Converter<'a, 'b> {
     /// The path of the current value.
     path: String,
     faults: &'a mut Faults<'b>,
+    /// The alternatives of each schema that was used, by its address.
+    resolved: BTreeMap<*const Value, Rc<[Alternative]>>,
 }
 
 impl Converter<'_, '_> {
     fn value(&mut self, node: &Node, schema: &'static Value) -> Option<Value> {
-        let all = alternatives(schema);
+        let all =
+            self.resolved.entry(schema).or_insert_with(|| alternatives(schema).into()).clone();
         let with =
             |types: &[&str]| all.iter().find(|one| types.iter().any(|name| one.allows(name)));
         let converted = match node {
             Node::Empty => with(&["null"]).map(|_| Some(Value::Null)),
             Node::Value(text) => {
-                with(&["string", "integer", "number", "boolean"]).map(|one| self.scalar(text, *one))
+                // Where a flag or a text is allowed, `true` is the flag.
+                let is_flag = ["true", "false"].iter().any(|flag| text.eq_ignore_ascii_case(flag));
+                let scalars =
+                    if is_flag { &["boolean"][..] } else { &["string", "integer", "number"] };
+                let found =
+                    with(scalars).or_else(|| with(&["string", "integer", "number", "boolean"]));
+                found.map(|one| self.scalar(text, *one))
             }
             Node::List(items) => with(&["array"]).map(|one| self.list(items, &one.schema["items"])),
             Node::Map(entries) => with(&["object"]).map(|one| self.object(entries, *one)),
@@ -63,9 +75,13 @@ impl Converter<'_, '_> {
             ),
             Node::Value(_) => (
                 format!("must be {expected}, not a single value"),
-                (self.path.ends_with("].command")).then_some(
-                    "write a list such as `[echo, hello]`, or use `script` to have a shell run it",
-                ),
+                match self.path.rsplit("].").next() {
+                    Some("command") => Some(
+                        "write a list such as `[echo, hello]`, or use `script` to have a shell run it",
+                    ),
+                    Some("needs") => Some("write a list such as `[fetch]`"),
+                    _ => None,
+                },
             ),
             Node::List(_) => (
                 format!("must be {expected}, not a list"),
@@ -91,8 +107,9 @@ impl Converter<'_, '_> {
         if value.is_none() && !self.faults.is_full() {
             let names = names.into_iter().flatten().filter_map(Value::as_str);
             let names: Vec<String> = names.map(str::to_owned).collect();
-            let hint =
-                closest(&text.to_lowercase(), &names).map(|name| format!("did you mean `{name}`?"));
+            // Rules that are spelled alike may mean the opposite: `on_failure`, `none_failed`.
+            let meant = closest(&text.to_lowercase(), &names).filter(|_| wanted.name != "Rule");
+            let hint = meant.map(|name| format!("did you mean `{name}`?"));
             let problem = format!("`{text}` is not {}", expected(&wanted).unwrap_or_default());
             self.faults.add_with_hint(&self.path, &problem, hint);
         }
@@ -151,8 +168,7 @@ impl Converter<'_, '_> {
             return None;
         };
         if let Some(feature) = schema[UNAVAILABLE].as_str() {
-            let hint = (key == "timeout").then(|| "a task can have a `timeout`".to_owned());
-            self.faults.add_at_key(&self.path, &format!("this version has no {feature}"), hint);
+            self.faults.add_at_key(&self.path, &format!("this version has no {feature}"), None);
             return None;
         }
         // Other values may refer to the names in a map, so those stay.

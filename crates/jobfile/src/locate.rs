@@ -7,8 +7,8 @@ use document::{Fault, Node, Position};
 use crate::spelling::{SPELLINGS, TIMEOUTS};
 
 /// Fields of schedules and tasks that the top of the job can set for all of them.
-const INHERITED: [(&str, &str); 3] =
-    [("schedule[", "on"), ("schedule[", "deadline"), ("tasks[", "locks")];
+const INHERITED: [(&str, &str); 4] =
+    [("schedule[", "on"), ("schedule[", "deadline"), ("tasks[", "locks"), ("finally[", "locks")];
 
 /// The part of a file that is closest to a field.
 #[derive(Clone)]

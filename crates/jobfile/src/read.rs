@@ -7,7 +7,7 @@ use std::fmt;
 
 use document::Node;
 use model::JobDefinition;
-use model::definition::limits::BYTES_MAX;
+use model::job::limits::JOB_BYTES_MAX;
 use serde_json::Value;
 use timetable::Zones;
 
@@ -25,7 +25,7 @@ pub struct JobFile {
 
 /// Reads a job file, or returns its faults: at most 100, in the order of their positions.
 pub fn read(text: &str, options: &Options) -> Result<JobFile, Vec<document::Fault>> {
-    let document = document::read(text, BYTES_MAX).map_err(|fault| vec![fault])?;
+    let document = document::read(text, JOB_BYTES_MAX).map_err(|fault| vec![fault])?;
     let mut faults = Faults::new(&document);
     let definition = definition(&document, options, &mut faults);
     let faults = faults.into_sorted();
@@ -39,7 +39,10 @@ fn definition(document: &Node, options: &Options, faults: &mut Faults) -> Option
     let Value::Object(mut job) = convert::job(document, faults)? else { return None };
     let params = params::read(&job.remove("params").unwrap_or_default());
     let schedules = schedules::read(&mut job, faults);
-    let has_references = !params.is_empty() || !schedules.is_empty();
+    let tasks = |key: &str| job.get(key).and_then(Value::as_array).into_iter().flatten();
+    let reads_results = tasks("finally").next().is_some()
+        || tasks("tasks").any(|task| task["needs"].get(0).is_some());
+    let has_references = !params.is_empty() || !schedules.is_empty() || reads_results;
     let job = tasks::read(job, options, has_references, faults)?;
     if options.needs_name && job.name.is_empty() {
         faults.add("name", "is missing; a job needs one to be registered");

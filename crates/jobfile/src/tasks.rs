@@ -9,6 +9,9 @@ use serde_json::{Map, Value};
 use crate::faults::Faults;
 use crate::options::Options;
 
+/// The keys of a job that have tasks.
+pub(crate) const LISTS: [&str; 2] = ["tasks", "finally"];
+
 /// The specification of a job without its parameters and schedules, as far as it is not faulty.
 pub(crate) fn read(
     mut job: Map<String, Value>,
@@ -21,16 +24,18 @@ pub(crate) fn read(
     let directory = options.directory.as_deref();
     let directory =
         directory.map(|path| if has_references { escape(path) } else { path.to_owned() });
-    let tasks = job.get_mut("tasks").and_then(Value::as_array_mut).into_iter().flatten();
-    for (at, task) in tasks.enumerate() {
-        match cwd(task.get("cwd"), directory.as_deref(), has_references) {
-            Ok(cwd) => task["cwd"] = cwd,
-            Err(problem) => faults.add(&format!("tasks[{at}].cwd"), problem),
-        }
-        remove_secrets_without_value(task, at, options, faults);
-        for (name, amount) in locks.as_object().into_iter().flatten() {
-            let own = &mut task["locks"][name];
-            *own = own.as_u64().max(amount.as_u64()).into();
+    for list in LISTS {
+        let tasks = job.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten();
+        for (at, task) in tasks.enumerate() {
+            match cwd(task.get("cwd"), directory.as_deref(), has_references) {
+                Ok(cwd) => task["cwd"] = cwd,
+                Err(problem) => faults.add(&format!("{list}[{at}].cwd"), problem),
+            }
+            remove_secrets_without_value(task, (list, at), options, faults);
+            for (name, amount) in locks.as_object().into_iter().flatten() {
+                let own = &mut task["locks"][name];
+                *own = own.as_u64().max(amount.as_u64()).into();
+            }
         }
     }
     let mut spec = spec(job.into(), faults)?;
@@ -49,7 +54,8 @@ fn cwd(
     if path == "~" || path.starts_with("~/") {
         return Err("`~` is not expanded; write the whole path");
     }
-    let is_absolute = path.starts_with('/') || (has_references && path.starts_with("${params."));
+    let is_filled_in = ["${params.", "${tasks."].iter().any(|opening| path.starts_with(opening));
+    let is_absolute = path.starts_with('/') || (has_references && is_filled_in);
     let Some(directory) = directory.filter(|_| !is_absolute) else { return Ok(path.into()) };
     // `..` stays, because its meaning depends on the symbolic links of the node.
     let parts =
@@ -60,7 +66,7 @@ fn cwd(
 /// Their values come from the options, which may have bytes that JSON cannot hold.
 fn remove_secrets_without_value(
     task: &mut Value,
-    at: usize,
+    (list, at): (&str, usize),
     options: &Options,
     faults: &mut Faults,
 ) {
@@ -71,7 +77,7 @@ fn remove_secrets_without_value(
                 "give the value again, or refer to a named secret with `secrets: [{name}]`"
             );
             faults.add_with_hint(
-                &format!("tasks[{at}].secrets.{name}"),
+                &format!("{list}[{at}].secrets.{name}"),
                 "has no value",
                 Some(hint),
             );
@@ -98,8 +104,9 @@ fn spec(mut job: Value, faults: &mut Faults) -> Option<JobSpec> {
     faults.add_from_model(&found);
     // Without the faulty fields of its tasks, the rest of the job can be validated.
     for fault in found {
-        let (at, field) = fault.field.strip_prefix("tasks[")?.split_once("].")?;
-        let task = job["tasks"].get_mut(at.parse::<usize>().ok()?)?.as_object_mut()?;
+        let (list, rest) = fault.field.split_once('[')?;
+        let (at, field) = rest.split_once("].")?;
+        let task = job[list].get_mut(at.parse::<usize>().ok()?)?.as_object_mut()?;
         task.remove(field.split(['.', '[']).next()?);
     }
     deserialize(&job, faults)?.into_spec().ok()

@@ -1,24 +1,26 @@
 //! Writes definitions as job files, and compares them.
 
+use std::mem::take;
+
 use model::JobDefinition;
 use serde_json::{Value, json};
 use similar::{Algorithm, TextDiff};
 
 use crate::schema::{self, alternatives};
-use crate::{params, schedules, spelling, yaml};
+use crate::{params, schedules, spelling, tasks, yaml};
 
 /// A job file with short spellings and without defaults. Who submitted or owns the job is left
 /// out, and the values of secrets are `null`.
 pub fn to_value(definition: &JobDefinition) -> Value {
-    let job =
+    let mut job =
         json::Job { owner: None, actor: None, origin: None, ..json::Job::from(&definition.job) };
+    let lists = [&mut job.tasks, &mut job.finally].map(|tasks| write_tasks(take(tasks)));
     let mut job = json!(job);
     job["params"] = params::write(&definition.params);
     job["schedule"] = schedules::write(&definition.schedules);
     simplify(&mut job, schema::root());
-    // Without `cwd`, a task would run wherever the file is read.
-    for task in job.get_mut("tasks").and_then(Value::as_array_mut).into_iter().flatten() {
-        task["cwd"] = task["cwd"].take();
+    for (key, tasks) in tasks::LISTS.into_iter().zip(lists).filter(|(_, tasks)| !tasks.is_empty()) {
+        job[key] = tasks.into();
     }
     match job.get_mut("schedule") {
         Some(Value::Array(all)) => all.iter_mut().for_each(shorten_schedule),
@@ -26,6 +28,35 @@ pub fn to_value(definition: &JobDefinition) -> Value {
         None => {}
     }
     job
+}
+
+/// The tasks of a large job differ in few fields, so the many others are simplified only where they change.
+fn write_tasks(tasks: Vec<json::Task>) -> Vec<Value> {
+    let schema = &schema::root()["$defs"]["Job"]["properties"]["tasks"]["items"];
+    let mut last: Option<(json::Task, Value)> = None;
+    let write = |mut task: json::Task| {
+        let mut own = json!({
+            "name": take(&mut task.name),
+            "command": take(&mut task.command),
+            "env": take(&mut task.env),
+            "needs": take(&mut task.needs),
+        });
+        last.take_if(|(other, _)| *other != task);
+        let (_, rest) = last.get_or_insert_with(|| {
+            let mut rest = json!(task);
+            rest.as_object_mut()
+                .into_iter()
+                .for_each(|rest| rest.retain(|key, _| own.get(key).is_none()));
+            simplify(&mut rest, schema);
+            // Without `cwd`, a task would run wherever the file is read.
+            rest["cwd"] = rest["cwd"].take();
+            (task, rest)
+        });
+        simplify(&mut own, schema);
+        rest.as_object().into_iter().flatten().for_each(|(key, value)| own[key] = value.clone());
+        own
+    };
+    tasks.into_iter().map(write).collect()
 }
 
 /// The same as [`to_value`], in YAML.

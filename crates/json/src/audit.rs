@@ -45,7 +45,8 @@ pub struct Change {
     pub index: u64,
     /// When it was made.
     pub at: Option<String>,
-    /// What was done: `submit`, `rerun`, `cancel`, `hold`, `release`, `set-priority`, `purge`,
+    /// What was done: `submit`, `rerun`, `cancel`, `hold`, `release`, `set-priority`, `approve`,
+    /// `purge`,
     /// `create-token`, `revoke-token`, `expire-token`, `down`, `register-node`, `lose-node`,
     /// `create-join-token`, `admit-node`, `drain-node`, `resume-node`, `remove-node`,
     /// `cut-off-node`, `restore`, `recover`, `apply-job`, `remove-job`, `pause-schedule`,

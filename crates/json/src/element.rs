@@ -26,6 +26,9 @@ pub struct Element {
     pub attempts: Vec<Attempt>,
     /// Who ended it, if it ended without an attempt.
     pub because: Option<Because>,
+    /// What its last attempt has written to `$WINDLASS_RESULT`. Left out if that is nothing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub result: Option<String>,
 }
 
 impl From<&api::ElementStatus> for Element {
@@ -38,6 +41,8 @@ impl From<&api::ElementStatus> for Element {
             state: element.state.clone(),
             attempts: element.attempts.iter().map(Attempt::from).collect(),
             because: element.because.as_ref().map(Because::from),
+            result: (element.attempts.last())
+                .and_then(|last| last.outcome.as_ref()?.results.as_ref()?.result.clone()),
         }
     }
 }

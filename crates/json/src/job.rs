@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use model::job::Fault;
-use model::{JobSpec, TaskSpec};
+use model::{JobGraph, JobSpec, TaskSpec};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::dependencies::After;
 use crate::format::text;
 use crate::task::Task;
 
@@ -36,6 +37,22 @@ pub struct Job {
     pub retention: Option<Retention>,
     /// Its tasks; at least one.
     pub tasks: Vec<Task>,
+    /// Tasks that run after all others, whatever happened, also after a cancel. Responses leave this
+    /// and the next fields out if they are not set.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub finally: Vec<Task>,
+    /// How long a run may take without its `finally` tasks, in milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub timeout_ms: Option<u64>,
+    /// How long its `finally` tasks may take together, in milliseconds; 10 min if omitted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub finally_timeout_ms: Option<u64>,
+    /// How many elements of a run may be placed at the same time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_parallel: Option<u32>,
+    /// The runs that it waits for. A registered job cannot have any.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub after: Vec<After>,
 }
 
 impl Default for Job {
@@ -50,6 +67,11 @@ impl Default for Job {
             labels: BTreeMap::new(),
             retention: None,
             tasks: Vec::new(),
+            finally: Vec::new(),
+            timeout_ms: None,
+            finally_timeout_ms: None,
+            max_parallel: None,
+            after: Vec::new(),
         }
     }
 }
@@ -63,6 +85,8 @@ impl From<&proto::job::Job> for Job {
 
 impl From<&JobSpec> for Job {
     fn from(spec: &JobSpec) -> Job {
+        let (tasks, finally) = spec.tasks.split_at(spec.main_tasks());
+        let graph = &*spec.graph;
         Job {
             namespace: spec.namespace.clone(),
             owner: text(&spec.owner),
@@ -72,7 +96,12 @@ impl From<&JobSpec> for Job {
             name: text(&spec.name),
             labels: spec.labels.iter().cloned().collect(),
             retention: spec.retention.map(Retention::from),
-            tasks: spec.tasks.iter().map(Task::from).collect(),
+            tasks: tasks.iter().map(Task::from).collect(),
+            finally: finally.iter().map(Task::from).collect(),
+            timeout_ms: (graph.timeout_ms > 0).then_some(graph.timeout_ms),
+            finally_timeout_ms: (graph.finally_timeout_ms > 0).then_some(graph.finally_timeout_ms),
+            max_parallel: (graph.parallel_max > 0).then_some(graph.parallel_max),
+            after: graph.after.iter().map(After::from).collect(),
         }
     }
 }
@@ -85,6 +114,11 @@ impl Job {
         let mut tasks: Vec<TaskSpec> = Vec::new();
         for (at, task) in self.tasks.into_iter().enumerate() {
             tasks.push(task.into_spec(&format!("tasks[{at}]"), &mut faults));
+        }
+        for (at, task) in self.finally.into_iter().enumerate() {
+            let mut task = task.into_spec(&format!("finally[{at}]"), &mut faults);
+            task.graph.is_finally = true;
+            tasks.push(task);
         }
         if !faults.is_empty() {
             return Err(faults);
@@ -100,6 +134,14 @@ impl Job {
             retention: self.retention.map(model::Retention::from),
             tasks,
             source: None,
+            graph: JobGraph {
+                timeout_ms: self.timeout_ms.unwrap_or_default(),
+                finally_timeout_ms: self.finally_timeout_ms.unwrap_or_default(),
+                parallel_max: self.max_parallel.unwrap_or_default(),
+                after: self.after.into_iter().map(Into::into).collect(),
+                parent: None,
+            }
+            .into(),
         })
     }
 }

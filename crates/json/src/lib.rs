@@ -9,9 +9,11 @@
 mod answer;
 mod audit;
 mod cluster;
+mod dependencies;
 mod element;
 mod event;
 mod format;
+mod graph;
 mod history;
 mod hold;
 mod import;
@@ -43,8 +45,10 @@ mod why;
 pub use answer::{Canceled, Cancellation, Purged, ServerVersion, Submitted, Version, Versions};
 pub use audit::{Audit, AuditPage, Change};
 pub use cluster::ClusterSnapshot;
+pub use dependencies::{After, Approval, Rule};
 pub use element::{Attempt, Because, Element, Outcome};
 pub use event::Event;
+pub use graph::{Approve, Approved, Graph, GraphOfRun, GraphTask};
 pub use history::{History, PastRun};
 pub use hold::{
     HeldRun, HeldRuns, Hold, PrioritySet, Release, ReleasedRun, ReleasedRuns, SetPriority,
@@ -72,7 +76,7 @@ pub use registered::{
 };
 pub use retries::{Backoff, Conditions, FailureClass, Retries};
 pub use run::counts;
-pub use run::{Ended, EndedOf, Ends, Run, RunPage, RunStatus};
+pub use run::{Child, Ended, EndedOf, Ends, Parent, Run, RunPage, RunStatus};
 pub use schedule::{ClockChange, SchedulePreview, Tick};
 pub use schema::{CommandSchema, schemas};
 pub use secret::{Secret, Secrets, SetSecret};
@@ -87,20 +91,15 @@ macro_rules! allow_duplicates {
     ($($sent:ty),*) => { $(impl RequestBody for $sent { const ALLOWS_DUPLICATES: bool = true; })* };
 }
 
-allow_duplicates!(
-    Cancel,
-    CreateJoinToken,
-    CreateToken,
-    Down,
-    Drain,
-    Job,
-    Purge,
-    Remove,
-    Rerun,
-    Resume
-);
+allow_duplicates!(Cancel, CreateJoinToken, CreateToken, Down, Drain, Purge, Remove, Rerun, Resume);
 allow_duplicates!(Revoke);
 
+impl RequestBody for Job {
+    const ALLOWS_DUPLICATES: bool = true;
+    const BYTES_MAX: usize = model::job::limits::JOB_BYTES_MAX;
+}
+
+impl RequestBody for Approve {}
 impl RequestBody for Backfill {}
 impl RequestBody for ChangeRequest {}
 impl RequestBody for RunSchedule {}

@@ -9,6 +9,7 @@ use utoipa::ToSchema;
 use crate::element::{Because, Element};
 use crate::job::Job;
 use crate::registered::Source;
+use crate::run::{Child, Parent};
 use crate::run::{Ended, Run};
 use crate::shape::ItemsKind;
 use crate::task::Task;
@@ -40,6 +41,12 @@ pub struct RunDetail {
     /// Where it comes from, if it was made from a registered job. Otherwise this is left out.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source: Option<Source>,
+    /// The attempt that has submitted it, if it is a child. Otherwise this is left out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub parent: Option<Parent>,
+    /// The runs that its tasks have submitted. Left out if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub children: Vec<Child>,
 }
 
 impl From<&api::GetRunResponse> for RunDetail {
@@ -50,6 +57,8 @@ impl From<&api::GetRunResponse> for RunDetail {
             canceled: answer.canceled.as_ref().map(Because::from),
             rerun_of: (answer.rerun_of > 0).then_some(answer.rerun_of),
             source: Source::of(answer.job.as_ref()),
+            parent: Parent::of(answer.job.as_ref().and_then(|job| job.graph.as_ref())),
+            children: answer.children.iter().map(Child::from).collect(),
         }
     }
 }
@@ -100,6 +109,8 @@ pub struct Cancel {
     /// Cancels only this part of the run, such as `main[3-7]`.
     #[schema(example = "main[3-7]")]
     pub select: Option<String>,
+    /// A whole run loses its `finally` tasks too.
+    pub force: bool,
     /// A human-readable reason.
     #[schema(max_length = 1000)]
     pub reason: Option<String>,

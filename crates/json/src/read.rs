@@ -26,6 +26,8 @@ pub trait RequestBody: DeserializeOwned + Serialize + Default {
     /// warning. This is set only for bodies that have always accepted duplicates; new ones reject
     /// them.
     const ALLOWS_DUPLICATES: bool = false;
+    /// Its maximum size, in bytes.
+    const BYTES_MAX: usize = 4 << 20;
 }
 
 /// The result of parsing.

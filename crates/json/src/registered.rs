@@ -198,6 +198,8 @@ pub struct StartJob {
     /// The values of its parameters.
     #[schema(example = json!({ "day": "2026-12-24" }))]
     pub params: BTreeMap<String, ParamValue>,
+    /// The runs that it waits for.
+    pub after: Vec<crate::dependencies::After>,
     /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
     pub actor: Option<String>,
 }

@@ -50,6 +50,13 @@ pub struct Run {
     /// elements is placed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub held: Option<Because>,
+    /// The names of up to five tasks that have elements on nodes. Left out if there are none, or if
+    /// the run has only one task.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub running_tasks: Vec<String>,
+    /// The names of up to five tasks that wait for nothing but a person. Left out if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub awaiting_approval: Vec<String>,
 }
 
 impl From<&api::RunSummary> for Run {
@@ -70,6 +77,8 @@ impl From<&api::RunSummary> for Run {
             ended_at: at_ms(run.ended_ms),
             exit_code: run.exit_code,
             held: run.held.as_ref().map(Because::from),
+            running_tasks: run.running_tasks.clone(),
+            awaiting_approval: run.awaiting_approval.clone(),
         }
     }
 }
@@ -77,6 +86,48 @@ impl From<&api::RunSummary> for Run {
 /// The number of elements by state.
 pub fn counts(counts: &[api::StateCount]) -> BTreeMap<String, u64> {
     counts.iter().map(|count| (count.state.clone(), count.count)).collect()
+}
+
+/// The attempt that has submitted a child.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct Parent {
+    /// The number of its run.
+    pub run: u64,
+    /// The position of its task in the job, from 0.
+    pub task_position: u32,
+    /// The index of its element; 0 if the task is not an array.
+    pub index: u32,
+    /// The number of the attempt.
+    pub attempt: u32,
+}
+
+impl Parent {
+    pub(crate) fn of(graph: Option<&proto::job::JobGraph>) -> Option<Parent> {
+        let proto::job::Attempt { run, task, index, number } = graph?.parent?;
+        Some(Parent { run, task_position: task, index, attempt: number })
+    }
+}
+
+/// A run that a task has submitted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct Child {
+    /// The number of the run.
+    pub run: u64,
+    /// Its name.
+    pub name: Option<String>,
+    /// Its state.
+    pub state: String,
+    /// The name of the task that has submitted it.
+    pub task: String,
+    /// The index of that task's element; 0 if the task is not an array.
+    pub index: u32,
+}
+
+impl From<&api::Child> for Child {
+    fn from(child: &api::Child) -> Child {
+        let api::Child { run, name, state, task, index } = child.clone();
+        Child { run, name: text(&name), state, task, index }
+    }
 }
 
 /// A page of runs.
@@ -115,6 +166,12 @@ pub struct RunStatus {
     /// Where it comes from, if it was made from a registered job. Otherwise this is left out.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source: Option<Source>,
+    /// The attempt that has submitted it, if it is a child. Otherwise this is left out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub parent: Option<Parent>,
+    /// The runs that its tasks have submitted. Left out if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub children: Vec<Child>,
 }
 
 impl From<&api::GetRunResponse> for RunStatus {
@@ -127,6 +184,8 @@ impl From<&api::GetRunResponse> for RunStatus {
             canceled: answer.canceled.as_ref().map(Because::from),
             rerun_of: (answer.rerun_of > 0).then_some(answer.rerun_of),
             source: Source::of(answer.job.as_ref()),
+            parent: Parent::of(answer.job.as_ref().and_then(|job| job.graph.as_ref())),
+            children: answer.children.iter().map(Child::from).collect(),
         }
     }
 }

@@ -32,6 +32,7 @@ pub fn schemas() -> Vec<CommandSchema> {
     let one = |command, schema| CommandSchema { command, lines: false, schema };
     let lines = |command, schema| CommandSchema { command, lines: true, schema };
     vec![
+        one("approve", schema::<crate::Approved>("approve")),
         one("audit", schema::<Audit>("audit")),
         lines("audit --follow", schema::<Change>("audit --follow")),
         one("cancel", schema::<Cancellation>("cancel")),
@@ -39,6 +40,7 @@ pub fn schemas() -> Vec<CommandSchema> {
         one("cluster snapshot check", schema::<ClusterSnapshot>("cluster snapshot check")),
         one("config show", schema::<Settings>("config show")),
         lines("events", schema::<Event>("events")),
+        one("graph", schema::<crate::Graph>("graph")),
         one("history", schema::<History>("history")),
         one("hold", schema::<HeldRuns>("hold")),
         lines("logs", schema::<Line>("logs")),

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use model::job::Fault;
-use model::{ProcessOptions, TaskSpec};
+use model::{TaskGraph, TaskSpec};
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
+use crate::dependencies::{self, Approval, Rule};
 use crate::format::text;
 use crate::node_selection::NodeSelection;
 use crate::placement::Placement;
@@ -88,6 +89,36 @@ pub struct Task {
     pub on_lost: OnLost,
     /// Whether an attempt with an unknown outcome ends the element as `lost`.
     pub at_most_once: bool,
+    /// The names of the tasks that it waits for. With `[*]` after a name, each element waits for one
+    /// element of that array. Responses leave this and the next fields out if they are not set.
+    #[schema(example = json!(["fetch", "crunch[*]"]))]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub needs: Vec<String>,
+    /// How the tasks in `needs` must have ended for it to run; `all_success` if omitted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rule: Option<Rule>,
+    /// A condition on parameters and results, without which it is skipped.
+    #[schema(example = "${tasks.count.result} > 0")]
+    #[serde(rename = "if", skip_serializing_if = "Option::is_none")]
+    pub condition: Option<String>,
+    /// Whether the run may succeed although this task fails.
+    #[schema(default = false)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub allow_failure: bool,
+    /// The list of a task in `needs`, for each of whose items it has an element.
+    #[schema(example = "${tasks.list.items}")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub each: Option<String>,
+    /// With `each`, how many elements may be placed at the same time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_parallel: Option<u32>,
+    /// Whether it waits for a person, or what that person is asked. Such a task needs no command.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub approval: Option<Approval>,
+    /// Whether it may submit runs of its own.
+    #[schema(default = false)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub children: bool,
 }
 
 /// Parses secrets; an error never quotes the value.
@@ -122,6 +153,7 @@ impl Default for Task {
 impl From<&TaskSpec> for Task {
     fn from(task: &TaskSpec) -> Task {
         let time = |ms: u64| (ms > 0).then_some(ms);
+        let graph = &*task.graph;
         Task {
             name: task.name.clone(),
             command: task.command.clone(),
@@ -132,16 +164,14 @@ impl From<&TaskSpec> for Task {
                 .collect(),
             locks: task.locks.iter().map(|(name, amount)| (name.to_owned(), amount)).collect(),
             cwd: text(&task.cwd),
-            array: task.array.map(Array::from),
+            array: task.array.filter(|_| graph.each.is_none()).map(Array::from),
             items: task.items.map(Items::from),
             max_failed: task.max_failed.map(MaxFailed::from),
             runner: task.runner.into(),
-            process: (task.process != ProcessOptions::default())
-                .then(|| Process::from(&task.process)),
+            process: task.process.get().map(Process::from),
             resources: Resources::new(task.resources, &task.counted),
             priority: task.priority,
-            nodes: (task.nodes != model::NodeSelection::default())
-                .then(|| NodeSelection::from(&task.nodes)),
+            nodes: task.nodes.get().map(NodeSelection::from),
             placement: task.placement.into(),
             pending_timeout_ms: time(task.pending_timeout_ms),
             start_timeout_ms: time(task.start_timeout_ms),
@@ -152,20 +182,33 @@ impl From<&TaskSpec> for Task {
                 .map(|warn| Warn { signal: warn.signal.unsigned_abs(), before_ms: warn.before_ms }),
             grace_ms: task.grace_ms,
             success_codes: task.success_codes.clone(),
-            retries: Retries::from(&task.retries),
+            retries: Retries::from(&*task.retries),
             losses_max: task.losses_max,
             on_lost: task.on_lost.into(),
             at_most_once: task.at_most_once,
+            needs: graph.needs.clone(),
+            rule: (graph.rule != model::Rule::default()).then(|| graph.rule.into()),
+            condition: text(&graph.condition),
+            allow_failure: graph.allow_failure,
+            each: graph.each.as_ref().map(|each| dependencies::each_text(&each.task)),
+            max_parallel: graph
+                .each
+                .as_ref()
+                .map(|each| each.parallel_max)
+                .filter(|most| *most > 0),
+            approval: graph.approval.as_deref().map(Approval::new),
+            children: graph.children,
         }
     }
 }
 
 impl Task {
     /// The task specification; what cannot be converted is added to `faults`.
-    pub(crate) fn into_spec(self, at: &str, faults: &mut Vec<Fault>) -> TaskSpec {
+    pub(crate) fn into_spec(mut self, at: &str, faults: &mut Vec<Fault>) -> TaskSpec {
         let mut fault = |field: &str, problem: &str| {
             faults.push(Fault { field: format!("{at}.{field}"), problem: problem.to_owned() });
         };
+        let graph = self.take_graph(&mut fault).into();
         let (resources, counted) = self.resources.into_spec();
         TaskSpec {
             name: self.name,
@@ -196,11 +239,11 @@ impl Task {
                 }
             }),
             runner: self.runner.into(),
-            process: self.process.unwrap_or_default().into_spec(&mut fault),
+            process: self.process.unwrap_or_default().into_spec(&mut fault).into(),
             resources,
             counted,
             priority: self.priority,
-            nodes: self.nodes.unwrap_or_default().into_spec(&mut fault),
+            nodes: self.nodes.unwrap_or_default().into_spec(&mut fault).into(),
             placement: self.placement.into(),
             pending_timeout_ms: self.pending_timeout_ms.unwrap_or_default(),
             start_timeout_ms: self.start_timeout_ms.unwrap_or_default(),
@@ -213,10 +256,41 @@ impl Task {
             }),
             grace_ms: self.grace_ms,
             success_codes: self.success_codes,
-            retries: self.retries.into_spec(&mut fault),
+            retries: self.retries.into_spec(&mut fault).into(),
             losses_max: self.losses_max,
             on_lost: self.on_lost.into(),
             at_most_once: self.at_most_once,
+            graph,
+        }
+    }
+
+    fn take_graph(&mut self, fault: &mut impl FnMut(&str, &str)) -> TaskGraph {
+        let each =
+            self.each.as_ref().map(|text| dependencies::each(text, self.max_parallel.unwrap_or(0)));
+        match each {
+            Some(None) => {
+                fault("each", "must be the list of a task, such as `${tasks.list.items}`")
+            }
+            Some(_) if self.array.is_some() => {
+                fault("array", "cannot be combined with `each`; `max_parallel` limits its elements")
+            }
+            None if self.max_parallel.is_some() => {
+                fault("max_parallel", "is for a task with `each`; an array has its limit after `%`")
+            }
+            _ => {}
+        }
+        if self.condition.as_ref().is_some_and(|text| text.trim().is_empty()) {
+            fault("if", "is empty");
+        }
+        TaskGraph {
+            needs: std::mem::take(&mut self.needs),
+            rule: self.rule.unwrap_or_default().into(),
+            condition: self.condition.take().unwrap_or_default(),
+            allow_failure: self.allow_failure,
+            is_finally: false,
+            approval: self.approval.take().and_then(Approval::into_spec),
+            each: each.flatten(),
+            children: self.children,
         }
     }
 }

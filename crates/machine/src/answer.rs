@@ -272,6 +272,18 @@ pub enum Refusal {
         /// The position.
         task: TaskPosition,
     },
+    /// The task does not wait for a person, or not yet.
+    #[error("`{task}` does not wait for an approval; `windlass why {task}` says what it does")]
+    NotAwaitingApproval {
+        /// The task, as users write it.
+        task: String,
+    },
+    /// The attempt that submits a child is no longer the current one of its element.
+    #[error("the attempt that this token belongs to has ended or is being stopped")]
+    ParentEnded,
+    /// A child would wait for a run that ends only after it.
+    #[error("a child cannot wait for its parent, nor for a run that waits for its parent")]
+    WaitsForParent,
     /// There is no such registered job.
     #[error("there is no job `{job}`")]
     UnknownJob {

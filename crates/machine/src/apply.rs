@@ -7,7 +7,8 @@ use crate::command;
 use crate::context::Context;
 use crate::event::Event;
 use crate::fire;
-use crate::record::LEVEL_JOBS;
+use crate::graph;
+use crate::record::{LEVEL_GRAPHS, LEVEL_JOBS};
 use crate::scheduling;
 use crate::state::State;
 
@@ -49,13 +50,15 @@ impl State {
         self.level = self.level.max(header.level);
         self.time_ms = self.time_ms.max(header.time_ms);
         let (level, now_ms) = (header.level, self.time_ms);
-        let mut context = Context { index, level, now_ms, events: Vec::new(), settled: 0 };
+        let mut context = Context { index, level, now_ms, ..Context::default() };
+        self.staged.remove_expired(now_ms);
         fire::due(self, &mut context);
+        graph::settle(self, &mut context);
         // A run that has just ended must not make way for a tick before `Recover` has had its
         // effect: the tick may have run, and the next run id may have been used.
         let first = batch.commands.first().and_then(|command| command.kind.as_ref());
         if !matches!(first, Some(Kind::Recover(_))) {
-            scheduling::settle(self, &mut context);
+            self.settle(&mut context);
         }
         let answers =
             (batch.commands.iter()).map(|c| self.apply_command(&mut context, c.kind.as_ref()));
@@ -71,7 +74,7 @@ impl State {
 
     fn apply_command(&mut self, context: &mut Context, kind: Option<&Kind>) -> Answer {
         // A version that supports only the level of the batch does not know later commands.
-        let kind = kind.filter(|kind| context.level >= LEVEL_JOBS || !needs_level_jobs(kind));
+        let kind = kind.filter(|kind| context.level >= level_of(kind));
         let answer = match kind {
             Some(Kind::CreateCluster(create_cluster)) => {
                 command::create_cluster::apply(self, create_cluster)
@@ -115,25 +118,42 @@ impl State {
             Some(Kind::SetSecret(set)) => command::secret::set(self, context, set),
             Some(Kind::RemoveSecret(remove)) => command::secret::remove(self, context, remove),
             Some(Kind::SetLock(set)) => command::lock::set(self, context, set),
+            Some(Kind::Approve(approve)) => command::approve::apply(self, context, approve),
+            Some(Kind::StageTasks(stage)) => {
+                self.staged.add(stage, context.now_ms).map(|()| Answer::Done)
+            }
             None => Err(Refusal::Invalid(proto::InvalidField("command"))),
         };
-        scheduling::settle(self, context);
+        self.settle(context);
         answer.unwrap_or_else(Answer::Refused)
+    }
+
+    /// Lets graphs and schedules follow up on what has ended. Each may give the other more to do.
+    fn settle(&mut self, context: &mut Context) {
+        loop {
+            graph::settle(self, context);
+            scheduling::settle(self, context);
+            if context.unsettled.is_empty() {
+                return;
+            }
+        }
     }
 }
 
-fn needs_level_jobs(kind: &Kind) -> bool {
-    matches!(
-        kind,
+/// The level that a batch needs for a command to count.
+fn level_of(kind: &Kind) -> u32 {
+    match kind {
+        Kind::Approve(_) | Kind::StageTasks(_) => LEVEL_GRAPHS,
         Kind::ApplyJobs(_)
-            | Kind::RemoveJob(_)
-            | Kind::RecordTicks(_)
-            | Kind::PauseSchedule(_)
-            | Kind::RunSchedule(_)
-            | Kind::BackfillSchedule(_)
-            | Kind::EndWebhook(_)
-            | Kind::SetSecret(_)
-            | Kind::RemoveSecret(_)
-            | Kind::SetLock(_)
-    )
+        | Kind::RemoveJob(_)
+        | Kind::RecordTicks(_)
+        | Kind::PauseSchedule(_)
+        | Kind::RunSchedule(_)
+        | Kind::BackfillSchedule(_)
+        | Kind::EndWebhook(_)
+        | Kind::SetSecret(_)
+        | Kind::RemoveSecret(_)
+        | Kind::SetLock(_) => LEVEL_JOBS,
+        _ => 0,
+    }
 }

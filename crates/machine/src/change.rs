@@ -23,6 +23,8 @@ pub enum Action {
     Release,
     /// The priority of a run was changed.
     SetPriority,
+    /// A task that waited for a person was approved.
+    Approve,
     /// Ended runs were deleted from history.
     Purge,
     /// A token was created.
@@ -75,13 +77,14 @@ pub enum Action {
 
 impl Action {
     /// All actions.
-    pub const ALL: [Action; 30] = [
+    pub const ALL: [Action; 31] = [
         Action::Submit,
         Action::Rerun,
         Action::Cancel,
         Action::Hold,
         Action::Release,
         Action::SetPriority,
+        Action::Approve,
         Action::Purge,
         Action::CreateToken,
         Action::RevokeToken,
@@ -117,6 +120,7 @@ impl Action {
             Action::Hold => "hold",
             Action::Release => "release",
             Action::SetPriority => "set-priority",
+            Action::Approve => "approve",
             Action::Purge => "purge",
             Action::CreateToken => "create-token",
             Action::RevokeToken => "revoke-token",

@@ -1,9 +1,14 @@
 //! State shared by the commands of one batch.
 
+use std::collections::BTreeSet;
+
+use model::RunId;
+
 use crate::change::Change;
 use crate::event::Event;
 
 /// The position and time of the batch being applied, and the events it has produced so far.
+#[derive(Default)]
 pub(crate) struct Context {
     /// The batch's journal index.
     pub(crate) index: u64,
@@ -15,6 +20,8 @@ pub(crate) struct Context {
     pub(crate) events: Vec<Event>,
     /// How many of the events the schedules have been told about.
     pub(crate) settled: usize,
+    /// The graphs in which something has happened that is still to be followed up.
+    pub(crate) unsettled: BTreeSet<RunId>,
 }
 
 impl Context {

@@ -3,14 +3,15 @@
 use std::sync::Arc;
 
 use model::{
-    Attempt, Cause, Element, Ending, NodeId, NotStarted, OnLost, Outcome, Retries, RunId,
-    StopCause, TaskSpec, TaskState,
+    Attempt, Cause, Element, Ending, NodeId, NotStarted, OnLost, Outcome, ParentEnd, RangeSet,
+    Retries, RunId, StopCause, TaskSpec, TaskState,
 };
 
+use crate::attempt_results;
 use crate::context::Context;
 use crate::drain;
 use crate::event::{AttemptEnded, Event};
-use crate::run::{ActiveAttempt, Failure, RetryState, Run, TaskRun};
+use crate::run::{ActiveAttempt, Child, Failure, RetryState, Run, TaskRun};
 use crate::state::State;
 use crate::termination;
 
@@ -20,19 +21,23 @@ pub(crate) fn attempt(
     context: &mut Context,
     node: NodeId,
     attempt: Attempt,
-    outcome: Outcome,
+    mut outcome: Outcome,
     because: Option<Arc<Cause>>,
 ) {
     let element = attempt.element;
-    let Some(run) = state.run_mut(element.run) else { return };
+    let Some(run) = state.runs.get_mut(element.run) else { return };
     let run_spec = run.spec.clone();
     let spec = &run_spec.tasks[element.task as usize];
     let Some(ordinal) = spec.indices().ordinal(element.index) else { return };
     let Some(live) = run.tasks[element.task as usize].live.remove(&ordinal) else { return };
     record_start(run, outcome.started_us);
-    let run_canceled = run.canceled.is_some();
+    let list = attempt_results::accept(run, element.task, context.level, &mut outcome);
+    let run_canceled = run.canceled.is_some() && !spec.graph.is_finally;
     let task = &mut run.tasks[element.task as usize];
-    let verdict = verdict(spec, task, &live, run_canceled, attempt, &outcome);
+    let verdict = match verdict(spec, task, &live, run_canceled, attempt, &outcome) {
+        Verdict::Final(state) => Verdict::Final(spec.final_state(state)),
+        retry => retry,
+    };
     let mut because = because;
     match verdict {
         Verdict::Final(state) => {
@@ -47,15 +52,24 @@ pub(crate) fn attempt(
         Verdict::Retry { failures, losses, delay_ms } => {
             let due_ms = due_ms(context.now_ms, delay_ms);
             let (attempts, fence, node) = (live.number, live.fence, live.node);
-            let retry_state = RetryState { attempts, failures, losses, fence, node, due_ms };
-            task.retry_state.insert(ordinal, retry_state);
-            if due_ms == 0 {
-                task.queued.insert(ordinal);
-            } else {
-                task.delayed.insert(ordinal);
+            task.add_retry(ordinal, RetryState { attempts, failures, losses, fence, node, due_ms });
+            if due_ms > 0 {
                 state.timers.add_retry(due_ms, element.run, element.task, ordinal);
             }
         }
+    }
+    let final_state = match verdict {
+        Verdict::Final(state) => Some(state),
+        Verdict::Retry { .. } => None,
+    };
+    if run.graph.is_some() {
+        let at = (element.task, ordinal);
+        run.note_attempt_ended(at, live.number, final_state == Some(TaskState::Succeeded));
+        if let Some(state) = final_state {
+            attempt_results::keep(run, at, &outcome, list);
+            run.note_ended(element.task, &RangeSet::from_iter([ordinal]), state);
+        }
+        context.unsettled.insert(element.run);
     }
     let ended = AttemptEnded {
         attempt,
@@ -65,10 +79,7 @@ pub(crate) fn attempt(
         placed_ms: live.placed_ms,
         outcome,
         because,
-        state: match verdict {
-            Verdict::Final(state) => Some(state),
-            Verdict::Retry { .. } => None,
-        },
+        state: final_state,
     };
     context.events.push(Event::AttemptEnded(ended));
     state.locks.release(&spec.locks);
@@ -102,12 +113,42 @@ fn follow_up(
     state.update_queue(element.run, element.task);
 }
 
-/// Removes a run from the state if all its elements have ended.
+/// Removes a run from the state if all its elements and children have ended.
 pub(crate) fn remove_run_if_ended(state: &mut State, context: &mut Context, run: RunId) {
     if state.runs.touched(run).is_some_and(Run::has_ended)
         && let Some(last) = state.remove_run(run)
     {
+        if state.has_graphs() {
+            tell_graphs(state, context, run, &last);
+        }
         context.events.push(Event::RunEnded { run, last, ended_ms: context.now_ms });
+    }
+}
+
+/// Tells its parent, and the runs that wait for it, that a run has ended.
+fn tell_graphs(state: &mut State, context: &mut Context, id: RunId, last: &Run) {
+    let followers = state.graphs.followers.range((id, RunId(0))..=(id, RunId::MAX));
+    let followers: Vec<RunId> = followers.map(|(_, follower)| *follower).collect();
+    if followers.is_empty() && last.spec.graph.parent.is_none() {
+        return;
+    }
+    let final_state = last.verdict().state;
+    let end = ParentEnd::of_run(final_state, last.counts().into_keys());
+    for follower in followers {
+        if let Some(graph) = state.run_mut(follower).and_then(|run| run.graph.as_mut()) {
+            graph.after.insert(id, end);
+            context.unsettled.insert(follower);
+        }
+    }
+    let child = last.spec.graph.parent.and_then(|parent| {
+        let Element { run, task, index } = parent.attempt.element;
+        let of = state.runs.touched(run)?;
+        let key = (task, of.spec.tasks.get(task as usize)?.indices().ordinal(index)?, id);
+        Some((run, key, of.graph.as_ref()?.children.all().get(&key)?.clone()))
+    });
+    if let Some((parent, key, child)) = child {
+        state.set_child(parent, key, Child { state: Some(final_state), ..child });
+        context.unsettled.insert(parent);
     }
 }
 

@@ -249,7 +249,7 @@ pub enum PickRefusal {
     NoRoom,
     /// A lock that the task needs is held.
     Locked,
-    /// The task's limit on parallel elements would be exceeded.
+    /// The limit of the task or the run on parallel elements would be exceeded.
     Parallel,
     /// The pick has no elements, or names a task that does not exist.
     Invalid,

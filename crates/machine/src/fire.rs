@@ -27,6 +27,7 @@ pub(crate) fn due(state: &mut State, context: &mut Context) {
                 TaskTimer::Retry => retry(state, run, task, &ordinals),
                 TaskTimer::Pending => pending(state, context, run, task),
                 TaskTimer::Total => total(state, context, run, task),
+                TaskTimer::Run => run_limit(state, context, run),
             },
         }
     }
@@ -84,4 +85,36 @@ fn total(state: &mut State, context: &mut Context, run: RunId, position: TaskPos
     };
     termination::terminate_elements(state, context, &termination);
     end::remove_run_if_ended(state, context, run);
+}
+
+/// Ends a run like a cancel. If its `finally` tasks have begun, it is their own limit.
+fn run_limit(state: &mut State, context: &mut Context, id: RunId) {
+    let Some(run) = state.run_mut(id) else { return };
+    let (spec, is_canceled) = (run.spec.clone(), run.canceled.is_some());
+    let Some(graph) = &mut run.graph else { return };
+    let is_finally = graph.finally_ms.is_some();
+    graph.has_timed_out |= !is_finally && !is_canceled;
+    let (why, waiting, failure) = match is_finally {
+        false => (
+            "the time limit of the run has passed",
+            TaskState::TimedOut,
+            (124, "timed_out: the time limit of the run has passed"),
+        ),
+        true => (
+            "the time limit of `finally` has passed",
+            TaskState::Failed,
+            (125, "failed: it did not start within the time limit of `finally`"),
+        ),
+    };
+    run.abandon_children("the time limit of its parent has passed", is_finally);
+    context.unsettled.insert(id);
+    let because = &Arc::new(Cause::new("timeout", why));
+    for (of, task) in spec.tasks.iter().zip(0..).filter(|(of, _)| of.graph.is_finally == is_finally)
+    {
+        let (wanted, stop) = (&of.ordinals(None), Some(StopCause::Deadline));
+        let termination =
+            Termination { run: id, task, wanted, state: waiting, stop, because, failure };
+        termination::terminate_elements(state, context, &termination);
+    }
+    termination::release_for_finally(state, id);
 }

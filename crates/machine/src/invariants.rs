@@ -9,7 +9,7 @@ use crate::locks::Locks;
 use crate::node::{Assigned, Node};
 use crate::queue::Shape;
 use crate::run::{RetryState, Run, TaskRun};
-use crate::state::{Cluster, State};
+use crate::state::{Cluster, GraphIndex, State};
 use crate::timers::{TaskTimer, Timer};
 
 type QueueEntry = (Shape, RunId, TaskPosition);
@@ -45,11 +45,24 @@ impl State {
         let mut check = |holds: bool, fault| faults.extend((!holds).then_some(fault));
         check(id <= self.last_run, "its number is above the last one given");
         check(!run.has_ended(), "it has ended but is still stored");
+        if let Some(graph) = &run.graph {
+            check(
+                graph.counts == run.count_graph(&graph.topology),
+                "its counts disagree with its tasks",
+            );
+            check(graph.unsettled == Default::default(), "something is still to be followed up");
+            let most = u64::from(run.spec.graph.parallel_max);
+            check(
+                most == 0 || graph.counts.placed <= most,
+                "more elements are placed than the run allows",
+            );
+            check(self.dangling_link(id, run).is_none(), "it is linked to a run that has ended");
+        }
         for ((task, spec), position) in run.tasks.iter().zip(&run.spec.tasks).zip(0..) {
             let array = spec.indices();
             let waits =
                 |ordinal: &u32| task.queued.contains(*ordinal) || task.delayed.contains(*ordinal);
-            let count = task.waiting() + task.live.len() as u64 + task.ended_count();
+            let count = task.unfinished() + task.ended_count();
             check(count == u64::from(array.count()), "an element is counted twice or not at all");
             check(!task.live.keys().any(waits), "an element is both waiting and placed");
             let is_queued = |ordinal| task.queued.contains(ordinal);
@@ -71,6 +84,17 @@ impl State {
             check(agrees, "the queue disagrees with what is queued");
         }
         faults
+    }
+
+    /// A run that a graph waits for although it is no longer there, or that would not tell it.
+    pub(crate) fn dangling_link(&self, id: RunId, run: &Run) -> Option<RunId> {
+        let graph = run.graph.as_ref()?;
+        let mut after = run.spec.graph.after.iter().map(|after| after.run);
+        let mut children = graph.children.live().iter().map(|(.., child)| *child);
+        let parent_of =
+            |child| Some(self.runs.touched(child)?.spec.graph.parent?.attempt.element.run);
+        let after = after.find(|run| graph.after.contains_key(run) == self.runs.contains(*run));
+        after.or_else(|| children.find(|child| parent_of(*child) != Some(id)))
     }
 
     /// Checks everything that is derived from the runs.
@@ -95,8 +119,11 @@ impl State {
         let names: BTreeSet<_> =
             named.map(|(id, run)| (run.spec.name.as_str().into(), id)).collect();
         check(names.iter().eq(self.names.iter()), "names: they disagree with the runs");
-        let tasks = self.runs.iter().flat_map(|(_, run)| run.tasks.clone());
-        let waiting: u64 = tasks.map(|task| task.waiting()).sum();
+        let mut graphs = GraphIndex::default();
+        self.runs.iter().for_each(|(id, run)| graphs.insert(id, &run));
+        check(graphs == self.graphs, "graphs: the index disagrees with the runs");
+        let of_run = |run: &Run| run.tasks.iter().map(TaskRun::waiting).sum::<u64>();
+        let waiting: u64 = self.runs.iter().map(|(_, run)| of_run(&run)).sum();
         check(waiting == self.waiting, "waiting: its sum disagrees with the runs");
         let owned: u64 = self.owners.values().sum();
         check(owned == self.runs.len() as u64, "owners: they disagree with the runs");
@@ -112,7 +139,7 @@ impl State {
         }
         let mut locks = Locks::default();
         for (_, run) in self.runs.iter() {
-            let tasks = run.spec.tasks.iter().zip(&run.tasks);
+            let tasks = run.spec.tasks.iter().zip(run.tasks.iter());
             tasks.for_each(|(spec, task)| locks.take(&spec.locks, task.live.len() as u64));
         }
         if !locks.all_held().eq(self.locks.all_held()) {
@@ -176,7 +203,7 @@ impl State {
             let mut allocated = Resources::default();
             let prefetched = node.assigned.values().filter(|assigned| assigned.prefetched).count();
             for assigned in node.assigned.values().filter(|assigned| !assigned.prefetched) {
-                allocated.add(assigned.wants);
+                allocated.add(assigned.own());
             }
             let mut counted = Counted::default();
             node.assigned.values().for_each(|assigned| counted.add(&assigned.counted));
@@ -185,6 +212,12 @@ impl State {
                 || prefetched as u64 != node.prefetched
             {
                 fault("its sums disagree with its assignments");
+            }
+            let loans = node.assigned.iter().filter_map(|(seq, at)| Some((at.loan?.lender, *seq)));
+            let loans: BTreeSet<_> = loans.collect();
+            let have_lenders = loans.iter().all(|(lender, _)| node.assigned.contains_key(lender));
+            if !have_lenders || !loans.iter().eq(node.borrowers.iter()) {
+                fault("its loans disagree with its assignments");
             }
             if node.assigned.get_max().is_some_and(|(seq, _)| *seq > node.last_seq) {
                 fault("an assignment is numbered above the last one");

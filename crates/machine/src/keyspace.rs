@@ -9,7 +9,7 @@
 //!
 //! ```text
 //! /task/ID                            the element, whatever its status
-//! /task/status/queued/ID              waits for a node, or for its next retry
+//! /task/status/queued/ID              waits for other tasks, a node, or its next retry
 //! /task/status/running/NODE/ID        placed there: `#2 scheduled`, `#2 running`, `#2 stopping`
 //! /task/status/complete/EPOCH/ID      has ended in any other final state: `succeeded`, `failed`, …
 //! /task/status/canceled/EPOCH/ID      was canceled
@@ -74,7 +74,8 @@ pub fn walk(state: &State, mut each: impl FnMut(Key, String)) {
             let array = spec.indices();
             let element =
                 |ordinal| Element { run: id, task: position, index: array.index(ordinal) };
-            for element in task.queued.iter().chain(task.delayed.iter()).map(element) {
+            let waiting = task.blocked.iter().chain(task.queued.iter()).chain(task.delayed.iter());
+            for element in waiting.map(element) {
                 each(Key::Task(element), String::new());
                 each(Key::Queued(element), String::new());
             }

@@ -10,6 +10,7 @@
 
 pub mod answer;
 mod apply;
+mod attempt_results;
 pub mod change;
 mod command;
 mod context;
@@ -18,6 +19,7 @@ mod end;
 pub mod event;
 mod fire;
 pub mod fit;
+mod graph;
 mod invariants;
 pub mod jobs;
 mod keys;
@@ -33,6 +35,7 @@ pub mod runs;
 mod scheduling;
 pub mod secrets;
 pub mod snapshot;
+mod staged;
 pub mod state;
 mod termination;
 pub mod timers;
@@ -47,12 +50,13 @@ pub use fit::{Demand, Misfit, NodeLimits, Room};
 pub use jobs::{JobVersion, Jobs, RegisteredJob, Schedule, Sparse};
 pub use locks::Locks;
 pub use members::{JoinToken, Member, Members};
-pub use node::{Assigned, Drain, Node};
+pub use node::{Assigned, Drain, Loan, Node};
 pub use queue::{Queue, Shape};
 pub use record::{
-    DecodeError, FIRST_LEVEL, LEVEL, LEVEL_HOLD, LEVEL_JOBS, decode, decode_up_to, encode,
+    DecodeError, FIRST_LEVEL, LEVEL, LEVEL_GRAPHS, LEVEL_HOLD, LEVEL_JOBS, decode, decode_up_to,
+    encode,
 };
-pub use run::{ActiveAttempt, RetryState, Run, TaskRun};
+pub use run::{ActiveAttempt, Children, GraphRun, RetryState, Run, TaskResults, TaskRun, Verdict};
 pub use runs::Runs;
 pub use state::{Cluster, State};
 pub use timers::{Timer, Timers};

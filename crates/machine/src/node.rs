@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use imbl::OrdMap;
+use imbl::{OrdMap, OrdSet};
 use model::{Cause, Counted, NodeId, Resources, RunId, SupervisorId, TaskPosition};
 
 /// A node.
@@ -55,6 +55,8 @@ pub struct Node {
     pub prefetched: u64,
     /// A lower bound for the assignment numbers of prefetched attempts.
     pub prefetched_seq_min: u64,
+    /// The assignments with a loan, each after its lender.
+    pub borrowers: OrdSet<(u64, u64)>,
 }
 
 /// An element placed on a node.
@@ -72,6 +74,25 @@ pub struct Assigned {
     pub counted: Counted,
     /// Whether it is prefetched, that is, no resources are allocated to it yet.
     pub prefetched: bool,
+    /// The processors that it uses of the task that has submitted its run.
+    pub loan: Option<Loan>,
+}
+
+/// Processors that an attempt lends to an attempt of its child.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Loan {
+    /// The assignment number of the attempt that lends them.
+    pub lender: u64,
+    /// How many, in thousandths.
+    pub cpu_milli: u64,
+}
+
+impl Assigned {
+    /// The resources that it needs of the node itself.
+    pub fn own(&self) -> Resources {
+        let borrowed = self.loan.map_or(0, |loan| loan.cpu_milli);
+        Resources { cpu_milli: self.wants.cpu_milli.saturating_sub(borrowed), ..self.wants }
+    }
 }
 
 /// The drain of a node.
@@ -127,18 +148,20 @@ impl Node {
             .then_some("it is lost but has new assignments")
     }
 
+    /// How much of its processors an attempt has not lent, in thousandths.
+    pub fn lendable_cpu_milli(&self, lender: u64) -> u64 {
+        let loans = self.borrowers_of(lender).filter_map(|seq| self.assigned.get(&seq)?.loan);
+        let all = self.assigned.get(&lender).map_or(0, |assigned| assigned.wants.cpu_milli);
+        all.saturating_sub(loans.map(|loan| loan.cpu_milli).sum())
+    }
+
+    fn borrowers_of(&self, lender: u64) -> impl Iterator<Item = u64> + '_ {
+        self.borrowers.range((lender, 0)..=(lender, u64::MAX)).map(|(_, seq)| *seq)
+    }
+
     pub(crate) fn assign(&mut self, assigned: Assigned) -> u64 {
         self.last_seq += 1;
-        self.counted_in_use.add(&assigned.counted);
-        if assigned.prefetched {
-            if self.prefetched == 0 {
-                self.prefetched_seq_min = self.last_seq;
-            }
-            self.prefetched += 1;
-        } else {
-            self.allocated.add(assigned.wants);
-        }
-        self.assigned.insert(self.last_seq, assigned);
+        self.restore(self.last_seq, assigned);
         self.last_seq
     }
 
@@ -150,8 +173,9 @@ impl Node {
                 if self.prefetched == 0 { seq } else { self.prefetched_seq_min.min(seq) };
             self.prefetched += 1;
         } else {
-            self.allocated.add(assigned.wants);
+            self.allocated.add(assigned.own());
         }
+        self.borrowers.extend(assigned.loan.map(|loan| (loan.lender, seq)));
         self.assigned.insert(seq, assigned);
     }
 
@@ -162,9 +186,31 @@ impl Node {
         if removed.prefetched {
             self.prefetched -= 1;
         } else {
-            self.allocated.sub(removed.wants);
+            self.allocated.sub(removed.own());
+        }
+        if !self.borrowers.is_empty() {
+            self.end_loans(seq, removed.loan);
         }
         self.allocate();
+    }
+
+    /// Those that have borrowed from an attempt that has ended keep the processors: as their own, or
+    /// from the attempt that had lent them first.
+    fn end_loans(&mut self, seq: u64, mut own_loan: Option<Loan>) {
+        own_loan.iter().for_each(|loan| _ = self.borrowers.remove(&(loan.lender, seq)));
+        for borrower in self.borrowers_of(seq).collect::<Vec<_>>() {
+            self.borrowers.remove(&(seq, borrower));
+            let Some(assigned) = self.assigned.get_mut(&borrower) else { continue };
+            self.allocated.sub(assigned.own());
+            let borrowed = assigned.loan.take().map_or(0, |loan| loan.cpu_milli);
+            if let Some(left) = own_loan.as_mut().filter(|left| left.cpu_milli > 0) {
+                let cpu_milli = left.cpu_milli.min(borrowed);
+                left.cpu_milli -= cpu_milli;
+                assigned.loan = Some(Loan { cpu_milli, ..*left });
+                self.borrowers.insert((left.lender, borrower));
+            }
+            self.allocated.add(assigned.own());
+        }
     }
 
     /// Allocates free resources to prefetched attempts, in order.

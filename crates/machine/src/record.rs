@@ -7,7 +7,7 @@ use proto::record::Batch;
 ///
 /// During a rolling upgrade, batches and snapshots use the highest level that all control nodes
 /// support, so new features are written and applied only once that level is reached.
-pub const LEVEL: u32 = 8;
+pub const LEVEL: u32 = 9;
 /// The level of control nodes that do not report one: that of the first release.
 pub const FIRST_LEVEL: u32 = model::job::level::FIRST;
 /// From this level on, prefetched attempts are allocated free resources immediately, not only when
@@ -18,6 +18,8 @@ pub(crate) const LEVEL_ALLOCATE_AT_ONCE: u32 = 6;
 pub const LEVEL_HOLD: u32 = 7;
 /// From this level on, there are registered jobs, schedules, named secrets and locks.
 pub const LEVEL_JOBS: u32 = model::job::level::REGISTERED_JOBS;
+/// From this level on, there are graphs, results and children.
+pub const LEVEL_GRAPHS: u32 = model::job::level::GRAPHS;
 
 /// Why a record cannot be applied by this binary.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -9,7 +9,6 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use model::RunId;
-use prost::Message;
 
 use crate::run::Run;
 
@@ -45,8 +44,8 @@ impl StoredRun {
 
     /// A run that has changed since its submission.
     pub(crate) fn touched(run: Run) -> StoredRun {
-        let bytes = proto::job::Job::from(&*run.spec).encoded_len();
-        StoredRun::Touched(Arc::new(run), 8 + bytes as u64)
+        let bytes = size(&run);
+        StoredRun::Touched(Arc::new(run), bytes)
     }
 
     fn bytes(&self) -> u64 {
@@ -61,11 +60,18 @@ impl StoredRun {
             StoredRun::Touched(run, _) => run.clone(),
             StoredRun::Fresh(bytes) => {
                 let (submitted_ms, job) = split_fresh(bytes);
-                let spec = proto::decode_job(job).expect("the job was valid when it was submitted");
-                Arc::new(Run::new(Arc::new(spec), submitted_ms))
+                let run = proto::decode_job(job)
+                    .ok()
+                    .and_then(|spec| Run::new(Arc::new(spec), submitted_ms));
+                Arc::new(run.expect("the job was valid when it was submitted"))
             }
         }
     }
+}
+
+/// The size that a run would have if it were unchanged.
+fn size(run: &Run) -> u64 {
+    8 + proto::encoded_job_len(&run.spec) as u64
 }
 
 /// Splits an unchanged run into the time of its submission and the encoded job.
@@ -156,6 +162,14 @@ impl Runs {
         match stored {
             StoredRun::Touched(run, _) => Some(Arc::make_mut(run)),
             StoredRun::Fresh(_) => None,
+        }
+    }
+
+    /// Updates the size of a run whose job has changed.
+    pub(crate) fn measure_again(&mut self, run: RunId) {
+        if let Some(StoredRun::Touched(run, bytes)) = self.by_id.get_mut(&run) {
+            let before = std::mem::replace(bytes, size(run));
+            self.bytes = self.bytes - before + *bytes;
         }
     }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
-use model::{ClusterId, Items, JobId, JobSpec, NodeId, RunId, TaskPosition, TaskSpec};
+use model::{ClusterId, Items, JobId, JobSpec, NodeId, Parent, RunId, TaskPosition, TaskSpec};
 
 use crate::answer::AppliedJob;
 use crate::jobs::{JobVersion, Jobs, Webhooks};
@@ -16,9 +16,10 @@ use crate::locks::Locks;
 use crate::members::{JoinToken, JoinTokenId, Members};
 use crate::node::{Drain, Node};
 use crate::queue::{Queue, Shape};
-use crate::run::Run;
+use crate::run::{ActiveAttempt, Child, ChildKey, Run};
 use crate::runs::{Runs, StoredRun};
 use crate::secrets::NamedSecrets;
+use crate::staged::Staged;
 use crate::timers::{self, Timer, Timers};
 use crate::token::{Token, Tokens};
 
@@ -37,6 +38,8 @@ pub struct State {
     pub(crate) names: OrdSet<(Arc<str>, RunId)>,
     /// The number of runs per owner.
     pub(crate) owners: OrdMap<Arc<str>, u64>,
+    pub(crate) graphs: GraphIndex,
+    pub(crate) staged: Staged,
     pub(crate) queue: Queue,
     /// The number of elements that wait for a node or for their next retry.
     pub(crate) waiting: u64,
@@ -51,6 +54,26 @@ pub struct State {
     pub(crate) locks: Locks,
     /// The highest epoch of any removed node.
     pub(crate) epoch_floor: u64,
+}
+
+/// What connects the runs that are graphs.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct GraphIndex {
+    /// Their number.
+    pub(crate) count: u64,
+    /// Each run that another one waits for, with that other one.
+    pub(crate) followers: OrdSet<(RunId, RunId)>,
+    /// The runs with children that have not ended.
+    pub(crate) parents: OrdSet<RunId>,
+}
+
+impl GraphIndex {
+    pub(crate) fn insert(&mut self, id: RunId, run: &Run) {
+        let Some(graph) = &run.graph else { return };
+        self.count += 1;
+        self.followers.extend(run.spec.graph.after.iter().map(|after| (after.run, id)));
+        self.parents.extend((!graph.children.live().is_empty()).then_some(id));
+    }
 }
 
 /// The identity of a cluster.
@@ -120,6 +143,28 @@ impl State {
     /// Returns a run that has not ended.
     pub fn run(&self, run: RunId) -> Option<Arc<Run>> {
         self.runs.get(run)
+    }
+
+    /// Whether any run is a graph.
+    pub fn has_graphs(&self) -> bool {
+        self.graphs.count > 0
+    }
+
+    /// The runs with children that have not ended.
+    pub fn parents(&self) -> &OrdSet<RunId> {
+        &self.graphs.parents
+    }
+
+    /// The attempt that may submit children, with its ordinal, if it is the current one of its
+    /// element.
+    pub fn current_attempt(&self, parent: Parent) -> Option<(u32, &ActiveAttempt)> {
+        let element = parent.attempt.element;
+        let run = self.runs.touched(element.run)?;
+        let spec = run.spec.tasks.get(element.task as usize).filter(|spec| spec.graph.children)?;
+        let ordinal = spec.indices().ordinal(element.index)?;
+        let live = run.tasks[element.task as usize].live.get(&ordinal)?;
+        ((live.number, live.fence) == (parent.attempt.number, parent.fence))
+            .then_some((ordinal, live))
     }
 
     /// The latest run with this job name that has not ended.
@@ -261,12 +306,35 @@ impl State {
         self.runs.get_mut(run)
     }
 
+    /// Adds a child to a run, or updates it.
+    pub(crate) fn set_child(&mut self, parent: RunId, key: ChildKey, child: Child) {
+        let Some(graph) = self.runs.get_mut(parent).and_then(|run| run.graph.as_mut()) else {
+            return;
+        };
+        graph.children.set(key, child);
+        match graph.children.live().is_empty() {
+            true => self.graphs.parents.remove(&parent),
+            false => self.graphs.parents.insert(parent),
+        };
+    }
+
+    /// Makes a change to a run after which another time limit may apply to it.
+    pub(crate) fn change_run_limit(&mut self, id: RunId, change: impl FnOnce(&mut Run)) {
+        let Some(run) = self.runs.get_mut(id) else { return };
+        let before = timers::run_limit(id, run);
+        change(run);
+        let after = timers::run_limit(id, run);
+        if before != after {
+            before.iter().for_each(|timer| self.timers.clear(timer));
+            after.into_iter().for_each(|timer| self.timers.set(timer));
+        }
+    }
+
     pub(crate) fn node_mut(&mut self, node: NodeId) -> Option<&mut Node> {
         self.nodes.get_mut(&node).map(Arc::make_mut)
     }
 
-    /// Adds a run and updates all indexes. The tasks of a fresh run are also queued; for other runs
-    /// the caller has to call [`State::update_queue`].
+    /// Adds a run and updates all indexes.
     pub(crate) fn insert_run(&mut self, id: RunId, run: StoredRun, index_entry: &RunIndexEntry) {
         if !index_entry.name.is_empty() {
             self.names.insert((index_entry.name.as_str().into(), id));
@@ -276,12 +344,12 @@ impl State {
             None => _ = self.owners.insert(index_entry.owner.as_str().into(), 1),
         }
         self.waiting += index_entry.waiting;
-        let fresh = matches!(run, StoredRun::Fresh(_));
+        if let StoredRun::Touched(run, _) = &run {
+            self.graphs.insert(id, run);
+        }
         self.runs.insert(id, run);
-        if fresh {
-            for (task, shape) in index_entry.shapes.iter().enumerate() {
-                self.queue.insert(shape.clone(), (id, task as TaskPosition));
-            }
+        for (shape, task) in &index_entry.queued {
+            self.queue.insert(shape.clone(), (id, *task));
         }
     }
 
@@ -298,11 +366,12 @@ impl State {
                 self.owners.remove(spec.owner.as_str());
             }
         }
-        for (task, of) in spec.tasks.iter().enumerate() {
-            for timer in timers::deadlines(of, run.submitted_ms, id, task as TaskPosition) {
-                self.timers.clear(&timer);
-            }
-        }
+        timers::of_run(id, &run).for_each(|timer| self.timers.clear(&timer));
+        self.graphs.count -= u64::from(run.graph.is_some());
+        spec.graph
+            .after
+            .iter()
+            .for_each(|after| _ = self.graphs.followers.remove(&(after.run, id)));
         Some(run)
     }
 
@@ -338,24 +407,20 @@ impl State {
 pub(crate) struct RunIndexEntry {
     pub(crate) name: String,
     pub(crate) owner: String,
-    pub(crate) shapes: Vec<Shape>,
+    /// The tasks that have elements to place.
+    queued: Vec<(Shape, TaskPosition)>,
     /// The number of waiting elements.
-    pub(crate) waiting: u64,
+    waiting: u64,
 }
 
 impl RunIndexEntry {
-    pub(crate) fn new(spec: &JobSpec, waiting: u64) -> RunIndexEntry {
+    pub(crate) fn new(run: &Run) -> RunIndexEntry {
+        let queued = run.spec.tasks.iter().zip(0..).filter(|(_, task)| run.can_place_more(*task));
         RunIndexEntry {
-            name: spec.name.clone(),
-            owner: spec.owner.clone(),
-            shapes: spec.tasks.iter().map(Shape::of).collect(),
-            waiting,
+            name: run.spec.name.clone(),
+            owner: run.spec.owner.clone(),
+            queued: queued.map(|(spec, task)| (Shape::of(spec), task)).collect(),
+            waiting: run.tasks.iter().map(|task| task.waiting()).sum(),
         }
-    }
-
-    /// The entry of an unchanged run, all of whose elements are waiting.
-    pub(crate) fn fresh(spec: &JobSpec) -> RunIndexEntry {
-        let count = |task: &TaskSpec| u64::from(task.indices().count());
-        RunIndexEntry::new(spec, spec.tasks.iter().map(count).sum())
     }
 }

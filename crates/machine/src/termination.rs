@@ -9,7 +9,7 @@ use model::{
 
 use crate::context::Context;
 use crate::event::Event;
-use crate::run::{Failure, TaskRun};
+use crate::run::{Failure, Run, TaskRun};
 use crate::state::State;
 
 /// Which elements of a task to terminate, and how.
@@ -24,7 +24,7 @@ pub(crate) struct Termination<'a> {
     pub(crate) stop: Option<StopCause>,
     pub(crate) because: &'a Arc<Cause>,
     /// Exit code and description of the failure, for elements that were waiting.
-    pub(crate) failure: (i32, &'static str),
+    pub(crate) failure: (i32, &'a str),
 }
 
 /// Terminates the elements. Returns how many have ended and how many placed ones are being stopped.
@@ -35,12 +35,18 @@ pub(crate) fn terminate_elements(
 ) -> (u64, u64) {
     let Termination { run: run_id, task: position, wanted, because, .. } = *termination;
     let Some(run) = state.runs.get_mut(run_id) else { return (0, 0) };
-    let array = run.spec.tasks[position as usize].indices();
+    if run.tasks[position as usize].has_ended() {
+        return (0, 0);
+    }
+    let spec = &run.spec.tasks[position as usize];
+    let (array, final_state) = (spec.indices(), spec.final_state(termination.state));
     let task = &mut run.tasks[position as usize];
+    let waiting = task.waiting();
     let mut ended = RangeSet::new();
     let mut stops: Vec<(NodeId, Attempt)> = Vec::new();
     let mut stopping = 0;
     for range in wanted.ranges() {
+        ended.extend_from(&task.blocked, range.clone());
         ended.extend_from(&task.queued, range.clone());
         ended.extend_from(&task.delayed, range.clone());
         let Some(cause) = termination.stop else { continue };
@@ -59,15 +65,21 @@ pub(crate) fn terminate_elements(
     for (ordinal, due_ms) in remove_waiting(task, &ended) {
         state.timers.remove_retry(due_ms, run_id, position, ordinal);
     }
-    task.add_ended(termination.state, ended.len());
-    if let Some(ordinal) = ended.first() {
-        let (exit_code, summary) = (termination.failure.0, termination.failure.1.to_owned());
+    task.add_ended(final_state, ended.len());
+    if let Some(ordinal) = ended.first().filter(|_| final_state.is_unsuccessful()) {
+        let (exit_code, summary) = termination.failure;
+        let summary = summary.replacen(termination.state.name(), final_state.name(), 1);
         task.record_failure(Failure { ordinal, exit_code, summary });
     }
-    state.waiting -= ended.len();
+    let dequeued = waiting - task.waiting();
+    run.note_ended(position, &ended, final_state);
+    context.unsettled.extend(run.graph.as_ref().map(|_| run_id));
+    state.waiting -= dequeued;
     let counts = (ended.len(), stopping);
-    state.update_queue(run_id, position);
-    push_events(context, termination, ended, stops);
+    if dequeued > 0 {
+        state.update_queue(run_id, position);
+    }
+    push_events(context, &Termination { state: final_state, ..*termination }, ended, stops);
     counts
 }
 
@@ -89,6 +101,42 @@ pub(crate) fn cancel_elements(
         failure: (Outcome::CANCELED_EXIT_CODE, "canceled before it started"),
     };
     terminate_elements(state, context, &termination)
+}
+
+/// Cancels a run and its children; its `finally` tasks only with `force`. Returns how many elements
+/// have ended, how many are being stopped, and how many had ended before.
+pub(crate) fn cancel_run(
+    state: &mut State,
+    context: &mut Context,
+    id: RunId,
+    because: &Arc<Cause>,
+    force: bool,
+) -> (u64, u64, u64) {
+    let Some(run) = state.run_mut(id) else { return (0, 0, 0) };
+    run.canceled.get_or_insert_with(|| because.clone());
+    run.abandon_children("its parent was canceled", force);
+    context.unsettled.extend(run.graph.as_ref().map(|_| id));
+    let spec = run.spec.clone();
+    let (mut ended, mut stopping, mut selected) = (0, 0, 0);
+    for (task, position) in
+        spec.tasks.iter().zip(0..).filter(|(task, _)| force || !task.graph.is_finally)
+    {
+        let all = task.ordinals(None);
+        let (ended_now, stopping_now) =
+            cancel_elements(state, context, (id, position), &all, because);
+        (ended, stopping, selected) =
+            (ended + ended_now, stopping + stopping_now, selected + all.len());
+    }
+    release_for_finally(state, id);
+    (ended, stopping, selected - ended - stopping)
+}
+
+/// Lifts the hold of a run that is being ended, which would keep its `finally` tasks from running.
+pub(crate) fn release_for_finally(state: &mut State, id: RunId) {
+    let has_finally = |run: &&mut Run| run.spec.main_tasks() < run.spec.tasks.len();
+    if state.run_mut(id).filter(has_finally).and_then(|run| run.held.take()).is_some() {
+        state.update_queue_of_run(id);
+    }
 }
 
 /// Terminates the remaining elements of a task if more have failed than `max_failed` allows.
@@ -125,6 +173,7 @@ pub(crate) fn if_too_many_failed(
 fn remove_waiting(task: &mut TaskRun, ended: &RangeSet) -> Vec<(u32, u64)> {
     let mut delayed = Vec::new();
     for range in ended.ranges() {
+        task.blocked.remove_range(range.clone());
         task.queued.remove_range(range.clone());
         task.delayed.remove_range(range.clone());
         let tried: Vec<u32> = task.retry_state.range(range).map(|(&ordinal, _)| ordinal).collect();

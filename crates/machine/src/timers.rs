@@ -11,6 +11,7 @@ use imbl::OrdMap;
 use model::{NodeId, RangeSet, RunId, TaskPosition, TaskSpec};
 
 use crate::members::JoinTokenId;
+use crate::run::Run;
 
 /// A timer. Of those that are due, all timers of an earlier kind fire first, in the order of their
 /// times. This order is part of how batches are applied: a new kind must come last.
@@ -59,6 +60,8 @@ pub enum TaskTimer {
     Pending,
     /// The total timeout of the task.
     Total,
+    /// The time limit of the run, or of its `finally` tasks once those may run.
+    Run,
 }
 
 impl Timer {
@@ -152,7 +155,7 @@ impl Timers {
 /// The pending and total timeouts of a task, as timers.
 pub(crate) fn deadlines(
     spec: &TaskSpec,
-    submitted_ms: u64,
+    ready_ms: u64,
     run: RunId,
     task: TaskPosition,
 ) -> impl Iterator<Item = Timer> {
@@ -160,7 +163,27 @@ pub(crate) fn deadlines(
         .into_iter()
         .filter(|(after_ms, _)| *after_ms > 0)
         .map(move |(after_ms, purpose)| {
-            let at_ms = submitted_ms.saturating_add(after_ms);
+            let at_ms = ready_ms.saturating_add(after_ms);
             Timer::Task { at_ms, run, task, purpose }
         })
+}
+
+/// The time limit that applies to a graph now.
+pub(crate) fn run_limit(id: RunId, run: &Run) -> Option<Timer> {
+    let (graph, limits) = (run.graph.as_ref()?, &run.spec.graph);
+    let at_ms = match graph.finally_ms {
+        Some(since_ms) => since_ms.saturating_add(limits.finally_limit_ms()),
+        None => graph.begun_ms.filter(|_| limits.timeout_ms > 0)?.saturating_add(limits.timeout_ms),
+    };
+    Some(Timer::Task { at_ms, run: id, task: 0, purpose: TaskTimer::Run })
+}
+
+/// The timeouts of a run and its tasks, including those that have passed.
+pub(crate) fn of_run(id: RunId, run: &Run) -> impl Iterator<Item = Timer> {
+    let tasks = run.spec.tasks.iter().zip(0..);
+    let limited =
+        tasks.filter(|(spec, _)| spec.pending_timeout_ms > 0 || spec.total_timeout_ms > 0);
+    let of_tasks = limited
+        .filter_map(move |(spec, task)| Some(deadlines(spec, run.ready_ms(task)?, id, task)));
+    of_tasks.flatten().chain(run_limit(id, run))
 }

@@ -13,7 +13,9 @@ pub mod definition;
 pub mod ids;
 pub mod job;
 pub mod ranges;
+pub mod rare;
 pub mod resources;
+pub mod results;
 pub mod selector;
 pub mod state;
 pub mod tick;
@@ -36,6 +38,7 @@ pub use ids::{
     Attempt, AttemptNumber, ClusterId, Element, Fence, NodeId, RunId, SupervisorId, TaskIndex,
     TaskPosition,
 };
+pub use job::graph::{After, JobGraph, Parent, ParentEnd, Rule, TaskGraph, Topology};
 pub use job::{
     ArraySpec, Constraint, Items, ItemsKind, JobSpec, Keep, MaxFailed, NodeSelection, OnLost,
     Placement, Policy, ProcessOptions, RawWord, Requirements, Retention, Retries, Runner, Secret,
@@ -47,8 +50,10 @@ pub use lease::{
 };
 pub use outcome::{Ending, NotStarted, Outcome, OutputRef, StopCause};
 pub use ranges::RangeSet;
+pub use rare::Rare;
 pub use refused::Refused;
 pub use resources::Resources;
+pub use results::{ItemList, Results};
 pub use role::Role;
 pub use roles::Roles;
 pub use selector::Selector;

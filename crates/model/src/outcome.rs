@@ -3,6 +3,8 @@
 //! An outcome states observed facts. [`Outcome::state`] is the only place that derives a final
 //! state from them.
 
+use crate::rare::Rare;
+use crate::results::Results;
 use crate::state::TaskState;
 
 /// How an attempt ended, as observed from outside.
@@ -91,6 +93,8 @@ pub struct Outcome {
     /// Whether the output may be incomplete: the pipes were still open after the grace period, or
     /// processes that the task had left behind had to be killed.
     pub output_truncated: bool,
+    /// What it has written for other tasks.
+    pub results: Rare<Results>,
 }
 
 impl Outcome {
@@ -110,6 +114,7 @@ impl Outcome {
             output_bytes: 0,
             output_dropped_bytes: 0,
             output_truncated: false,
+            results: Rare::default(),
         }
     }
 
@@ -123,7 +128,7 @@ impl Outcome {
             (_, Some(StopCause::Cancel)) => Some(TaskState::Canceled),
             (Ending::Exited { code }, None) => {
                 let widened = u8::try_from(*code).is_ok_and(|code| success_codes.contains(&code));
-                let success = *code == 0 || widened;
+                let success = (*code == 0 || widened) && self.results.fault.is_empty();
                 Some(if success { TaskState::Succeeded } else { TaskState::Failed })
             }
             (Ending::Signaled { .. }, None) => Some(TaskState::Failed),
@@ -153,6 +158,7 @@ impl Outcome {
             return 124;
         }
         match self.exit_code() {
+            0 if !self.results.fault.is_empty() && state == TaskState::Failed => 1,
             0 => Outcome::CANCELED_EXIT_CODE,
             125 if withdrawn || state == TaskState::Canceled => Outcome::CANCELED_EXIT_CODE,
             code => code,
@@ -168,6 +174,9 @@ impl Outcome {
     /// A short description: `exit code 3`, `signal 9 (SIGKILL)`, `not found: …`.
     pub fn describe(&self) -> String {
         match &self.ending {
+            Ending::Exited { code } if !self.results.fault.is_empty() => {
+                format!("exit code {code}, but {}", self.results.fault)
+            }
             Ending::Exited { code } => format!("exit code {code}"),
             Ending::Signaled { signal } => format!("signal {signal} ({})", signal_name(*signal)),
             Ending::NotStarted(NotStarted::Withdrawn) => "stopped before it started".to_owned(),

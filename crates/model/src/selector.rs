@@ -6,6 +6,7 @@ use std::fmt;
 use uuid::Uuid;
 
 use crate::ids::{Element, RunId};
+use crate::job::is_name;
 use crate::ranges::RangeSet;
 
 /// A parsed selector that has not been resolved yet.
@@ -87,7 +88,7 @@ fn parse(text: &str) -> Option<Selector> {
     };
     let run = match run {
         "last" => RunSelector::Last,
-        number if number.starts_with(|c: char| c.is_ascii_digit()) => {
+        number if number.starts_with(|c: char| c.is_ascii_digit()) && !is_name(number) => {
             RunSelector::Id(RunId(number.parse().ok()?))
         }
         other => RunSelector::Name(name(other)?),
@@ -148,6 +149,7 @@ mod tests {
             "812/crunch[3]#2",
             "last",
             "nightly#1",
+            "1000genome/2nd-pass",
             "7[1-5]",
         ] {
             assert_eq!(Selector::parse(text).unwrap().to_string(), text);

@@ -92,6 +92,7 @@ impl Handle {
             state: &self.state,
             committer: &self.committer,
             uploads: self.uploads(),
+            history: &self.parts.stores.history,
             admission: Admission {
                 disk: &self.parts.stores.disk,
                 health: &self.parts.health,
@@ -185,6 +186,7 @@ impl Handle {
             state: &self.state,
             committer: &self.committer,
             token_uses: &self.parts.token_uses,
+            secrets: &self.parts.stores.secrets,
         }
     }
 

@@ -38,6 +38,8 @@ pub struct Config {
     pub cluster_config: ClusterConfig,
     /// `HOST:PORT` at which clients on other machines reach the API; empty if they cannot.
     pub api_address: String,
+    /// How tasks that may submit children reach the API.
+    pub local_api: LocalApi,
     /// The fraction of runs, from 0 to 1, that is traced; `None` disables tracing.
     pub traced: Option<f64>,
     /// The lease that workers get while this node leads, in milliseconds.
@@ -137,4 +139,22 @@ pub enum StopReason {
     Failed(String),
     /// It was closed, and its tasks continue.
     Closed,
+}
+
+/// How processes on this machine reach the API.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LocalApi {
+    /// Its `HOST:PORT`.
+    pub address: String,
+    /// Where its certificate comes from; `None` without TLS.
+    pub certificate: Option<ApiCertificate>,
+}
+
+/// Where the certificate of the API comes from.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ApiCertificate {
+    /// The cluster's authority has issued it.
+    Issued,
+    /// It is read from this file.
+    File(PathBuf),
 }

@@ -33,6 +33,7 @@ mod secrets;
 mod services;
 mod start;
 mod stopping;
+mod task_token;
 pub mod traces;
 mod upkeep;
 mod webhooks;
@@ -48,7 +49,7 @@ pub use handle::Handle;
 pub use history::{Change, ChangeFilter, Position, TickFilter};
 #[cfg(feature = "noop-workers")]
 pub use info::NoopWorkers;
-pub use info::{Config, Info, StopReason, StorageConfig};
+pub use info::{ApiCertificate, Config, Info, LocalApi, StopReason, StorageConfig};
 pub use lock::lock_holder;
 /// The record format level that this version writes.
 pub use machine::LEVEL;
@@ -74,3 +75,4 @@ pub use services::uploads::ListUpload;
 #[doc(hidden)]
 pub use start::simulated;
 pub use start::{Node, NodeHandle, WorkerHandle, start};
+pub use task_token::TaskCaller;

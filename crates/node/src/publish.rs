@@ -15,7 +15,7 @@ use model::{Attempt, RunId};
 use output::LiveOutput;
 use proto::record::RunFilter;
 use query::events::{self, Ring};
-use query::facts::{facts, overall_state};
+use query::facts::facts;
 use query::{View, Watchers};
 use reactor::control::Connections;
 use tokio::sync::{mpsc, watch};
@@ -259,7 +259,7 @@ fn log(index: u64, event: &Event) {
     match event {
         Event::RunCreated { run } => tracing::debug!(run = run.0, index, "a run is submitted"),
         Event::RunEnded { run, last, .. } if tracing::enabled!(tracing::Level::DEBUG) => {
-            let state = overall_state(last.counts().into_keys()).name();
+            let state = last.verdict().state.name();
             tracing::debug!(run = run.0, index, state, "a run has ended");
         }
         Event::NodeRegistered { node, epoch } => {

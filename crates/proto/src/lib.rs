@@ -12,8 +12,8 @@ mod redacted;
 
 pub use convert::resources::message as resources;
 pub use convert::{
-    InvalidField, decode_definition, decode_job, element_ranges, encode_definition, encode_job,
-    public_definition, public_job, ranges, required,
+    InvalidField, decode_definition, decode_job, element_ranges, encode_definition, encode_head,
+    encode_job, encode_tasks, encoded_job_len, public_definition, public_job, ranges, required,
 };
 
 #[allow(missing_docs, clippy::all, clippy::too_many_lines, unreachable_pub)]
@@ -78,7 +78,8 @@ pub const SUPERVISOR_VERSION: u32 = 2;
 ///
 /// 1: processes that a task leaves behind get time to finish.
 /// 2: tasks of level 7, [`model::job::level::PROCESS_OPTIONS`].
-pub const SUPERVISOR_LEVEL: u32 = 2;
+/// 3: results and lists of items.
+pub const SUPERVISOR_LEVEL: u32 = 3;
 
 /// The highest level of tasks that a supervisor of this level can run.
 pub fn task_level(supervisor_level: u32) -> u32 {

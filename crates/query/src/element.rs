@@ -144,6 +144,9 @@ fn fill_status(
 fn is_live(view: &View, task: Option<&TaskRun>, ordinal: u32, status: &mut ElementStatus) -> bool {
     let Some(task) = task else { return false };
     let Some(live) = task.live.get(&ordinal) else {
+        if task.blocked.contains(ordinal) {
+            status.state = TaskState::Waiting;
+        }
         return super::live::waiting(task).into_iter().any(|set| set.contains(ordinal));
     };
     if status.attempts.iter().any(|attempt| attempt.number == live.number) {

@@ -4,28 +4,16 @@
 use std::sync::Arc;
 
 use history::{AttemptFact, ElementsEnd, Fact, Profile, RunFact, RunHead};
-use machine::{AttemptEnded, Event, Run};
+use machine::{AttemptEnded, Event, Run, Verdict};
 use model::{JobSpec, RunId, StopCause, TaskState};
+use prost::Message;
+use proto::record::EndedChildren;
 
 /// The actor shown for elements that finished before a restore when the snapshot has no details
 /// about them.
 pub(crate) const RESTORED: &str = "restore";
 /// Maximum length of the command in a summary, in characters.
 const COMMAND_CHARS_MAX: usize = 200;
-/// The state of a run is the first of these in which any of its elements is.
-const STATE_PRECEDENCE: [TaskState; 11] = [
-    TaskState::Running,
-    TaskState::Stopping,
-    TaskState::Unknown,
-    TaskState::Scheduled,
-    TaskState::Queued,
-    TaskState::Failed,
-    TaskState::TimedOut,
-    TaskState::Lost,
-    TaskState::Dead,
-    TaskState::Canceled,
-    TaskState::Succeeded,
-];
 
 /// The facts that the events of one journal entry produce.
 pub fn facts(events: &[Event], time_ms: u64) -> Vec<Fact> {
@@ -37,7 +25,9 @@ pub fn facts(events: &[Event], time_ms: u64) -> Vec<Fact> {
             Some(Fact::Elements { run, task, ordinals, end })
         }
         Event::RunEnded { run, last, ended_ms } => {
-            let job = proto::encode_job(&last.spec).into();
+            let mut job: Vec<u8> = proto::encode_job(&last.spec).into();
+            let children = last.graph.as_ref().map(|graph| graph.children.to_messages());
+            job.extend(EndedChildren { children: children.unwrap_or_default() }.encode_to_vec());
             let head = head(*run, last, *ended_ms);
             Some(Fact::Run(Box::new(RunFact { head, job })))
         }
@@ -73,14 +63,14 @@ fn head(id: RunId, run: &Run, ended_ms: u64) -> RunHead {
     let spec = &run.spec;
     let counts: Vec<Vec<(TaskState, u64)>> =
         run.tasks.iter().map(|task| task.ended.iter().map(|(s, c)| (*s, *c)).collect()).collect();
-    let (exit_code, summary) = run_outcome(run);
+    let Verdict { state, exit_code, summary } = run.verdict();
     let profile = Profile {
         namespace: spec.namespace.clone(),
         owner: spec.owner.clone(),
         name: spec.name.clone(),
         labels: spec.labels.clone(),
         command: command(spec),
-        state: overall_state(counts.iter().flatten().map(|(state, _)| *state)),
+        state,
         exit_code,
         summary,
         canceled: run.canceled.as_deref().cloned(),
@@ -95,14 +85,6 @@ fn head(id: RunId, run: &Run, ended_ms: u64) -> RunHead {
         started_us: run.started_us,
         ended_ms,
         profile: Arc::new(profile),
-    }
-}
-
-/// The exit code of `run` and `wait` for a run so far, and a summary.
-pub fn run_outcome(run: &Run) -> (i32, String) {
-    match run.first_failure() {
-        Some(failure) => (failure.exit_code, failure.summary.clone()),
-        None => (0, "succeeded".to_owned()),
     }
 }
 
@@ -127,12 +109,6 @@ pub(crate) fn command(spec: &JobSpec) -> String {
 /// The number of elements in a job.
 pub(crate) fn elements(spec: &JobSpec) -> u64 {
     spec.tasks.iter().map(|task| u64::from(task.indices().count())).sum()
-}
-
-/// Combines the states of several elements into one.
-pub fn overall_state(states: impl Iterator<Item = TaskState>) -> TaskState {
-    let rank = |state: &TaskState| STATE_PRECEDENCE.iter().position(|other| other == state);
-    states.min_by_key(rank).unwrap_or(TaskState::Queued)
 }
 
 /// A description of why an attempt is being stopped.
@@ -180,7 +156,11 @@ mod tests {
         assert_eq!(order.len(), TaskState::ALL.len(), "{order:?}");
         for (at, first) in order.iter().enumerate() {
             for other in &order[at..] {
-                assert_eq!(overall_state([*other, *first].into_iter()), *first, "beside {other}");
+                assert_eq!(
+                    TaskState::overall([*other, *first].into_iter()),
+                    *first,
+                    "beside {other}"
+                );
             }
         }
     }

@@ -9,7 +9,7 @@ use model::Refused;
 use tokio::sync::Semaphore;
 
 use crate::blocking::in_place;
-use crate::resolve::{Resolved, copy_pending_error, ended_run, resolve, run_number};
+use crate::resolve::{Resolved, copy_pending_error, ended_run, job, resolve, run_number};
 use crate::view::View;
 
 /// Concurrent reads.
@@ -59,12 +59,23 @@ impl HistoryReader {
         }
     }
 
-    /// Looks up the end of a run that the view no longer has.
+    /// Brings a selection up to date: with the size of its arrays, and with the end of a run that the
+    /// view no longer has.
     pub async fn refresh(&self, view: &View, resolved: &mut Resolved) -> Result<(), Refused> {
         let run = resolved.run;
-        if resolved.ended.is_none() && !view.state.runs().contains(run) {
-            resolved.ended =
-                self.read_selected(resolved, |history| ended_run(history, run)).await?;
+        if resolved.ended.is_some() {
+            return Ok(());
+        }
+        if view.state.runs().contains(run) {
+            let live = view.state.has_graphs().then(|| view.state.run(run)).flatten();
+            live.filter(|live| live.graph.is_some())
+                .into_iter()
+                .for_each(|live| resolved.update(live.spec.clone()));
+            return Ok(());
+        }
+        resolved.ended = self.read_selected(resolved, |history| ended_run(history, run)).await?;
+        if resolved.ended.is_some() && resolved.may_grow() {
+            resolved.update(self.read(|history| job(history, run)).await?);
         }
         Ok(())
     }

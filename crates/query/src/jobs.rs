@@ -150,7 +150,7 @@ pub fn tick_status(view: &View, history: &History, record: &TickRecord) -> api::
     let started = record.run.filter(|_| record.outcome == TickOutcome::Ran);
     let state = started.and_then(|run| match (view.state.run(run), history.head(run)) {
         (_, Lookup::Found(head)) => Some(head.profile.state),
-        (live, _) => live.map(|live| facts::overall_state(live.counts().into_keys())),
+        (live, _) => live.map(|live| model::TaskState::overall(live.counts().into_keys()).of_run()),
     });
     let run_state = state.map(|state| state.to_string()).unwrap_or_default();
     api::TickStatus { record: Some(record.into()), run_state }

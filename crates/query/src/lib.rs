@@ -10,6 +10,7 @@ pub mod blocking;
 mod element;
 pub mod events;
 pub mod facts;
+mod graph;
 mod history_reader;
 pub mod jobs;
 mod list;
@@ -29,6 +30,7 @@ mod watchers;
 mod why;
 
 pub use assigned::{assigned, assigned_before};
+pub use graph::{RunGraph, graph};
 pub use history::{Purged, RunFilter, StateSet};
 pub use history_reader::HistoryReader;
 pub use list::runs;
@@ -37,8 +39,8 @@ pub use page::{contains_position, elements};
 pub use resolve::{Resolved, ended_run, rerun_of, resolve};
 pub use runs::{code_without_attempt, detail, end, progress};
 pub use status::{
-    AttemptStatus, Draining, ElementPage, ElementPosition, ElementStatus, NodeStatus, Progress,
-    RunDetail, RunEnd, RunPage, RunSummary,
+    AttemptStatus, ChildStatus, Draining, ElementPage, ElementPosition, ElementStatus, NodeStatus,
+    Progress, RunDetail, RunEnd, RunPage, RunSummary,
 };
 pub use view::View;
 pub use watchers::Watchers;

@@ -8,14 +8,9 @@ use model::{NodeId, RangeSet, TaskState};
 
 use crate::view::View;
 
-/// Queued and delayed elements.
-pub(crate) fn waiting(task: &TaskRun) -> [&RangeSet; 2] {
-    [&task.queued, &task.delayed]
-}
-
-/// The number of queued and delayed elements.
-pub(crate) fn waiting_count(task: &TaskRun) -> u64 {
-    waiting(task).into_iter().map(RangeSet::len).sum()
+/// The elements that are neither placed nor ended.
+pub(crate) fn waiting(task: &TaskRun) -> [&RangeSet; 3] {
+    [&task.queued, &task.delayed, &task.blocked]
 }
 
 /// The number of these elements that have not ended.
@@ -28,15 +23,10 @@ pub(crate) fn unfinished_of(task: &TaskRun, ordinals: &RangeSet) -> u64 {
     ordinals.ranges().map(unfinished).sum()
 }
 
-/// The number of elements that have not ended.
-pub(crate) fn unfinished(task: &TaskRun) -> u64 {
-    waiting_count(task) + task.live.len() as u64
-}
-
-/// The first `limit` of these elements that are queued or delayed.
-pub(crate) fn waiting_of(task: &TaskRun, ordinals: &RangeSet, limit: usize) -> RangeSet {
+/// The first `limit` of these elements that are in one of the sets.
+pub(crate) fn first_in(sets: &[&RangeSet], ordinals: &RangeSet, limit: usize) -> RangeSet {
     let mut found = RangeSet::new();
-    for set in waiting(task) {
+    for set in sets {
         let mut in_set = RangeSet::new();
         for range in ordinals.ranges() {
             if in_set.len() >= limit as u64 {

@@ -69,7 +69,7 @@ fn scan(
         scan_budget -= batch.len();
         let Some(last_ordinal) = batch.last() else { continue };
         let is_last = |task| resolved.tasks.last().is_some_and(|(last, _)| *last == task);
-        let scanned = Resolved { tasks: vec![(*task, batch)], ..resolved.clone() };
+        let scanned = resolved.only(*task, batch);
         // Request all scanned elements: queued ones come last, and would otherwise be cut off.
         let most = (SCANNED_MAX as usize).max(limit);
         let mut found = selected(view, history, &scanned, &filter, most).elements;

@@ -23,9 +23,33 @@ pub struct Resolved {
     pub attempt: Option<u32>,
     /// Whether the selector covers the whole run.
     pub whole: bool,
+    /// The selected indices; `None` for all, however many a task gets.
+    pub indices: Option<RangeSet>,
 }
 
 impl Resolved {
+    /// The same run with only these elements.
+    pub(crate) fn only(&self, task: TaskPosition, ordinals: RangeSet) -> Resolved {
+        let (spec, ended, indices) = (self.spec.clone(), self.ended.clone(), self.indices.clone());
+        Resolved { tasks: vec![(task, ordinals)], spec, ended, indices, ..*self }
+    }
+
+    /// Takes the job as it is now, in which tasks with `each` may have become arrays.
+    pub(crate) fn update(&mut self, spec: Arc<JobSpec>) {
+        if Arc::ptr_eq(&spec, &self.spec) {
+            return;
+        }
+        for (task, ordinals) in &mut self.tasks {
+            *ordinals = spec.tasks[*task as usize].ordinals(self.indices.as_ref());
+        }
+        self.spec = spec;
+    }
+
+    /// Whether a task may still become an array.
+    pub(crate) fn may_grow(&self) -> bool {
+        self.spec.tasks.iter().any(|task| task.graph.each.is_some() && task.array.is_none())
+    }
+
     /// The selected run, if it is selected as a whole and has not ended.
     pub fn active_run(&self, what: &str) -> Result<RunId, Refused> {
         let run = self.run;
@@ -54,6 +78,15 @@ pub fn resolve(view: &View, history: &History, text: &str) -> Result<Resolved, R
         }
     };
     let positions = find_tasks(&spec, run, selector.task.as_ref())?;
+    let is_unsized = |at: TaskPosition| {
+        let task = &spec.tasks[at as usize];
+        ended.is_none() && task.graph.each.is_some() && task.array.is_none()
+    };
+    if selector.indices.is_some() && selector.task.is_some() && is_unsized(positions.start) {
+        return Err(Refused::NotFound(format!(
+            "`{text}` selects no element yet: the task has not got its items"
+        )));
+    }
     let tasks: Vec<_> = positions
         .map(|at| (at, spec.tasks[at as usize].ordinals(selector.indices.as_ref())))
         .filter(|(_, ordinals)| !ordinals.is_empty())
@@ -62,7 +95,15 @@ pub fn resolve(view: &View, history: &History, text: &str) -> Result<Resolved, R
         return Err(Refused::NotFound(format!("`{text}` selects no element of run {run}")));
     }
     let whole = selector.task.is_none() && selector.indices.is_none();
-    Ok(Resolved { run, spec, ended, tasks, attempt: selector.attempt, whole })
+    Ok(Resolved {
+        run,
+        spec,
+        ended,
+        tasks,
+        attempt: selector.attempt,
+        whole,
+        indices: selector.indices,
+    })
 }
 
 /// The run that a selector refers to, if no search is needed to find it.
@@ -102,7 +143,7 @@ pub fn rerun_of(head: &RunHead) -> Option<RunId> {
 }
 
 /// The job of a finished run.
-fn job(history: &History, run: RunId) -> Result<Arc<JobSpec>, Refused> {
+pub(crate) fn job(history: &History, run: RunId) -> Result<Arc<JobSpec>, Refused> {
     match history.job(run) {
         Lookup::Found(bytes) => {
             proto::decode_job(&bytes).ok().map(Arc::new).ok_or_else(|| damaged(run))

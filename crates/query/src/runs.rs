@@ -2,17 +2,22 @@
 
 use std::collections::BTreeMap;
 
-use history::{History, RunHead};
+use history::{History, Lookup, RunHead};
 use machine::TaskRun;
-use model::{Outcome, RangeSet, RunId, TaskState};
+use model::{Outcome, RangeSet, RunId, TaskPosition, TaskState};
+use prost::Message;
+use proto::record::EndedChildren;
 
 use crate::element::older_runs;
-use crate::facts::{command, elements, overall_state};
-use crate::live::{shown_state, unfinished, unfinished_of, waiting_count};
+use crate::facts::{command, elements};
+use crate::live::{shown_state, unfinished_of};
 use crate::resolve::Resolved;
 use crate::select::{StateFilter, first_failure, selected};
-use crate::status::{Progress, RunDetail, RunEnd, RunSummary};
+use crate::status::{ChildStatus, Progress, RunDetail, RunEnd, RunSummary};
 use crate::view::View;
+
+/// How many tasks a summary names.
+const NAMED_TASKS_MAX: usize = 5;
 
 /// The details of a run with the selected elements.
 pub fn detail(
@@ -35,19 +40,47 @@ pub fn detail(
         elements: selected.elements,
         elements_total: selected.total,
         rerun_of: older_runs(view, history, resolved).first().copied(),
+        children: children(view, history, resolved),
     }
 }
 
 /// The progress of the selected elements: those neither queued nor placed have ended. This is
 /// called for every change of a run, so it only uses ranges and never reads from disk.
 pub fn progress(view: &View, resolved: &Resolved) -> Progress {
+    let run = view.state.run(resolved.run);
+    if let Some(graph) = run.as_ref().and_then(|run| run.graph.as_ref()).filter(|_| resolved.whole)
+    {
+        let (total, left) = (graph.counts.elements, graph.counts.elements_left);
+        return Progress { ended: total - left, total, is_done: false };
+    }
     let total = resolved.tasks.iter().map(|(_, ordinals)| ordinals.len()).sum();
-    let Some(run) = view.state.run(resolved.run) else { return Progress { ended: total, total } };
+    let Some(run) = run else { return Progress { ended: total, total, is_done: true } };
     let left_in = |(task, ordinals): &(u32, RangeSet)| {
         let task = &run.tasks[*task as usize];
-        if resolved.whole { unfinished(task) } else { unfinished_of(task, ordinals) }
+        if resolved.whole { task.unfinished() } else { unfinished_of(task, ordinals) }
     };
-    Progress { ended: total - resolved.tasks.iter().map(left_in).sum::<u64>(), total }
+    let left: u64 = resolved.tasks.iter().map(left_in).sum();
+    Progress { ended: total - left, total, is_done: left == 0 }
+}
+
+/// The runs that the tasks of a run have submitted, by task and index.
+pub(crate) fn children(view: &View, history: &History, resolved: &Resolved) -> Vec<ChildStatus> {
+    if !resolved.spec.tasks.iter().any(|task| task.graph.children) {
+        return Vec::new();
+    }
+    let children = match (view.state.run(resolved.run), history.job(resolved.run)) {
+        (Some(run), _) => run.graph.iter().flat_map(|graph| graph.children.to_messages()).collect(),
+        (None, Lookup::Found(bytes)) => EndedChildren::decode(&*bytes).unwrap_or_default().children,
+        (None, _) => Vec::new(),
+    };
+    let status = |child: proto::record::Child| {
+        let (run, task) = (RunId(child.run), resolved.spec.tasks.get(child.task as usize)?);
+        let live = || view.state.run(run).map(|live| live_summary(view, run, &live).state);
+        let state = child.state.parse().ok().or_else(live)?;
+        let index = task.indices().index(child.ordinal);
+        Some(ChildStatus { run, name: child.name, state, task: task.name.clone(), index })
+    };
+    children.into_iter().filter_map(status).collect()
 }
 
 /// The result of the selected elements, which must all have ended.
@@ -79,7 +112,11 @@ pub fn end(view: &View, history: &History, resolved: &Resolved) -> RunEnd {
         true => "before it started".to_owned(),
         false => "before its next attempt".to_owned(),
     };
-    let description = last.map_or_else(waited, Outcome::describe);
+    let decided = element.because.as_ref().filter(|because| because.actor == "graph");
+    let description = last
+        .map(Outcome::describe)
+        .or(decided.map(|because| because.reason.clone()))
+        .unwrap_or_else(waited);
     RunEnd { exit_code, summary: format!("{}: {description}", element.state), run }
 }
 
@@ -87,6 +124,7 @@ pub fn end(view: &View, history: &History, resolved: &Resolved) -> RunEnd {
 pub fn code_without_attempt(state: TaskState) -> i32 {
     match state {
         TaskState::TimedOut => 124,
+        TaskState::UpstreamFailed => 1,
         TaskState::Canceled => Outcome::CANCELED_EXIT_CODE,
         _ => 125,
     }
@@ -95,7 +133,7 @@ pub fn code_without_attempt(state: TaskState) -> i32 {
 /// The exit code of `wait` if the result is lost.
 const UNKNOWN_EXIT_CODE: i32 = 125;
 
-fn summary(view: &View, resolved: &Resolved) -> RunSummary {
+pub(crate) fn summary(view: &View, resolved: &Resolved) -> RunSummary {
     match (&resolved.ended, view.state.run(resolved.run)) {
         (Some(head), _) => ended_summary(head),
         (None, Some(run)) => live_summary(view, resolved.run, &run),
@@ -107,7 +145,7 @@ fn summary(view: &View, resolved: &Resolved) -> RunSummary {
 type Counts = BTreeMap<TaskState, u64>;
 
 /// The number of elements by state, for each task.
-fn counts(view: &View, resolved: &Resolved) -> Vec<Counts> {
+pub(crate) fn counts(view: &View, resolved: &Resolved) -> Vec<Counts> {
     match (&resolved.ended, view.state.run(resolved.run)) {
         (Some(head), _) => {
             let counts = |task: &Vec<(TaskState, u64)>| task.iter().copied().collect();
@@ -118,12 +156,10 @@ fn counts(view: &View, resolved: &Resolved) -> Vec<Counts> {
     }
 }
 
-fn live_counts(view: &View, task: &TaskRun) -> Counts {
+pub(crate) fn live_counts(view: &View, task: &TaskRun) -> Counts {
     let mut counts = Counts::new();
-    let waiting = waiting_count(task);
-    if waiting > 0 {
-        counts.insert(TaskState::Queued, waiting);
-    }
+    let waiting = [(TaskState::Waiting, task.blocked.len()), (TaskState::Queued, task.waiting())];
+    counts.extend(waiting.into_iter().filter(|(_, count)| *count > 0));
     for live in task.live.values() {
         *counts.entry(shown_state(view, live.node, live.state())).or_default() += 1;
     }
@@ -140,7 +176,20 @@ pub(crate) fn live_summary(view: &View, id: RunId, run: &machine::Run) -> RunSum
         *counts.entry(state).or_default() += count;
     }
     let spec = &run.spec;
+    let names = |wanted: &dyn Fn(TaskPosition) -> bool| {
+        let tasks = spec.tasks.iter().zip(0..).filter(|(_, task)| wanted(*task));
+        tasks.take(NAMED_TASKS_MAX).map(|(task, _)| task.name.clone()).collect()
+    };
+    // What has ended does not count while the run waits for its children.
+    let state = TaskState::overall(counts.keys().copied()).of_run();
+    let has_children = run.graph.as_ref().is_some_and(|graph| !graph.children.live().is_empty());
+    let is_idle = state.is_final() || state == TaskState::Queued;
     RunSummary {
+        tasks: spec.tasks.len() as u64,
+        running_tasks: names(&|task| {
+            spec.tasks.len() > 1 && !run.tasks[task as usize].live.is_empty()
+        }),
+        awaiting_approval: names(&|task| run.awaits_approval(task)),
         run: id,
         name: spec.name.clone(),
         owner: spec.owner.clone(),
@@ -150,7 +199,7 @@ pub(crate) fn live_summary(view: &View, id: RunId, run: &machine::Run) -> RunSum
         ended_ms: 0,
         started_us: run.started_us,
         command: command(spec),
-        state: overall_state(counts.keys().copied()),
+        state: if has_children && is_idle { TaskState::Running } else { state },
         elements: elements(spec),
         counts,
         exit_code: None,
@@ -180,5 +229,8 @@ pub(crate) fn ended_summary(head: &RunHead) -> RunSummary {
         counts,
         exit_code: Some(profile.exit_code),
         held: None,
+        tasks: profile.counts.len() as u64,
+        running_tasks: Vec::new(),
+        awaiting_approval: Vec::new(),
     }
 }

@@ -12,13 +12,15 @@ use machine::{ActiveAttempt, TaskRun};
 use model::{RangeSet, RunId, TaskPosition, TaskState};
 
 use crate::element::{older_runs, statuses};
-use crate::live::{ended_of, shown_state, waiting_of};
+use crate::live::{ended_of, first_in, shown_state};
 use crate::resolve::Resolved;
 use crate::status::ElementStatus;
 use crate::view::View;
 
 /// Number of elements looked up at once.
 const LOOKUP_BATCH: usize = 64;
+/// With more tasks than this, history is not searched for those whose counts rule them out.
+const TASKS_FEW_MAX: usize = 16;
 
 /// The selected elements of a run.
 pub(crate) struct Selected {
@@ -48,7 +50,7 @@ impl StateFilter {
     }
 }
 
-/// The status of up to `limit` of the selected elements. Queued elements come last.
+/// The status of up to `limit` of the selected elements. Queued and waiting elements come last.
 pub(crate) fn selected(
     view: &View,
     history: &History,
@@ -63,6 +65,11 @@ pub(crate) fn selected(
     for (task, ordinals) in &resolved.tasks {
         let room = limit - elements.len();
         let live = run.as_ref().map(|run| &run.tasks[*task as usize]);
+        if resolved.tasks.len() > TASKS_FEW_MAX
+            && (room == 0 || !may_have(resolved, live, *task, filter))
+        {
+            continue;
+        }
         let ended = ended_of(live, ordinals, 0..=u32::MAX);
         let placed =
             |live: &ActiveAttempt| filter.matches(shown_state(view, live.node, live.state()));
@@ -78,21 +85,44 @@ pub(crate) fn selected(
         let look_up = |batch: &RangeSet| statuses(view, history, resolved, *task, batch);
         elements.extend(in_states(found, room, filter, look_up));
     }
-    let Some(run) = run.filter(|_| filter.matches(TaskState::Queued)) else {
-        return Selected { elements, total };
-    };
+    let Some(run) = run else { return Selected { elements, total } };
     let listed = elements.len();
-    for (task, ordinals) in &resolved.tasks {
-        let room = limit - elements.len();
-        // History may already know the end of elements that were listed above. Search that many
-        // more.
-        let most = if room > 0 { room + listed } else { 0 };
-        let waiting = waiting_of(&run.tasks[*task as usize], ordinals, most);
-        let statuses = statuses(view, history, resolved, *task, &waiting).into_iter();
-        let waiting = statuses.filter(|status| status.state == TaskState::Queued);
-        elements.extend(waiting.take(room));
+    for state in
+        [TaskState::Queued, TaskState::Waiting].into_iter().filter(|state| filter.matches(*state))
+    {
+        for (task, ordinals) in &resolved.tasks {
+            let (room, of) = (limit - elements.len(), &run.tasks[*task as usize]);
+            // History may already know the end of elements that were listed above. Search that many
+            // more.
+            let most = if room > 0 { room + listed } else { break };
+            let waiting = match state {
+                TaskState::Queued => first_in(&[&of.queued, &of.delayed], ordinals, most),
+                _ => first_in(&[&of.blocked], ordinals, most),
+            };
+            let statuses = statuses(view, history, resolved, *task, &waiting).into_iter();
+            elements.extend(statuses.filter(|status| status.state == state).take(room));
+        }
     }
     Selected { elements, total }
+}
+
+/// Whether the counts of a task leave open that it has placed or ended elements in these states.
+fn may_have(
+    resolved: &Resolved,
+    live: Option<&TaskRun>,
+    task: TaskPosition,
+    filter: &StateFilter,
+) -> bool {
+    match (live, &resolved.ended) {
+        (Some(live), _) => {
+            !live.live.is_empty() || live.ended.keys().any(|state| filter.matches(*state))
+        }
+        (None, Some(head)) => {
+            let counts = head.profile.counts.get(task as usize);
+            counts.is_none_or(|counts| counts.iter().any(|(state, _)| filter.matches(*state)))
+        }
+        (None, None) => true,
+    }
 }
 
 /// The first selected element, by task and index, that ended without success according to history.
@@ -121,7 +151,7 @@ pub(crate) fn first_failure(
             for status in statuses(view, history, resolved, *task, &batch) {
                 match status.state {
                     TaskState::Unknown => damaged = damaged.or(Some(status)),
-                    TaskState::Succeeded => {}
+                    TaskState::Succeeded | TaskState::Skipped => {}
                     state if state.is_final() => return Some(status),
                     _ => {}
                 }

@@ -38,6 +38,12 @@ pub struct RunSummary {
     pub exit_code: Option<i32>,
     /// Who holds it, and why.
     pub held: Option<Cause>,
+    /// The number of its tasks.
+    pub tasks: u64,
+    /// The names of the first few tasks that have elements on nodes, if it has several tasks.
+    pub running_tasks: Vec<String>,
+    /// The names of the first few tasks that wait for nothing but a person.
+    pub awaiting_approval: Vec<String>,
 }
 
 /// A page of a list of runs.
@@ -69,6 +75,23 @@ pub struct RunDetail {
     pub elements_total: u64,
     /// The run whose results it carried over.
     pub rerun_of: Option<RunId>,
+    /// The runs that its tasks have submitted.
+    pub children: Vec<ChildStatus>,
+}
+
+/// A run that a task has submitted.
+#[derive(Clone, Debug)]
+pub struct ChildStatus {
+    /// The run.
+    pub run: RunId,
+    /// Its name; may be empty.
+    pub name: String,
+    /// Its state.
+    pub state: TaskState,
+    /// The name of the task that has submitted it.
+    pub task: String,
+    /// The index of that task's element.
+    pub index: u32,
 }
 
 /// An element and its attempts.
@@ -152,6 +175,8 @@ pub struct Progress {
     pub ended: u64,
     /// The number of selected elements.
     pub total: u64,
+    /// Whether all of them have ended, and for a whole run its children too.
+    pub is_done: bool,
 }
 
 /// A node. Without the worker role it has no epoch, and nothing is placed on it.

@@ -65,7 +65,7 @@ impl World {
 
     fn place(&mut self, run: u64, first: u32, last: u32) {
         let ordinals = vec![record::Range { first, last }];
-        let pick = record::Pick { run, task: 0, ordinals, prefetched: false };
+        let pick = record::Pick { run, task: 0, ordinals, prefetched: false, borrows: false };
         self.apply(Kind::Place(record::Place {
             node_id: vec![1; 16],
             epoch: 1,
@@ -181,7 +181,7 @@ fn progress_counts_elements_neither_queued_nor_placed() {
     let check = |ordinals: RangeSet, ended| {
         let tasks = vec![(0, ordinals.clone())];
         let resolved = Resolved { tasks, whole: false, ..world.resolve("1") };
-        let expected = Progress { ended, total: ordinals.len() };
+        let expected = Progress { ended, total: ordinals.len(), is_done: ended == ordinals.len() };
         assert_eq!(progress(&world.view(), &resolved), expected, "{ordinals}");
     };
     check(RangeSet::from_iter([0..=9]), 3);
@@ -189,7 +189,7 @@ fn progress_counts_elements_neither_queued_nor_placed() {
     check(RangeSet::from_iter([5..=7]), 3);
     check(RangeSet::from_iter([2..=3]), 0);
     let whole = progress(&world.view(), &world.resolve("1"));
-    assert_eq!(whole, Progress { ended: 3, total: 10 });
+    assert_eq!(whole, Progress { ended: 3, total: 10, is_done: false });
 }
 
 #[test]
@@ -248,7 +248,7 @@ fn queries_do_not_depend_on_the_array_size() {
         assert_eq!(world.shown("1", 2), [(1, Canceled), (3, Canceled)]);
         assert_eq!(world.shown("1/main[18000001]", 2), [(18_000_001, Scheduled)]);
         let resolved = world.resolve("1/main[3-19999999]");
-        let expected = Progress { ended: 4_999_999, total: 9_999_999 };
+        let expected = Progress { ended: 4_999_999, total: 9_999_999, is_done: false };
         assert_eq!(progress(&world.view(), &resolved), expected);
         let end = end(&world.view(), &world.history, &world.resolve("1/main[1-1001]"));
         assert_eq!((end.exit_code, end.summary.as_str()), (130, "canceled: before it started"));
@@ -314,7 +314,12 @@ fn a_rerun_includes_carried_over_results() {
     let taken = |state: TaskState| record::StateCount { state: state.name().into(), count: 1 };
     let failure = record::Failure { ordinal: 3, exit_code: 130, summary: "canceled".into() };
     let taken = vec![taken(Succeeded), taken(Canceled)];
-    let task = record::RerunTask { ordinals, carried_over: taken, failure: Some(failure) };
+    let task = record::RerunTask {
+        ordinals,
+        carried_over: taken,
+        failure: Some(failure),
+        results: Default::default(),
+    };
     let rerun = Some(record::Rerun { of: 1, tasks: vec![task] });
     let job = proto::encode_job(&spec(4));
     world.apply(Kind::SubmitJob(record::SubmitJob { job, rerun, ..Default::default() }));
@@ -376,7 +381,12 @@ fn a_restored_rerun_includes_carried_over_results() {
     let ordinals = vec![record::Range { first: 1, last: 1 }];
     let taken = |state: TaskState| record::StateCount { state: state.name().into(), count: 1 };
     let taken = vec![taken(Succeeded), taken(Failed)];
-    let task = record::RerunTask { ordinals, carried_over: taken, failure: None };
+    let task = record::RerunTask {
+        ordinals,
+        carried_over: taken,
+        failure: None,
+        results: Default::default(),
+    };
     let rerun = Some(record::Rerun { of: 1, tasks: vec![task] });
     let job = proto::encode_job(&spec(3));
     world.apply(Kind::SubmitJob(record::SubmitJob { job, rerun, ..Default::default() }));

@@ -44,7 +44,7 @@ pub fn of_task(
     let (mut at, mut older) = (id, run.rerun_of);
     for _ in 0..CHAIN_MAX {
         // If all remaining elements ended in this run, the successful ones need not be read.
-        let states = if older.is_none() { StateSet::UNSUCCESSFUL } else { StateSet::FINAL };
+        let states = if older.is_none() { StateSet::NOT_SUCCEEDED } else { StateSet::FINAL };
         for recorded in history.elements(at, task, &left.clone(), states) {
             match recorded {
                 ElementRecord::Attempt(fact) => {
@@ -63,7 +63,7 @@ pub fn of_task(
                     let mut ordinals = RangeSet::new();
                     ordinals.extend_from(&left, range.clone());
                     left.remove_range(range);
-                    if end.state.is_unsuccessful() && !ordinals.is_empty() {
+                    if end.state != TaskState::Succeeded && !ordinals.is_empty() {
                         found.elements.push(elements(&ordinals, &end));
                     }
                 }
@@ -129,7 +129,11 @@ fn restored() -> Arc<Cause> {
 }
 
 fn unsuccessful_count(of: &TaskRun) -> u64 {
-    of.ended.iter().filter(|(state, _)| state.is_unsuccessful()).map(|(_, count)| count).sum()
+    of.ended
+        .iter()
+        .filter(|(state, _)| **state != TaskState::Succeeded)
+        .map(|(_, count)| count)
+        .sum()
 }
 
 /// What the state alone knows, for snapshots of the first release: the first failure, and its final

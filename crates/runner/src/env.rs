@@ -12,6 +12,7 @@
 //! | `WINDLASS_ELEMENT` | the element's UUID |
 //! | `WINDLASS_INDEX`, `WINDLASS_ATTEMPT`, `WINDLASS_FENCE` | those of the attempt |
 //! | `WINDLASS_ITEM` | the element's item, if its array has a list of items; any bytes but NUL |
+//! | `WINDLASS_RESULT`, `WINDLASS_ITEMS` | the files for its result and its list of items |
 //!
 //! `TMPDIR` is not set. A task also starts with: a session of its own; standard input from
 //! `/dev/null`, standard output and error in pipes, and no other descriptors; the job's working
@@ -39,6 +40,10 @@ pub const ATTEMPT: &str = "WINDLASS_ATTEMPT";
 
 /// The element's item.
 pub const ITEM: &str = "WINDLASS_ITEM";
+/// The file for its result.
+pub const RESULT: &str = "WINDLASS_RESULT";
+/// The file for its list of items.
+pub const ITEMS: &str = "WINDLASS_ITEMS";
 
 /// The variables that differ between attempts: UUID, index, number, fence and item.
 pub(crate) const ATTEMPT_VARIABLES: [&str; 5] =

@@ -61,6 +61,10 @@ pub struct Summary {
     pub restores: u64,
     /// How often it was recovered from a single control part.
     pub recoveries: u64,
+    /// The number of elements that were placed after their parents.
+    pub run_by_rule: u64,
+    /// The number of those whose rule could not hold.
+    pub ended_by_rule: u64,
     /// What became of the ticks of schedules.
     pub ticks: Ticks,
 }

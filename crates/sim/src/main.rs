@@ -78,6 +78,8 @@ fn run(arguments: &Arguments) -> bool {
 
 fn add(a: Summary, b: Summary) -> Summary {
     Summary {
+        run_by_rule: a.run_by_rule + b.run_by_rule,
+        ended_by_rule: a.ended_by_rule + b.ended_by_rule,
         trace: a.trace.rotate_left(1) ^ b.trace,
         steps: a.steps + b.steps,
         entries: a.entries + b.entries,

@@ -6,9 +6,9 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::client::Target;
 use crate::commands::{
-    apply, audit, cancel, cluster, completions, config, down, events, help, history, hold, import,
-    job, join, lock, logs, man, node, plan, priority, ps, purge, release, rerun, run, schedule,
-    secret, status, synonyms, token, top, up, version, wait, why,
+    apply, approve, audit, cancel, cluster, completions, config, down, events, graph, help,
+    history, hold, import, job, join, lock, logs, man, node, plan, priority, ps, purge, release,
+    rerun, run, schedule, secret, status, synonyms, token, top, up, version, wait, why,
 };
 use crate::settings::Node;
 use crate::show::color;
@@ -94,6 +94,8 @@ pub(crate) enum Command {
     Ps(ps::Args),
     /// Show a run and its elements
     Status(status::Args),
+    /// Show the tasks of a run and how they depend on each other
+    Graph(graph::Args),
     /// Explain why a run is waiting, running or has ended
     Why(why::Args),
     /// Show the output of a run
@@ -102,6 +104,8 @@ pub(crate) enum Command {
     Wait(wait::Args),
     /// Cancel runs or parts of them
     Cancel(cancel::Args),
+    /// Let a task start that waits for a person
+    Approve(approve::Args),
     /// Keep the waiting elements of runs from starting
     Hold(hold::Args),
     /// Let held runs continue

@@ -4,8 +4,8 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use model::definition::limits::BYTES_MAX;
 use model::job::Fault;
+use model::job::limits::JOB_BYTES_MAX;
 use model::{JobDefinition, Secret};
 use tonic::Status;
 use tonic_types::StatusExt;
@@ -51,7 +51,7 @@ impl JobFile {
         needs_name: bool,
         secrets: Vec<Secret>,
     ) -> Result<JobFile, Failure> {
-        let (name, text) = read_text(path, BYTES_MAX)?;
+        let (name, text) = read_text(path, JOB_BYTES_MAX)?;
         // A pipe such as `/dev/fd/63` has no directory that a task could use.
         let parent = path.parent().filter(|dir| {
             !dir.as_os_str().is_empty() && path.is_file() && !path.starts_with("/dev")

@@ -25,9 +25,9 @@ use clap::CommandFactory;
 
 use cli::{Cli, Command};
 use commands::{
-    apply, audit, cancel, cluster, completions, config, down, events, help, history, hold, import,
-    job, join, lock, logs, man, node, plan, priority, ps, purge, release, rerun, run, schedule,
-    secret, status, synonyms, token, top, up, version, wait, why,
+    apply, approve, audit, cancel, cluster, completions, config, down, events, graph, help,
+    history, hold, import, job, join, lock, logs, man, node, plan, priority, ps, purge, release,
+    rerun, run, schedule, secret, status, synonyms, token, top, up, version, wait, why,
 };
 use failure::Failure;
 
@@ -64,6 +64,7 @@ fn execute(line: Cli) -> Result<u8, Failure> {
         }
         Command::Ps(args) => client(ps::execute(args, target)),
         Command::Status(args) => client(status::execute(args, target)),
+        Command::Graph(args) => client(graph::execute(args, target)),
         Command::Why(args) => client(why::execute(args, target)),
         Command::History(args) => client(history::execute(args, target)),
         Command::Events(args) => client(events::execute(args, target)),
@@ -72,6 +73,7 @@ fn execute(line: Cli) -> Result<u8, Failure> {
             client(wait::execute(args, target)).map_err(Failure::for_task_command)
         }
         Command::Cancel(args) => client(cancel::execute(args, target)),
+        Command::Approve(args) => client(approve::execute(args, target)),
         Command::Hold(args) => client(hold::execute(args, target)),
         Command::Release(args) => client(release::execute(args, target)),
         Command::Priority(args) => client(priority::execute(args, target)),

@@ -17,6 +17,18 @@ pub(super) const RULES: &[Rule] = &[
         to: "if current < epoch {",
     },
     Rule {
+        name: "end of a parent not passed on",
+        file: "crates/machine/src/run/graph.rs",
+        from: "None if child.is_element_wise => graph.reconsider(child.task, Some(ordinals)),",
+        to: "None if child.is_element_wise => {}",
+    },
+    Rule {
+        name: "finally before the other tasks",
+        file: "crates/machine/src/graph/mod.rs",
+        from: "&& graph.counts.main_tasks_left == 0",
+        to: "&& graph.counts.main_tasks_left <= 1",
+    },
+    Rule {
         name: "batch of any leader accepted",
         file: "crates/machine/src/apply.rs",
         from: "if (header.leader_term, header.leader_node) != leader {",

@@ -8,7 +8,7 @@ mod secrets;
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use model::{JobId, Role, ScheduleSpec, Source};
+use model::{JobGraph, JobId, Role, ScheduleSpec, Source};
 use node::query::jobs::{self, FoundJob};
 use node::{Author, JobToApply, Refused};
 use prost::Message;
@@ -124,6 +124,9 @@ impl Service {
         job.origin =
             if request.origin.is_empty() { "api".to_owned() } else { request.origin.clone() };
         job.source = Some(Box::new(Source { version: found.version.number, ..Source::default() }));
+        let links = proto::job::JobGraph { after: request.after.clone(), ..Default::default() };
+        let after = JobGraph::try_from(links).map_err(invalid)?.after;
+        job.graph = JobGraph { after, parent: caller.task, ..JobGraph::clone(&job.graph) }.into();
         (job.owner, job.actor) = (owner, actor);
         self.handle_for(caller)
             .submissions()

@@ -42,6 +42,11 @@ pub(super) fn authorize_jobs(
     let mut faults = Vec::new();
     for at in 0..jobs.len() {
         let mut of_job = alert_faults(caller, view, &jobs[at].definition, jobs)?;
+        if !jobs[at].definition.job.graph.after.is_empty() {
+            let problem =
+                "is for one run, not for a registered job; use `windlass run NAME --after ID`";
+            of_job.push(Fault { field: "after".to_owned(), problem: problem.to_owned() });
+        }
         match authorize_secrets(caller, view, jobs[at].definition.named_secrets()) {
             Err(Refused::InvalidJob(missing)) => of_job.extend(missing),
             other => other?,

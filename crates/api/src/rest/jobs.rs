@@ -150,7 +150,7 @@ pub(super) async fn start(
     headers: HeaderMap,
     body: Body<StartJob>,
 ) -> Result<Response, Problem> {
-    let StartJob { params, actor } = body.validated()?;
+    let StartJob { params, after, actor } = body.validated()?;
     let params =
         params.into_iter().map(|(name, value)| proto::job::Variable { name, value: value.into() });
     let registered = api::RegisteredRun {
@@ -158,6 +158,7 @@ pub(super) async fn start(
         params: params.collect(),
         actor: actor.unwrap_or_default(),
         origin: "rest".to_owned(),
+        after: after.into_iter().map(|after| (&model::After::from(after)).into()).collect(),
     };
     let request = api::SubmitRequest {
         job: None,

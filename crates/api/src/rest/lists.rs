@@ -9,7 +9,6 @@ use axum::response::{IntoResponse, Response};
 use http::StatusCode;
 use http_body_util::BodyExt;
 use json::{ItemsKind, List, hex};
-use model::Role;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
@@ -47,7 +46,7 @@ pub(super) async fn upload(
     Params(Upload { kind }): Params<Upload>,
     mut body: Body,
 ) -> Result<Response, Problem> {
-    caller.require_role(Role::Submitter, "upload a list")?;
+    caller.require_submitter_or_task("upload a list")?;
     let mut upload = rest.service.handle.uploads().begin(kind.into()).await?;
     loop {
         let piece = tokio::time::timeout(PIECE_TIMEOUT, body.frame()).await;

@@ -18,6 +18,7 @@ mod fallback;
 mod audit;
 mod elements;
 mod events;
+mod graph;
 mod hold;
 mod jobs;
 mod lists;

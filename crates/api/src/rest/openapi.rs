@@ -11,8 +11,8 @@ use utoipa::{Modify, OpenApi as _};
 
 use super::problem::PROBLEM;
 use super::{
-    audit, elements, events, hold, jobs, lists, locks, members, negotiate, nodes, output, runs,
-    schedules, secrets, security, submit,
+    audit, elements, events, graph, hold, jobs, lists, locks, members, negotiate, nodes, output,
+    runs, schedules, secrets, security, submit,
 };
 
 /// The description.
@@ -26,7 +26,7 @@ use super::{
     paths(
         runs::list, submit::submit, runs::get, elements::list, elements::tasks, elements::get,
         submit::cancel, submit::rerun, submit::purge, runs::wait, output::read,
-        hold::hold, hold::release, hold::set_priority,
+        graph::get, graph::approve, hold::hold, hold::release, hold::set_priority,
         jobs::list, jobs::apply, jobs::get, jobs::start, jobs::remove, locks::list, locks::set,
         schedules::list, schedules::get, schedules::ticks, schedules::pause, schedules::resume,
         schedules::run, schedules::backfill, secrets::list, secrets::set, secrets::remove,

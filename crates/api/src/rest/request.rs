@@ -17,8 +17,6 @@ use super::problem::Problem;
 use super::warnings::warn;
 use crate::caller::Caller;
 
-/// Bytes of a JSON body.
-const BODY_BYTES_MAX: usize = 4 << 20;
 /// Bytes of an oversized body that are read and discarded.
 const DISCARD_BYTES_MAX: usize = 4 << 20;
 /// How long to discard them.
@@ -104,7 +102,7 @@ impl<T: RequestBody, S: Send + Sync> FromRequest<S> for Body<T> {
 
     async fn from_request(request: Request, _: &S) -> Result<Body<T>, Problem> {
         let (parts, body) = request.into_parts();
-        let bytes = read(body).await?;
+        let bytes = read(body, T::BYTES_MAX).await?;
         // A body without mandatory fields may be omitted.
         if bytes.is_empty() && !parts.headers.contains_key(CONTENT_TYPE) {
             return Ok(Body { value: T::default(), faults: Vec::new() });
@@ -133,7 +131,7 @@ impl<S: Send + Sync> FromRequest<S> for JobFileText {
 
     async fn from_request(request: Request, _: &S) -> Result<JobFileText, Problem> {
         let (parts, body) = request.into_parts();
-        let bytes = read(body).await?;
+        let bytes = read(body, model::definition::limits::BYTES_MAX).await?;
         let yaml = ["application/yaml", "application/x-yaml", "text/yaml"];
         if !is_json(&parts.headers) && !yaml.contains(&media_type(&parts.headers).as_str()) {
             let detail = "the body must be a job file, with `content-type: application/yaml` or `application/json`";
@@ -162,15 +160,15 @@ impl From<ParseError> for Problem {
 }
 
 /// Reads a body, within the limits for size and time.
-async fn read(mut body: HttpBody) -> Result<Bytes, Problem> {
-    let mut limited = Limited::new(&mut body, BODY_BYTES_MAX);
+async fn read(mut body: HttpBody, bytes_max: usize) -> Result<Bytes, Problem> {
+    let mut limited = Limited::new(&mut body, bytes_max);
     match tokio::time::timeout(BODY_TIMEOUT, (&mut limited).collect()).await {
         Ok(Ok(body)) => Ok(body.to_bytes()),
         Ok(Err(error)) if error.is::<LengthLimitError>() => {
             // A client that is cut off while it is still sending often misses the response.
             let rest = Limited::new(body, DISCARD_BYTES_MAX).collect();
             let _ = tokio::time::timeout(DISCARD_TIMEOUT, rest).await;
-            let detail = format!("the body is larger than {BODY_BYTES_MAX} bytes");
+            let detail = format!("the body is larger than {bytes_max} bytes");
             let status = StatusCode::PAYLOAD_TOO_LARGE;
             Err(Problem::new(status, "too-large", "the body is too large", detail))
         }

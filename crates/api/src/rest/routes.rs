@@ -14,7 +14,7 @@ use super::limiter::{self, Limiter};
 use super::problem::Problem;
 use super::state::Rest;
 use super::{
-    audit, elements, events, fallback, hold, jobs, lists, locks, members, negotiate, nodes,
+    audit, elements, events, fallback, graph, hold, jobs, lists, locks, members, negotiate, nodes,
     openapi, output, runs, schedules, secrets, security, submit, warnings,
 };
 use crate::calls::Service;
@@ -35,7 +35,7 @@ pub(crate) fn is_node_local(path: &str) -> bool {
 }
 
 /// The routes that respond with JSON.
-fn json_routes() -> [(&'static str, MethodRouter<Rest>); 46] {
+fn json_routes() -> [(&'static str, MethodRouter<Rest>); 48] {
     [
         ("/v1/runs", get(runs::list).post(submit::submit)),
         ("/v1/runs/purge", post(submit::purge)),
@@ -43,6 +43,8 @@ fn json_routes() -> [(&'static str, MethodRouter<Rest>); 46] {
         ("/v1/runs/{id}/elements", get(elements::list)),
         ("/v1/runs/{id}/tasks", get(elements::tasks)),
         ("/v1/runs/{id}/tasks/{task}/elements/{index}", get(elements::get)),
+        ("/v1/runs/{id}/graph", get(graph::get)),
+        ("/v1/runs/{id}/approve", post(graph::approve)),
         ("/v1/runs/{id}/cancel", post(submit::cancel)),
         ("/v1/runs/{id}/hold", post(hold::hold)),
         ("/v1/runs/{id}/release", post(hold::release)),

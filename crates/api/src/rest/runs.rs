@@ -233,7 +233,7 @@ pub(super) async fn wait(
     let handle = &rest.service.handle;
     let mut progress = handle.runs().progress(&id).await?;
     // If it has already ended, the result is returned even with a timeout of 0.
-    let wait_max = Duration::from_secs(if progress.ended < progress.total { seconds } else { 60 });
+    let wait_max = Duration::from_secs(if progress.is_done { 60 } else { seconds });
     let waiting = handle.runs().wait(&id, |now| progress = now);
     let ended = match tokio::time::timeout(wait_max, waiting).await {
         Ok(end) => Some(Ended::from(&convert::end(&end?))),

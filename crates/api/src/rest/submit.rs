@@ -133,10 +133,11 @@ pub(super) async fn cancel(
     headers: HeaderMap,
     body: Body<Cancel>,
 ) -> Result<Json<Cancellation>, Problem> {
-    let Cancel { select, reason, actor } = body.validated()?;
+    let Cancel { select, force, reason, actor } = body.validated()?;
     check_etag(&rest, &caller, &id.0, &headers).await?;
     let request = api::CancelRequest {
         ids: vec![id.select(select.as_deref())],
+        force,
         reason: reason.unwrap_or_default(),
         actor: actor.unwrap_or_default(),
     };

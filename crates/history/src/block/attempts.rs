@@ -7,6 +7,7 @@ use std::sync::Arc;
 use model::{Cause, Ending, Fence, NodeId, Outcome, OutputRef, RunId, StopCause, TaskState};
 use uuid::Uuid;
 
+use super::results;
 use super::table::{Key, Kind, Table};
 use crate::bytes::{Decoder, Encoder};
 use crate::codes;
@@ -50,7 +51,8 @@ impl Table for Attempts {
     }
 
     fn memory_bytes(row: &AttemptFact) -> usize {
-        std::mem::size_of::<AttemptFact>() + failure_text(&row.outcome.ending).len()
+        let results = row.outcome.results.bytes() + row.outcome.results.fault.len();
+        std::mem::size_of::<AttemptFact>() + failure_text(&row.outcome.ending).len() + results
     }
 
     fn encode(rows: &[&AttemptFact]) -> Vec<u8> {
@@ -72,6 +74,7 @@ impl Table for Attempts {
         shapes.write(&mut out);
         nodes.write(&mut out);
         columns.iter().for_each(|column| out.bytes(&column.0));
+        results::write(&mut out, rows);
         out.0
     }
 
@@ -98,6 +101,7 @@ impl Table for Attempts {
             }
             found.push(row);
         }
+        results::read(&mut bytes, &mut found)?;
         columns.iter().all(Decoder::is_empty).then_some(found)
     }
 }
@@ -128,6 +132,7 @@ impl Previous {
             output_bytes,
             output_dropped_bytes,
             output_truncated: _,
+            results: _,
         } = &row.outcome;
         to[0].number(shape);
         to[1].number(node);
@@ -192,6 +197,7 @@ impl Previous {
             output_bytes: from[15].number()?,
             output_dropped_bytes: from[16].number()?,
             output_truncated: shape.truncated,
+            results: model::Rare::default(),
         };
         (self.run, self.task, self.ordinal) = (run, task, ordinal);
         (self.fence, self.placed_ms) = (fence, placed_ms);
@@ -303,7 +309,10 @@ mod tests {
             fence: Fence(9),
             node: NodeId(Uuid::from_u128(5)),
             placed_ms: 1_000,
-            outcome: Outcome::from_ending(Ending::Exited { code: 3 }),
+            outcome: Outcome {
+                results: model::Results { result: Some("7".into()), ..Default::default() }.into(),
+                ..Outcome::from_ending(Ending::Exited { code: 3 })
+            },
             because: None,
             state: Some(TaskState::Failed),
         };

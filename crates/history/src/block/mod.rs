@@ -13,6 +13,7 @@ mod attempts;
 mod heads;
 mod jobs;
 mod names;
+mod results;
 mod spans;
 mod table;
 

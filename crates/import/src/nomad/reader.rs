@@ -217,7 +217,8 @@ impl<'a> Reader<'a> {
         if attempts > 0 {
             let attempts = attempts.min(RETRIES_MAX);
             draft.task.retries =
-                Retries { attempts, base_ms: delay_ms, max_ms: delay_ms, ..Retries::default() };
+                Retries { attempts, base_ms: delay_ms, max_ms: delay_ms, ..Retries::default() }
+                    .into();
         }
         draft.env = self.variables.values;
         let changes_clocks = zone != "UTC";

@@ -1,4 +1,4 @@
-//! What job files have beyond `json::Job`: parameters, schedules, and the fields of task graphs.
+//! What job files have beyond `json::Job`: parameters and schedules.
 
 use std::fmt::Display;
 
@@ -20,7 +20,7 @@ pub(super) fn add(types: &mut Value) {
     catch_up(types);
     alerts(types);
     param(types);
-    graphs(types);
+    limits(types);
     types[TIMEOUTS] = object("The time limits of a task, in one place.", json!({}));
     // OpenAPI has no type for a byte.
     for (name, list) in
@@ -229,45 +229,11 @@ fn param(types: &mut Value) {
     types["Param"] = object("A parameter of a job.", properties);
 }
 
-/// The fields that are reserved for features which this version does not have.
-fn graphs(types: &mut Value) {
-    let rules = [
-        "all_success",
-        "all_done",
-        "all_failed",
-        "any_success",
-        "any_failed",
-        "none_failed",
-        "always",
-    ];
-    let tasks = json!({ "type": "array", "items": reference("Task") });
-    let approval = json!({ "anyOf": [{ "type": "boolean" }, { "type": "string" }] });
-    let graphs = [
-        ("Task", "needs", texts("The tasks that it waits for.")),
-        ("Task", "rule", one_of(&rules, "How the tasks in `needs` must have ended for it to run.")),
-        ("Task", "if", text("A condition on parameters and results, without which it is skipped.")),
-        ("Task", "allow_failure", flag("Whether the run may succeed although this task fails.")),
-        ("Task", "each", text("The list of another task, for whose items it runs.")),
-        (
-            "Task",
-            "approval",
-            described(approval, "Whether it waits for a person, or what that person is asked."),
-        ),
-        ("Task", "children", flag("Whether it may submit runs of its own.")),
-        ("Job", "finally", described(tasks, "Tasks that run at the end, whatever happened.")),
-        (
-            "Job",
-            "max_parallel",
-            count("How many elements of a run may be placed at the same time."),
-        ),
-        ("Job", "timeout", described(Form::Duration.schema(), "How long a run may take.")),
-    ];
+/// The field that is reserved for a feature which this version does not have.
+fn limits(types: &mut Value) {
     let properties = json!({ "cpus": Form::Cpus.schema(), "memory": Form::Size.schema() });
-    let limits = ("Task", "limits", object("The most that an attempt may use.", properties));
-    let graphs = graphs.into_iter().map(|field| ("task graphs", field));
-    for (feature, (object, key, mut schema)) in graphs.chain([("limits", limits)]) {
-        let description = format!("{} Not available in this version.", description_of(&schema));
-        schema[UNAVAILABLE] = feature.into();
-        types[object]["properties"][key] = described(schema, &description);
-    }
+    let mut schema =
+        object("The most that an attempt may use. Not available in this version.", properties);
+    schema[UNAVAILABLE] = "limits".into();
+    types["Task"]["properties"]["limits"] = schema;
 }

@@ -31,6 +31,8 @@ pub(crate) struct Alternative {
     /// Its name in `$defs`; empty if it has none.
     pub(crate) name: &'static str,
     pub(crate) schema: &'static Value,
+    /// Its JSON types, which a large file asks for millions of times.
+    types: &'static [Value],
 }
 
 /// The types that a schema allows, with references resolved.
@@ -39,17 +41,20 @@ pub(crate) fn alternatives(schema: &'static Value) -> Vec<Alternative> {
     let schema = name.map_or(schema, |name| &root()["$defs"][name]);
     match schema["anyOf"].as_array() {
         Some(all) => all.iter().flat_map(alternatives).collect(),
-        None => vec![Alternative { name: name.unwrap_or_default(), schema }],
+        None => {
+            let types = match &schema["type"] {
+                Value::Array(types) => types,
+                one => std::slice::from_ref(one),
+            };
+            vec![Alternative { name: name.unwrap_or_default(), schema, types }]
+        }
     }
 }
 
 impl Alternative {
     /// Whether it has this JSON type, such as `string`.
     pub(crate) fn allows(&self, wanted: &str) -> bool {
-        match &self.schema["type"] {
-            Value::Array(types) => types.iter().any(|one| one == wanted),
-            one => one == wanted,
-        }
+        self.types.iter().any(|one| one == wanted)
     }
 
     /// The keys that an object must have.
@@ -59,8 +64,8 @@ impl Alternative {
 
     /// The schema of the value for a key of an object.
     pub(crate) fn property(&self, key: &str) -> Option<&'static Value> {
-        let any = Some(&self.schema["additionalProperties"]).filter(|any| any.is_object());
-        self.schema["properties"].get(key).or(any)
+        let any = || Some(&self.schema["additionalProperties"]).filter(|any| any.is_object());
+        self.schema["properties"].get(key).or_else(any)
     }
 }
 

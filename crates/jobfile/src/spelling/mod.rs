@@ -31,6 +31,8 @@ const fn spelling(
 
 pub(crate) const SPELLINGS: &[Spelling] = &[
     spelling("Job", "locks", "locks", Form::Locks),
+    spelling("Job", "timeout", "timeout_ms", Form::Duration),
+    spelling("Job", "finally_timeout", "finally_timeout_ms", Form::Duration),
     spelling("Task", "script", "command", Form::Script),
     spelling("Task", "secrets", "named_secrets", Form::Secrets),
     spelling("Task", "array", "array", Form::Array),

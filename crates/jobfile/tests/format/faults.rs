@@ -37,7 +37,7 @@ fn a_file_must_contain_a_job() {
     check("tasks: [{command: a b}]", &["1:19 tasks[0].command: must be a list…`script`"]);
     check("tasks: [{command: [a, ~]}]", &["1:23 tasks[0].command[1]: has no value…quotes"]);
     check(&job("retries: 3"), &["1:1 retries: there is no…field of a task"]);
-    check(&" ".repeat(5 << 20), &["0:0 the file has"]);
+    check(&" ".repeat(33 << 20), &["0:0 the file has"]);
     let options = Options { needs_name: true, ..Options::default() };
     assert!(
         line(&jobfile::read(&task(""), &options).unwrap_err()[0])
@@ -78,7 +78,7 @@ fn faults_of_a_task() {
         ("locks: [a, a=2]", "3:14 tasks[0].locks[1]: `a` is listed twice"),
         ("secrets: [A, B=?]", "3:16 tasks[0].secrets: `?` is not the name of a secret"),
         ("secrets: {A: null}", "3:13 tasks[0].secrets.A: has no value"),
-        ("needs: [a]", "3:3 tasks[0].needs: this version has no task graphs"),
+        ("needs: [a]", "3:11 tasks[0].needs: `a` is not a task of this job"),
         ("limits: {memory: 1G}", "3:3 tasks[0].limits: this version has no limits"),
     ] {
         check(&task(fields), &[fault]);
@@ -135,7 +135,7 @@ fn faults_of_parameters_and_schedules() {
         ("on: {late: {job: a}}\nschedule: '@daily'", "1:6 on.late: needs a `deadline`"),
         ("deadline: 25:00\non: {late: {job: a}}\nschedule: '@daily'", "1:11 deadline: `25:00`"),
         ("deadline: 06:00", "1:1 deadline: is for schedules"),
-        ("finally: []", "1:1 finally: this version has no task graphs"),
+        ("finally: [{name: z, needs: [y], command: [x]}]", "1:29 finally[0].needs: `y` is not"),
     ] {
         check(&job(lines), &[fault]);
     }

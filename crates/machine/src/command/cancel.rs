@@ -20,15 +20,34 @@ pub(crate) fn apply(
     let run_id = RunId(cancel.run);
     let run = state.run_mut(run_id).ok_or(Refusal::UnknownRun { run: run_id })?;
     let because: Arc<Cause> = Arc::new(cancel.because.clone().map(Cause::from).unwrap_or_default());
-    let tasks = match cancel.task {
-        None => 0..run.tasks.len() as u32,
-        Some(task) if (task as usize) < run.tasks.len() => task..task + 1,
+    let spec = run.spec.clone();
+    let (ended, stopping, already_ended) = match cancel.task {
+        None if cancel.ordinals.is_empty() => {
+            termination::cancel_run(state, context, run_id, &because, cancel.force)
+        }
+        None => cancel_tasks(state, context, cancel, 0..spec.tasks.len() as u32, &because),
+        Some(task) if (task as usize) < spec.tasks.len() => {
+            cancel_tasks(state, context, cancel, task..task + 1, &because)
+        }
         Some(task) => return Err(Refusal::UnknownTask { run: run_id, task }),
     };
-    if cancel.task.is_none() && cancel.ordinals.is_empty() {
-        run.canceled.get_or_insert_with(|| because.clone());
-    }
-    let spec = run.spec.clone();
+    end::remove_run_if_ended(state, context, run_id);
+    let on = on(cancel, &spec);
+    let because = cancel.because.clone().unwrap_or_default();
+    context.record_change(Change::new(Action::Cancel, on, &because, cancel.from.as_ref()));
+    Ok(Answer::Canceled { ended, stopping, already_ended })
+}
+
+/// Cancels the selected elements of some tasks, and counts them as a cancel of a run does.
+fn cancel_tasks(
+    state: &mut State,
+    context: &mut Context,
+    cancel: &Cancel,
+    tasks: std::ops::Range<u32>,
+    because: &Arc<Cause>,
+) -> (u64, u64, u64) {
+    let id = RunId(cancel.run);
+    let Some(spec) = state.run(id).map(|run| run.spec.clone()) else { return (0, 0, 0) };
     let (mut ended, mut stopping, mut already_ended) = (0, 0, 0);
     for task in tasks {
         let count = spec.tasks[task as usize].indices().count();
@@ -39,16 +58,12 @@ pub(crate) fn apply(
                 .collect(),
         };
         let (ended_now, stopping_now) =
-            termination::cancel_elements(state, context, (run_id, task), &wanted, &because);
+            termination::cancel_elements(state, context, (id, task), &wanted, because);
         ended += ended_now;
         stopping += stopping_now;
         already_ended += wanted.len() - ended_now - stopping_now;
     }
-    end::remove_run_if_ended(state, context, run_id);
-    let on = on(cancel, &spec);
-    let because = cancel.because.clone().unwrap_or_default();
-    context.record_change(Change::new(Action::Cancel, on, &because, cancel.from.as_ref()));
-    Ok(Answer::Canceled { ended, stopping, already_ended })
+    (ended, stopping, already_ended)
 }
 
 /// The cancelled object as users write it. Several ranges are only counted.

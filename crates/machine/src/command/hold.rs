@@ -24,7 +24,7 @@ pub(crate) fn hold(
     run.held = Some(Arc::new(Cause::from(because.clone())));
     let running = run.tasks.iter().flat_map(|task| task.live.values());
     let running = running.filter(|live| live.started_us > 0).count() as u64;
-    let left = run.tasks.iter().map(|task| task.waiting() + task.live.len() as u64).sum::<u64>();
+    let left = run.tasks.iter().map(|task| task.unfinished()).sum::<u64>();
     state.update_queue_of_run(id);
     withdrawal::of_run(state, context, id);
     context.record_change(Change::new(Action::Hold, id.to_string(), &because, hold.from.as_ref()));

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{Cause, JobDefinition, JobId, Moment, RunId, Trigger};
+use model::{Cause, JobDefinition, JobId, Moment, RunId, Topology, Trigger};
 use proto::record::{ApplyJobs, JobToApply, RemoveJob};
 
 use crate::answer::{Answer, Refusal};
@@ -97,6 +97,9 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<JobDefinition, Refusal> {
     let definition = proto::decode_definition(bytes)?;
     let names: BTreeSet<_> = definition.schedules.iter().map(|schedule| &schedule.name).collect();
     let is_valid = definition.job.has_elements()
+        && (!definition.job.is_graph() || Topology::new(&definition.job).is_ok())
+        && definition.job.graph.after.is_empty()
+        && definition.job.graph.parent.is_none()
         && definition.id().as_str().parse::<JobId>().is_ok()
         && names.len() == definition.schedules.len();
     if is_valid { Ok(definition) } else { Err(proto::InvalidField("definition").into()) }

@@ -9,7 +9,7 @@ use crate::answer::{Answer, Refusal};
 use crate::context::Context;
 use crate::event::{Event, PickRefusal};
 use crate::fit::{Demand, NodeLimits, Room};
-use crate::node::{Assigned, Node};
+use crate::node::{Assigned, Loan, Node};
 use crate::record::LEVEL_ALLOCATE_AT_ONCE;
 use crate::run::{ActiveAttempt, TaskRun};
 use crate::state::State;
@@ -36,8 +36,8 @@ pub(crate) fn apply(
     let mut placed = 0;
     for pick in &place.picks {
         match check(state, node, pick, fence(state, context.index)) {
-            Ok(count) => {
-                assign(state, context, node, place.epoch, pick);
+            Ok((count, loan)) => {
+                assign(state, context, (node, place.epoch), pick, loan);
                 state.waiting -= count;
                 state.update_queue(RunId(pick.run), pick.task);
                 placed += count;
@@ -62,27 +62,37 @@ fn refused(pick: &Pick, reason: PickRefusal) -> Event {
     Event::PickRefused { run: RunId(pick.run), reason }
 }
 
-/// Returns how many elements the pick places, or why it no longer holds.
-fn check(state: &State, node: NodeId, pick: &Pick, fence: Fence) -> Result<u64, PickRefusal> {
+/// Returns how many elements the pick places and with which loan, or why it no longer holds.
+fn check(
+    state: &State,
+    node: NodeId,
+    pick: &Pick,
+    fence: Fence,
+) -> Result<(u64, Option<Loan>), PickRefusal> {
     let run = state.runs.get(RunId(pick.run)).ok_or(PickRefusal::RunEnded)?;
     let task = run.tasks.get(pick.task as usize).ok_or(PickRefusal::Invalid)?;
-    if run.canceled.is_some() {
+    let spec = &run.spec.tasks[pick.task as usize];
+    if run.canceled.is_some() && !spec.graph.is_finally {
         return Err(PickRefusal::RunCanceled);
     }
     if run.held.is_some() {
         return Err(PickRefusal::RunHeld);
     }
     let count = count(task, pick, fence)?;
-    let spec = &run.spec.tasks[pick.task as usize];
     let node = state.node(node).filter(|node| !node.is_lost).ok_or(PickRefusal::NodeEpoch)?;
     if node.drain.is_some() {
         return Err(PickRefusal::Draining);
     }
     let requirements = spec.requirements();
     let demand = Demand::new(spec, requirements.as_deref());
-    let fits = if pick.prefetched {
+    let limits = |lender| (lender == node.id).then(NodeLimits::default);
+    let loan = pick.borrows.then(|| state.loan_for(&run, pick.task, limits)).flatten();
+    let fits = if pick.borrows {
+        loan.is_some() && count == 1 && !pick.prefetched
+    } else if pick.prefetched {
         // Prefetched attempts take any room that becomes free, so they cannot honour a headroom.
         demand.allows_prefetch()
+            && run.allows_prefetch(pick.task)
             && Room::empty(node).fit(&demand, 1).is_ok()
             && node.prefetched + count <= Node::PREFETCHED_MAX
     } else {
@@ -94,8 +104,8 @@ fn check(state: &State, node: NodeId, pick: &Pick, fence: Fence) -> Result<u64, 
     if count > state.locks.fit_count(&spec.locks) {
         return Err(PickRefusal::Locked);
     }
-    match count <= task.parallel_left(spec.indices().parallel_max) {
-        true => Ok(count),
+    match count <= task.parallel_left(spec.indices().parallel_max).min(run.parallel_left()) {
+        true => Ok((count, loan.map(|(_, loan)| loan))),
         false => Err(PickRefusal::Parallel),
     }
 }
@@ -126,7 +136,13 @@ fn count(task: &TaskRun, pick: &Pick, fence: Fence) -> Result<u64, PickRefusal> 
     }
 }
 
-fn assign(state: &mut State, context: &mut Context, node: NodeId, epoch: u64, pick: &Pick) {
+fn assign(
+    state: &mut State,
+    context: &mut Context,
+    (node, epoch): (NodeId, u64),
+    pick: &Pick,
+    loan: Option<Loan>,
+) {
     let fence = fence(state, context.index);
     let run_id = RunId(pick.run);
     let State { runs, nodes, locks, .. } = state;
@@ -151,6 +167,7 @@ fn assign(state: &mut State, context: &mut Context, node: NodeId, epoch: u64, pi
                 wants,
                 counted: spec.counted.clone(),
                 prefetched: pick.prefetched,
+                loan,
             });
             task.live.insert(
                 ordinal,
@@ -170,6 +187,7 @@ fn assign(state: &mut State, context: &mut Context, node: NodeId, epoch: u64, pi
         }
     }
     locks.take(&spec.locks, items.len() as u64);
+    run.graph.iter_mut().for_each(|graph| graph.counts.placed += items.len() as u64);
     let task = pick.task;
     context.events.push(Event::Assigned {
         node,

@@ -2,16 +2,17 @@
 
 use std::sync::Arc;
 
-use model::{JobSpec, RunId, TaskState};
+use model::{RunId, TaskState};
 use proto::job::Because;
 use proto::record::{Rerun, SubmitJob};
 
 use crate::answer::{Answer, Refusal};
 use crate::change::{Action, Change};
 use crate::context::Context;
+use crate::graph::admission;
 use crate::keys::{IdempotencyKeys, KeyAnswer, KeyHash, PayloadHash};
 use crate::new_run;
-use crate::run::{Failure, Run};
+use crate::run::{Failure, Run, TaskResults};
 use crate::state::State;
 
 pub(crate) fn apply(
@@ -19,8 +20,9 @@ pub(crate) fn apply(
     context: &mut Context,
     submit: &SubmitJob,
 ) -> Result<Answer, Refusal> {
-    let spec = Arc::new(proto::decode_job(&submit.job)?);
-    if !spec.has_elements() {
+    let mut spec = proto::decode_job(&submit.job)?;
+    let staged = submit.staged.map(|staged| state.staged.take(staged));
+    if staged.is_none() && !spec.has_elements() {
         return Err(proto::InvalidField("tasks").into());
     }
     let now_ms = context.now_ms;
@@ -40,13 +42,23 @@ pub(crate) fn apply(
             return Err(Refusal::KeysFull);
         }
     }
-    let run = match &submit.rerun {
-        None => new_run::fresh(state, context, spec.clone(), &submit.job),
-        Some(rerun) => new_run::touched(state, context, build_rerun(spec.clone(), rerun, now_ms)?),
-    };
+    if let Some(tasks) = staged {
+        spec.tasks = proto::decode_job(&tasks.ok_or(proto::InvalidField("staged"))?)?.tasks;
+    }
+    let spec = Arc::new(spec);
+    let mut new = Run::new(spec.clone(), now_ms).ok_or(proto::InvalidField("tasks"))?;
+    submit.rerun.iter().try_for_each(|rerun| carry_over(&mut new, rerun))?;
+    admission::note_after(state, &mut new, &submit.after)?;
+    let found = admission::find_child(state, &mut new, &submit.digest)?;
+    let encoded = submit.staged.is_none().then_some(&submit.job[..]);
+    let run = found.unwrap_or_else(|| new_run::insert(state, context, new, encoded));
     if let Some(key) = key {
         state.keys.insert(key, KeyAnswer { payload_hash, run, at_ms: now_ms });
     }
+    if found.is_some() {
+        return Ok(Answer::Submitted { run, already_existed: true });
+    }
+    admission::add_child(state, run, &spec, &submit.digest);
     let (action, on) = match &submit.rerun {
         None => (Action::Submit, run.to_string()),
         Some(rerun) => (Action::Rerun, format!("{} as {run}", rerun.of)),
@@ -63,19 +75,22 @@ fn payload_hash(hash: &[u8]) -> PayloadHash {
     short
 }
 
-/// Builds a run that repeats part of an earlier run and carries over the results of the rest.
-fn build_rerun(spec: Arc<JobSpec>, rerun: &Rerun, now_ms: u64) -> Result<Run, Refusal> {
+/// Lets a new run repeat only part of an earlier run, and carry over the results of the rest.
+fn carry_over(run: &mut Run, rerun: &Rerun) -> Result<(), Refusal> {
     let invalid = || Refusal::Invalid(proto::InvalidField("rerun"));
-    let mut run = Run::new(spec, now_ms);
     run.rerun_of = Some(RunId(rerun.of));
     if rerun.tasks.len() != run.tasks.len() {
         return Err(invalid());
     }
-    for (task, from) in run.tasks.iter_mut().zip(&rerun.tasks) {
-        let all = std::mem::take(&mut task.queued);
+    for (position, from) in rerun.tasks.iter().enumerate() {
+        let task = &mut run.tasks[position];
+        let waiting = if run.graph.is_some() { &mut task.blocked } else { &mut task.queued };
+        let all = std::mem::take(waiting);
         for range in proto::element_ranges(&from.ordinals) {
-            task.queued.extend_from(&all, range);
+            waiting.extend_from(&all, range);
         }
+        let results = from.results.as_ref().map(TaskResults::from_message).transpose();
+        task.results = results.map_err(|_| invalid())?.map(Box::new);
         for count in &from.carried_over {
             let state: TaskState = count.state.parse().map_err(|()| invalid())?;
             task.add_ended(state, count.count);
@@ -86,9 +101,10 @@ fn build_rerun(spec: Arc<JobSpec>, rerun: &Rerun, now_ms: u64) -> Result<Run, Re
             exit_code: failure.exit_code,
             summary: failure.summary.clone(),
         });
-        if task.queued.len() + task.ended_count() != all.len() {
+        if task.unfinished() + task.ended_count() != all.len() {
             return Err(invalid());
         }
     }
-    if run.has_ended() { Err(invalid()) } else { Ok(run) }
+    run.recount();
+    if run.has_ended() { Err(invalid()) } else { Ok(()) }
 }

@@ -93,6 +93,6 @@ fn add_variables(job: &mut JobSpec, alert: &RaisedAlert) {
     ];
     for task in &mut job.tasks {
         task.env.retain(|(name, _)| !variables.iter().any(|(own, _)| own == name));
-        task.env.extend(variables.iter().map(|(name, value)| ((*name).to_owned(), value.clone())));
+        variables.iter().for_each(|(name, value)| task.add_variable(name, value));
     }
 }

@@ -69,19 +69,9 @@ impl Scheduler<'_> {
         }
         let tick = instant::rfc3339_seconds(pending.tick.at_ms);
         let because = Arc::new(Cause::new(ACTOR, format!("the tick of {tick} replaces it")));
+        let force = self.spec().overlap == Overlap::Terminate;
         for (id, _) in self.schedule.running() {
-            let Some(run) = self.state.run_mut(id) else { continue };
-            run.canceled.get_or_insert_with(|| because.clone());
-            for (task, position) in run.spec.clone().tasks.iter().zip(0..) {
-                let all = task.ordinals(None);
-                termination::cancel_elements(
-                    self.state,
-                    self.context,
-                    (id, position),
-                    &all,
-                    &because,
-                );
-            }
+            termination::cancel_run(self.state, self.context, id, &because, force);
             end::remove_run_if_ended(self.state, self.context, id);
         }
         None

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use model::definition::AlertKind;
-use model::{Cause, JobId, RunId, TickOutcome, Trigger, instant};
+use model::{Cause, JobId, RunId, TaskState, TickOutcome, Trigger, instant};
 
 use super::Scheduler;
 use crate::context::Context;
@@ -78,17 +78,18 @@ impl Scheduler<'_> {
         let at = self.schedule.active.iter().position(|(active, _)| *active == run);
         let Some((_, pending)) = at.and_then(|at| self.schedule.active.remove(at)) else { return };
         let tick_ms = pending.tick.at_ms;
-        let has_failed =
-            last.canceled.is_none() && last.tasks.iter().any(|task| task.failed_count() > 0);
-        if last.first_failure().is_none() {
+        let verdict = last.verdict();
+        let succeeded = verdict.state == TaskState::Succeeded;
+        let has_failed = last.canceled.is_none() && verdict.state != TaskState::Canceled;
+        if succeeded {
             self.schedule.deadlines.retain(|(_, of_tick_ms)| *of_tick_ms > tick_ms);
         }
-        match last.first_failure() {
+        match succeeded {
             _ if pending.trigger == Trigger::Backfill => {}
-            None => self.succeeded(run, tick_ms),
-            Some(failure) if has_failed => self.failed(run, tick_ms, &failure.summary),
+            true => self.succeeded(run, tick_ms),
+            false if has_failed => self.failed(run, tick_ms, &verdict.summary),
             // A run that was canceled says nothing about the job.
-            Some(_) => {}
+            false => {}
         }
     }
 

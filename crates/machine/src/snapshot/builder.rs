@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{ClusterId, Counted, JobSpec, NodeId, RunId, SupervisorId, TaskPosition};
+use model::{ClusterId, Counted, NodeId, RunId, SupervisorId, TaskPosition};
 use prost::Message;
 use proto::record::{
     FreshRun, RunTask, SnapshotHeader, SnapshotKey, SnapshotNode, SnapshotTimer, TaskPlaced,
@@ -16,7 +16,7 @@ use super::run_builder::RunBuilder;
 use crate::command;
 use crate::keys::{KeyAnswer, KeyHash};
 use crate::node::{Assigned, Drain, Node};
-use crate::run::TaskRun;
+use crate::run::Run;
 use crate::runs::StoredRun;
 use crate::state::{Cluster, RunIndexEntry, State};
 use crate::timers::{self, TaskTimer, Timer};
@@ -67,6 +67,10 @@ impl StateBuilder {
             Kind::Webhook(webhook) => jobs::add_webhook(&mut self.state, webhook),
             Kind::Secret(secret) => jobs::add_secret(&mut self.state, secret),
             Kind::Lock(lock) => jobs::add_lock(&mut self.state, &lock),
+            Kind::Staged(staged) => {
+                let added = self.state.staged.add(&staged.part.unwrap_or_default(), staged.at_ms);
+                added.map_err(|refusal| refusal.to_string())
+            }
             _ => Err("the number of items does not match".to_owned()),
         }
     }
@@ -78,7 +82,18 @@ impl StateBuilder {
             if seq > node.last_seq {
                 return Err("an assignment is numbered above the last one".to_owned());
             }
+            // Assignments come in order, and a lender is placed before its borrowers.
+            if assigned.loan.is_some_and(|loan| !node.assigned.contains_key(&loan.lender)) {
+                return Err("an attempt has borrowed from one that is not there".to_owned());
+            }
             node.restore(seq, assigned);
+        }
+        for (id, stored) in self.state.runs.stored() {
+            if let StoredRun::Touched(run, _) = stored
+                && let Some(other) = self.state.dangling_link(id, run)
+            {
+                return Err(format!("run {id} waits for run {other}, which is not there"));
+            }
         }
         if let Some(fault) = self.state.duplicate_drain() {
             return Err(fault.to_owned());
@@ -158,13 +173,13 @@ impl StateBuilder {
         let id = self.new_run(fresh.run)?;
         let job =
             proto::job::Job::decode(&*fresh.job).map_err(|error| format!("run {id}: {error}"))?;
-        let spec = fields::job(id, job)?;
-        self.timers(&spec, fresh.submitted_ms, id);
-        self.state.insert_run(
-            id,
-            StoredRun::fresh(fresh.submitted_ms, &fresh.job),
-            &RunIndexEntry::fresh(&spec),
-        );
+        let run = fields::run(id, job, fresh.submitted_ms)?;
+        if run.graph.is_some() {
+            return Err(format!("run {id} is a graph, but has no state"));
+        }
+        self.timers(id, &run);
+        let stored = StoredRun::fresh(fresh.submitted_ms, &fresh.job);
+        self.state.insert_run(id, stored, &RunIndexEntry::new(&run));
         Ok(())
     }
 
@@ -200,7 +215,7 @@ impl StateBuilder {
     fn finish_run(&mut self) -> ItemResult {
         let Some(run) = self.current.take() else { return Ok(()) };
         let (id, run) = run.finish()?;
-        self.timers(&run.spec, run.submitted_ms, id);
+        self.timers(id, &run);
         for (task, position) in run.tasks.iter().zip(0..) {
             let locks = &run.spec.tasks[position as usize].locks;
             self.state.locks.take(locks, task.live.len() as u64);
@@ -209,10 +224,8 @@ impl StateBuilder {
                 self.state.timers.add_retry(retry_state.due_ms, id, position, *ordinal);
             }
         }
-        let waiting = run.tasks.iter().map(TaskRun::waiting).sum();
-        let (index_entry, tasks) = (RunIndexEntry::new(&run.spec, waiting), run.tasks.len() as u32);
+        let index_entry = RunIndexEntry::new(&run);
         self.state.insert_run(id, StoredRun::touched(run), &index_entry);
-        (0..tasks).for_each(|task| self.state.update_queue(id, task));
         Ok(())
     }
 
@@ -274,13 +287,12 @@ impl StateBuilder {
     }
 
     fn timer(&mut self, timer: SnapshotTimer) -> ItemResult {
-        let (run, purpose) = (
-            RunId(timer.run),
-            match timer.total {
-                true => TaskTimer::Total,
-                false => TaskTimer::Pending,
-            },
-        );
+        let purpose = match timer {
+            SnapshotTimer { of_run: true, .. } => TaskTimer::Run,
+            SnapshotTimer { total: true, .. } => TaskTimer::Total,
+            _ => TaskTimer::Pending,
+        };
+        let run = RunId(timer.run);
         if !self.state.runs.contains(run) {
             return Err("a timer is for an unknown run".to_owned());
         }
@@ -289,15 +301,12 @@ impl StateBuilder {
         Ok(())
     }
 
-    /// Sets the timers of a run's tasks that are not due yet.
-    fn timers(&mut self, spec: &JobSpec, submitted_ms: u64, id: RunId) {
-        for (task, position) in spec.tasks.iter().zip(0..) {
-            for timer in timers::deadlines(task, submitted_ms, id, position) {
-                if timer.at_ms() > self.state.time_ms {
-                    self.state.timers.set(timer);
-                }
-            }
-        }
+    /// Sets the timers of a run that are not due yet.
+    fn timers(&mut self, id: RunId, run: &Run) {
+        let State { timers, time_ms, .. } = &mut self.state;
+        timers::of_run(id, run)
+            .filter(|timer| timer.at_ms() > *time_ms)
+            .for_each(|timer| timers.set(timer));
     }
 
     fn new_run(&self, id: u64) -> Result<RunId, String> {

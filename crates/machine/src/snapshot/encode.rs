@@ -5,9 +5,10 @@ use std::sync::Arc;
 use model::{Cause, NodeId, RunId, StopCause, TaskPosition};
 use prost::Message;
 use proto::record::{
-    Failure, FreshRun, Placed, RegisterNode, RetryState, RunTask, SnapshotEnd, SnapshotHeader,
-    SnapshotItem, SnapshotKey, SnapshotNode, SnapshotTimer, StateCount, TaskPlaced, TaskRetryState,
-    TouchedRun, UnsuccessfulElements, snapshot_item::Kind,
+    EndedRun, Failure, FreshRun, Placed, RegisterNode, RetryState, RunTask, SnapshotEnd,
+    SnapshotGraph, SnapshotHeader, SnapshotItem, SnapshotKey, SnapshotNode, SnapshotStaged,
+    SnapshotTimer, StateCount, TaskPlaced, TaskRetryState, TouchedRun, UnsuccessfulElements,
+    snapshot_item::Kind,
 };
 
 use super::jobs;
@@ -53,6 +54,12 @@ pub fn encode_with_unsuccessful<'a>(
         .chain(state.tokens.iter().map(|token| Kind::Token(self::token(token))))
         .chain(members(state))
         .chain(jobs::items(state))
+        .chain(
+            state
+                .staged
+                .iter()
+                .map(|(part, at_ms)| Kind::Staged(SnapshotStaged { part: Some(part), at_ms })),
+        )
         .chain(overdue(state));
     let mut items = items.fuse();
     let mut ended = false;
@@ -200,6 +207,19 @@ fn touched_run(id: RunId, run: &Run) -> Kind {
         held: run.held.as_deref().cloned().map(Into::into),
         started_us: run.started_us,
         rerun_of: run.rerun_of.map_or(0, |run| run.0),
+        results_bytes: run.results_bytes,
+        graph: run.graph.as_ref().map(|graph| SnapshotGraph {
+            after: graph
+                .after
+                .iter()
+                .map(|(run, end)| EndedRun { run: run.0, end: end.to_string() })
+                .collect(),
+            begun_ms: graph.begun_ms,
+            finally_ms: graph.finally_ms,
+            has_timed_out: graph.has_timed_out,
+            children: graph.children.to_messages(),
+            depth: graph.depth,
+        }),
     })
 }
 
@@ -226,6 +246,10 @@ fn task<'a>(
         max_failed_exceeded: of.max_failed_exceeded,
         carried_over_failed: of.carried_over_failed,
         unsuccessful,
+        blocked: proto::ranges(&of.blocked),
+        ready_ms: of.ready_ms,
+        approved: of.approved.as_deref().cloned().map(Into::into),
+        results: of.results.as_ref().map(|results| results.to_message()),
     };
     let retry_state = of.retry_state.iter().map(|(ordinal, retry_state)| RetryState {
         ordinal: *ordinal,
@@ -247,6 +271,7 @@ fn placed(state: &State, ordinal: u32, live: &ActiveAttempt) -> Placed {
     let stop = live.stop.as_ref();
     let because = |(_, because): &(StopCause, Arc<Cause>)| Cause::clone(because).into();
     let assignment = state.node(live.node).and_then(|node| node.assigned.get(&live.seq));
+    let loan = assignment.and_then(|assignment| assignment.loan);
     Placed {
         ordinal,
         number: live.number,
@@ -260,6 +285,8 @@ fn placed(state: &State, ordinal: u32, live: &ActiveAttempt) -> Placed {
         stop: proto::job::StopCause::from(stop.map(|(cause, _)| *cause)) as i32,
         because: stop.map(because),
         prefetched: assignment.is_some_and(|assignment| assignment.prefetched),
+        lender_seq: loan.map_or(0, |loan| loan.lender),
+        borrowed_cpu_milli: loan.map_or(0, |loan| loan.cpu_milli),
     }
 }
 
@@ -268,12 +295,9 @@ fn overdue(state: &State) -> impl Iterator<Item = Kind> + '_ {
     let due = state.timers.iter().filter(|(timer, _)| timer.at_ms() <= state.time_ms);
     due.filter_map(|(timer, _)| {
         let Timer::Task { at_ms, run, task, purpose } = timer else { return None };
-        let total = match purpose {
-            TaskTimer::Retry => return None,
-            TaskTimer::Pending => false,
-            TaskTimer::Total => true,
-        };
-        Some(Kind::Timer(SnapshotTimer { at_ms: *at_ms, run: run.0, task: *task, total }))
+        let (total, of_run) = (*purpose == TaskTimer::Total, *purpose == TaskTimer::Run);
+        let timer = SnapshotTimer { at_ms: *at_ms, run: run.0, task: *task, total, of_run };
+        (*purpose != TaskTimer::Retry).then_some(Kind::Timer(timer))
     })
 }
 

@@ -1,17 +1,19 @@
 //! Decodes fields that occur in several kinds of items.
 
+use std::sync::Arc;
+
 use model::{JobSpec, NodeId, RunId};
+
+use crate::run::Run;
 
 /// The result of reading an item, with a description of what is wrong.
 pub(super) type ItemResult = Result<(), String>;
 
-/// Decodes a job and checks the properties that the state machine relies on.
-pub(super) fn job(run: RunId, job: proto::job::Job) -> Result<JobSpec, String> {
-    let spec = JobSpec::try_from(job).map_err(|error| format!("run {run}: {error}"))?;
-    match spec.has_elements() {
-        true => Ok(spec),
-        false => Err(format!("run {run} has no tasks, or one without elements")),
-    }
+/// A new run of a job, if that has the properties that the state machine relies on.
+pub(super) fn run(id: RunId, job: proto::job::Job, submitted_ms: u64) -> Result<Run, String> {
+    let spec = JobSpec::try_from(job).map_err(|error| format!("run {id}: {error}"))?;
+    Run::new(Arc::new(spec), submitted_ms)
+        .ok_or_else(|| format!("run {id} has no tasks, one without elements, or an invalid graph"))
 }
 
 pub(super) fn node_id(bytes: &[u8]) -> Result<NodeId, String> {

@@ -3,17 +3,18 @@
 use std::sync::Arc;
 
 use model::{Cause, Fence, NodeId, RangeSet, RunId, StopCause, TaskSpec, TaskState};
-use proto::record::{Placed, RunTask, TaskPlaced, TaskRetryState, TouchedRun};
+use proto::record::{EndedRun, Placed, RunTask, TaskPlaced, TaskRetryState, TouchedRun};
 
 use super::fields::{self, ItemResult};
-use crate::node::Assigned;
-use crate::run::{ActiveAttempt, Failure, RetryState, Run, TaskRun};
+use crate::node::{Assigned, Loan};
+use crate::run::{ActiveAttempt, Failure, RetryState, Run, TaskResults, TaskRun};
 
 /// A run whose tasks are being read.
 #[derive(Debug)]
 pub(super) struct RunBuilder {
     id: RunId,
     run: Run,
+    tasks_read: usize,
 }
 
 /// An assignment by its node and its number there.
@@ -21,14 +22,23 @@ type Assignment = ((NodeId, u64), Assigned);
 
 impl RunBuilder {
     pub(super) fn new(id: RunId, item: TouchedRun) -> Result<RunBuilder, String> {
-        let spec = fields::job(id, item.job.ok_or("a run has no job")?)?;
-        let mut run = Run::new(Arc::new(spec), item.submitted_ms);
-        run.tasks.iter_mut().for_each(|task| task.queued = RangeSet::new());
+        let mut run = fields::run(id, item.job.ok_or("a run has no job")?, item.submitted_ms)?;
+        run.results_bytes = item.results_bytes.min(model::Results::RUN_BYTES_MAX);
+        if let (Some(graph), Some(item)) = (&mut run.graph, item.graph) {
+            for EndedRun { run, end } in item.after {
+                graph
+                    .after
+                    .insert(RunId(run), end.parse().map_err(|()| "a run has an unknown end")?);
+            }
+            (graph.begun_ms, graph.finally_ms) = (item.begun_ms, item.finally_ms);
+            (graph.has_timed_out, graph.depth) = (item.has_timed_out, item.depth);
+            graph.children = item.children.into_iter().collect();
+        }
         run.canceled = item.canceled.map(|because| Arc::new(Cause::from(because)));
         run.held = item.held.map(|because| Arc::new(Cause::from(because)));
         run.started_us = item.started_us;
         run.rerun_of = (item.rerun_of > 0).then_some(RunId(item.rerun_of));
-        Ok(RunBuilder { id, run })
+        Ok(RunBuilder { id, run, tasks_read: 0 })
     }
 
     pub(super) fn id(&self) -> RunId {
@@ -36,7 +46,20 @@ impl RunBuilder {
     }
 
     pub(super) fn add_task(&mut self, item: RunTask) -> ItemResult {
+        // Tasks that are still as they were at first keep sharing their memory.
+        let blocked: RangeSet = proto::element_ranges(&item.blocked).collect();
+        let first =
+            RunTask { task: item.task, blocked: item.blocked.clone(), ..RunTask::default() };
+        let known = self.run.tasks.get(item.task as usize).map(|task| &task.blocked);
+        self.tasks_read += 1;
+        if !blocked.is_empty() && known == Some(&blocked) && item == first {
+            return Ok(());
+        }
         let task = self.task(item.task)?;
+        (task.blocked, task.ready_ms) = (blocked, item.ready_ms);
+        task.approved = item.approved.map(|because| Arc::new(because.into()));
+        task.results =
+            item.results.as_ref().map(TaskResults::from_message).transpose()?.map(Box::new);
         task.queued = proto::element_ranges(&item.queued).collect();
         task.delayed = proto::element_ranges(&item.delayed).collect();
         for count in item.ended {
@@ -85,6 +108,7 @@ impl RunBuilder {
         let mut assignments = Vec::with_capacity(item.placed.len());
         for placed in item.placed {
             let (ordinal, prefetched) = (placed.ordinal, placed.prefetched);
+            let loan = Loan { lender: placed.lender_seq, cpu_milli: placed.borrowed_cpu_milli };
             let live = active_attempt(placed)?;
             let assigned = Assigned {
                 run,
@@ -93,6 +117,7 @@ impl RunBuilder {
                 wants: *wants,
                 counted: counted.clone(),
                 prefetched,
+                loan: (loan.lender > 0 && !prefetched).then_some(loan),
             };
             assignments.push(((live.node, live.seq), assigned));
             if of.live.insert(ordinal, live).is_some() {
@@ -104,11 +129,15 @@ impl RunBuilder {
 
     /// Checks that every element is accounted for once, and returns the run.
     pub(super) fn finish(self) -> Result<(RunId, Run), String> {
-        let RunBuilder { id, run } = self;
-        let mut tasks = run.tasks.iter().zip(&run.spec.tasks);
-        if !tasks.all(|(task, spec)| is_consistent(task, spec)) {
+        let RunBuilder { id, mut run, tasks_read } = self;
+        let may_block = run.graph.is_some();
+        let adds_up = run.tasks.iter().zip(&run.spec.tasks).all(|(task, spec)| {
+            is_consistent(task, spec) && (may_block || task.blocked.is_empty())
+        });
+        if !adds_up || tasks_read != run.tasks.len() {
             return Err(format!("run {id}: its elements do not add up"));
         }
+        run.recount();
         if run.has_ended() {
             return Err(format!("run {id}: it has ended"));
         }
@@ -116,8 +145,8 @@ impl RunBuilder {
     }
 
     fn task(&mut self, position: u32) -> Result<&mut TaskRun, String> {
-        let task = self.run.tasks.get_mut(position as usize);
-        task.ok_or_else(|| "its run has no such task".to_owned())
+        self.run.tasks.get(position as usize).ok_or("its run has no such task")?;
+        Ok(&mut self.run.tasks[position as usize])
     }
 }
 
@@ -125,15 +154,18 @@ fn is_consistent(task: &TaskRun, spec: &TaskSpec) -> bool {
     let count = u64::from(spec.indices().count());
     let waits = |ordinal: &u32| task.queued.contains(*ordinal) || task.delayed.contains(*ordinal);
     let ended = task.ended.values().try_fold(0u64, |sum, count| sum.checked_add(*count));
-    let not_ended = task.waiting() + task.live.len() as u64;
+    let not_ended = task.unfinished();
     let mut waiting = task.queued.clone();
-    task.delayed.ranges().for_each(|range| waiting.insert_range(range));
+    task.delayed
+        .ranges()
+        .chain(task.blocked.ranges())
+        .for_each(|range| waiting.insert_range(range));
     let exists = |ordinal: u32| u64::from(ordinal) < count;
     ended.and_then(|ended| ended.checked_add(not_ended)) == Some(count)
-        && waiting.len() == task.waiting()
+        && waiting.len() == task.waiting() + task.blocked.len()
         && waiting.last().is_none_or(exists)
         && task.live.get_max().is_none_or(|(last, _)| exists(*last))
-        && !task.live.keys().any(waits)
+        && !task.live.keys().any(|ordinal| waiting.contains(*ordinal))
         && task.retry_state.keys().all(waits)
         && task.delayed.iter().all(|ordinal| task.retry_state.contains_key(&ordinal))
 }

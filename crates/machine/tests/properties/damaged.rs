@@ -40,7 +40,7 @@ fn state() -> State {
     let token = Some(token);
     apply(Kind::CreateToken(record::CreateToken { token, lasts_ms: 9, ..Default::default() }));
     let ordinals = vec![record::Range { first: 2, last: 4 }];
-    let picks = vec![record::Pick { run: 2, task: 0, ordinals, prefetched: false }];
+    let picks = vec![record::Pick { run: 2, task: 0, ordinals, prefetched: false, borrows: false }];
     apply(Kind::Place(record::Place { node_id: vec![2; 16], epoch: 1, picks }));
     let (node_id, control) = (vec![4; 16], true);
     let member = record::Member { node_id, name: "spare".into(), control, ..Default::default() };

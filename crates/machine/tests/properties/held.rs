@@ -10,7 +10,7 @@ use crate::world::World;
 
 fn try_place(world: &mut World, node: u8, run: u64) -> u64 {
     let ordinals = vec![record::Range { first: 0, last: 0 }];
-    let picks = vec![record::Pick { run, task: 0, ordinals, prefetched: false }];
+    let picks = vec![record::Pick { run, task: 0, ordinals, prefetched: false, borrows: false }];
     let place = record::Place { node_id: node_id(node).to_bytes(), epoch: 1, picks };
     match world.apply(Kind::Place(place), (1, 1))[..] {
         [Answer::Placed { count }] => count,

@@ -8,6 +8,7 @@ mod allocation;
 mod damaged;
 mod drained;
 mod full;
+mod graphs;
 mod held;
 mod jobs;
 mod members;
@@ -137,8 +138,14 @@ fn changes_are_recorded_for_the_audit_log() {
     world.apply(submit(5, 1, 0, 0), (1, 1));
     world.index += 1;
     let ordinals = vec![record::Range { first: 1, last: 2 }];
-    let cancel =
-        record::Cancel { run: 1, task: Some(0), ordinals, because: because(), from: from() };
+    let cancel = record::Cancel {
+        run: 1,
+        task: Some(0),
+        ordinals,
+        because: because(),
+        from: from(),
+        force: false,
+    };
     let note = record::AuditEntry {
         action: "purge".into(),
         on: "all".into(),
@@ -238,7 +245,12 @@ fn failures_carried_over_by_a_rerun_do_not_terminate_its_elements() {
     let Kind::SubmitJob(mut again) = submit(4, 1, 0, 24 + 3) else { unreachable!() };
     let ordinals = vec![record::Range { first: 0, last: 1 }];
     let carried_over = vec![record::StateCount { state: "failed".into(), count: 2 }];
-    let tasks = vec![record::RerunTask { ordinals, carried_over, failure: None }];
+    let tasks = vec![record::RerunTask {
+        ordinals,
+        carried_over,
+        failure: None,
+        results: Default::default(),
+    }];
     again.rerun = Some(record::Rerun { of: 1, tasks });
     world.apply(Kind::SubmitJob(again), (1, 1));
     for left in [1, 0] {
@@ -259,7 +271,12 @@ fn failures_carried_over_by_a_rerun_do_not_count_against_its_limit() {
     let Kind::SubmitJob(mut again) = submit(4, 1, 0, 24) else { unreachable!() };
     let ordinals = vec![record::Range { first: 0, last: 1 }];
     let carried_over = vec![record::StateCount { state: "failed".into(), count: 2 }];
-    let tasks = vec![record::RerunTask { ordinals, carried_over, failure: None }];
+    let tasks = vec![record::RerunTask {
+        ordinals,
+        carried_over,
+        failure: None,
+        results: Default::default(),
+    }];
     again.rerun = Some(record::Rerun { of: 1, tasks });
     world.apply(Kind::SubmitJob(again), (1, 1));
     let kind = place(&world.state, 0, 0, 1, false, false).unwrap();

@@ -9,7 +9,7 @@ use crate::steps::{cancel, lose, node_id, place, register, report, submit};
 use crate::world::World;
 
 fn pick(run: u64, task: u32, first: u32, last: u32) -> Pick {
-    Pick { run, task, ordinals: vec![Range { first, last }], prefetched: false }
+    Pick { run, task, ordinals: vec![Range { first, last }], prefetched: false, borrows: false }
 }
 
 fn placing(epoch: u64, picks: Vec<Pick>) -> Kind {

@@ -224,7 +224,8 @@ pub(crate) fn submit(elements: u8, cpus: u8, key: u8, flavor: u16) -> Kind {
     // room.
     let upper = flavor / 12;
     if upper & 1 > 0 {
-        task.retries = Retries { attempts: 2, base_ms: 100, max_ms: 150, ..Retries::default() };
+        task.retries =
+            Retries { attempts: 2, base_ms: 100, max_ms: 150, ..Retries::default() }.into();
     }
     if upper & 2 > 0 {
         task.max_failed = Some(MaxFailed::Percent(25));
@@ -261,7 +262,8 @@ pub(crate) fn rerun(elements: u8, first: u8, last: u8) -> Kind {
     let ordinals = vec![record::Range { first: first.into(), last: last.into() }];
     let count = u64::from(elements) - repeated;
     let carried_over = vec![record::StateCount { state: "succeeded".into(), count }];
-    let task = record::RerunTask { ordinals, carried_over, failure: None };
+    let task =
+        record::RerunTask { ordinals, carried_over, failure: None, results: Default::default() };
     again.rerun = Some(record::Rerun { of: 1, tasks: vec![task] });
     Kind::SubmitJob(again)
 }
@@ -299,7 +301,7 @@ pub(crate) fn place(
     let ordinals = proto::ranges(&queued.take_first(u64::from(count)));
     let epoch = state.node(node_id(node)).map_or(1, |node| node.epoch);
     let epoch = if stale { epoch.wrapping_sub(1) } else { epoch };
-    let picks = vec![record::Pick { run: run.0, task, ordinals, prefetched }];
+    let picks = vec![record::Pick { run: run.0, task, ordinals, prefetched, borrows: false }];
     Some(Kind::Place(record::Place { node_id: node_id(node).to_bytes(), epoch, picks }))
 }
 

@@ -70,45 +70,58 @@ impl Faults {
 
     fn references(&mut self, definition: &JobDefinition) {
         let JobDefinition { job, params, .. } = definition;
-        self.no_reference("run_as", &job.run_as, |_| "the user must be written out".to_owned());
+        self.no_reference("run_as", pieces(&job.run_as), |_| {
+            "the user must be written out".to_owned()
+        });
         for (key, value) in &job.labels {
-            self.known_references(&format!("labels.{key}"), value, params);
+            self.known_references(&format!("labels.{key}"), pieces(value), params);
         }
         for (at, task) in job.tasks.iter().enumerate() {
-            self.task_references(&format!("tasks[{at}]"), task, params);
+            let texts = task.command.iter().chain(task.env.iter().map(|(_, value)| value));
+            if texts.chain([&task.cwd]).any(|text| text.contains("${")) {
+                self.task_references(&job.task_field(at), task, params);
+            }
         }
         for (at, schedule) in definition.schedules.iter().enumerate() {
             for (name, value) in &schedule.params {
-                self.known_references(&format!("schedule[{at}].params.{name}"), value, &[]);
+                self.known_references(&format!("schedule[{at}].params.{name}"), pieces(value), &[]);
             }
         }
     }
 
     fn task_references(&mut self, at: &str, task: &TaskSpec, params: &[ParamSpec]) {
         let script = script_position(&task.command);
+        // The job itself checks the references to tasks, where they are allowed.
+        let checked = |text| {
+            let mut pieces = pieces(text);
+            pieces.retain(|piece| !(matches!(piece, Piece::Task(_)) && task.graph.reads_results()));
+            pieces
+        };
         for (position, word) in task.command.iter().enumerate() {
             let field = format!("{at}.command[{position}]");
             if position == 0 {
-                self.no_reference(&field, word, |_| "the program must be written out".to_owned());
+                self.no_reference(&field, checked(word), |_| {
+                    "the program must be written out".to_owned()
+                });
             } else if Some(position) == script {
-                self.no_reference(&field, word, |variable| {
+                self.no_reference(&field, checked(word), |variable| {
                     format!(
                         "the shell would run what its value says; write \"${variable}\" instead"
                     )
                 });
             } else {
-                self.known_references(&field, word, params);
+                self.known_references(&field, checked(word), params);
             }
         }
-        self.known_references(&format!("{at}.cwd"), &task.cwd, params);
+        self.known_references(&format!("{at}.cwd"), checked(&task.cwd), params);
         for (name, value) in &task.env {
-            self.known_references(&format!("{at}.env.{name}"), value, params);
+            self.known_references(&format!("{at}.env.{name}"), checked(value), params);
         }
     }
 
     /// Refuses every reference. `why` gets the variable that has the same value.
-    fn no_reference(&mut self, field: &str, text: &str, why: impl Fn(&str) -> String) {
-        for piece in pieces(text) {
+    fn no_reference(&mut self, field: &str, pieces: Vec<Piece<'_>>, why: impl Fn(&str) -> String) {
+        for piece in pieces {
             let (reference, variable) = match piece {
                 Piece::Param(name) => (format!("params.{name}"), params::variable(name)),
                 Piece::Tick => ("schedule.tick".to_owned(), "WINDLASS_TICK".to_owned()),
@@ -122,8 +135,8 @@ impl Faults {
         }
     }
 
-    fn known_references(&mut self, field: &str, text: &str, params: &[ParamSpec]) {
-        pieces(text).into_iter().for_each(|piece| self.known_reference(field, piece, params));
+    fn known_references(&mut self, field: &str, pieces: Vec<Piece<'_>>, params: &[ParamSpec]) {
+        pieces.into_iter().for_each(|piece| self.known_reference(field, piece, params));
     }
 
     fn known_reference(&mut self, field: &str, piece: Piece<'_>, params: &[ParamSpec]) {
@@ -131,8 +144,10 @@ impl Faults {
             Piece::Param(name) if !params.iter().any(|param| param.name == name) => {
                 format!("`{name}` {}", params::unknown(params))
             }
-            Piece::Task => {
-                "`${tasks.…}` needs task graphs, which this version does not have".into()
+            Piece::Task(reference) => {
+                format!(
+                    "`${{{reference}}}` can only be used by a task that has that one in `needs`"
+                )
             }
             Piece::Unclosed => "a reference lacks its `}`".to_owned(),
             Piece::Text(_) | Piece::Tick | Piece::Param(_) => return,

@@ -1,6 +1,6 @@
 //! Limits on the contents of a definition.
 
-/// The maximum size of a definition, and of a job that is made from it, in bytes.
+/// The maximum size of a registered definition, in bytes.
 pub const BYTES_MAX: usize = 4 << 20;
 /// The maximum number of parameters.
 pub const PARAMS_MAX: usize = 100;

@@ -68,11 +68,6 @@ impl JobDefinition {
             return Ok(job);
         }
         references::fill_job(&mut job, &Values { params: &params, moment })?;
-        for task in &mut job.tasks {
-            let variables =
-                params.iter().map(|(name, value)| (params::variable(name), value.clone()));
-            task.env.extend(variables);
-        }
         Ok(job)
     }
 
@@ -106,9 +101,11 @@ impl JobDefinition {
         self.schedules.iter().find(|schedule| schedule.name == name)
     }
 
-    /// In a job without parameters and schedules, `${params.day}` is text like any other.
-    fn has_references(&self) -> bool {
-        !self.params.is_empty() || !self.schedules.is_empty()
+    /// In a job without parameters, schedules and tasks that depend on others, `${params.day}` is
+    /// text like any other.
+    pub fn has_references(&self) -> bool {
+        let reads_results = || self.job.tasks.iter().any(|task| task.graph.reads_results());
+        !self.params.is_empty() || !self.schedules.is_empty() || reads_results()
     }
 }
 

@@ -2,14 +2,17 @@
 //!
 //! A reference is filled in once, and its value is not read again. It never becomes several words
 //! or a command. Any other `${…}` stays as it is, because shells and other programs use that too.
+//!
+//! References to tasks are filled in later, so a text that may have some is escaped for that step.
 
 use super::Moment;
 use crate::instant;
+use crate::job::graph::{condition, reference};
 use crate::job::{Fault, JobSpec};
 
 const TICK: &str = "${schedule.tick}";
 const PARAMS: &str = "${params.";
-const TASKS: &str = "${tasks.";
+const TASKS: &str = reference::OPENING;
 
 /// A piece of a text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,8 +22,8 @@ pub(super) enum Piece<'a> {
     Param(&'a str),
     /// `${schedule.tick}`.
     Tick,
-    /// `${tasks.…}`.
-    Task,
+    /// `${tasks.…}`, without `${` and `}`.
+    Task(&'a str),
     /// A reference without its `}`.
     Unclosed,
 }
@@ -57,7 +60,7 @@ pub(super) fn pieces(text: &str) -> Vec<Piece<'_>> {
         };
         pieces.push(match inside.strip_prefix(PARAMS) {
             Some(name) => Piece::Param(name),
-            None if inside.starts_with(TASKS) => Piece::Task,
+            None if inside.starts_with(TASKS) => Piece::Task(&inside[2..]),
             None => Piece::Tick,
         });
         rest = after;
@@ -78,31 +81,68 @@ pub fn escape(text: &str) -> String {
     escaped
 }
 
+impl Values<'_> {
+    fn param(&self, name: &str) -> Option<&str> {
+        self.params.iter().find(|(param, _)| param == name).map(|(_, value)| value.as_str())
+    }
+
+    /// The value of a reference in a condition.
+    fn get(&self, reference: &str) -> Option<String> {
+        match reference.strip_prefix("params.") {
+            Some(name) => self.param(name).map(str::to_owned),
+            None if reference == "schedule.tick" => {
+                Some(instant::rfc3339_seconds(self.moment.at_ms))
+            }
+            None => None,
+        }
+    }
+}
+
 /// The text with its references filled in. Validation has refused those without a value.
 pub(super) fn fill(text: &str, values: &Values<'_>) -> String {
-    let mut filled = String::with_capacity(text.len());
-    for piece in pieces(text) {
+    fill_pieces(&pieces(text), values)
+}
+
+fn fill_pieces(pieces: &[Piece<'_>], values: &Values<'_>) -> String {
+    let mut filled = String::new();
+    for piece in pieces {
         // Validation refuses a job that is this large, so it need not be built.
         if filled.len() > crate::job::limits::COMMAND_BYTES_MAX {
             break;
         }
         match piece {
             Piece::Text(text) => filled.push_str(text),
-            Piece::Param(name) => {
-                let value = values.params.iter().find(|(param, _)| param == name);
-                filled.push_str(value.map_or("", |(_, value)| value));
-            }
+            Piece::Param(name) => filled.push_str(values.param(name).unwrap_or_default()),
             Piece::Tick => filled.push_str(&instant::rfc3339_seconds(values.moment.at_ms)),
-            Piece::Task | Piece::Unclosed => {}
+            Piece::Task(_) | Piece::Unclosed => {}
         }
     }
     filled
 }
 
-/// Fills in the references in commands, variables, working directories and labels.
+/// Like [`fill`], but keeps the references to tasks, and escapes what only looks like one. `None` if
+/// a value would turn the reference after it into an escape.
+fn fill_around_tasks(text: &str, values: &Values<'_>) -> Option<String> {
+    let mut filled = String::new();
+    for part in pieces(text).split_inclusive(|piece| matches!(piece, Piece::Task(_))) {
+        filled.push_str(&reference::escape(&fill_pieces(part, values)));
+        if let Some(Piece::Task(reference)) = part.last() {
+            if filled.ends_with('$') {
+                return None;
+            }
+            filled.push_str(&format!("${{{reference}}}"));
+        }
+    }
+    Some(filled)
+}
+
+/// Fills in the references in commands, variables, working directories, conditions and labels.
 pub(super) fn fill_job(job: &mut JobSpec, values: &Values<'_>) -> Result<(), Vec<Fault>> {
-    let fault = |field: String, problem: String| Err(vec![Fault { field, problem }]);
-    let mut texts: Vec<&mut String> = job.labels.iter_mut().map(|(_, value)| value).collect();
+    let fault = |field: &str, problem: &str| {
+        vec![Fault { field: field.to_owned(), problem: problem.to_owned() }]
+    };
+    job.labels.iter_mut().for_each(|(_, value)| *value = fill(value, values));
+    let mut added = 0;
     for task in &mut job.tasks {
         let replace = &task.process.replace;
         let replaced = |(_, value): &&(String, String)| value.contains(replace);
@@ -110,18 +150,32 @@ pub(super) fn fill_job(job: &mut JobSpec, values: &Values<'_>) -> Result<(), Vec
         {
             let problem =
                 format!("must not contain `{replace}`, which stands for an item in this job");
-            return fault(format!("params.{name}"), problem);
+            return Err(fault(&format!("params.{name}"), &problem));
         }
-        texts.extend(&mut task.command);
-        texts.extend(task.env.iter_mut().map(|(_, value)| value));
-        texts.push(&mut task.cwd);
-    }
-    let mut bytes = 0;
-    for text in texts {
-        *text = fill(text, values);
-        bytes += text.len();
-        if bytes > super::limits::BYTES_MAX {
-            return fault("params".to_owned(), "make the job larger than 4 MiB".to_owned());
+        if !task.graph.condition.is_empty() {
+            task.graph.condition = condition::fill(&task.graph.condition, |of| values.get(of));
+            added += task.graph.condition.len();
+        }
+        let reads_results = task.graph.reads_results();
+        let texts = task.command.iter_mut().chain(task.env.iter_mut().map(|(_, value)| value));
+        for text in texts.chain([&mut task.cwd]).filter(|text| text.contains("${")) {
+            *text = match reads_results {
+                false => fill(text, values),
+                true => fill_around_tasks(text, values).ok_or_else(|| {
+                    fault("params", "a value that ends with `$` cannot stand before `${tasks.…}`")
+                })?,
+            };
+            added += text.len();
+            if added > crate::job::limits::JOB_BYTES_MAX {
+                break;
+            }
+        }
+        for (name, value) in values.params {
+            task.add_variable(&super::params::variable(name), value);
+            added += name.len() + value.len();
+        }
+        if added > crate::job::limits::JOB_BYTES_MAX {
+            return Err(fault("params", "make the job larger than 32 MiB"));
         }
     }
     Ok(())

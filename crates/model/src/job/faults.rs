@@ -1,11 +1,13 @@
 //! Validates jobs and reports all faults at once.
 
+mod graph;
 mod process;
 
 use std::collections::BTreeSet;
 
 pub(crate) use process::script_position;
 
+use super::graph::reference;
 use super::{JobSpec, MaxFailed, Placement, Policy, Runner, TaskSpec};
 
 /// A fault in a job.
@@ -21,7 +23,17 @@ pub struct Fault {
 /// Limits on the contents of a job.
 pub mod limits {
     /// The maximum number of tasks.
-    pub const TASKS_MAX: usize = 1_000;
+    pub const TASKS_MAX: usize = 200_000;
+    /// The maximum number of dependencies between them.
+    pub const EDGES_MAX: usize = 2_000_000;
+    /// The maximum number of tasks that take their items from another one.
+    pub const FAN_OUTS_MAX: usize = 1_000;
+    /// The maximum number of runs that a run waits for.
+    pub const AFTER_MAX: usize = 1_000;
+    /// The maximum length of a condition with the values of its parameters, in bytes.
+    pub const CONDITION_BYTES_MAX: usize = 128 << 10;
+    /// The maximum size of a job that is submitted, in bytes.
+    pub const JOB_BYTES_MAX: usize = 32 << 20;
     /// The maximum number of elements in an array.
     pub const ELEMENTS_MAX: u32 = 10_000_000;
     /// The maximum size of a command with its environment, in bytes. The limit in Linux is about 2
@@ -74,27 +86,47 @@ impl JobSpec {
         }
         faults.labels(&self.labels);
         faults.check(!self.tasks.is_empty(), "tasks", "a job needs at least one task");
-        faults.check(self.tasks.len() <= limits::TASKS_MAX, "tasks", "more than 1,000 tasks");
-        for (i, task) in self.tasks.iter().enumerate().take(limits::TASKS_MAX) {
-            faults.task(&format!("tasks[{i}]"), task);
-            let taken = self.tasks[..i].iter().any(|other| other.name == task.name);
-            let problem = format!("`{}` is the name of an earlier task", task.name);
-            faults.check(!taken, &format!("tasks[{i}].name"), &problem);
+        if self.tasks.len() > limits::TASKS_MAX {
+            faults.check(false, "tasks", "more than 200,000 tasks");
+            return faults.0;
+        }
+        let (mut names, main) = (BTreeSet::new(), self.main_tasks());
+        for (at, task) in self.tasks.iter().enumerate() {
+            // Paths are only made for what is faulty, because there may be many tasks.
+            let known = faults.0.len();
+            faults.task(task);
+            if !names.insert(super::graph::name_key(&task.name)) {
+                let problem = format!("`{}` is the name of an earlier task", task.name);
+                faults.check(false, "name", &problem);
+            }
+            for fault in &mut faults.0[known..] {
+                fault.field = format!("{}.{}", super::task_field(at, main), fault.field);
+            }
+        }
+        if self.is_graph() {
+            faults.graph(self);
         }
         faults.0
     }
 }
 
 /// Whether this can be the name of a job, a task or a namespace. A selector must not mistake it for
-/// a run.
+/// a run, and a mistyped number such as `8l2` should not pass for one.
 pub fn is_name(name: &str) -> bool {
-    is_plain_name(name) && name != "last"
+    if !name.starts_with(|c: char| c.is_ascii_digit()) {
+        return is_plain_name(name) && name != "last";
+    }
+    let letters = name.chars().filter(char::is_ascii_alphabetic).count();
+    letters >= 2 && has_plain_characters(name) && name.parse::<uuid::Uuid>().is_err()
 }
 
 /// Whether this can be the name of a secret or a lock.
 pub fn is_plain_name(name: &str) -> bool {
-    name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_')
-        && name.len() <= limits::NAME_BYTES_MAX
+    name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_') && has_plain_characters(name)
+}
+
+fn has_plain_characters(name: &str) -> bool {
+    name.len() <= limits::NAME_BYTES_MAX
         && name.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c))
 }
 
@@ -124,11 +156,13 @@ impl Faults {
     }
 
     fn name(&mut self, field: &str, name: &str, may_be_empty: bool) {
-        let good = (may_be_empty && name.is_empty()) || is_name(name);
+        if (may_be_empty && name.is_empty()) || is_name(name) {
+            return;
+        }
         let problem = format!(
-            "`{name}` is not a name: letters, digits, `.`, `_` and `-`, a letter first, at most 200, and not `last`"
+            "`{name}` is not a name: letters, digits, `.`, `_` and `-`, at most 200, not `last`, and not like a number"
         );
-        self.check(good, field, &problem);
+        self.check(false, field, &problem);
     }
 
     fn labels(&mut self, labels: &[(String, String)]) {
@@ -144,34 +178,34 @@ impl Faults {
         }
     }
 
-    fn task(&mut self, at: &str, task: &TaskSpec) {
-        let field = |name: &str| format!("{at}.{name}");
-        self.name(&field("name"), &task.name, false);
-        self.command(&field("command"), task);
-        self.env(&field("env"), task);
-        let cwd = task.cwd.is_empty() || task.cwd.starts_with('/');
-        self.check(cwd && !task.cwd.contains('\0'), &field("cwd"), "must be an absolute path");
+    fn task(&mut self, task: &TaskSpec) {
+        self.name("name", &task.name, false);
+        self.command("command", task);
+        self.env("env", task);
+        let is_filled_in = task.graph.reads_results() && task.cwd.starts_with(reference::OPENING);
+        let cwd = task.cwd.is_empty() || task.cwd.starts_with('/') || is_filled_in;
+        self.check(cwd && !task.cwd.contains('\0'), "cwd", "must be an absolute path");
         let problem = "is longer than a path may be, 4,096 bytes";
-        self.check(task.cwd.len() <= 4_096, &field("cwd"), problem);
+        self.check(task.cwd.len() <= 4_096, "cwd", problem);
         if let Some(array) = task.array {
             let count = if array.first <= array.last && array.step > 0 { array.count() } else { 0 };
             let problem =
                 format!("has {count} elements; 1 to {} are allowed", limits::ELEMENTS_MAX);
-            self.check((1..=limits::ELEMENTS_MAX).contains(&count), &field("array"), &problem);
+            self.check((1..=limits::ELEMENTS_MAX).contains(&count), "array", &problem);
         }
-        self.check(task.priority <= 100, &field("priority"), "must be 0 to 100");
-        self.process(&field, task);
-        self.requirements(&field, task);
-        self.placement(&field("placement.headroom"), task.placement);
-        self.times(&field, task);
+        self.check(task.priority <= 100, "priority", "must be 0 to 100");
+        self.process(task);
+        self.requirements(task);
+        self.placement("placement.headroom", task.placement);
+        self.times(task);
         let percent = |max: MaxFailed| !matches!(max, MaxFailed::Percent(101..));
         let problem = "must be at most 100 %";
-        self.check(task.max_failed.is_none_or(percent), &field("max_failed"), problem);
+        self.check(task.max_failed.is_none_or(percent), "max_failed", problem);
         let counted = task.items.is_none() || task.array.is_some_and(|array| array.first >= 1);
         let problem = "must be there, and begin at 1 or above, where its elements are given items";
-        self.check(counted, &field("array"), problem);
+        self.check(counted, "array", problem);
         let sane = task.resources.cpu_milli <= 1 << 30 && task.resources.memory_bytes <= 1 << 60;
-        self.check(sane, &field("resources"), "no node has that much");
+        self.check(sane, "resources", "no node has that much");
     }
 
     fn placement(&mut self, field: &str, placement: Placement) {
@@ -183,7 +217,7 @@ impl Faults {
         self.check(kept, field, &problem);
     }
 
-    fn times(&mut self, field: &dyn Fn(&str) -> String, task: &TaskSpec) {
+    fn times(&mut self, task: &TaskSpec) {
         let retries = &task.retries;
         for (name, ms) in [
             ("timeout", task.timeout_ms),
@@ -195,23 +229,23 @@ impl Faults {
             ("retries.backoff.base", retries.base_ms),
             ("retries.backoff.max", retries.max_ms),
         ] {
-            self.check(ms <= limits::DURATION_MS_MAX, &field(name), "must be at most ten years");
+            self.check(ms <= limits::DURATION_MS_MAX, name, "must be at most ten years");
         }
         if let Some(warn) = task.warn {
             let real = (1..=64).contains(&warn.signal);
-            self.check(real, &field("warn"), "must be a signal's number, 1 to 64");
+            self.check(real, "warn", "must be a signal's number, 1 to 64");
             let problem = "needs a `timeout` to come before";
-            self.check(task.timeout_ms > 0, &field("warn"), problem);
+            self.check(task.timeout_ms > 0, "warn", problem);
         }
         let few = retries.attempts <= limits::RETRIES_MAX && task.losses_max <= limits::RETRIES_MAX;
-        self.check(few, &field("retries"), "must be at most 1,000");
+        self.check(few, "retries", "must be at most 1,000");
         let known = retries.factor_milli <= 1_000_000 && retries.jitter_percent <= 100;
         let problem = "the factor must be at most 1,000 and the jitter at most 100 %";
-        self.check(known, &field("retries.backoff"), problem);
+        self.check(known, "retries.backoff", problem);
     }
 
     fn command(&mut self, field: &str, task: &TaskSpec) {
-        if task.runner == Runner::Noop {
+        if task.runner == Runner::Noop || task.is_gate() {
             return;
         }
         let program = task.command.first().is_some_and(|program| !program.is_empty());
@@ -234,24 +268,22 @@ impl Faults {
             self.check(!own, field, &format!("`{name}`: names in WINDLASS_ are Windlass's own"));
             self.check(names.insert(name), field, &format!("`{name}` is set twice"));
         }
-        let field = field.replace("env", "secrets");
-        let count = task.secrets.len() <= limits::SECRETS_MAX;
-        self.check(count, &field, &format!("there are at most {}", limits::SECRETS_MAX));
+        let field = "secrets";
+        self.check(task.secrets.len() <= limits::SECRETS_MAX, field, "there are at most 100");
         for secret in task.secrets.iter().take(limits::SECRETS_MAX) {
             let name = &secret.name;
             let good = !name.is_empty() && !name.contains(['=', '\0']);
-            self.check(good, &field, &format!("`{name}` is not a variable's name"));
+            self.check(good, field, &format!("`{name}` is not a variable's name"));
             // Sealed secrets were checked before they were sealed.
             let text = std::str::from_utf8(&secret.value).is_ok_and(|text| !text.contains('\0'));
             let good = secret.key > 0 || text;
-            self.check(good, &field, &format!("`{name}`: its value must be text without a NUL"));
+            self.check(good, field, &format!("`{name}`: its value must be text without a NUL"));
             let own = name.starts_with("WINDLASS_");
-            self.check(!own, &field, &format!("`{name}`: names in WINDLASS_ are Windlass's own"));
-            self.check(names.insert(name), &field, &format!("`{name}` is set twice"));
+            self.check(!own, field, &format!("`{name}`: names in WINDLASS_ are Windlass's own"));
+            self.check(names.insert(name), field, &format!("`{name}` is set twice"));
         }
-        let field = field.replace("secrets", "named_secrets");
-        let count = task.named_secrets.len() <= limits::SECRETS_MAX;
-        self.check(count, &field, &format!("there are at most {}", limits::SECRETS_MAX));
+        let field = "named_secrets";
+        self.check(task.named_secrets.len() <= limits::SECRETS_MAX, field, "there are at most 100");
         for (name, secret) in task.named_secrets.iter().take(limits::SECRETS_MAX) {
             // Secrets often have names like `db-password`, which a shell drops from its variables.
             let is_word = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
@@ -260,9 +292,9 @@ impl Faults {
                 "`{name}` cannot be the name of a variable; write `VARIABLE={}`",
                 secret.name
             );
-            self.check(good, &field, &problem);
-            self.check(names.insert(name), &field, &format!("`{name}` is set twice"));
-            self.secret_name(&field, &secret.name);
+            self.check(good, field, &problem);
+            self.check(names.insert(name), field, &format!("`{name}` is set twice"));
+            self.secret_name(field, &secret.name);
         }
     }
 }

@@ -5,6 +5,7 @@
 
 mod array;
 mod faults;
+pub mod graph;
 mod items;
 mod locks;
 mod placement;
@@ -19,11 +20,14 @@ use std::sync::Arc;
 
 use crate::counted::Counted;
 use crate::ranges::RangeSet;
+use crate::rare::{Rare, shared_default};
 use crate::resources::Resources;
+use crate::state::TaskState;
 
 pub use array::ArraySpec;
 pub use faults::{Fault, is_name, is_plain_name, limits};
 pub(crate) use faults::{Faults, script_position};
+use graph::{JobGraph, TaskGraph};
 pub use items::{Items, ItemsKind};
 pub use locks::parse_lock;
 pub use placement::{Placement, Policy, WhenFull};
@@ -53,10 +57,12 @@ pub struct JobSpec {
     pub labels: Vec<(String, String)>,
     /// How long history keeps its runs, if this differs from the namespace or the cluster.
     pub retention: Option<Retention>,
-    /// Its tasks; at least one.
+    /// Its tasks; at least one. Those of `finally` come last.
     pub tasks: Vec<TaskSpec>,
     /// Where it comes from, if it was made from a registered job.
     pub source: Option<Box<Source>>,
+    /// What applies to its run as a whole.
+    pub graph: Rare<JobGraph>,
 }
 
 /// A task of a job.
@@ -84,7 +90,7 @@ pub struct TaskSpec {
     /// What executes the task.
     pub runner: Runner,
     /// How its process is started, where this differs from the defaults.
-    pub process: ProcessOptions,
+    pub process: Rare<ProcessOptions>,
     /// The resources an element needs while it runs.
     pub resources: Resources,
     /// The counted resources it needs as well.
@@ -94,7 +100,7 @@ pub struct TaskSpec {
     /// From 0 to 100; the highest is placed first.
     pub priority: u32,
     /// Which nodes may run it.
-    pub nodes: NodeSelection,
+    pub nodes: Rare<NodeSelection>,
     /// How a node is chosen, and what happens if none has room.
     pub placement: Placement,
     /// How long an element may wait for its first node, in milliseconds; 0 means for ever.
@@ -114,7 +120,7 @@ pub struct TaskSpec {
     /// Exit codes other than 0 that count as success.
     pub success_codes: Vec<u8>,
     /// When failed attempts are retried.
-    pub retries: Retries,
+    pub retries: Rare<Retries>,
     /// How often an attempt may be lost, or refused because of a temporary shortage, before the
     /// element ends. Such attempts do not count against `retries`.
     pub losses_max: u32,
@@ -123,7 +129,13 @@ pub struct TaskSpec {
     /// Whether an attempt with an unknown outcome ends the element as `lost`, regardless of
     /// `on_lost`.
     pub at_most_once: bool,
+    /// How it depends on other tasks.
+    pub graph: Rare<TaskGraph>,
 }
+
+shared_default!(ProcessOptions);
+shared_default!(NodeSelection);
+shared_default!(Retries);
 
 /// What executes a task.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -163,6 +175,8 @@ pub mod level {
     pub const PROCESS_OPTIONS: u32 = 7;
     /// Registered jobs, schedules, named secrets and locks. Only control nodes need to know them.
     pub const REGISTERED_JOBS: u32 = 8;
+    /// Graphs, results, children and large jobs. Only control nodes need to know them.
+    pub const GRAPHS: u32 = 9;
 }
 
 impl JobSpec {
@@ -179,22 +193,51 @@ impl JobSpec {
 
     /// The named secrets that its tasks use, each with the field that names it.
     pub fn named_secrets(&mut self) -> Vec<(String, &mut SecretRef)> {
-        let mut secrets = Vec::new();
+        let (mut secrets, main) = (Vec::new(), self.main_tasks());
         for (at, task) in self.tasks.iter_mut().enumerate() {
             for (_, secret) in &mut task.named_secrets {
-                secrets.push((format!("tasks[{at}].named_secrets"), secret));
+                secrets.push((format!("{}.named_secrets", task_field(at, main)), secret));
             }
         }
         secrets
     }
 
+    /// The number of tasks before those of `finally`.
+    pub fn main_tasks(&self) -> usize {
+        self.tasks.partition_point(|task| !task.graph.is_finally)
+    }
+
+    /// The path of a task in a job file: `tasks[2]` or `finally[0]`.
+    pub fn task_field(&self, position: usize) -> String {
+        task_field(position, self.main_tasks())
+    }
+
+    /// Whether it uses anything of graphs, or has more tasks than a job could have without them.
+    pub fn is_graph(&self) -> bool {
+        self.graph.get().is_some()
+            || self.tasks.len() > 1_000
+            || self.tasks.iter().any(|task| task.graph.get().is_some())
+    }
+
     /// The level that every control node has to support to accept it.
     pub fn level(&self) -> u32 {
+        // Older versions would take such a name for the number of a run.
+        let mut names = [&self.namespace, &self.name].into_iter();
+        if self.is_graph() || names.any(|name| name.starts_with(|c: char| c.is_ascii_digit())) {
+            return level::GRAPHS;
+        }
         let names_any = |task: &TaskSpec| !task.locks.is_empty() || !task.named_secrets.is_empty();
         if self.source.is_some() || self.tasks.iter().any(names_any) {
             return level::REGISTERED_JOBS;
         }
         self.tasks.iter().map(TaskSpec::level).max().unwrap_or(level::FIRST)
+    }
+}
+
+fn task_field(position: usize, main_tasks: usize) -> String {
+    match position.checked_sub(main_tasks) {
+        None => format!("tasks[{position}]"),
+        Some(position) => format!("finally[{position}]"),
     }
 }
 
@@ -258,12 +301,12 @@ impl TaskSpec {
             items: None,
             max_failed: None,
             runner: Runner::Process,
-            process: ProcessOptions::default(),
+            process: Rare::default(),
             resources: Resources { cpu_milli: 1000, memory_bytes: 0 },
             counted: Counted::default(),
             locks: Counted::default(),
             priority: Self::PRIORITY_DEFAULT,
-            nodes: NodeSelection::default(),
+            nodes: Rare::default(),
             placement: Placement::default(),
             pending_timeout_ms: 0,
             start_timeout_ms: 0,
@@ -272,19 +315,19 @@ impl TaskSpec {
             warn: None,
             grace_ms: Self::GRACE_MS_DEFAULT,
             success_codes: Vec::new(),
-            retries: Retries::default(),
+            retries: Rare::default(),
             losses_max: Self::LOSSES_MAX_DEFAULT,
             on_lost: OnLost::default(),
             at_most_once: false,
+            graph: Rare::default(),
         }
     }
 
     /// The level that a node has to support to run it: see [`level`].
     pub fn level(&self) -> u32 {
         let is_new_list = self.items.is_some_and(|items| items.kind == ItemsKind::NulSeparated);
-        let is_plain = self.process == ProcessOptions::default()
-            && self.counted.is_empty()
-            && self.nodes == NodeSelection::default();
+        let is_plain =
+            self.process.get().is_none() && self.counted.is_empty() && self.nodes.get().is_none();
         if is_plain && !is_new_list { level::FIRST } else { level::PROCESS_OPTIONS }
     }
 
@@ -301,13 +344,24 @@ impl TaskSpec {
         let level = self.level();
         (level > level::FIRST || !self.locks.is_empty()).then(|| {
             Arc::new(Requirements {
-                nodes: self.nodes.clone(),
+                nodes: NodeSelection::clone(&self.nodes),
                 counted: self.counted.clone(),
                 locks: self.locks.clone(),
                 level,
                 has_stdin: self.process.stdin.is_some(),
             })
         })
+    }
+
+    /// The state in which its elements end instead of `state`: a `finally` task that cannot start
+    /// has failed.
+    pub fn final_state(&self, state: TaskState) -> TaskState {
+        if self.graph.is_finally && state == TaskState::Dead { TaskState::Failed } else { state }
+    }
+
+    /// Whether it has nothing to run, and succeeds when it is approved.
+    pub fn is_gate(&self) -> bool {
+        self.graph.approval.is_some() && self.command.is_empty() && self.runner == Runner::Process
     }
 
     /// Its indices; only index 0 if the task is not an array.

@@ -222,6 +222,7 @@ fn is_idempotent(command: &Kind) -> bool {
         Kind::SubmitJob(submit) => !submit.idempotency_key.is_empty(),
         Kind::SetMember(_) | Kind::AdmitNode(_) | Kind::Cancel(_) => true,
         Kind::DrainNode(_) | Kind::ResumeNode(_) => true,
+        Kind::Approve(_) | Kind::StageTasks(_) => true,
         Kind::HoldRun(_) | Kind::ReleaseRun(_) | Kind::SetPriority(_) => true,
         Kind::ApplyJobs(apply) => apply.jobs.iter().all(|job| job.if_version.is_none()),
         Kind::PauseSchedule(_) | Kind::EndWebhook(_) | Kind::SetSecret(_) | Kind::SetLock(_) => {
@@ -247,6 +248,9 @@ fn refused(refusal: Refusal) -> Refused {
         Refusal::OtherOwner { .. }
         | Refusal::OtherVersion { .. }
         | Refusal::AuthorRevoked { .. }
+        | Refusal::NotAwaitingApproval { .. }
+        | Refusal::ParentEnded
+        | Refusal::WaitsForParent
         | Refusal::Full { .. } => Refused::Conflict(refusal.to_string()),
         Refusal::TokenThere { .. } | Refusal::TokensFull => Refused::Invalid(refusal.to_string()),
         Refusal::UnknownNode { node } => Refused::NotFound(format!("there is no node `{node}`")),

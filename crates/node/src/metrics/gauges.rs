@@ -66,7 +66,7 @@ impl Gauges {
         let running = self.running.load(Ordering::Relaxed);
         out.by_state(
             "elements",
-            "Elements that have not ended, by state",
+            "Elements that are queued or on a node, by state",
             &[
                 ("queued", state.waiting()),
                 ("scheduled", (placed as u64).saturating_sub(running)),

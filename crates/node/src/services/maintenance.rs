@@ -398,7 +398,8 @@ mod tests {
         let job = proto::encode_job(&spec);
         apply(&mut view, Kind::SubmitJob(record::SubmitJob { job, ..Default::default() }));
         let ordinals = vec![record::Range { first: 0, last: 0 }];
-        let picks = vec![record::Pick { run: 1, task: 0, ordinals, prefetched: false }];
+        let picks =
+            vec![record::Pick { run: 1, task: 0, ordinals, prefetched: false, borrows: false }];
         let place = record::Place { node_id: vec![1; 16], epoch: 1, picks };
         apply(&mut view, Kind::Place(place));
         lose(&mut view);

@@ -1,9 +1,9 @@
-//! Canceling runs, holding and releasing them, and changing their priority.
+//! Canceling runs, approving their tasks, holding and releasing them, and changing their priority.
 //!
 //! Holds and priorities apply to whole runs, because the machine keeps them once for each run. They
 //! do not affect elements that have started.
 
-use machine::{Answer, LEVEL_HOLD};
+use machine::{Answer, LEVEL_GRAPHS, LEVEL_HOLD};
 use model::{Cause, Refused, RunId};
 use proto::record::command::Kind;
 use proto::record::{self, HoldRun, ReleaseRun, SetPriority};
@@ -57,8 +57,9 @@ pub struct RunControl<'a> {
 }
 
 impl RunControl<'_> {
-    /// Cancels the run, task or elements that `id` refers to.
-    pub async fn cancel(&self, id: &str, because: Cause) -> Result<Canceled, Refused> {
+    /// Cancels the run, task or elements that `id` refers to. With `force`, a whole run loses its
+    /// `finally` tasks too.
+    pub async fn cancel(&self, id: &str, because: Cause, force: bool) -> Result<Canceled, Refused> {
         check_lengths(&because)?;
         let view = self.state.view().await?;
         let resolved = self.history.resolve(&view, id).await?;
@@ -78,11 +79,17 @@ impl RunControl<'_> {
             ordinals,
             because: Some(because.clone().into()),
             from: self.committer.source(),
+            force,
         };
         let commands: Vec<record::Cancel> = match resolved.whole {
             true => vec![cancel(None, vec![])],
             false => (resolved.tasks.iter())
-                .map(|(task, ordinals)| cancel(Some(*task), proto::ranges(ordinals)))
+                .map(|(task, ordinals)| {
+                    // A task with `each` may get its elements before this is committed.
+                    let is_all = resolved.indices.is_none()
+                        && resolved.spec.tasks[*task as usize].graph.each.is_some();
+                    cancel(Some(*task), if is_all { Vec::new() } else { proto::ranges(ordinals) })
+                })
                 .collect(),
         };
         for command in commands {
@@ -99,6 +106,46 @@ impl RunControl<'_> {
             }
         }
         Ok(sum)
+    }
+
+    /// Approves the task that `id` names, or the only one of its run that waits for a person. Returns
+    /// the run and the name of the task.
+    pub async fn approve(&self, id: &str, because: Cause) -> Result<(RunId, String), Refused> {
+        check_lengths(&because)?;
+        let view = self.state.view().await?;
+        let resolved = self.history.resolve(&view, id).await?;
+        let (run, what) = (resolved.run, "approve a task of");
+        if resolved.indices.is_some() || resolved.attempt.is_some() {
+            return Err(Refused::Invalid(format!(
+                "a task is approved as a whole: write `{run}/TASK`"
+            )));
+        }
+        let live = view.state.run(run).ok_or_else(|| Refused::has_ended(run, what))?;
+        let name = |task: &u32| resolved.spec.tasks[*task as usize].name.clone();
+        let tasks = resolved.tasks.iter().map(|(task, _)| *task);
+        let tasks: Vec<u32> =
+            tasks.filter(|task| !resolved.whole || live.awaits_approval(*task)).take(10).collect();
+        let [task] = tasks[..] else {
+            return Err(Refused::Conflict(
+                match tasks.iter().map(name).collect::<Vec<_>>().join("`, `") {
+                    none if none.is_empty() => {
+                        format!("no task of run {run} waits for an approval")
+                    }
+                    names => format!(
+                        "several tasks wait for an approval: `{names}`\nhint: name one, as `{run}/TASK`"
+                    ),
+                },
+            ));
+        };
+        let (from, because) = (self.committer.source(), Some(because.into()));
+        self.committer.require_level(LEVEL_GRAPHS).await?;
+        self.commit_for_run(
+            run,
+            what,
+            Kind::Approve(record::Approve { run: run.0, task, because, from }),
+        )
+        .await?;
+        Ok((run, name(&task)))
     }
 
     /// Holds the run that `id` refers to: none of its elements is placed until it is released.

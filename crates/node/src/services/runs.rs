@@ -66,6 +66,12 @@ impl Runs<'_> {
         self.history.read(read).await
     }
 
+    /// The graph of the run that `id` refers to, followed by those of its descendants.
+    pub async fn graph(&self, id: &str) -> Result<Vec<query::RunGraph>, Refused> {
+        let view = self.state.view().await?;
+        self.history.read(|history| query::graph(&view, history, id)).await
+    }
+
     /// The job of the run that `id` refers to, with its owner and the user that it runs as.
     pub async fn job_spec(&self, id: &str) -> Result<Arc<JobSpec>, Refused> {
         let view = self.state.view().await?;
@@ -98,7 +104,7 @@ impl Runs<'_> {
                 progress(now);
                 shown = Some(now);
             }
-            if now.ended >= now.total {
+            if now.is_done {
                 return Ok(self
                     .history
                     .read_selected(&resolved, |history| query::end(&view, history, &resolved))

@@ -18,6 +18,8 @@ use super::token_uses::TokenUses;
 use crate::cluster::commit::{Committer, check_lengths, unexpected};
 use crate::cluster::read::StateReader;
 use crate::random::random_bytes;
+use crate::secrets::Secrets;
+use crate::task_token::{self, TaskCaller};
 
 /// The prefix of every token.
 const PREFIX: &str = "wl_";
@@ -87,6 +89,7 @@ impl TokenStatus {
 pub struct Tokens<'a> {
     pub(crate) state: &'a StateReader,
     pub(crate) committer: &'a Committer,
+    pub(crate) secrets: &'a Secrets,
     pub(crate) token_uses: &'a TokenUses,
 }
 
@@ -166,6 +169,18 @@ impl Tokens<'_> {
         }
         self.token_uses.record(&token.id, now_ms());
         Some(self.status(token))
+    }
+
+    /// Authenticates the token of a task; `None` if it is not one, or no longer valid.
+    pub fn authenticate_task(&self, text: &[u8]) -> Option<TaskCaller> {
+        let (caller, issued) = task_token::read(self.secrets, text)?;
+        let is_issued = constant_time_eq(&Sha256::digest(text), &Sha256::digest(issued));
+        (is_issued && self.is_current(caller.parent)).then_some(caller)
+    }
+
+    /// Whether the token of this attempt is still valid.
+    pub fn is_current(&self, parent: model::Parent) -> bool {
+        task_token::is_current(&self.state.applied_view().state, parent)
     }
 
     /// Whether the token with this id is still valid.

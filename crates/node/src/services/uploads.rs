@@ -59,7 +59,10 @@ impl Uploads<'_> {
         for (i, task) in spec.tasks.iter().enumerate() {
             for items in task.uploads() {
                 if let Some((field, problem)) = self.upload_fault(task, items).await? {
-                    faults.push(JobFault { field: format!("tasks[{i}].{field}"), problem });
+                    faults.push(JobFault {
+                        field: format!("{}.{field}", spec.task_field(i)),
+                        problem,
+                    });
                 }
             }
         }

@@ -41,6 +41,7 @@ pub(super) fn start(
             labels: Vec::new(),
             version: version.to_owned(),
             life,
+            children_env: Vec::new(),
         };
         let (session, _) = SessionClient::start(node, ControlEndpoints::Local(sessions.clone()));
         let connector = NoopConnector(capacity);

@@ -158,6 +158,7 @@ fn config(setup: &Setup) -> Config {
     let checkpoint_bytes = setup.checkpoint_bytes;
     Config {
         data_dir: setup.data_dir.clone(),
+        local_api: Default::default(),
         name: setup.node.to_string(),
         labels: Vec::new(),
         capacity: Resources::default(),

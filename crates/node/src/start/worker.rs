@@ -127,6 +127,7 @@ pub(super) async fn start(
     };
     let removal_watch = spawn_removal_watch(&this_node, stopped_tx.clone());
     let links = Links {
+        authority: peer::files::certificate_pem(&this_node.credentials.trust().authority),
         endpoints: ControlEndpoints::Remote {
             dialer: dialer.clone(),
             contacts: contacts.clone(),

@@ -14,7 +14,7 @@ use crate::data_dir::DataDir;
 use crate::error::StartError;
 use crate::executor::SupervisorConnector;
 use crate::host_change::HostChangeGuard;
-use crate::info::{Config, Info, StopReason};
+use crate::info::{ApiCertificate, Config, Info, StopReason};
 use crate::worker::{self, AssignmentSource, LocalTasks, Signals};
 
 /// How long a start waits for the supervisor before it continues in the background.
@@ -22,6 +22,8 @@ const SUPERVISOR_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How the worker part is connected to the rest of its node and to the cluster.
 pub(super) struct Links {
+    /// The certificate of the cluster's authority, as PEM.
+    pub(super) authority: String,
     pub(super) endpoints: ControlEndpoints,
     pub(super) assignments: AssignmentSource,
     pub(super) output: Arc<Store>,
@@ -45,6 +47,24 @@ pub(super) struct WorkerPart {
     pub(super) session: JoinHandle<()>,
 }
 
+/// The variables by which a task finds this program and this node, to submit children.
+fn children_env(config: &Config, authority: &str) -> Vec<(String, String)> {
+    let api = &config.local_api;
+    let scheme = if api.certificate.is_some() { "https" } else { "http" };
+    let program = std::env::current_exe().unwrap_or_default();
+    let directory = program.parent().and_then(|dir| dir.to_str()).filter(|dir| !dir.contains(':'));
+    let certificate = api.certificate.as_ref().map(|certificate| match certificate {
+        ApiCertificate::Issued => authority.to_owned(),
+        ApiCertificate::File(path) => path.display().to_string(),
+    });
+    let variables = [
+        ("WINDLASS_NODE", Some(format!("{scheme}://{}", api.address))),
+        ("WINDLASS_NODE_CERT", certificate),
+        ("PATH", directory.map(|directory| format!("{}:{directory}", runner::env::PATH))),
+    ];
+    variables.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
+}
+
 /// Starts the worker part. `life` tells this start of the daemon from earlier ones.
 pub(super) fn start(
     config: &Config,
@@ -53,7 +73,7 @@ pub(super) fn start(
     life: u32,
     links: Links,
 ) -> WorkerPart {
-    let Links { endpoints, assignments, output, live, running, down, stopped } = links;
+    let Links { authority, endpoints, assignments, output, live, running, down, stopped } = links;
     let (worker_session, session) = SessionClient::start(info.node, endpoints);
     let reactor_config = reactor::worker::Config {
         life,
@@ -64,6 +84,7 @@ pub(super) fn start(
         tasks_max: info.tasks_max,
         labels: config.labels.clone(),
         version: config.version.clone(),
+        children_env: children_env(config, &authority),
     };
     let connector = SupervisorConnector::new(
         config.exe.clone(),

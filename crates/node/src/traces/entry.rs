@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use machine::{AttemptEnded, Event, Run, State};
 use model::{JobSpec, RunId, TaskPosition};
-use query::facts::{overall_state, run_outcome};
 
 use super::record::{Commit, EndedAttempt, Placed, PlacedPart, Record, RunEnded};
 use super::sender::Traces;
@@ -113,13 +112,13 @@ fn has_spans(task: TaskPosition, ordinal: u32, number: u32) -> bool {
 
 fn run_ended(run: RunId, last: &Run, commit: Commit) -> RunEnded {
     let counts = last.counts();
-    let (exit_code, summary) = run_outcome(last);
+    let machine::Verdict { state, exit_code, summary } = last.verdict();
     RunEnded {
         run,
         spec: last.spec.clone(),
         submitted_ms: last.submitted_ms,
         rerun_of: last.rerun_of,
-        state: overall_state(counts.keys().copied()),
+        state,
         exit_code,
         summary,
         counts: counts.into_iter().collect(),

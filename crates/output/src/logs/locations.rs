@@ -8,6 +8,9 @@ use query::{Resolved, View};
 
 use crate::{EndedAttempt, OutputIndex};
 
+/// With more tasks than this, the attempts of a whole run are read in one pass.
+const TASKS_FEW_MAX: usize = 16;
+
 /// Finished attempts that may have produced output, by node.
 pub(super) type EndedByNode = BTreeMap<NodeId, Vec<EndedAttempt>>;
 
@@ -15,13 +18,26 @@ pub(super) type EndedByNode = BTreeMap<NodeId, Vec<EndedAttempt>>;
 pub(super) fn ended(resolved: &Resolved, history: &History, own: NodeId) -> EndedByNode {
     let run = resolved.run;
     let mut found = EndedByNode::new();
+    // Reading task by task would decode each block of history thousands of times.
+    let is_large = resolved.whole && resolved.tasks.len() > TASKS_FEW_MAX;
+    let mut all = is_large
+        .then(|| history.attempts_of_run(run, |fact| output_index(fact).is_some()))
+        .flatten();
+    all.iter_mut().for_each(|all| all.sort_by_key(|fact| std::cmp::Reverse(fact.task)));
     for (task, ordinals) in &resolved.tasks {
         let array = resolved.spec.tasks[*task as usize].indices();
         let attempt = |ordinal, number| {
             let element = Element { run, task: *task, index: array.index(ordinal) };
             Attempt { element, number }
         };
-        for entry in history.elements(run, *task, ordinals, StateSet::ANY) {
+        let entries: Box<dyn Iterator<Item = ElementRecord>> = match &mut all {
+            Some(all) => {
+                let own = all.split_off(all.partition_point(|fact| fact.task > *task));
+                Box::new(own.into_iter().map(ElementRecord::Attempt))
+            }
+            None => Box::new(history.elements(run, *task, ordinals, StateSet::ANY)),
+        };
+        for entry in entries {
             match entry {
                 ElementRecord::Attempt(fact) => {
                     let Some(output_index) = output_index(&fact) else { continue };
@@ -75,6 +91,10 @@ pub(super) fn indices(resolved: &Resolved) -> BTreeMap<TaskPosition, RangeSet> {
     let task = |(task, ordinals): &(TaskPosition, RangeSet)| {
         let array = resolved.spec.tasks[*task as usize].indices();
         let mut indices = RangeSet::new();
+        if resolved.indices.is_none() && resolved.spec.tasks[*task as usize].graph.each.is_some() {
+            // It may not have its items yet.
+            indices.insert_range(0..=u32::MAX - 1);
+        }
         for range in ordinals.ranges() {
             // For an array with a step this includes indices in between, which belong to no
             // element.

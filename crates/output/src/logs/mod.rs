@@ -9,7 +9,9 @@ mod locations;
 mod reader;
 mod retries;
 
-use model::{Refused, TaskPosition};
+use std::sync::Arc;
+
+use model::{JobSpec, Refused, TaskPosition};
 use query::Resolved;
 use reader::Reader;
 pub use reader::{LogsRequest, ReaderContext};
@@ -24,7 +26,7 @@ const CHUNKS_MAX: usize = 64;
 #[derive(Debug)]
 pub struct Logs {
     chunks: mpsc::Receiver<Result<(Chunk, BufferPermit), Refused>>,
-    task_names: Vec<String>,
+    spec: Arc<JobSpec>,
     many: bool,
     merged: bool,
 }
@@ -43,7 +45,15 @@ impl Logs {
 
     /// The name of a task.
     pub fn task_name(&self, task: TaskPosition) -> &str {
-        self.task_names.get(task as usize).map_or("", String::as_str)
+        self.spec.tasks.get(task as usize).map_or("", |task| &task.name)
+    }
+
+    /// Whether a task is an array, or becomes one.
+    pub fn is_array(&self, task: TaskPosition) -> bool {
+        self.spec
+            .tasks
+            .get(task as usize)
+            .is_some_and(|task| task.array.is_some() || task.graph.each.is_some())
     }
 
     /// Whether the run has several elements, so that lines need a prefix.
@@ -60,17 +70,21 @@ impl Logs {
 /// Starts to read the output of a run.
 pub fn start(context: ReaderContext, resolved: Resolved, options: LogsRequest) -> Logs {
     let (sender, chunks) = mpsc::channel(CHUNKS_MAX);
-    let task_names = resolved.spec.tasks.iter().map(|task| task.name.clone()).collect();
+    let spec = resolved.spec.clone();
     let elements: u64 =
         (resolved.spec.tasks.iter()).map(|task| u64::from(task.indices().count())).sum();
     let selected: u64 = resolved.tasks.iter().map(|(_, ordinals)| ordinals.len()).sum();
+    let fans_out =
+        |(task, _): &(TaskPosition, _)| resolved.spec.tasks[*task as usize].graph.each.is_some();
+    let merged =
+        selected > 1 || (resolved.indices.is_none() && resolved.tasks.iter().any(fans_out));
     let reader = Reader::new(context, resolved, options, sender.clone());
     tokio::spawn(async move {
         if let Err(refused) = reader.run().await {
             let _ = sender.send(Err(refused)).await; // The client may have disconnected.
         }
     });
-    Logs { chunks, task_names, many: elements > 1, merged: selected > 1 }
+    Logs { chunks, spec, many: elements > 1, merged }
 }
 
 #[cfg(test)]

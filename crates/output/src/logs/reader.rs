@@ -399,7 +399,6 @@ impl Reader {
 
     async fn has_ended(&mut self, view: &View) -> Result<bool, Refused> {
         self.context.history.refresh(view, &mut self.resolved).await?;
-        let progress = query::progress(view, &self.resolved);
-        Ok(progress.ended >= progress.total)
+        Ok(query::progress(view, &self.resolved).is_done)
     }
 }

@@ -79,7 +79,8 @@ impl World {
     /// Places the element with this index on a node.
     fn place(&mut self, on: u8, index: u32) {
         let ordinals = vec![record::Range { first: index - 1, last: index - 1 }];
-        let pick = record::Pick { run: RUN.0, task: 0, ordinals, prefetched: false };
+        let pick =
+            record::Pick { run: RUN.0, task: 0, ordinals, prefetched: false, borrows: false };
         let (node_id, picks) = (node(on).to_bytes(), vec![pick]);
         self.apply(Kind::Place(record::Place { node_id, epoch: 1, picks }));
     }

@@ -2,8 +2,9 @@
 
 use model::job::{Conditions, FailureClass};
 use model::{
-    ArraySpec, Counted, Items, ItemsKind, JobSpec, Keep, MaxFailed, NodeSelection, OnLost,
-    Placement, ProcessOptions, Retention, Retries, Runner, Secret, TaskSpec, Warn,
+    ArraySpec, Counted, Items, ItemsKind, JobGraph, JobSpec, Keep, MaxFailed, NodeSelection,
+    OnLost, Placement, ProcessOptions, Retention, Retries, Runner, Secret, TaskGraph, TaskSpec,
+    Warn,
 };
 use prost::Message;
 use prost::bytes::Bytes;
@@ -11,14 +12,52 @@ use prost::bytes::Bytes;
 use super::{InvalidField, required, resources};
 use crate::job;
 
+/// The number of the field `tasks` of a job.
+const TASKS_TAG: u32 = 7;
+/// Jobs of the first release have at most this many tasks. Their encoding must not change, because
+/// it is hashed for idempotency keys.
+const TASKS_AT_ONCE_MAX: usize = 1_000;
+
 /// A job as it is stored in the journal and in history.
 pub fn encode_job(spec: &JobSpec) -> Bytes {
-    job::Job::from(spec).encode_to_vec().into()
+    if spec.tasks.len() <= TASKS_AT_ONCE_MAX {
+        return job::Job::from(spec).encode_to_vec().into();
+    }
+    [encode_head(spec), encode_tasks(spec)].concat().into()
+}
+
+/// A job without its tasks. Followed by [`encode_tasks`], it is the whole job.
+pub fn encode_head(spec: &JobSpec) -> Vec<u8> {
+    head(spec).encode_to_vec()
+}
+
+/// A job that has only tasks. They are converted one by one, which saves the memory for all.
+pub fn encode_tasks(spec: &JobSpec) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    for task in &spec.tasks {
+        prost::encoding::message::encode(TASKS_TAG, &job::Task::from(task), &mut bytes);
+    }
+    bytes
+}
+
+/// The length of [`encode_job`].
+pub fn encoded_job_len(spec: &JobSpec) -> usize {
+    let length = |task| prost::encoding::message::encoded_len(TASKS_TAG, &job::Task::from(task));
+    head(spec).encoded_len() + spec.tasks.iter().map(length).sum::<usize>()
 }
 
 /// The reverse of [`encode_job`].
 pub fn decode_job(bytes: &[u8]) -> Result<JobSpec, InvalidField> {
-    job::Job::decode(bytes).map_err(|_| InvalidField("job"))?.try_into()
+    let invalid = |_| InvalidField("job");
+    let (mut rest, mut head, mut tasks) = (bytes, job::Job::default(), Vec::new());
+    // Tasks are converted one by one, which saves the memory for all.
+    while !rest.is_empty() {
+        let (tag, wire_type) = prost::encoding::decode_key(&mut rest).map_err(invalid)?;
+        head.merge_field(tag, wire_type, &mut rest, Default::default()).map_err(invalid)?;
+        tasks.extend(head.tasks.pop().map(TaskSpec::try_from).transpose()?);
+    }
+    tasks.shrink_to_fit();
+    Ok(JobSpec { tasks, ..head.try_into()? })
 }
 
 /// A job as clients see it: without the values of its secrets, sealed or not.
@@ -30,20 +69,25 @@ pub fn public_job(spec: &JobSpec) -> job::Job {
     job
 }
 
+fn head(spec: &JobSpec) -> job::Job {
+    job::Job {
+        namespace: spec.namespace.clone(),
+        owner: spec.owner.clone(),
+        run_as: spec.run_as.clone(),
+        actor: spec.actor.clone(),
+        origin: spec.origin.clone(),
+        name: spec.name.clone(),
+        tasks: Vec::new(),
+        labels: variables(&spec.labels),
+        retention: spec.retention.map(job::Retention::from),
+        source: spec.source.as_deref().map(job::Source::from),
+        graph: spec.graph.get().map(Into::into),
+    }
+}
+
 impl From<&JobSpec> for job::Job {
     fn from(spec: &JobSpec) -> Self {
-        job::Job {
-            namespace: spec.namespace.clone(),
-            owner: spec.owner.clone(),
-            run_as: spec.run_as.clone(),
-            actor: spec.actor.clone(),
-            origin: spec.origin.clone(),
-            name: spec.name.clone(),
-            tasks: spec.tasks.iter().map(job::Task::from).collect(),
-            labels: variables(&spec.labels),
-            retention: spec.retention.map(job::Retention::from),
-            source: spec.source.as_deref().map(job::Source::from),
-        }
+        job::Job { tasks: spec.tasks.iter().map(job::Task::from).collect(), ..head(spec) }
     }
 }
 
@@ -51,6 +95,11 @@ impl TryFrom<job::Job> for JobSpec {
     type Error = InvalidField;
 
     fn try_from(job: job::Job) -> Result<Self, InvalidField> {
+        // Collecting would reuse the larger vector of the messages.
+        let mut tasks = Vec::with_capacity(job.tasks.len());
+        for task in job.tasks {
+            tasks.push(task.try_into()?);
+        }
         Ok(JobSpec {
             namespace: job.namespace,
             owner: job.owner,
@@ -58,10 +107,11 @@ impl TryFrom<job::Job> for JobSpec {
             actor: job.actor,
             origin: job.origin,
             name: job.name,
-            tasks: job.tasks.into_iter().map(TaskSpec::try_from).collect::<Result<_, _>>()?,
+            tasks,
             labels: pairs(job.labels),
             retention: job.retention.map(Retention::from),
             source: job.source.map(|source| Box::new(source.into())),
+            graph: job.graph.map(JobGraph::try_from).transpose()?.into(),
         })
     }
 }
@@ -89,7 +139,7 @@ impl From<&TaskSpec> for job::Task {
             start_timeout_ms: task.start_timeout_ms,
             total_timeout_ms: task.total_timeout_ms,
             warn: task.warn.map(job::Warn::from),
-            retries: (task.retries != Retries::default()).then(|| (&task.retries).into()),
+            retries: task.retries.get().map(Into::into),
             losses_max: (task.losses_max != TaskSpec::LOSSES_MAX_DEFAULT)
                 .then_some(task.losses_max),
             max_failed: task.max_failed.map(job::MaxFailed::from),
@@ -101,8 +151,9 @@ impl From<&TaskSpec> for job::Task {
             secrets: task.secrets.iter().map(job::Secret::from).collect(),
             named_secrets: task.named_secrets.iter().map(job::SecretVariable::from).collect(),
             locks: resources::amounts(&task.locks),
-            process: (task.process != ProcessOptions::default()).then(|| (&task.process).into()),
-            nodes: (task.nodes != NodeSelection::default()).then(|| (&task.nodes).into()),
+            process: task.process.get().map(Into::into),
+            nodes: task.nodes.get().map(Into::into),
+            graph: task.graph.get().map(Into::into),
             placement: (task.placement != Placement::default()).then(|| task.placement.into()),
         }
     }
@@ -135,7 +186,7 @@ impl TryFrom<job::Task> for TaskSpec {
         let resources = required(task.resources, "resources")?;
         Ok(TaskSpec {
             name: task.name,
-            command: task.command,
+            command: task.command.into_boxed_slice().into_vec(),
             env: pairs(task.env),
             cwd: task.cwd,
             array: task.array.map(ArraySpec::from),
@@ -153,7 +204,7 @@ impl TryFrom<job::Task> for TaskSpec {
             start_timeout_ms: task.start_timeout_ms,
             total_timeout_ms: task.total_timeout_ms,
             warn: task.warn.map(Warn::try_from).transpose()?,
-            retries: task.retries.map(Retries::try_from).transpose()?.unwrap_or_default(),
+            retries: task.retries.map(Retries::try_from).transpose()?.into(),
             losses_max: task.losses_max.unwrap_or(TaskSpec::LOSSES_MAX_DEFAULT),
             max_failed: task.max_failed.map(MaxFailed::try_from).transpose()?,
             items: task.items.map(Items::try_from).transpose()?,
@@ -165,8 +216,9 @@ impl TryFrom<job::Task> for TaskSpec {
             secrets: task.secrets.into_iter().map(Secret::from).collect(),
             named_secrets: task.named_secrets.into_iter().map(Into::into).collect(),
             locks: task.locks.into_iter().map(|lock| (lock.name, lock.amount)).collect(),
-            process: task.process.map(ProcessOptions::try_from).transpose()?.unwrap_or_default(),
-            nodes: task.nodes.map(NodeSelection::try_from).transpose()?.unwrap_or_default(),
+            process: task.process.map(ProcessOptions::try_from).transpose()?.into(),
+            nodes: task.nodes.map(NodeSelection::try_from).transpose()?.into(),
+            graph: task.graph.map(TaskGraph::try_from).transpose()?.into(),
             placement: task.placement.map(Placement::try_from).transpose()?.unwrap_or_default(),
         })
     }
@@ -378,7 +430,8 @@ mod tests {
             jitter_percent: 0,
             on: Conditions::parse("75,SIGKILL,timeout").unwrap(),
             ..Retries::default()
-        };
+        }
+        .into();
         task.losses_max = 0;
         task.max_failed = Some(MaxFailed::Percent(5));
         task.items = Some(Items { blob_sha256: [7; 32], kind: ItemsKind::Json });
@@ -391,7 +444,8 @@ mod tests {
             constraints: vec![constraint("gpu=a100"), constraint("!slow")],
             prefer: vec![constraint("disk=ssd")],
             names: vec!["node-01".into()],
-        };
+        }
+        .into();
         task.process = ProcessOptions {
             stdin: Some([3; 32]),
             merge_output: true,
@@ -403,7 +457,8 @@ mod tests {
             ],
             replace: "{}".into(),
             raw_words: vec![RawWord { position: 1, bytes: vec![0xff] }],
-        };
+        }
+        .into();
         let mut spec = JobSpec { owner: "ann".into(), tasks: vec![task], ..JobSpec::default() };
         spec.labels = vec![("team".into(), "a".into())];
         spec.retention = Some(Retention::default());

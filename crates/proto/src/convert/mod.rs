@@ -1,6 +1,7 @@
 //! Conversions between the types of `model` and their messages.
 
 mod definition;
+mod graph;
 mod jobs;
 mod placement;
 mod process;
@@ -10,7 +11,7 @@ pub(crate) mod resources;
 use std::ops::RangeInclusive;
 
 pub use definition::{decode_definition, encode_definition, public_definition};
-pub use jobs::{decode_job, encode_job, public_job};
+pub use jobs::{decode_job, encode_head, encode_job, encode_tasks, encoded_job_len, public_job};
 use model::{Cause, Element, Ending, NotStarted, Outcome, OutputRef, RangeSet, RunId, StopCause};
 
 use crate::{job, record};
@@ -127,6 +128,7 @@ impl From<Outcome> for job::Outcome {
             output_bytes: outcome.output_bytes,
             output_dropped_bytes: outcome.output_dropped_bytes,
             output_truncated: outcome.output_truncated,
+            results: outcome.results.get().map(Into::into),
         }
     }
 }
@@ -164,6 +166,7 @@ impl TryFrom<job::Outcome> for Outcome {
             output_bytes: outcome.output_bytes,
             output_dropped_bytes: outcome.output_dropped_bytes,
             output_truncated: outcome.output_truncated,
+            results: outcome.results.map(model::Results::from).into(),
         })
     }
 }

@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use machine::{Run, State};
+use machine::{Run, State, Verdict};
 use model::{Attempt, Cause, Element, NodeId, RangeSet, RunId, TaskPosition, TaskState};
 
 use super::draft::{AttemptChange, Draft, Job};
 use super::event::{Event, EventKind, node_name};
 use super::jobs;
-use crate::facts::{describe_stop, overall_state, run_outcome};
+use crate::facts::describe_stop;
 
 /// How many of the latest drafts are searched for one to merge a change into.
 const MERGE_WINDOW: usize = 8;
@@ -161,10 +161,10 @@ impl Describer<'_> {
 
     fn run_ended(&mut self, run: RunId, last: &Run, ended_ms: u64) {
         let job = self.job(run);
-        let (exit_code, summary) = run_outcome(last);
+        let Verdict { state, exit_code, summary } = last.verdict();
         let mut event = self.run_event(EventKind::RunEnded, run, job.as_ref());
         event.time_ms = ended_ms;
-        event.state = Some(overall_state(last.counts().into_keys()));
+        event.state = Some(state);
         event.count = crate::facts::elements(&last.spec);
         event.exit_code = Some(exit_code);
         event.summary = summary;

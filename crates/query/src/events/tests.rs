@@ -223,6 +223,7 @@ fn start() -> Vec<Kind> {
         task: 0,
         ordinals: vec![record::Range { first, last }],
         prefetched: false,
+        borrows: false,
     });
     vec![
         Kind::CreateCluster(record::CreateCluster { cluster_id: vec![7; 16], incarnation: 1 }),

@@ -141,6 +141,18 @@ codes! {
     Held = "held",
     /// It cannot get a lock.
     Locked = "locked",
+    /// The limit of the run on elements that are placed at once is reached.
+    RunLimit = "run_limit",
+    /// It waits for its parents.
+    Needs = "needs",
+    /// Its run waits for other runs.
+    After = "after",
+    /// It waits for a person.
+    Approval = "approval",
+    /// It runs after all other tasks.
+    Finally = "finally",
+    /// Its run waits for the runs that it has submitted.
+    Children = "children",
     /// It waits for its next attempt.
     Backoff = "backoff",
     /// Placement is paused because a disk is nearly full.

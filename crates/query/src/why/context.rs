@@ -64,8 +64,7 @@ impl Context<'_> {
             attempts: Vec::new(),
         };
         if group.count == 1 {
-            let resolved =
-                Resolved { tasks: vec![(task, ordinals.clone())], ..self.resolved.clone() };
+            let resolved = self.resolved.only(task, ordinals.clone());
             let one = selected(self.view, self.history, &resolved, &StateFilter::new(&[]), 1);
             group.attempts = one.elements.into_iter().flat_map(|status| status.attempts).collect();
         }

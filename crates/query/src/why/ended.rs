@@ -4,7 +4,6 @@
 use model::{RangeSet, TaskPosition, TaskState, text};
 
 use super::super::live::ended_of;
-use super::super::resolve::Resolved;
 use super::super::select::{StateFilter, selected};
 use super::super::status::{AttemptStatus, ElementStatus};
 use super::answer::{Reason, ReasonCode, Why, count_of};
@@ -14,12 +13,14 @@ use crate::facts::RESTORED;
 
 /// Maximum number of unsuccessful elements examined individually.
 const SCANNED_MAX: usize = 512;
-const UNSUCCESSFUL: [TaskState; 6] = [
+const UNSUCCESSFUL: [TaskState; 8] = [
     TaskState::Failed,
     TaskState::TimedOut,
     TaskState::Canceled,
     TaskState::Lost,
     TaskState::Dead,
+    TaskState::Skipped,
+    TaskState::UpstreamFailed,
     TaskState::Unknown,
 ];
 
@@ -37,7 +38,7 @@ pub(super) fn groups(
     if ended.is_empty() {
         return;
     }
-    let resolved = Resolved { tasks: vec![(task, ended.clone())], ..context.resolved.clone() };
+    let resolved = context.resolved.only(task, ended.clone());
     let states: &[TaskState] = if ended.len() == 1 { &[] } else { &UNSUCCESSFUL };
     let found =
         selected(context.view, context.history, &resolved, &StateFilter::new(states), SCANNED_MAX);
@@ -60,6 +61,9 @@ pub(super) fn groups(
         let mut group = context.group(task, ordinals, first.state);
         group.since_ms = first.attempts.iter().rev().find_map(ended_ms).unwrap_or(0);
         group.reasons.push(reason(context, task, first, group.count == 1));
+        group
+            .reasons
+            .extend(run.as_ref().and_then(|run| super::blocked::children(context, run, task)));
         answers.push(group);
     }
     if ended.is_empty() {
@@ -102,7 +106,7 @@ fn reason(
         let change = "nothing, its records are lost; `windlass rerun` repeats it";
         return Reason::new(ReasonCode::Damaged, text, change);
     }
-    let succeeded = status.state == TaskState::Succeeded;
+    let succeeded = !status.state.is_unsuccessful();
     if !succeeded && status.attempts.iter().any(|attempt| attempt.outcome.is_some()) {
         let tries = count_of(status.attempts.len() as u64, "attempt");
         text.push_str(&match (status.state, spec.retries.attempts) {
@@ -137,6 +141,9 @@ fn describe_end(status: &ElementStatus, is_one: bool) -> String {
     let last = status.attempts.last().filter(|attempt| attempt.state == status.state);
     let because = status.because.as_ref().or_else(|| last.and_then(|last| last.because.as_ref()));
     let is_restored = because.is_some_and(|because| because.actor == RESTORED);
+    if let Some(because) = because.filter(|because| because.actor == "graph") {
+        return format!("it did not run: {}", because.reason);
+    }
     let mut text = match last.and_then(|last| last.outcome.as_ref()) {
         Some(outcome) => outcome.describe(),
         None if is_restored => "it ended before the cluster was restored".to_owned(),

@@ -56,7 +56,7 @@ fn holder(state: &State, id: RunId, lock: &str) -> Option<Holder> {
     let run = state.run(id)?;
     let (mut elements, mut reserved) = (0, Resources::default());
     for (spec, task) in
-        run.spec.tasks.iter().zip(&run.tasks).filter(|(spec, _)| spec.locks.get(lock) > 0)
+        run.spec.tasks.iter().zip(run.tasks.iter()).filter(|(spec, _)| spec.locks.get(lock) > 0)
     {
         elements += task.live.len() as u64;
         (0..task.live.len()).for_each(|_| reserved.add(spec.resources));

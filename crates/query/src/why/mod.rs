@@ -7,6 +7,7 @@
 //! is determined by the planner.
 
 mod answer;
+mod blocked;
 mod context;
 mod ended;
 mod locks;
@@ -23,6 +24,7 @@ pub use answer::{Holder, Reason, ReasonCode, Usual, Why};
 use context::Context;
 pub use context::NodeConditions;
 use history::History;
+use model::TaskState;
 
 use super::resolve::Resolved;
 use crate::view::View;
@@ -42,12 +44,33 @@ pub fn why(
     if let Some(run) = view.state.run(resolved.run).filter(|_| resolved.ended.is_none()) {
         let mut plan = None;
         for (task, ordinals) in &resolved.tasks {
-            placed::groups(&context, &run, *task, ordinals, &mut answers);
-            waiting::groups(&context, &run, *task, ordinals, &mut plan, &mut answers);
+            if answers.len() < GROUPS_MAX {
+                placed::groups(&context, &run, *task, ordinals, &mut answers);
+                waiting::groups(&context, &run, *task, ordinals, &mut plan, &mut answers);
+            }
         }
+        // Those that wait for a person come first among those that wait for anything else.
+        let (asked, others): (Vec<_>, Vec<_>) =
+            resolved.tasks.iter().partition(|(task, _)| run.awaits_approval(*task));
+        let blocked = asked
+            .into_iter()
+            .chain(others)
+            .filter_map(|(task, ordinals)| blocked::group(&context, &run, *task, ordinals));
+        answers.extend(blocked.take(GROUPS_MAX.saturating_sub(answers.len())));
     }
-    for (task, ordinals) in &resolved.tasks {
-        ended::groups(&context, *task, ordinals, &mut answers);
+    // In a large graph, what has failed must not be crowded out.
+    let mut ended: Vec<_> = resolved.tasks.iter().collect();
+    if resolved.tasks.len() > GROUPS_MAX {
+        let counts = crate::runs::counts(view, resolved);
+        ended.sort_by_key(|(task, _)| {
+            let state = TaskState::overall(counts[*task as usize].keys().copied());
+            (!state.is_unsuccessful(), state == TaskState::UpstreamFailed)
+        });
+    }
+    for (task, ordinals) in ended {
+        if answers.len() < GROUPS_MAX {
+            ended::groups(&context, *task, ordinals, &mut answers);
+        }
     }
     answers.truncate(GROUPS_MAX);
     answers

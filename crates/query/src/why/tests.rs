@@ -238,7 +238,7 @@ fn a_queued_element_lists_prefetched_elements_before_it() {
     world.place();
     world.submit(array(1_000, 3, 0));
     let ordinals = vec![record::Range { first: 0, last: 2 }];
-    let picks = vec![record::Pick { run: 2, task: 0, ordinals, prefetched: true }];
+    let picks = vec![record::Pick { run: 2, task: 0, ordinals, prefetched: true, borrows: false }];
     world.apply(Kind::Place(record::Place { node_id: id(0), epoch: 1, picks }));
     world.submit(task(1_000));
     assert_eq!(world.codes("3"), (Queued, vec![NoRoom, Behind]));
@@ -305,7 +305,7 @@ fn placed_elements_are_explained() {
     assert_eq!(world.codes("1"), (Scheduled, vec![Starting]));
     let ordinals = vec![record::Range { first: 0, last: 0 }];
     world.submit(task(1_000));
-    let picks = vec![record::Pick { run: 2, task: 0, ordinals, prefetched: true }];
+    let picks = vec![record::Pick { run: 2, task: 0, ordinals, prefetched: true, borrows: false }];
     world.apply(Kind::Place(record::Place { node_id: id(0), epoch: 1, picks }));
     assert_eq!(world.codes("2"), (Scheduled, vec![WaitsForSeat]));
     // Memory is omitted because the task requests none.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use machine::{RetryState, Run, TaskRun};
-use model::{Cause, RangeSet, RunId, TaskPosition, TaskState, text};
+use model::{RangeSet, RunId, TaskPosition, TaskState, text};
 
 use super::answer::{Reason, ReasonCode, Why, count_of};
 use super::context::Context;
@@ -55,8 +55,7 @@ pub(super) fn groups(
     let mut group = context.group(task, &rest, TaskState::Queued);
     group.since_ms = since(run, task_run, &rest);
     let queue_position = context.queue_position(task, context.spec(task));
-    group.reasons =
-        obstacles(context, (task_run, run.held.as_deref()), task, &queue_position, chosen.len());
+    group.reasons = obstacles(context, run, task, &queue_position, chosen.len());
     let prefetched = queue_position.elements.map(|elements| elements + chosen.len());
     group.usual = context.usual(task, prefetched);
     answers.push(group);
@@ -65,7 +64,7 @@ pub(super) fn groups(
 /// All reasons why the remaining queued elements of a task are not placed.
 fn obstacles(
     context: &Context<'_>,
-    (of, held): (&TaskRun, Option<&Cause>),
+    whole: &Run,
     task: TaskPosition,
     queue_position: &super::queue_position::QueuePosition,
     chosen: u64,
@@ -73,7 +72,7 @@ fn obstacles(
     let spec = context.spec(task);
     let run = context.resolved.run;
     let mut reasons = context.global_obstacles();
-    if let Some(because) = held {
+    if let Some(because) = &whole.held {
         let colon = if because.reason.is_empty() { "" } else { ": " };
         reasons.push(Reason::new(
             ReasonCode::Held,
@@ -81,8 +80,15 @@ fn obstacles(
             format!("`windlass release {run}` lets it go on"),
         ));
     }
+    if whole.parallel_left() <= chosen {
+        let text = format!(
+            "the run has as many elements on nodes as its `max_parallel` allows: {}",
+            whole.spec.graph.parallel_max
+        );
+        reasons.push(Reason::new(ReasonCode::RunLimit, text, "one of them ends"));
+    }
     let most = spec.indices().parallel_max;
-    if of.parallel_left(most) <= chosen {
+    if whole.tasks[task as usize].parallel_left(most) <= chosen {
         reasons.push(Reason::new(
             ReasonCode::ArrayLimit,
             format!(
@@ -236,7 +242,7 @@ fn since(run: &Run, of: &TaskRun, ordinals: &RangeSet) -> u64 {
             <= u64::from(*range.end() - *range.start())
     };
     match ordinals.ranges().next().is_some_and(is_fresh) {
-        true => run.submitted_ms,
+        true => of.ready_ms.unwrap_or(run.submitted_ms),
         false => 0,
     }
 }

@@ -1,5 +1,6 @@
 //! Places a run in the batch that creates it, if the queue is empty and a node has free resources.
-//! This saves a short task the wait for a second commit.
+//! This saves a short task the wait for a second commit. The same goes for a task of a graph, in the
+//! batch that ends its parents.
 //!
 //! The machine is deterministic, so the effect of a batch on the state is known before it is
 //! written. The batch is applied to a copy of the state, and the plan for that copy is appended to
@@ -10,6 +11,8 @@
 //! competing tasks. Everything else is left to the planner.
 
 use machine::State;
+use model::RunId;
+use proto::job::AttemptEnd;
 use proto::record::{Batch, command::Kind};
 
 use super::effect::LeaderId;
@@ -17,25 +20,39 @@ use crate::placement::{self, PlacementInput, Plan};
 
 /// Batches with more commands than this are left to the planner.
 const COMMANDS_MAX: usize = 8;
+/// So are larger jobs, in bytes, and reports with more ends.
+const JOB_BYTES_MAX: usize = 256 << 10;
+const ENDS_MAX: usize = 8;
 /// The most elements placed this way.
 const ELEMENTS_MAX: u64 = 16;
 /// With more nodes than this, placement is left to the planner.
 const NODES_MAX: usize = 32;
 
-/// A plan for the elements that `batch` creates, or `None` if they are left to the planner.
+/// A plan for the elements that `batch` queues, or `None` if they are left to the planner.
 pub(super) fn plan(
     state: &State,
     leader: LeaderId,
     batch: &Batch,
     placement_input: impl FnOnce() -> PlacementInput,
 ) -> Option<Plan> {
+    let frees_others = |end: &AttemptEnd| {
+        let run = end.attempt.and_then(|attempt| state.run(RunId(attempt.run)));
+        run.is_some_and(|run| run.graph.is_some())
+    };
     let mut commands = batch.commands.iter();
-    let makes_a_run = commands.any(|command| match &command.kind {
-        Some(Kind::SubmitJob(_)) => true,
+    let may_queue = commands.any(|command| match &command.kind {
+        Some(Kind::SubmitJob(submit)) => {
+            submit.job.len() <= JOB_BYTES_MAX && submit.staged.is_none()
+        }
+        Some(Kind::Report(report)) => {
+            state.has_graphs()
+                && report.ends.len() <= ENDS_MAX
+                && report.ends.iter().any(frees_others)
+        }
         Some(Kind::RecordTicks(due)) => due.schedules.len() as u64 <= ELEMENTS_MAX,
         _ => false,
     });
-    if !makes_a_run || batch.commands.len() > COMMANDS_MAX || !state.queue().is_empty() {
+    if !may_queue || batch.commands.len() > COMMANDS_MAX || !state.queue().is_empty() {
         return None;
     }
     let placement_input = placement_input();

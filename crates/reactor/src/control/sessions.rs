@@ -15,7 +15,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use machine::{Answer, State};
 use model::{Attempt, Counted, NodeId, Outcome};
-use proto::job::AssignedElement;
 use proto::record::{self, command::Kind};
 use proto::session::{Hello, LeaseAck, ReportAck, ToControl, Welcome, to_control, to_worker};
 
@@ -25,7 +24,7 @@ use super::end_rate::EndRate;
 use super::leases::Heartbeat;
 use crate::Now;
 use availability::AvailabilityCache;
-use messages::{assign, assignment, record_report, request_hello, send, stop, withdraw};
+use messages::{assign, assignments, record_report, request_hello, send, stop, withdraw};
 
 /// What a session needs to react to a message.
 pub(super) struct Context<'a> {
@@ -352,11 +351,9 @@ impl Sessions {
                     (session.sent_seq, session.has_offer) = (last, false);
                     self.availability_cache.mark_changed(*node);
                     let Some(run_state) = state.run(*run) else { continue };
-                    let item = |&(index, attempt)| AssignedElement { index, attempt, item: None };
-                    let items = items.iter().map(item).collect();
-                    let assignment =
-                        assignment(state, (*run, &run_state), *task, *first_seq, *fence, items);
-                    effects.push(assign(id, *epoch, vec![assignment]));
+                    let (of_run, first) = ((*run, &*run_state), (*node, *first_seq));
+                    let all = assignments(state, of_run, first, *task, *fence, items);
+                    assign(id, *epoch, all, effects);
                 }
                 machine::Event::Stop { node, attempts, cause } => {
                     let Some((id, session)) = self.session_of(*node) else { continue };

@@ -42,6 +42,8 @@ pub(super) struct Request<'a> {
     pub(super) avoid: Option<NodeId>,
     /// Only nodes that the task prefers come into question.
     pub(super) preferred_only: bool,
+    /// Whether their run lets them wait on a node.
+    pub(super) may_prefetch: bool,
 }
 
 /// A node with free resources for some of the requested elements.
@@ -237,7 +239,16 @@ impl<'a> Request<'a> {
     /// A request for one element of any task.
     pub(super) fn one(demand: Demand<'a>) -> Request<'a> {
         let (run, avoid, preferred_only) = (RunId(0), None, false);
-        Request { run, task: 0, first: 0, count: 1, demand, avoid, preferred_only }
+        Request {
+            run,
+            task: 0,
+            first: 0,
+            count: 1,
+            demand,
+            avoid,
+            preferred_only,
+            may_prefetch: true,
+        }
     }
 
     /// Whether the request may be placed on this node, if it fits.

@@ -18,6 +18,7 @@ mod input;
 mod candidate;
 mod candidates;
 mod chunks;
+mod loans;
 mod locks;
 mod nodes;
 mod pack;
@@ -30,7 +31,7 @@ mod share;
 mod spread;
 mod when_full;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use machine::queue::QueuedTasks;
@@ -71,7 +72,14 @@ impl Planner {
     /// Plans for `state` on the nodes of `input`.
     pub fn plan(&mut self, state: &State, input: &PlacementInput) -> Plan {
         self.nodes.sync(state, input);
-        PlanBuilder::new(&mut self.nodes, state, input.turn).plan()
+        let mut places = loans::plan(state, input);
+        let mut builder = PlanBuilder::new(&mut self.nodes, state, input.turn);
+        // A run with a loan gets nothing else in this plan, which could pick the same element.
+        let borrowers = places.iter().flat_map(|place| &place.picks);
+        builder.room_in_runs = borrowers.map(|pick| (RunId(pick.run), 0)).collect();
+        let plan = builder.plan();
+        places.extend(plan.places);
+        Plan { places, ..plan }
     }
 }
 
@@ -86,6 +94,8 @@ struct PlanBuilder<'a> {
     candidates: Candidates<'a>,
     rejected: Vec<RejectUnplaceable>,
     locks: PlannedLocks,
+    /// How many more elements may be placed of the runs that have a limit, as far as examined.
+    room_in_runs: BTreeMap<RunId, u64>,
     /// How many more elements may be placed.
     left: u64,
     /// How many more tasks may be examined.
@@ -112,6 +122,7 @@ impl<'a> PlanBuilder<'a> {
             candidates: Candidates::new(nodes, state, turn),
             rejected: Vec::new(),
             locks: PlannedLocks::new(state),
+            room_in_runs: BTreeMap::new(),
             left,
             tasks_left: TASKS_MAX,
             has_reserved_node: false,
@@ -152,11 +163,13 @@ impl<'a> PlanBuilder<'a> {
             let demand = Demand::of(shape);
             self.candidates.count_others_capacity(demand);
             let placed = match self.locks.fit_count(demand) {
+                _ if self.room_in_run(run) == 0 => Placed::All,
                 0 => Placed::Locked,
                 _ if !share::has_room(&self.candidates, demand) => Placed::NoRoom(0),
                 unlocked => self.place_task(run, task, demand, unlocked),
             };
             self.locks.take(demand, left - self.left);
+            self.room_in_runs.entry(run).and_modify(|room| *room -= left - self.left);
             let goes_on = match placed {
                 Placed::All => true,
                 Placed::Locked => false,
@@ -170,13 +183,24 @@ impl<'a> PlanBuilder<'a> {
                 }
             };
             if goes_on {
-                let behind = (Bound::Excluded((run, task)), Bound::Unbounded);
+                let is_full = self.room_in_runs.get(&run) == Some(&0);
+                let last = (run, if is_full { TaskPosition::MAX } else { task });
+                let behind = (Bound::Excluded(last), Bound::Unbounded);
                 next_tasks.extend(tasks.range(behind).next().map(|next| (*next, at)));
             } else {
                 self.locks.wait(demand, || self.candidates.could_ever_run(&demand));
             }
         }
         true
+    }
+
+    /// How many more elements of a run this plan may place.
+    fn room_in_run(&mut self, id: RunId) -> u64 {
+        let limit =
+            || self.state.has_graphs().then(|| Some(self.state.run(id)?.parallel_left()))?;
+        let room = self.room_in_runs.get(&id).copied().or_else(limit).unwrap_or(u64::MAX);
+        self.room_in_runs.extend((room < u64::MAX).then_some((id, room)));
+        room
     }
 
     /// Places elements of a task, of which `unlocked` can get their locks.
@@ -192,7 +216,7 @@ impl<'a> PlanBuilder<'a> {
         let task = &run.tasks[position as usize];
         let spec = &run.spec.tasks[position as usize];
         let parallel = task.parallel_left(spec.indices().parallel_max);
-        let placeable = task.queued.len().min(parallel).min(self.left);
+        let placeable = task.queued.len().min(parallel).min(self.left).min(self.room_in_run(id));
         let done = if unlocked < placeable { Placed::Locked } else { Placed::All };
         let mut wanted = placeable.min(unlocked);
         let mut chunks = Chunks::new(task);
@@ -206,11 +230,17 @@ impl<'a> PlanBuilder<'a> {
                 demand,
                 avoid: chunk.last_node,
                 preferred_only: false,
+                may_prefetch: run.allows_prefetch(position),
             };
             for share in share::distribute(&mut self.candidates, request) {
                 let ordinals = vec![chunk.split(share.count)];
-                let pick =
-                    Pick { run: id.0, task: position, ordinals, prefetched: share.prefetched };
+                let pick = Pick {
+                    run: id.0,
+                    task: position,
+                    ordinals,
+                    prefetched: share.prefetched,
+                    borrows: false,
+                };
                 self.candidates.push(share.slot, pick);
                 self.left -= share.count;
                 wanted -= share.count;
@@ -256,7 +286,8 @@ impl<'a> PlanBuilder<'a> {
         }
         let Some(run) = self.state.run(run) else { return };
         let now_ms = self.state.time_ms();
-        let is_late = run.submitted_ms.saturating_add(STARVED_AFTER_MS) < now_ms;
+        let is_late =
+            run.ready_ms(task).is_some_and(|ms| ms.saturating_add(STARVED_AFTER_MS) < now_ms);
         if is_late && run.tasks[task as usize].live.is_empty() {
             let rotation = now_ms / RESERVED_MS;
             self.has_reserved_node = self.candidates.reserve_node(&Demand::of(shape), rotation);

@@ -8,7 +8,7 @@ use super::candidates::{Candidates, Request};
 use super::ranked::Slot;
 
 pub(super) fn next(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<(Slot, u64)> {
-    if !request.demand.allows_prefetch() {
+    if !request.may_prefetch || !request.demand.allows_prefetch() {
         return None;
     }
     let ranked =

@@ -43,6 +43,8 @@ pub struct Config {
     pub labels: Vec<(String, String)>,
     /// The version of this binary.
     pub version: String,
+    /// The variables that tasks get if they may submit children, unless their job sets them.
+    pub children_env: Vec<(String, String)>,
     /// Identifies this start of the daemon. Greater than that of any earlier start.
     pub life: u32,
 }
@@ -220,7 +222,7 @@ impl Worker {
             supervisor_id: supervisor.supervisor_id.clone(),
             seen_epoch: supervisor.seen_epoch,
             seen_seq: supervisor.seen_seq,
-            recovered: self.recovered.clone(),
+            recovered: report::within_limit(&self.recovered),
             degraded: supervisor.degraded.clone(),
             held: self.held.iter().map(|held| (*held).into()).collect(),
             number: self.last_hello,
@@ -350,6 +352,16 @@ impl Worker {
             variable("TASK", task_name),
             variable("NODE_NAME", &self.config.name),
         ];
+        let mut spec = assignment.spec;
+        if let Some(spec) =
+            spec.as_mut().filter(|spec| spec.graph.as_ref().is_some_and(|graph| graph.children))
+        {
+            for (name, value) in self.config.children_env.iter().cloned() {
+                if spec.env.iter().all(|set| set.name != name) {
+                    spec.env.push(Variable { name, value });
+                }
+            }
+        }
         let start = Start {
             epoch,
             seq: assignment.seq,
@@ -360,7 +372,7 @@ impl Worker {
             env,
             run_as: assignment.run_as,
             stdin: assignment.stdin,
-            spec: assignment.spec,
+            spec,
         };
         effects.push(to_supervisor(to_supervisor::Kind::Start(start)));
     }

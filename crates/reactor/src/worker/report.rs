@@ -164,6 +164,18 @@ impl Outbox {
     }
 }
 
+/// The ends of a former supervisor for a hello, which becomes a single record. Attempts whose
+/// results have no room in it are left out, and count as lost.
+pub(super) fn within_limit(ends: &[AttemptEnd]) -> Vec<AttemptEnd> {
+    let mut room = ENDS_BYTES_MAX + model::Results::ITEMS_BYTES_MAX;
+    let mut fits = |end: &&AttemptEnd| {
+        let results = end.outcome.as_ref().and_then(|outcome| outcome.results.as_ref());
+        let left = room.checked_sub(results.map_or(0, Message::encoded_len));
+        left.inspect(|left| room = *left).is_some()
+    };
+    ends.iter().filter(&mut fits).cloned().collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -142,7 +142,8 @@ impl World {
     /// Only proposes the same.
     fn plan(&mut self) {
         let ordinals = vec![record::Range { first: 0, last: 0 }];
-        let picks = vec![record::Pick { run: 1, task: 0, ordinals, prefetched: false }];
+        let picks =
+            vec![record::Pick { run: 1, task: 0, ordinals, prefetched: false, borrows: false }];
         let place = record::Place { node_id: vec![1; 16], epoch: 1, picks };
         let places = vec![place];
         self.handle(Event::Planned(Plan { places, ..Plan::default() }));
@@ -359,7 +360,7 @@ fn the_next_plan_waits_until_the_last_one_is_applied() {
     world.commit();
     assert_eq!(world.plans, 1);
     let ordinals = vec![record::Range { first: 0, last: 0 }];
-    let picks = vec![record::Pick { run: 1, task: 0, ordinals, prefetched: false }];
+    let picks = vec![record::Pick { run: 1, task: 0, ordinals, prefetched: false, borrows: false }];
     // Only the first pick is valid. There are more than fit in one batch.
     let place = record::Place { node_id: vec![1; 16], epoch: 1, picks };
     let places = vec![place; 5_000];

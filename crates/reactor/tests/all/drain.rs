@@ -148,7 +148,7 @@ fn a_plan_from_before_the_drain_places_nothing() {
     world.drain(None);
     world.submit(1);
     let ordinals = vec![record::Range { first: 0, last: 0 }];
-    let picks = vec![record::Pick { run: 2, task: 0, ordinals, prefetched: false }];
+    let picks = vec![record::Pick { run: 2, task: 0, ordinals, prefetched: false, borrows: false }];
     let place = record::Place { node_id: NODE.to_vec(), epoch: 1, picks };
     assert_eq!(world.request(Kind::Place(place)), Answer::Placed { count: 0 });
 }

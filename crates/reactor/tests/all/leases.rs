@@ -378,6 +378,7 @@ impl Node {
             labels: vec![],
             version: String::new(),
             life: 0,
+            children_env: Vec::new(),
         };
         let (lease_updates, sent) = (Vec::new(), Vec::new());
         let worker = Worker::new(config);

@@ -26,6 +26,7 @@ impl World {
             labels: vec![],
             version: String::new(),
             life: 0,
+            children_env: Vec::new(),
         };
         let mut world = World { worker: Worker::new(config), started: vec![], hellos: vec![] };
         let supervisor_id = vec![5; 16];

@@ -235,7 +235,12 @@ pub(super) struct End {
 impl End {
     /// Encodes the payload of an end frame.
     pub(super) fn payload(outcome: &Outcome, extents: Vec<Extent>) -> Vec<u8> {
-        let outcome = Outcome { output: None, ..outcome.clone() };
+        let mut outcome = Outcome { output: None, ..outcome.clone() };
+        if outcome.results.bytes() > PAYLOAD_MAX / 2 {
+            // The end is only read back if this supervisor dies before it is committed. Without its
+            // results the attempt must not count as a success.
+            (outcome.ending, outcome.results) = (model::Ending::Gone, model::Rare::default());
+        }
         let mut end = End { outcome: Some(outcome.into()), extents };
         if end.encoded_len() > PAYLOAD_MAX
             && let Some(job::outcome::Ending::NotStarted(not_started)) =

@@ -10,6 +10,7 @@
 
 mod child;
 mod replace;
+mod results;
 mod stdin;
 mod streams;
 mod syscall;
@@ -27,6 +28,7 @@ use model::Attempt;
 
 pub use child::Step;
 use child::{ChildContext, Credentials};
+pub use results::ResultFiles;
 pub use stdin::StdinFile;
 use streams::Streams;
 use template::ExecPointers;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use model::{Attempt, Fence, ProcessOptions};
 
 use super::replace::{ReplacedWord, replacement};
+use super::results::ResultFiles;
 use super::stdin::StdinFile;
 use super::ulimits::RawUlimit;
 use crate::env;
@@ -34,6 +35,8 @@ pub struct ProcessTemplate {
     pub(super) ulimits: Vec<RawUlimit>,
     pub(super) merge_output: bool,
     pub(super) stdin: Option<Arc<StdinFile>>,
+    /// Where its attempts write their results.
+    pub results: Option<ResultFiles>,
     fence: Fence,
 }
 
@@ -74,6 +77,7 @@ impl ProcessTemplate {
             ulimits: options.ulimits.iter().map(RawUlimit::from).collect(),
             merge_output: options.merge_output,
             stdin: None,
+            results: None,
             fence,
         })
     }
@@ -121,7 +125,7 @@ fn candidates(program: &[u8], path: &str) -> Vec<Vec<u8>> {
 #[derive(Debug, Default)]
 pub(super) struct ExecPointers {
     attempt_env: Vec<u8>,
-    /// The words and programs that only this attempt has.
+    /// The words, programs and paths that only this attempt has.
     attempt_words: Vec<Vec<u8>>,
     pub(super) programs: Vec<*const c_char>,
     pub(super) argv: Vec<*const c_char>,
@@ -138,18 +142,22 @@ impl ExecPointers {
     ) {
         fill(&mut self.programs, &template.programs);
         fill(&mut self.argv, &template.argv);
+        self.attempt_words.clear();
         if !template.replaced.is_empty() {
             self.replace_words(template, &replacement(attempt, item));
         }
         fill(&mut self.envp, &template.env);
         self.envp.pop();
         self.add_attempt_variables(attempt, template.fence, item);
+        for variable in template.results.iter().flat_map(|files| files.variables(attempt)) {
+            let variable = self.keep(variable);
+            self.envp.push(variable);
+        }
         self.envp.push(std::ptr::null());
     }
 
     /// Points to words with `value` in place of the text that is replaced.
     fn replace_words(&mut self, template: &ProcessTemplate, value: &[u8]) {
-        self.attempt_words.clear();
         for replaced in &template.replaced {
             let word = replaced.with(value);
             if replaced.position == 0 {

@@ -24,6 +24,7 @@ mod log;
 mod pending_starts;
 mod poll;
 mod prepared_task;
+mod result_dirs;
 mod running;
 mod start_errors;
 mod startup;

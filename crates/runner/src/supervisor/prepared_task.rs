@@ -6,6 +6,7 @@ use model::{Fence, NodeId, NotStarted, ProcessOptions};
 use proto::job::Runner;
 use proto::supervisor::Start;
 
+use super::result_dirs::ResultDirs;
 use super::stdin_files::StdinFiles;
 use crate::env;
 use crate::spawn::{ProcessTemplate, StdinFile};
@@ -42,6 +43,7 @@ impl PreparedTask {
         start: Start,
         node_id: NodeId,
         own_user: &User,
+        result_dirs: &ResultDirs,
         stdin_files: &mut StdinFiles,
     ) -> Result<PreparedTask, NotStarted> {
         let spec = start.spec.ok_or_else(|| refused("the assignment has no task"))?;
@@ -64,12 +66,15 @@ impl PreparedTask {
         };
         let env = env::for_task(&user, node_id, &spec.cwd, pairs(spec.env), pairs(start.env));
         let user = changes.then_some(user);
+        let results =
+            result_dirs.files(user.as_ref(), spec.graph.is_some_and(|graph| graph.writes_items));
         let options = spec.process.map(ProcessOptions::try_from).transpose();
         let options = options.map_err(refused)?.unwrap_or_default();
         let fence = Fence(start.fence);
         let template = ProcessTemplate::new(&spec.command, &env, &spec.cwd, user, fence, &options);
         let mut template =
             template.map_err(|_| refused("command, environment or directory have a NUL byte"))?;
+        template.results = Some(results);
         if let Some(sha256) = options.stdin {
             template.set_stdin(stdin_file(sha256, start.stdin, stdin_files)?);
         }

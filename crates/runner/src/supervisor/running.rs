@@ -9,7 +9,7 @@ use model::{Attempt, Ending, NotStarted, StopCause};
 use super::prepared_task::PreparedTask;
 use super::termination::Termination;
 use crate::containment::Tree;
-use crate::spawn::{Pid, StdinFile};
+use crate::spawn::{Pid, ResultFiles, StdinFile};
 
 /// An attempt, from the spawning of its process until its tree is proved gone.
 #[derive(Debug)]
@@ -27,6 +27,7 @@ pub(super) struct RunningAttempt {
     pub(super) start_failure: Option<NotStarted>,
     /// The file for its standard input, kept for later attempts that read the same one.
     pub(super) _stdin: Option<Arc<StdinFile>>,
+    pub(super) results: Option<ResultFiles>,
     /// The read ends of standard output and standard error; `None` after end of file, or if both
     /// share the first one.
     pub(super) pipes: [Option<OwnedFd>; 2],
@@ -72,6 +73,7 @@ impl RunningAttempt {
             ended_at: 0,
             start_failure: None,
             _stdin: task.template.stdin().cloned(),
+            results: task.template.results.clone(),
             pipes: [None, None],
             pipes_watched: false,
             tree_watched: false,

@@ -16,6 +16,7 @@ use super::daemon::Daemon;
 use super::error::Error;
 use super::event_loop::{EventLoop, Identity};
 use super::poll::Poll;
+use super::result_dirs::ResultDirs;
 use super::threads::THREADS;
 use super::{lock, log};
 use crate::args::Args;
@@ -56,8 +57,9 @@ pub(super) fn prepare(args: &Args) -> Result<(EventLoop, Vec<Spawner>), Error> {
     let poll = Poll::new().map_err(Error::Process)?;
     let (listener, socket) = listen(data_dir).map_err(path("listen in"))?;
     log::line(format_args!("serves `{}`, containment {}", data_dir.display(), containment.kind()));
+    let (node_id, supervisor_id) = (args.node_id, SupervisorId(uuid::Uuid::new_v4()));
     let identity =
-        Identity { node_id: args.node_id, supervisor_id: SupervisorId(uuid::Uuid::new_v4()), user };
+        Identity { node_id, supervisor_id, user, result_dirs: ResultDirs::new(data_dir, node_id) };
     let daemon = Daemon::new(listener);
     let event_loop =
         EventLoop::new(identity, socket, daemon, poll, writer, containment, running_max);

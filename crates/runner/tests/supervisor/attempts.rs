@@ -75,6 +75,8 @@ fn a_process_starts_with_exactly_what_is_documented() {
         "WINDLASS_INDEX=5".to_owned(),
         "WINDLASS_ATTEMPT=1".to_owned(),
         "WINDLASS_FENCE=99".to_owned(),
+        "WINDLASS_ITEMS=/dev/null".to_owned(),
+        format!("WINDLASS_RESULT={}/results/7-0-5-1.result", node.dir.path().display()),
     ];
     expected.sort_unstable();
     assert_eq!(found, expected);

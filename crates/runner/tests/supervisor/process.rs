@@ -32,7 +32,8 @@ fn umask_nice_value_and_limits_are_those_of_the_task() {
         nice: Some(19),
         ulimits: ulimits.map(|text| Ulimit::parse(text).unwrap()).to_vec(),
         ..ProcessOptions::default()
-    };
+    }
+    .into();
     node.start(&spec, &[1]);
     let found = String::from_utf8(stdout(&mut node, 1)).unwrap();
     assert_eq!(found, "0027\n19\n300\n400\n1000\n2000\n");

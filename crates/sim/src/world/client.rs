@@ -8,8 +8,8 @@ use reactor::control::{self, RequestId, Unavailable};
 
 use super::event::{ClientEvent, Event};
 use super::request::ClientRequest;
-use super::task;
 use super::{MS, SECOND, World, note};
+use super::{graphs, task};
 
 #[derive(Debug, Default)]
 pub(super) struct Clients {
@@ -67,9 +67,11 @@ impl World {
     }
 
     fn submit_new(&mut self) {
-        let mut job = task::draw_job(&mut self.rng, &self.profile);
+        let is_graph = self.profile.graphs && self.rng.chance(500);
+        let draw = if is_graph { graphs::draw } else { task::draw_job };
+        let mut job = draw(&mut self.rng, &self.profile);
         self.add_locks(&mut job);
-        if self.rng.chance(100) {
+        if !is_graph && self.rng.chance(100) {
             return self.rerun(job);
         }
         let (key, payload) = self.new_key();

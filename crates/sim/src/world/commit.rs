@@ -51,6 +51,7 @@ impl World {
             self.oracle.missed_deadline(now),
             self.oracle.missed_drain(now),
             self.oracle.left_after_recovery(),
+            self.oracle.stalled_graph(&applied.events),
         ];
         missed.into_iter().flatten().for_each(|what| self.broken(what));
         self.check_commands(&batch, &applied.answers);
@@ -132,6 +133,7 @@ impl World {
                     let element = Element { run: *run, task: *task, index };
                     let attempt = Attempt { element, number };
                     let broken = self.oracle.assigned(attempt, fence.incarnation());
+                    let broken = broken.or_else(|| self.oracle.placed_against_rule(element));
                     broken.or_else(|| self.oracle.note_placed(attempt, now))
                 })
             }

@@ -164,7 +164,13 @@ impl World {
             };
             let most = self.rng.within(1, 8);
             let ordinals = proto::ranges(&of.tasks[task as usize].queued.clone().take_first(most));
-            let pick = Pick { run: run.0, task, ordinals, prefetched: self.rng.chance(300) };
+            let pick = Pick {
+                run: run.0,
+                task,
+                ordinals,
+                prefetched: self.rng.chance(300),
+                ..Pick::default()
+            };
             let epoch = node.epoch.saturating_sub(self.rng.below(2));
             plan.places.push(Place { node_id: id.to_bytes(), epoch, picks: vec![pick] });
             let ordinals = vec![proto::record::Range { first: 0, last: self.rng.below(9) as u32 }];

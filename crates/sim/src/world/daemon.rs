@@ -43,6 +43,7 @@ impl World {
             counted: Counted::default(),
             tasks_max: None,
             labels: vec![],
+            children_env: vec![],
             version: "sim".to_owned(),
             life: life as u32,
         };

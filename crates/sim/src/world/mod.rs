@@ -13,6 +13,7 @@ mod control;
 mod daemon;
 mod drained;
 mod event;
+mod graphs;
 mod group;
 mod incarnation;
 mod journal;
@@ -235,7 +236,10 @@ impl World {
     }
 
     fn summary(&self) -> Summary {
+        let (run_by_rule, ended_by_rule) = self.oracle.decided_by_rules();
         Summary {
+            run_by_rule,
+            ended_by_rule,
             trace: self.trace.hash(),
             steps: self.steps,
             entries: self.journal.written(),

@@ -156,7 +156,8 @@ impl Oracle {
         let Some(run) = self.runs.get_mut(&RunId(cancel.run)) else { return };
         for (at, spec) in run.spec.tasks.iter().enumerate() {
             let task = at as u32;
-            if cancel.task.is_some_and(|only| only != task) {
+            let is_whole = cancel.task.is_none() && cancel.ordinals.is_empty();
+            if cancel.task.is_some_and(|only| only != task) || (is_whole && spec.graph.is_finally) {
                 continue;
             }
             let named = |ordinal: &u32| {

@@ -57,6 +57,8 @@ pub(super) struct Profile {
     pub(super) forgets: bool,
     /// Jobs with schedules are registered, and tasks need locks.
     pub(super) schedules: bool,
+    /// Half of the jobs are graphs.
+    pub(super) graphs: bool,
 }
 
 impl Profile {
@@ -82,6 +84,8 @@ impl Profile {
             && !profile.forgets
             && !profile.splits
             && rng.clone().below(4) == 2;
+        // The older version has no graphs.
+        profile.graphs = !profile.upgrades && !profile.schedules && copy.chance(200);
         profile
     }
 
@@ -131,6 +135,7 @@ impl Profile {
             upgrades: false,
             forgets: false,
             schedules: false,
+            graphs: false,
         }
     }
 }

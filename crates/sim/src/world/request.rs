@@ -50,12 +50,13 @@ impl ClientRequest {
                     idempotency_key: key.clone(),
                     payload_hash: payload.to_be_bytes().to_vec(),
                     rerun: rerun.clone(),
-                    from: None,
+                    ..record::SubmitJob::default()
                 })
             }
             ClientRequest::Cancel { run, task, ordinals } => Kind::Cancel(record::Cancel {
                 run: run.0,
                 task: *task,
+                force: false,
                 ordinals: (ordinals.iter())
                     .map(|&(first, last)| record::Range { first, last })
                     .collect(),

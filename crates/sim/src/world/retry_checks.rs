@@ -140,6 +140,9 @@ impl Oracle {
                 spec.total_timeout_ms > 0 && !now.is_early(submitted, spec.total_timeout_ms)
             }
             TaskState::Canceled => actor != "max-failed" || run.given_up.contains(&task),
+            TaskState::Skipped | TaskState::UpstreamFailed => {
+                elements.iter().all(|element| run.is_decided(*element, state))
+            }
             _ => false,
         };
         if !holds {
@@ -157,7 +160,8 @@ impl Oracle {
     }
 
     fn note_failed(&mut self, run: RunId, task: u32, state: TaskState, count: u64) {
-        if matches!(state, TaskState::Succeeded | TaskState::Canceled) {
+        use TaskState::{Canceled, Skipped, Succeeded, UpstreamFailed};
+        if matches!(state, Succeeded | Canceled | Skipped | UpstreamFailed) {
             return;
         }
         let Some(run) = self.runs.get_mut(&run) else { return };

@@ -125,7 +125,7 @@ pub(super) fn draw_job(rng: &mut Rng, profile: &Profile) -> JobSpec {
     JobSpec { namespace: "default".to_owned(), owner, tasks, ..JobSpec::default() }
 }
 
-fn draw_task(rng: &mut Rng, profile: &Profile, at: u64) -> TaskSpec {
+pub(super) fn draw_task(rng: &mut Rng, profile: &Profile, at: u64) -> TaskSpec {
     let mut behaviour = Behaviour::draw(rng);
     if (profile.forgets || profile.splits) && rng.chance(200) {
         // Long enough to still run after the cluster has lost data, or given up its node.
@@ -199,7 +199,8 @@ fn draw_retries(rng: &mut Rng, profile: &Profile, task: &mut TaskSpec) {
             jitter_percent: choose(rng, &[0, 25, 100]) as u32,
             on: if rng.chance(300) { draw_conditions(rng) } else { Conditions::default() },
             not_on: if rng.chance(200) { draw_conditions(rng) } else { Conditions::default() },
-        };
+        }
+        .into();
     }
     task.losses_max = choose(rng, &[0, 1, 2, 5, 5, 5]) as u32;
     if rng.chance(250) {
@@ -250,7 +251,7 @@ pub(super) fn draw_rerun(rng: &mut Rng, of: u64, job: &JobSpec) -> record::Rerun
         let taken = taken.into_iter().filter(|(_, count)| *count > 0);
         let taken =
             taken.map(|(state, count)| record::StateCount { state: state.to_owned(), count });
-        record::RerunTask { ordinals, carried_over: taken.collect(), failure: None }
+        record::RerunTask { ordinals, carried_over: taken.collect(), ..Default::default() }
     };
     record::Rerun { of, tasks: job.tasks.iter().enumerate().map(&mut task).collect() }
 }

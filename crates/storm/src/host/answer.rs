@@ -51,7 +51,7 @@ async fn answer(handle: &Handle, request: Request) -> Result<Reply, Refused> {
         }
         Request::Cancel { run } => {
             let because = Cause::new("user:ann", "");
-            match handle.run_control().cancel(&run.to_string(), because).await {
+            match handle.run_control().cancel(&run.to_string(), because, false).await {
                 Ok(canceled) if canceled.ended > 0 => Reply::Canceled,
                 Ok(_) => Reply::HadEnded,
                 Err(Refused::NotFound(_)) => Reply::NotThere,

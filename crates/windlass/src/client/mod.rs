@@ -38,7 +38,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Effectively off: the connection detects missing responses itself (`transport::response_timer`).
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(3600);
 /// The largest response that is accepted.
-const RESPONSE_BYTES_MAX: usize = 16 << 20;
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 /// Part of a node's error message for an index outside of the run; the run itself exists.
 const SELECTS_NOTHING: &str = "selects no element of run";

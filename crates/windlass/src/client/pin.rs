@@ -24,6 +24,18 @@ pub(crate) fn read(addr: &str) -> Vec<CertificateDer<'static>> {
     read.into_iter().flatten().filter_map(Result::ok).collect()
 }
 
+/// Inside of a task, the certificate of its node or of that node's authority. The variable holds either the PEM text
+/// or the name of its file.
+pub(crate) fn of_task() -> Vec<CertificateDer<'static>> {
+    let value = std::env::var("WINDLASS_NODE_CERT").unwrap_or_default();
+    let text = if value.starts_with('/') {
+        fs::read(value).unwrap_or_default()
+    } else {
+        value.into_bytes()
+    };
+    CertificateDer::pem_slice_iter(&text).filter_map(Result::ok).collect()
+}
+
 /// Certificates published for local clients of the same user; removed on drop.
 pub(crate) struct Pins {
     paths: Vec<PathBuf>,

@@ -12,7 +12,8 @@ Examples:
   windlass cancel 812/main[3,7-9] --reason 'wrong input'
 
 Running elements get SIGTERM and, after their grace period, SIGKILL, each with
-all its child processes. `windlass wait ID` waits until they have ended.";
+all its child processes. `windlass wait ID` waits until they have ended.
+The `finally` tasks of a run still run after that, unless you use `--force`.";
 
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = EXAMPLES)]
@@ -23,6 +24,9 @@ pub(crate) struct Args {
     /// Record a reason, for others to see
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     reason: String,
+    /// Also drop the `finally` tasks of a run
+    #[arg(long)]
+    force: bool,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -35,7 +39,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let mut client = Client::connect(&target).await?;
     let what = format!("cancel `{}`", args.ids.join(" "));
     let actor = client::actor();
-    let request = CancelRequest { ids: args.ids, reason: args.reason, actor };
+    let request = CancelRequest { ids: args.ids, reason: args.reason, actor, force: args.force };
     let answer = client.rpc.cancel(request).await;
     let canceled = answer.map_err(|status| client.failure(&what, &status))?.into_inner().canceled;
     if args.json {

@@ -153,7 +153,7 @@ fn table(runs: &[RunSummary], sums: &[Option<Sum>], now_ms: u64) -> String {
             span(started_ms, run.ended_ms),
             sum.map_or("-".to_owned(), |sum| model::text::duration_ms(sum.cpu_us / 1000)),
             sum.map_or("-".to_owned(), |sum| sum.attempts.to_string()),
-            run.command.clone(),
+            super::ps::command(run),
         ]);
     }
     table.render()

@@ -1,8 +1,8 @@
 //! `windlass logs`: the output of a run or some of its elements, merged by time.
 
 use proto::api::logs_request::Streams;
-use proto::api::{GetRunRequest, LogsRequest};
-use tonic::Status;
+use proto::api::{GetGraphRequest, GetRunRequest, LogsRequest};
+use tonic::{Code, Status};
 
 use crate::client::backoff::Backoff;
 use crate::client::{self, Client, Target};
@@ -21,7 +21,9 @@ Examples:
   windlass logs -t --since 10m last the last ten minutes, with times
 
 What a task wrote to stdout is printed on stdout, and stderr on stderr. Lines of
-an array start with `[INDEX] `; `--raw` prints them as they were written.";
+an array start with `[INDEX] `, those of a graph with `[TASK] `. The output of
+children follows, with `[RUN/TASK] `. `--raw` prints the run's own lines as they
+were written.";
 
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = EXAMPLES)]
@@ -113,19 +115,41 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         output.add_timestamps();
     }
     client.discover_other_nodes();
+    show_all(&mut client, request.clone(), &mut output, &what).await?;
+    let selector = client::check_id(&request.id)?;
+    if !args.raw
+        && selector.task.is_none()
+        && selector.indices.is_none()
+        && selector.attempt.is_none()
+    {
+        for child in descendants(&mut client, &request.id, &what).await? {
+            output.continue_with_child(child);
+            let request = LogsRequest { id: child.to_string(), ..request.clone() };
+            show_all(&mut client, request, &mut output, &what).await?;
+        }
+    }
+    Ok(0)
+}
+
+/// Shows the output of one run, and reconnects if necessary.
+async fn show_all(
+    client: &mut Client,
+    mut request: LogsRequest,
+    output: &mut Output,
+    what: &str,
+) -> Result<(), Failure> {
     let (mut backoff, mut queue_reporter) = (Backoff::new(), QueueReporter::new());
     loop {
         if request.follow {
-            queue_reporter.begin(&client, &request.id);
+            queue_reporter.begin(client, &request.id);
         }
-        match show(&mut client, &request, &mut output, &mut backoff, &mut queue_reporter).await {
+        match show(client, &request, output, &mut backoff, &mut queue_reporter).await {
             Ok(shown) => {
-                shown.and_then(|()| output.finish()).map_err(|error| {
+                return shown.and_then(|()| output.finish()).map_err(|error| {
                     Failure::new(format!("cannot {what}: cannot write: {error}"))
-                })?;
-                return Ok(0);
+                });
             }
-            Err(status) => backoff.wait(&mut client, &what, &status).await?,
+            Err(status) => backoff.wait(client, what, &status).await?,
         }
         // What was written while no node answered may be more than the last lines.
         if request.tail.is_some()
@@ -134,6 +158,25 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
             (request.tail, request.since_ms) = (None, last_ms);
         }
     }
+}
+
+/// The children of a run and theirs, in the order of submission.
+async fn descendants(client: &mut Client, id: &str, what: &str) -> Result<Vec<u64>, Failure> {
+    let mut backoff = Backoff::new();
+    let graph = loop {
+        match client.rpc.get_graph(GetGraphRequest { id: id.to_owned() }).await {
+            Ok(graph) => break graph.into_inner(),
+            // An older node has no children, and the run may have been deleted since.
+            Err(status) if matches!(status.code(), Code::Unimplemented | Code::NotFound) => {
+                return Ok(Vec::new());
+            }
+            Err(status) => backoff.wait(client, what, &status).await?,
+        }
+    };
+    let mut runs: Vec<u64> =
+        graph.runs.iter().skip(1).filter_map(|of| Some(of.run.as_ref()?.run)).collect();
+    runs.sort_unstable();
+    Ok(runs)
 }
 
 /// Whether the id selects a single element, so that nothing has to be merged.

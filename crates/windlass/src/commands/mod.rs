@@ -3,6 +3,7 @@
 pub(crate) mod up;
 
 pub(crate) mod apply;
+pub(crate) mod approve;
 pub(crate) mod audit;
 pub(crate) mod cancel;
 pub(crate) mod cluster;
@@ -11,6 +12,7 @@ pub(crate) mod config;
 pub(crate) mod down;
 pub(crate) mod events;
 pub(crate) mod filter;
+pub(crate) mod graph;
 pub(crate) mod help;
 pub(crate) mod history;
 pub(crate) mod hold;

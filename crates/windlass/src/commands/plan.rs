@@ -21,6 +21,9 @@ Examples:
 
 `windlass help job-file` describes the format.";
 
+/// With more tasks than this, those that would go to the same nodes share a line.
+const TASK_LINES_MAX: usize = 20;
+
 #[derive(clap::Args, Debug)]
 #[command(after_help = EXIT_CODES, after_long_help = format!("{EXIT_CODES}\n\n{EXAMPLES}"))]
 pub(crate) struct Args {
@@ -71,6 +74,7 @@ fn text(job: &AppliedJob, shown: &json::AppliedJob) -> String {
         register::next_tick(job, time::now_ms()),
         diff::colored(changes)
     );
+    let mut places: Vec<(&str, usize, String)> = Vec::new();
     for task in &shown.tasks {
         let more = (task.free + task.busy) as usize - task.nodes.len();
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
@@ -81,7 +85,17 @@ fn text(job: &AppliedJob, shown: &json::AppliedJob) -> String {
             (_, 0) => format!("can run now on {nodes}"),
             (free, _) => format!("can run on {nodes}; now on {free} of them"),
         };
-        text.push_str(&format!("task {} {place}\n", task.task));
+        let is_many = shown.tasks.len() > TASK_LINES_MAX;
+        match places.iter_mut().find(|(.., other)| is_many && *other == place) {
+            Some((_, others, _)) => *others += 1,
+            None => places.push((&task.task, 0, place)),
+        }
+    }
+    for (task, others, place) in places {
+        text.push_str(&match others {
+            0 => format!("task {task} {place}\n"),
+            others => format!("task {task} and {others} more {place}\n"),
+        });
     }
     text
 }

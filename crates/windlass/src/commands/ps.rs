@@ -112,7 +112,7 @@ fn table(runs: &[RunSummary], now_ms: u64) -> String {
             took(run, now_ms),
         ];
         cells.extend(some_failed.then(|| failures(run)));
-        cells.push(run.command.clone());
+        cells.push(command(run));
         table.row(cells);
     }
     table.render()
@@ -123,6 +123,19 @@ pub(crate) fn state(run: &RunSummary) -> &str {
     match run.state.as_str() {
         "queued" | "scheduled" if run.held.is_some() => "held",
         state => state,
+    }
+}
+
+/// The command of a run, or for several tasks those that need attention.
+pub(crate) fn command(run: &RunSummary) -> String {
+    let named = [("running", &run.running_tasks), ("to approve", &run.awaiting_approval)];
+    let named = named.iter().filter(|(_, names)| !names.is_empty());
+    let parts: Vec<_> =
+        named.map(|(what, names)| format!("{what}: {}", names.join(", "))).collect();
+    match run.tasks {
+        _ if !parts.is_empty() => parts.join("; "),
+        0 | 1 => run.command.clone(),
+        tasks => format!("{tasks} tasks"),
     }
 }
 

@@ -96,13 +96,16 @@ impl QueueReporter {
 fn queued(groups: &[Why]) -> Option<&Why> {
     let ended =
         |why: &&Why| why.state.parse::<model::TaskState>().is_ok_and(|state| state.is_final());
-    let mut going = groups.iter().filter(|why| !ended(why));
+    // What waits for other tasks of the run explains nothing.
+    let follows =
+        |why: &&Why| why.reasons.iter().any(|of| ["needs", "finally"].contains(&of.code.as_str()));
+    let mut going = groups.iter().filter(|why| !ended(why) && !follows(why));
     let first = going.next().filter(|why| is_queued(why))?;
     going.all(is_queued).then_some(first)
 }
 
 fn is_queued(why: &Why) -> bool {
-    why.state == "queued"
+    why.state == "queued" || why.state == "waiting"
 }
 
 /// Identifies a set of reasons. A change in other details is not reported again.
@@ -121,7 +124,8 @@ fn message(id: &str, why: &Why) -> String {
         printable(&first.text) + &holder.map(|holder| printable(&holder)).unwrap_or_default();
     let is_run = id.bytes().all(|byte| byte.is_ascii_digit());
     let what = if is_run { format!("run {id}") } else { format!("`{id}`") };
-    format!("{what} is queued: {text}; `{}` shows the details", shell_line(["windlass", "why", id]))
+    let details = shell_line(["windlass", "why", id]);
+    format!("{what} is {}: {text}; `{details}` shows the details", why.state)
 }
 
 #[cfg(test)]

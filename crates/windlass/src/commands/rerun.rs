@@ -1,6 +1,7 @@
 //! `windlass rerun`: repeats runs that have ended, or parts of them, as a new run.
 
 use json::Submitted;
+use model::selector::{Selector, TaskSelector};
 use proto::api::RerunRequest;
 use uuid::Uuid;
 
@@ -16,11 +17,13 @@ Examples:
   windlass rerun --failed 812       elements that did not succeed
   windlass rerun --state lost 812   elements that were lost with their node
   windlass rerun 812/main[3,7-9]    some elements of an array
+  windlass rerun --from crunch 812  a task, and all that depends on it
   windlass wait $(windlass rerun --failed last)
 
 The command prints the number of the new run, which refers to the old one and
 takes over the results of elements that are not repeated. The old run does not
-change.";
+change. In a graph, all that depends on a repeated element is repeated too, and
+so is `finally`.";
 
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = EXAMPLES)]
@@ -31,6 +34,9 @@ pub(crate) struct Args {
     /// Repeat only elements that did not succeed
     #[arg(long)]
     failed: bool,
+    /// Repeat TASK and all that depends on it
+    #[arg(long, value_name = "TASK")]
+    from: Option<String>,
     /// Repeat only elements in these states: `failed,timed_out`
     #[arg(long = "state", value_name = "STATES", value_delimiter = ',', value_parser = filter::state)]
     #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::states), conflicts_with = "failed")]
@@ -44,10 +50,20 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
-    client::check_id(&args.id)?;
+    let selector = client::check_id(&args.id)?;
+    let id = match &args.from {
+        None => args.id.clone(),
+        Some(_) if selector.task.is_some() => {
+            let message = format!("`{}` names a task already, and `--from` another", args.id);
+            return Err(Failure::usage(message).hint("name only the run"));
+        }
+        Some(task) => {
+            Selector { task: Some(TaskSelector::Name(task.clone())), ..selector }.to_string()
+        }
+    };
     let mut client = Client::connect(&target).await?;
     // Resolve `last` now: after the first attempt it would refer to the new run.
-    let id = client.resolve_id(&args.id).await?;
+    let id = client.resolve_id(&id).await?;
     let key = args.idempotency_key.unwrap_or_else(|| format!("cli-{}", Uuid::new_v4()));
     let request = RerunRequest {
         id,

@@ -1,5 +1,6 @@
 //! `windlass run`: submits a command, prints its output, and exits with its exit code.
 
+mod after;
 mod env;
 mod file;
 mod flag_names;
@@ -62,6 +63,7 @@ Examples:
   windlass run -d --retries 3 --retry-on 75,timeout --timeout 1h -- ./nightly
   windlass run --cron '30 2 * * *' --name backup -- ./backup
   windlass run nightly --param day=2026-12-24
+  windlass run --after last:all_done -- ./clean-up
   windlass run --file nightly.yaml --env STAGE=test";
 
 #[derive(clap::Args, Debug, Default)]
@@ -82,6 +84,12 @@ pub(crate) struct Args {
     params: Vec<(String, String)>,
     #[command(flatten)]
     schedule: schedule::ScheduleArgs,
+    /// Wait until run ID has succeeded, or has ended as RULE says
+    ///
+    /// Rules are those of `needs`, such as `all_done` and `any_failed`. The flag can be repeated.
+    #[arg(long, value_name = "ID[:RULE]", value_parser = after::After::parse, value_delimiter = ',')]
+    #[arg(conflicts_with = "cron", hide_short_help = true)]
+    after: Vec<after::After>,
     /// Submit only once, even if called again with the same KEY
     #[arg(long, value_name = "KEY", hide_short_help = true)]
     idempotency_key: Option<String>,
@@ -129,6 +137,7 @@ async fn registered(args: &Args, name: &str, target: &Target) -> Result<u8, Fail
         params,
         actor: client::actor(),
         origin: "cli".to_owned(),
+        after: Vec::new(),
     };
     let request = SubmitRequest { registered: Some(run), ..SubmitRequest::default() };
     let started = start(args, Client::connect(target).await?, request, target).await;
@@ -182,10 +191,19 @@ async fn start(
 ) -> Result<u8, Failure> {
     request.idempotency_key =
         args.idempotency_key.clone().unwrap_or_else(|| format!("cli-{}", Uuid::new_v4()));
+    let after = after::resolve(&mut client, &args.after).await?;
+    match (&mut request.job, &mut request.registered) {
+        (Some(job), _) if !after.is_empty() => {
+            job.graph.get_or_insert_default().after.extend(after)
+        }
+        (_, Some(run)) => run.after = after,
+        _ => {}
+    }
     let reads_stdin = args.job.reads_stdin() || args.file.as_deref().is_some_and(items::is_stdin);
     let mut stdin_warning = StdinWarning::new(reads_stdin);
-    let mut tasks = request.job.iter().flat_map(|job| &job.tasks);
-    let bar_wanted = !args.raw && tasks.any(|task| task.array.is_some());
+    let tasks = request.job.as_ref().map_or(&[][..], |job| &job.tasks);
+    let bar_wanted =
+        !args.raw && (tasks.len() > 1 || tasks.iter().any(|task| task.array.is_some()));
     if args.detach {
         let submitted = submit(&mut client, request, args.json).await;
         stdin_warning.check();

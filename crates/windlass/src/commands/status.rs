@@ -5,6 +5,7 @@ mod element;
 mod elements;
 mod spec;
 mod stderr;
+mod tasks;
 
 pub(crate) use attempt::attempt_took;
 use attempt::{because, result};
@@ -101,12 +102,14 @@ fn text(answer: &GetRunResponse, now_ms: u64) -> String {
     if let Some(run) = &answer.run {
         paragraphs.push(lines(facts(answer, run, now_ms)));
     }
+    paragraphs.extend(tasks::table(answer));
     match answer.elements.as_slice() {
         [one] if answer.elements_total == 1 => {
             paragraphs.extend(element::paragraphs(one, now_ms).into_iter().map(lines));
         }
         elements => paragraphs.push(table(elements, now_ms)),
     }
+    paragraphs.extend(tasks::children(answer));
     paragraphs.join("\n")
 }
 
@@ -127,7 +130,10 @@ fn facts(answer: &GetRunResponse, run: &RunSummary, now_ms: u64) -> element::Fac
     let mut facts = vec![
         ("run", format!("{}{name}", run.run)),
         ("state", run.state.clone()),
-        ("command", command(answer, run)),
+        match answer.tasks.len() {
+            0 | 1 => ("command", command(answer, run)),
+            tasks => ("tasks", tasks.to_string()),
+        },
         ("submitted", format!("{}{by}", time::human_utc_ms(run.submitted_ms))),
     ];
     if answer.rerun_of > 0 {
@@ -150,7 +156,13 @@ fn facts(answer: &GetRunResponse, run: &RunSummary, now_ms: u64) -> element::Fac
     facts.extend(run.held.as_ref().map(|because| ("held", by(because))));
     facts.extend(answer.canceled.as_ref().map(|because| ("canceled", by(because))));
     facts.push(("elements", counts.join(", ")));
-    facts.extend(answer.job.as_ref().map(spec::facts).unwrap_or_default());
+    if !run.awaiting_approval.is_empty() {
+        facts.push(("to approve", run.awaiting_approval.join(", ")));
+    }
+    // The settings of a task are shown if no other task is selected.
+    let task = answer.elements.first().map(|first| &first.task);
+    let task = task.filter(|task| answer.elements.iter().all(|other| other.task == **task));
+    facts.extend(answer.job.iter().flat_map(|job| spec::facts(job, task.map(String::as_str))));
     facts
 }
 
@@ -180,7 +192,11 @@ fn table(elements: &[ElementStatus], now_ms: u64) -> String {
             last.map_or("-".to_owned(), |attempt| attempt.number.to_string()),
             last.map_or("-".to_owned(), |attempt| attempt.node.clone()),
             last.map_or("-".to_owned(), |attempt| attempt_took(attempt, now_ms)),
-            last.map_or_else(|| because(element.because.as_ref()), result),
+            match (last, element::written(element)) {
+                (Some(_), Some(text)) if element.state == "succeeded" => text.to_owned(),
+                (Some(attempt), _) => result(attempt),
+                (None, _) => because(element.because.as_ref()),
+            },
         ]);
     }
     table.render()

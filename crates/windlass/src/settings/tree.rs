@@ -4,7 +4,7 @@ use clap::{Arg, ArgAction, Command};
 
 /// Variables that are set for tasks or have a special meaning, and so cannot set a flag.
 /// `docs/reference/environment.md` lists those set for tasks.
-pub(super) const RESERVED: [&str; 12] = [
+pub(super) const RESERVED: [&str; 15] = [
     "WINDLASS_JOB",
     "WINDLASS_RUN",
     "WINDLASS_TASK",
@@ -16,6 +16,9 @@ pub(super) const RESERVED: [&str; 12] = [
     "WINDLASS_NODE_NAME",
     "WINDLASS_NODE_ID",
     "WINDLASS_TICK",
+    "WINDLASS_RESULT",
+    "WINDLASS_ITEMS",
+    "WINDLASS_NODE_CERT",
     "WINDLASS_TOKEN",
 ];
 

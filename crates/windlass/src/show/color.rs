@@ -59,10 +59,10 @@ fn decide(when: When, variable: impl Fn(&str) -> String, terminal: bool) -> bool
 pub(crate) fn of_state(state: &str) -> Tone {
     match state {
         "succeeded" | "ready" => Tone::Good,
-        "failed" | "timed_out" | "lost" | "dead" | "disconnected" => Tone::Bad,
+        "failed" | "timed_out" | "lost" | "dead" | "upstream_failed" | "disconnected" => Tone::Bad,
         "running" => Tone::Busy,
         "stopping" | "unknown" | "degraded" | "draining" | "drained" | "canceled" => Tone::Warning,
-        "queued" | "scheduled" | "held" | "blocked" => Tone::Quiet,
+        "queued" | "waiting" | "skipped" | "scheduled" | "held" | "blocked" => Tone::Quiet,
         _ => Tone::Plain,
     }
 }

@@ -27,6 +27,8 @@ pub(crate) enum OutputFormat {
 pub(crate) struct Output<O = io::Stdout, E = io::Stderr> {
     format: OutputFormat,
     run: Option<u64>,
+    /// Whether `run` is below the run that the user has named.
+    is_child: bool,
     /// A single element of a larger run was selected.
     single_element: bool,
     /// Whether each line begins with its time.
@@ -55,6 +57,7 @@ impl<O: Write, E: Write> Output<O, E> {
         Output {
             format,
             run: None,
+            is_child: false,
             single_element: false,
             timestamps: false,
             last_ms: 0,
@@ -68,6 +71,12 @@ impl<O: Write, E: Write> Output<O, E> {
             stdout: Sink { inner: stdout, closed: false },
             stderr: Sink { inner: stderr, closed: false },
         }
+    }
+
+    /// Continues with the output of a run below the one shown so far. Each line names that run.
+    pub(crate) fn continue_with_child(&mut self, run: u64) {
+        (self.run, self.is_child) = (Some(run), true);
+        self.seen.clear();
     }
 
     /// Sets the run that JSON lines name.
@@ -106,6 +115,9 @@ impl<O: Write, E: Write> Output<O, E> {
             let mut line = serde_json::to_vec(&line).map_err(io::Error::other)?;
             line.push(b'\n');
             return self.stdout.write(&line);
+        }
+        if let Some(run) = self.run.filter(|_| self.is_child) {
+            (chunk.task_name, chunk.many) = (format!("{run}/{}", chunk.task_name), true);
         }
         let mark = chunk.stream != STDOUT && chunk.stream != STDERR;
         if mark {
@@ -200,6 +212,7 @@ impl<W: Write> Sink<W> {
 pub(crate) fn prefix(chunk: &OutputChunk) -> String {
     match (chunk.many, chunk.task_name.as_str()) {
         (false, _) => String::new(),
+        (true, task) if chunk.without_index => format!("[{task}] "),
         (true, "" | "main") => format!("[{}] ", chunk.index),
         (true, task) => format!("[{task} {}] ", chunk.index),
     }

@@ -2,6 +2,7 @@
 //!
 //! Every line of a `sh` block has to succeed. A `console` block shows a terminal: commands after `$ ` and their output
 //! below, which has to match except for numbers and times. `…` matches any lines, or any text within a line.
+//! A `yaml` block that begins with `# NAME.yaml` is saved under that name.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -195,7 +196,17 @@ fn steps(text: &str) -> Vec<Step> {
     for line in text.lines() {
         match (block, line.strip_prefix("```")) {
             ("", Some(kind)) => block = if kind.is_empty() { "text" } else { kind },
+            ("file", Some(_)) => {
+                steps.last_mut().unwrap().command += "\nEND_OF_FILE";
+                block = "";
+            }
             (_, Some(_)) => block = "",
+            ("yaml", None) if line.starts_with("# ") && line.ends_with(".yaml") => {
+                let command = format!("cat > {} <<'END_OF_FILE'", &line[2..]);
+                steps.push(Step { command, shown: None });
+                block = "file";
+            }
+            ("file", None) => steps.last_mut().unwrap().command += &format!("\n{line}"),
             ("sh", None) if !line.is_empty() => {
                 steps.push(Step { command: line.to_owned(), shown: None });
             }

@@ -20,6 +20,7 @@ mod documented;
 mod drain;
 mod ended_runs;
 mod full_disk;
+mod graphs;
 mod grpc;
 mod help_pages;
 mod hints;

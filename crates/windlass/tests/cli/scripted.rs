@@ -169,6 +169,20 @@ impl Windlass for Scripted {
         Ok(Response::new(CancelResponse::default()))
     }
 
+    async fn get_graph(
+        &self,
+        _: Request<proto::api::GetGraphRequest>,
+    ) -> Result<Response<proto::api::GetGraphResponse>, Status> {
+        unexpected_call()
+    }
+
+    async fn approve(
+        &self,
+        _: Request<proto::api::ApproveRequest>,
+    ) -> Result<Response<proto::api::ApproveResponse>, Status> {
+        unexpected_call()
+    }
+
     async fn hold_runs(
         &self,
         _: Request<HoldRunsRequest>,

@@ -7,6 +7,7 @@ mod certificates;
 mod clocks;
 mod drain_and_remove;
 mod full;
+mod graphs;
 mod harness;
 mod join_settings;
 mod local_copies;
@@ -21,6 +22,7 @@ mod secured;
 mod stale_reads;
 mod voters;
 mod worker_nodes;
+mod workflows;
 
 use std::collections::BTreeMap;
 

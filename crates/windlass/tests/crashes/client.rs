@@ -94,6 +94,7 @@ impl RetryingClient {
             ids: vec![run.to_string()],
             reason: reason.to_owned(),
             actor: "user:ann".to_owned(),
+            force: false,
         };
         self.ask(|mut rpc: Rpc| {
             let request = request.clone();

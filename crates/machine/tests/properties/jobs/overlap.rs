@@ -20,7 +20,8 @@ fn allow_starts_every_tick() {
 #[test]
 fn skip_counts_a_run_until_nothing_of_it_can_run() {
     let mut definition = overlapping(Overlap::Skip);
-    definition.job.tasks[0].retries = Retries { attempts: 1, base_ms: 100, ..Retries::default() };
+    definition.job.tasks[0].retries =
+        Retries { attempts: 1, base_ms: 100, ..Retries::default() }.into();
     definition.job.tasks[0].on_lost = OnLost::Wait;
     type Prepare = fn(&mut World);
     let cases: [(&str, Prepare); 5] = [

@@ -199,7 +199,8 @@ impl World {
     pub(super) fn place(&mut self, run: u64, count: u64) -> u64 {
         let mut queued = self.state.run(RunId(run)).unwrap().tasks[0].queued.clone();
         let ordinals = proto::ranges(&queued.take_first(count));
-        let picks = vec![record::Pick { run, task: 0, ordinals, prefetched: false }];
+        let picks =
+            vec![record::Pick { run, task: 0, ordinals, prefetched: false, borrows: false }];
         let (node_id, epoch) = (node_id(0).to_bytes(), self.state.node(node_id(0)).unwrap().epoch);
         match self.accept(Kind::Place(record::Place { node_id, epoch, picks })) {
             Answer::Placed { count } => count,

@@ -10,19 +10,19 @@ use crate::job::{NodeSelection, ProcessOptions, TaskSpec};
 const SHELLS: [&str; 8] = ["sh", "ash", "bash", "dash", "fish", "ksh", "mksh", "zsh"];
 
 impl Faults {
-    pub(super) fn process(&mut self, field: &dyn Fn(&str) -> String, task: &TaskSpec) {
-        let ProcessOptions { umask, nice, ulimits, replace, raw_words, .. } = &task.process;
+    pub(super) fn process(&mut self, task: &TaskSpec) {
+        let ProcessOptions { umask, nice, ulimits, replace, raw_words, .. } = &*task.process;
         let masks = umask.is_none_or(|umask| umask <= 0o777);
-        self.check(masks, &field("process.umask"), "must be 0 to 0777");
+        self.check(masks, "process.umask", "must be 0 to 0777");
         let is_nice = nice.is_none_or(|nice| (-20..=19).contains(&nice));
-        self.check(is_nice, &field("process.nice"), "must be -20 to 19");
+        self.check(is_nice, "process.nice", "must be -20 to 19");
         let mut limited = BTreeSet::new();
         for ulimit in ulimits {
-            let at = field("process.ulimits");
+            let at = "process.ulimits";
             let name = ulimit.resource.name();
-            self.check(limited.insert(ulimit.resource), &at, &format!("`{name}` is set twice"));
+            self.check(limited.insert(ulimit.resource), at, &format!("`{name}` is set twice"));
             let problem = format!("`{name}`: the soft limit is above the hard limit");
-            self.check(ulimit.soft <= ulimit.hard, &at, &problem);
+            self.check(ulimit.soft <= ulimit.hard, at, &problem);
         }
         let mut last = None;
         for word in raw_words {
@@ -31,47 +31,47 @@ impl Faults {
             last = Some(word.position);
             let is_word = exists && !word.bytes.contains(&0);
             let problem = "must replace words of the command, in order, without a NUL byte";
-            self.check(is_word, &field("process.raw_words"), problem);
+            self.check(is_word, "process.raw_words", problem);
         }
-        let at = field("process.replace");
+        let at = "process.replace";
         let is_text =
             replace.len() <= limits::NAME_BYTES_MAX && !replace.contains(char::is_control);
-        self.check(is_text, &at, "must be at most 200 bytes without control characters");
+        self.check(is_text, at, "must be at most 200 bytes without control characters");
         if !replace.is_empty() {
             let occurs = task.command.iter().any(|word| word.contains(replace.as_str()));
-            self.check(occurs, &at, &format!("`{replace}` does not occur in the command"));
+            self.check(occurs, at, &format!("`{replace}` does not occur in the command"));
             let problem = format!(
                 "`{replace}` would become part of a shell script, which could then run what an item says; write \"$WINDLASS_ITEM\" there"
             );
             let script = script_position(&task.command).map(|at| &task.command[at]);
-            self.check(!script.is_some_and(|script| script.contains(replace)), &at, &problem);
+            self.check(!script.is_some_and(|script| script.contains(replace)), at, &problem);
         }
     }
 
-    pub(super) fn requirements(&mut self, field: &dyn Fn(&str) -> String, task: &TaskSpec) {
-        let NodeSelection { constraints, prefer, names } = &task.nodes;
+    pub(super) fn requirements(&mut self, task: &TaskSpec) {
+        let NodeSelection { constraints, prefer, names } = &*task.nodes;
         for (name, count) in [
             ("nodes.constraints", constraints.len()),
             ("nodes.prefer", prefer.len()),
             ("nodes.names", names.len()),
         ] {
-            self.check(count <= limits::NODE_RULES_MAX, &field(name), "has more than 64 entries");
+            self.check(count <= limits::NODE_RULES_MAX, name, "has more than 64 entries");
         }
         let is_short = |text: &str| !text.is_empty() && text.len() <= limits::NAME_BYTES_MAX;
         let short = names.iter().all(|name| is_short(name) && !name.contains(char::is_control))
             && constraints.iter().chain(prefer).all(|one| is_short(&one.to_string()));
-        self.check(short, &field("nodes"), "must have entries of 1 to 200 bytes");
+        self.check(short, "nodes", "must have entries of 1 to 200 bytes");
         let few = task.counted.iter().count() <= limits::COUNTED_MAX;
-        self.check(few, &field("resources.counted"), "has more than 16 resources");
+        self.check(few, "resources.counted", "has more than 16 resources");
         for (name, _) in task.counted.iter().take(limits::COUNTED_MAX) {
             let problem = format!("`{name}` is not the name of a counted resource");
-            self.check(counted::is_name(name), &field("resources.counted"), &problem);
+            self.check(counted::is_name(name), "resources.counted", &problem);
         }
         let few = task.locks.iter().count() <= limits::LOCKS_MAX;
-        self.check(few, &field("locks"), "has more than 16 locks");
+        self.check(few, "locks", "has more than 16 locks");
         for (name, _) in task.locks.iter().take(limits::LOCKS_MAX) {
             let problem = format!("`{name}` is not the name of a lock");
-            self.check(is_plain_name(name), &field("locks"), &problem);
+            self.check(is_plain_name(name), "locks", &problem);
         }
     }
 }

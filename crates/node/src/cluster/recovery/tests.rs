@@ -55,7 +55,7 @@ fn submit() -> Kind {
 
 fn commands() -> [Kind; 4] {
     let ordinals = vec![record::Range { first: 0, last: 0 }];
-    let picks = vec![record::Pick { run: 1, task: 0, ordinals, prefetched: false }];
+    let picks = vec![record::Pick { run: 1, task: 0, ordinals, prefetched: false, borrows: false }];
     let token = record::Token {
         id: "a".into(),
         name: "ci".into(),

@@ -68,6 +68,7 @@ impl SessionServer {
         let mut attacher = ItemAttacher::start(self.lists.clone(), worker);
         let send = Box::new(move |mut message| {
             secrets.unseal_for_worker(&mut message);
+            crate::task_token::issue(&secrets, &mut message);
             attacher.send(message);
         });
         (session, Input::SessionOpened { session, send })

@@ -60,7 +60,11 @@ impl Jobs<'_> {
         let view = state.view().await?;
         let mut zones = Zones::default();
         self.check(&view, &jobs, &mut zones).await?;
-        committer.require_level(LEVEL_JOBS).await?;
+        committer
+            .require_level(
+                jobs.iter().map(|job| job.definition.job.level()).fold(LEVEL_JOBS, u32::max),
+            )
+            .await?;
         let encoded = jobs.iter().map(|job| self.encode(job)).collect::<Result<Vec<_>, _>>()?;
         if encoded.iter().map(|job| job.definition.len()).sum::<usize>() > limits::BYTES_MAX {
             return Err(Refused::Invalid(

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use machine::Runs;
 use model::job::Fault;
+use model::job::limits::JOB_BYTES_MAX;
 use model::{JobSpec, NodeId, Refused};
 use prost::Message;
 use proto::record::SubmitJob;
@@ -18,8 +19,8 @@ use crate::history_writer::HistoryWriter;
 
 /// Maximum number of unfinished runs per owner.
 const OWNER_RUNS_MAX: u64 = 2_000_000;
-/// Maximum size of one job as written to the journal.
-const JOB_BYTES_MAX: usize = 4 << 20;
+/// Maximum size of what a rerun carries over, which is part of one record.
+const RERUN_BYTES_MAX: usize = 6 << 20;
 /// Retry delays sent to the client: when runs have to finish first, and when an operator has to
 /// free disk space.
 const QUEUE_RETRY: Duration = Duration::from_secs(5);
@@ -43,9 +44,9 @@ impl Admission<'_> {
     ) -> Result<(), Refused> {
         let bytes = submit.job.len();
         let rerun_bytes = submit.rerun.as_ref().map_or(0, Message::encoded_len);
-        if rerun_bytes > JOB_BYTES_MAX {
+        if rerun_bytes > RERUN_BYTES_MAX {
             return Err(Refused::Invalid(
-            "the elements to repeat form too many separate ranges for one run: repeat only some of them, such as `ID[1-100000]`"
+            "what the rerun repeats and carries over takes more than 6 MiB: repeat the whole run, or fewer separate ranges, such as `ID[1-100000]`"
                 .to_owned(),
         ));
         }

@@ -4,15 +4,19 @@ use std::sync::Arc;
 
 use machine::{Demand, Locks, Misfit, Node, Room};
 use model::job::Fault;
+use model::job::limits::FAULTS_MAX;
 use model::{JobSpec, Resources, TaskSpec};
 
 /// A fault for each task that no node could ever hold. None if there are no nodes yet.
 pub(crate) fn faults<'a>(nodes: impl Iterator<Item = &'a Arc<Node>>, spec: &JobSpec) -> Vec<Fault> {
     let nodes: Vec<&Node> = nodes.map(|node| &**node).collect();
-    let fault = |(at, task): (usize, &TaskSpec)| fault(&nodes, at, task);
+    let fault = |(at, task): (usize, &TaskSpec)| {
+        let Fault { field, problem } = fault(&nodes, task).filter(|_| !task.is_gate())?;
+        Some(Fault { field: format!("{}.{field}", spec.task_field(at)), problem })
+    };
     match nodes.is_empty() {
         true => Vec::new(),
-        false => spec.tasks.iter().enumerate().filter_map(fault).collect(),
+        false => spec.tasks.iter().enumerate().filter_map(fault).take(FAULTS_MAX).collect(),
     }
 }
 
@@ -26,22 +30,20 @@ pub(crate) fn lock_faults(locks: &Locks, spec: &JobSpec) -> Vec<Fault> {
             let problem = format!(
                 "the lock `{name}` has the size {size}, so nobody can take {amount}; `windlass lock set {name} {amount}` makes it larger"
             );
-            faults.push(Fault { field: format!("tasks[{at}].locks"), problem });
+            faults.push(Fault { field: format!("{}.locks", spec.task_field(at)), problem });
         }
     }
     faults
 }
 
-fn fault(nodes: &[&Node], at: usize, task: &TaskSpec) -> Option<Fault> {
+fn fault(nodes: &[&Node], task: &TaskSpec) -> Option<Fault> {
     let requirements = task.requirements();
     let demand = Demand::new(task, requirements.as_deref());
     let misfits: Vec<Misfit> = (nodes.iter())
         .map(|node| Room::empty(node).fit(&demand, 1).err())
         .collect::<Option<_>>()?;
     let has = |wanted: fn(&Misfit) -> bool| misfits.iter().find(|misfit| wanted(misfit));
-    let fault = |field: &str, problem: String| {
-        Some(Fault { field: format!("tasks[{at}].{field}"), problem })
-    };
+    let fault = |field: &str, problem: String| Some(Fault { field: field.to_owned(), problem });
     let wants = task.resources;
     // The most that a suitable node has.
     let is_suitable = |misfit: &Misfit| *misfit >= Misfit::TooSmall;

@@ -2,21 +2,33 @@
 
 mod admission;
 mod feasibility;
+mod links;
 mod payload;
 
 pub(crate) use admission::Admission;
-use machine::Answer;
+use bytes::Bytes;
+use machine::{Answer, LEVEL_GRAPHS};
 use model::job::Fault;
 use model::{JobSpec, Refused, RunId};
+use prost::Message;
+use proto::record;
 use proto::record::command::Kind;
-use proto::record::{self};
+use query::HistoryReader;
 
 use super::uploads::Uploads;
 use crate::cluster::commit::{Committer, unexpected};
 use crate::cluster::read::StateReader;
+use crate::memory;
+use crate::random::random_bytes;
 use crate::secrets;
 use crate::secrets::Secrets;
 use crate::traces::{self, SpanRef};
+
+/// A larger submit is committed in parts of the second size. A record of the journal has 8 MiB.
+const RECORD_BYTES_MAX: usize = 7 << 20;
+const PART_BYTES_MAX: usize = 2 << 20;
+/// After a job with this many tasks, the memory of its copies is returned to the system.
+const TASKS_MANY_MIN: usize = 20_000;
 
 /// The answer to a submit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,6 +55,7 @@ pub struct Submissions<'a> {
     pub(crate) state: &'a StateReader,
     pub(crate) committer: &'a Committer,
     pub(crate) uploads: Uploads<'a>,
+    pub(crate) history: &'a HistoryReader,
     pub(crate) admission: Admission<'a>,
     pub(crate) secrets: &'a Secrets,
     pub(crate) is_traced: bool,
@@ -112,20 +125,67 @@ impl Submissions<'_> {
             self.secrets.seal(&mut spec)?;
             job = proto::encode_job(&spec);
         }
-        let idempotency_key = key.to_owned();
         let submit = record::SubmitJob {
             job,
-            idempotency_key,
+            idempotency_key: key.to_owned(),
             payload_hash,
             rerun,
             from: self.committer.source(),
+            digest: links::digest(&spec),
+            ..record::SubmitJob::default()
         };
         self.admission.check(&self.state.applied_view(), &spec, &submit)?;
         let traced = begun_us
-            .map(|from_us| Box::new(traces::Submitted::new(from_us, self.span, spec, &submit)));
-        match self.committer.commit_traced(Kind::SubmitJob(submit), traced).await? {
+            .map(|from_us| traces::Submitted::new(from_us, self.span, spec.clone(), &submit));
+        let is_large = spec.tasks.len() >= TASKS_MANY_MIN;
+        let answer = self.commit(spec, submit, traced.map(Box::new)).await;
+        if is_large {
+            tokio::task::spawn_blocking(memory::trim);
+        }
+        match answer? {
             Answer::Submitted { run, already_existed } => Ok(Submitted { run, already_existed }),
             other => Err(unexpected(other)),
         }
+    }
+
+    /// Commits a submit, and again if a run that it waits for has ended since that was looked up.
+    async fn commit(
+        &self,
+        mut spec: JobSpec,
+        submit: record::SubmitJob,
+        mut traced: Option<Box<traces::Submitted>>,
+    ) -> Result<Answer, Refused> {
+        let is_staged = submit.encoded_len() > RECORD_BYTES_MAX;
+        let tasks = is_staged.then(|| Bytes::from(proto::encode_tasks(&spec)));
+        // The machine makes its own copy, which would otherwise be scattered among the holes of this one.
+        spec.tasks = Vec::new();
+        let mut lookups_left = spec.graph.after.len();
+        loop {
+            let mut submit = submit.clone();
+            if !spec.graph.after.is_empty() {
+                submit.after =
+                    links::ended_runs(&*self.state.view().await?, self.history, &spec).await?;
+            }
+            if let Some(tasks) = &tasks {
+                submit.staged = Some(self.stage(tasks).await?);
+                submit.job = proto::encode_head(&spec).into();
+            }
+            match self.committer.commit_traced(Kind::SubmitJob(submit), traced.take()).await {
+                Err(Refused::NotFound(_)) if lookups_left > 0 => lookups_left -= 1,
+                answer => return answer,
+            }
+        }
+    }
+
+    /// Commits the tasks of a job in parts.
+    async fn stage(&self, tasks: &Bytes) -> Result<record::StagedTasks, Refused> {
+        self.committer.require_level(LEVEL_GRAPHS).await?;
+        let mut staged = record::StagedTasks { id: u64::from_le_bytes(random_bytes()?), parts: 0 };
+        for part in tasks.chunks(PART_BYTES_MAX).map(|part| tasks.slice_ref(part)) {
+            let stage = record::StageTasks { before: Some(staged), part };
+            self.committer.commit_done(Kind::StageTasks(stage)).await?;
+            staged.parts += 1;
+        }
+        Ok(staged)
     }
 }

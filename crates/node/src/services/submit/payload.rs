@@ -78,7 +78,8 @@ mod tests {
                 jitter_percent: 5,
                 on: conditions(1),
                 not_on: conditions(2),
-            },
+            }
+            .into(),
             losses_max: 7,
             on_lost: OnLost::Wait,
             at_most_once: true,
@@ -95,7 +96,7 @@ mod tests {
             labels: vec![pair("team", "a")],
             retention: Some(Retention { success: keep(1), failure: keep(2) }),
             tasks: vec![task, TaskSpec::new(vec![text("true")])],
-            source: None,
+            ..JobSpec::default()
         }
     }
 

@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 
 use machine::{Node, State};
 use model::{Attempt, Ending, Outcome, StopCause};
-use proto::job::{AssignedElement, AttemptEnd};
-use proto::session::Assignment;
+use proto::job::AttemptEnd;
 
-use super::messages::{assign, assignment, stop, withdraw};
+use super::messages::{assign, assignments, stop, withdraw};
 use crate::control::effect::{Effect, SessionId};
 
 /// Sends the assignments that the node has not seen, and the stops and withdrawals that concern it.
@@ -21,7 +20,8 @@ pub(super) fn send(
     effects: &mut Vec<Effect>,
 ) -> Vec<AttemptEnd> {
     let mut lost = Vec::new();
-    let mut assignments: Vec<Assignment> = Vec::new();
+    // Consecutive assignments of one task and fence: the number of the first, and the elements.
+    let mut unseen: Vec<(_, u64, Vec<(u32, u32)>)> = Vec::new();
     let mut stops = BTreeSet::new();
     let mut unstarted = Vec::new();
     let mut unknown = held.clone();
@@ -42,23 +42,18 @@ pub(super) fn send(
             }
             continue;
         }
-        let item =
-            AssignedElement { index: attempt.element.index, attempt: live.number, item: None };
-        let last = assignments.last_mut().filter(|last| {
-            (last.run, last.task, last.fence) == (at.run.0, at.task, live.fence.0)
-                && last.seq + last.items.len() as u64 == seq
-        });
-        match last {
-            Some(last) => last.items.push(item),
-            None => {
-                let of_run = (at.run, &*run);
-                assignments.push(assignment(state, of_run, at.task, seq, live.fence, vec![item]));
+        let (of, element) = ((at.run, at.task, live.fence), (attempt.element.index, live.number));
+        match unseen.last_mut() {
+            Some((last, first, all)) if *last == of && *first + all.len() as u64 == seq => {
+                all.push(element)
             }
+            _ => unseen.push((of, seq, vec![element])),
         }
     }
-    if !assignments.is_empty() {
-        effects.push(assign(id, node.epoch, assignments));
-    }
+    let all = unseen.into_iter().filter_map(|((run, task, fence), seq, elements)| {
+        Some(assignments(state, (run, &*state.run(run)?), (node.id, seq), task, fence, &elements))
+    });
+    assign(id, node.epoch, all.flatten().collect(), effects);
     if !unstarted.is_empty() {
         effects.push(withdraw(id, &unstarted));
     }

@@ -1,12 +1,17 @@
 //! Builds the messages to workers, and the commands for what workers report.
 
-use machine::{Run, State};
-use model::{Attempt, Fence, NodeId, RunId, StopCause, TaskPosition, instant};
+use machine::{Assigned, Run, State};
+use model::job::graph::reference;
+use model::{Attempt, Element, Fence, NodeId, RunId, StopCause, TaskPosition, instant};
+use prost::Message;
 use proto::job::{self, AssignedElement, AttemptEnd, AttemptStart, StopAttempts, WithdrawAttempts};
 use proto::record::{self, command::Kind};
-use proto::session::{Assign, Assignment, RequestHello, ToWorker, to_worker};
+use proto::session::{Assign, Assignment, RequestHello, TaskToken, ToWorker, to_worker};
 
 use crate::control::effect::{Effect, SessionId};
+
+/// An assignment takes no further item, and a message no further assignment, at this many bytes.
+const ITEMS_BYTES_MAX: usize = 1 << 20;
 
 pub(super) fn send(session: SessionId, kind: to_worker::Kind) -> Effect {
     Effect::Send { session, message: ToWorker { kind: Some(kind) } }
@@ -16,36 +21,97 @@ pub(super) fn request_hello(session: SessionId, lease_ms: u64) -> Effect {
     send(session, to_worker::Kind::RequestHello(RequestHello { lease_ms }))
 }
 
-pub(super) fn assign(session: SessionId, epoch: u64, assignments: Vec<Assignment>) -> Effect {
-    send(session, to_worker::Kind::Assign(Assign { epoch, assignments }))
-}
-
-/// An assignment of elements of one task. `seq` is the sequence number of the first item.
-pub(super) fn assignment(
-    state: &State,
-    (id, run): (RunId, &Run),
-    task: TaskPosition,
-    seq: u64,
-    fence: Fence,
-    items: Vec<AssignedElement>,
-) -> Assignment {
-    Assignment {
-        seq,
-        run: id.0,
-        task,
-        items,
-        fence: fence.0,
-        spec: Some(task_for_node(state, run, task)),
-        job_name: run.spec.name.clone(),
-        run_as: run.spec.run_as.clone(),
-        stdin: None,
+/// Sends assignments, in as few messages as their size allows.
+pub(super) fn assign(
+    session: SessionId,
+    epoch: u64,
+    all: Vec<Assignment>,
+    effects: &mut Vec<Effect>,
+) {
+    let mut all = all.into_iter().peekable();
+    while let Some(first) = all.next() {
+        let mut bytes = if all.peek().is_some() { first.encoded_len() } else { 0 };
+        let mut assignments = vec![first];
+        while let Some(next) = all.next_if(|_| bytes < ITEMS_BYTES_MAX) {
+            bytes += next.encoded_len();
+            assignments.push(next);
+        }
+        effects.push(send(session, to_worker::Kind::Assign(Assign { epoch, assignments })));
     }
 }
 
-/// A task as its node needs it: with the current values of its named secrets, and with its tick.
-fn task_for_node(state: &State, run: &Run, position: TaskPosition) -> job::Task {
+/// The assignments for elements of one task. `seq` is the sequence number of the first one. They
+/// are a single one unless the elements differ in more than their index and item.
+pub(super) fn assignments(
+    state: &State,
+    (id, run): (RunId, &Run),
+    (node, seq): (NodeId, u64),
+    task: TaskPosition,
+    fence: Fence,
+    elements: &[(u32, u32)],
+) -> Vec<Assignment> {
+    let spec = &run.spec.tasks[task as usize];
+    let ordinal = |index| spec.indices().ordinal(index).unwrap_or_default();
+    let list = run.list_of(task);
+    let differ =
+        spec.graph.children || run.spec.graph.parent.is_some() || run.reads_element_wise(task);
+    let mut assignments = Vec::new();
+    let (mut rest, mut seq) = (elements, seq);
+    while let Some(&(index, number)) = rest.first() {
+        let (mut items, mut bytes) = (Vec::new(), 0);
+        while let Some(&(index, attempt)) = rest.get(items.len())
+            && (items.is_empty() || !(differ || bytes >= ITEMS_BYTES_MAX))
+        {
+            let item = list.and_then(|list| list.get(ordinal(index))).map(Vec::from);
+            bytes += item.as_ref().map_or(0, Vec::len);
+            items.push(AssignedElement { index, attempt, item });
+        }
+        let mut for_node = task_for_node(state, run, task, ordinal(index));
+        let assigned = state.node(node).and_then(|node| node.assigned.get(&seq));
+        if let Some((own, resources)) = assigned.map(Assigned::own).zip(for_node.resources.as_mut())
+        {
+            resources.cpu_milli = own.cpu_milli;
+        }
+        let attempt = Attempt { element: Element { run: id, task, index }, number };
+        let count = items.len();
+        assignments.push(Assignment {
+            seq,
+            run: id.0,
+            task,
+            items,
+            fence: fence.0,
+            spec: Some(for_node),
+            job_name: run.spec.name.clone(),
+            run_as: run.spec.run_as.clone(),
+            stdin: None,
+            token: spec.graph.children.then(|| TaskToken {
+                attempt: Some(attempt.into()),
+                fence: fence.0,
+                owner: run.spec.owner.clone(),
+                run_as: run.spec.run_as.clone(),
+            }),
+        });
+        (rest, seq) = (&rest[count..], seq + count as u64);
+    }
+    assignments
+}
+
+/// A task as its node needs it: with the results that it refers to, the current values of its named
+/// secrets, and its tick.
+fn task_for_node(state: &State, run: &Run, position: TaskPosition, ordinal: u32) -> job::Task {
     let spec = &run.spec.tasks[position as usize];
-    let mut task = job::Task::from(spec);
+    let has_references = spec.texts().any(|text| text.contains(reference::OPENING));
+    // The machine has queued the element, so its references have values.
+    let filled = has_references.then(|| run.filled_task(position, ordinal).ok()).flatten();
+    let mut task = job::Task::from(filled.as_ref().unwrap_or(spec));
+    let writes_items =
+        run.graph.as_ref().is_some_and(|graph| graph.topology.writes_items(&run.spec, position));
+    let children = spec.graph.children;
+    task.graph = (writes_items || children).then(|| job::TaskGraph {
+        writes_items,
+        children,
+        ..Default::default()
+    });
     task.named_secrets.clear();
     let sealed = spec
         .named_secrets

@@ -274,6 +274,7 @@ impl Node {
             labels: vec![],
             version: String::new(),
             life: 1,
+            children_env: Vec::new(),
         });
         Node { worker, slots: Slots::new(capacity) }
     }

@@ -266,6 +266,7 @@ impl EventLoop {
             cpu_us: used.as_ref().map_or(0, |used| used.cpu_us),
             memory_peak_bytes: used.as_ref().map_or(0, |used| used.memory_peak_bytes),
             output_truncated: truncated,
+            results: running.results.as_ref().map(|files| files.take(attempt)).into(),
             ..Outcome::from_ending(Ending::Gone)
         };
         self.report_end(attempt, outcome);

@@ -185,9 +185,9 @@ impl EventLoop {
         let resources = spec.and_then(|spec| spec.resources.as_ref());
         let wants = resources.map(Resources::from).unwrap_or_default();
         let has_list = spec.is_some_and(|spec| spec.items.is_some());
-        let Identity { node_id, user, .. } = &self.identity;
-        let prepared =
-            PreparedTask::new(start, *node_id, user, &mut self.stdin_files).map(Arc::new);
+        let Identity { node_id, user, result_dirs, .. } = &self.identity;
+        let prepared = PreparedTask::new(start, *node_id, user, result_dirs, &mut self.stdin_files)
+            .map(Arc::new);
         for (seq, attempt, item) in items {
             match (&prepared, &item) {
                 (Err(why), _) => self.never_started(attempt, why.clone()),

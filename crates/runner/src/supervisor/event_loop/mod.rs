@@ -25,6 +25,7 @@ use super::host_state::HostState;
 use super::lease::LeaseTimer;
 use super::pending_starts::PendingStarts;
 use super::poll::{LOOP_TIMER, Poll, Timers, Token, Waiter};
+use super::result_dirs::ResultDirs;
 use super::running::RunningTable;
 use super::stdin_files::StdinFiles;
 use super::threads::Threads;
@@ -47,11 +48,12 @@ pub(super) enum Next {
     Exit,
 }
 
-/// Who this supervisor is.
+/// Who this supervisor is, and where its tasks write.
 pub(super) struct Identity {
     pub(super) node_id: NodeId,
     pub(super) supervisor_id: SupervisorId,
     pub(super) user: User,
+    pub(super) result_dirs: ResultDirs,
 }
 
 /// The state that the threads of the loop share.

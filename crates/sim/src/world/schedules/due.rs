@@ -186,8 +186,13 @@ impl Due {
         Vec::new()
     }
 
+    /// A schedule whose next tick is not after this instant.
+    pub(super) fn overdue(&self, now_ms: u64) -> Option<&ScheduleId> {
+        self.schedules.iter().find(|(_, of)| of.next_ms() <= now_ms).map(|(id, _)| id)
+    }
+
     /// A schedule that this command has changed or removed, although a tick was due at its arrival.
-    pub(super) fn overdue(&self, kind: &Kind, answer: &Answer) -> Option<&ScheduleId> {
+    pub(super) fn changed_while_due(&self, kind: &Kind, answer: &Answer) -> Option<&ScheduleId> {
         let (jobs, until_ms): (Vec<JobId>, _) = match (kind, answer) {
             (Kind::ApplyJobs(apply), Answer::JobsApplied(applied)) => {
                 let changed = apply.jobs.iter().zip(applied).filter(|(_, job)| job.changed);

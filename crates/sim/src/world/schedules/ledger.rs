@@ -60,7 +60,7 @@ impl Ledger {
         let kinds = batch.commands.iter().filter_map(|command| command.kind.as_ref());
         for (kind, answer) in kinds.zip(&applied.answers) {
             // Ticks that are not recorded before their schedule is changed or removed never are.
-            if let Some(id) = self.due.overdue(kind, answer) {
+            if let Some(id) = self.due.changed_while_due(kind, answer) {
                 return Err(format!("jobs are changed while a tick of {id} is overdue"));
             }
             versions.extend(self.due.apply(kind, answer, author));

@@ -1,7 +1,8 @@
 //! Verifies the certificate of a node.
 //!
 //! Verification cannot be turned off. A certificate is checked against the authority in the user's `--ca` file, or the
-//! system's authorities. In addition, a certificate published by a local node of the same user is accepted as it is.
+//! system's authorities. In addition, a certificate published by a local node of the same user is accepted as it is,
+//! and so is the one that a node has named to its task.
 
 use std::io;
 use std::path::Path;
@@ -27,12 +28,13 @@ pub(super) fn config(addr: &str, ca: Option<&Path>) -> io::Result<Arc<ClientConf
         Some(path) => read(path)?,
         None => rustls_native_certs::load_native_certs().certs,
     };
+    let of_node = pin::of_task();
     let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(listed.iter().cloned());
+    roots.add_parsable_certificates(listed.iter().chain(&of_node).cloned());
     // Without any authority a published certificate may still match.
     let authorities = WebPkiServerVerifier::builder_with_provider(roots.into(), provider.clone());
     let verifier = NodeVerifier {
-        pinned: pin::read(addr),
+        pinned: pin::read(addr).into_iter().chain(of_node).collect(),
         listed: if ca.is_some() { listed } else { Vec::new() },
         authorities: authorities.build().ok(),
         provider: provider.clone(),

@@ -10,6 +10,9 @@ use crate::failure::Failure;
 use crate::job_file::{self, JobFile};
 use crate::show::{out, time};
 
+/// With more tasks, only the node checks what the flags have added to the file.
+const TASKS_CHECKED_MAX: usize = 5_000;
+
 /// The job of the file, with these parameters and with what the flags add.
 pub(super) fn job(
     path: &Path,
@@ -26,7 +29,7 @@ pub(super) fn job(
     })?;
     flags.add_to(&mut job)?;
     (job.owner, job.actor, job.origin) = (client::user(), client::actor(), "cli".to_owned());
-    let faults = job.faults();
+    let faults = if job.tasks.len() <= TASKS_CHECKED_MAX { job.faults() } else { Vec::new() };
     if !faults.is_empty() {
         return Err(job_file::failure(faults.iter().map(|fault| file.show(fault))));
     }

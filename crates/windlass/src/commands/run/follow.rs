@@ -209,7 +209,8 @@ impl Follow {
         let (Cancel::Wanted, Some(run)) = (self.cancel, self.run) else { return None };
         let mut rpc = self.client.rpc.clone();
         let (reason, actor) = ("Ctrl-C".to_owned(), client::actor());
-        let call = rpc.cancel(CancelRequest { ids: vec![run.to_string()], reason, actor });
+        let call =
+            rpc.cancel(CancelRequest { ids: vec![run.to_string()], reason, actor, force: false });
         tokio::select! {
             answer = call => match answer {
                 Ok(_) => {
@@ -293,7 +294,7 @@ fn is_self_explanatory(end: &RunEnd) -> bool {
     let run = end.run.clone().unwrap_or_default();
     match run.state.as_str() {
         "succeeded" => true,
-        "failed" => run.elements == 1 && end.exit_code < 125,
+        "failed" => run.elements == 1 && run.started_us > 0 && end.exit_code < 125,
         _ => false,
     }
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap_complete::ArgValueCandidates;
 use model::job::{ArraySpec, OnLost, parse_lock};
-use model::{Counted, Items, ItemsKind, JobId, JobSpec, Runner, Secret, TaskSpec, text};
+use model::{Counted, Items, ItemsKind, JobId, JobSpec, Runner, Secret, TaskGraph, TaskSpec, text};
 
 use super::env::EnvArgs;
 use super::items::{self, ItemsArgs};
@@ -89,6 +89,9 @@ pub(super) struct JobArgs {
     /// Never restart an element whose outcome is unknown
     #[arg(long, hide_short_help = true)]
     at_most_once: bool,
+    /// Let the command call `windlass run`; what it submits belongs to this run
+    #[arg(long, hide_short_help = true)]
+    children: bool,
     #[command(flatten)]
     _other: UnsupportedRunFlags,
     /// What runs the task: `process`, or `noop` for nothing, in benchmarks
@@ -148,7 +151,8 @@ impl JobArgs {
         let variables =
             self.env.variables(&secrets.map(|secret| secret.name.as_str()).collect::<Vec<_>>())?;
         for task in &mut job.tasks {
-            replace(&mut task.env, &variables);
+            task.env.retain(|(name, _)| variables.iter().all(|(other, _)| other != name));
+            variables.iter().for_each(|(name, value)| task.add_variable(name, value));
             replace(&mut task.named_secrets, &self.secrets.named());
         }
         Ok(())
@@ -199,7 +203,7 @@ impl JobArgs {
     fn spec(&self) -> Result<JobSpec, Failure> {
         let words = self.words(has_separator())?;
         let mut task = TaskSpec::new(words.iter().map(|word| command::readable(word)).collect());
-        task.process = self.process.options(&words);
+        task.process = self.process.options(&words).into();
         task.array = self.array;
         task.secrets = self.secrets.secrets()?;
         let secrets: Vec<_> = task.secrets.iter().map(|secret| secret.name.as_str()).collect();
@@ -219,7 +223,8 @@ impl JobArgs {
         task.resources.memory_bytes = self.memory.unwrap_or(task.resources.memory_bytes);
         task.counted = self.reserve.iter().cloned().collect();
         task.locks = self.locks.iter().cloned().collect();
-        task.nodes = self.nodes.selection();
+        task.nodes = self.nodes.selection().into();
+        task.graph = TaskGraph { children: self.children, ..TaskGraph::default() }.into();
         task.success_codes = self.success_codes.clone();
         task.at_most_once = self.at_most_once;
         task.on_lost = match self.on_lost {
@@ -238,7 +243,7 @@ impl JobArgs {
             labels: self.labels.clone(),
             retention: self.policy.retention(),
             tasks: vec![task],
-            source: None,
+            ..JobSpec::default()
         })
     }
 
@@ -357,7 +362,8 @@ mod tests {
                 jitter_percent: 5,
                 on: Conditions::parse("75,timeout").unwrap(),
                 not_on: Conditions::parse("SIGKILL").unwrap(),
-            },
+            }
+            .into(),
             max_failed: Some(model::MaxFailed::Percent(5)),
             losses_max: 2,
             placement: model::Placement {
@@ -372,7 +378,8 @@ mod tests {
                 ulimits: ["nofile=1:2", "core=0"].map(|one| Ulimit::parse(one).unwrap()).into(),
                 replace: "x".into(),
                 ..ProcessOptions::default()
-            },
+            }
+            .into(),
             locks: [("api".to_owned(), 2), ("db".to_owned(), 1)].into_iter().collect(),
             named_secrets: vec![("B".into(), model::SecretRef::new("b"))],
             counted: [("license".to_owned(), 2)].into_iter().collect(),
@@ -382,15 +389,14 @@ mod tests {
                     .into(),
                 prefer: vec![Constraint::parse("disk=ssd").unwrap()],
                 names: vec!["alpha".into(), "beta".into()],
-            },
+            }
+            .into(),
             ..TaskSpec::new(vec!["x".into()])
         };
         assert_eq!((job.name.as_str(), task), ("n", expected));
-        let spec = job;
-        let label = |key: &str, value: &str| (key.to_owned(), value.to_owned());
-        assert_eq!(spec.labels, [label("team", "a"), label("b", "")]);
+        assert_eq!(job.labels, [("team".into(), "a".into()), ("b".into(), String::new())]);
         let (success, failure) = (Keep { days: 7, runs: 10 }, Keep { days: 90, runs: 20 });
-        assert_eq!(spec.retention, Some(Retention { success, failure }));
+        assert_eq!(job.retention, Some(Retention { success, failure }));
     }
 
     #[test]

@@ -109,7 +109,8 @@ impl PolicyArgs {
             jitter_percent: backoff.jitter_percent,
             on: self.retry_on.clone().unwrap_or_default(),
             not_on: self.no_retry_on.clone().unwrap_or_default(),
-        };
+        }
+        .into();
     }
 
     pub(super) fn retention(&self) -> Option<Retention> {

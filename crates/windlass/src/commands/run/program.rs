@@ -3,7 +3,7 @@
 //! Tasks have their own PATH. For example, `python3` in an activated virtual environment is the system's Python in a
 //! task, which starts but lacks the packages.
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
 use std::io::Read;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -35,7 +35,13 @@ pub(super) fn path_warning(task: &Task, node: &str) -> Option<String> {
     let is_here = Address::parse(node).is_ok_and(|address| address.is_loopback());
     let given = task.env.iter().any(|variable| variable.name == "PATH");
     let here = std::env::var_os("PATH").filter(|_| is_here && !given)?;
-    path_warning_for(&task.command, &here, OsStr::new(PATH))
+    let mut there = OsString::from(PATH);
+    if task.graph.as_ref().is_some_and(|graph| graph.children) {
+        // Its node adds the directory of this program.
+        there.push(":");
+        there.push(std::env::current_exe().ok()?.parent()?);
+    }
+    path_warning_for(&task.command, &here, &there)
 }
 
 fn path_warning_for(command: &[String], here: &OsStr, there: &OsStr) -> Option<String> {

@@ -15,7 +15,7 @@ use crate::failure::Failure;
 const SHELL_CHARS: [char; 8] = ['|', ';', '&', '<', '>', '$', '`', '\n'];
 
 /// The flags that apply to a registered job, apart from those of every command, and those that apply to a file as well.
-const OF_JOB: [&str; 5] = ["detach", "param", "idempotency-key", "raw", "json"];
+const OF_JOB: [&str; 6] = ["after", "detach", "param", "idempotency-key", "raw", "json"];
 const OF_FILE: [&str; 8] =
     ["file", "name", "label", "env", "env-all", "secret", "secret-env", "secret-file"];
 

@@ -6,10 +6,14 @@ use proto::job::Outcome;
 use proto::job::outcome::Ending;
 
 use super::attempt::{attempt_took, because};
+use crate::show::table::truncate;
 use crate::show::time;
 
 /// If there are more attempts, only the latest are shown.
 const ATTEMPTS_MAX: usize = 5;
+
+/// A longer result is abbreviated; `--json` has all of it.
+const RESULT_CHARS_MAX: usize = 1_000;
 
 /// Names and values, in the order they are shown.
 pub(super) type Facts = Vec<(&'static str, String)>;
@@ -23,12 +27,18 @@ pub(super) fn paragraphs(element: &ElementStatus, now_ms: u64) -> Vec<Facts> {
     if let Some(because) = &element.because {
         first.push(("because", because_of(&because.actor, &because.reason)));
     }
+    first.extend(written(element).map(|text| ("wrote", truncate(text, RESULT_CHARS_MAX))));
     let skipped = element.attempts.len().saturating_sub(ATTEMPTS_MAX);
     if skipped > 0 {
         first.push(("earlier", format!("{skipped} attempts, see `--json`")));
     }
     let attempts = element.attempts[skipped..].iter().map(|one| attempt(one, now_ms));
     std::iter::once(first).chain(attempts).collect()
+}
+
+/// What its last attempt has written to `$WINDLASS_RESULT`.
+pub(super) fn written(element: &ElementStatus) -> Option<&str> {
+    element.attempts.last()?.outcome.as_ref()?.results.as_ref()?.result.as_deref()
 }
 
 fn attempt(attempt: &AttemptStatus, now_ms: u64) -> Facts {

@@ -3,17 +3,17 @@
 use model::job::{Conditions, Keep, Retries};
 use model::outcome::signal_name;
 use model::{
-    Constraint, JobId, JobSpec, MaxFailed, NodeSelection, Placement, ProcessOptions, Source,
-    TaskSpec, Ulimit, WhenFull,
+    Constraint, JobGraph, JobId, JobSpec, MaxFailed, NodeSelection, Placement, ProcessOptions,
+    Rule, Source, TaskSpec, Ulimit, WhenFull,
 };
 use proto::job::Job;
 
 use super::element::Facts;
 
-/// Labels and retention of the job, and the policies of its first task.
-pub(super) fn facts(job: &Job) -> Facts {
+/// Labels and retention of the job, and the policies of its only task or the one with this name.
+pub(super) fn facts(job: &Job, task: Option<&str>) -> Facts {
     let Ok(spec) = JobSpec::try_from(job.clone()) else { return Facts::new() };
-    let mut facts = Facts::new();
+    let mut facts = of_run(&spec.graph);
     let mut tell = |name, values: Vec<String>| {
         if !values.is_empty() {
             facts.push((name, values.join(", ")));
@@ -21,7 +21,15 @@ pub(super) fn facts(job: &Job) -> Facts {
     };
     tell("job", spec.source.iter().map(|source| self::source(&spec, source)).collect());
     tell("labels", spec.labels.iter().map(|(key, value)| format!("{key}={value}")).collect());
-    if let Some(task) = spec.tasks.first() {
+    let is_selected = |of: &&TaskSpec| spec.tasks.len() == 1 || Some(of.name.as_str()) == task;
+    if let Some(task) = spec.tasks.iter().find(is_selected) {
+        if spec.tasks.len() > 1 && !task.command.is_empty() {
+            tell(
+                "command",
+                vec![model::words::shell_line(task.command.iter().map(String::as_str))],
+            );
+        }
+        tell("needs", task.graph.needs.clone());
         let named = task
             .named_secrets
             .iter()
@@ -49,6 +57,25 @@ pub(super) fn facts(job: &Job) -> Facts {
         },
     );
     facts
+}
+
+/// The parent of the run, the runs that it waits for, and its limits.
+fn of_run(graph: &JobGraph) -> Facts {
+    let after = graph.after.iter().map(|after| match after.rule {
+        Rule::AllSuccess => format!("run {}", after.run),
+        rule => format!("run {} ({rule})", after.run),
+    });
+    let limits = [
+        (graph.timeout_ms > 0).then(|| format!("{} for the run", time(graph.timeout_ms))),
+        (graph.parallel_max > 0).then(|| format!("{} elements at once", graph.parallel_max)),
+    ];
+    let parent = graph.parent.map(|parent| format!("run {}", parent.attempt.element.run));
+    let facts = [
+        ("child of", parent.unwrap_or_default()),
+        ("after", after.collect::<Vec<_>>().join(", ")),
+        ("limits", limits.into_iter().flatten().collect::<Vec<_>>().join(", ")),
+    ];
+    facts.into_iter().filter(|(_, text)| !text.is_empty()).collect()
 }
 
 /// `nightly@3, for the tick of 2026-12-24 01:30:00 UTC`
@@ -163,7 +190,7 @@ mod tests {
                 labels: labels.to_vec(),
                 ..Default::default()
             };
-            let facts = facts(&Job::from(&spec));
+            let facts = facts(&Job::from(&spec), None);
             facts.iter().map(|(name, value)| format!("{name}: {value}\n")).collect::<String>()
         };
         assert_eq!(rendered(&task, &[]), "");
@@ -180,7 +207,8 @@ mod tests {
             constraints: vec![Constraint::parse("gpu=a100").unwrap()],
             prefer: vec![Constraint::parse("!slow").unwrap()],
             names: vec!["alpha".into(), "beta".into()],
-        };
+        }
+        .into();
         task.counted = [("license".to_owned(), 2), ("scratch".to_owned(), 5)].into_iter().collect();
         task.process = ProcessOptions {
             stdin: Some([7; 32]),
@@ -190,7 +218,8 @@ mod tests {
             ulimits: vec![Ulimit::parse("nofile=4096").unwrap()],
             replace: "{}".into(),
             ..ProcessOptions::default()
-        };
+        }
+        .into();
         insta::assert_snapshot!(rendered(&task, &[("team".into(), "a".into())]), @r"
         labels: team=a
         retries: 3, after 10s ×2 up to 5m ±25%, on 75 SIGKILL timeout

@@ -96,7 +96,7 @@ impl NodePoller {
         let (mut client, sender) = (self.client.clone(), self.sender.clone());
         tokio::spawn(async move {
             let (reason, actor) = ("asked for in top".to_owned(), client::actor());
-            let request = CancelRequest { ids: vec![id.clone()], reason, actor };
+            let request = CancelRequest { ids: vec![id.clone()], reason, actor, force: false };
             let message = match client.rpc.cancel(request).await {
                 Ok(_) => format!("`{id}` is being canceled"),
                 Err(status) => client.failure(&format!("cancel `{id}`"), &status).message,

@@ -6,7 +6,7 @@ use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::path::Path;
 
-use node::{ClusterConfig, Node, NodeHandle};
+use node::{ApiCertificate, ClusterConfig, LocalApi, Node, NodeHandle};
 use tokio::sync::oneshot;
 use tokio::task::{JoinError, JoinHandle};
 
@@ -54,6 +54,18 @@ impl ApiListener {
         let token = token::read(&data_dir.join("token")).ok();
         let published_tokens = token.map_or_else(Vec::new, |token| publish(&local(addr), &token));
         Ok(ApiListener { listener, addr, mode, published_tokens })
+    }
+
+    /// How tasks on this machine reach the API.
+    pub(super) fn local_api(&self) -> LocalApi {
+        let certificate = match &self.mode {
+            TlsMode::Plain => None,
+            TlsMode::IssuedCertificate { .. } => Some(ApiCertificate::Issued),
+            TlsMode::CertificateFiles { certificate: path, .. } => {
+                Some(ApiCertificate::File(std::path::absolute(path).unwrap_or(path.clone())))
+            }
+        };
+        LocalApi { address: local(self.addr).pop().unwrap_or_default(), certificate }
     }
 
     /// The API address announced to the cluster; empty if only loopback is served.

@@ -194,6 +194,7 @@ impl Args {
             storage: self.storage_config(),
             cluster_config,
             api_address: String::new(),
+            local_api: node::LocalApi::default(),
             #[cfg(feature = "noop-workers")]
             noop: node::NoopWorkers { count: self.noop_workers, slots: self.noop_slots },
             traced: traced.then_some(self.otlp_sample),

@@ -79,6 +79,7 @@ async fn run_node(
     let collector = traces::collector(&args);
     let mut config = args.node_config(cluster_config, data_dir, collector.is_some())?;
     config.api_address = api_listener.advertised_address(&config.cluster_config);
+    config.local_api = api_listener.local_api();
     let mut node = tokio::select! {
         node = node::start(config) => node.map_err(|error| Failure::from_error(&error))?,
         // A start may take long, for example with a slow disk or leftovers of an earlier supervisor.

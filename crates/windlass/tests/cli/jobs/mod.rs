@@ -17,29 +17,29 @@ use crate::node::{CommandOutput, Node, until};
 /// A schedule that has no tick while a test runs.
 const FAR: &str = "{at: 2099-01-01 00:00}";
 
-fn write(node: &Node, name: &str, text: &str) {
+pub(crate) fn write(node: &Node, name: &str, text: &str) {
     std::fs::write(node.home().path().join(name), text).unwrap();
 }
 
-fn read(node: &Node, name: &str) -> String {
+pub(crate) fn read(node: &Node, name: &str) -> String {
     std::fs::read_to_string(node.home().path().join(name)).unwrap_or_default()
 }
 
 /// The output of a command that has to succeed.
 #[track_caller]
-fn done(shown: CommandOutput) -> String {
+pub(crate) fn done(shown: CommandOutput) -> String {
     assert!(shown.0.status.success(), "{shown}");
     shown.stdout()
 }
 
 #[track_caller]
-fn refused(shown: CommandOutput, why: &str) {
+pub(crate) fn refused(shown: CommandOutput, why: &str) {
     assert!(!shown.0.status.success() && shown.to_string().contains(why), "{shown}");
 }
 
 /// Applies a job file with this text.
 #[track_caller]
-fn apply(node: &Node, text: &str) {
+pub(crate) fn apply(node: &Node, text: &str) {
     write(node, "job.yaml", text);
     done(node.windlass(&["apply", "job.yaml"]));
 }

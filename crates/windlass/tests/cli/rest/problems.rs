@@ -58,7 +58,7 @@ fn every_error_is_a_problem_document() {
     check(post("{").header("content-type", "text/plain"), 415, "unsupported-media-type");
     check(post("{"), 400, "bad-request");
     check(post("{}").header("idempotency-key", "x".repeat(256)), 422, "bad-parameter");
-    let large = post("").body(vec![b' '; (4 << 20) + 1]);
+    let large = post("").body(vec![b' '; (32 << 20) + 1]);
     check(large, 413, "too-large");
     let faults = check(
         post(

@@ -73,7 +73,8 @@ fn certificate_files_work_on_loopback_and_are_reloaded() {
     write(&path("api.key"), &key);
     until("the new one is shown", || status(&node, &second, "beta.example") == 200);
     assert_eq!(status(&node, &first, "alpha.example"), 0);
-    assert!(node.windlass(&["ps"]).0.status.success());
+    let child = ["run", "--children", "--", "windlass", "run", "--", "echo", "hello"];
+    assert_eq!(node.windlass(&child).stdout(), "hello\n", "tasks know the new one too");
 
     // Invalid, expired and missing certificates are not used.
     write(&path("api.crt"), "garbage");

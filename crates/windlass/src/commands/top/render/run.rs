@@ -71,7 +71,7 @@ fn facts(run: &RunSummary, now_ms: u64) -> Vec<Line<'static>> {
             Span::styled(run.state.clone(), state.style),
             Span::raw(since),
         ]),
-        Line::from(format!("command   {}", printable(&run.command))),
+        Line::from(format!("command   {}", printable(&crate::commands::ps::command(run)))),
         Line::from(format!("elements  {}", counts.join(", "))),
     ]
 }

@@ -120,7 +120,7 @@ fn row(run: &RunSummary, names: usize, now_ms: u64, some_failed: bool) -> Row<'_
         right(ps::took(run, now_ms)),
     ];
     cells.extend(some_failed.then(|| right(ps::failures(run))));
-    cells.push(Cell::from(printable(&run.command)));
+    cells.push(Cell::from(printable(&crate::commands::ps::command(run))));
     Row::new(cells)
 }
 

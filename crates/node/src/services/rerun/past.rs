@@ -1,118 +1,38 @@
-//! Rerunning a finished run: which elements run again, and which results are carried over.
-//!
-//! A finished run never changes. A rerun is a new run that refers to the old one and carries over
-//! the results of the elements it does not repeat, so that its own result covers all elements. Only
-//! history knows those results, so they are looked up here and committed with the new run.
+//! Reads from history how the elements of a run have ended, also those that it carried over.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use history::{AttemptFact, ElementRecord, History, StateSet};
-use model::{JobSpec, Outcome, RangeSet, Refused, RunId, TaskPosition, TaskState};
+use model::{Outcome, RangeSet, Refused, RunId, TaskPosition, TaskState};
 use proto::record;
-use query::{HistoryReader, Resolved};
-
-use super::submit::{Origin, Submissions, Submitted};
-use crate::cluster::read::StateReader;
+use query::Resolved;
 
 /// Maximum length of a chain of reruns that carried over results from one another.
 const RERUN_CHAIN_MAX: usize = 1_000;
 
 /// The elements of one task by final state.
 #[derive(Debug, Default)]
-struct FinalStates(BTreeMap<TaskState, RangeSet>);
-
-/// Repeats runs that have ended.
-#[derive(Clone, Copy)]
-pub struct Reruns<'a> {
-    pub(crate) state: &'a StateReader,
-    pub(crate) history: &'a HistoryReader,
-    pub(crate) submissions: Submissions<'a>,
-}
-
-impl Reruns<'_> {
-    /// Reruns what `id` selects, or only the elements of it that ended in one of `states`. Returns
-    /// once the new run is committed; the same key returns the same run again.
-    pub async fn rerun(
-        &self,
-        id: &str,
-        states: &[TaskState],
-        actor: String,
-        key: &str,
-    ) -> Result<Submitted, Refused> {
-        let view = self.state.view().await?;
-        let resolved = self.history.resolve(&view, id).await?;
-        let run = resolved.run;
-        if view.state.run_by_idempotency_key(&resolved.spec.owner, key) == Some(run) {
-            // This is a retry with a name or `last`, which now resolves to the run created by the
-            // first attempt.
-            return Ok(Submitted { run, already_existed: true });
-        }
-        if let Some(number) = resolved.attempt {
-            return Err(Refused::Invalid(format!(
-                "cannot repeat an attempt alone: without `#{number}` its element is repeated"
-            )));
-        }
-        if resolved.ended.is_none() {
-            return Err(Refused::Invalid(format!(
-                "run {run} has not ended: wait for it with `windlass wait {run}`, or end it with `windlass cancel {run}`"
-            )));
-        }
-        let results = Results(self.history.unlimited());
-        let spec = resolved.spec.clone();
-        let repeated = states.to_vec();
-        let read = tokio::task::spawn_blocking(move || results.build_rerun(&resolved, &repeated));
-        let rerun = read.await.map_err(|error| Refused::Failed(error.to_string()))??;
-        if rerun.tasks.iter().all(|task| task.ordinals.is_empty()) {
-            let ended = match states {
-                [] | TaskState::UNSUCCESSFUL => "failed".to_owned(),
-                states => {
-                    let names: Vec<_> = states.iter().map(|state| state.name()).collect();
-                    format!("ended as {}", names.join(" or "))
-                }
-            };
-            let what = format!("nothing that `{id}` selects {ended}");
-            return Err(Refused::Invalid(format!("{what}: there is nothing to repeat")));
-        }
-        let spec = JobSpec { actor, origin: "rerun".to_owned(), ..JobSpec::clone(&spec) };
-        self.submissions.submit_with(spec, key, Origin::Rerun(rerun)).await
-    }
-}
+pub(super) struct FinalStates(BTreeMap<TaskState, RangeSet>);
 
 /// The results of earlier runs. Reading them may take long.
-struct Results(Arc<History>);
+pub(super) struct Past(pub(super) Arc<History>);
 
-impl Results {
-    /// Determines for each task what is repeated and what is carried over.
-    fn build_rerun(
-        &self,
-        resolved: &Resolved,
-        states: &[TaskState],
-    ) -> Result<record::Rerun, Refused> {
-        let nothing = RangeSet::new();
-        let mut tasks = Vec::new();
-        for task in 0..resolved.spec.tasks.len() as TaskPosition {
-            let selected = resolved.tasks.iter().find(|(at, _)| *at == task);
-            let selected = selected.map_or(&nothing, |(_, ordinals)| ordinals);
-            let (mut task_rerun, first_failed) =
-                self.final_states(resolved, task)?.split(selected, states);
-            if let Some(ordinal) = first_failed {
-                task_rerun.failure = Some(self.failure(resolved, task, ordinal)?);
-            }
-            tasks.push(task_rerun);
-        }
-        Ok(record::Rerun { of: resolved.run.0, tasks })
-    }
-
+impl Past {
     /// The final states of all elements of a task.
-    fn final_states(
+    pub(super) fn final_states(
         &self,
         resolved: &Resolved,
         task: TaskPosition,
     ) -> Result<FinalStates, Refused> {
         let mut final_states = FinalStates::default();
         let all = resolved.spec.tasks[task as usize].ordinals(None);
-        self.visit_ends(resolved, task, all, |found, state, _| {
+        let counts =
+            resolved.ended.as_ref().and_then(|head| head.profile.counts.get(task as usize));
+        if let Some([(state, _)]) = counts.map(Vec::as_slice) {
+            return Ok(FinalStates([(*state, all)].into()));
+        }
+        self.visit_ends(resolved, task, all, false, |found, state, _| {
             let of_state = final_states.0.entry(state).or_default();
             found.ranges().for_each(|range| of_state.insert_range(range));
         })?;
@@ -120,7 +40,7 @@ impl Results {
     }
 
     /// The failure of one element that did not succeed.
-    fn failure(
+    pub(super) fn failure(
         &self,
         resolved: &Resolved,
         task: TaskPosition,
@@ -132,7 +52,7 @@ impl Results {
             summary: String::new(),
         };
         let ordinals = RangeSet::from_iter([ordinal..=ordinal]);
-        self.visit_ends(resolved, task, ordinals, |_, state, entry| match entry {
+        self.visit_ends(resolved, task, ordinals, false, |_, state, entry| match entry {
             Some(ElementRecord::Attempt(attempt)) => {
                 failure.exit_code = attempt.outcome.failure_code(state);
                 failure.summary = format!("{state}: {}", attempt.outcome.describe());
@@ -147,20 +67,43 @@ impl Results {
         Ok(failure)
     }
 
+    /// Calls `visit` with the last attempt of each of these elements that had one.
+    pub(super) fn visit_last_attempts(
+        &self,
+        resolved: &Resolved,
+        task: TaskPosition,
+        elements: &FinalStates,
+        mut visit: impl FnMut(&AttemptFact),
+    ) -> Result<(), Refused> {
+        let ordinals = elements.0.values().flat_map(RangeSet::ranges).collect();
+        self.visit_ends(resolved, task, ordinals, true, |_, _, entry| {
+            if let Some(ElementRecord::Attempt(attempt)) = entry {
+                visit(attempt);
+            }
+        })
+    }
+
     /// Calls `visit` with the final state of all elements in `remaining`, and with the record from
-    /// history if there is one. Searches the run itself first, then the runs whose results it
+    /// history if there is one; for successes only on request. Searches the run itself first, then the runs whose results it
     /// carried over.
     fn visit_ends(
         &self,
         resolved: &Resolved,
         task: TaskPosition,
         mut remaining: RangeSet,
+        with_successes: bool,
         mut visit: impl FnMut(RangeSet, TaskState, Option<&ElementRecord>),
     ) -> Result<(), Refused> {
         let mut run = resolved.run;
         let mut older = resolved.ended.as_ref().and_then(query::rerun_of);
         for _ in 0..RERUN_CHAIN_MAX {
-            self.visit_run(run, task, &mut remaining, older.is_none(), &mut visit)?;
+            self.visit_run(
+                run,
+                task,
+                &mut remaining,
+                older.is_none() && !with_successes,
+                &mut visit,
+            )?;
             let Some(next) = older.filter(|_| !remaining.is_empty()) else { return Ok(()) };
             let head = query::ended_run(&self.0, next)?.ok_or_else(|| {
                 Refused::NotFound(format!(
@@ -187,7 +130,7 @@ impl Results {
         visit: &mut impl FnMut(RangeSet, TaskState, Option<&ElementRecord>),
     ) -> Result<(), Refused> {
         let requested = remaining.clone();
-        let states = if all { StateSet::UNSUCCESSFUL } else { StateSet::FINAL };
+        let states = if all { StateSet::NOT_SUCCEEDED } else { StateSet::FINAL };
         for entry in self.0.elements(run, task, &requested, states) {
             let (range, state) = match &entry {
                 ElementRecord::Attempt(AttemptFact { ordinal, state: Some(state), .. }) => {
@@ -219,31 +162,44 @@ impl Results {
 }
 
 impl FinalStates {
-    /// Splits the elements into those to repeat, which ended in one of `states` if there are any, and
-    /// those to carry over. Also returns the first unsuccessful element that is carried over.
-    fn split(self, selected: &RangeSet, states: &[TaskState]) -> (record::RerunTask, Option<u32>) {
-        let mut repeated = RangeSet::new();
-        let mut carried_over = Vec::new();
-        let mut first_failed: Option<u32> = None;
-        for (state, mut ordinals) in self.0 {
-            if states.is_empty() || states.contains(&state) {
-                let mut chosen = RangeSet::new();
-                selected.ranges().for_each(|range| chosen.extend_from(&ordinals, range));
-                for range in chosen.ranges() {
-                    ordinals.remove_range(range.clone());
-                    repeated.insert_range(range);
-                }
-            }
-            if state.is_unsuccessful() {
-                first_failed = [first_failed, ordinals.first()].into_iter().flatten().min();
-            }
-            if !ordinals.is_empty() {
-                let (state, count) = (state.name().to_owned(), ordinals.len());
-                carried_over.push(record::StateCount { state, count });
-            }
+    pub(super) fn iter(&self) -> impl Iterator<Item = (TaskState, &RangeSet)> {
+        self.0.iter().map(|(state, ordinals)| (*state, ordinals))
+    }
+
+    /// Those of the selected elements that ended in one of `states`, if there are any.
+    pub(super) fn choose(&self, selected: &RangeSet, states: &[TaskState]) -> RangeSet {
+        let mut chosen = RangeSet::new();
+        for (_, ordinals) in
+            self.iter().filter(|(state, _)| states.is_empty() || states.contains(state))
+        {
+            selected.ranges().for_each(|range| chosen.extend_from(ordinals, range));
         }
-        let ordinals = proto::ranges(&repeated);
-        (record::RerunTask { ordinals, carried_over, failure: None }, first_failed)
+        chosen
+    }
+
+    /// All other elements.
+    pub(super) fn without(mut self, repeated: &RangeSet) -> FinalStates {
+        self.0.retain(|_, ordinals| {
+            repeated.ranges().for_each(|range| ordinals.remove_range(range));
+            !ordinals.is_empty()
+        });
+        self
+    }
+
+    /// The lowest ordinal of an element that has failed in any way.
+    pub(super) fn first_failure(&self) -> Option<u32> {
+        self.iter()
+            .filter(|(state, _)| state.is_unsuccessful())
+            .filter_map(|(_, ordinals)| ordinals.first())
+            .min()
+    }
+
+    pub(super) fn counts(&self) -> Vec<record::StateCount> {
+        let count = |(state, ordinals): (TaskState, &RangeSet)| record::StateCount {
+            state: state.to_string(),
+            count: ordinals.len(),
+        };
+        self.iter().map(count).collect()
     }
 }
 
@@ -261,10 +217,11 @@ mod tests {
     }
 
     fn check(selected: RangeSet, states: &[TaskState], expected: (&str, &str, Option<u32>)) {
-        let (task, first_failed) = final_states().split(&selected, states);
-        let repeated: RangeSet = proto::element_ranges(&task.ordinals).collect();
+        let repeated = final_states().choose(&selected, states);
+        let carried = final_states().without(&repeated);
+        let first_failed = carried.first_failure();
         let carried_over: Vec<_> =
-            task.carried_over.iter().map(|t| format!("{} {}", t.count, t.state)).collect();
+            carried.counts().iter().map(|t| format!("{} {}", t.count, t.state)).collect();
         assert_eq!(
             (repeated.to_string().as_str(), carried_over.join(", ").as_str(), first_failed),
             expected

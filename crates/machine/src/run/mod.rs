@@ -5,14 +5,28 @@
 //! with a step is still a single range. Only elements that are placed or being retried have an
 //! entry of their own; all others cost nothing individually.
 
+mod children;
+mod graph;
+mod results;
+mod tasks;
+mod values;
+mod verdict;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use imbl::OrdMap;
 use model::{
     Attempt, Cause, Element, Fence, JobSpec, NodeId, RangeSet, RunId, StopCause, TaskPosition,
-    TaskSpec, TaskState,
+    TaskState, Topology,
 };
+
+pub use children::{Child, ChildKey, Children};
+pub use graph::{GraphCounts, GraphRun};
+pub use results::TaskResults;
+pub use tasks::Tasks;
+pub use values::NoValue;
+pub use verdict::Verdict;
 
 /// A run: one execution of a job.
 #[derive(Clone, Debug)]
@@ -22,7 +36,7 @@ pub struct Run {
     /// When it was submitted, Unix milliseconds.
     pub submitted_ms: u64,
     /// Its tasks, in the order of `spec`.
-    pub tasks: Vec<TaskRun>,
+    pub tasks: Tasks<TaskRun>,
     /// The cause, if the whole run was cancelled.
     pub canceled: Option<Arc<Cause>>,
     /// The cause, if the run is held: none of its elements is placed until it is released.
@@ -31,11 +45,17 @@ pub struct Run {
     pub started_us: u64,
     /// The run that this one repeats in part and whose other results it carries over.
     pub rerun_of: Option<RunId>,
+    /// The size of the results and lists that its attempts have written, in bytes.
+    pub results_bytes: u64,
+    /// Its dependencies, if its job has any.
+    pub graph: Option<Box<GraphRun>>,
 }
 
 /// A task of a run.
 #[derive(Clone, Debug, Default)]
 pub struct TaskRun {
+    /// Ordinals of the elements that wait for other tasks or runs, or for an approval.
+    pub blocked: RangeSet,
     /// Ordinals of the elements that wait for a node.
     pub queued: RangeSet,
     /// Ordinals of the elements that wait for their next retry.
@@ -52,6 +72,12 @@ pub struct TaskRun {
     pub first_failure: Option<Failure>,
     /// Whether the task was ended because too many elements had failed.
     pub max_failed_exceeded: bool,
+    /// In a graph, since when elements no longer wait for other tasks, Unix milliseconds.
+    pub ready_ms: Option<u64>,
+    /// Who has approved it, and why.
+    pub approved: Option<Arc<Cause>>,
+    /// What other tasks need to know about its ended elements.
+    pub results: Option<Box<TaskResults>>,
 }
 
 /// The failure that determines the result of a run.
@@ -125,7 +151,12 @@ impl TaskRun {
 
     /// Whether every element has ended.
     pub fn has_ended(&self) -> bool {
-        self.queued.is_empty() && self.delayed.is_empty() && self.live.is_empty()
+        self.unfinished() == 0
+    }
+
+    /// How many elements have not ended.
+    pub fn unfinished(&self) -> u64 {
+        self.blocked.len() + self.waiting() + self.live.len() as u64
     }
 
     /// How many elements wait for a node or for their next retry.
@@ -133,10 +164,12 @@ impl TaskRun {
         self.queued.len() + self.delayed.len()
     }
 
-    /// How many elements have failed in this run, in any way; canceled ones do not count.
+    /// How many elements have failed in this run, in any way; canceled ones do not count, nor do
+    /// those whose parent has failed.
     pub fn failed_count(&self) -> u64 {
         let failed = |state: &TaskState| {
-            !matches!(state, TaskState::Succeeded | TaskState::Canceled) && state.is_final()
+            state.is_unsuccessful()
+                && !matches!(state, TaskState::Canceled | TaskState::UpstreamFailed)
         };
         self.ended.iter().filter(|(state, _)| failed(state)).map(|(_, count)| count).sum::<u64>()
             - self.carried_over_failed
@@ -156,6 +189,13 @@ impl TaskRun {
         }
     }
 
+    /// Lets an element wait again: for a node, or first for its time.
+    pub(crate) fn add_retry(&mut self, ordinal: u32, retry_state: RetryState) {
+        let waiting = if retry_state.due_ms == 0 { &mut self.queued } else { &mut self.delayed };
+        waiting.insert(ordinal);
+        self.retry_state.insert(ordinal, retry_state);
+    }
+
     pub(crate) fn record_failure(&mut self, failure: Failure) {
         let earlier = self.first_failure.as_ref().is_none_or(|old| failure.ordinal < old.ordinal);
         if earlier {
@@ -165,20 +205,38 @@ impl TaskRun {
 }
 
 impl Run {
-    /// A new run.
-    pub(crate) fn new(spec: Arc<JobSpec>, submitted_ms: u64) -> Run {
-        let task = |task: &TaskSpec| TaskRun {
-            queued: RangeSet::from_iter([0..=task.indices().count() - 1]),
-            ..TaskRun::default()
+    /// A new run; `None` if its job is not one that the state machine can run.
+    pub(crate) fn new(spec: Arc<JobSpec>, submitted_ms: u64) -> Option<Run> {
+        spec.has_elements().then_some(())?;
+        let topology = spec.is_graph().then(|| Topology::new(&spec)).transpose().ok()?;
+        let task = |count: &u32| {
+            let all = RangeSet::from_iter([0..=count - 1]);
+            match topology {
+                Some(_) => TaskRun { blocked: all, ..TaskRun::default() },
+                None => TaskRun { queued: all, ..TaskRun::default() },
+            }
         };
-        Run {
-            tasks: spec.tasks.iter().map(task).collect(),
+        let mut run = Run {
+            tasks: Tasks::new(spec.tasks.iter().map(|task| task.indices().count()), task),
             spec,
             submitted_ms,
             canceled: None,
             held: None,
             started_us: 0,
             rerun_of: None,
+            results_bytes: 0,
+            graph: topology.map(|topology| Box::new(GraphRun::new(topology))),
+        };
+        run.recount();
+        Some(run)
+    }
+
+    /// Since when a task has been waiting for a node, Unix milliseconds; `None` if it waits for other
+    /// tasks. Its timeouts count from there.
+    pub fn ready_ms(&self, task: TaskPosition) -> Option<u64> {
+        match self.graph {
+            Some(_) => self.tasks[task as usize].ready_ms,
+            None => Some(self.submitted_ms),
         }
     }
 
@@ -192,7 +250,10 @@ impl Run {
     /// The number of elements in each state, in the order of the states.
     pub fn counts(&self) -> BTreeMap<TaskState, u64> {
         let mut counts = BTreeMap::new();
-        for task in &self.tasks {
+        for task in self.tasks.iter() {
+            if !task.blocked.is_empty() {
+                *counts.entry(TaskState::Waiting).or_default() += task.blocked.len();
+            }
             if task.waiting() > 0 {
                 *counts.entry(TaskState::Queued).or_default() += task.waiting();
             }
@@ -206,19 +267,17 @@ impl Run {
         counts
     }
 
-    /// Whether every element has ended.
+    /// Whether every element and every child has ended.
     pub fn has_ended(&self) -> bool {
-        self.tasks.iter().all(TaskRun::has_ended)
+        match &self.graph {
+            Some(graph) => graph.counts.elements_left == 0 && graph.children.live().is_empty(),
+            None => self.tasks.iter().all(TaskRun::has_ended),
+        }
     }
 
     /// The attempt of the element at `ordinal`.
     pub fn attempt(&self, run: RunId, task: TaskPosition, ordinal: u32, number: u32) -> Attempt {
         let index = self.spec.tasks[task as usize].indices().index(ordinal);
         Attempt { element: Element { run, task, index }, number }
-    }
-
-    /// The first failure by task and ordinal; `None` if nothing has failed.
-    pub fn first_failure(&self) -> Option<&Failure> {
-        self.tasks.iter().find_map(|task| task.first_failure.as_ref())
     }
 }

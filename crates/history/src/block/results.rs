@@ -1,0 +1,39 @@
+//! The column of results, which follows the others in a block of attempts.
+//!
+//! It lists only the rows that have any, and is left out if there are none.
+
+use model::Results;
+
+use crate::bytes::{Decoder, Encoder};
+use crate::fact::AttemptFact;
+
+pub(super) fn write(out: &mut Encoder, rows: &[&AttemptFact]) {
+    let mut column = Encoder::default();
+    for (at, row) in rows.iter().enumerate() {
+        let Some(Results { result, items, fault }) = row.outcome.results.get() else { continue };
+        column.number(at as u64);
+        for text in [result, items] {
+            column.number(u64::from(text.is_some()));
+            text.iter().for_each(|text| column.text(text));
+        }
+        column.text(fault);
+    }
+    if !column.0.is_empty() {
+        out.bytes(&column.0);
+    }
+}
+
+/// `None` if the column is damaged.
+pub(super) fn read(bytes: &mut Decoder<'_>, rows: &mut [AttemptFact]) -> Option<()> {
+    let mut column = Decoder(if bytes.is_empty() { &[] } else { bytes.bytes()? });
+    while !column.is_empty() {
+        let row = rows.get_mut(usize::try_from(column.number()?).ok()?)?;
+        let mut text = || match column.number()? {
+            0 => Some(None),
+            _ => Some(Some(column.str()?.into())),
+        };
+        let (result, items) = (text()?, text()?);
+        row.outcome.results = Results { result, items, fault: column.text()? }.into();
+    }
+    Some(())
+}

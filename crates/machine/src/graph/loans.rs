@@ -1,0 +1,31 @@
+//! Lets a child use the processors of the task that has submitted it, on that task's node.
+//!
+//! Otherwise tasks that wait for their children could fill the cluster, and wait for ever.
+
+use model::{NodeId, Resources, TaskPosition};
+
+use crate::fit::{Demand, NodeLimits, Room};
+use crate::node::Loan;
+use crate::run::Run;
+use crate::state::State;
+
+impl State {
+    /// The loan with which one element of a child's task fits on the node of its parent, if the node
+    /// has these limits.
+    pub fn loan_for(
+        &self,
+        child: &Run,
+        task: TaskPosition,
+        limits: impl FnOnce(NodeId) -> Option<NodeLimits>,
+    ) -> Option<(NodeId, Loan)> {
+        let (_, lender) = self.current_attempt(child.spec.graph.parent?)?;
+        let node = self.node(lender.node).filter(|node| node.takes_work())?;
+        let spec = &child.spec.tasks[task as usize];
+        let cpu_milli = node.lendable_cpu_milli(lender.seq).min(spec.resources.cpu_milli);
+        let requirements = spec.requirements();
+        let wants = Resources { cpu_milli: spec.resources.cpu_milli - cpu_milli, ..spec.resources };
+        let demand = Demand { wants, ..Demand::new(spec, requirements.as_deref()) };
+        let fits = cpu_milli > 0 && Room::now(node, limits(node.id)?).fit(&demand, 1) == Ok(1);
+        fits.then_some((node.id, Loan { lender: lender.seq, cpu_milli }))
+    }
+}

@@ -1,0 +1,108 @@
+//! Lets graphs go on: after each command, every element whose rule now has an answer is queued or
+//! ended, in the same step as the end that caused it.
+//!
+//! ```text
+//!  submit ──> waits for other runs ──> tasks, parents first ──> `finally` ──> children ──> ended
+//!                     └──── a cancel, or the time limit ──────────^
+//! ```
+
+pub(crate) mod admission;
+mod decide;
+pub(crate) mod loans;
+mod release;
+
+use std::sync::Arc;
+
+use model::job::graph::{Decision, Tally};
+use model::{Cause, RunId, TaskPosition};
+
+use crate::context::Context;
+use crate::run::Run;
+use crate::state::State;
+use crate::{end, termination};
+
+/// Follows up on everything that the last command has done to graphs.
+pub(crate) fn settle(state: &mut State, context: &mut Context) {
+    while let Some(id) = context.unsettled.pop_first() {
+        begin(state, context, id);
+        release_all(state, context, id);
+        cancel_abandoned(state, context, id);
+        if begin_finally(state, context, id) {
+            context.unsettled.insert(id);
+        }
+        end::remove_run_if_ended(state, context, id);
+    }
+}
+
+/// Lets the tasks of a run be considered, or ends them, once the runs that it waits for allow it.
+fn begin(state: &mut State, context: &mut Context, id: RunId) {
+    let Some(run) = state.runs.touched(id) else { return };
+    let Some(graph) = run.graph.as_ref().filter(|graph| graph.begun_ms.is_none()) else { return };
+    let decisions = run.spec.graph.after.iter().map(|after| {
+        let end = graph.after.get(&after.run).copied();
+        (after.rule.decide(1, end.into_iter().fold(Tally::default(), Tally::with)), after, end)
+    });
+    let order = [Decision::Fail, Decision::Skip, Decision::Wait, Decision::Run];
+    let first = decisions.min_by_key(|(decision, ..)| order.iter().position(|of| of == decision));
+    let main = 0..run.spec.main_tasks() as TaskPosition;
+    match first {
+        Some((Decision::Wait, ..)) => return,
+        Some((decision @ (Decision::Fail | Decision::Skip), after, Some(end))) => {
+            let outcome = decide::give_up(decision, after.rule, &format!("run {}", after.run), end);
+            main.clone()
+                .for_each(|task| release::end_blocked(state, context, (id, task), None, &outcome));
+        }
+        _ => {}
+    }
+    let now_ms = context.now_ms;
+    state.change_run_limit(id, |run| {
+        let Some(graph) = &mut run.graph else { return };
+        graph.begun_ms = Some(now_ms);
+        // The others are considered when a parent ends.
+        for task in main {
+            let parents = graph.topology.parents(task);
+            let has_news = graph.counts.tallies[task as usize] != Tally::default();
+            if has_news || parents.is_empty() || parents.iter().any(|parent| parent.is_element_wise)
+            {
+                graph.reconsider(task, None);
+            }
+        }
+    });
+}
+
+/// Parents come first, so that a task sees all ends of this step at once.
+fn release_all(state: &mut State, context: &mut Context, id: RunId) {
+    let next = |run: &mut Run| run.graph.as_mut()?.unsettled.elements.pop_first();
+    while let Some((_, (task, ordinals))) = state.run_mut(id).and_then(next) {
+        release::consider(state, context, (id, task), &ordinals);
+    }
+}
+
+fn cancel_abandoned(state: &mut State, context: &mut Context, id: RunId) {
+    let Some(graph) = state.run_mut(id).and_then(|run| run.graph.as_mut()) else { return };
+    for (child, why, force) in std::mem::take(&mut graph.unsettled.abandoned) {
+        let because = Arc::new(Cause::new(format!("run:{id}"), why));
+        termination::cancel_run(state, context, child, &because, force);
+    }
+}
+
+/// Lets the `finally` tasks be considered once all others and their children have ended. Returns
+/// whether that was now.
+fn begin_finally(state: &mut State, context: &mut Context, id: RunId) -> bool {
+    let Some(run) = state.runs.touched(id) else { return false };
+    let is_due = run.graph.as_ref().is_some_and(|graph| {
+        graph.finally_ms.is_none()
+            && graph.counts.main_tasks_left == 0
+            && graph.counts.elements_left > 0
+            && graph.children.live().is_empty()
+    });
+    if is_due {
+        state.change_run_limit(id, |run| {
+            let Some(graph) = &mut run.graph else { return };
+            graph.finally_ms = Some(context.now_ms);
+            let finally = run.spec.main_tasks()..run.spec.tasks.len();
+            finally.for_each(|task| graph.reconsider(task as TaskPosition, None));
+        });
+    }
+    is_due
+}

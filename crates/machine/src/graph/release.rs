@@ -1,0 +1,113 @@
+//! Carries out what was decided about blocked elements: they are queued, or they end.
+
+use std::sync::Arc;
+
+use model::{ArraySpec, Cause, RangeSet, RunId, TaskPosition, TaskState};
+
+use super::decide::{self, Outcome};
+use crate::context::Context;
+use crate::state::State;
+use crate::termination::{self, Termination};
+use crate::timers;
+
+/// Looks at those of these elements that are blocked.
+pub(super) fn consider(
+    state: &mut State,
+    context: &mut Context,
+    (id, task): (RunId, TaskPosition),
+    ordinals: &RangeSet,
+) {
+    let Some(run) = state.runs.touched(id) else { return };
+    let Some(graph) = &run.graph else { return };
+    let is_finally = run.spec.tasks[task as usize].graph.is_finally;
+    let since_ms = if is_finally { graph.finally_ms } else { graph.begun_ms };
+    if since_ms.is_none() || run.tasks[task as usize].blocked.is_empty() {
+        return;
+    }
+    fan_out(state, id, task);
+    let Some(run) = state.runs.touched(id) else { return };
+    let Some(graph) = &run.graph else { return };
+    let mut blocked = RangeSet::new();
+    ordinals
+        .ranges()
+        .for_each(|range| blocked.extend_from(&run.tasks[task as usize].blocked, range));
+    for (outcome, ordinals) in decide::outcomes(run, graph, task, blocked) {
+        match outcome {
+            Outcome::Ready => make_ready(state, context, (id, task), &ordinals),
+            Outcome::End(..) => end_blocked(state, context, (id, task), Some(&ordinals), &outcome),
+        }
+    }
+}
+
+/// Turns a task with `each` into an array, once it has a list with items.
+fn fan_out(state: &mut State, id: RunId, task: TaskPosition) {
+    let Some(run) = state.run_mut(id) else { return };
+    let spec = &run.spec.tasks[task as usize];
+    let Some(each) = spec.graph.each.as_ref().filter(|_| spec.array.is_none()) else { return };
+    let Some(count @ 1..) = run.list_of(task).map(|list| list.count()) else { return };
+    let array = ArraySpec { first: 1, last: count, step: 1, parallel_max: each.parallel_max };
+    Arc::make_mut(&mut run.spec).tasks[task as usize].array = Some(array);
+    run.tasks[task as usize].blocked = RangeSet::from_iter([0..=count - 1]);
+    if let Some(graph) = &mut run.graph {
+        graph.counts.elements += u64::from(count - 1);
+        graph.counts.elements_left += u64::from(count - 1);
+    }
+    state.runs.measure_again(id);
+}
+
+/// Queues elements, unless their task waits for a person. Its timeouts count from the first ones.
+fn make_ready(
+    state: &mut State,
+    context: &mut Context,
+    (id, task): (RunId, TaskPosition),
+    ordinals: &RangeSet,
+) {
+    let Some(run) = state.runs.get_mut(id) else { return };
+    let (of, spec) = (&mut run.tasks[task as usize], &run.spec.tasks[task as usize]);
+    if of.ready_ms.is_none() {
+        of.ready_ms = Some(context.now_ms);
+        timers::deadlines(spec, context.now_ms, id, task).for_each(|timer| state.timers.set(timer));
+    }
+    match &of.approved {
+        None if spec.graph.approval.is_some() => {}
+        Some(because) if spec.is_gate() => {
+            let outcome = Outcome::approved(because);
+            end_blocked(state, context, (id, task), Some(ordinals), &outcome);
+        }
+        _ => {
+            for range in ordinals.ranges() {
+                of.blocked.remove_range(range.clone());
+                of.queued.insert_range(range);
+            }
+            state.waiting += ordinals.len();
+            state.update_queue(id, task);
+        }
+    }
+}
+
+/// Ends these blocked elements, or all of the task.
+pub(super) fn end_blocked(
+    state: &mut State,
+    context: &mut Context,
+    (run, task): (RunId, TaskPosition),
+    ordinals: Option<&RangeSet>,
+    outcome: &Outcome,
+) {
+    let (Outcome::End(end, actor, why), Some(of)) = (outcome, state.runs.touched(run)) else {
+        return;
+    };
+    let wanted = ordinals.unwrap_or(&of.tasks[task as usize].blocked).clone();
+    let termination = Termination {
+        run,
+        task,
+        wanted: &wanted,
+        state: *end,
+        stop: None,
+        because: &Arc::new(Cause::new(actor, why)),
+        failure: (if *end == TaskState::Dead { 125 } else { 1 }, &format!("{end}: {why}")),
+    };
+    termination::terminate_elements(state, context, &termination);
+    if *end == TaskState::Dead {
+        termination::if_too_many_failed(state, context, run, task);
+    }
+}

@@ -1,0 +1,119 @@
+//! The runs that the tasks of a run have submitted.
+
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use imbl::{OrdMap, OrdSet};
+use model::{RunId, TaskPosition, TaskState};
+
+/// A child with the task and the ordinal of the element that has submitted it.
+pub type ChildKey = (TaskPosition, u32, RunId);
+
+/// A run that a task has submitted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Child {
+    /// The last attempt that has submitted it, or found it again.
+    pub attempt: u32,
+    /// Its name; may be empty.
+    pub name: Arc<str>,
+    /// The same for jobs that do the same.
+    pub digest: Arc<[u8]>,
+    /// Its final state; `None` until it has ended.
+    pub state: Option<TaskState>,
+}
+
+/// The children of a run, including those that have ended.
+#[derive(Clone, Debug, Default)]
+pub struct Children {
+    all: OrdMap<ChildKey, Child>,
+    live: OrdSet<ChildKey>,
+}
+
+impl Children {
+    /// The maximum number of children of a run.
+    pub const MAX: usize = 100_000;
+    /// The maximum number of runs above a child.
+    pub const DEPTH_MAX: u32 = 32;
+
+    /// All children, by task and ordinal.
+    pub fn all(&self) -> &OrdMap<ChildKey, Child> {
+        &self.all
+    }
+
+    /// Those that have not ended.
+    pub fn live(&self) -> &OrdSet<ChildKey> {
+        &self.live
+    }
+
+    /// Those of some elements of a task that have not ended.
+    pub fn live_of(
+        &self,
+        task: TaskPosition,
+        ordinals: RangeInclusive<u32>,
+    ) -> impl Iterator<Item = (RunId, &Child)> {
+        self.live.range(keys(task, ordinals)).map(|key| (key.2, &self.all[key]))
+    }
+
+    pub(crate) fn set(&mut self, key: ChildKey, child: Child) {
+        match child.state {
+            None => self.live.insert(key),
+            Some(_) => self.live.remove(&key),
+        };
+        self.all.insert(key, child);
+    }
+
+    /// Gives a named child of an earlier attempt to the attempt that submits it again. One that has
+    /// failed is not found, or the retry could only fail as well.
+    pub(crate) fn find_again(
+        &mut self,
+        task: TaskPosition,
+        ordinal: u32,
+        again: &Child,
+    ) -> Option<RunId> {
+        if again.name.is_empty() || again.attempt == 1 {
+            return None;
+        }
+        let (key, child) = self.all.range(keys(task, ordinal..=ordinal)).find(|(_, child)| {
+            child.attempt < again.attempt
+                && (&child.name, &child.digest) == (&again.name, &again.digest)
+                && matches!(child.state, None | Some(TaskState::Succeeded))
+        })?;
+        let (key, child) = (*key, Child { attempt: again.attempt, ..child.clone() });
+        self.set(key, child);
+        Some(key.2)
+    }
+
+    /// The children as they are stored.
+    pub fn to_messages(&self) -> Vec<proto::record::Child> {
+        let message = |(&(task, ordinal, run), child): (&ChildKey, &Child)| proto::record::Child {
+            run: run.0,
+            task,
+            ordinal,
+            attempt: child.attempt,
+            name: child.name.to_string(),
+            digest: child.digest.to_vec(),
+            state: child.state.map(|state| state.to_string()).unwrap_or_default(),
+        };
+        self.all.iter().map(message).collect()
+    }
+}
+
+impl FromIterator<proto::record::Child> for Children {
+    fn from_iter<I: IntoIterator<Item = proto::record::Child>>(messages: I) -> Children {
+        let mut children = Children::default();
+        for proto::record::Child { run, task, ordinal, attempt, name, digest, state } in messages {
+            let child = Child {
+                attempt,
+                name: name.into(),
+                digest: digest.into(),
+                state: state.parse().ok(),
+            };
+            children.set((task, ordinal, RunId(run)), child);
+        }
+        children
+    }
+}
+
+fn keys(task: TaskPosition, ordinals: RangeInclusive<u32>) -> RangeInclusive<ChildKey> {
+    (task, *ordinals.start(), RunId(0))..=(task, *ordinals.end(), RunId(u64::MAX))
+}

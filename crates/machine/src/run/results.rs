@@ -1,0 +1,71 @@
+//! What the rest of a graph needs to know about the ended elements of a task.
+//!
+//! Only what another task uses is kept here. Users get results from history.
+
+use std::sync::Arc;
+
+use imbl::OrdMap;
+use model::{ItemList, RangeSet, TaskState};
+
+/// The results of a task.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TaskResults {
+    /// The result of each element that has one, if another task refers to them.
+    pub results: OrdMap<u32, Arc<str>>,
+    /// Its list, if it has succeeded and another task takes its items from it.
+    pub list: Option<Arc<ItemList>>,
+    /// The ordinals of the elements that have succeeded. This and the next two are only kept if
+    /// another task depends on the elements individually.
+    pub succeeded: RangeSet,
+    /// Those that were skipped.
+    pub skipped: RangeSet,
+    /// Those that have failed in any way.
+    pub failed: RangeSet,
+}
+
+impl TaskResults {
+    /// Notes that elements have ended in this state.
+    pub fn add_ends(&mut self, ordinals: &RangeSet, state: TaskState) {
+        let ends = match state {
+            TaskState::Succeeded => &mut self.succeeded,
+            TaskState::Skipped => &mut self.skipped,
+            _ => &mut self.failed,
+        };
+        ordinals.ranges().for_each(|range| ends.insert_range(range));
+    }
+
+    /// The ended elements, with `failed` for all kinds of failures.
+    pub fn ends(&self) -> [(TaskState, &RangeSet); 3] {
+        [
+            (TaskState::Succeeded, &self.succeeded),
+            (TaskState::Skipped, &self.skipped),
+            (TaskState::Failed, &self.failed),
+        ]
+    }
+
+    /// The results as they are stored.
+    pub fn to_message(&self) -> proto::record::TaskResults {
+        proto::record::TaskResults {
+            results: self.results.iter().map(|(at, result)| (*at, result.to_string())).collect(),
+            items: self.list.as_ref().map(|list| list.written().to_owned()),
+            succeeded: proto::ranges(&self.succeeded),
+            skipped: proto::ranges(&self.skipped),
+            failed: proto::ranges(&self.failed),
+        }
+    }
+
+    /// The reverse of [`TaskResults::to_message`].
+    pub(crate) fn from_message(
+        message: &proto::record::TaskResults,
+    ) -> Result<TaskResults, String> {
+        let list = message.items.as_deref().map(|written| ItemList::parse(written.into()));
+        let results = message.results.iter();
+        Ok(TaskResults {
+            results: results.map(|(at, result)| (*at, Arc::<str>::from(&**result))).collect(),
+            list: list.transpose()?.map(Arc::new),
+            succeeded: proto::element_ranges(&message.succeeded).collect(),
+            skipped: proto::element_ranges(&message.skipped).collect(),
+            failed: proto::element_ranges(&message.failed).collect(),
+        })
+    }
+}

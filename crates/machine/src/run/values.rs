@@ -1,0 +1,131 @@
+//! The values of the references that a task has to other tasks, and its item.
+//!
+//! A value is only taken from what has ended, so it is the same whenever the task is sent to a node.
+
+use model::job::graph::condition;
+use model::job::graph::reference::{self, Part};
+use model::job::limits::COMMAND_BYTES_MAX;
+use model::{ItemList, TaskPosition, TaskSpec, TaskState, results};
+
+use super::Run;
+
+/// The longest argument or variable that Linux takes, in bytes.
+const TEXT_BYTES_MAX: usize = (128 << 10) - 256;
+
+/// Why a reference has no value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum NoValue {
+    /// Its task has not ended.
+    Pending,
+    /// It never will have one, for this reason.
+    Never(String),
+}
+
+impl Run {
+    /// The task with its references filled in for one element.
+    pub fn filled_task(&self, task: TaskPosition, ordinal: u32) -> Result<TaskSpec, NoValue> {
+        let mut spec = self.spec.tasks[task as usize].clone();
+        let never = |why: &str| NoValue::Never(why.to_owned());
+        let mut room = COMMAND_BYTES_MAX;
+        let values = spec.env.iter_mut().map(|(_, value)| value);
+        let texts = spec.command.iter_mut().chain(values).chain([&mut spec.cwd]);
+        for text in texts.filter(|text| text.contains(reference::OPENING)) {
+            *text = reference::fill(text, |reference| {
+                let value = self.value(task, ordinal, reference)?;
+                room = room
+                    .checked_sub(value.len())
+                    .ok_or_else(|| never("its references have more than 1 MiB together"))?;
+                Ok(value)
+            })?;
+            if text.contains('\0') || text.len() > TEXT_BYTES_MAX {
+                return Err(never(
+                    "a reference gives it a text with a NUL byte, or of more than 127 KiB",
+                ));
+            }
+        }
+        match spec.cwd.is_empty() || spec.cwd.starts_with('/') {
+            true => Ok(spec),
+            false => Err(never("a reference gives it a `cwd` that is not an absolute path")),
+        }
+    }
+
+    /// Whether the condition of a task holds for one element; `None` while it refers to something
+    /// that has not ended. What is missing counts as an empty text.
+    pub(crate) fn condition_holds(&self, task: TaskPosition, ordinal: u32) -> Option<bool> {
+        let text = &self.spec.tasks[task as usize].graph.condition;
+        if text.is_empty() {
+            return Some(true);
+        }
+        let mut is_pending = false;
+        let holds = condition::evaluate(text, |reference| {
+            let value =
+                self.value(task, ordinal, reference.strip_prefix("tasks.").unwrap_or(reference));
+            is_pending |= value == Err(NoValue::Pending);
+            Ok(value.unwrap_or_default())
+        });
+        (!is_pending).then_some(holds == Ok(true))
+    }
+
+    /// Whether the references of a task differ between its elements.
+    pub fn reads_element_wise(&self, task: TaskPosition) -> bool {
+        let (Some(graph), spec) = (&self.graph, &self.spec.tasks[task as usize]) else {
+            return false;
+        };
+        let source = |reference: String| Some(graph.topology.resolve(&self.spec, &reference)?.0);
+        let mut sources = spec.references().filter_map(source);
+        spec.array.is_some() && sources.any(|source| self.is_paired(task, source))
+    }
+
+    /// The list from which a task takes its items, once there is one.
+    pub fn list_of(&self, task: TaskPosition) -> Option<&ItemList> {
+        self.tasks[self.source_of(task)? as usize].results.as_ref()?.list.as_deref()
+    }
+
+    /// The task that writes the list of a task with `each`.
+    pub fn source_of(&self, task: TaskPosition) -> Option<TaskPosition> {
+        let each = self.spec.tasks[task as usize].graph.each.as_ref()?;
+        self.graph.as_ref()?.topology.position(&self.spec, &each.task)
+    }
+
+    /// Whether each element of a task has an element of this parent. A parent that has ended before
+    /// it got its items has only one, and counts as a whole.
+    pub fn is_paired(&self, task: TaskPosition, parent: TaskPosition) -> bool {
+        let size =
+            |task: TaskPosition| self.spec.tasks[task as usize].array.map(|array| array.count());
+        let mut parents = self.graph.iter().flat_map(|graph| graph.topology.parents(task));
+        size(task).is_some()
+            && size(task) == size(parent)
+            && parents.any(|edge| edge.task == parent && edge.is_element_wise)
+    }
+
+    fn value(&self, task: TaskPosition, ordinal: u32, reference: &str) -> Result<String, NoValue> {
+        let never =
+            |why: &str| NoValue::Never(format!("`${{tasks.{reference}}}` has no value: {why}"));
+        let found =
+            self.graph.as_ref().and_then(|graph| graph.topology.resolve(&self.spec, reference));
+        let (source, part) = found.ok_or_else(|| never("there is no such task"))?;
+        let (of, spec) = (&self.tasks[source as usize], &self.spec.tasks[source as usize]);
+        let result = |ordinal| Some(&**of.results.as_ref()?.results.get(&ordinal)?);
+        let is_paired = self.is_paired(task, source);
+        let state = match is_paired {
+            true => (of.results.iter().flat_map(|results| results.ends()))
+                .find_map(|(state, ordinals)| ordinals.contains(ordinal).then_some(state)),
+            false => of.has_ended().then(|| TaskState::overall(of.ended.keys().copied())),
+        };
+        let state = state.ok_or(NoValue::Pending)?;
+        let Part::Result(path) = part else { return Ok(state.to_string()) };
+        let whole = match (spec.array.map(|array| array.count()), &spec.graph.each) {
+            _ if is_paired => result(ordinal).map(str::to_owned),
+            (Some(count), _) if count as usize > COMMAND_BYTES_MAX => {
+                return Err(never("it is too large"));
+            }
+            (Some(count), _) => Some(results::json_list((0..count).map(result))),
+            (None, Some(_)) => Some("[]".to_owned()),
+            (None, None) => result(0).map(str::to_owned),
+        };
+        let whole =
+            whole.ok_or_else(|| never(&format!("`{}` has written no result", spec.name)))?;
+        results::select(&whole, path)
+            .ok_or_else(|| never("the result is not JSON with such a part"))
+    }
+}

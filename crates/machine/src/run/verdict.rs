@@ -1,0 +1,60 @@
+//! The result of a run as a whole.
+
+use model::{TaskSpec, TaskState};
+
+use super::{Run, TaskRun};
+
+/// The result of a run, as far as its elements have ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Verdict {
+    /// Its state.
+    pub state: TaskState,
+    /// The exit code of `run` and `wait`.
+    pub exit_code: i32,
+    /// A description such as `failed: exit code 3`.
+    pub summary: String,
+}
+
+impl Run {
+    /// The result so far.
+    pub fn verdict(&self) -> Verdict {
+        if self.graph.as_ref().is_some_and(|graph| graph.has_timed_out) {
+            let summary = "timed_out: the run took longer than its time limit".to_owned();
+            return Verdict { state: TaskState::TimedOut, exit_code: 124, summary };
+        }
+        let tasks = self.tasks.iter().zip(&self.spec.tasks);
+        let states = tasks.clone().flat_map(|(task, spec)| self.counted_states(task, spec));
+        let state = TaskState::overall(states);
+        // The cause is a failure of its own rather than what followed from one, and not the clean-up.
+        let failures = tasks.filter_map(|(task, spec)| {
+            let worst = TaskState::overall(self.counted_states(task, spec));
+            let follows =
+                [TaskState::Canceled, TaskState::UpstreamFailed].iter().position(|of| *of == worst);
+            let order = self.graph.as_ref().map(|_| (spec.graph.is_finally, follows));
+            let counts = worst.is_unsuccessful() || self.graph.is_none();
+            Some((order, task.first_failure.as_ref().filter(|_| counts)?, &spec.name))
+        });
+        let (exit_code, summary) = match failures.min_by_key(|(order, ..)| *order) {
+            Some((Some(_), failure, name)) if self.tasks.len() > 1 => {
+                (failure.exit_code, format!("{} (task {name})", failure.summary))
+            }
+            Some((_, failure, _)) => (failure.exit_code, failure.summary.clone()),
+            None if state == TaskState::Skipped => {
+                (0, "succeeded: all its tasks were skipped".to_owned())
+            }
+            None => (0, "succeeded".to_owned()),
+        };
+        Verdict { state: state.of_run(), exit_code, summary }
+    }
+
+    /// The final states of a task's elements, with allowed failures as successes. A cancel of the
+    /// whole run counts in any case.
+    fn counted_states(&self, task: &TaskRun, spec: &TaskSpec) -> impl Iterator<Item = TaskState> {
+        task.ended.keys().map(move |&state| {
+            let is_allowed = spec.graph.allow_failure
+                && state.is_unsuccessful()
+                && !(state == TaskState::Canceled && self.canceled.is_some());
+            if is_allowed { TaskState::Succeeded } else { state }
+        })
+    }
+}

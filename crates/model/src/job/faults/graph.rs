@@ -1,0 +1,291 @@
+//! Validates how the tasks of a job depend on each other.
+
+use std::collections::BTreeSet;
+
+use super::{Faults, limits, script_position};
+use crate::ids::TaskPosition;
+use crate::job::graph::reference::{self, Part};
+use crate::job::graph::{Edge, Rule, Topology, TopologyError, condition};
+use crate::job::{JobSpec, TaskSpec};
+
+/// How many tasks of a cycle are named.
+const CYCLE_SHOWN_MAX: usize = 10;
+
+/// A task in its graph.
+struct Node<'a> {
+    job: &'a JobSpec,
+    topology: &'a Topology,
+    position: TaskPosition,
+    task: &'a TaskSpec,
+}
+
+impl Faults {
+    pub(super) fn graph(&mut self, job: &JobSpec) {
+        for (field, ms) in
+            [("timeout", job.graph.timeout_ms), ("finally_timeout", job.graph.finally_timeout_ms)]
+        {
+            self.check(ms <= limits::DURATION_MS_MAX, field, "must be at most ten years");
+        }
+        let after: BTreeSet<_> = job.graph.after.iter().map(|after| after.run).collect();
+        self.check(after.len() == job.graph.after.len(), "after", "names a run twice");
+        self.check(after.len() <= limits::AFTER_MAX, "after", "names more than 1,000 runs");
+        let is_sorted = job.tasks.is_sorted_by_key(|task| task.graph.is_finally);
+        self.check(is_sorted, "tasks", "those with `finally` must come last");
+        let has_main = job.tasks.first().is_none_or(|task| !task.graph.is_finally);
+        self.check(has_main, "tasks", "a job needs at least one task besides `finally`");
+        let fan_outs = job.tasks.iter().filter(|task| task.graph.each.is_some()).count();
+        self.check(fan_outs <= limits::FAN_OUTS_MAX, "tasks", "more than 1,000 have `each`");
+        let edges: usize = job.tasks.iter().map(|task| task.graph.needs.len()).sum();
+        self.check(
+            edges <= limits::EDGES_MAX,
+            "tasks",
+            "have more than 2,000,000 `needs` together",
+        );
+        match Topology::new(job) {
+            Ok(topology) => {
+                for (task, position) in job.tasks.iter().zip(0..) {
+                    self.node(&Node { job, topology: &topology, position, task });
+                }
+            }
+            Err(error) => self.topology(job, error),
+        }
+    }
+
+    fn topology(&mut self, job: &JobSpec, error: TopologyError) {
+        let needs = |task: TaskPosition| format!("{}.needs", job.task_field(task as usize));
+        match error {
+            TopologyError::Unknown(all) => {
+                for (task, name) in all.into_iter().take(limits::FAULTS_MAX) {
+                    self.check(false, &needs(task), &format!("`{name}` is not a task of this job"));
+                }
+            }
+            TopologyError::Cycle(cycle) => {
+                let name = |task: &TaskPosition| job.tasks[*task as usize].name.as_str();
+                let mut names: Vec<&str> = cycle.iter().take(CYCLE_SHOWN_MAX).map(name).collect();
+                names.extend((cycle.len() > CYCLE_SHOWN_MAX).then_some("…"));
+                names.push(names[0]);
+                let problem = format!("`{}` closes a cycle: {}", names[1], names.join(" needs "));
+                self.check(false, &needs(cycle[0]), &problem);
+            }
+        }
+    }
+
+    fn add_to(&mut self, node: &Node<'_>, field: &str, problem: &str) {
+        let at = node.job.task_field(node.position as usize);
+        self.check(false, &format!("{at}.{field}"), problem);
+    }
+
+    fn node(&mut self, node: &Node<'_>) {
+        let Some(graph) = node.task.graph.get() else { return };
+        if graph.needs.is_empty() && graph.rule != Rule::default() {
+            self.add_to(node, "rule", "is about the tasks in `needs`, and there are none");
+        }
+        if graph.approval.as_ref().is_some_and(|asked| asked.len() > limits::REASON_BYTES_MAX) {
+            self.add_to(node, "approval", "must be at most 1,000 bytes");
+        }
+        let mut seen = BTreeSet::new();
+        for parent in node.topology.parents(node.position) {
+            let name = &node.job.tasks[parent.task as usize].name;
+            let problem = match seen.insert(parent.task) {
+                true => node.edge_fault(parent),
+                false => Some("is named twice"),
+            };
+            problem
+                .into_iter()
+                .for_each(|problem| self.add_to(node, "needs", &format!("`{name}` {problem}")));
+        }
+        if let Some(problem) = node.each_fault() {
+            self.add_to(node, "each", &problem);
+        }
+        if let Err(problem) = node.check_condition() {
+            self.add_to(node, "if", &problem);
+        }
+        if node.task.texts().any(|text| text.contains(reference::OPENING)) {
+            self.references_to_tasks(node);
+        }
+    }
+
+    fn references_to_tasks(&mut self, node: &Node<'_>) {
+        let task = node.task;
+        let script = script_position(&task.command);
+        for (position, word) in task.command.iter().enumerate() {
+            let why_not = match position {
+                0 => Some("the program must be written out"),
+                _ if Some(position) == script => Some(
+                    "the shell would run what its value says; put it into `env`, and use that variable",
+                ),
+                _ if !task.process.replace.is_empty() => Some(
+                    "`replace` would change its value; put it into `env`, or use `$WINDLASS_ITEM`",
+                ),
+                _ => None,
+            };
+            self.text(node, &format!("command[{position}]"), word, why_not);
+        }
+        for (name, value) in &task.env {
+            self.text(node, &format!("env.{name}"), value, None);
+        }
+        self.text(node, "cwd", &task.cwd, None);
+    }
+
+    fn text(&mut self, node: &Node<'_>, field: &str, text: &str, why_not: Option<&str>) {
+        for reference in reference::all(text) {
+            let problem = node.check_reference(&reference).err().or_else(|| {
+                Some(format!("`${{tasks.{reference}}}` cannot be used here: {}", why_not?))
+            });
+            problem.into_iter().for_each(|problem| self.add_to(node, field, &problem));
+        }
+    }
+}
+
+impl Node<'_> {
+    fn needs(&self, task: TaskPosition) -> bool {
+        self.topology.parents(self.position).iter().any(|parent| parent.task == task)
+    }
+
+    fn edge_fault(&self, edge: &Edge) -> Option<&'static str> {
+        let (task, parent) = (self.task, &self.job.tasks[edge.task as usize]);
+        if parent.graph.is_finally && !task.graph.is_finally {
+            return Some("is a task of `finally`, which runs after this one");
+        }
+        let is_same_size = match (&task.graph.each, &parent.graph.each) {
+            (Some(own), Some(other)) => own.task == other.task,
+            (None, None) => task.array.zip(parent.array).is_some_and(|(own, other)| {
+                own.first <= own.last && other.first <= other.last && own.count() == other.count()
+            }),
+            _ => false,
+        };
+        (edge.is_element_wise && !is_same_size)
+            .then_some("is needed element by element, so both must be arrays of one size, or have the same `each`")
+    }
+
+    fn each_fault(&self) -> Option<String> {
+        let name = &self.task.graph.each.as_ref()?.task;
+        let Some(position) = self.topology.position(self.job, name) else {
+            return Some(format!("`{name}` is not a task of this job"));
+        };
+        let source = &self.job.tasks[position as usize];
+        if !self.needs(position) {
+            Some(format!("`{name}` is not a task that this one needs; add it to `needs`"))
+        } else if source.array.is_some() || source.graph.each.is_some() {
+            Some(format!("`{name}` is an array; only a single task can write a list"))
+        } else {
+            self.task.items.map(|_| "cannot be combined with `items`".to_owned())
+        }
+    }
+
+    fn check_condition(&self) -> Result<(), String> {
+        let text = &self.task.graph.condition;
+        if text.len() > limits::CONDITION_BYTES_MAX {
+            return Err("must be at most 128 KiB".to_owned());
+        }
+        let value = |reference: &str| match reference.split_once('.') {
+            Some(("tasks", reference)) => self.check_reference(reference).map(|()| String::new()),
+            Some(("params", name)) => Err(format!("`{name}` is not a parameter of this job")),
+            _ => Err(format!("`{reference}` is neither a parameter nor a part of a task")),
+        };
+        if text.is_empty() { Ok(()) } else { condition::evaluate(text, value).map(drop) }
+    }
+
+    fn check_reference(&self, reference: &str) -> Result<(), String> {
+        if reference.starts_with(reference::OPENING) {
+            return Err("a reference lacks its `}`".to_owned());
+        }
+        let Some((position, part)) = self.topology.resolve(self.job, reference) else {
+            return Err(match reference::readings(reference).next() {
+                Some((name, _)) => format!("`{name}` is not a task of this job"),
+                None => format!(
+                    "`${{tasks.{reference}}}` must name the `result` or the `state` of a task"
+                ),
+            });
+        };
+        let other = &self.job.tasks[position as usize];
+        let has_ended_before = self.task.graph.is_finally && !other.graph.is_finally;
+        if part == Part::Items {
+            Err(format!("`${{tasks.{reference}}}` can only be the value of `each`"))
+        } else if has_ended_before || self.needs(position) {
+            Ok(())
+        } else {
+            Err(format!("`{}` is not a task that this one needs; add it to `needs`", other.name))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::job::ArraySpec;
+    use crate::job::graph::Each;
+
+    /// Checks a job of `a`, `b` that needs `a`, and `c` in `finally`.
+    #[track_caller]
+    fn check(change: impl FnOnce(&mut [TaskSpec]), expected: &str) {
+        let task =
+            |name: &str| TaskSpec { name: name.into(), ..TaskSpec::new(vec!["true".into()]) };
+        let mut tasks = ["a", "b", "c"].map(task).to_vec();
+        tasks[1].graph.needs = vec!["a".into()];
+        tasks[2].graph.is_finally = true;
+        change(&mut tasks);
+        let faults = JobSpec { namespace: "default".into(), tasks, ..JobSpec::default() }.faults();
+        let faults: Vec<String> = faults.iter().map(ToString::to_string).collect();
+        assert_eq!(faults.len(), usize::from(!expected.is_empty()), "{faults:?}");
+        assert!(faults.concat().starts_with(expected), "{faults:?}");
+    }
+
+    fn words(words: &[&str]) -> Vec<String> {
+        words.iter().map(|word| (*word).to_owned()).collect()
+    }
+
+    #[test]
+    fn edges_must_lead_to_tasks_and_form_no_cycle() {
+        let needs = |at: usize, names: &[&str], expected| {
+            check(|tasks| tasks[at].graph.needs = words(names), expected);
+        };
+        needs(2, &["a", "b"], "");
+        needs(2, &["x"], "finally[0].needs: `x` is not a task");
+        needs(0, &["b"], "tasks[0].needs: `b` closes a cycle: a needs b needs a");
+        needs(1, &["b"], "tasks[1].needs: `b` closes a cycle: b needs b");
+        needs(1, &["a", "a"], "tasks[1].needs: `a` is named twice");
+        needs(1, &["c"], "tasks[1].needs: `c` is a task of `finally`");
+        needs(1, &["a[*]"], "tasks[1].needs: `a` is needed element by element");
+        check(|tasks| tasks[0].graph.rule = Rule::AllDone, "tasks[0].rule");
+    }
+
+    #[test]
+    fn a_result_never_becomes_a_program_or_a_script() {
+        let command = |at: usize, command: &[&str], expected| {
+            check(|tasks| tasks[at].command = words(command), expected);
+        };
+        command(1, &["echo", "${tasks.a.result.x}", "$${tasks.x}"], "");
+        command(2, &["echo", "${tasks.b.state}"], "");
+        command(1, &["${tasks.a.result}"], "tasks[1].command[0]: `${tasks.a.result}` cannot");
+        command(
+            1,
+            &["sh", "-ec", "echo ${tasks.a.result}"],
+            "tasks[1].command[2]: `${tasks.a.result}` cannot",
+        );
+        command(1, &["echo", "${tasks.c.result}"], "tasks[1].command[1]: `c` is not a task that");
+        command(
+            1,
+            &["echo", "${tasks.a.items}"],
+            "tasks[1].command[1]: `${tasks.a.items}` can only",
+        );
+        command(1, &["echo", "${tasks.a.result"], "tasks[1].command[1]: a reference lacks");
+    }
+
+    #[test]
+    fn lists_and_conditions_come_from_needed_tasks() {
+        let each = || Some(Box::new(Each { task: "a".into(), parallel_max: 0 }));
+        check(|tasks| tasks[1].graph.each = each(), "");
+        check(|tasks| tasks[2].graph.each = each(), "finally[0].each: `a` is not a task that");
+        let array = |tasks: &mut [TaskSpec]| {
+            (tasks[0].array, tasks[1].graph.each) = (ArraySpec::parse("1-2").ok(), each());
+        };
+        check(array, "tasks[1].each: `a` is an array");
+        check(|tasks| tasks[1].graph.condition = "tasks.a.result > 1".into(), "");
+        check(
+            |tasks| tasks[0].graph.condition = "tasks.b.result".into(),
+            "tasks[0].if: `b` is not",
+        );
+        check(|tasks| tasks[0].graph.condition = "a ==".into(), "tasks[0].if: lacks a value");
+    }
+}

@@ -1,0 +1,262 @@
+//! The condition of a task: `${params.env} == prod && ${tasks.count.result} > 0`.
+//!
+//! ```text
+//! or         = and { "||" and }
+//! and        = not { "&&" not }
+//! not        = "!" not | "(" or ")" | value [ ("==" | "!=" | "<" | "<=" | ">" | ">=") value ]
+//! value      = reference | word | quoted text
+//! ```
+//!
+//! The value of a reference is only ever compared. It cannot change the structure of a condition.
+//! The state machine evaluates conditions, so their meaning must not change without a new level.
+
+use std::cmp::Ordering;
+use std::ops::Range;
+
+/// How deeply parentheses and negations may be nested.
+const DEPTH_MAX: usize = 32;
+/// Longer operators come before their prefixes.
+const OPERATORS: [&str; 11] = ["==", "!=", "<=", ">=", "&&", "||", "<", ">", "!", "(", ")"];
+
+/// An operator, and for which order of its values it holds.
+type Comparison = (&'static str, fn(Ordering) -> bool);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Token<'a> {
+    Operator(&'static str),
+    Text(String),
+    /// Without `${` and `}`.
+    Reference(&'a str),
+}
+
+/// Evaluates a condition. `value` gets references such as `tasks.count.result`; it is asked for all
+/// of them, whatever the result.
+pub fn evaluate(
+    text: &str,
+    mut value: impl FnMut(&str) -> Result<String, String>,
+) -> Result<bool, String> {
+    let mut tokens = Vec::new();
+    for (_, token) in tokenize(text)? {
+        tokens.push(match token {
+            Token::Reference(reference) => Token::Text(value(reference)?),
+            other => other,
+        });
+    }
+    let mut parser = Parser { tokens: &tokens };
+    let holds = parser.or(0)?;
+    match parser.tokens.first() {
+        None => Ok(holds),
+        Some(Token::Operator(operator)) => Err(format!("`{operator}` is not expected here")),
+        Some(_) => Err("lacks an operator such as `==` or `&&` between two values".to_owned()),
+    }
+}
+
+/// The references of a condition; none if it is faulty.
+pub fn references(text: &str) -> impl Iterator<Item = &str> {
+    tokenize(text).unwrap_or_default().into_iter().filter_map(|(_, token)| match token {
+        Token::Reference(reference) => Some(reference),
+        _ => None,
+    })
+}
+
+/// The condition with quoted texts in place of the references that have a value.
+pub fn fill(text: &str, value: impl Fn(&str) -> Option<String>) -> String {
+    let mut filled = text.to_owned();
+    for (span, token) in tokenize(text).unwrap_or_default().into_iter().rev() {
+        if let Token::Reference(reference) = token
+            && let Some(value) = value(reference)
+        {
+            let escaped = value.replace('\\', r"\\").replace('"', "\\\"").replace('$', r"\$");
+            filled.replace_range(span, &format!("\"{escaped}\""));
+        }
+    }
+    filled
+}
+
+fn tokenize(text: &str) -> Result<Vec<(Range<usize>, Token<'_>)>, String> {
+    let mut tokens = Vec::new();
+    let mut rest = text.trim_start();
+    while !rest.is_empty() {
+        let (length, token) = next_token(rest)?;
+        let start = text.len() - rest.len();
+        tokens.push((start..start + length, token));
+        rest = rest[length..].trim_start();
+    }
+    Ok(tokens)
+}
+
+fn next_token(text: &str) -> Result<(usize, Token<'_>), String> {
+    if let Some(operator) = OPERATORS.into_iter().find(|operator| text.starts_with(operator)) {
+        return Ok((operator.len(), Token::Operator(operator)));
+    }
+    if let Some(rest) = text.strip_prefix("${") {
+        let (reference, _) = rest.split_once('}').ok_or("a reference lacks its `}`")?;
+        return Ok((reference.len() + 3, Token::Reference(reference)));
+    }
+    if text.starts_with(['"', '\'']) {
+        return quoted(text);
+    }
+    let is_end = |c: char| c.is_whitespace() || "=!<>&|()\"'$".contains(c);
+    let word = text.split(is_end).next().unwrap_or_default();
+    let is_reference = ["params.", "tasks.", "schedule."].iter().any(|of| word.starts_with(of));
+    let token = match word {
+        "" if text.starts_with('=') => return Err("write `==` to compare".to_owned()),
+        "" => return Err(format!("`{}` is not expected here; put it in quotes", &text[..1])),
+        "and" => Token::Operator("&&"),
+        "or" => Token::Operator("||"),
+        "not" => Token::Operator("!"),
+        _ if is_reference => Token::Reference(word),
+        _ => Token::Text(word.to_owned()),
+    };
+    Ok((word.len(), token))
+}
+
+/// A text in quotes, in which `\` takes the next character as it is. People who write for shells put
+/// references in quotes, so one that stands alone in them counts.
+fn quoted(text: &str) -> Result<(usize, Token<'_>), String> {
+    let mut chars = text.char_indices();
+    let quote = chars.next().map(|(_, quote)| quote);
+    let (mut value, mut has_reference) = (String::new(), false);
+    while let Some((at, c)) = chars.next() {
+        if Some(c) != quote {
+            has_reference |= text[at..].starts_with("${");
+            value.extend(if c == '\\' { chars.next().map(|(_, next)| next) } else { Some(c) });
+            continue;
+        }
+        let alone = text[1..at].strip_prefix("${").and_then(|rest| rest.strip_suffix('}'));
+        return match alone.filter(|reference| !reference.contains('}')) {
+            Some(reference) => Ok((at + 1, Token::Reference(reference))),
+            None if has_reference => Err("a reference cannot be part of a longer text".to_owned()),
+            None => Ok((at + 1, Token::Text(value))),
+        };
+    }
+    Err("a quote is not closed".to_owned())
+}
+
+struct Parser<'a> {
+    tokens: &'a [Token<'a>],
+}
+
+impl<'a> Parser<'a> {
+    fn take(&mut self, operator: &'static str) -> bool {
+        let is_next = self.tokens.first() == Some(&Token::Operator(operator));
+        self.tokens = &self.tokens[usize::from(is_next)..];
+        is_next
+    }
+
+    fn or(&mut self, depth: usize) -> Result<bool, String> {
+        let mut holds = self.and(depth)?;
+        while self.take("||") {
+            holds |= self.and(depth)?;
+        }
+        Ok(holds)
+    }
+
+    fn and(&mut self, depth: usize) -> Result<bool, String> {
+        let mut holds = self.not(depth)?;
+        while self.take("&&") {
+            holds &= self.not(depth)?;
+        }
+        Ok(holds)
+    }
+
+    fn not(&mut self, depth: usize) -> Result<bool, String> {
+        if depth > DEPTH_MAX {
+            return Err(format!("is nested more than {DEPTH_MAX} deep"));
+        }
+        if self.take("!") {
+            return Ok(!self.not(depth + 1)?);
+        }
+        if self.take("(") {
+            let holds = self.or(depth + 1)?;
+            return if self.take(")") { Ok(holds) } else { Err("lacks a `)`".to_owned()) };
+        }
+        let left = self.value()?;
+        let comparisons: [Comparison; 6] = [
+            ("==", Ordering::is_eq),
+            ("!=", Ordering::is_ne),
+            ("<", Ordering::is_lt),
+            ("<=", Ordering::is_le),
+            (">", Ordering::is_gt),
+            (">=", Ordering::is_ge),
+        ];
+        match comparisons.into_iter().find(|(operator, _)| self.take(operator)) {
+            Some((_, holds)) => Ok(holds(compare(left, self.value()?))),
+            None => Ok(!["", "false", "null", "0"].contains(&left.trim())),
+        }
+    }
+
+    fn value(&mut self) -> Result<&'a str, String> {
+        let Some((Token::Text(value), rest)) = self.tokens.split_first() else {
+            return Err("lacks a value".to_owned());
+        };
+        self.tokens = rest;
+        Ok(value)
+    }
+}
+
+/// Two numbers are compared as numbers, and anything else as text. Whole numbers are exact, because
+/// they may be long ids.
+fn compare(left: &str, right: &str) -> Ordering {
+    let whole = |text: &str| text.trim().parse::<i128>().ok();
+    let number = |text: &str| text.trim().parse::<f64>().ok().filter(|number| number.is_finite());
+    let as_whole = whole(left).zip(whole(right)).map(|(left, right)| left.cmp(&right));
+    let as_numbers = || number(left)?.partial_cmp(&number(right)?);
+    as_whole.or_else(as_numbers).unwrap_or_else(|| left.cmp(right))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn with(value: &str, text: &str) -> Result<bool, String> {
+        evaluate(text, |_| Ok(value.to_owned()))
+    }
+
+    #[test]
+    fn conditions_are_evaluated() {
+        for (value, text, holds) in [
+            ("prod", "${params.env} == prod", true),
+            ("prod", "params.env != 'prod'", false),
+            ("a b", r#""${params.env}" == "a b""#, true),
+            ("10", "${tasks.a.result} > 9.5", true),
+            ("2026-12-24", "${params.day} <= 2026-12-03", false),
+            ("9007199254740993", "${params.id} == 9007199254740992", false),
+            ("false", "${params.dry}", false),
+            ("", "!${tasks.a.result} && (0 || yes)", true),
+            ("", "true or false and false", true),
+            ("x || true", "${params.env} == prod", false),
+        ] {
+            assert_eq!(with(value, text), Ok(holds), "{text}");
+        }
+    }
+
+    #[test]
+    fn faults_are_named() {
+        for (text, fault) in [
+            ("a = b", "write `==`"),
+            ("a b", "lacks an operator"),
+            ("(a", "lacks a `)`"),
+            ("a ==", "lacks a value"),
+            ("a)", "`)` is not expected"),
+            ("$HOME", "`$` is not expected"),
+            ("'a", "not closed"),
+            ("'v${params.x}' == v1", "part of a longer text"),
+            (&"!".repeat(40), "nested"),
+        ] {
+            assert!(with("", text).unwrap_err().contains(fault), "{text}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn a_filled_in_value_stays_one_value(value in r#"(\$\{tasks\.a\}|["'\\ |&=a$])*"#) {
+            let given = |of: &str| of.starts_with("params").then(|| value.clone());
+            let filled = fill("${params.x} == ${tasks.a.result}", given);
+            prop_assert_eq!(references(&filled).count(), 1);
+            prop_assert_eq!(with(&value, &filled), Ok(true));
+        }
+    }
+}

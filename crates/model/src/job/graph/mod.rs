@@ -1,0 +1,106 @@
+//! How the tasks of a job depend on each other, and a run on other runs.
+
+pub mod condition;
+pub mod reference;
+mod rule;
+mod topology;
+
+pub use rule::{Decision, ParentEnd, Rule, Tally};
+pub(crate) use topology::name_key;
+pub use topology::{Edge, Topology, TopologyError};
+
+use crate::ids::{Attempt, RunId};
+use crate::rare::shared_default;
+
+/// The place of a task in the graph of its job.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TaskGraph {
+    /// The names of its parents. With `[*]` after a name, each element depends on the element of
+    /// that array with the same ordinal.
+    pub needs: Vec<String>,
+    /// How its parents must have ended for it to run.
+    pub rule: Rule,
+    /// A [`condition`] without which it is skipped; empty for none.
+    pub condition: String,
+    /// Whether the run may succeed although this task fails.
+    pub allow_failure: bool,
+    /// Whether it runs after all other tasks, also after a cancel.
+    pub is_finally: bool,
+    /// If it waits for a person, what that person is asked; may be empty.
+    pub approval: Option<Box<str>>,
+    /// Where its items come from, if it becomes an array at run time.
+    pub each: Option<Box<Each>>,
+    /// Whether it may submit runs of its own.
+    pub children: bool,
+}
+
+shared_default!(TaskGraph);
+
+/// The list from which a task takes its items.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Each {
+    /// The name of the task that writes the list.
+    pub task: String,
+    /// The maximum number of elements placed at once; 0 means no limit.
+    pub parallel_max: u32,
+}
+
+impl TaskGraph {
+    /// What follows the name of a parent whose elements are needed one by one.
+    pub const ELEMENT_WISE: &str = "[*]";
+
+    /// The name of each parent, and whether it is needed element by element.
+    pub fn parents(&self) -> impl Iterator<Item = (&str, bool)> {
+        self.needs.iter().map(|need| match need.strip_suffix(Self::ELEMENT_WISE) {
+            Some(name) => (name, true),
+            None => (need.as_str(), false),
+        })
+    }
+
+    /// Whether `${tasks.…}` in its texts are references. In other tasks they are text.
+    pub fn reads_results(&self) -> bool {
+        !self.needs.is_empty() || self.is_finally
+    }
+}
+
+/// What applies to a run as a whole.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct JobGraph {
+    /// How long the run may take without its `finally` tasks, in milliseconds; 0 means for ever.
+    pub timeout_ms: u64,
+    /// How long its `finally` tasks may take together, in milliseconds; 0 for the default.
+    pub finally_timeout_ms: u64,
+    /// The maximum number of its elements placed at once; 0 means no limit.
+    pub parallel_max: u32,
+    /// The runs that it waits for.
+    pub after: Vec<After>,
+    /// The task that has submitted it, if it is a child.
+    pub parent: Option<Parent>,
+}
+
+shared_default!(JobGraph);
+
+impl JobGraph {
+    /// How long the `finally` tasks may take, in milliseconds.
+    pub fn finally_limit_ms(&self) -> u64 {
+        if self.finally_timeout_ms == 0 { 600_000 } else { self.finally_timeout_ms }
+    }
+}
+
+/// A run that another one waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct After {
+    /// The run.
+    pub run: RunId,
+    /// How it must have ended.
+    pub rule: Rule,
+}
+
+/// The attempt that has submitted a child.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Parent {
+    /// The attempt.
+    pub attempt: Attempt,
+    /// Its fence, which tells it from an attempt of the same number before a restore.
+    pub fence: crate::ids::Fence,
+}

@@ -1,0 +1,166 @@
+//! What an attempt hands to other tasks: its result, and a list of items.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde_json::value::RawValue;
+
+/// The contents of the files `$WINDLASS_RESULT` and `$WINDLASS_ITEMS` after an attempt.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Results {
+    /// The result, without its last line ending; `None` if the attempt wrote none.
+    pub result: Option<Arc<str>>,
+    /// The list as it was written; `None` unless another task takes its items from this one.
+    pub items: Option<Arc<str>>,
+    /// Why they cannot be used, which makes the attempt a failure; empty if they can.
+    pub fault: String,
+}
+
+crate::rare::shared_default!(Results);
+
+impl Results {
+    /// The maximum size of a result, in bytes.
+    pub const RESULT_BYTES_MAX: usize = 64 << 10;
+    /// The maximum size of a list, in bytes. It is part of one record of the journal.
+    pub const ITEMS_BYTES_MAX: usize = 4 << 20;
+    /// The maximum size of all results and lists of a run, in bytes.
+    pub const RUN_BYTES_MAX: u64 = 16 << 20;
+
+    /// Results that cannot be used.
+    pub fn refused(fault: impl Into<String>) -> Results {
+        Results { fault: fault.into(), ..Results::default() }
+    }
+
+    /// The size of the result and the list.
+    pub fn bytes(&self) -> usize {
+        self.result.iter().chain(&self.items).map(|text| text.len()).sum()
+    }
+}
+
+/// The part of a result in JSON that a path such as `.files.0` names. Strings lose their quotes, and
+/// everything else stays as it was written. An empty path names the whole result, whatever it is.
+pub fn select(result: &str, path: &str) -> Option<String> {
+    let Some(path) = path.strip_prefix('.') else { return Some(result.to_owned()) };
+    let mut value: &RawValue = serde_json::from_str(result).ok()?;
+    for key in path.split('.') {
+        value = match serde_json::from_str::<BTreeMap<String, &RawValue>>(value.get()) {
+            Ok(fields) => fields.get(key)?,
+            Err(_) => elements(value.get())?.get(key.parse::<usize>().ok()?)?,
+        };
+    }
+    Some(unquoted(value))
+}
+
+/// A JSON list of results. Those that are not JSON become strings, and missing ones `null`.
+pub fn json_list<'a>(results: impl Iterator<Item = Option<&'a str>>) -> String {
+    let json = |result: Option<&str>| match result {
+        Some(text) if serde_json::from_str::<&RawValue>(text).is_ok() => text.to_owned(),
+        other => serde_json::Value::from(other).to_string(),
+    };
+    format!("[{}]", results.map(json).collect::<Vec<_>>().join(","))
+}
+
+fn elements(json: &str) -> Option<Vec<&RawValue>> {
+    serde_json::from_str(json).ok()
+}
+
+fn unquoted(value: &RawValue) -> String {
+    serde_json::from_str(value.get()).unwrap_or_else(|_| value.get().to_owned())
+}
+
+/// A list that a task has written: a JSON array, or else one item per line.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ItemList {
+    written: Arc<str>,
+    /// All items, one after the other.
+    joined: String,
+    /// Where each of them ends.
+    ends: Vec<u32>,
+}
+
+impl ItemList {
+    /// The maximum size of an item, in bytes. Linux allows 128 KiB for one variable.
+    const ITEM_BYTES_MAX: usize = 120_000;
+
+    /// Splits a list into its items, or says why no element could get one of them.
+    pub fn parse(written: Arc<str>) -> Result<ItemList, String> {
+        let mut list =
+            ItemList { written: written.clone(), joined: String::new(), ends: Vec::new() };
+        match elements(&written) {
+            Some(values) => values.iter().try_for_each(|value| list.push(&unquoted(value)))?,
+            None => written.lines().try_for_each(|line| list.push(line))?,
+        }
+        Ok(list)
+    }
+
+    fn push(&mut self, item: &str) -> Result<(), String> {
+        if item.len() > Self::ITEM_BYTES_MAX || item.contains('\0') {
+            let number = self.ends.len() + 1;
+            return Err(format!(
+                "item {number} of its list has a NUL byte or more than 120,000 bytes"
+            ));
+        }
+        self.joined.push_str(item);
+        self.ends.push(self.joined.len() as u32);
+        Ok(())
+    }
+
+    /// The list as the task wrote it.
+    pub fn written(&self) -> &str {
+        &self.written
+    }
+
+    /// The number of items.
+    pub fn count(&self) -> u32 {
+        self.ends.len() as u32
+    }
+
+    /// The item of the element with this ordinal.
+    pub fn get(&self, ordinal: u32) -> Option<&str> {
+        let end = *self.ends.get(ordinal as usize)?;
+        let start = ordinal.checked_sub(1).map_or(0, |before| self.ends[before as usize]);
+        Some(&self.joined[start as usize..end as usize])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_path_selects_a_part_as_it_was_written() {
+        let result = r#"{"path": "/a b\n", "sizes": [1.50, {"x": null}]}"#;
+        for (path, expected) in [
+            ("", Some(result)),
+            (".path", Some("/a b\n")),
+            (".sizes.0", Some("1.50")),
+            (".sizes.1", Some(r#"{"x": null}"#)),
+            (".sizes.2", None),
+            (".path.x", None),
+        ] {
+            assert_eq!(select(result, path).as_deref(), expected, "{path}");
+        }
+        assert_eq!(select("plain", ".x"), None);
+    }
+
+    #[test]
+    fn results_of_an_array_form_a_json_list() {
+        let results = [Some("7"), Some("a \"b\""), None, Some("{}")];
+        assert_eq!(json_list(results.into_iter()), r#"[7,"a \"b\"",null,{}]"#);
+    }
+
+    #[test]
+    fn a_list_is_json_or_lines() {
+        let check = |written: &str, expected: &[&str]| {
+            let list = ItemList::parse(written.into()).unwrap();
+            let items: Vec<_> = (0..=list.count()).filter_map(|at| list.get(at)).collect();
+            assert_eq!(items, expected);
+        };
+        check("", &[]);
+        check("[]\n", &[]);
+        check("a\r\n\n[b] c", &["a", "", "[b] c"]);
+        check(r#"["a\nb", {"id": 7}]"#, &["a\nb", r#"{"id": 7}"#]);
+        assert!(ItemList::parse(r#"["\u0000"]"#.into()).is_err());
+        assert!(ItemList::parse("x".repeat(120_001).into()).is_err());
+    }
+}

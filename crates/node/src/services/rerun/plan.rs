@@ -1,0 +1,154 @@
+//! Decides for each task what a rerun repeats and what it carries over.
+
+use machine::TaskResults;
+use model::{ItemList, JobGraph, JobSpec, RangeSet, Refused, TaskPosition, TaskState, Topology};
+use proto::record;
+use query::Resolved;
+
+use super::past::{FinalStates, Past};
+
+/// The job of a rerun and what it repeats; `None` if no selected element ended in one of `states`.
+pub(super) fn plan(
+    past: &Past,
+    resolved: &Resolved,
+    states: &[TaskState],
+) -> Result<Option<(JobSpec, record::Rerun)>, Refused> {
+    let mut spec = JobSpec::clone(&resolved.spec);
+    let tasks = 0..spec.tasks.len() as TaskPosition;
+    let ends =
+        tasks.map(|task| past.final_states(resolved, task)).collect::<Result<Vec<_>, _>>()?;
+    let mut repeated = vec![RangeSet::new(); ends.len()];
+    for (task, selected) in &resolved.tasks {
+        repeated[*task as usize] = ends[*task as usize].choose(selected, states);
+    }
+    if repeated.iter().all(RangeSet::is_empty) {
+        return Ok(None);
+    }
+    // A person asks for it now, so it waits for no other run, and is nobody's child.
+    spec.graph =
+        JobGraph { after: Vec::new(), parent: None, ..JobGraph::clone(&spec.graph) }.into();
+    let topology = spec.is_graph().then(|| Topology::new(&spec).ok()).flatten();
+    topology.iter().for_each(|topology| add_downstream(&mut spec, topology, &mut repeated));
+    let mut tasks = Vec::new();
+    for ((ends, repeated), task) in ends.into_iter().zip(&repeated).zip(0..) {
+        let is_whole = repeated.len() == u64::from(spec.tasks[task as usize].indices().count());
+        let carried = if is_whole { FinalStates::default() } else { ends.without(repeated) };
+        let results =
+            topology.as_ref().map(|topology| results(past, resolved, (topology, task), &carried));
+        let failure = carried.first_failure().map(|ordinal| past.failure(resolved, task, ordinal));
+        tasks.push(record::RerunTask {
+            ordinals: proto::ranges(repeated),
+            carried_over: carried.counts(),
+            failure: failure.transpose()?,
+            results: results.transpose()?.flatten(),
+        });
+    }
+    Ok(Some((spec, record::Rerun { of: resolved.run.0, tasks })))
+}
+
+/// Adds everything that depends on what is repeated, and `finally`. A fan-out whose list is made anew
+/// loses its size.
+fn add_downstream(spec: &mut JobSpec, topology: &Topology, repeated: &mut [RangeSet]) {
+    for task in topology.in_order() {
+        let of = &spec.tasks[task as usize];
+        let source = of.graph.each.as_ref().and_then(|each| topology.position(spec, &each.task));
+        if source.is_some_and(|source| !repeated[source as usize].is_empty()) {
+            spec.tasks[task as usize].array = None;
+            repeated[task as usize] = RangeSet::new();
+        }
+        let of = &spec.tasks[task as usize];
+        let size = |task: TaskPosition| spec.tasks[task as usize].array.map(|array| array.count());
+        let (mut all, mut paired) = (of.graph.is_finally, RangeSet::new());
+        for parent in topology.parents(task) {
+            let of_parent = &repeated[parent.task as usize];
+            match parent.is_element_wise && size(task).is_some() && size(task) == size(parent.task)
+            {
+                true => of_parent.ranges().for_each(|range| paired.insert_range(range)),
+                false => all |= !of_parent.is_empty(),
+            }
+        }
+        let added = if all { of.ordinals(None) } else { paired };
+        added.ranges().for_each(|range| repeated[task as usize].insert_range(range));
+    }
+}
+
+/// What other tasks need to know about the elements that are carried over.
+fn results(
+    past: &Past,
+    resolved: &Resolved,
+    (topology, task): (&Topology, TaskPosition),
+    carried: &FinalStates,
+) -> Result<Option<record::TaskResults>, Refused> {
+    let mut results = TaskResults::default();
+    if topology.is_needed_element_wise(task) {
+        carried.iter().for_each(|(state, ordinals)| results.add_ends(ordinals, state));
+    }
+    let is_read = topology.is_read(task);
+    if is_read || topology.writes_items(&resolved.spec, task) {
+        past.visit_last_attempts(resolved, task, carried, |attempt| {
+            let written = &attempt.outcome.results;
+            results.results.extend(
+                written.result.clone().filter(|_| is_read).map(|text| (attempt.ordinal, text)),
+            );
+            let items =
+                written.items.clone().filter(|_| attempt.state == Some(TaskState::Succeeded));
+            results.list = items.and_then(|items| ItemList::parse(items).ok()).map(Into::into);
+        })?;
+    }
+    Ok((results != TaskResults::default()).then(|| results.to_message()))
+}
+
+#[cfg(test)]
+mod tests {
+    use model::job::graph::Each;
+    use model::{ArraySpec, TaskSpec};
+
+    use super::*;
+
+    /// What is repeated of each task, and its size, if these elements of one task are chosen.
+    fn downstream(task: usize, chosen: RangeSet) -> Vec<String> {
+        let task_of = |name: &str, needs: &[&str]| {
+            let mut task = TaskSpec { name: name.into(), ..TaskSpec::new(Vec::new()) };
+            task.graph.needs = needs.iter().map(|need| (*need).to_owned()).collect();
+            if needs.contains(&"list") {
+                task.graph.each = Some(Box::new(Each { task: "list".into(), parallel_max: 0 }));
+                task.array = ArraySpec::parse("1-5").ok();
+            }
+            task.graph.is_finally = name == "clean";
+            task
+        };
+        let tasks = vec![
+            task_of("report", &["check"]),
+            task_of("list", &[]),
+            task_of("crunch", &["list"]),
+            task_of("check", &["list", "crunch[*]"]),
+            task_of("other", &[]),
+            task_of("clean", &[]),
+        ];
+        let mut spec = JobSpec { tasks, ..JobSpec::default() };
+        let mut repeated = vec![RangeSet::new(); 6];
+        repeated[task] = chosen;
+        let topology = Topology::new(&spec).unwrap();
+        add_downstream(&mut spec, &topology, &mut repeated);
+        let shown = |(task, ordinals): (&TaskSpec, RangeSet)| {
+            format!("{ordinals}/{}", task.indices().count())
+        };
+        spec.tasks.iter().zip(repeated).map(shown).collect()
+    }
+
+    #[test]
+    fn everything_downstream_is_repeated_and_finally_too() {
+        assert_eq!(
+            downstream(2, [1, 3].into_iter().collect()),
+            ["0/1", "/1", "1,3/5", "1,3/5", "/1", "0/1"]
+        );
+    }
+
+    #[test]
+    fn a_fan_out_starts_anew_with_its_list() {
+        assert_eq!(
+            downstream(1, [0].into_iter().collect()),
+            ["0/1", "0/1", "0/1", "0/1", "/1", "0/1"]
+        );
+    }
+}

@@ -1,0 +1,107 @@
+//! Conversions of dependencies and results.
+
+use model::job::graph::Each;
+use model::{After, Fence, JobGraph, Parent, Results, Rule, RunId, TaskGraph};
+
+use super::InvalidField;
+use crate::job;
+
+fn rule_name(rule: Rule) -> String {
+    if rule == Rule::default() { String::new() } else { rule.to_string() }
+}
+
+fn rule(name: &str) -> Result<Rule, InvalidField> {
+    if name.is_empty() {
+        Ok(Rule::default())
+    } else {
+        name.parse().map_err(|()| InvalidField("rule"))
+    }
+}
+
+impl From<&TaskGraph> for job::TaskGraph {
+    fn from(graph: &TaskGraph) -> Self {
+        let Each { task: each, parallel_max } = graph.each.as_deref().cloned().unwrap_or_default();
+        job::TaskGraph {
+            needs: graph.needs.clone(),
+            rule: rule_name(graph.rule),
+            condition: graph.condition.clone(),
+            allow_failure: graph.allow_failure,
+            is_finally: graph.is_finally,
+            approval: graph.approval.as_deref().map(str::to_owned),
+            each,
+            parallel_max,
+            children: graph.children,
+            writes_items: false,
+        }
+    }
+}
+
+impl TryFrom<job::TaskGraph> for TaskGraph {
+    type Error = InvalidField;
+
+    fn try_from(graph: job::TaskGraph) -> Result<Self, InvalidField> {
+        let each = Each { task: graph.each, parallel_max: graph.parallel_max };
+        Ok(TaskGraph {
+            needs: graph.needs.into_boxed_slice().into_vec(),
+            rule: rule(&graph.rule)?,
+            condition: graph.condition,
+            allow_failure: graph.allow_failure,
+            is_finally: graph.is_finally,
+            approval: graph.approval.map(Into::into),
+            each: (each != Each::default()).then(|| Box::new(each)),
+            children: graph.children,
+        })
+    }
+}
+
+impl From<&After> for job::After {
+    fn from(after: &After) -> Self {
+        job::After { run: after.run.0, rule: rule_name(after.rule) }
+    }
+}
+
+impl From<&JobGraph> for job::JobGraph {
+    fn from(graph: &JobGraph) -> Self {
+        job::JobGraph {
+            timeout_ms: graph.timeout_ms,
+            finally_timeout_ms: graph.finally_timeout_ms,
+            parallel_max: graph.parallel_max,
+            after: graph.after.iter().map(job::After::from).collect(),
+            parent: graph.parent.map(|parent| parent.attempt.into()),
+            parent_fence: graph.parent.map_or(0, |parent| parent.fence.0),
+        }
+    }
+}
+
+impl TryFrom<job::JobGraph> for JobGraph {
+    type Error = InvalidField;
+
+    fn try_from(graph: job::JobGraph) -> Result<Self, InvalidField> {
+        let after =
+            |after: &job::After| Ok(After { run: RunId(after.run), rule: rule(&after.rule)? });
+        let fence = Fence(graph.parent_fence);
+        Ok(JobGraph {
+            timeout_ms: graph.timeout_ms,
+            finally_timeout_ms: graph.finally_timeout_ms,
+            parallel_max: graph.parallel_max,
+            after: graph.after.iter().map(after).collect::<Result<_, _>>()?,
+            parent: graph.parent.map(|attempt| Parent { attempt: attempt.into(), fence }),
+        })
+    }
+}
+
+impl From<&Results> for job::Results {
+    fn from(results: &Results) -> Self {
+        job::Results {
+            result: results.result.as_deref().map(str::to_owned),
+            items: results.items.as_deref().map(str::to_owned),
+            fault: results.fault.clone(),
+        }
+    }
+}
+
+impl From<job::Results> for Results {
+    fn from(job::Results { result, items, fault }: job::Results) -> Self {
+        Results { result: result.map(Into::into), items: items.map(Into::into), fault }
+    }
+}

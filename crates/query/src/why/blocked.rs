@@ -1,0 +1,106 @@
+//! Explains what graphs wait for: parents, other runs, a person, or children.
+
+use machine::{GraphRun, Run};
+use model::{RangeSet, TaskPosition, TaskState};
+
+use super::answer::{Reason, ReasonCode, Why};
+use super::context::Context;
+use crate::runs::live_counts;
+
+/// How many tasks or runs one reason names.
+const NAMED_MAX: usize = 10;
+
+/// The group of those selected elements of a task that are `waiting`, if there are any.
+pub(super) fn group(
+    context: &Context<'_>,
+    run: &Run,
+    task: TaskPosition,
+    ordinals: &RangeSet,
+) -> Option<Why> {
+    let graph = run.graph.as_ref()?;
+    let mut blocked = RangeSet::new();
+    ordinals
+        .ranges()
+        .for_each(|range| blocked.extend_from(&run.tasks[task as usize].blocked, range));
+    blocked.first()?;
+    let mut group = context.group(task, &blocked, TaskState::Waiting);
+    group.since_ms = run.ready_ms(task).unwrap_or(run.submitted_ms);
+    group.reasons.push(reason(context, run, graph, task));
+    Some(group)
+}
+
+/// The children of a task that the run still waits for, if there are any.
+pub(super) fn children(context: &Context<'_>, run: &Run, task: TaskPosition) -> Option<Reason> {
+    let live = run.graph.as_ref()?.children.live_of(task, 0..=u32::MAX);
+    let names = some_of(live.map(|(child, _)| format!("run {child}")))?;
+    let change = format!("they end; `windlass graph {}` shows them", context.resolved.run);
+    Some(Reason::new(
+        ReasonCode::Children,
+        format!("the run ends only after its children: {names}"),
+        change,
+    ))
+}
+
+fn reason(context: &Context<'_>, run: &Run, graph: &GraphRun, task: TaskPosition) -> Reason {
+    let (id, spec) = (context.resolved.run, context.spec(task));
+    if run.awaits_approval(task) {
+        let asked = spec.graph.approval.as_deref().filter(|asked| !asked.is_empty());
+        let text = format!(
+            "it waits for a person{}",
+            asked.map(|asked| format!(": {asked}")).unwrap_or_default()
+        );
+        let name = &spec.name;
+        let change = format!(
+            "`windlass approve {id}/{name}` lets it start; `windlass cancel {id}/{name}` turns it down"
+        );
+        return Reason::new(ReasonCode::Approval, text, change);
+    }
+    if spec.graph.is_finally && graph.finally_ms.is_none() {
+        let text = "it runs when all other tasks and their children have ended, however they did";
+        return Reason::new(
+            ReasonCode::Finally,
+            text,
+            format!("they end, or `windlass cancel {id}` ends them"),
+        );
+    }
+    if graph.begun_ms.is_none() {
+        let waited =
+            run.spec.graph.after.iter().filter(|after| !graph.after.contains_key(&after.run));
+        let names = some_of(waited.map(|after| format!("run {} (`{}`)", after.run, after.rule)));
+        let text = format!("its run waits for {}", names.unwrap_or_default());
+        return Reason::new(
+            ReasonCode::After,
+            text,
+            "those runs end; `windlass why` explains each of them",
+        );
+    }
+    let parents = graph.topology.parents(task).iter();
+    let waited =
+        parents.filter(|parent| !run.tasks[parent.task as usize].has_ended()).map(|parent| {
+            let of = if parent.is_element_wise { "its element of " } else { "" };
+            let counts = live_counts(context.view, &run.tasks[parent.task as usize]);
+            format!(
+                "{of}`{}` ({})",
+                context.spec(parent.task).name,
+                TaskState::overall(counts.into_keys())
+            )
+        });
+    let rule = spec.graph.rule;
+    let text = format!("it waits for {}", some_of(waited).unwrap_or_default());
+    let values = if spec.references().next().is_some() {
+        ", and those that it refers to have ended"
+    } else {
+        ""
+    };
+    Reason::new(ReasonCode::Needs, text, format!("{}{values} (`{rule}`)", rule.describe()))
+}
+
+/// The first few, and the number of the rest; `None` if there are none.
+fn some_of(mut all: impl Iterator<Item = String>) -> Option<String> {
+    let first: Vec<String> = all.by_ref().take(NAMED_MAX).collect();
+    let more = match all.count() {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    (!first.is_empty()).then(|| first.join(", ") + &more)
+}

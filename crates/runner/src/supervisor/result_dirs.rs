@@ -1,0 +1,70 @@
+//! The directories in which tasks write their results: one for each user.
+
+use std::fs::{self, DirBuilder, Permissions};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use model::NodeId;
+
+use crate::spawn::ResultFiles;
+use crate::user::User;
+
+/// Other users cannot enter the data directory. Only root runs tasks as them, and can write here.
+const SHARED: &str = "/run/windlass-results";
+
+/// The directories of one node.
+#[derive(Debug)]
+pub(super) struct ResultDirs {
+    own: Arc<Path>,
+    of_others: PathBuf,
+}
+
+impl ResultDirs {
+    /// Removes what the attempts of an earlier supervisor have left. If the directory cannot be made,
+    /// as on a full disk, only tasks that write a result fail.
+    pub(super) fn new(data_dir: &Path, node: NodeId) -> ResultDirs {
+        let own = std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.into()).join("results");
+        let dirs =
+            ResultDirs { own: own.into(), of_others: Path::new(SHARED).join(node.to_string()) };
+        for left in fs::read_dir(&dirs.own).into_iter().flatten().flatten() {
+            let _ = fs::remove_file(left.path()).or_else(|_| fs::remove_dir_all(left.path()));
+        }
+        let _ = DirBuilder::new().mode(0o700).create(&dirs.own);
+        dirs.remove_shared();
+        dirs
+    }
+
+    /// The files for the tasks of another user, or for `None` of the supervisor's own.
+    pub(super) fn files(&self, user: Option<&User>, has_items: bool) -> ResultFiles {
+        let Some(user) = user else {
+            return ResultFiles { dir: self.own.clone(), owner: None, has_items };
+        };
+        let dir = self.of_others.join(user.uid.to_string());
+        if !dir.exists()
+            && let Err(error) = self.make(&dir, user)
+        {
+            super::log::line(format_args!("cannot make `{}` for results: {error}", dir.display()));
+        }
+        ResultFiles { dir: dir.into(), owner: Some(user.uid), has_items }
+    }
+
+    fn make(&self, dir: &Path, user: &User) -> io::Result<()> {
+        DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
+        for above in [Path::new(SHARED), &self.of_others] {
+            fs::set_permissions(above, Permissions::from_mode(0o711))?;
+        }
+        std::os::unix::fs::chown(dir, Some(user.uid), Some(user.gid))
+    }
+
+    fn remove_shared(&self) {
+        let _ = fs::remove_dir_all(&self.of_others);
+    }
+}
+
+impl Drop for ResultDirs {
+    fn drop(&mut self) {
+        self.remove_shared();
+    }
+}

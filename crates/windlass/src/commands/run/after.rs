@@ -1,0 +1,59 @@
+//! `run --after`: the runs that a new run waits for.
+
+use model::Rule;
+use model::selector::RunSelector;
+
+use crate::client::{self, Client};
+use crate::failure::Failure;
+
+/// A run as the user has named it, and how it must have ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct After {
+    id: String,
+    rule: Rule,
+}
+
+impl After {
+    /// Parses `ID` or `ID:RULE`.
+    pub(super) fn parse(text: &str) -> Result<After, String> {
+        let (id, rule) = text.split_once(':').unwrap_or((text, Rule::default().name()));
+        let rule = rule.parse().map_err(|_| {
+            let names: Vec<_> = Rule::ALL.iter().map(|rule| rule.name()).collect();
+            format!("`{rule}` is not a rule: use one of {}", names.join(", "))
+        })?;
+        let selector = client::check_id(id).map_err(|failure| failure.message)?;
+        if selector.task.is_some() || selector.indices.is_some() || selector.attempt.is_some() {
+            return Err("a run can only wait for whole runs, such as `812` or `last`".to_owned());
+        }
+        Ok(After { id: id.to_owned(), rule })
+    }
+}
+
+/// The runs by their numbers.
+pub(super) async fn resolve(
+    client: &mut Client,
+    given: &[After],
+) -> Result<Vec<proto::job::After>, Failure> {
+    let mut resolved = Vec::new();
+    for After { id, rule } in given {
+        let RunSelector::Id(run) = client::check_id(&client.resolve_id(id).await?)?.run else {
+            unreachable!("a resolved id has the number of its run")
+        };
+        resolved.push(proto::job::After { run: run.0, rule: rule.to_string() });
+    }
+    Ok(resolved)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_run_may_have_a_rule() {
+        let after = |id: &str, rule| Ok(After { id: id.to_owned(), rule });
+        assert_eq!(After::parse("812"), after("812", Rule::AllSuccess));
+        assert_eq!(After::parse("last:all_done"), after("last", Rule::AllDone));
+        assert!(After::parse("812:ok").unwrap_err().contains("use one of all_success, all_done"));
+        assert!(After::parse("812/fetch").unwrap_err().contains("whole runs"));
+    }
+}
