@@ -292,9 +292,10 @@ fn element_counts(end: &RunEnd) -> String {
 /// Whether the exit code tells everything: the run succeeded, or it is a single element that chose its own exit code.
 fn is_self_explanatory(end: &RunEnd) -> bool {
     let run = end.run.clone().unwrap_or_default();
+    let has_run = run.counts.iter().all(|count| count.state != "upstream_failed");
     match run.state.as_str() {
         "succeeded" => true,
-        "failed" => run.elements == 1 && run.started_us > 0 && end.exit_code < 125,
+        "failed" => run.elements == 1 && has_run && end.exit_code < 125,
         _ => false,
     }
 }
