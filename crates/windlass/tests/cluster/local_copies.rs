@@ -35,10 +35,12 @@ fn an_item_list_survives_the_node_that_received_it() {
     leads.kill();
     let end = harness.ask(&other, &["wait", &run]);
     assert!(end.status.success(), "{}{}", text(&end.stdout), text(&end.stderr));
-    let shown = text(&harness.ask(&other, &["logs", &run]).stdout);
-    for n in 1..=9 {
-        assert!(shown.contains(&format!("got item {n}")), "{n} lacks: {shown}");
-    }
+    // An element may have ended on the old leader, which then has its output.
+    leads.restart(&harness);
+    until("each element shows its item", || {
+        let shown = text(&harness.ask(&other, &["logs", &run]).stdout);
+        (1..=9).all(|n| shown.contains(&format!("got item {n}"))).then_some(())
+    });
 }
 
 #[test]
