@@ -82,7 +82,7 @@ impl Offsets {
             offset: self.advance(&chunk),
             data: chunk.data,
             many: logs.is_many(),
-            without_index: !logs.is_array(element.task),
+            without_index: logs.omits_index(element.task),
         }
     }
 

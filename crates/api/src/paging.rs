@@ -11,6 +11,8 @@ use prost::Message;
 
 use crate::calls;
 
+/// What clients accept unless they are configured otherwise.
+const CLIENT_BYTES_MAX: usize = 4 << 20;
 /// Bytes of a message, somewhat below the clients' limit to leave room for framing.
 const BYTES_MAX: usize = 4_000_000;
 
@@ -34,7 +36,7 @@ pub(crate) async fn page_beside<T: Message, F: Future<Output = Result<T, Refused
     let mut limit = calls::page_limit(limit) as u32;
     loop {
         let answer = ask(limit).await?;
-        let exempt = Some(rest(&answer)).filter(|rest| *rest > BYTES_MAX).unwrap_or(0);
+        let exempt = Some(rest(&answer)).filter(|rest| *rest > CLIENT_BYTES_MAX).unwrap_or(0);
         let (bytes, has) = (answer.encoded_len() - exempt, entries(&answer) as u32);
         if bytes <= BYTES_MAX || has <= 1 {
             return Ok(answer);

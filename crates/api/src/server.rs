@@ -25,7 +25,7 @@ use crate::rest;
 use crate::tls::{OptionalTls, SharedCertificate};
 use crate::token::TokenCheck;
 
-/// Bytes of one request; a job with its command and environment is far smaller.
+/// Bytes of one request about registered jobs. A job that is submitted may be larger.
 const REQUEST_BYTES_MAX: usize = 4 << 20;
 /// Bytes of one response. Pages are smaller ([`crate::paging`]), and output is sent in chunks. Only
 /// responses without pages can be this large, for clients that allow it.

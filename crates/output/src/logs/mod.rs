@@ -11,7 +11,7 @@ mod retries;
 
 use std::sync::Arc;
 
-use model::{JobSpec, Refused, TaskPosition};
+use model::{JobSpec, Refused, TaskPosition, TaskSpec};
 use query::Resolved;
 use reader::Reader;
 pub use reader::{LogsRequest, ReaderContext};
@@ -27,6 +27,7 @@ const CHUNKS_MAX: usize = 64;
 pub struct Logs {
     chunks: mpsc::Receiver<Result<(Chunk, BufferPermit), Refused>>,
     spec: Arc<JobSpec>,
+    is_graph: bool,
     many: bool,
     merged: bool,
 }
@@ -48,12 +49,11 @@ impl Logs {
         self.spec.tasks.get(task as usize).map_or("", |task| &task.name)
     }
 
-    /// Whether a task is an array, or becomes one.
-    pub fn is_array(&self, task: TaskPosition) -> bool {
-        self.spec
-            .tasks
-            .get(task as usize)
-            .is_some_and(|task| task.array.is_some() || task.graph.each.is_some())
+    /// Whether lines of a task are marked with its name alone. Programs rely on the index in jobs that
+    /// are not graphs.
+    pub fn omits_index(&self, task: TaskPosition) -> bool {
+        let is_single = |task: &TaskSpec| task.array.is_none() && task.graph.each.is_none();
+        self.is_graph && self.spec.tasks.get(task as usize).is_some_and(is_single)
     }
 
     /// Whether the run has several elements, so that lines need a prefix.
@@ -84,7 +84,7 @@ pub fn start(context: ReaderContext, resolved: Resolved, options: LogsRequest) -
             let _ = sender.send(Err(refused)).await; // The client may have disconnected.
         }
     });
-    Logs { chunks, spec, many: elements > 1, merged }
+    Logs { chunks, is_graph: spec.is_graph(), spec, many: elements > 1, merged }
 }
 
 #[cfg(test)]

@@ -90,3 +90,10 @@ fn a_registered_graph_is_started_shown_and_approved_over_rest() {
     assert_eq!(approved, json!({ "run": 2, "task": "deploy" }));
     done(node.windlass(&["wait", "2"]));
 }
+
+#[test]
+fn lines_of_independent_tasks_keep_their_index() {
+    let node = Home::new().up();
+    let job = "tasks: [{name: a, script: echo hello}, {name: b, script: exit 0}]";
+    assert_eq!(done(super::run(&node, job)), "[a 0] hello\n");
+}
