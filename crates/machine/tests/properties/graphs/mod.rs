@@ -8,6 +8,7 @@ mod submits;
 use model::Rule;
 use proptest::prelude::*;
 use reference::Task;
+pub(crate) use run::execute;
 use run::{GraphRun, Step};
 
 const TASKS_MAX: usize = 9;

@@ -62,7 +62,7 @@ fn spec(at: usize, task: &Task) -> TaskSpec {
 }
 
 /// Applies a command, and checks the invariants.
-pub(super) fn execute(state: &mut State, kind: Kind) -> machine::Applied {
+pub(crate) fn execute(state: &mut State, kind: Kind) -> machine::Applied {
     let index = state.applied() + 1;
     let header = Header {
         leader_term: 1,

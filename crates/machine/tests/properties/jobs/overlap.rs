@@ -101,6 +101,23 @@ fn replace_stops_the_run_and_starts_the_latest_tick_after_its_end() {
 }
 
 #[test]
+fn replace_waits_for_finally_and_terminate_drops_it() {
+    for (overlap, live) in [(Overlap::Replace, 1), (Overlap::Terminate, 2)] {
+        let mut definition = overlapping(overlap);
+        let mut clean = definition.job.tasks[0].clone();
+        (clean.name, clean.graph.is_finally) = ("clean".into(), true);
+        definition.job.tasks.push(clean);
+        let mut world = World::with_job(&definition);
+        for second in [1, 2] {
+            // The checks of the world only know jobs with one task.
+            let tick = world.proposal(second * 1_000, vec![due(second, model::Trigger::Schedule)]);
+            crate::graphs::execute(&mut world.state, tick);
+        }
+        assert_eq!(world.live_runs(), [live], "{overlap:?}");
+    }
+}
+
+#[test]
 fn replace_waits_for_a_silent_node_until_its_attempt_is_given_up() {
     for on_lost in [OnLost::Requeue, OnLost::Wait] {
         let mut definition = overlapping(Overlap::Replace);
