@@ -35,6 +35,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .skip_debug(redacted)
         .bytes(".windlass.record.v1.SubmitJob.job")
         .bytes(".windlass.record.v1.StageTasks.part")
+        .boxed(".windlass.job.v1.Task.limits")
         .btree_map(".windlass.record.v1.TaskResults.results")
         .compile_fds(descriptors)?;
     // A foreign protocol, which is not part of the descriptors for reflection either.

@@ -4,6 +4,7 @@
 //! target directory if possible.
 
 pub(crate) mod debian;
+mod kernel;
 mod lanes;
 mod python;
 mod summary;
@@ -54,7 +55,11 @@ enum Long {
 
 /// Installs what the tests need. If this fails, only the tests that need it fail.
 fn install() {
-    for (what, done) in [("Python", python::install()), ("programs", debian::install_missing())] {
+    for (what, done) in [
+        ("Python", python::install()),
+        ("programs", debian::install_missing()),
+        ("kernel", kernel::fetch()),
+    ] {
         if let Err(error) = done {
             eprintln!("warning: what the tests need is not all there, {what}: {error:#}");
         }

@@ -26,7 +26,8 @@ pub(crate) fn definition(
 fn complete(job: &mut job::Job) -> Result<(), proto::InvalidField> {
     let usual = TaskSpec::new(Vec::new());
     for task in &mut job.tasks {
-        task.resources.get_or_insert_with(|| usual.resources.into());
+        let limits = task.limits.as_deref().map(model::Limits::from).unwrap_or_default();
+        task.resources.get_or_insert_with(|| limits.default_resources().into());
         task.priority.get_or_insert(usual.priority);
         task.grace_ms.get_or_insert(usual.grace_ms);
         // Only standard input can be a file.
@@ -69,6 +70,9 @@ fn fill_defaults(job: &mut JobSpec) {
     default(&mut job.origin, "api".to_owned());
     if let [task] = &mut job.tasks[..] {
         default(&mut task.name, TaskSpec::new(Vec::new()).name);
+    }
+    for task in &mut job.tasks {
+        task.counted = std::mem::take(&mut task.counted).with_gpus_in_milli();
     }
     for array in job.tasks.iter_mut().filter_map(|task| task.array.as_mut()) {
         array.step = array.step.max(1);
@@ -194,6 +198,11 @@ pub(crate) fn node(node: query::NodeStatus) -> api::NodeStatus {
             gives_vote: drain.gives_vote,
         }),
         elements: Vec::new(),
+        load: node.connection.as_ref().and_then(|connection| connection.load).map(Into::into),
+        enforcement: node.connection.map(|connection| job::Enforcement {
+            controllers: connection.limits.enforced.bits(),
+            reason: connection.unenforced_reason,
+        }),
     }
 }
 
@@ -267,10 +276,11 @@ mod tests {
             containment: String::new(),
             labels: BTreeMap::new(),
             drain: None,
+            connection: None,
         };
         let shown = json::Node::from(&node(status));
         let (capacity, reserved) = (shown.capacity.unwrap(), shown.reserved.unwrap());
-        assert_eq!((capacity.cpu_milli, capacity.counted["license"]), (2_000, 4));
+        assert_eq!((u64::from(capacity.cpu_milli), capacity.counted["license"]), (2_000, 4));
         assert_eq!(reserved.counted["license"], 1);
     }
 }

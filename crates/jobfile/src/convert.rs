@@ -11,7 +11,7 @@ use document::{Node, Position, closest};
 use serde_json::{Map, Number, Value, json};
 
 use crate::faults::Faults;
-use crate::schema::{self, Alternative, EXTENSION, UNAVAILABLE, alternatives};
+use crate::schema::{self, Alternative, EXTENSION, alternatives};
 use crate::spelling;
 
 /// Up to this value, a float represents every integer exactly.
@@ -167,10 +167,6 @@ impl Converter<'_, '_> {
             self.unknown_key(key, object);
             return None;
         };
-        if let Some(feature) = schema[UNAVAILABLE].as_str() {
-            self.faults.add_at_key(&self.path, &format!("this version has no {feature}"), None);
-            return None;
-        }
         // Other values may refer to the names in a map, so those stay.
         let is_name = object.schema.get("properties").is_none();
         self.value(node, schema).or_else(|| placeholder(schema).filter(|_| is_name))
@@ -182,9 +178,7 @@ impl Converter<'_, '_> {
         }
         let keys = |object: &Value| -> Vec<String> {
             let all = object["properties"].as_object().into_iter().flatten();
-            all.filter(|(_, schema)| schema.get(UNAVAILABLE).is_none())
-                .map(|(key, _)| key.clone())
-                .collect()
+            all.map(|(key, _)| key.clone()).collect()
         };
         let known = keys(object.schema);
         let outer = &self.path[..self.path.len() - key.len()];
@@ -194,6 +188,7 @@ impl Converter<'_, '_> {
             "Job" => [("Task", "a task in `tasks`"), ("Schedule", "`schedule`")].as_slice(),
             "Task" => &[
                 ("Resources", "`resources`"),
+                ("Limits", "`limits`"),
                 ("Process", "`process`"),
                 ("Job", "the top of the job"),
             ],

@@ -50,6 +50,7 @@ fn write_tasks(tasks: Vec<json::Task>) -> Vec<Value> {
             simplify(&mut rest, schema);
             // Without `cwd`, a task would run wherever the file is read.
             rest["cwd"] = rest["cwd"].take();
+            keep_reservations(&mut rest, &task);
             (task, rest)
         });
         simplify(&mut own, schema);
@@ -57,6 +58,18 @@ fn write_tasks(tasks: Vec<json::Task>) -> Vec<Value> {
         own
     };
     tasks.into_iter().map(write).collect()
+}
+
+/// A task with a limit reserves as much unless it says otherwise, even if that is the usual default.
+fn keep_reservations(written: &mut Value, task: &json::Task) {
+    let Some(limits) = &task.limits else { return };
+    let json::Resources { cpu_milli, memory_bytes, .. } = task.resources;
+    if limits.cpu_milli.is_some_and(|limit| limit != 1000) && u64::from(cpu_milli) == 1000 {
+        written["resources"]["cpus"] = 1.into();
+    }
+    if limits.memory_bytes.is_some() && u64::from(memory_bytes) == 0 {
+        written["resources"]["memory"] = 0.into();
+    }
 }
 
 /// The same as [`to_value`], in YAML.

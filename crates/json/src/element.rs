@@ -5,6 +5,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::format::{at_ms, at_us, text};
+use crate::limits::Usage;
 
 /// An element: the unit of execution, which is either a whole task or one index of an array.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
@@ -118,6 +119,9 @@ pub struct Outcome {
     /// Whether the end of its output may be missing, because processes that the task had left
     /// running were ended or still held its pipes.
     pub output_truncated: bool,
+    /// What the kernel has counted for it. Left out if that is nothing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub usage: Option<Usage>,
 }
 
 impl From<&job::Outcome> for Outcome {
@@ -152,6 +156,7 @@ impl From<&job::Outcome> for Outcome {
             output_bytes: outcome.output_bytes,
             output_dropped_bytes: outcome.output_dropped_bytes,
             output_truncated: outcome.output_truncated,
+            usage: outcome.usage.map(|usage| model::Usage::from(usage).into()),
         }
     }
 }

@@ -24,4 +24,11 @@ pub struct PastRun {
     pub attempts: Option<u64>,
     /// Their total CPU time, in microseconds; `null` for runs with more than 100 elements.
     pub cpu_us: Option<u64>,
+    /// The highest peak memory of an attempt with all its processes, in bytes; `null` for runs with
+    /// more than 100 elements, and if it was not measured.
+    pub memory_peak_bytes: Option<u64>,
+    /// What they have read from block devices, in bytes; `null` for runs with more than 100 elements.
+    pub read_bytes: Option<u64>,
+    /// What they have written, in bytes; `null` for runs with more than 100 elements.
+    pub written_bytes: Option<u64>,
 }

@@ -19,6 +19,7 @@ mod hold;
 mod import;
 mod job;
 mod ledger;
+mod limits;
 mod lock;
 mod members;
 mod node;
@@ -58,6 +59,7 @@ pub use job::{Job, Keep, Retention};
 pub use ledger::{
     Backfill, Backfilled, Ledger, RequestedTick, RunSchedule, Schedule, Schedules, TickRecord,
 };
+pub use limits::{Enforce, Enforcement, IoRates, Limits, Load, OnOom, Usage};
 pub use lock::{Lock, Locks, SetLock};
 pub use members::{ClusterStatus, CreateJoinToken, JoinToken, Member};
 pub use node::{Drain, Draining, Node, NodeDetail, Nodes, Remove, Removed, Resume, Resumed};
@@ -67,7 +69,7 @@ pub use page::{
     Cancel, Cluster, ClusterAuthority, Down, ElementList, GoingDown, List, Purge, Rerun, RunDetail,
     RunList, TaskList, TaskOfRun, Waited,
 };
-pub use placement::{Placement, Policy, WhenFull};
+pub use placement::{By, Placement, Policy, WhenFull};
 pub use process::{Process, SoftAndHard, Ulimit};
 pub use read::{ParseError, Parsed, RequestBody, duplicate_fault, name, read};
 pub use registered::{

@@ -8,6 +8,7 @@ use utoipa::ToSchema;
 
 use crate::element::{Because, Element};
 use crate::format::{at_ms, text};
+use crate::limits::{Enforcement, Load};
 use crate::shape::Resources;
 
 /// All nodes.
@@ -59,6 +60,12 @@ pub struct Node {
     /// Details if it is drained, which means that nothing is placed on it. `null` if it accepts
     /// tasks, provided that it is connected.
     pub drain: Option<Draining>,
+    /// Which limits of tasks it enforces. Left out if it is not connected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub limits: Option<Enforcement>,
+    /// How busy its machine is. Left out if it is not connected, or has not measured that yet.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub load: Option<Load>,
 }
 
 /// The drain of a node.
@@ -191,6 +198,8 @@ impl From<&api::NodeStatus> for Node {
             containment: node.containment.clone(),
             labels: node.labels.iter().map(|(key, value)| (key.clone(), value.clone())).collect(),
             drain: node.drain.as_ref().map(Draining::from),
+            limits: node.enforcement.as_ref().map(Enforcement::from),
+            load: node.load.map(Load::from),
         }
     }
 }

@@ -14,6 +14,11 @@ pub struct Placement {
     pub headroom_percent: u32,
     /// What happens to an element if no node has enough free resources when it is first considered.
     pub when_full: WhenFull,
+    /// What tells how much room a node has; only for `spread`. Responses leave it out if it is
+    /// `reserved`.
+    #[schema(default = "reserved")]
+    #[serde(skip_serializing_if = "By::is_reserved")]
+    pub by: By,
 }
 
 /// A policy for choosing among the nodes with enough free resources.
@@ -44,9 +49,26 @@ pub enum WhenFull {
     Fail,
 }
 
+/// What tells how much room a node has.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum By {
+    /// What its tasks have reserved.
+    #[default]
+    Reserved,
+    /// Also what its machine is measured to be busy with.
+    Measured,
+}
+
+impl By {
+    fn is_reserved(&self) -> bool {
+        *self == By::Reserved
+    }
+}
+
 impl From<model::Placement> for Placement {
     fn from(placement: model::Placement) -> Placement {
-        let model::Placement { policy, headroom_percent, when_full } = placement;
+        let model::Placement { policy, headroom_percent, when_full, by } = placement;
         Placement {
             policy: match policy {
                 model::Policy::Pull => Policy::Pull,
@@ -60,13 +82,14 @@ impl From<model::Placement> for Placement {
                 model::WhenFull::Wait => WhenFull::Wait,
                 model::WhenFull::Fail => WhenFull::Fail,
             },
+            by: if by == model::By::Measured { By::Measured } else { By::Reserved },
         }
     }
 }
 
 impl From<Placement> for model::Placement {
     fn from(placement: Placement) -> model::Placement {
-        let Placement { policy, headroom_percent, when_full } = placement;
+        let Placement { policy, headroom_percent, when_full, by } = placement;
         model::Placement {
             policy: match policy {
                 Policy::Pull => model::Policy::Pull,
@@ -80,6 +103,7 @@ impl From<Placement> for model::Placement {
                 WhenFull::Wait => model::WhenFull::Wait,
                 WhenFull::Fail => model::WhenFull::Fail,
             },
+            by: if by == By::Measured { model::By::Measured } else { model::By::Reserved },
         }
     }
 }

@@ -147,6 +147,10 @@ pub struct TaskNodes {
     pub busy: u32,
     /// The names of up to ten of them, the free ones first.
     pub nodes: Vec<String>,
+    /// Up to ten of them that would run it without some of its limits. Left out if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    pub unenforced: Vec<String>,
 }
 
 impl AppliedJobs {
@@ -156,8 +160,8 @@ impl AppliedJobs {
         diff: fn(Option<&JobDefinition>, &JobDefinition) -> String,
     ) -> AppliedJobs {
         let nodes = |nodes: &api::TaskNodes| {
-            let api::TaskNodes { task, free, busy, names } = nodes.clone();
-            TaskNodes { task, free, busy, nodes: names }
+            let api::TaskNodes { task, free, busy, names, unenforced } = nodes.clone();
+            TaskNodes { task, free, busy, nodes: names, unenforced }
         };
         let job = |job: &api::AppliedJob| AppliedJob {
             name: job.job.clone(),

@@ -159,14 +159,43 @@ impl From<model::MaxFailed> for MaxFailed {
 #[serde(default, deny_unknown_fields)]
 pub struct Resources {
     /// CPU, in thousandths of a processor.
-    pub cpu_milli: u64,
+    #[schema(value_type = u64)]
+    pub cpu_milli: Amount,
     /// Memory, in bytes.
-    pub memory_bytes: u64,
-    /// Resources that nodes declare by name and number, such as licences. Responses leave it out if
+    #[schema(value_type = u64)]
+    pub memory_bytes: Amount,
+    /// Resources that nodes declare by name and number, such as licences. GPUs are `gpu`, or
+    /// `gpu_milli` in thousandths. Responses leave it out if
     /// there are none.
     #[schema(example = json!({ "license": 1 }))]
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub counted: BTreeMap<String, u64>,
+}
+
+/// A number that tells whether it was given or is a default.
+#[derive(Clone, Copy, Debug, Eq, Serialize, Deserialize)]
+#[serde(from = "u64", into = "u64")]
+pub struct Amount {
+    value: u64,
+    is_given: bool,
+}
+
+impl PartialEq for Amount {
+    fn eq(&self, other: &Amount) -> bool {
+        self.value == other.value
+    }
+}
+
+impl From<u64> for Amount {
+    fn from(value: u64) -> Amount {
+        Amount { value, is_given: true }
+    }
+}
+
+impl From<Amount> for u64 {
+    fn from(amount: Amount) -> u64 {
+        amount.value
+    }
 }
 
 impl Resources {
@@ -174,20 +203,32 @@ impl Resources {
     pub(crate) fn new(resources: model::Resources, counted: &model::Counted) -> Resources {
         let model::Resources { cpu_milli, memory_bytes } = resources;
         let counted = counted.iter().map(|(name, amount)| (name.to_owned(), amount));
-        Resources { cpu_milli, memory_bytes, counted: counted.collect() }
+        Resources {
+            cpu_milli: cpu_milli.into(),
+            memory_bytes: memory_bytes.into(),
+            counted: counted.collect(),
+        }
     }
 
-    /// Splits them into what the model keeps apart.
-    pub(crate) fn into_spec(self) -> (model::Resources, model::Counted) {
-        let Resources { cpu_milli, memory_bytes, counted } = self;
-        (model::Resources { cpu_milli, memory_bytes }, counted.into_iter().collect())
+    /// Splits them into what the model keeps apart. What was not given follows from the limits.
+    pub(crate) fn into_spec(self, limits: &model::Limits) -> (model::Resources, model::Counted) {
+        let default = limits.default_resources();
+        let or = |amount: Amount, default| if amount.is_given { amount.value } else { default };
+        let resources = model::Resources {
+            cpu_milli: or(self.cpu_milli, default.cpu_milli),
+            memory_bytes: or(self.memory_bytes, default.memory_bytes),
+        };
+        (resources, model::Counted::from_iter(self.counted).with_gpus_in_milli())
     }
 }
 
 impl Default for Resources {
     fn default() -> Resources {
-        let task = model::TaskSpec::new(Vec::new());
-        Resources::new(task.resources, &task.counted)
+        let model::Resources { cpu_milli, memory_bytes } =
+            model::Limits::default().default_resources();
+        let [cpu_milli, memory_bytes] =
+            [cpu_milli, memory_bytes].map(|value| Amount { value, is_given: false });
+        Resources { cpu_milli, memory_bytes, counted: BTreeMap::new() }
     }
 }
 

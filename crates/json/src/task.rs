@@ -9,6 +9,7 @@ use utoipa::ToSchema;
 
 use crate::dependencies::{self, Approval, Rule};
 use crate::format::text;
+use crate::limits::{Limits, OnOom};
 use crate::node_selection::NodeSelection;
 use crate::placement::Placement;
 use crate::process::Process;
@@ -52,6 +53,13 @@ pub struct Task {
     pub process: Option<Process>,
     /// The resources that an element reserves on its node while it runs.
     pub resources: Resources,
+    /// The most that an attempt may use. Responses leave it out if there are no limits.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub limits: Option<Limits>,
+    /// Retries an element that has exceeded its limit of memory with a higher one, whatever
+    /// `retries` says. Responses leave it out if it is not set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub on_oom: Option<OnOom>,
     /// How much of each lock an attempt holds. Responses leave it out if there are none.
     #[schema(example = json!({ "db": 1 }))]
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -146,7 +154,7 @@ impl std::fmt::Debug for Hidden {
 
 impl Default for Task {
     fn default() -> Task {
-        Task::from(&TaskSpec::new(Vec::new()))
+        Task { resources: Resources::default(), ..Task::from(&TaskSpec::new(Vec::new())) }
     }
 }
 
@@ -154,6 +162,7 @@ impl From<&TaskSpec> for Task {
     fn from(task: &TaskSpec) -> Task {
         let time = |ms: u64| (ms > 0).then_some(ms);
         let graph = &*task.graph;
+        let (limits, on_oom) = Limits::new(task.limits.get());
         Task {
             name: task.name.clone(),
             command: task.command.clone(),
@@ -170,6 +179,8 @@ impl From<&TaskSpec> for Task {
             runner: task.runner.into(),
             process: task.process.get().map(Process::from),
             resources: Resources::new(task.resources, &task.counted),
+            limits,
+            on_oom,
             priority: task.priority,
             nodes: task.nodes.get().map(NodeSelection::from),
             placement: task.placement.into(),
@@ -209,7 +220,8 @@ impl Task {
             faults.push(Fault { field: format!("{at}.{field}"), problem: problem.to_owned() });
         };
         let graph = self.take_graph(&mut fault).into();
-        let (resources, counted) = self.resources.into_spec();
+        let limits = self.limits.unwrap_or_default().into_spec(self.on_oom, &mut fault);
+        let (resources, counted) = self.resources.into_spec(&limits);
         TaskSpec {
             name: self.name,
             command: self.command,
@@ -242,6 +254,7 @@ impl Task {
             process: self.process.unwrap_or_default().into_spec(&mut fault).into(),
             resources,
             counted,
+            limits: limits.into(),
             priority: self.priority,
             nodes: self.nodes.unwrap_or_default().into_spec(&mut fault).into(),
             placement: self.placement.into(),

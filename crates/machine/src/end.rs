@@ -4,13 +4,16 @@ use std::sync::Arc;
 
 use model::{
     Attempt, Cause, Element, Ending, NodeId, NotStarted, OnLost, Outcome, ParentEnd, RangeSet,
-    Retries, RunId, StopCause, TaskSpec, TaskState,
+    Rare, Retries, RunId, StopCause, TaskSpec, TaskState,
 };
 
 use crate::attempt_results;
 use crate::context::Context;
 use crate::drain;
 use crate::event::{AttemptEnded, Event};
+use crate::fit::{Demand, Room};
+use crate::node::Node;
+use crate::record::LEVEL_LIMITS;
 use crate::run::{ActiveAttempt, Child, Failure, RetryState, Run, TaskRun};
 use crate::state::State;
 use crate::termination;
@@ -25,6 +28,9 @@ pub(crate) fn attempt(
     because: Option<Arc<Cause>>,
 ) {
     let element = attempt.element;
+    if context.level < LEVEL_LIMITS {
+        outcome.usage = Rare::default();
+    }
     let Some(run) = state.runs.get_mut(element.run) else { return };
     let run_spec = run.spec.clone();
     let spec = &run_spec.tasks[element.task as usize];
@@ -34,10 +40,12 @@ pub(crate) fn attempt(
     let list = attempt_results::accept(run, element.task, context.level, &mut outcome);
     let run_canceled = run.canceled.is_some() && !spec.graph.is_finally;
     let task = &mut run.tasks[element.task as usize];
-    let verdict = match verdict(spec, task, &live, run_canceled, attempt, &outcome) {
-        Verdict::Final(state) => Verdict::Final(spec.final_state(state)),
-        retry => retry,
-    };
+    let raised = raised_memory(state.nodes.values(), spec, &live, &outcome);
+    let verdict =
+        match verdict(spec, task, &live, run_canceled, attempt, &outcome, raised.is_some()) {
+            Verdict::Final(state) => Verdict::Final(spec.final_state(state)),
+            retry => retry,
+        };
     let mut because = because;
     match verdict {
         Verdict::Final(state) => {
@@ -52,7 +60,11 @@ pub(crate) fn attempt(
         Verdict::Retry { failures, losses, delay_ms } => {
             let due_ms = due_ms(context.now_ms, delay_ms);
             let (attempts, fence, node) = (live.number, live.fence, live.node);
-            task.add_retry(ordinal, RetryState { attempts, failures, losses, fence, node, due_ms });
+            let raised_memory_bytes = raised.unwrap_or(live.raised_memory_bytes);
+            task.add_retry(
+                ordinal,
+                RetryState { attempts, failures, losses, fence, node, due_ms, raised_memory_bytes },
+            );
             if due_ms > 0 {
                 state.timers.add_retry(due_ms, element.run, element.task, ordinal);
             }
@@ -63,12 +75,7 @@ pub(crate) fn attempt(
         Verdict::Retry { .. } => None,
     };
     if run.graph.is_some() {
-        let at = (element.task, ordinal);
-        run.note_attempt_ended(at, live.number, final_state == Some(TaskState::Succeeded));
-        if let Some(state) = final_state {
-            attempt_results::keep(run, at, &outcome, list);
-            run.note_ended(element.task, &RangeSet::from_iter([ordinal]), state);
-        }
+        note_in_graph(run, (element.task, ordinal), live.number, final_state, &outcome, list);
         context.unsettled.insert(element.run);
     }
     let ended = AttemptEnded {
@@ -90,6 +97,37 @@ pub(crate) fn attempt(
     let limits_parallel = spec.indices().parallel_max > 0;
     follow_up(state, context, element, verdict, limits_parallel);
     remove_run_if_ended(state, context, element.run);
+}
+
+fn note_in_graph(
+    run: &mut Run,
+    at: (model::TaskPosition, u32),
+    number: u32,
+    final_state: Option<TaskState>,
+    outcome: &Outcome,
+    list: Option<model::ItemList>,
+) {
+    run.note_attempt_ended(at, number, final_state == Some(TaskState::Succeeded));
+    if let Some(state) = final_state {
+        attempt_results::keep(run, at, outcome, list);
+        run.note_ended(at.0, &RangeSet::from_iter([at.1]), state);
+    }
+}
+
+/// The next limit of memory for an attempt that has exceeded its own, if `on_oom` allows one and a
+/// node is large enough for it.
+fn raised_memory<'a>(
+    mut nodes: impl Iterator<Item = &'a Arc<Node>>,
+    spec: &TaskSpec,
+    live: &ActiveAttempt,
+    outcome: &Outcome,
+) -> Option<u64> {
+    (outcome.exceeded_memory() && outcome.stopped.is_none()).then_some(())?;
+    let raised =
+        spec.limits.raised_memory(live.raised_memory_bytes.max(spec.limits.memory_bytes))?;
+    let requirements = spec.requirements();
+    let demand = Demand::raised(spec, requirements.as_deref(), raised);
+    nodes.any(|node| Room::empty(node).fit(&demand, 1).is_ok()).then_some(raised)
 }
 
 /// Updates the queue, and terminates the rest of the task if too many elements have failed.
@@ -188,10 +226,14 @@ fn verdict(
     run_canceled: bool,
     attempt: Attempt,
     outcome: &Outcome,
+    gets_more_memory: bool,
 ) -> Verdict {
     let drained = matches!(live.stop, Some((StopCause::Drain, _)));
     let stopped = run_canceled || (live.stop.is_some() && !drained);
     let (failures, losses) = (live.failures, live.losses);
+    if gets_more_memory && !stopped && !task.max_failed_exceeded {
+        return Verdict::Retry { failures, losses, delay_ms: 0 };
+    }
     if outcome.is_transient() && !stopped {
         let (base_ms, max_ms) = TRANSIENT_BACKOFF_MS;
         let retries = Retries { base_ms, max_ms, ..Retries::default() };

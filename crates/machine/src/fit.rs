@@ -1,7 +1,10 @@
 //! Decides whether a node can take elements of a task. The planner, the commit of its plan, the
 //! validation of jobs and the explanations for users all ask here.
 
-use model::{Constraint, Counted, Placement, Requirements, Resources, TaskSpec};
+use model::{
+    By, Constraint, Controllers, Counted, GpuUse, Placement, Requirements, Resources, TaskSpec,
+    gpus,
+};
 
 use crate::node::Node;
 use crate::queue::Shape;
@@ -26,6 +29,8 @@ pub struct Room<'a> {
     pub allocated: Resources,
     /// The counted resources that are reserved.
     pub counted: &'a Counted,
+    /// How much of each GPU is reserved.
+    pub gpus: &'a GpuUse,
     /// The number of tasks that run there.
     pub running: u64,
     /// What its session has reported.
@@ -39,6 +44,10 @@ pub struct NodeLimits {
     pub tasks_max: u64,
     /// The highest level of tasks that it supports.
     pub task_level: u32,
+    /// The limits of tasks that it enforces.
+    pub enforced: Controllers,
+    /// The part of its capacity that other things than its tasks were measured to use.
+    pub foreign: Resources,
 }
 
 /// Why a node cannot take an element. If several reasons apply, it is the first in this order.
@@ -50,6 +59,8 @@ pub enum Misfit {
     Constraint(Constraint),
     /// The node, or its supervisor, has a version that is too old for the task.
     Version,
+    /// The task requires these limits to be enforced, and the node cannot do that.
+    NotEnforced(Controllers),
     /// It would not fit even if the node were empty.
     TooSmall,
     /// It would fit on the empty node, but not keep the headroom.
@@ -64,12 +75,23 @@ pub enum Misfit {
     TasksMax,
     /// It would fit, but not keep the headroom.
     Headroom,
+    /// It would fit, but the machine is busy with other things.
+    Busy,
 }
 
 impl<'a> Demand<'a> {
     /// The demand of a task with these requirements, which are those of the same task.
     pub fn new(task: &TaskSpec, requirements: Option<&'a Requirements>) -> Demand<'a> {
         Demand { wants: task.resources, placement: task.placement, requirements }
+    }
+
+    /// The same for an element whose limit of memory was raised to `bytes`; 0 if it was not.
+    pub fn raised(
+        task: &TaskSpec,
+        requirements: Option<&'a Requirements>,
+        bytes: u64,
+    ) -> Demand<'a> {
+        Demand { wants: task.resources_at(bytes), ..Demand::new(task, requirements) }
     }
 
     /// The demand of all tasks of a shape.
@@ -88,23 +110,36 @@ impl<'a> Demand<'a> {
 impl Default for NodeLimits {
     /// No limits, for a node whose session is not known.
     fn default() -> NodeLimits {
-        NodeLimits { tasks_max: u64::MAX, task_level: u32::MAX }
+        NodeLimits {
+            tasks_max: u64::MAX,
+            task_level: u32::MAX,
+            enforced: Controllers::ALL,
+            foreign: Resources::default(),
+        }
     }
 }
 
 static NOTHING: Counted = Counted::NONE;
+static NO_GPUS: GpuUse = GpuUse::NONE;
 
 impl<'a> Room<'a> {
     /// The node as it is now.
     pub fn now(node: &'a Node, limits: NodeLimits) -> Room<'a> {
         let (allocated, running) = (node.allocated, node.running());
-        Room { node, allocated, counted: &node.counted_in_use, running, limits }
+        Room {
+            node,
+            allocated,
+            counted: &node.counted_in_use,
+            gpus: &node.gpus_in_use,
+            running,
+            limits,
+        }
     }
 
     /// The node without any tasks.
     pub fn empty(node: &'a Node) -> Room<'a> {
         let (allocated, limits) = (Resources::default(), NodeLimits::default());
-        Room { node, allocated, counted: &NOTHING, running: 0, limits }
+        Room { node, allocated, counted: &NOTHING, gpus: &NO_GPUS, running: 0, limits }
     }
 
     /// How many elements fit, at most `most`, or why none does.
@@ -115,8 +150,12 @@ impl<'a> Room<'a> {
         if let Some(requirements) = demand.requirements {
             most = self.fit_requirements(requirements, most)?;
         }
-        let count = limit.fit_count(self.allocated, wants, most);
-        if limit.has_room(self.allocated, wants) && self.running < self.limits.tasks_max {
+        let mut taken = self.allocated;
+        if demand.placement.by == By::Measured {
+            taken.add(self.limits.foreign);
+        }
+        let count = limit.fit_count(taken, wants, most);
+        if limit.has_room(taken, wants) && self.running < self.limits.tasks_max {
             return Ok(count.min(self.limits.tasks_max - self.running));
         }
         let nothing = Resources::default();
@@ -128,8 +167,10 @@ impl<'a> Room<'a> {
             Misfit::Full
         } else if self.running >= self.limits.tasks_max {
             Misfit::TasksMax
-        } else {
+        } else if !limit.has_room(self.allocated, wants) {
             Misfit::Headroom
+        } else {
+            Misfit::Busy
         })
     }
 
@@ -138,9 +179,17 @@ impl<'a> Room<'a> {
         if requirements.level > self.limits.task_level {
             return Err(Misfit::Version);
         }
+        let unenforced = requirements.enforced.without(self.limits.enforced);
+        if !unenforced.is_empty() {
+            return Err(Misfit::NotEnforced(unenforced));
+        }
         let (all, wants) = (&self.node.counted, &requirements.counted);
         all.fit_count(&NOTHING, wants, most).map_err(Misfit::TooFew)?;
-        all.fit_count(self.counted, wants, most).map_err(Misfit::InUse)
+        let count = all.fit_count(self.counted, wants, most).map_err(Misfit::InUse)?;
+        match self.gpus.fit_count(all, wants) {
+            0 => Err(Misfit::InUse(gpus::NAME.to_owned())),
+            on_gpus => Ok(count.min(on_gpus)),
+        }
     }
 }
 

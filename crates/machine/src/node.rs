@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use imbl::{OrdMap, OrdSet};
-use model::{Cause, Counted, NodeId, Resources, RunId, SupervisorId, TaskPosition};
+use model::{Cause, Counted, GpuSet, GpuUse, NodeId, Resources, RunId, SupervisorId, TaskPosition};
 
 /// A node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -51,6 +51,8 @@ pub struct Node {
     pub allocated: Resources,
     /// The sum of the counted resources reserved by attempts.
     pub counted_in_use: Counted,
+    /// How much of each GPU they have reserved.
+    pub gpus_in_use: GpuUse,
     /// The number of prefetched attempts.
     pub prefetched: u64,
     /// A lower bound for the assignment numbers of prefetched attempts.
@@ -72,6 +74,8 @@ pub struct Assigned {
     pub wants: Resources,
     /// The counted resources it reserves. Attempts that reserve some are never prefetched.
     pub counted: Counted,
+    /// Which GPUs it has.
+    pub gpus: GpuSet,
     /// Whether it is prefetched, that is, no resources are allocated to it yet.
     pub prefetched: bool,
     /// The processors that it uses of the task that has submitted its run.
@@ -168,6 +172,7 @@ impl Node {
     /// Restores an assignment under its original number.
     pub(crate) fn restore(&mut self, seq: u64, assigned: Assigned) {
         self.counted_in_use.add(&assigned.counted);
+        self.gpus_in_use.add(assigned.gpus, &assigned.counted);
         if assigned.prefetched {
             self.prefetched_seq_min =
                 if self.prefetched == 0 { seq } else { self.prefetched_seq_min.min(seq) };
@@ -183,6 +188,7 @@ impl Node {
     pub(crate) fn release(&mut self, seq: u64) {
         let Some(removed) = self.assigned.remove(&seq) else { return };
         self.counted_in_use.sub(&removed.counted);
+        self.gpus_in_use.sub(removed.gpus, &removed.counted);
         if removed.prefetched {
             self.prefetched -= 1;
         } else {

@@ -7,7 +7,7 @@ use proto::record::Batch;
 ///
 /// During a rolling upgrade, batches and snapshots use the highest level that all control nodes
 /// support, so new features are written and applied only once that level is reached.
-pub const LEVEL: u32 = 9;
+pub const LEVEL: u32 = 10;
 /// The level of control nodes that do not report one: that of the first release.
 pub const FIRST_LEVEL: u32 = model::job::level::FIRST;
 /// From this level on, prefetched attempts are allocated free resources immediately, not only when
@@ -20,6 +20,8 @@ pub const LEVEL_HOLD: u32 = 7;
 pub const LEVEL_JOBS: u32 = model::job::level::REGISTERED_JOBS;
 /// From this level on, there are graphs, results and children.
 pub const LEVEL_GRAPHS: u32 = model::job::level::GRAPHS;
+/// From this level on, there are limits, GPUs and files, and attempts keep what they have used.
+pub const LEVEL_LIMITS: u32 = model::job::level::LIMITS_AND_FILES;
 
 /// Why a record cannot be applied by this binary.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use crate::text::InvalidAmount;
+use crate::gpus;
+use crate::text::{self, InvalidAmount};
 
 /// An amount of each counted resource, by name. Cloning is cheap, and most nodes and tasks have
 /// none.
@@ -78,16 +79,48 @@ impl Counted {
         }
     }
 
-    /// Parses `license=4`.
+    /// Parses `license=4`, `scratch=500GiB` or `gpu=0.5`.
     pub fn parse_one(text: &str) -> Result<(String, u64), InvalidAmount> {
         let one = text.split_once('=').and_then(|(name, amount)| {
-            let amount: u64 = amount.parse().ok().filter(|amount| *amount > 0)?;
+            let (name, amount) = match name {
+                gpus::SHORT_NAME => (gpus::NAME, text::parse_cpus(amount)),
+                _ if amount.ends_with(char::is_alphabetic) => (name, text::parse_size(amount)),
+                _ => (name, Ok(amount.parse().ok()?)),
+            };
+            let amount = amount.ok().filter(|amount| *amount > 0)?;
             is_name(name).then(|| (name.to_owned(), amount))
         });
         one.ok_or_else(|| InvalidAmount {
             text: text.to_owned(),
-            expected: "the name of a resource and how many, such as `license=4`",
+            expected: "the name of a resource and how much, such as `license=4`, `scratch=50GiB` or `gpu=0.5`",
         })
+    }
+
+    /// The same with whole GPUs in thousandths, as nodes have them.
+    #[must_use]
+    pub fn with_gpus_in_milli(self) -> Counted {
+        if self.get(gpus::SHORT_NAME) == 0 {
+            return self;
+        }
+        let convert = |(name, amount): (&str, u64)| match name {
+            gpus::SHORT_NAME => (gpus::NAME.to_owned(), amount.saturating_mul(gpus::WHOLE)),
+            _ => (name.to_owned(), amount),
+        };
+        self.iter().map(convert).collect()
+    }
+}
+
+/// The name of a resource as users write it.
+pub fn shown_name(name: &str) -> &str {
+    if name == gpus::NAME { gpus::SHORT_NAME } else { name }
+}
+
+/// An amount of a resource as users write it. Whole mebibytes are taken for a size.
+pub fn shown_amount(name: &str, amount: u64) -> String {
+    match name {
+        gpus::NAME => text::cpus(amount),
+        _ if amount.trailing_zeros() >= 20 => text::exact_size(amount),
+        _ => amount.to_string(),
     }
 }
 
@@ -116,7 +149,7 @@ impl fmt::Display for Counted {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (at, (name, amount)) in self.iter().enumerate() {
             let comma = if at == 0 { "" } else { ", " };
-            write!(f, "{comma}{name} {amount}")?;
+            write!(f, "{comma}{} {}", shown_name(name), shown_amount(name, amount))?;
         }
         Ok(())
     }
@@ -149,7 +182,16 @@ mod tests {
         assert_eq!(fit("license=2 scratch=50", 10), Ok(2));
         assert_eq!(fit("scratch=1", 10), Ok(10));
         assert_eq!(fit("license=7", 10), Err("license".to_owned()));
-        assert_eq!(fit("gpu=1", 10), Err("gpu".to_owned()));
+        assert_eq!(fit("gpu=1", 10), Err(gpus::NAME.to_owned()));
+    }
+
+    #[test]
+    fn sizes_and_gpus_are_shown_as_they_were_written() {
+        let all = counted("scratch=500GiB gpu=0.25 license=2048");
+        assert_eq!((all.get("scratch"), all.get(gpus::NAME)), (500 << 30, 250));
+        assert_eq!(all.to_string(), "gpu 0.25, license 2048, scratch 500GiB");
+        let whole: Counted = [("gpu".to_owned(), 2)].into_iter().collect();
+        assert_eq!(whole.with_gpus_in_milli(), counted("gpu=2"));
     }
 
     #[test]

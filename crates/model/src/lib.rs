@@ -10,6 +10,7 @@ mod named;
 
 pub mod counted;
 pub mod definition;
+pub mod gpus;
 pub mod ids;
 pub mod job;
 pub mod ranges;
@@ -22,6 +23,7 @@ pub mod tick;
 
 pub mod outcome;
 pub mod slots;
+pub mod usage;
 
 pub mod refused;
 pub mod role;
@@ -34,15 +36,17 @@ pub mod words;
 
 pub use counted::Counted;
 pub use definition::{JobDefinition, JobId, Moment, ScheduleId, ScheduleSpec};
+pub use gpus::{GpuSet, GpuUse};
 pub use ids::{
     Attempt, AttemptNumber, ClusterId, Element, Fence, NodeId, RunId, SupervisorId, TaskIndex,
     TaskPosition,
 };
 pub use job::graph::{After, JobGraph, Parent, ParentEnd, Rule, TaskGraph, Topology};
 pub use job::{
-    ArraySpec, Constraint, Items, ItemsKind, JobSpec, Keep, MaxFailed, NodeSelection, OnLost,
-    Placement, Policy, ProcessOptions, RawWord, Requirements, Retention, Retries, Runner, Secret,
-    SecretRef, Source, TaskSpec, Ulimit, UlimitResource, Warn, WhenFull,
+    ArraySpec, By, Constraint, Controllers, IoLimit, Items, ItemsKind, JobSpec, Keep, Limits,
+    MaxFailed, NodeSelection, OnLost, OnOom, Placement, Policy, ProcessOptions, RawWord,
+    Requirements, Retention, Retries, Runner, Secret, SecretRef, Source, TaskSpec, Ulimit,
+    UlimitResource, Warn, WhenFull,
 };
 pub use lease::{
     LEASE_MARGIN_MS, LEASE_MS_DEFAULT, LEASE_MS_MAX, LEASE_MS_MIN, lease_heartbeat_ms,
@@ -59,3 +63,4 @@ pub use roles::Roles;
 pub use selector::Selector;
 pub use state::{Cause, TaskState};
 pub use tick::{TickOutcome, TickRecord, Trigger};
+pub use usage::{Load, Oom, Usage};

@@ -6,6 +6,7 @@
 use crate::rare::Rare;
 use crate::results::Results;
 use crate::state::TaskState;
+use crate::usage::{Oom, Usage};
 
 /// How an attempt ended, as observed from outside.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -95,6 +96,8 @@ pub struct Outcome {
     pub output_truncated: bool,
     /// What it has written for other tasks.
     pub results: Rare<Results>,
+    /// What the kernel has counted for it.
+    pub usage: Rare<Usage>,
 }
 
 impl Outcome {
@@ -115,6 +118,7 @@ impl Outcome {
             output_dropped_bytes: 0,
             output_truncated: false,
             results: Rare::default(),
+            usage: Rare::default(),
         }
     }
 
@@ -128,7 +132,9 @@ impl Outcome {
             (_, Some(StopCause::Cancel)) => Some(TaskState::Canceled),
             (Ending::Exited { code }, None) => {
                 let widened = u8::try_from(*code).is_ok_and(|code| success_codes.contains(&code));
-                let success = (*code == 0 || widened) && self.results.fault.is_empty();
+                // A shell goes on after one of its commands was killed, with part of the work missing.
+                let is_whole = self.results.fault.is_empty() && !self.exceeded_memory();
+                let success = (*code == 0 || widened) && is_whole;
                 Some(if success { TaskState::Succeeded } else { TaskState::Failed })
             }
             (Ending::Signaled { .. }, None) => Some(TaskState::Failed),
@@ -158,11 +164,17 @@ impl Outcome {
             return 124;
         }
         match self.exit_code() {
+            0 if self.exceeded_memory() && state == TaskState::Failed => 137,
             0 if !self.results.fault.is_empty() && state == TaskState::Failed => 1,
             0 => Outcome::CANCELED_EXIT_CODE,
             125 if withdrawn || state == TaskState::Canceled => Outcome::CANCELED_EXIT_CODE,
             code => code,
         }
+    }
+
+    /// Whether the kernel has killed one of its processes for its own limit of memory.
+    pub fn exceeded_memory(&self) -> bool {
+        self.usage.oom == Some(Oom::Limit)
     }
 
     /// Whether the start failed because of a temporary shortage, so that it can be retried.
@@ -173,6 +185,21 @@ impl Outcome {
 
     /// A short description: `exit code 3`, `signal 9 (SIGKILL)`, `not found: …`.
     pub fn describe(&self) -> String {
+        let is_killed = self.ending == Ending::Signaled { signal: 9 };
+        let text = match self.usage.describe_oom() {
+            Some(oom) if self.stopped.is_none() && (is_killed || self.exceeded_memory()) => oom,
+            Some(oom) => {
+                format!("{}, after one of its processes was {oom}", self.describe_ending())
+            }
+            None => self.describe_ending(),
+        };
+        match self.usage.pids_limit_reached {
+            0 => text,
+            limit => format!("{text}, at its limit of {limit} processes"),
+        }
+    }
+
+    fn describe_ending(&self) -> String {
         match &self.ending {
             Ending::Exited { code } if !self.results.fault.is_empty() => {
                 format!("exit code {code}, but {}", self.results.fault)
@@ -244,6 +271,33 @@ mod tests {
         let gone = Outcome::from_ending(Ending::Gone);
         assert_eq!(gone.failure_code(TaskState::TimedOut), 124);
         assert_eq!(gone.failure_code(TaskState::Lost), 125);
+    }
+
+    #[test]
+    fn only_the_count_of_the_kernel_makes_a_kill_one_for_memory() {
+        let check = |ending, stopped, oom, expected: &str| {
+            let usage = Usage {
+                oom,
+                memory_limit_bytes: 1 << 29,
+                memory_peak_bytes: 1 << 28,
+                ..Usage::default()
+            };
+            let outcome = Outcome { stopped, usage: usage.into(), ..Outcome::from_ending(ending) };
+            let state = outcome.state(&[]).unwrap();
+            assert_eq!(format!("{state}: {}", outcome.describe()), expected);
+        };
+        let (killed, exited) = (|| Ending::Signaled { signal: 9 }, || Ending::Exited { code: 0 });
+        let (limit, machine) = (Some(Oom::Limit), Some(Oom::Machine));
+        check(killed(), None, None, "failed: signal 9 (SIGKILL)");
+        check(killed(), None, limit, "failed: out of memory (limit 512 MiB)");
+        check(exited(), None, limit, "failed: out of memory (limit 512 MiB)");
+        let shortage = "killed by the machine's memory shortage (peak 256 MiB)";
+        check(killed(), None, machine, &format!("failed: {shortage}"));
+        let after = "after one of its processes was";
+        check(exited(), None, machine, &format!("succeeded: exit code 0, {after} {shortage}"));
+        let canceled =
+            format!("canceled: signal 9 (SIGKILL), {after} out of memory (limit 512 MiB)");
+        check(killed(), Some(StopCause::Cancel), limit, &canceled);
     }
 
     #[test]

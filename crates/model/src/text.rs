@@ -116,6 +116,13 @@ pub fn size(bytes: u64) -> String {
     format!("{value:.precision$} {}", units[unit])
 }
 
+/// Formats a size in the largest unit that is exact, so that it can be read again: `512MiB`.
+pub fn exact_size(bytes: u64) -> String {
+    let mut units = [("TiB", 40), ("GiB", 30), ("MiB", 20), ("KiB", 10)].into_iter();
+    let exact = units.find(|(_, shift)| bytes > 0 && bytes.trailing_zeros() >= *shift);
+    exact.map_or(bytes.to_string(), |(unit, shift)| format!("{}{unit}", bytes >> shift))
+}
+
 /// Formats thousandths of processors: `0.5`.
 pub fn cpus(milli: u64) -> String {
     let text = format!("{}.{:03}", milli / 1000, milli % 1000);

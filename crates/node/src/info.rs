@@ -1,6 +1,7 @@
 //! A node's configuration, its description, and why it stopped.
 
 mod cgroups;
+mod gpus;
 mod usable_capacity;
 
 use std::collections::BTreeMap;
@@ -25,6 +26,8 @@ pub struct Config {
     pub capacity: Resources,
     /// Counted resources for tasks, such as licences.
     pub counted: Counted,
+    /// Where GPUs are looked for; `None` if `counted` says how many there are.
+    pub device_dir: Option<PathBuf>,
     /// The binary to start as the supervisor.
     pub exe: PathBuf,
     /// The version of this binary.
@@ -105,6 +108,8 @@ pub struct Info {
     pub capacity: Resources,
     /// Counted resources for tasks.
     pub counted: Counted,
+    /// What tasks are told about the GPUs among them.
+    pub gpus: reactor::worker::Gpus,
     /// How many tasks can run at once, whatever they reserve; `None` if there is no such limit.
     pub tasks_max: Option<u64>,
     /// The roles that the node takes.
@@ -114,6 +119,7 @@ pub struct Info {
 impl Info {
     /// Describes a node that starts with this configuration and identity.
     pub(crate) fn new(config: &Config, data_dir: &Path, this_node: &NodeIdentity) -> Info {
+        let (gpus, counted) = gpus::offered(config.counted.clone(), config.device_dir.as_deref());
         Info {
             node: this_node.node(),
             name: config.name.clone(),
@@ -123,7 +129,8 @@ impl Info {
             level: machine::LEVEL,
             data_dir: data_dir.to_owned(),
             capacity: usable_capacity(config.capacity),
-            counted: config.counted.clone(),
+            counted,
+            gpus,
             tasks_max: tasks_max(),
             roles: this_node.roles,
         }

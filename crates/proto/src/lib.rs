@@ -79,13 +79,15 @@ pub const SUPERVISOR_VERSION: u32 = 2;
 /// 1: processes that a task leaves behind get time to finish.
 /// 2: tasks of level 7, [`model::job::level::PROCESS_OPTIONS`].
 /// 3: results and lists of items.
-pub const SUPERVISOR_LEVEL: u32 = 3;
+/// 4: limits and files.
+pub const SUPERVISOR_LEVEL: u32 = 4;
 
 /// The highest level of tasks that a supervisor of this level can run.
 pub fn task_level(supervisor_level: u32) -> u32 {
     match supervisor_level {
         0 | 1 => model::job::level::FIRST,
-        _ => model::job::level::PROCESS_OPTIONS,
+        2 | 3 => model::job::level::PROCESS_OPTIONS,
+        _ => model::job::level::LIMITS_AND_FILES,
     }
 }
 

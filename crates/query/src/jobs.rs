@@ -161,8 +161,11 @@ pub fn task_nodes(view: &View, task: &TaskSpec) -> api::TaskNodes {
     let requirements = task.requirements();
     let demand = Demand::new(task, requirements.as_deref());
     let nodes = view.state.nodes().values();
-    let suitable =
-        nodes.filter(|node| node.takes_work() && Room::empty(node).fit(&demand, 1).is_ok());
+    let suitable = nodes.filter(|node| {
+        let limits =
+            machine::NodeLimits { enforced: view.limits(node.id).enforced, ..Default::default() };
+        node.takes_work() && Room { limits, ..Room::empty(node) }.fit(&demand, 1).is_ok()
+    });
     let (free, busy): (Vec<_>, Vec<_>) = suitable.partition(|node| {
         view.is_ready(node.id) && Room::now(node, view.limits(node.id)).fit(&demand, 1).is_ok()
     });
@@ -171,5 +174,10 @@ pub fn task_nodes(view: &View, task: &TaskSpec) -> api::TaskNodes {
         free: free.len() as u32,
         busy: busy.len() as u32,
         names: free.iter().chain(&busy).take(NAMES_MAX).map(|node| node.name.clone()).collect(),
+        unenforced: (free.iter().chain(&busy))
+            .filter(|node| !view.limits(node.id).enforced.contains(task.limits.controllers()))
+            .take(NAMES_MAX)
+            .map(|node| node.name.clone())
+            .collect(),
     }
 }

@@ -41,6 +41,7 @@ fn member(id: NodeId, member: &Member) -> NodeStatus {
         version: String::new(),
         containment: String::new(),
         labels: BTreeMap::new(),
+        connection: None,
         drain: drain.map(draining),
     }
 }
@@ -95,6 +96,7 @@ fn status(view: &View, id: NodeId, node: &Node) -> NodeStatus {
         version: node.version.clone(),
         containment: node.containment.clone(),
         labels: node.labels.clone(),
+        connection: connection.cloned(),
         drain: node.drain.as_ref().map(draining),
     }
 }

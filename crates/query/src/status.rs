@@ -210,6 +210,8 @@ pub struct NodeStatus {
     pub containment: String,
     /// The labels.
     pub labels: BTreeMap<String, String>,
+    /// What it has reported in its session, if it is connected.
+    pub connection: Option<reactor::control::Connection>,
     /// Set while it is drained.
     pub drain: Option<Draining>,
 }

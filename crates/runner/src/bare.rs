@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use model::{Attempt, Element, Fence, NodeId, ProcessOptions, RunId};
 
-use crate::containment::{Containment, Error, Kind};
+use crate::containment::{Containment, Error, Kind, Settings};
 use crate::env;
 use crate::spawn::{AttemptStart, ProcessTemplate, Spawned, Spawner};
 use crate::user::User;
@@ -85,8 +85,8 @@ impl BenchThread {
             }
             let element = Element { run: RunId(1), task: 0, index };
             let start = AttemptStart::new(Attempt { element, number: 1 }, None);
-            let mut tree = self.containment.take()?;
-            let made = self.spawner.spawn(&template, &start, tree.entry());
+            let (mut tree, mut group) = self.containment.take(&Settings::default())?;
+            let made = self.spawner.spawn(&template, &start, tree.entry(), group.entries());
             let Spawned { pid, stdout, stderr } = made.map_err(|failure| failure.error)?;
             tree.set_main(start.attempt(), pid);
             for pipe in [Some(stdout), stderr].into_iter().flatten() {
@@ -102,7 +102,8 @@ impl BenchThread {
             while !tree.is_empty()? {
                 std::thread::sleep(Duration::from_micros(20));
             }
-            self.containment.put_back(tree);
+            group.usage();
+            self.containment.put_back(tree, group);
         }
     }
 }

@@ -5,8 +5,10 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, Result, bail};
 
 /// Programs and their packages: `curl` for the REST examples, `ip` and `nft` for simulated networks, `faketime` for
-/// wrong clocks, and btrfs for the journal.
-const PROGRAMS: [(&str, &str); 5] = [
+/// wrong clocks, btrfs for the journal, and QEMU with busybox for cgroup v2.
+const PROGRAMS: [(&str, &str); 7] = [
+    ("busybox", "busybox-static"),
+    ("qemu-system-x86_64", "qemu-system-x86"),
     ("curl", "curl"),
     ("ip", "iproute2"),
     ("nft", "nftables"),
@@ -23,7 +25,8 @@ pub(crate) fn install_missing() -> Result<()> {
 /// Installs a package.
 pub(super) fn install(package: &str) -> Result<()> {
     let mut apt = Command::new("apt-get");
-    apt.args(["install", "--yes", "--quiet", package]).env("DEBIAN_FRONTEND", "noninteractive");
+    apt.args(["install", "--yes", "--quiet", "--no-install-recommends", package])
+        .env("DEBIAN_FRONTEND", "noninteractive");
     run(&mut apt).with_context(|| format!("installing the Debian package `{package}`"))
 }
 

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use model::{Cause, Ending, Fence, NodeId, Outcome, OutputRef, RunId, StopCause, TaskState};
 use uuid::Uuid;
 
-use super::results;
 use super::table::{Key, Kind, Table};
+use super::{results, usage};
 use crate::bytes::{Decoder, Encoder};
 use crate::codes;
 use crate::fact::{AttemptFact, StateSet};
@@ -52,7 +52,11 @@ impl Table for Attempts {
 
     fn memory_bytes(row: &AttemptFact) -> usize {
         let results = row.outcome.results.bytes() + row.outcome.results.fault.len();
-        std::mem::size_of::<AttemptFact>() + failure_text(&row.outcome.ending).len() + results
+        let usage = row.outcome.usage.get().map_or(0, std::mem::size_of_val);
+        usage
+            + std::mem::size_of::<AttemptFact>()
+            + failure_text(&row.outcome.ending).len()
+            + results
     }
 
     fn encode(rows: &[&AttemptFact]) -> Vec<u8> {
@@ -74,7 +78,10 @@ impl Table for Attempts {
         shapes.write(&mut out);
         nodes.write(&mut out);
         columns.iter().for_each(|column| out.bytes(&column.0));
-        results::write(&mut out, rows);
+        // Empty columns at the end are left out.
+        let later = [results::column(rows), usage::column(rows)];
+        let used = later.iter().rposition(|column| !column.is_empty()).map_or(0, |last| last + 1);
+        later[..used].iter().for_each(|column| out.bytes(column));
         out.0
     }
 
@@ -101,7 +108,9 @@ impl Table for Attempts {
             }
             found.push(row);
         }
-        results::read(&mut bytes, &mut found)?;
+        for read in [results::read, usage::read] {
+            read(Decoder(if bytes.is_empty() { &[] } else { bytes.bytes()? }), &mut found)?;
+        }
         columns.iter().all(Decoder::is_empty).then_some(found)
     }
 }
@@ -133,6 +142,7 @@ impl Previous {
             output_dropped_bytes,
             output_truncated: _,
             results: _,
+            usage: _,
         } = &row.outcome;
         to[0].number(shape);
         to[1].number(node);
@@ -198,6 +208,7 @@ impl Previous {
             output_dropped_bytes: from[16].number()?,
             output_truncated: shape.truncated,
             results: model::Rare::default(),
+            usage: model::Rare::default(),
         };
         (self.run, self.task, self.ordinal) = (run, task, ordinal);
         (self.fence, self.placed_ms) = (fence, placed_ms);
@@ -311,6 +322,12 @@ mod tests {
             placed_ms: 1_000,
             outcome: Outcome {
                 results: model::Results { result: Some("7".into()), ..Default::default() }.into(),
+                usage: model::Usage {
+                    read_bytes: 9,
+                    oom: Some(model::Oom::Machine),
+                    ..Default::default()
+                }
+                .into(),
                 ..Outcome::from_ending(Ending::Exited { code: 3 })
             },
             because: None,

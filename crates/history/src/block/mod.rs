@@ -16,6 +16,7 @@ mod names;
 mod results;
 mod spans;
 mod table;
+mod usage;
 
 pub(crate) use attempts::Attempts;
 pub(crate) use heads::Heads;

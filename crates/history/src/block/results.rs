@@ -1,13 +1,13 @@
 //! The column of results, which follows the others in a block of attempts.
 //!
-//! It lists only the rows that have any, and is left out if there are none.
+//! It lists only the rows that have any.
 
 use model::Results;
 
 use crate::bytes::{Decoder, Encoder};
 use crate::fact::AttemptFact;
 
-pub(super) fn write(out: &mut Encoder, rows: &[&AttemptFact]) {
+pub(super) fn column(rows: &[&AttemptFact]) -> Vec<u8> {
     let mut column = Encoder::default();
     for (at, row) in rows.iter().enumerate() {
         let Some(Results { result, items, fault }) = row.outcome.results.get() else { continue };
@@ -18,14 +18,11 @@ pub(super) fn write(out: &mut Encoder, rows: &[&AttemptFact]) {
         }
         column.text(fault);
     }
-    if !column.0.is_empty() {
-        out.bytes(&column.0);
-    }
+    column.0
 }
 
 /// `None` if the column is damaged.
-pub(super) fn read(bytes: &mut Decoder<'_>, rows: &mut [AttemptFact]) -> Option<()> {
-    let mut column = Decoder(if bytes.is_empty() { &[] } else { bytes.bytes()? });
+pub(super) fn read(mut column: Decoder<'_>, rows: &mut [AttemptFact]) -> Option<()> {
     while !column.is_empty() {
         let row = rows.get_mut(usize::try_from(column.number()?).ok()?)?;
         let mut text = || match column.number()? {

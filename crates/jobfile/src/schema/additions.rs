@@ -7,8 +7,6 @@ use serde_json::{Value, json};
 
 use crate::spelling::{Form, Spelling, TIMEOUTS};
 
-/// The keyword that marks a field of a feature that this version lacks, with the feature's name.
-pub(crate) const UNAVAILABLE: &str = "x-unavailable";
 /// Keys at the top of a file that begin like this are ignored. They are a place for anchors.
 pub(crate) const EXTENSION: &str = "x-";
 
@@ -20,7 +18,8 @@ pub(super) fn add(types: &mut Value) {
     catch_up(types);
     alerts(types);
     param(types);
-    limits(types);
+    let amount = json!({ "title": "amount", "type": ["string", "number"] });
+    types["Resources"]["properties"]["counted"]["additionalProperties"] = amount;
     types[TIMEOUTS] = object("The time limits of a task, in one place.", json!({}));
     // OpenAPI has no type for a byte.
     for (name, list) in
@@ -39,6 +38,7 @@ pub(super) fn short_description(spelling: &Spelling, of_long: &Value) -> String 
              cluster, as `NAME` or `VARIABLE=NAME`. A map gives the values themselves."
         }
         Form::Cpus => "The number of processors, with at most three decimals.",
+        Form::Factor => "The factor by which the limit grows each time: `x1.5`.",
         Form::Signal => "The signal, by name or number.",
         Form::Attempts => {
             "How often and when failed attempts are retried. A number is short for `attempts`."
@@ -227,13 +227,4 @@ fn param(types: &mut Value) {
         "description": with_default(text("What it is for."), ""),
     });
     types["Param"] = object("A parameter of a job.", properties);
-}
-
-/// The field that is reserved for a feature which this version does not have.
-fn limits(types: &mut Value) {
-    let properties = json!({ "cpus": Form::Cpus.schema(), "memory": Form::Size.schema() });
-    let mut schema =
-        object("The most that an attempt may use. Not available in this version.", properties);
-    schema[UNAVAILABLE] = "limits".into();
-    types["Task"]["properties"]["limits"] = schema;
 }

@@ -11,7 +11,7 @@ use utoipa::{PartialSchema, ToSchema};
 
 use crate::spelling::{Form, SPELLINGS, Spelling, TIMEOUTS};
 
-pub(crate) use additions::{EXTENSION, UNAVAILABLE};
+pub(crate) use additions::EXTENSION;
 
 static SCHEMA: LazyLock<Value> = LazyLock::new(build);
 
@@ -74,7 +74,10 @@ fn build() -> Value {
     json::Job::schemas(&mut parts);
     let mut types: Value = parts.into_iter().map(|(name, part)| (name, json!(part))).collect();
     additions::add(&mut types);
-    SPELLINGS.iter().for_each(|spelling| add_spelling(&mut types, spelling));
+    SPELLINGS
+        .iter()
+        .filter(|spelling| spelling.form != Form::Counted)
+        .for_each(|spelling| add_spelling(&mut types, spelling));
     let timeout = &mut types["Task"]["properties"]["timeout"];
     let description = timeout["description"].take();
     let alternatives = [Form::Duration.schema(), additions::reference(TIMEOUTS)];

@@ -2,7 +2,7 @@
 
 use model::job::{Conditions, parse_lock};
 use model::text::{self, InvalidAmount};
-use model::{ArraySpec, MaxFailed};
+use model::{ArraySpec, Counted, MaxFailed, OnOom, counted};
 use serde_json::{Map, Value, json};
 
 const SHELL: [&str; 2] = ["/bin/sh", "-c"];
@@ -36,6 +36,10 @@ pub(crate) enum Form {
     Locks,
     /// `[TOKEN, PGPASSWORD=db-password]`.
     Secrets,
+    /// `x1.5`.
+    Factor,
+    /// `{gpu: 0.5, scratch: 10GiB}`.
+    Counted,
 }
 
 impl Form {
@@ -53,6 +57,8 @@ impl Form {
             }),
             Form::Size => scalar("size", "number", json!("256MiB")),
             Form::Cpus => scalar("number", "number", json!(0.5)),
+            Form::Factor => scalar("factor", "number", json!("x1.5")),
+            Form::Counted => json!({ "type": "object" }),
             Form::Percent => scalar("percentage", "integer", json!("25%")),
             Form::Signal => scalar("signal name", "integer", json!("USR1")),
             Form::Script => json!({ "type": "string" }),
@@ -72,6 +78,7 @@ impl Form {
     pub(super) fn matches(self, value: &Value) -> bool {
         match self {
             Form::Conditions | Form::Locks | Form::Secrets => value.is_array(),
+            Form::Counted => value.is_object(),
             _ => value.is_string() || value.is_number(),
         }
     }
@@ -89,6 +96,8 @@ impl Form {
             Form::Signal => (text.trim_end_matches(".0").parse().ok().or(text::parse_signal(text)))
                 .map(Value::from)
                 .ok_or_else(|| invalid(text, "a signal such as `USR1`, `SIGTERM` or `10`")),
+            Form::Factor => OnOom::parse_factor(text).map(Value::from),
+            Form::Counted => Ok(amounts(value, fault)),
             Form::Script => Ok(json!([SHELL[0], SHELL[1], text])),
             Form::Array => ArraySpec::parse(text).map(|array| json!(json::Array::from(array))),
             Form::MaxFailed => MaxFailed::parse(text).map(|max| json!(json::MaxFailed::from(max))),
@@ -110,6 +119,17 @@ impl Form {
             Form::Duration => text::exact_duration_ms(value.as_u64()?).into(),
             Form::Size => size(value.as_u64()?),
             Form::Cpus => text::cpus(value.as_u64()?).parse().ok()?,
+            Form::Factor => format!("x{}", text::cpus(value.as_u64()?)).into(),
+            Form::Counted => {
+                let shown = |(name, amount): (&String, &Value)| {
+                    let amount = counted::shown_amount(name, amount.as_u64()?);
+                    Some((
+                        counted::shown_name(name).to_owned(),
+                        amount.parse().unwrap_or(Value::from(amount)),
+                    ))
+                };
+                Value::Object(value.as_object()?.iter().map(shown).collect::<Option<_>>()?)
+            }
             Form::Percent => format!("{value}%").into(),
             Form::Signal => signal_name(value)?.into(),
             Form::Script => match value.as_array()?.as_slice() {
@@ -201,6 +221,24 @@ fn pairs<T: Into<Value>>(
     map.into()
 }
 
+/// Converts the amounts of counted resources to numbers.
+fn amounts(map: &Value, fault: &mut dyn FnMut(&str, &str)) -> Value {
+    let mut amounts = Map::new();
+    for (name, amount) in map.as_object().into_iter().flatten() {
+        let text = amount.as_str().unwrap_or_default();
+        // The model reports a name that is wrong.
+        let parsed = Counted::parse_one(&format!("{name}={text}")).ok();
+        match parsed.or_else(|| Some((name.clone(), text.parse().ok()?))) {
+            Some((name, amount)) => _ = amounts.insert(name, amount.into()),
+            None => fault(
+                &format!(".{name}"),
+                &invalid(text, "an amount such as `4` or `50GiB`").to_string(),
+            ),
+        }
+    }
+    amounts.into()
+}
+
 /// The variable and the name of the secret. The model validates both.
 fn parse_secret(text: &str) -> Result<(String, String), InvalidAmount> {
     let (variable, secret) = text.split_once('=').unwrap_or((text, text));
@@ -209,9 +247,8 @@ fn parse_secret(text: &str) -> Result<(String, String), InvalidAmount> {
 
 /// A size in the largest unit that is exact.
 fn size(bytes: u64) -> Value {
-    let mut units = [("TiB", 40), ("GiB", 30), ("MiB", 20), ("KiB", 10)].into_iter();
-    let exact = units.find(|(_, shift)| bytes > 0 && bytes.trailing_zeros() >= *shift);
-    exact.map_or(bytes.into(), |(unit, shift)| format!("{}{unit}", bytes >> shift).into())
+    let exact = text::exact_size(bytes);
+    exact.parse().unwrap_or(Value::from(exact))
 }
 
 /// The name of a signal, if it is one that can be read again.

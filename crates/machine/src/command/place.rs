@@ -1,7 +1,7 @@
 //! `Place`: assigns elements to a node. The leader has chosen the node; every pick is checked again
 //! here, and picks that no longer hold are dropped.
 
-use model::{Fence, NodeId, RunId};
+use model::{Fence, NodeId, Resources, RunId};
 use proto::record::{Pick, Place};
 
 use super::node_in_epoch;
@@ -85,18 +85,31 @@ fn check(
     }
     let requirements = spec.requirements();
     let demand = Demand::new(spec, requirements.as_deref());
+    // What elements reserve beyond the others, because `on_oom` has raised their limit.
+    let beyond = || {
+        let tried =
+            proto::element_ranges(&pick.ordinals).flat_map(|range| task.retry_state.range(range));
+        let raised =
+            tried.map(|(_, tried)| spec.resources_at(tried.raised_memory_bytes).memory_bytes);
+        raised.map(|bytes| bytes - spec.resources.memory_bytes)
+    };
     let limits = |lender| (lender == node.id).then(NodeLimits::default);
     let loan = pick.borrows.then(|| state.loan_for(&run, pick.task, limits)).flatten();
     let fits = if pick.borrows {
-        loan.is_some() && count == 1 && !pick.prefetched
+        let is_first = pick.ordinals.first().map(|range| range.first) == task.queued.first();
+        loan.is_some()
+            && count == 1
+            && !pick.prefetched
+            && (is_first || beyond().all(|bytes| bytes == 0))
     } else if pick.prefetched {
         // Prefetched attempts take any room that becomes free, so they cannot honour a headroom.
         demand.allows_prefetch()
             && run.allows_prefetch(pick.task)
-            && Room::empty(node).fit(&demand, 1).is_ok()
+            && with_memory(Room::empty(node), beyond().max()).fit(&demand, 1).is_ok()
             && node.prefetched + count <= Node::PREFETCHED_MAX
     } else {
-        Room::now(node, NodeLimits::default()).fit(&demand, count) == Ok(count)
+        let room = Room::now(node, NodeLimits::default());
+        with_memory(room, beyond().reduce(u64::saturating_add)).fit(&demand, count) == Ok(count)
     };
     if !fits {
         return Err(PickRefusal::NoRoom);
@@ -108,6 +121,12 @@ fn check(
         true => Ok((count, loan.map(|(_, loan)| loan))),
         false => Err(PickRefusal::Parallel),
     }
+}
+
+/// The room that is left if this much more memory is taken.
+fn with_memory(mut room: Room<'_>, bytes: Option<u64>) -> Room<'_> {
+    room.allocated.add(Resources { cpu_milli: 0, memory_bytes: bytes.unwrap_or(0) });
+    room
 }
 
 /// Counts the elements of the pick, all of which must be queued.
@@ -159,13 +178,15 @@ fn assign(
         for ordinal in range {
             let retry_state = task.retry_state.remove(&ordinal).unwrap_or_default();
             let number = retry_state.attempts + 1;
-            let wants = spec.resources;
+            let wants = spec.resources_at(retry_state.raised_memory_bytes);
+            let gpus = node_entry.gpus_in_use.choose(&node_entry.counted, &spec.counted);
             let seq = node_entry.assign(Assigned {
                 run: run_id,
                 task: pick.task,
                 ordinal,
                 wants,
                 counted: spec.counted.clone(),
+                gpus,
                 prefetched: pick.prefetched,
                 loan,
             });
@@ -180,6 +201,7 @@ fn assign(
                     started_us: 0,
                     failures: retry_state.failures,
                     losses: retry_state.losses,
+                    raised_memory_bytes: retry_state.raised_memory_bytes,
                     stop: None,
                 },
             );

@@ -10,7 +10,7 @@ use crate::run::Run;
 use crate::state::State;
 
 impl State {
-    /// The loan with which one element of a child's task fits on the node of its parent, if the node
+    /// The loan with which the first queued element of a child's task fits on the node of its parent, if the node
     /// has these limits.
     pub fn loan_for(
         &self,
@@ -23,7 +23,10 @@ impl State {
         let spec = &child.spec.tasks[task as usize];
         let cpu_milli = node.lendable_cpu_milli(lender.seq).min(spec.resources.cpu_milli);
         let requirements = spec.requirements();
-        let wants = Resources { cpu_milli: spec.resources.cpu_milli - cpu_milli, ..spec.resources };
+        let of = &child.tasks[task as usize];
+        let all =
+            spec.resources_at(of.queued.first().map_or(0, |first| of.raised_memory_bytes(first)));
+        let wants = Resources { cpu_milli: all.cpu_milli - cpu_milli, ..all };
         let demand = Demand { wants, ..Demand::new(spec, requirements.as_deref()) };
         let fits = cpu_milli > 0 && Room::now(node, limits(node.id)?).fit(&demand, 1) == Ok(1);
         fits.then_some((node.id, Loan { lender: lender.seq, cpu_milli }))

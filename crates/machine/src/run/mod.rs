@@ -107,6 +107,8 @@ pub struct RetryState {
     pub node: NodeId,
     /// When the next attempt is due, Unix milliseconds; 0 means immediately.
     pub due_ms: u64,
+    /// Its limit of memory if `on_oom` has raised it, otherwise 0.
+    pub raised_memory_bytes: u64,
 }
 
 /// The current attempt of a placed element.
@@ -128,6 +130,8 @@ pub struct ActiveAttempt {
     pub failures: u32,
     /// Losses before this attempt.
     pub losses: u32,
+    /// Its limit of memory if `on_oom` has raised it, otherwise 0.
+    pub raised_memory_bytes: u64,
     /// The requested stop and who requested it.
     pub stop: Option<(StopCause, Arc<Cause>)>,
 }
@@ -181,6 +185,11 @@ impl TaskRun {
             0 => u64::MAX,
             most => u64::from(most).saturating_sub(self.live.len() as u64),
         }
+    }
+
+    /// The limit of memory of a waiting element if `on_oom` has raised it, otherwise 0.
+    pub fn raised_memory_bytes(&self, ordinal: u32) -> u64 {
+        self.retry_state.get(&ordinal).map_or(0, |retry_state| retry_state.raised_memory_bytes)
     }
 
     pub(crate) fn add_ended(&mut self, state: TaskState, count: u64) {

@@ -259,6 +259,7 @@ fn task<'a>(
         fence: retry_state.fence.0,
         node_id: retry_state.node.to_bytes(),
         due_ms: retry_state.due_ms,
+        raised_memory_bytes: retry_state.raised_memory_bytes,
     });
     let retry_state = chunks(retry_state)
         .map(move |retry_state| Kind::RetryState(TaskRetryState { task, retry_state }));
@@ -287,6 +288,8 @@ fn placed(state: &State, ordinal: u32, live: &ActiveAttempt) -> Placed {
         prefetched: assignment.is_some_and(|assignment| assignment.prefetched),
         lender_seq: loan.map_or(0, |loan| loan.lender),
         borrowed_cpu_milli: loan.map_or(0, |loan| loan.cpu_milli),
+        raised_memory_bytes: live.raised_memory_bytes,
+        gpus: assignment.map_or(0, |assignment| assignment.gpus.0),
     }
 }
 

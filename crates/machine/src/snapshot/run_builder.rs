@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{Cause, Fence, NodeId, RangeSet, RunId, StopCause, TaskSpec, TaskState};
+use model::{Cause, Fence, GpuSet, NodeId, RangeSet, RunId, StopCause, TaskSpec, TaskState};
 use proto::record::{EndedRun, Placed, RunTask, TaskPlaced, TaskRetryState, TouchedRun};
 
 use super::fields::{self, ItemResult};
@@ -93,6 +93,7 @@ impl RunBuilder {
                 fence: Fence(retry_state.fence),
                 node: fields::node_id(&retry_state.node_id)?,
                 due_ms: retry_state.due_ms,
+                raised_memory_bytes: retry_state.raised_memory_bytes,
             };
             task.retry_state.insert(retry_state.ordinal, restored);
         }
@@ -104,18 +105,20 @@ impl RunBuilder {
         let (run, task) = (self.id, item.task);
         let spec = self.run.spec.clone();
         let of = self.task(task)?;
-        let TaskSpec { resources: wants, counted, .. } = &spec.tasks[task as usize];
+        let spec = &spec.tasks[task as usize];
         let mut assignments = Vec::with_capacity(item.placed.len());
         for placed in item.placed {
-            let (ordinal, prefetched) = (placed.ordinal, placed.prefetched);
+            let (ordinal, prefetched, gpus) =
+                (placed.ordinal, placed.prefetched, GpuSet(placed.gpus));
             let loan = Loan { lender: placed.lender_seq, cpu_milli: placed.borrowed_cpu_milli };
             let live = active_attempt(placed)?;
             let assigned = Assigned {
                 run,
                 task,
                 ordinal,
-                wants: *wants,
-                counted: counted.clone(),
+                wants: spec.resources_at(live.raised_memory_bytes),
+                counted: spec.counted.clone(),
+                gpus,
                 prefetched,
                 loan: (loan.lender > 0 && !prefetched).then_some(loan),
             };
@@ -183,6 +186,7 @@ fn active_attempt(placed: Placed) -> Result<ActiveAttempt, String> {
         started_us: placed.started_us,
         failures: placed.failures,
         losses: placed.losses,
+        raised_memory_bytes: placed.raised_memory_bytes,
         stop: cause.map(|cause| (cause, because)),
     })
 }

@@ -237,7 +237,12 @@ pub(crate) fn submit(elements: u8, cpus: u8, key: u8, flavor: u16) -> Kind {
     }
     if upper & 8 > 0 {
         let when_full = WhenFull::Fail;
-        task.placement = Placement { policy: Policy::Spread, headroom_percent: 20, when_full };
+        task.placement = Placement {
+            policy: Policy::Spread,
+            headroom_percent: 20,
+            when_full,
+            by: Default::default(),
+        };
     }
     if upper & 16 > 0 {
         task.counted = [("license".to_owned(), 1)].into_iter().collect();

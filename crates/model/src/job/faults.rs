@@ -1,5 +1,6 @@
 //! Validates jobs and reports all faults at once.
 
+mod cgroup;
 mod graph;
 mod process;
 
@@ -8,7 +9,7 @@ use std::collections::BTreeSet;
 pub(crate) use process::script_position;
 
 use super::graph::reference;
-use super::{JobSpec, MaxFailed, Placement, Policy, Runner, TaskSpec};
+use super::{By, JobSpec, MaxFailed, Placement, Policy, Runner, TaskSpec};
 
 /// A fault in a job.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -196,6 +197,7 @@ impl Faults {
         self.check(task.priority <= 100, "priority", "must be 0 to 100");
         self.process(task);
         self.requirements(task);
+        self.limits(task);
         self.placement("placement.headroom", task.placement);
         self.times(task);
         let percent = |max: MaxFailed| !matches!(max, MaxFailed::Percent(101..));
@@ -215,6 +217,8 @@ impl Faults {
         let kept = headroom_percent == 0 || policy == Policy::Spread;
         let problem = format!("is for `spread`; `{}` keeps nothing free", policy.name());
         self.check(kept, field, &problem);
+        let is_spread = placement.by == By::Reserved || policy == Policy::Spread;
+        self.check(is_spread, "placement.by", "`measured` is for `spread`");
     }
 
     fn times(&mut self, task: &TaskSpec) {

@@ -4,6 +4,7 @@
 //! the rules may change between versions, but a job that was accepted stays accepted.
 
 mod array;
+mod cgroup;
 mod faults;
 pub mod graph;
 mod items;
@@ -25,12 +26,13 @@ use crate::resources::Resources;
 use crate::state::TaskState;
 
 pub use array::ArraySpec;
+pub use cgroup::{Controllers, IoLimit, Limits, OnOom};
 pub use faults::{Fault, is_name, is_plain_name, limits};
 pub(crate) use faults::{Faults, script_position};
 use graph::{JobGraph, TaskGraph};
 pub use items::{Items, ItemsKind};
 pub use locks::parse_lock;
-pub use placement::{Placement, Policy, WhenFull};
+pub use placement::{By, Placement, Policy, WhenFull};
 pub use process::{ProcessOptions, RawWord, Ulimit, UlimitResource, parse_umask};
 pub use requirements::{Constraint, NodeSelection, Requirements};
 pub use retention::{Keep, Retention};
@@ -95,6 +97,8 @@ pub struct TaskSpec {
     pub resources: Resources,
     /// The counted resources it needs as well.
     pub counted: Counted,
+    /// The most that an attempt may use.
+    pub limits: Rare<Limits>,
     /// How much of each lock an attempt holds.
     pub locks: Counted,
     /// From 0 to 100; the highest is placed first.
@@ -177,6 +181,8 @@ pub mod level {
     pub const REGISTERED_JOBS: u32 = 8;
     /// Graphs, results, children and large jobs. Only control nodes need to know them.
     pub const GRAPHS: u32 = 9;
+    /// Limits, GPUs, placement by measured load, and files.
+    pub const LIMITS_AND_FILES: u32 = 10;
 }
 
 impl JobSpec {
@@ -221,6 +227,10 @@ impl JobSpec {
 
     /// The level that every control node has to support to accept it.
     pub fn level(&self) -> u32 {
+        let is_measured = |task: &TaskSpec| task.placement.by == By::Measured;
+        if self.tasks.iter().any(|task| task.level() > level::GRAPHS || is_measured(task)) {
+            return level::LIMITS_AND_FILES;
+        }
         // Older versions would take such a name for the number of a run.
         let mut names = [&self.namespace, &self.name].into_iter();
         if self.is_graph() || names.any(|name| name.starts_with(|c: char| c.is_ascii_digit())) {
@@ -304,6 +314,7 @@ impl TaskSpec {
             process: Rare::default(),
             resources: Resources { cpu_milli: 1000, memory_bytes: 0 },
             counted: Counted::default(),
+            limits: Rare::default(),
             locks: Counted::default(),
             priority: Self::PRIORITY_DEFAULT,
             nodes: Rare::default(),
@@ -325,6 +336,9 @@ impl TaskSpec {
 
     /// The level that a node has to support to run it: see [`level`].
     pub fn level(&self) -> u32 {
+        if self.limits.get().is_some() || self.counted.get(crate::gpus::NAME) > 0 {
+            return level::LIMITS_AND_FILES;
+        }
         let is_new_list = self.items.is_some_and(|items| items.kind == ItemsKind::NulSeparated);
         let is_plain =
             self.process.get().is_none() && self.counted.is_empty() && self.nodes.get().is_none();
@@ -349,8 +363,22 @@ impl TaskSpec {
                 locks: self.locks.clone(),
                 level,
                 has_stdin: self.process.stdin.is_some(),
+                enforced: match self.limits.is_required {
+                    true => self.limits.controllers(),
+                    false => Controllers::default(),
+                },
             })
         })
+    }
+
+    /// What an element reserves whose limit of memory was raised to `raised_bytes`; 0 if it was not.
+    pub fn resources_at(&self, raised_bytes: u64) -> Resources {
+        let (reserved, limit) = (self.resources.memory_bytes, self.limits.memory_bytes);
+        if raised_bytes == 0 || limit == 0 {
+            return self.resources;
+        }
+        let grown = u128::from(reserved) * u128::from(raised_bytes.max(limit)) / u128::from(limit);
+        Resources { memory_bytes: grown.try_into().unwrap_or(u64::MAX), ..self.resources }
     }
 
     /// The state in which its elements end instead of `state`: a `finally` task that cannot start

@@ -14,6 +14,18 @@ pub struct Placement {
     pub headroom_percent: u32,
     /// What happens to an element if no node has room.
     pub when_full: WhenFull,
+    /// What tells how much room a node has; only for `spread`.
+    pub by: By,
+}
+
+/// What tells how much room a node has.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum By {
+    /// What its tasks have reserved.
+    #[default]
+    Reserved,
+    /// Also what its machine is measured to be busy with.
+    Measured,
 }
 
 /// A policy for choosing among nodes with room.
@@ -89,25 +101,31 @@ impl Placement {
     /// Whether elements may be prefetched, that is, placed on a node that has no room yet. They
     /// then get whatever resources become free, which would violate a headroom.
     pub fn allows_prefetch(&self) -> bool {
-        self.headroom_percent == 0 && self.when_full == WhenFull::Wait
+        self.headroom_percent == 0 && self.when_full == WhenFull::Wait && self.by == By::Reserved
     }
 
-    /// Parses `pack` or `spread,headroom=25%`.
+    /// Parses `pack` or `spread,headroom=25%,by=measured`.
     pub fn parse(text: &str) -> Result<Placement, InvalidAmount> {
         let fault = || InvalidAmount {
             text: text.to_owned(),
-            expected: "a policy: `pull`, `spread`, `spread,headroom=25%`, `pack`, `round_robin` or `random`",
+            expected: "a policy: `pull`, `spread`, `spread,headroom=25%,by=measured`, `pack`, `round_robin` or `random`",
         };
         let mut words = text.split(',').map(str::trim);
         let name = words.next().unwrap_or_default();
         let policy = Policy::ALL.into_iter().find(|policy| policy.name() == name);
         let mut placement = Placement { policy: policy.ok_or_else(fault)?, ..Placement::default() };
-        if let Some(word) = words.next() {
-            let percent = word.strip_prefix("headroom=").and_then(|rest| rest.strip_suffix('%'));
-            placement.headroom_percent =
-                percent.and_then(|percent| percent.parse().ok()).ok_or_else(fault)?;
+        for word in words {
+            match word.split_once('=').ok_or_else(fault)? {
+                ("by", "measured") => placement.by = By::Measured,
+                ("by", "reserved") => placement.by = By::Reserved,
+                ("headroom", share) => {
+                    let percent = share.strip_suffix('%').and_then(|percent| percent.parse().ok());
+                    placement.headroom_percent = percent.ok_or_else(fault)?;
+                }
+                _ => return Err(fault()),
+            }
         }
-        if words.next().is_some() { Err(fault()) } else { Ok(placement) }
+        Ok(placement)
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use super::cgroup::Controllers;
 use crate::counted::Counted;
 use crate::text::InvalidAmount;
 
@@ -44,6 +45,8 @@ pub struct Requirements {
     pub level: u32,
     /// Whether it reads a file from standard input.
     pub has_stdin: bool,
+    /// The limits that the node has to enforce.
+    pub enforced: Controllers,
 }
 
 impl Requirements {

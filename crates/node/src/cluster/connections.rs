@@ -4,7 +4,7 @@
 use std::sync::{Mutex, PoisonError};
 
 use machine::NodeLimits;
-use model::NodeId;
+use model::{Controllers, NodeId};
 use proto::peer::Confirmed;
 use reactor::control::{Connection, Connections};
 
@@ -29,12 +29,24 @@ impl LeaderConnections {
         if confirmed.version != known.0 {
             let each = confirmed.connections.into_iter().filter_map(|one| {
                 let node = NodeId::from_bytes(&one.node_id)?;
-                let proto::peer::Connection { ready, degraded, tasks_max, task_level, .. } = one;
+                let enforcement = one.enforcement.unwrap_or_default();
                 let limits = NodeLimits {
-                    tasks_max: tasks_max.unwrap_or(u64::MAX),
-                    task_level: task_level.max(machine::FIRST_LEVEL),
+                    tasks_max: one.tasks_max.unwrap_or(u64::MAX),
+                    task_level: one.task_level.max(machine::FIRST_LEVEL),
+                    enforced: Controllers::from_bits(enforcement.controllers),
+                    foreign: one.foreign.map(Into::into).unwrap_or_default(),
                 };
-                Some((node, Connection { ready, degraded, limits }))
+                let (ready, degraded, load) = (one.ready, one.degraded, one.load.map(Into::into));
+                Some((
+                    node,
+                    Connection {
+                        ready,
+                        degraded,
+                        limits,
+                        unenforced_reason: enforcement.reason,
+                        load,
+                    },
+                ))
             });
             *known = (confirmed.version, each.collect());
         }

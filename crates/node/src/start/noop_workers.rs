@@ -42,6 +42,7 @@ pub(super) fn start(
             version: version.to_owned(),
             life,
             children_env: Vec::new(),
+            gpus: Default::default(),
         };
         let (session, _) = SessionClient::start(node, ControlEndpoints::Local(sessions.clone()));
         let connector = NoopConnector(capacity);

@@ -148,6 +148,7 @@ impl Running {
             counted: Counted::default(),
             tasks_max: None,
             roles: parts.this_node.roles,
+            gpus: Default::default(),
         };
         spawn_upkeep(config, parts, self.setup.node);
         Ok(Handle::start(parts.clone(), info))
@@ -180,6 +181,7 @@ fn config(setup: &Setup) -> Config {
         api_address: String::new(),
         traced: None,
         lease_ms: LEASE_MS,
+        device_dir: None,
     }
 }
 

@@ -81,6 +81,7 @@ pub(super) fn start(
         name: config.name.clone(),
         capacity: info.capacity,
         counted: info.counted.clone(),
+        gpus: info.gpus.clone(),
         tasks_max: info.tasks_max,
         labels: config.labels.clone(),
         version: config.version.clone(),
@@ -100,6 +101,7 @@ pub(super) fn start(
         output,
         live,
         host_change: HostChangeGuard::open(&data_dir.path),
+        loads: worker::load::watch(data_dir.path.clone()),
         supervisor_pid: pid_tx,
         last_contact_ms: last_contact_ms.clone(),
     };

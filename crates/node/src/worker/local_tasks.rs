@@ -26,6 +26,8 @@ pub(crate) struct LocalTasks {
     pub(crate) output: Arc<Store>,
     pub(crate) live: Arc<LiveOutput>,
     pub(crate) host_change: HostChangeGuard,
+    /// How busy the machine is.
+    pub(crate) loads: watch::Receiver<model::Load>,
     pub(crate) supervisor_pid: watch::Sender<u32>,
     /// When the supervisor last sent a message, in milliseconds since boot.
     pub(crate) last_contact_ms: Arc<AtomicU64>,

@@ -4,6 +4,7 @@
 //! down and the supervisor has exited.
 
 mod assignments;
+pub(crate) mod load;
 mod local_tasks;
 
 use std::io;
@@ -152,6 +153,7 @@ impl<C: Connector> Task<C> {
         down.mark_changed();
         let mut out = self.supervisor_up(&connection).await;
         let mut ended_at = None;
+        let mut loads = self.local.as_ref().map(|local| local.loads.clone());
         loop {
             if !out.is_empty() && connection.send(std::mem::take(&mut out)).await.is_err() {
                 return ConnectionEnd::Lost;
@@ -177,6 +179,7 @@ impl<C: Connector> Task<C> {
                     Some(event) => event,
                     None => return ConnectionEnd::NodeStops,
                 },
+                load = next_load(&mut loads) => Event::Measured(load),
                 Ok(()) = down.changed() => {
                     if !*down.borrow_and_update() {
                         continue;
@@ -276,6 +279,15 @@ fn move_secrets_to_env(message: &mut ToSupervisor) {
         env.insert(0, proto::job::Variable { name, value });
         false
     });
+}
+
+async fn next_load(loads: &mut Option<watch::Receiver<model::Load>>) -> model::Load {
+    if let Some(loads) = loads
+        && loads.changed().await.is_ok()
+    {
+        return *loads.borrow_and_update();
+    }
+    std::future::pending().await
 }
 
 /// Completes some time after the node was told to shut down.

@@ -153,6 +153,7 @@ impl From<&TaskSpec> for job::Task {
             locks: resources::amounts(&task.locks),
             process: task.process.get().map(Into::into),
             nodes: task.nodes.get().map(Into::into),
+            limits: task.limits.get().map(|limits| Box::new(limits.into())),
             graph: task.graph.get().map(Into::into),
             placement: (task.placement != Placement::default()).then(|| task.placement.into()),
         }
@@ -218,6 +219,7 @@ impl TryFrom<job::Task> for TaskSpec {
             locks: task.locks.into_iter().map(|lock| (lock.name, lock.amount)).collect(),
             process: task.process.map(ProcessOptions::try_from).transpose()?.into(),
             nodes: task.nodes.map(NodeSelection::try_from).transpose()?.into(),
+            limits: task.limits.as_deref().map(model::Limits::from).into(),
             graph: task.graph.map(TaskGraph::try_from).transpose()?.into(),
             placement: task.placement.map(Placement::try_from).transpose()?.unwrap_or_default(),
         })
@@ -437,7 +439,8 @@ mod tests {
         task.items = Some(Items { blob_sha256: [7; 32], kind: ItemsKind::Json });
         task.runner = Runner::Noop;
         task.secrets = vec![Secret { name: "KEY".into(), key: 7, value: vec![1, 2] }];
-        task.placement = Placement::parse("spread,headroom=25%").unwrap();
+        task.placement = Placement::parse("spread,headroom=25%,by=measured").unwrap();
+        task.limits.io = vec![model::IoLimit { device: "8:0".into(), rates: [2, 3, 4, 5] }];
         task.counted = [("license".to_owned(), 2)].into_iter().collect();
         let constraint = |text| Constraint::parse(text).unwrap();
         task.nodes = NodeSelection {

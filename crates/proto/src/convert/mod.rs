@@ -1,5 +1,6 @@
 //! Conversions between the types of `model` and their messages.
 
+mod cgroup;
 mod definition;
 mod graph;
 mod jobs;
@@ -129,6 +130,7 @@ impl From<Outcome> for job::Outcome {
             output_dropped_bytes: outcome.output_dropped_bytes,
             output_truncated: outcome.output_truncated,
             results: outcome.results.get().map(Into::into),
+            usage: outcome.usage.get().map(Into::into),
         }
     }
 }
@@ -167,6 +169,7 @@ impl TryFrom<job::Outcome> for Outcome {
             output_dropped_bytes: outcome.output_dropped_bytes,
             output_truncated: outcome.output_truncated,
             results: outcome.results.map(model::Results::from).into(),
+            usage: outcome.usage.map(model::Usage::from).into(),
         })
     }
 }

@@ -1,13 +1,13 @@
 //! Conversions of placement policies.
 
-use model::{Placement, Policy, WhenFull};
+use model::{By, Placement, Policy, WhenFull};
 
 use super::InvalidField;
 use crate::job;
 
 impl From<Placement> for job::Placement {
     fn from(placement: Placement) -> Self {
-        let Placement { policy, headroom_percent, when_full } = placement;
+        let Placement { policy, headroom_percent, when_full, by } = placement;
         let policy = match policy {
             Policy::Pull => job::placement::Policy::Pull,
             Policy::Spread => job::placement::Policy::Spread,
@@ -19,7 +19,12 @@ impl From<Placement> for job::Placement {
             WhenFull::Wait => job::placement::WhenFull::Wait,
             WhenFull::Fail => job::placement::WhenFull::Fail,
         };
-        job::Placement { policy: policy as i32, headroom_percent, when_full: when_full as i32 }
+        job::Placement {
+            policy: policy as i32,
+            headroom_percent,
+            when_full: when_full as i32,
+            by_measured: by == By::Measured,
+        }
     }
 }
 
@@ -40,7 +45,8 @@ impl TryFrom<job::Placement> for Placement {
             Ok(job::placement::WhenFull::Fail) => WhenFull::Fail,
             Err(_) => return Err(InvalidField("placement.when_full")),
         };
-        Ok(Placement { policy, headroom_percent: placement.headroom_percent, when_full })
+        let by = if placement.by_measured { By::Measured } else { By::Reserved };
+        Ok(Placement { policy, headroom_percent: placement.headroom_percent, when_full, by })
     }
 }
 
@@ -52,7 +58,8 @@ mod tests {
     fn placements_round_trip() {
         for policy in Policy::ALL {
             for when_full in [WhenFull::Wait, WhenFull::Fail] {
-                let placement = Placement { policy, headroom_percent: 7, when_full };
+                let placement =
+                    Placement { policy, headroom_percent: 7, when_full, by: By::Measured };
                 assert_eq!(Placement::try_from(job::Placement::from(placement)), Ok(placement));
             }
         }

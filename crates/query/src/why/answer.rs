@@ -131,6 +131,10 @@ codes! {
     NodeExcluded = "node_excluded",
     /// A node has a version that does not support an option of the task.
     NodeTooOld = "node_too_old",
+    /// A node cannot enforce limits of the task.
+    NotEnforced = "not_enforced",
+    /// A machine is busy with other things than tasks.
+    NodeBusy = "node_busy",
     /// The resources of a node are reserved for something that has waited for long.
     KeptFree = "kept_free",
     /// Other elements are ahead of it.
@@ -173,6 +177,8 @@ codes! {
     NodeSilent = "node_silent",
     /// It has ended.
     Ended = "ended",
+    /// It has used far more or far less than it reserved.
+    Reservation = "reservation",
     /// Its records on disk are damaged.
     Damaged = "damaged",
 }

@@ -61,6 +61,7 @@ pub(super) fn groups(
         let mut group = context.group(task, ordinals, first.state);
         group.since_ms = first.attempts.iter().rev().find_map(ended_ms).unwrap_or(0);
         group.reasons.push(reason(context, task, first, group.count == 1));
+        group.reasons.extend(usage(context, task, first));
         group
             .reasons
             .extend(run.as_ref().and_then(|run| super::blocked::children(context, run, task)));
@@ -85,12 +86,23 @@ pub(super) fn groups(
             "ask about fewer elements, such as `windlass why ID[1-500]`",
         ),
     });
+    if let Some(first) = ended.first() {
+        let one = context.resolved.only(task, RangeSet::from_iter([first]));
+        let one = selected(context.view, context.history, &one, &StateFilter::new(&[]), 1);
+        group.reasons.extend(one.elements.iter().flat_map(|first| usage(context, task, first)));
+    }
     if !all_found {
         // The individual results are unknown here; the counts of the run show how many ended in
         // each state.
         group.state = TaskState::Unknown;
     }
     answers.push(group);
+}
+
+/// What the last attempt of an element has used. The first element of a group stands for all.
+fn usage(context: &Context<'_>, task: TaskPosition, status: &ElementStatus) -> Vec<Reason> {
+    let outcome = status.attempts.last().and_then(|last| last.outcome.as_ref());
+    outcome.map(|outcome| super::usage::reasons(context.spec(task), outcome)).unwrap_or_default()
 }
 
 fn reason(
@@ -111,6 +123,9 @@ fn reason(
         let tries = count_of(status.attempts.len() as u64, "attempt");
         text.push_str(&match (status.state, spec.retries.attempts) {
             (TaskState::Canceled, _) => String::new(),
+            (_, 0) if spec.limits.on_oom.is_some() && status.attempts.len() > 1 => {
+                format!("; after {tries}, with as much memory as `on_oom` and the nodes allow")
+            }
             (_, 0) => "; the job allows no retry".to_owned(),
             (_, allowed) => format!(
                 "; after {tries}, where the job allows {}",

@@ -17,6 +17,7 @@ mod placed;
 mod queue_position;
 #[cfg(test)]
 mod tests;
+mod usage;
 mod usual;
 mod waiting;
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use machine::node::Assigned;
 use machine::{Demand, Misfit, Node, Room};
+use model::counted::{shown_amount, shown_name};
 use model::{NodeId, Resources, RunId, TaskSpec, text};
 use reactor::placement::{NodeAvailability, PlacementInput};
 
@@ -131,6 +132,8 @@ impl Context<'_> {
                 format!("node {name} has an older version, which lacks an option of this task"),
                 "upgrade the node; after an upgrade it takes the task once its other tasks have ended",
             ),
+            Misfit::NotEnforced(limits) => self.not_enforced(node.id, limits),
+            Misfit::Busy => busy(name, self.view.limits(node.id).foreign),
             Misfit::TooSmall => Reason::new(
                 ReasonCode::NodeTooSmall,
                 format!("node {name} can never hold it: it wants {wants}, the node has {has}"),
@@ -143,16 +146,7 @@ impl Context<'_> {
                 ),
                 "submit it again with less or with a smaller headroom, or give the node more",
             ),
-            Misfit::TooFew(resource) => {
-                let (wants, has) = (task.counted.get(&resource), node.counted.get(&resource));
-                Reason::new(
-                    ReasonCode::NodeTooSmall,
-                    format!(
-                        "node {name} can never hold it: it wants {wants} of `{resource}`, the node has {has}"
-                    ),
-                    "submit it again with less, or start the node with more (`--resource`)",
-                )
-            }
+            Misfit::TooFew(resource) => too_few(name, node, task, &resource),
             Misfit::Full => self.full(name, node, wants),
             Misfit::InUse(resource) => with_holders(in_use(name, node, task, &resource)),
             Misfit::TasksMax => with_holders(Reason::new(
@@ -260,15 +254,41 @@ fn free_of(node: &Node) -> Resources {
     }
 }
 
+fn busy(name: &str, foreign: Resources) -> Reason {
+    Reason::new(
+        ReasonCode::NodeBusy,
+        format!(
+            "node {name} has room, but other things on its machine were measured to use {foreign}"
+        ),
+        "they end, or it is submitted again without `by=measured`",
+    )
+}
+
+/// The reason for a node that does not have enough of a counted resource.
+fn too_few(name: &str, node: &Node, task: &TaskSpec, resource: &str) -> Reason {
+    let [wants, has] =
+        [&task.counted, &node.counted].map(|of| shown_amount(resource, of.get(resource)));
+    let resource = shown_name(resource);
+    Reason::new(
+        ReasonCode::NodeTooSmall,
+        format!(
+            "node {name} can never hold it: it wants {wants} of `{resource}`, the node has {has}"
+        ),
+        "submit it again with less, or start the node with more (`--resource`)",
+    )
+}
+
 /// The reason for a node on which too little of a counted resource is free.
 fn in_use(name: &str, node: &Node, task: &TaskSpec, resource: &str) -> Reason {
-    let free = node.counted.get(resource) - node.counted_in_use.get(resource);
-    let wants = task.counted.get(resource);
+    let (wants, all) = (task.counted.get(resource), node.counted.get(resource));
+    let free = all.saturating_sub(node.counted_in_use.get(resource));
+    let split = if free >= wants { ", but in shares of several" } else { "" };
+    let [wants, free, all] = [wants, free, all].map(|amount| shown_amount(resource, amount));
+    let resource = shown_name(resource);
     Reason::new(
         ReasonCode::NoRoom,
         format!(
-            "node {name} has too little of `{resource}` free: it wants {wants}, {free} of {} are free",
-            node.counted.get(resource)
+            "node {name} has too little of `{resource}` free: it wants {wants}, {free} of {all} are free{split}"
         ),
         "one of those that reserve it ends or is canceled",
     )

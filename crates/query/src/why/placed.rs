@@ -62,6 +62,11 @@ pub(super) fn groups(
         };
         reason.node = name;
         group.reasons.push(reason);
+        let unenforced =
+            context.spec(task).limits.controllers().without(context.view.limits(node).enforced);
+        group
+            .reasons
+            .extend((!unenforced.is_empty()).then(|| context.not_enforced(node, unenforced)));
         if state != TaskState::Stopping {
             group.usual = context.usual(task, None);
         }

@@ -98,7 +98,13 @@ fn obstacles(
         ));
     }
     reasons.extend(super::locks::reasons(&context.view.state, run, spec, chosen));
-    let obstacles = context.obstacles(spec);
+    // The first in line may need more than the others, after `on_oom`.
+    let raised = context.view.state.run(run).and_then(|run| {
+        let of = &run.tasks[task as usize];
+        Some(of.raised_memory_bytes(of.queued.first()?))
+    });
+    let resources = spec.resources_at(raised.unwrap_or(0));
+    let obstacles = context.obstacles(&model::TaskSpec { resources, ..spec.clone() });
     reasons.extend(obstacles.reasons);
     if !obstacles.any_free {
         reasons.extend(obstacles.prefetched);

@@ -152,6 +152,10 @@ pub struct Connection {
     pub degraded: String,
     /// What the node has reported about itself.
     pub limits: NodeLimits,
+    /// Why it does not enforce all limits of tasks.
+    pub unenforced_reason: String,
+    /// How busy its machine is, if it has reported that.
+    pub load: Option<model::Load>,
 }
 
 /// Why a request was not answered.

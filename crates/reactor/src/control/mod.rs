@@ -17,6 +17,7 @@ mod ticker;
 use machine::{Answer, Node, Refusal, State};
 use model::{ClusterId, NodeId};
 use proto::record::{self, Batch, Header, command::Kind};
+use proto::session::to_control::Kind as ToControlKind;
 
 use crate::Now;
 use crate::placement::Plan;
@@ -137,6 +138,8 @@ impl Control {
                 } else if self.sessions.offer(session, &message) {
                     self.needs_plan = true;
                 } else {
+                    // A machine that has become idle has room for what is placed by its load.
+                    self.needs_plan |= matches!(message.kind, Some(ToControlKind::Condition(_)));
                     let batcher = active.then_some(&mut self.batcher);
                     let mut context =
                         Context { state: &self.state, batcher, effects: &mut effects };

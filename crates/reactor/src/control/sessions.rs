@@ -70,6 +70,8 @@ struct Session {
     end_rate: EndRate,
     /// The node has made an offer and has been given nothing since.
     has_offer: bool,
+    /// The part of its capacity that other things than its tasks were measured to use.
+    foreign: model::Resources,
 }
 
 impl Session {
@@ -191,6 +193,8 @@ impl Sessions {
             Some(to_control::Kind::Condition(condition)) => {
                 if let Some(session) = self.by_id.get_mut(&id) {
                     (session.degraded, session.leaving) = (condition.degraded, condition.leaving);
+                    session.hello.load = condition.load;
+                    session.note_load(context.state);
                     self.availability_cache.mark_changed(session.node);
                     self.connections.insert(session.node, session.connection());
                 }
@@ -219,7 +223,7 @@ impl Sessions {
         let (degraded, leaving) = (hello.degraded.clone(), hello.leaving);
         let end_rate =
             self.by_id.get(&id).map_or_else(EndRate::default, |session| session.end_rate);
-        let session = Session {
+        let mut session = Session {
             node,
             hello,
             hello_ms: now.steady_ms,
@@ -231,7 +235,9 @@ impl Sessions {
             supervisor_lost: false,
             end_rate,
             has_offer: false,
+            foreign: model::Resources::default(),
         };
+        session.note_load(context.state);
         session.register(id, self.lease_ms(node), context);
         self.connections.insert(node, session.connection());
         self.availability_cache.mark_changed(node);

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use machine::{Assigned, Demand, Node, NodeLimits, Room, State};
-use model::{Counted, NodeId, Resources};
+use model::{Counted, GpuUse, NodeId, Resources};
 use proto::record::Pick;
 
 use super::input::NodeAvailability;
@@ -30,6 +30,7 @@ pub(super) struct Candidate {
     pub(super) allocated: Resources,
     /// The counted resources that are reserved.
     counted: Counted,
+    gpus: GpuUse,
     /// Number of elements with allocated resources.
     count: u64,
     limits: NodeLimits,
@@ -64,6 +65,7 @@ impl Candidate {
             (availability.has_offer, availability.prefetched, availability.limits);
         (self.allocated, self.prefetched) = (node.allocated, node.prefetched);
         self.counted = node.counted_in_use.clone();
+        self.gpus.clone_from(&node.gpus_in_use);
         self.count = node.running();
         self.has_fair_share = false;
         self.picks.clear();
@@ -72,15 +74,21 @@ impl Candidate {
     pub(super) fn allocate(&mut self, demand: &Demand<'_>, count: u64) {
         self.allocated.add(demand.wants.times(count));
         if let Some(requirements) = demand.requirements {
-            self.counted.add(&requirements.counted.times(count));
+            let wants = &requirements.counted;
+            self.counted.add(&wants.times(count));
+            if wants.get(model::gpus::NAME) > 0 {
+                (0..count).for_each(|_| {
+                    self.gpus.add(self.gpus.choose(&self.node.counted, wants), wants)
+                });
+            }
         }
         self.count += count;
     }
 
     /// The node with what the plan has placed there.
     pub(super) fn room(&self) -> Room<'_> {
-        let Candidate { node, counted, allocated, count, limits, .. } = self;
-        Room { node, allocated: *allocated, counted, running: *count, limits: *limits }
+        let Candidate { node, counted, gpus, allocated, count, limits, .. } = self;
+        Room { node, allocated: *allocated, counted, gpus, running: *count, limits: *limits }
     }
 
     /// Whether the node can start another task, whatever it reserves.
@@ -90,7 +98,8 @@ impl Candidate {
 
     /// The node as it would be if it were empty.
     pub(super) fn empty_room(&self) -> Room<'_> {
-        Room { limits: self.limits, ..Room::empty(&self.node) }
+        let limits = NodeLimits { foreign: Resources::default(), ..self.limits };
+        Room { limits, ..Room::empty(&self.node) }
     }
 
     /// Adds prefetched elements. `fair_share` is the most that `pull` prefetches on one node in a

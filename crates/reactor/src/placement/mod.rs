@@ -178,7 +178,7 @@ impl<'a> PlanBuilder<'a> {
                 }
                 Placed::NoRoom(_) if self.left < left => false,
                 Placed::NoRoom(_) => {
-                    self.reserve_for_starved(run, task, shape);
+                    self.reserve_for_starved(run, task, &demand);
                     false
                 }
             };
@@ -222,6 +222,8 @@ impl<'a> PlanBuilder<'a> {
         let mut chunks = Chunks::new(task);
         for _ in 0..CHUNKS_MAX {
             let Some(mut chunk) = chunks.next(wanted) else { return done };
+            let raised = task.raised_memory_bytes(chunk.first());
+            let demand = Demand::raised(spec, demand.requirements, raised);
             let request = Request {
                 run: id,
                 task: position,
@@ -245,8 +247,11 @@ impl<'a> PlanBuilder<'a> {
                 self.left -= share.count;
                 wanted -= share.count;
             }
-            if !chunk.is_empty() {
-                return Placed::NoRoom(chunk.first());
+            match (chunk.is_empty(), raised) {
+                (true, _) => {}
+                (false, 0) => return Placed::NoRoom(chunk.first()),
+                // It needs more than the others of its shape, which may still fit.
+                (false, _) => self.reserve_for_starved(id, position, &demand),
             }
         }
         Placed::All
@@ -280,7 +285,7 @@ impl<'a> PlanBuilder<'a> {
     }
 
     /// Reserves a node for a task that has been passed for too long, if nothing of it is running.
-    fn reserve_for_starved(&mut self, run: RunId, task: TaskPosition, shape: &Shape) {
+    fn reserve_for_starved(&mut self, run: RunId, task: TaskPosition, demand: &Demand<'_>) {
         if self.has_reserved_node {
             return;
         }
@@ -290,7 +295,7 @@ impl<'a> PlanBuilder<'a> {
             run.ready_ms(task).is_some_and(|ms| ms.saturating_add(STARVED_AFTER_MS) < now_ms);
         if is_late && run.tasks[task as usize].live.is_empty() {
             let rotation = now_ms / RESERVED_MS;
-            self.has_reserved_node = self.candidates.reserve_node(&Demand::of(shape), rotation);
+            self.has_reserved_node = self.candidates.reserve_node(demand, rotation);
         }
     }
 }

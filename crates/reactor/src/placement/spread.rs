@@ -1,16 +1,38 @@
 //! `spread`: the node with the most free resources, optionally keeping some headroom.
 
-use super::candidates::{Candidates, Request};
+use model::By;
+
+use super::candidates::{Candidates, Fit, Request};
 use super::ranked::Slot;
 
 pub(super) fn next(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<(Slot, u64)> {
-    emptiest(candidates, request)
+    match request.demand.placement.by {
+        By::Reserved => emptiest(candidates, request),
+        By::Measured => idlest(candidates, request),
+    }
+}
+
+/// Like [`emptiest`], without what the machines are busy with otherwise. There is no ranking by
+/// that, so this looks at every node with room.
+fn idlest(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<(Slot, u64)> {
+    let fits = candidates.fits(request, candidates.node_filter(request)).map(|mut fit| {
+        let foreign = candidates.nodes.candidates[fit.slot].room().limits.foreign;
+        fit.free.0.0 = fit.free.0.0.saturating_sub(foreign.cpu_milli);
+        fit.free.1.0 = fit.free.1.0.saturating_sub(foreign.memory_bytes);
+        fit
+    });
+    let mut fits: Vec<Fit> = fits.collect();
+    fits.sort_by_key(|fit| fit.free);
+    first_of(fits.into_iter(), request)
 }
 
 /// The emptiest node that may be used, and how many elements it gets before another node is
 /// emptier.
 pub(super) fn emptiest(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<(Slot, u64)> {
-    let mut fits = candidates.fits(request, candidates.node_filter(request));
+    first_of(candidates.fits(request, candidates.node_filter(request)), request)
+}
+
+fn first_of(mut fits: impl Iterator<Item = Fit>, request: &Request<'_>) -> Option<(Slot, u64)> {
     let first = fits.next()?;
     let count = match fits.next() {
         None => first.allocatable,

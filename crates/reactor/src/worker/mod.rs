@@ -4,50 +4,29 @@
 //! which assignments it has seen, what is running and what has ended. An end is reported again
 //! until it is acknowledged as committed; only then may the supervisor forget it.
 
+mod config;
 mod lease;
 mod offer;
 mod report;
+mod start;
 
 use std::collections::BTreeSet;
 
+pub use config::{Config, Gpus};
 use lease::{Lease, LeaseRequest};
-use model::{Attempt, Counted, Element, NodeId, Resources, RunId};
+use model::{Attempt, Element, Load, Resources, RunId};
 use offer::OfferTimer;
 use proto::job::Label;
-use proto::job::Variable;
 use proto::session::{
     Assignment, Condition, Heartbeat, Hello, Offer, SupervisorLost, ToControl, ToWorker, Welcome,
     to_control, to_worker,
 };
 use proto::supervisor::{
-    self, Forget, FromSupervisor, Shutdown, Start, ToSupervisor, from_supervisor, to_supervisor,
+    self, Forget, FromSupervisor, Shutdown, ToSupervisor, from_supervisor, to_supervisor,
 };
 use report::Outbox;
 
 use crate::Now;
-
-/// The settings of a worker part.
-#[derive(Clone, Debug)]
-pub struct Config {
-    /// The id of the node.
-    pub node: NodeId,
-    /// The name of the node.
-    pub name: String,
-    /// The resources that the node offers to tasks.
-    pub capacity: Resources,
-    /// The counted resources that the node offers to tasks.
-    pub counted: Counted,
-    /// How many tasks the node can run at once, whatever they reserve. `None` if unknown.
-    pub tasks_max: Option<u64>,
-    /// The labels of the node.
-    pub labels: Vec<(String, String)>,
-    /// The version of this binary.
-    pub version: String,
-    /// The variables that tasks get if they may submit children, unless their job sets them.
-    pub children_env: Vec<(String, String)>,
-    /// Identifies this start of the daemon. Greater than that of any earlier start.
-    pub life: u32,
-}
 
 /// An input of the worker part.
 #[derive(Clone, Debug)]
@@ -70,6 +49,8 @@ pub enum Event {
     FromSupervisor(FromSupervisor),
     /// The supervisor is gone.
     SupervisorLost,
+    /// The load of the machine has changed.
+    Measured(Load),
     /// The time of the last [`Effect::Timer`] has come.
     Timer,
     /// The node is shutting down, so its tasks have to end.
@@ -108,6 +89,7 @@ pub struct Worker {
     offers: OfferTimer,
     /// The node is shutting down.
     leaving: bool,
+    load: Option<Load>,
     /// The time of the current timer, on the monotonic clock.
     timer_at_ms: Option<u64>,
 }
@@ -129,6 +111,7 @@ impl Worker {
             lease: Lease::default(),
             offers,
             leaving: false,
+            load: None,
             timer_at_ms: None,
         }
     }
@@ -187,6 +170,10 @@ impl Worker {
             }
             Event::FromSupervisor(message) => self.on_supervisor_message(now, message, effects),
             Event::SupervisorLost => self.supervisor_lost(effects),
+            Event::Measured(load) => {
+                self.load = Some(load);
+                self.condition(effects);
+            }
             Event::Timer => self.timer_at_ms = None,
             Event::Down => {
                 // Stop further placements before ending the tasks.
@@ -231,6 +218,8 @@ impl Worker {
             leaving: self.leaving,
             tasks_max: config.tasks_max,
             task_level: proto::task_level(supervisor.level),
+            enforcement: supervisor.enforcement.clone(),
+            load: self.load.map(Into::into),
         };
         self.lease.sent(LeaseRequest::Hello(self.last_hello), now.steady_ms);
         self.epoch = None;
@@ -245,7 +234,8 @@ impl Worker {
         let Some(supervisor) = self.supervisor.as_ref().filter(|_| self.session_open) else {
             return; // It is part of the next hello.
         };
-        let condition = Condition { degraded: supervisor.degraded.clone(), leaving: self.leaving };
+        let (degraded, load) = (supervisor.degraded.clone(), self.load.map(Into::into));
+        let condition = Condition { degraded, leaving: self.leaving, load };
         effects.push(to_control(to_control::Kind::Condition(condition)));
     }
 
@@ -341,39 +331,7 @@ impl Worker {
             self.held.insert(attempt);
             self.offers.assigned(attempt, wants);
         }
-        let variable = |name: &str, value: &str| Variable {
-            name: format!("WINDLASS_{name}"),
-            value: value.to_owned(),
-        };
-        let task_name = assignment.spec.as_ref().map_or("", |spec| spec.name.as_str());
-        let env = vec![
-            variable("JOB", &assignment.job_name),
-            variable("RUN", &assignment.run.to_string()),
-            variable("TASK", task_name),
-            variable("NODE_NAME", &self.config.name),
-        ];
-        let mut spec = assignment.spec;
-        if let Some(spec) =
-            spec.as_mut().filter(|spec| spec.graph.as_ref().is_some_and(|graph| graph.children))
-        {
-            for (name, value) in self.config.children_env.iter().cloned() {
-                if spec.env.iter().all(|set| set.name != name) {
-                    spec.env.push(Variable { name, value });
-                }
-            }
-        }
-        let start = Start {
-            epoch,
-            seq: assignment.seq,
-            run: assignment.run,
-            task: assignment.task,
-            items: assignment.items,
-            fence: assignment.fence,
-            env,
-            run_as: assignment.run_as,
-            stdin: assignment.stdin,
-            spec,
-        };
+        let start = start::message(&self.config, epoch, assignment);
         effects.push(to_supervisor(to_supervisor::Kind::Start(start)));
     }
 

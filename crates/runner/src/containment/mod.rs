@@ -12,57 +12,75 @@
 
 mod cgroupfs;
 mod kind;
+mod limits;
 mod mounts;
 mod nested_cgroups;
 pub mod predecessor;
 mod procfs;
+mod tree;
 mod v1;
 mod v2;
 mod weak;
 
 use std::io;
-use std::os::fd::BorrowedFd;
 use std::path::Path;
 
-use model::{Attempt, NodeId};
+use model::{Controllers, NodeId};
 
 pub use kind::{Error, Kind, UnknownKind};
+use limits::Limiter;
+pub use limits::{ResourceGroup, Settings};
 pub use mounts::cgroup_dirs;
 pub use procfs::{boot_id, has_executed, kill_children, lower_oom_score, reap_ended_children};
+pub use tree::Tree;
 
-use crate::spawn::{CgroupEntry, Pid, Spawner};
+use crate::spawn::Spawner;
+
+/// How many empty cgroups are kept for reuse.
+const IDLE_MAX: usize = 256;
+/// How many of them may have other settings than are needed, and how many keep their files open.
+const IDLE_FEW: usize = 4;
 
 /// The containment of a node's tasks.
 #[derive(Debug)]
 pub struct Containment {
     node_id: NodeId,
-    pool: Pool,
+    cgroups: Cgroups,
+    limiter: Limiter,
+    /// The oldest first.
+    idle: Vec<(Tree, ResourceGroup)>,
+    /// How many cgroups were made, which gives each its name.
+    made: u64,
 }
 
 #[derive(Debug)]
-enum Pool {
-    V2(v2::Pool),
-    V1(v1::Pool),
+enum Cgroups {
+    V2(v2::Cgroups),
+    V1(v1::Cgroups),
     Weak,
 }
 
 impl Containment {
     /// Opens this kind of containment, and tests it with a process that does nothing.
     pub fn open(kind: Kind, node_id: NodeId, spawner: &mut Spawner) -> Result<Containment, Error> {
-        let base = cgroup_dirs(node_id).into_iter().find(|(found, _)| *found == kind);
-        let missing = |why| Error::Missing { kind, why };
-        let pool = match (kind, base) {
-            (Kind::Weak, _) => Pool::Weak,
-            (_, None) => return Err(missing("no such hierarchy is mounted")),
-            (Kind::V2, Some((_, base))) => {
-                Pool::V2(v2::Pool::open(base, spawner.clones_into_cgroup())?)
+        let (mounts, name) = (mounts::Mounts::read(), mounts::base_name(node_id));
+        let missing = || Error::Missing { kind, why: "no such hierarchy is mounted" };
+        let (cgroups, limiter) = match kind {
+            Kind::Weak => (Cgroups::Weak, Limiter::none("it may not create cgroups")),
+            Kind::V2 => {
+                let base = mounts.v2().ok_or_else(missing)?.join(name);
+                let cgroups = v2::Cgroups::open(base.clone(), spawner.clones_into_cgroup())?;
+                (Cgroups::V2(cgroups), Limiter::open(node_id, Some(&base)))
             }
-            (Kind::V1, Some((_, base))) => {
-                let freezes = mounts::Mounts::read().v1().is_some_and(|(_, freezes)| freezes);
-                Pool::V1(v1::Pool::open(base, freezes)?)
+            Kind::V1 => {
+                let (own, freezes) = mounts.v1().ok_or_else(missing)?;
+                (
+                    Cgroups::V1(v1::Cgroups::open(own.join(name), freezes)?),
+                    Limiter::open(node_id, None),
+                )
             }
         };
-        let mut containment = Containment { node_id, pool };
+        let mut containment = Containment { node_id, cgroups, limiter, idle: Vec::new(), made: 0 };
         match containment.self_test(spawner) {
             Ok(()) => Ok(containment),
             Err(source) => {
@@ -74,8 +92,8 @@ impl Containment {
     }
 
     fn self_test(&mut self, spawner: &mut Spawner) -> io::Result<()> {
-        let tree = self.take()?;
-        let tried = spawner.probe(tree.entry());
+        let (tree, group) = self.take(&Settings::default())?;
+        let tried = spawner.probe(tree.entry(), group.entries());
         if let Ok(pid) | Err(crate::spawn::SpawnFailure { pid: Some(pid), .. }) = tried {
             procfs::wait_for(pid);
         }
@@ -83,7 +101,7 @@ impl Containment {
         // The kernel may count the last process for a moment after it was reaped.
         for _ in 0..1000 {
             if tree.is_empty()? {
-                self.put_back(tree);
+                self.put_back(tree, group);
                 return Ok(());
             }
             std::thread::sleep(std::time::Duration::from_millis(1));
@@ -93,177 +111,93 @@ impl Containment {
 
     /// The kind of this containment.
     pub fn kind(&self) -> Kind {
-        match self.pool {
-            Pool::V2(_) => Kind::V2,
-            Pool::V1(_) => Kind::V1,
-            Pool::Weak => Kind::Weak,
+        match self.cgroups {
+            Cgroups::V2(_) => Kind::V2,
+            Cgroups::V1(_) => Kind::V1,
+            Cgroups::Weak => Kind::Weak,
         }
     }
 
     /// The directory that holds all its cgroups.
     pub fn base(&self) -> Option<&Path> {
-        match &self.pool {
-            Pool::V2(pool) => Some(pool.base()),
-            Pool::V1(pool) => Some(pool.base()),
-            Pool::Weak => None,
+        match &self.cgroups {
+            Cgroups::V2(cgroups) => Some(cgroups.base()),
+            Cgroups::V1(cgroups) => Some(cgroups.base()),
+            Cgroups::Weak => None,
         }
     }
 
-    /// An empty tree for an attempt.
-    pub fn take(&mut self) -> io::Result<Tree> {
-        Ok(match &mut self.pool {
-            Pool::V2(pool) => Tree::V2(pool.take()?),
-            Pool::V1(pool) => Tree::V1(pool.take()?),
-            Pool::Weak => Tree::Weak(weak::Tree::new(self.node_id)),
-        })
+    /// Its other directories, in the hierarchies of v1 that limit attempts.
+    pub fn limit_bases(&self) -> impl Iterator<Item = &Path> {
+        self.limiter.v1_bases()
     }
 
-    /// Returns an empty tree for reuse.
-    pub fn put_back(&mut self, tree: Tree) {
-        match (&mut self.pool, tree) {
-            (Pool::V2(pool), Tree::V2(cgroup)) => pool.put_back(cgroup),
-            (Pool::V1(pool), Tree::V1(cgroup)) => pool.put_back(cgroup),
-            _ => {}
-        }
+    /// The limits that it enforces, and why it does not enforce the others.
+    pub fn enforcement(&self) -> (Controllers, &str) {
+        self.limiter.enforcement()
     }
 
-    /// Removes the cgroups, which must all be empty.
-    pub fn close(self) {
-        match self.pool {
-            Pool::V2(pool) => pool.close(),
-            Pool::V1(pool) => pool.close(),
-            Pool::Weak => {}
-        }
-    }
-}
-
-/// The processes of an attempt.
-#[derive(Debug)]
-pub enum Tree {
-    /// In a cgroup v2.
-    V2(v2::AttemptCgroup),
-    /// In a cgroup v1.
-    V1(v1::AttemptCgroup),
-    /// Identified only by their properties.
-    Weak(weak::Tree),
-}
-
-impl Tree {
-    /// How the first process enters the tree.
-    pub fn entry(&self) -> CgroupEntry<'_> {
-        match self {
-            Tree::V2(cgroup) => cgroup.entry(),
-            Tree::V1(cgroup) => cgroup.entry(),
-            Tree::Weak(_) => CgroupEntry::NoCgroup,
-        }
-    }
-
-    /// Sets the first process.
-    pub fn set_main(&mut self, attempt: Attempt, main: Pid) {
-        if let Tree::Weak(tree) = self {
-            tree.set_main(attempt, main);
-        }
-    }
-
-    /// Whether the first process must not be reaped before the tree is empty, because its pid
-    /// identifies the tree.
-    pub fn needs_main(&self) -> bool {
-        matches!(self, Tree::Weak(_))
-    }
-
-    /// Starts to suspend all processes, so that none can escape the next step by forking.
-    pub fn freeze(&mut self) -> io::Result<()> {
-        match self {
-            Tree::V2(cgroup) => cgroup.freeze(),
-            Tree::V1(cgroup) => cgroup.freeze(),
-            Tree::Weak(tree) => tree.freeze(),
-        }
-    }
-
-    /// Whether all processes are suspended.
-    pub fn is_frozen(&self) -> bool {
-        match self {
-            Tree::V2(cgroup) => cgroup.is_frozen(),
-            Tree::V1(cgroup) => cgroup.is_frozen(),
-            Tree::Weak(_) => true,
-        }
-    }
-
-    /// Resumes all processes.
-    pub fn thaw(&mut self) -> io::Result<()> {
-        match self {
-            Tree::V2(cgroup) => cgroup.thaw(),
-            Tree::V1(cgroup) => cgroup.thaw(),
-            Tree::Weak(tree) => tree.thaw(),
-        }
-    }
-
-    /// Sends SIGTERM to every process, and wakes stopped ones to handle it.
-    pub fn terminate(&self) {
-        for pid in self.processes() {
-            procfs::signal(pid, libc::SIGTERM);
-            procfs::signal(pid, libc::SIGCONT);
-        }
-    }
-
-    /// Sends a signal to every process.
-    pub fn signal(&self, signal: i32) {
-        self.processes().into_iter().for_each(|pid| procfs::signal(pid, signal));
-    }
-
-    /// Whether a single [`Tree::kill`] reaches every process, even if the tree keeps forking.
-    /// Otherwise it has to be frozen first, and killed repeatedly until it is empty.
-    pub fn kills_atomically(&self) -> bool {
-        matches!(self, Tree::V2(_))
-    }
-
-    /// Kills every process.
-    pub fn kill(&mut self) -> io::Result<()> {
-        match self {
-            Tree::V2(cgroup) => cgroup.kill(),
-            Tree::V1(_) | Tree::Weak(_) => {
-                for pid in self.processes() {
-                    procfs::signal(pid, libc::SIGKILL);
-                }
-                self.thaw()
+    /// An empty tree for an attempt, and the cgroups that limit it.
+    pub fn take(&mut self, settings: &Settings) -> io::Result<(Tree, ResourceGroup)> {
+        let (tree, mut group) = match self.idle.iter().rposition(|(_, group)| group.has(settings)) {
+            Some(at) => self.idle.remove(at),
+            None => self.make(settings)?,
+        };
+        match group.open_entries() {
+            Ok(()) => Ok((tree, group)),
+            Err(error) => {
+                self.remove(tree, group);
+                Err(error)
             }
         }
     }
 
-    /// Whether no process is left, not counting zombies.
-    pub fn is_empty(&self) -> io::Result<bool> {
-        match self {
-            Tree::V2(cgroup) => cgroup.is_empty(),
-            Tree::V1(cgroup) => cgroup.is_empty(),
-            Tree::Weak(tree) => tree.is_empty(),
+    fn make(&mut self, settings: &Settings) -> io::Result<(Tree, ResourceGroup)> {
+        // Idle cgroups keep descriptors too, so they must not add up with those in use.
+        if self.idle.len() > IDLE_FEW {
+            let (tree, group) = self.idle.remove(0);
+            self.remove(tree, group);
         }
-    }
-
-    /// A descriptor that has priority data whenever [`Tree::is_empty`] may have changed, if the
-    /// containment offers one.
-    pub fn changes(&self) -> Option<BorrowedFd<'_>> {
-        match self {
-            Tree::V2(cgroup) => Some(cgroup.changes()),
-            Tree::V1(_) | Tree::Weak(_) => None,
-        }
-    }
-
-    /// The processor time of all processes, in microseconds. Only differences are meaningful,
-    /// because the time of ended processes may be missing.
-    pub fn cpu_us(&self) -> u64 {
-        let told = match self {
-            Tree::V2(cgroup) => cgroup.cpu_us(),
-            Tree::V1(_) | Tree::Weak(_) => None,
+        self.made += 1;
+        let name = self.made.to_string();
+        let tree = match &self.cgroups {
+            Cgroups::V2(cgroups) => Tree::V2(cgroups.make(&name)?),
+            Cgroups::V1(cgroups) => Tree::V1(cgroups.make(&name)?),
+            Cgroups::Weak => Tree::Weak(weak::Tree::new(self.node_id)),
         };
-        told.unwrap_or_else(|| self.processes().into_iter().map(procfs::cpu_us).sum())
+        match self.limiter.make(&name, settings) {
+            Ok(group) => Ok((tree, group)),
+            Err(error) => {
+                tree.remove();
+                Err(error)
+            }
+        }
     }
 
-    /// All processes of the tree.
-    pub fn processes(&self) -> Vec<Pid> {
-        match self {
-            Tree::V2(cgroup) => cgroup.processes(),
-            Tree::V1(cgroup) => cgroup.processes(),
-            Tree::Weak(tree) => tree.processes(),
+    /// Returns an empty tree, for reuse if nothing of its attempt remains in it.
+    pub fn put_back(&mut self, tree: Tree, mut group: ResourceGroup) {
+        if self.idle.len() >= IDLE_MAX || !group.is_reusable() || !tree.is_reusable() {
+            return self.remove(tree, group);
         }
+        if self.idle.len() >= 2 * IDLE_FEW {
+            group.close_files();
+        }
+        self.idle.push((tree, group));
+    }
+
+    /// Removes the cgroups of an empty tree.
+    pub fn remove(&mut self, tree: Tree, group: ResourceGroup) {
+        group.remove();
+        tree.remove();
+    }
+
+    /// Removes the cgroups, which must all be empty.
+    pub fn close(self) {
+        match self.cgroups {
+            Cgroups::V2(cgroups) => cgroups.close(),
+            Cgroups::V1(cgroups) => cgroups.close(),
+            Cgroups::Weak => {}
+        }
+        self.limiter.close();
     }
 }

@@ -3,20 +3,29 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use model::NodeId;
+use model::{Controllers, NodeId};
 
 use super::kind::Kind;
 
-/// The directories of a node's cgroups, whether they exist or not.
+/// The cgroup v2 that the node's own processes have to be in, next to those of the attempts, for
+/// these to get controllers.
+pub(super) const LEAF: &str = "windlass-daemon";
+
+/// The directories of a node's cgroups, whether they exist or not. Those that contain its attempts
+/// come before those that only limit them.
 pub fn cgroup_dirs(node_id: NodeId) -> Vec<(Kind, PathBuf)> {
     let mounts = Mounts::read();
     let name = base_name(node_id);
     let v2 = mounts.v2().map(|own| (Kind::V2, own.join(&name)));
     let v1 = mounts.v1().map(|(own, _)| (Kind::V1, own.join(&name)));
-    v2.into_iter().chain(v1).collect()
+    let mut dirs: Vec<_> = v2.into_iter().chain(v1).collect();
+    for own in Controllers::EACH.iter().filter_map(|(one, _)| mounts.v1_controller(*one)) {
+        dirs.extend(Some((Kind::V1, own.join(&name))).filter(|dir| !dirs.contains(dir)));
+    }
+    dirs
 }
 
-fn base_name(node_id: NodeId) -> String {
+pub(super) fn base_name(node_id: NodeId) -> String {
     let id = node_id.0.simple().to_string();
     format!("windlass-{}", &id[id.len() - 12..])
 }
@@ -33,25 +42,40 @@ impl Mounts {
         Mounts { mountinfo: text("/proc/self/mountinfo"), cgroup: text("/proc/self/cgroup") }
     }
 
-    /// The directory of this process's cgroup v2.
+    /// The directory of this process's cgroup v2, or of the one above its [`LEAF`].
     pub(super) fn v2(&self) -> Option<PathBuf> {
         let own = self.cgroup.lines().find_map(|line| line.strip_prefix("0::"))?;
-        self.find(own, |kind, _| kind == "cgroup2")
+        let mut dir = self.find(own, |kind, _| kind == "cgroup2")?;
+        if dir.ends_with(LEAF) {
+            dir.pop();
+        }
+        Some(dir)
     }
 
     /// The directory of this process's cgroup v1, in the freezer hierarchy if there is one, or else
     /// in that of pids; and whether it can freeze.
     pub(super) fn v1(&self) -> Option<(PathBuf, bool)> {
-        [("freezer", true), ("pids", false)].into_iter().find_map(|(controller, freezes)| {
-            let has = |list: &str| list.split(',').any(|name| name == controller);
-            let own = self.cgroup.lines().find_map(|line| {
-                let mut fields = line.splitn(3, ':');
-                let (_, names, path) = (fields.next()?, fields.next()?, fields.next()?);
-                has(names).then_some(path)
-            })?;
-            let found = self.find(own, |kind, options| kind == "cgroup" && has(options))?;
-            Some((found, freezes))
+        let mut hierarchies = [("freezer", true), ("pids", false)].into_iter();
+        hierarchies.find_map(|(controller, freezes)| Some((self.v1_named(controller)?, freezes)))
+    }
+
+    /// The directory of this process's cgroup v1 in the hierarchy of a controller.
+    pub(super) fn v1_controller(&self, controller: Controllers) -> Option<PathBuf> {
+        self.v1_named(&if controller == Controllers::IO {
+            "blkio".to_owned()
+        } else {
+            controller.to_string()
         })
+    }
+
+    fn v1_named(&self, controller: &str) -> Option<PathBuf> {
+        let has = |list: &str| list.split(',').any(|name| name == controller);
+        let own = self.cgroup.lines().find_map(|line| {
+            let mut fields = line.splitn(3, ':');
+            let (_, names, path) = (fields.next()?, fields.next()?, fields.next()?);
+            has(names).then_some(path)
+        })?;
+        self.find(own, |kind, options| kind == "cgroup" && has(options))
     }
 
     /// The directory of the cgroup `own`, in the first mount that is `wanted` and contains it.

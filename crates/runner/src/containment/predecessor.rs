@@ -64,7 +64,9 @@ impl Predecessor {
         let mut left = Vec::new();
         for (kind, base) in &self.cgroups {
             match kill_cgroup(*kind, base) {
-                Ok(mut pids) => left.append(&mut pids),
+                // A process is in a cgroup of each hierarchy.
+                Ok(pids) => left
+                    .extend(pids.into_iter().filter(|pid| !left.contains(pid)).collect::<Vec<_>>()),
                 // It is gone, or its hierarchy is no longer mounted, and then no process can be in
                 // it.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -79,9 +81,15 @@ impl Predecessor {
 }
 
 /// Records what this supervisor is going to use.
-pub fn record(data_dir: &Path, kind: Kind, base: Option<&Path>) -> io::Result<()> {
+pub fn record(
+    data_dir: &Path,
+    kind: Kind,
+    base: Option<&Path>,
+    limit_bases: &[&Path],
+) -> io::Result<()> {
     let base = base.map(|base| base.display().to_string()).unwrap_or_default();
-    let text = format!("{}\n{kind} {base}\n", procfs::boot_id());
+    let mut text = format!("{}\n{kind} {base}\n", procfs::boot_id());
+    text.extend(limit_bases.iter().map(|base| format!("{} {}\n", Kind::V1, base.display())));
     let path = data_dir.join(RECORD);
     if fs::read_to_string(&path).is_ok_and(|recorded| recorded == text) {
         return Ok(());

@@ -16,58 +16,40 @@ use super::kind::{Error, Kind};
 use super::{cgroupfs, nested_cgroups};
 use crate::spawn::{CgroupEntry, Pid};
 
-/// How many empty cgroups are kept for reuse.
-const IDLE_MAX: usize = 256;
 /// The freezer's file.
 pub(super) const STATE: &str = "freezer.state";
 
 /// The cgroups of a node.
 #[derive(Debug)]
-pub(super) struct Pool {
+pub(super) struct Cgroups {
     base: PathBuf,
     freezes: bool,
-    idle: Vec<AttemptCgroup>,
-    next: u32,
 }
 
-impl Pool {
+impl Cgroups {
     /// `freezes`: whether this is the freezer hierarchy.
-    pub(super) fn open(base: PathBuf, freezes: bool) -> Result<Pool, Error> {
+    pub(super) fn open(base: PathBuf, freezes: bool) -> Result<Cgroups, Error> {
         cgroupfs::make(&base).map_err(|source| Error::Refused {
             kind: Kind::V1,
             what: "making the cgroup",
             path: base.clone(),
             source,
         })?;
-        Ok(Pool { base, freezes, idle: Vec::new(), next: 1 })
+        Ok(Cgroups { base, freezes })
     }
 
     pub(super) fn base(&self) -> &Path {
         &self.base
     }
 
-    pub(super) fn take(&mut self) -> io::Result<AttemptCgroup> {
-        if let Some(cgroup) = self.idle.pop() {
-            return Ok(cgroup);
-        }
-        let path = self.base.join(self.next.to_string());
+    pub(super) fn make(&self, name: &str) -> io::Result<AttemptCgroup> {
+        let path = self.base.join(name);
         cgroupfs::make(&path)?;
         let dir = cgroupfs::open_dir(&path)?;
         let procs = cgroupfs::open(&dir, "cgroup.procs", OFlags::WRONLY)?;
         // The kernel keeps timestamps for a cgroup only once an attribute was set.
         fchmod(&dir, Mode::from_raw_mode(0o755))?;
-        self.next += 1;
         Ok(AttemptCgroup { path, dir, procs, freezes: self.freezes, frozen: false })
-    }
-
-    /// Keeps a cgroup for reuse, unless the task left other cgroups in it.
-    pub(super) fn put_back(&mut self, cgroup: AttemptCgroup) {
-        let bare = nested_cgroups::has_any(cgroup.dir.as_fd()).is_ok_and(|any| !any);
-        if self.idle.len() < IDLE_MAX && bare {
-            self.idle.push(cgroup);
-        } else {
-            let _ = cgroupfs::remove(&cgroup.path);
-        }
     }
 
     pub(super) fn close(self) {
@@ -87,6 +69,15 @@ pub struct AttemptCgroup {
 }
 
 impl AttemptCgroup {
+    /// Whether it can be used again: the task has left no other cgroups in it.
+    pub(super) fn is_reusable(&self) -> bool {
+        nested_cgroups::has_any(self.dir.as_fd()).is_ok_and(|any| !any)
+    }
+
+    pub(super) fn remove(self) {
+        let _ = cgroupfs::remove(&self.path);
+    }
+
     pub(super) fn entry(&self) -> CgroupEntry<'_> {
         CgroupEntry::WriteProcs(self.procs.as_fd())
     }
@@ -176,8 +167,8 @@ mod tests {
     /// Checks a cgroup while a process moves around in it, and after that process has ended.
     fn check(base: PathBuf, freezes: bool) {
         // Usually only root can create one.
-        let Ok(mut pool) = Pool::open(base.clone(), freezes) else { return };
-        let cgroup = pool.take().unwrap();
+        let Ok(pool) = Cgroups::open(base.clone(), freezes) else { return };
+        let cgroup = pool.make("1").unwrap();
         let mut command = Command::new("perl");
         command.args(["-e", MOVES]).current_dir(&cgroup.path).stdout(Stdio::piped());
         let mut child = command.spawn().unwrap();
@@ -191,8 +182,7 @@ mod tests {
         while !cgroup.is_empty().unwrap() {
             assert!(Instant::now() < deadline, "it is never empty");
         }
-        pool.put_back(cgroup);
-        assert!(pool.idle.is_empty(), "the next would find cgroups in it");
+        assert!(!cgroup.is_reusable(), "the next would find cgroups in it");
         pool.close();
         assert!(!base.exists());
     }
@@ -212,14 +202,13 @@ mod tests {
     fn a_cgroup_that_existed_briefly_is_noticed() {
         let Some((own, freezes)) = Mounts::read().v1() else { return };
         let base = own.join(format!("windlass-test-times-{}", std::process::id()));
-        let Ok(mut pool) = Pool::open(base, freezes) else { return };
-        let cgroup = pool.take().unwrap();
+        let Ok(pool) = Cgroups::open(base, freezes) else { return };
+        let cgroup = pool.make("1").unwrap();
         let before = fstat(&cgroup.dir).unwrap();
         assert!(is_same(&before, &fstat(&cgroup.dir).unwrap()));
         std::fs::create_dir(cgroup.path.join("a")).unwrap();
         std::fs::remove_dir(cgroup.path.join("a")).unwrap();
         assert!(!is_same(&before, &fstat(&cgroup.dir).unwrap()));
-        pool.put_back(cgroup);
         pool.close();
     }
 }

@@ -12,20 +12,15 @@ use super::kind::{Error, Kind};
 use super::{cgroupfs, nested_cgroups};
 use crate::spawn::{CgroupEntry, Pid};
 
-/// How many empty cgroups are kept for reuse.
-const IDLE_MAX: usize = 256;
-
 /// The cgroups of a node.
 #[derive(Debug)]
-pub(super) struct Pool {
+pub(super) struct Cgroups {
     base: PathBuf,
     clones_into_cgroup: bool,
-    idle: Vec<AttemptCgroup>,
-    next: u32,
 }
 
-impl Pool {
-    pub(super) fn open(base: PathBuf, clones_into_cgroup: bool) -> Result<Pool, Error> {
+impl Cgroups {
+    pub(super) fn open(base: PathBuf, clones_into_cgroup: bool) -> Result<Cgroups, Error> {
         cgroupfs::make(&base).map_err(|source| Error::Refused {
             kind: Kind::V2,
             what: "making the cgroup",
@@ -38,33 +33,15 @@ impl Pool {
             let why = "the kernel lacks `cgroup.kill` (Linux 5.14)";
             return Err(Error::Missing { kind: Kind::V2, why });
         }
-        Ok(Pool { base, clones_into_cgroup, idle: Vec::new(), next: 1 })
+        Ok(Cgroups { base, clones_into_cgroup })
     }
 
     pub(super) fn base(&self) -> &Path {
         &self.base
     }
 
-    pub(super) fn take(&mut self) -> io::Result<AttemptCgroup> {
-        if let Some(cgroup) = self.idle.pop() {
-            return Ok(cgroup);
-        }
-        let cgroup =
-            AttemptCgroup::make(self.base.join(self.next.to_string()), self.clones_into_cgroup)?;
-        self.next += 1;
-        Ok(cgroup)
-    }
-
-    /// Keeps a cgroup for reuse, unless it was killed or the task left other cgroups in it. From
-    /// Linux 6.14 on, a cgroup that was killed kills every process that is later created in it,
-    /// because its kill counter differs from that of the parent's cgroup.
-    pub(super) fn put_back(&mut self, cgroup: AttemptCgroup) {
-        let bare = nested_cgroups::has_any(cgroup.dir.as_fd()).is_ok_and(|any| !any);
-        if self.idle.len() < IDLE_MAX && !cgroup.killed && bare {
-            self.idle.push(cgroup);
-        } else {
-            let _ = cgroupfs::remove(&cgroup.path);
-        }
+    pub(super) fn make(&self, name: &str) -> io::Result<AttemptCgroup> {
+        AttemptCgroup::make(self.base.join(name), self.clones_into_cgroup)
     }
 
     pub(super) fn close(self) {
@@ -91,6 +68,17 @@ impl AttemptCgroup {
         let procs =
             (!clones_into_cgroup).then(|| cgroupfs::open(&dir, "cgroup.procs", OFlags::WRONLY));
         Ok(AttemptCgroup { path, dir, events, procs: procs.transpose()?, killed: false })
+    }
+
+    /// Whether it can be used again: it was not killed, and the task has left no other cgroups in
+    /// it. From Linux 6.14 on, a cgroup that was killed kills every process that is later created in
+    /// it, because its kill counter differs from that of the parent's cgroup.
+    pub(super) fn is_reusable(&self) -> bool {
+        !self.killed && nested_cgroups::has_any(self.dir.as_fd()).is_ok_and(|any| !any)
+    }
+
+    pub(super) fn remove(self) {
+        let _ = cgroupfs::remove(&self.path);
     }
 
     pub(super) fn entry(&self) -> CgroupEntry<'_> {

@@ -16,8 +16,8 @@ use super::ulimits::RawUlimit;
 /// The child's instructions, and its report of what failed. All pointers stay valid while the child
 /// uses them, because the parent that owns the data is suspended.
 pub(super) struct ChildContext {
-    /// An open `cgroup.procs` for the child to enter its cgroup, or -1 if it was created inside.
-    pub(super) cgroup_procs: RawFd,
+    /// Open files by which the child enters the cgroups that it was not created in, or -1.
+    pub(super) cgroups: [RawFd; 5],
     /// The supervisor.
     pub(super) parent: i32,
     pub(super) stdin: RawFd,
@@ -98,12 +98,11 @@ pub(super) unsafe extern "C" fn main(arg: *mut c_void) -> ! {
 unsafe fn prepare_and_exec(context: &ChildContext) -> Result<(), (Step, i32)> {
     // SAFETY: plain system calls; every pointer is static or part of the context.
     unsafe {
-        if context.cgroup_procs >= 0 {
-            let zero = c"0".as_ptr() as usize;
-            check(
-                Step::Enter,
-                call(libc::SYS_write, [context.cgroup_procs as usize, zero, 1, 0, 0]),
-            )?;
+        for file in context.cgroups {
+            if file >= 0 {
+                let zero = c"0".as_ptr() as usize;
+                check(Step::Enter, call(libc::SYS_write, [file as usize, zero, 1, 0, 0]))?;
+            }
         }
         check(Step::Session, call(libc::SYS_setsid, [0; 5]))?;
         for (from, to) in [(context.stdin, 0), (context.stdout, 1), (context.stderr, 2)] {

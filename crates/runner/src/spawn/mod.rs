@@ -151,12 +151,14 @@ impl Spawner {
         self.has_clone3
     }
 
-    /// Starts an attempt's program. Blocks until the program has been executed.
+    /// Starts an attempt's program. Blocks until the program has been executed. `limiting` are the
+    /// open files by which it enters further cgroups of v1, or -1.
     pub fn spawn(
         &mut self,
         template: &ProcessTemplate,
         start: &AttemptStart,
         entry: CgroupEntry<'_>,
+        limiting: [RawFd; 4],
     ) -> Result<Spawned, SpawnFailure> {
         let streams = Streams::open(template.stdin.as_deref(), template.merge_output)
             .map_err(|error| SpawnFailure { step: Step::Descriptors, error, pid: None })?;
@@ -179,7 +181,7 @@ impl Spawner {
             programs: self.pointers.programs.as_ptr(),
             argv: self.pointers.argv.as_ptr(),
             envp: self.pointers.envp.as_ptr(),
-            ..self.context(stdout, stderr, entry)
+            ..self.context(stdout, stderr, entry, limiting)
         };
         let pid = self.clone(&context, entry, &start.pid)?;
         let (stdout, stderr) = streams.into_read_ends();
@@ -187,21 +189,33 @@ impl Spawner {
     }
 
     /// Tests `entry` with a process that enters its cgroup and exits at once.
-    pub fn probe(&mut self, entry: CgroupEntry<'_>) -> Result<Pid, SpawnFailure> {
+    pub fn probe(
+        &mut self,
+        entry: CgroupEntry<'_>,
+        limiting: [RawFd; 4],
+    ) -> Result<Pid, SpawnFailure> {
         let output = self.null.as_raw_fd();
         let programs = [null()];
-        let context =
-            ChildContext { programs: programs.as_ptr(), ..self.context(output, output, entry) };
+        let context = ChildContext {
+            programs: programs.as_ptr(),
+            ..self.context(output, output, entry, limiting)
+        };
         self.clone(&context, entry, &AtomicI32::new(0))
     }
 
-    fn context(&self, stdout: RawFd, stderr: RawFd, entry: CgroupEntry<'_>) -> ChildContext {
+    fn context(
+        &self,
+        stdout: RawFd,
+        stderr: RawFd,
+        entry: CgroupEntry<'_>,
+        limiting: [RawFd; 4],
+    ) -> ChildContext {
         let cgroup_procs = match entry {
             CgroupEntry::WriteProcs(procs) => procs.as_raw_fd(),
             CgroupEntry::CloneInto(_) | CgroupEntry::NoCgroup => -1,
         };
         ChildContext {
-            cgroup_procs,
+            cgroups: [cgroup_procs, limiting[0], limiting[1], limiting[2], limiting[3]],
             parent: std::process::id() as Pid,
             stdin: self.null.as_raw_fd(),
             stdout,

@@ -27,7 +27,7 @@ fn check(spawner: &mut Spawner) {
     let command = ["sh", "-c", "echo $WINDLASS_INDEX $WINDLASS_ITEM; exit 7"];
     let template = template(&command, &ProcessOptions::default());
     let start = AttemptStart::new(first_attempt(41), Some(Box::from(b"an item".as_slice())));
-    let spawned = spawner.spawn(&template, &start, CgroupEntry::NoCgroup).unwrap();
+    let spawned = spawner.spawn(&template, &start, CgroupEntry::NoCgroup, [-1; 4]).unwrap();
     assert_eq!(start.pid(), Some(spawned.pid));
     rustix::io::ioctl_fionbio(&spawned.stdout, false).unwrap();
     assert_eq!(io::read_to_string(File::from(spawned.stdout)).unwrap(), "41 an item\n");
@@ -47,7 +47,7 @@ fn a_failed_execution_names_its_step() {
     let mut spawner = Spawner::new(false).unwrap();
     let template = template(&["/"], &ProcessOptions::default());
     let start = AttemptStart::new(first_attempt(0), None);
-    let failure = spawner.spawn(&template, &start, CgroupEntry::NoCgroup).unwrap_err();
+    let failure = spawner.spawn(&template, &start, CgroupEntry::NoCgroup, [-1; 4]).unwrap_err();
     assert_eq!((start.attempt(), start.pid()), (first_attempt(0), failure.pid));
     assert_eq!(failure.step, Step::Exec);
     assert_eq!(failure.error.raw_os_error(), Some(libc::EACCES));
@@ -62,7 +62,7 @@ fn a_refused_limit_is_named() {
     let ulimits = ulimits.map(|text| Ulimit::parse(text).unwrap()).to_vec();
     let template = template(&["true"], &ProcessOptions { ulimits, ..ProcessOptions::default() });
     let start = AttemptStart::new(first_attempt(0), None);
-    let failure = spawner.spawn(&template, &start, CgroupEntry::NoCgroup).unwrap_err();
+    let failure = spawner.spawn(&template, &start, CgroupEntry::NoCgroup, [-1; 4]).unwrap_err();
     assert_eq!(failure.step, Step::Ulimit(UlimitResource::Nofile));
     assert_eq!(failure.error.raw_os_error(), Some(libc::EPERM));
     assert_eq!(exit_code(failure.pid.unwrap()), 127);

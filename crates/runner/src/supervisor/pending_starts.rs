@@ -148,7 +148,12 @@ mod tests {
     use super::*;
 
     fn reaped(code: i32) -> ReapedChild {
-        ReapedChild { ending: Ending::Exited { code }, cpu_us: 0, memory_peak_bytes: 0 }
+        ReapedChild {
+            ending: Ending::Exited { code },
+            cpu_us: 0,
+            memory_peak_bytes: 0,
+            io_bytes: [0; 2],
+        }
     }
 
     fn start(index: u32) -> Arc<AttemptStart> {

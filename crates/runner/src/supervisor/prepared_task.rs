@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use model::{Fence, NodeId, NotStarted, ProcessOptions};
+use model::{Fence, Limits, NodeId, NotStarted, ProcessOptions};
 use proto::job::Runner;
 use proto::supervisor::Start;
 
 use super::result_dirs::ResultDirs;
 use super::stdin_files::StdinFiles;
+use crate::containment::Settings;
 use crate::env;
 use crate::spawn::{ProcessTemplate, StdinFile};
 use crate::user::User;
@@ -19,6 +20,8 @@ const SIGNALS: u32 = 64;
 #[derive(Debug)]
 pub(super) struct PreparedTask {
     pub(super) template: ProcessTemplate,
+    /// Its limits and its weight.
+    pub(super) settings: Settings,
     /// There is no process: an attempt is given its resources and succeeds.
     pub(super) noop: bool,
     /// How long `execve` may take; `None` for no limit.
@@ -70,6 +73,9 @@ impl PreparedTask {
             result_dirs.files(user.as_ref(), spec.graph.is_some_and(|graph| graph.writes_items));
         let options = spec.process.map(ProcessOptions::try_from).transpose();
         let options = options.map_err(refused)?.unwrap_or_default();
+        let limits = spec.limits.as_deref().map(Limits::from).unwrap_or_default();
+        let reserved = spec.resources.map_or(0, |resources| resources.cpu_milli);
+        let settings = Settings::new(limits, reserved, options.nice).map_err(refused)?;
         let fence = Fence(start.fence);
         let template = ProcessTemplate::new(&spec.command, &env, &spec.cwd, user, fence, &options);
         let mut template =
@@ -83,6 +89,7 @@ impl PreparedTask {
         let warn = spec.warn.filter(|warn| (1..=SIGNALS).contains(&warn.signal));
         Ok(PreparedTask {
             template,
+            settings,
             noop,
             // A start that takes longer than the run itself may is of no use either.
             start_timeout_us: some_us(spec.start_timeout_ms).into_iter().chain(timeout_us).min(),

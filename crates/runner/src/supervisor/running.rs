@@ -8,7 +8,7 @@ use model::{Attempt, Ending, NotStarted, StopCause};
 
 use super::prepared_task::PreparedTask;
 use super::termination::Termination;
-use crate::containment::Tree;
+use crate::containment::{ResourceGroup, Tree};
 use crate::spawn::{Pid, ResultFiles, StdinFile};
 
 /// An attempt, from the spawning of its process until its tree is proved gone.
@@ -18,6 +18,7 @@ pub(super) struct RunningAttempt {
     /// Distinguishes it from earlier attempts with the same key.
     pub(super) generation: u32,
     pub(super) tree: Tree,
+    pub(super) group: ResourceGroup,
     pub(super) main_pid: Pid,
     /// Set once the main process has ended.
     pub(super) main_exit: Option<MainExit>,
@@ -57,7 +58,7 @@ impl RunningAttempt {
     pub(super) fn new(
         attempt: Attempt,
         generation: u32,
-        tree: Tree,
+        (tree, group): (Tree, ResourceGroup),
         main_pid: Pid,
         task: &PreparedTask,
         now: u64,
@@ -68,6 +69,7 @@ impl RunningAttempt {
             attempt,
             generation,
             tree,
+            group,
             main_pid,
             main_exit: None,
             ended_at: 0,
@@ -135,6 +137,8 @@ pub(super) struct ReapedChild {
     pub(super) ending: Ending,
     pub(super) cpu_us: u64,
     pub(super) memory_peak_bytes: u64,
+    /// What it has read from block devices and written to them, in bytes.
+    pub(super) io_bytes: [u64; 2],
 }
 
 /// The running attempts, by key. Keys are reused; generations are not, for a very long time.

@@ -96,6 +96,7 @@ mod tests {
             ProcessTemplate::new(&command, &[], "/dir", None, Fence(1), &options).unwrap();
         let prepared = PreparedTask {
             template,
+            settings: Default::default(),
             noop: false,
             start_timeout_us: None,
             timeout_us: None,

@@ -50,7 +50,8 @@ pub(super) fn prepare(args: &Args) -> Result<(EventLoop, Vec<Spawner>), Error> {
     let mut spawners: Vec<Spawner> = spawners.collect::<Result<_, _>>().map_err(Error::Process)?;
     let running_max = raise_file_limit().map_err(Error::Process)?;
     let containment = open_containment(args, &mut spawners[0])?;
-    predecessor::record(data_dir, containment.kind(), containment.base())
+    let limit_bases: Vec<&Path> = containment.limit_bases().collect();
+    predecessor::record(data_dir, containment.kind(), containment.base(), &limit_bases)
         .map_err(path("record the cgroups in"))?;
     let config = Config { dir: data_dir.join("output"), ..Config::default() };
     let writer = Writer::start(config).map_err(path("write output in"))?;

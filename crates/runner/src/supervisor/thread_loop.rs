@@ -178,8 +178,9 @@ mod tests {
             let mut spawned = None;
             retry_after_panic(|| match &spawned {
                 None => {
-                    spawned =
-                        Some(spawner.spawn(&template, &start, CgroupEntry::NoCgroup).unwrap());
+                    spawned = Some(
+                        spawner.spawn(&template, &start, CgroupEntry::NoCgroup, [-1; 4]).unwrap(),
+                    );
                     resume_unwind(Box::new(()));
                 }
                 Some(spawned) => {

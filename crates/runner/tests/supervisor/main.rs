@@ -18,6 +18,7 @@ mod host_shutdown;
 mod hostile;
 mod lease;
 mod leftovers;
+mod limits;
 mod orphans;
 mod process;
 mod queue;

@@ -46,6 +46,7 @@ impl World {
             children_env: vec![],
             version: "sim".to_owned(),
             life: life as u32,
+            gpus: Default::default(),
         };
         at.daemon = Some(Daemon {
             life,

@@ -51,6 +51,9 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
             run: run.into(),
             attempts: sum.map(|sum| sum.attempts),
             cpu_us: sum.map(|sum| sum.cpu_us),
+            memory_peak_bytes: sum.map(|sum| sum.memory_peak_bytes).filter(|peak| *peak > 0),
+            read_bytes: sum.map(|sum| sum.read_bytes),
+            written_bytes: sum.map(|sum| sum.written_bytes),
         });
         let next_before = (found.next_before > 0).then_some(found.next_before);
         out::json(&History { runs: runs.collect(), next_before })?;
@@ -100,6 +103,10 @@ async fn list(client: &mut Client, args: &Args) -> Result<ListRunsResponse, Fail
 struct Sum {
     attempts: u64,
     cpu_us: u64,
+    /// The highest of them.
+    memory_peak_bytes: u64,
+    read_bytes: u64,
+    written_bytes: u64,
 }
 
 /// Sums up the attempts of a run; `None` if it has too many elements or was purged meanwhile.
@@ -118,8 +125,19 @@ async fn sum(client: &mut Client, run: &RunSummary) -> Result<Option<Sum>, Failu
     for attempt in detail.elements.iter().flat_map(|element| &element.attempts) {
         sum.attempts += 1;
         sum.cpu_us += attempt.outcome.as_ref().map_or(0, |outcome| outcome.cpu_us);
+        let usage = attempt.outcome.as_ref().and_then(|outcome| outcome.usage).unwrap_or_default();
+        sum.memory_peak_bytes = sum.memory_peak_bytes.max(usage.memory_peak_bytes);
+        sum.read_bytes += usage.read_bytes;
+        sum.written_bytes += usage.written_bytes;
     }
     Ok(Some(sum))
+}
+
+/// A size in few columns: `31M`.
+fn short_size(bytes: Option<u64>) -> String {
+    bytes.map_or("-".to_owned(), |bytes| {
+        model::text::size(bytes).replace("iB", "").replace(" B", "").replace(' ', "")
+    })
 }
 
 fn table(runs: &[RunSummary], sums: &[Option<Sum>], now_ms: u64) -> String {
@@ -132,6 +150,8 @@ fn table(runs: &[RunSummary], sums: &[Option<Sum>], now_ms: u64) -> String {
         ("WAITED", Align::Right),
         ("TOOK", Align::Right),
         ("CPU", Align::Right),
+        ("MEM", Align::Right),
+        ("IO", Align::Right),
         ("TRIES", Align::Right),
         ("COMMAND", Align::Left),
     ])
@@ -152,6 +172,8 @@ fn table(runs: &[RunSummary], sums: &[Option<Sum>], now_ms: u64) -> String {
             span(run.submitted_ms, started_ms),
             span(started_ms, run.ended_ms),
             sum.map_or("-".to_owned(), |sum| model::text::duration_ms(sum.cpu_us / 1000)),
+            short_size(sum.map(|sum| sum.memory_peak_bytes).filter(|peak| *peak > 0)),
+            short_size(sum.map(|sum| sum.read_bytes + sum.written_bytes)),
             sum.map_or("-".to_owned(), |sum| sum.attempts.to_string()),
             super::ps::command(run),
         ]);
@@ -185,11 +207,20 @@ mod tests {
             ended_ms: 2_000,
             ..Default::default()
         };
-        let sums = [Some(Sum { attempts: 2, cpu_us: 1_250_000 }), None];
+        let sums = [
+            Some(Sum {
+                attempts: 2,
+                cpu_us: 1_250_000,
+                memory_peak_bytes: 31 << 20,
+                read_bytes: 512,
+                written_bytes: 1024,
+            }),
+            None,
+        ];
         insta::assert_snapshot!(table(&[run, never], &sums, 100_000), @r"
-        RUN  NAME     STATE     EXIT  ENDED  WAITED   TOOK   CPU  TRIES  COMMAND
-        812  nightly  failed       3    36s    2.5s  1m 0s  1.2s      2  ./crunch --wit…
-          3  -        canceled   130     1m       -      -     -      -
-        ");
+    RUN  NAME     STATE     EXIT  ENDED  WAITED   TOOK   CPU  MEM    IO  TRIES  COMMAND
+    812  nightly  failed       3    36s    2.5s  1m 0s  1.2s  31M  1.5K      2  ./crunc…
+      3  -        canceled   130     1m       -      -     -    -     -      -
+    ");
     }
 }

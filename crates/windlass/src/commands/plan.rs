@@ -85,6 +85,10 @@ fn text(job: &AppliedJob, shown: &json::AppliedJob) -> String {
             (_, 0) => format!("can run now on {nodes}"),
             (free, _) => format!("can run on {nodes}; now on {free} of them"),
         };
+        let place = match task.unenforced.as_slice() {
+            [] => place,
+            nodes => format!("{place}; its limits are not enforced on {}", nodes.join(", ")),
+        };
         let is_many = shown.tasks.len() > TASK_LINES_MAX;
         match places.iter_mut().find(|(.., other)| is_many && *other == place) {
             Some((_, others, _)) => *others += 1,

@@ -7,7 +7,7 @@ mod flag_names;
 mod follow;
 mod items;
 mod job;
-mod memory;
+mod limits;
 mod nodes;
 pub(crate) mod policy;
 mod process;

@@ -52,7 +52,7 @@ pub(crate) struct UnsupportedFollow {
 pub(crate) struct UnsupportedRunFlags {
     /// Known from other schedulers, but not supported
     #[arg(long, value_name = "N", aliases = ["gpu", "gres"], hide = true)]
-    #[arg(value_parser = UnknownArgumentValueParser::suggest("`--reserve gpu=1` reserves one, on nodes that were started with `--resource gpu=N`"))]
+    #[arg(value_parser = UnknownArgumentValueParser::suggest("`--reserve gpu=1` reserves one"))]
     gpus: Option<String>,
     /// A flag of `logs`; `run` follows by default
     #[arg(short, long, num_args = 0, default_missing_value = "", hide = true)]

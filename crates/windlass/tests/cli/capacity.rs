@@ -123,11 +123,18 @@ impl Cgroups {
     }
 }
 
+/// A node that is killed leaves its own cgroups in it.
+fn remove_cgroup(dir: &std::path::Path) -> std::io::Result<()> {
+    let mut below =
+        fs::read_dir(dir)?.flatten().map(|entry| entry.path()).filter(|path| path.is_dir());
+    below.try_for_each(|below| remove_cgroup(&below)).and_then(|()| fs::remove_dir(dir))
+}
+
 impl Drop for Cgroups {
     fn drop(&mut self) {
         let deadline = Instant::now() + Duration::from_secs(10);
         // Killed processes may still be counted for a moment.
-        while self.0.iter().any(|dir| dir.exists() && fs::remove_dir(dir).is_err()) {
+        while self.0.iter().any(|dir| dir.exists() && remove_cgroup(dir).is_err()) {
             assert!(Instant::now() < deadline || std::thread::panicking(), "{:?}", self.0);
             std::thread::yield_now();
         }

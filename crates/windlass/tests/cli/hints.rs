@@ -68,7 +68,7 @@ fn commands_of_other_programs_are_translated() {
     --- stderr ---
     error: unexpected argument '--gpus <N>' found
 
-      tip: `--reserve gpu=1` reserves one, on nodes that were started with `--resource gpu=N`
+      tip: `--reserve gpu=1` reserves one
 
     Usage: windlass run [OPTIONS] [JOB | -- COMMAND...]
 

@@ -29,6 +29,7 @@ mod interactive;
 mod jobs;
 mod leftovers;
 mod lifecycle;
+mod limits;
 mod logging;
 mod lost_output;
 mod merged_output;

@@ -91,10 +91,31 @@ impl Home {
         args: &[&str],
         variables: &[(&str, &str)],
     ) -> Node {
+        let command = self.up_command(api, (name, cpus), args, variables);
+        self.spawn(command)
+    }
+
+    /// With a command that is derived from the usual one.
+    pub(crate) fn up_changed(self, change: impl FnOnce(Command) -> Command) -> Node {
+        let command = change(self.up_command("127.0.0.1:0", ALPHA, &[], &[]));
+        self.spawn(command)
+    }
+
+    fn up_command(
+        &self,
+        api: &str,
+        (name, cpus): (&str, &str),
+        args: &[&str],
+        variables: &[(&str, &str)],
+    ) -> Command {
         let mut command = self.command(&["up", "--data-dir", "data", "--api", api]);
         command.args(["--name", name, "--cpus", cpus, "--memory", "1GiB"]);
         command.args(["--ready-file", "ready"]);
         command.args(args).envs(variables.iter().copied());
+        command
+    }
+
+    fn spawn(self, mut command: Command) -> Node {
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         let mut stdout = BufReader::new(child.stdout.take().unwrap());
         let mut banner = String::new();
@@ -218,7 +239,8 @@ pub(crate) fn filters(home: &Home, api: &str) -> insta::Settings {
     settings.add_filter(r"pid \d+", "pid [PID]");
     settings.add_filter(r"level \d+", "level [LEVEL]");
     settings.add_filter(r"fence +\d+", "fence  [FENCE]");
-    settings.add_filter(r"[\d.]+ [KM]iB at its peak", "[SIZE] at its peak");
+    settings.add_filter(r"(under )?[\d.]+ [KM]iB at its peak.*", "[SIZE] at its peak");
+    settings.add_filter(r"[\d.]+ \w+ read, [\d.]+ \w+ written", "[SIZE] read, [SIZE] written");
     settings.add_filter(r" {2,}", "  ");
     settings
 }

@@ -71,6 +71,7 @@ fn runs_are_shown() {
     result  exit code 3
     cpu  [TOOK]
     memory  [SIZE] at its peak
+    disk  [SIZE] read, [SIZE] written
     output  2 B
     ");
     assert_eq!(

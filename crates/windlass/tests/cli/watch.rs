@@ -135,7 +135,7 @@ fn history_lists_ended_runs_with_their_attempts() {
     check!(node, ["history", "--name", "nobody"], @r"
     exit code: 0
     --- stdout ---
-    RUN  NAME  STATE  EXIT  ENDED  WAITED  TOOK  CPU  TRIES  COMMAND
+    RUN  NAME  STATE  EXIT  ENDED  WAITED  TOOK  CPU  MEM  IO  TRIES  COMMAND
     --- stderr ---
     windlass: no finished run matches; `windlass ps` shows unfinished ones
     ");

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::{Faults, is_plain_name, limits};
-use crate::counted;
 use crate::job::{NodeSelection, ProcessOptions, TaskSpec};
+use crate::{counted, gpus};
 
 /// Programs that run the argument after `-c` as a script.
 const SHELLS: [&str; 8] = ["sh", "ash", "bash", "dash", "fish", "ksh", "mksh", "zsh"];
@@ -67,6 +67,13 @@ impl Faults {
             let problem = format!("`{name}` is not the name of a counted resource");
             self.check(counted::is_name(name), "resources.counted", &problem);
         }
+        let gpu_milli = task.counted.get(gpus::NAME);
+        let is_whole = gpu_milli < gpus::WHOLE || gpu_milli.is_multiple_of(gpus::WHOLE);
+        self.check(
+            is_whole,
+            "resources.counted",
+            "`gpu` must be a whole number, or a share of one",
+        );
         let few = task.locks.iter().count() <= limits::LOCKS_MAX;
         self.check(few, "locks", "has more than 16 locks");
         for (name, _) in task.locks.iter().take(limits::LOCKS_MAX) {

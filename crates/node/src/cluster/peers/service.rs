@@ -150,6 +150,12 @@ fn connection((node, connection): (&NodeId, &reactor::control::Connection)) -> C
         degraded: connection.degraded.clone(),
         tasks_max: Some(connection.limits.tasks_max).filter(|most| *most < u64::MAX),
         task_level: connection.limits.task_level,
+        enforcement: Some(proto::job::Enforcement {
+            controllers: connection.limits.enforced.bits(),
+            reason: connection.unenforced_reason.clone(),
+        }),
+        load: connection.load.map(Into::into),
+        foreign: Some(connection.limits.foreign.into()),
     }
 }
 

@@ -140,6 +140,7 @@ impl Attempts {
             held: self.held.keys().map(|attempt| (*attempt).into()).collect(),
             lease: Some(self.lease),
             level: SUPERVISOR_LEVEL,
+            enforcement: None,
             ..Hello::default()
         }));
         let ended = self.held.iter().filter_map(|(attempt, state)| match state {

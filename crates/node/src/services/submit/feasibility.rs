@@ -5,7 +5,7 @@ use std::sync::Arc;
 use machine::{Demand, Locks, Misfit, Node, Room};
 use model::job::Fault;
 use model::job::limits::FAULTS_MAX;
-use model::{JobSpec, Resources, TaskSpec};
+use model::{JobSpec, Resources, TaskSpec, counted};
 
 /// A fault for each task that no node could ever hold. None if there are no nodes yet.
 pub(crate) fn faults<'a>(nodes: impl Iterator<Item = &'a Arc<Node>>, spec: &JobSpec) -> Vec<Fault> {
@@ -60,7 +60,9 @@ fn fault(nodes: &[&Node], task: &TaskSpec) -> Option<Fault> {
     }
     if let Some(Misfit::TooFew(name)) = has(|misfit| matches!(misfit, Misfit::TooFew(_))) {
         let most = nodes.iter().map(|node| node.counted.get(name)).max().unwrap_or(0);
-        let wants = task.counted.get(name);
+        let [wants, most] =
+            [task.counted.get(name), most].map(|amount| counted::shown_amount(name, amount));
+        let name = counted::shown_name(name);
         let problem =
             format!("no suitable node has {wants} of `{name}`; the most there is: {most}");
         return fault("resources.counted", problem);

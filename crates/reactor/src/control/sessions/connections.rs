@@ -24,6 +24,13 @@ impl Session {
             ready: self.epoch.is_some(),
             degraded: degraded.to_owned(),
             limits: self.limits(),
+            unenforced_reason: self
+                .hello
+                .enforcement
+                .iter()
+                .map(|one| one.reason.as_str())
+                .collect(),
+            load: self.hello.load.map(Into::into),
         }
     }
 }

@@ -53,8 +53,11 @@ pub(super) fn assignments(
     let spec = &run.spec.tasks[task as usize];
     let ordinal = |index| spec.indices().ordinal(index).unwrap_or_default();
     let list = run.list_of(task);
-    let differ =
-        spec.graph.children || run.spec.graph.parent.is_some() || run.reads_element_wise(task);
+    let differ = spec.limits.on_oom.is_some()
+        || spec.counted.get(model::gpus::NAME) > 0
+        || spec.graph.children
+        || run.spec.graph.parent.is_some()
+        || run.reads_element_wise(task);
     let mut assignments = Vec::new();
     let (mut rest, mut seq) = (elements, seq);
     while let Some(&(index, number)) = rest.first() {
@@ -70,7 +73,12 @@ pub(super) fn assignments(
         let assigned = state.node(node).and_then(|node| node.assigned.get(&seq));
         if let Some((own, resources)) = assigned.map(Assigned::own).zip(for_node.resources.as_mut())
         {
-            resources.cpu_milli = own.cpu_milli;
+            (resources.cpu_milli, resources.memory_bytes) = (own.cpu_milli, own.memory_bytes);
+        }
+        if let Some(limits) = &mut for_node.limits {
+            let live = run.tasks[task as usize].live.get(&ordinal(index));
+            limits.memory_bytes =
+                limits.memory_bytes.max(live.map_or(0, |live| live.raised_memory_bytes));
         }
         let attempt = Attempt { element: Element { run: id, task, index }, number };
         let count = items.len();
@@ -84,6 +92,7 @@ pub(super) fn assignments(
             job_name: run.spec.name.clone(),
             run_as: run.spec.run_as.clone(),
             stdin: None,
+            gpus: assigned.map_or(0, |assigned| assigned.gpus.0),
             token: spec.graph.children.then(|| TaskToken {
                 attempt: Some(attempt.into()),
                 fence: fence.0,

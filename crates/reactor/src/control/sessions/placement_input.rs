@@ -1,8 +1,8 @@
 //! Collects for the planner what may be placed on each registered node.
 
 use imbl::OrdMap;
-use machine::NodeLimits;
-use model::NodeId;
+use machine::{NodeLimits, State};
+use model::{Controllers, NodeId, Resources};
 use proto::session::{ToControl, to_control};
 
 use super::{Session, Sessions};
@@ -52,11 +52,28 @@ impl Sessions {
 }
 
 impl Session {
+    /// Derives from the latest load how much of the capacity is used by other things than tasks,
+    /// which are taken to use what they have reserved. Processors count in halves, so that an idle
+    /// machine has all of them.
+    pub(super) fn note_load(&mut self, state: &State) {
+        let (Some(load), Some(capacity)) = (self.hello.load, &self.hello.capacity) else { return };
+        let own = state.node(self.node).map(|node| node.allocated).unwrap_or_default();
+        let rest = |all: u64, free: u64, own: u64| all.saturating_sub(free).saturating_sub(own);
+        self.foreign = Resources {
+            cpu_milli: rest(capacity.cpu_milli, load.idle_cpu_milli, own.cpu_milli) / 500 * 500,
+            memory_bytes: rest(capacity.memory_bytes, load.free_memory_bytes, own.memory_bytes),
+        };
+    }
+
     /// What the node has reported about itself.
     pub(super) fn limits(&self) -> NodeLimits {
         NodeLimits {
             tasks_max: self.hello.tasks_max.unwrap_or(u64::MAX),
             task_level: self.hello.task_level.max(machine::FIRST_LEVEL),
+            enforced: Controllers::from_bits(
+                self.hello.enforcement.as_ref().map_or(0, |one| one.controllers),
+            ),
+            foreign: self.foreign,
         }
     }
 

@@ -1,6 +1,7 @@
 //! Tests of plans: which element runs on which node.
 
 mod incremental;
+mod limits;
 mod locks;
 mod naive;
 mod policies;

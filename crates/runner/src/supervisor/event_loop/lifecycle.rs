@@ -3,7 +3,7 @@
 
 use std::io::ErrorKind;
 
-use model::{Ending, Outcome, StopCause};
+use model::{Ending, Outcome, StopCause, Usage};
 use rustix::event::epoll::EventFlags;
 use rustix::io::Errno;
 
@@ -239,7 +239,8 @@ impl EventLoop {
         }
         let Some(running) = self.running.remove(key) else { return };
         self.timers.set(key, running.wake_at, None);
-        let RunningAttempt { attempt, tree, main_exit, start_failure, overdue, .. } = *running;
+        let RunningAttempt { attempt, tree, mut group, main_exit, start_failure, overdue, .. } =
+            *running;
         // Processes that had to be ended may have had more to write, to their output or elsewhere.
         let cut = running.termination.killed_leftovers();
         let truncated = cut || running.pipes.iter().any(Option::is_some);
@@ -252,12 +253,15 @@ impl EventLoop {
             self.running.main_reaped(running.main_pid);
             wait_for(running.main_pid).map(|(_, reaped)| reaped)
         });
-        if !running.tree_removed {
-            self.containment().put_back(tree);
+        let usage = group.usage();
+        match running.tree_removed {
+            true => self.containment().remove(tree, group),
+            false => self.containment().put_back(tree, group),
         }
         let ran = start_failure.is_none();
         let seen = reaped.as_ref().map_or(Ending::Gone, |reaped| reaped.ending.clone());
         let used = reaped.filter(|_| ran);
+        let [read_bytes, written_bytes] = used.as_ref().map_or([0; 2], |used| used.io_bytes);
         let outcome = Outcome {
             ending: start_failure.map_or(seen, Ending::NotStarted),
             stopped: running.stopped,
@@ -266,6 +270,7 @@ impl EventLoop {
             cpu_us: used.as_ref().map_or(0, |used| used.cpu_us),
             memory_peak_bytes: used.as_ref().map_or(0, |used| used.memory_peak_bytes),
             output_truncated: truncated,
+            usage: ran.then_some(Usage { read_bytes, written_bytes, ..usage }).into(),
             results: running.results.as_ref().map(|files| files.take(attempt)).into(),
             ..Outcome::from_ending(Ending::Gone)
         };
@@ -345,7 +350,9 @@ pub(super) fn wait_for(pid: Pid) -> Option<(Pid, ReapedChild)> {
     let cpu_us = micros(usage.ru_utime) + micros(usage.ru_stime);
     // In KiB.
     let memory_peak_bytes = usage.ru_maxrss.unsigned_abs() << 10;
-    Some((pid, ReapedChild { ending, cpu_us, memory_peak_bytes }))
+    // In blocks of 512 bytes.
+    let io_bytes = [usage.ru_inblock, usage.ru_oublock].map(|blocks| blocks.unsigned_abs() << 9);
+    Some((pid, ReapedChild { ending, cpu_us, memory_peak_bytes, io_bytes }))
 }
 
 /// Whether a child has ended, without reaping it.

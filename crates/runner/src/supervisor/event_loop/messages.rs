@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use model::{Attempt, Element, NotStarted, Outcome, Resources, RunId, StopCause};
-use proto::job::OnLost;
+use proto::job::{Enforcement, OnLost};
 use proto::supervisor::{
     Ended, Hello, Output, Start, Started, ToSupervisor, from_supervisor::Kind as Event,
     to_supervisor::Kind as Request,
@@ -74,7 +74,11 @@ impl EventLoop {
 
     /// Answers a greeting with everything that the daemon may have missed.
     fn send_hello(&mut self, version: u32) {
+        let (controllers, reason) = self.containment().enforcement();
+        let enforcement =
+            Enforcement { controllers: controllers.bits(), reason: reason.to_owned() };
         let hello = Hello {
+            enforcement: Some(enforcement),
             version: SUPERVISOR_VERSION,
             supervisor_id: self.identity.supervisor_id.to_bytes(),
             pid: std::process::id(),

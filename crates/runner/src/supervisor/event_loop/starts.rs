@@ -11,7 +11,7 @@ use proto::supervisor::{Started, from_supervisor::Kind as Event};
 use rustix::process::{Pid as RustixPid, Signal, kill_process};
 
 use super::EventLoop;
-use crate::containment::{Tree, has_executed};
+use crate::containment::{ResourceGroup, Tree, has_executed};
 use crate::spawn::{AttemptStart, SpawnFailure, Spawned, Spawner};
 use crate::supervisor::clock;
 use crate::supervisor::held::State;
@@ -35,6 +35,7 @@ pub(in crate::supervisor) struct SpawnRequest {
     start: Arc<AttemptStart>,
     prepared: Arc<PreparedTask>,
     tree: Tree,
+    group: ResourceGroup,
     id: u64,
     started_us: u64,
     made_at: u64,
@@ -46,7 +47,7 @@ impl SpawnRequest {
         &self,
         spawner: &mut Spawner,
     ) -> Result<Spawned, SpawnFailure> {
-        spawner.spawn(&self.prepared.template, &self.start, self.tree.entry())
+        spawner.spawn(&self.prepared.template, &self.start, self.tree.entry(), self.group.entries())
     }
 }
 
@@ -77,12 +78,12 @@ impl EventLoop {
                 }
                 continue;
             }
-            match self.containment().take() {
-                Ok(tree) => {
+            match self.containment().take(&prepared.settings) {
+                Ok(cgroups) => {
                     return Some(self.begin_start(
                         AttemptStart::new(attempt, item),
                         prepared,
-                        tree,
+                        cgroups,
                     ));
                 }
                 Err(error) => {
@@ -103,14 +104,14 @@ impl EventLoop {
         &mut self,
         start: AttemptStart,
         prepared: Arc<PreparedTask>,
-        tree: Tree,
+        (tree, group): (Tree, ResourceGroup),
     ) -> SpawnRequest {
         let (started_us, made_at) = (clock::unix_us(), clock::boot_us());
         let start = Arc::new(start);
         let until = prepared.start_timeout_us.map(|timeout| made_at.saturating_add(timeout));
         let id = self.pending_starts.begin(Arc::clone(&start), made_at, until);
         self.held.insert(start.attempt(), State::Starting(None));
-        SpawnRequest { start, prepared, tree, id, started_us, made_at }
+        SpawnRequest { start, prepared, tree, group, id, started_us, made_at }
     }
 
     /// A no-op attempt succeeds as soon as it has its resources.
@@ -158,7 +159,7 @@ impl EventLoop {
             Err(failure) => failure.pid,
         };
         let StartResult { reaped, killed } = self.pending_starts.end(request.id, pid);
-        let SpawnRequest { start, prepared, mut tree, started_us, made_at, .. } = request;
+        let SpawnRequest { start, prepared, mut tree, group, started_us, made_at, .. } = request;
         let attempt = start.attempt();
         let stop = match self.held.get(&attempt) {
             Some(State::Starting(stop)) => *stop,
@@ -172,7 +173,7 @@ impl EventLoop {
             }
             Ok(Spawned { pid, stdout, stderr }) => (pid, [Some(stdout), stderr], None),
             Err(failure @ SpawnFailure { pid: None, .. }) => {
-                self.containment().put_back(tree);
+                self.containment().put_back(tree, group);
                 match stop {
                     Some(cause) => self.withdraw(attempt, cause),
                     None => self.never_started(attempt, classify(&prepared, &start, &failure)),
@@ -191,7 +192,7 @@ impl EventLoop {
             start_failure,
             pipes,
             started_us,
-            ..RunningAttempt::new(attempt, generation, tree, main_pid, &prepared, now)
+            ..RunningAttempt::new(attempt, generation, (tree, group), main_pid, &prepared, now)
         });
         self.held.insert(attempt, State::Running(key));
         if ran {
@@ -241,6 +242,7 @@ impl EventLoop {
             }
             self.unwatched.pop_front();
             if is_current {
+                self.running.get(key).into_iter().for_each(|running| running.group.close_files());
                 if !self.register_pipes(key) {
                     // The kernel is out of memory for this now. Until the next try the pipes buffer
                     // the output.

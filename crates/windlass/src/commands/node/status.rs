@@ -1,8 +1,9 @@
 //! `windlass node status`: the details of a node and the tasks placed on it.
 
-use model::{Counted, text};
+use model::counted::{shown_amount, shown_name};
+use model::{Controllers, Counted, text};
 use proto::api::{Drain, GetNodeRequest, GetServerRequest, NodeStatus};
-use proto::job::Resources;
+use proto::job::{Enforcement, Load, Resources};
 
 use crate::client::{Client, Target};
 use crate::commands::status::attempt_took;
@@ -113,16 +114,41 @@ fn facts(node: &NodeStatus, now_ms: u64) -> Vec<(&'static str, String)> {
         ("version", printable(&node.version)),
         ("epoch", node.epoch.to_string()),
     ];
+    facts.splice(7..7, node.enforcement.iter().map(|enforcement| ("limits", limits(enforcement))));
+    facts.splice(5..5, node.load.iter().map(|load| ("machine", machine(load))));
     facts.splice(5..5, counted(&has, &taken).map(|text| ("counted", text)));
     facts.splice(3..3, drain);
     facts
+}
+
+/// Which limits of tasks the node enforces, and why not the others.
+fn limits(enforcement: &Enforcement) -> String {
+    let enforced = Controllers::from_bits(enforcement.controllers);
+    let reason = Some(&enforcement.reason).filter(|reason| !reason.is_empty());
+    let reason = reason.map_or("its version has none".to_owned(), |reason| printable(reason));
+    match Controllers::ALL.without(enforced) {
+        others if others.is_empty() => enforced.to_string(),
+        Controllers::ALL => format!("not enforced: {reason}"),
+        others => format!("{enforced}; not {others}: {reason}"),
+    }
+}
+
+/// How busy the machine is, with tasks and with everything else.
+fn machine(load: &Load) -> String {
+    let all = text::cpus(load.busy_cpu_milli + load.idle_cpu_milli);
+    let busy = text::cpus((load.busy_cpu_milli + 50) / 100 * 100);
+    let [memory, disk] = [load.free_memory_bytes, load.free_disk_bytes].map(text::size);
+    format!("{busy} of {all} cpus busy, {memory} of memory and {disk} of disk free")
 }
 
 /// The counted resources, as `license 3 of 4 free`; `None` if there are none.
 fn counted(has: &Resources, taken: &Resources) -> Option<String> {
     let (has, taken) = (Counted::from(has), Counted::from(taken));
     let free = |name: &str, amount: u64| amount.saturating_sub(taken.get(name));
-    let one = |(name, amount)| format!("{name} {} of {amount} free", free(name, amount));
+    let one = |(name, amount)| {
+        let [free, all] = [free(name, amount), amount].map(|amount| shown_amount(name, amount));
+        format!("{} {free} of {all} free", shown_name(name))
+    };
     let all: Vec<_> = has.iter().map(one).collect();
     (!all.is_empty()).then(|| all.join(", "))
 }

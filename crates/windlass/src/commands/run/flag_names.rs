@@ -3,7 +3,12 @@
 use crate::failure::Failure;
 
 /// Fields of the task, and the flags that set them.
-const FLAGS: [(&str, &str); 12] = [
+const FLAGS: [(&str, &str); 17] = [
+    ("limits.cpu_milli", "--cpus-max"),
+    ("limits.io", "--io-max"),
+    ("limits.memory_bytes", "--memory-max"),
+    ("limits.pids", "--pids-max"),
+    ("on_oom", "--on-oom"),
     ("locks", "--lock"),
     ("named_secrets", "--secret"),
     ("nodes", "--constraint, --prefer and --on"),

@@ -5,15 +5,16 @@ use std::path::{Path, PathBuf};
 
 use clap_complete::ArgValueCandidates;
 use model::job::{ArraySpec, OnLost, parse_lock};
-use model::{Counted, Items, ItemsKind, JobId, JobSpec, Runner, Secret, TaskGraph, TaskSpec, text};
+use model::{Items, ItemsKind, JobId, JobSpec, Runner, Secret, TaskGraph, TaskSpec};
 
 use super::env::EnvArgs;
 use super::items::{self, ItemsArgs};
+use super::limits::LimitArgs;
 use super::nodes::NodeArgs;
 use super::policy::PolicyArgs;
 use super::process::ProcessArgs;
 use super::secret::SecretArgs;
-use super::{flag_names, memory, words};
+use super::{flag_names, words};
 use crate::commands::filter;
 use crate::commands::synonyms::UnsupportedRunFlags;
 use crate::failure::Failure;
@@ -58,17 +59,8 @@ pub(super) struct JobArgs {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(0..=100))]
     #[arg(allow_negative_numbers = true)]
     priority: Option<u32>,
-    /// Reserve N processors for each element (default: 1)
-    #[arg(long, value_name = "N", value_parser = text::parse_cpus, allow_negative_numbers = true)]
-    cpus: Option<u64>,
-    /// Reserve SIZE of memory for each element: `256MiB` (default: 0)
-    #[arg(long, value_name = "SIZE", value_parser = crate::size::parse, allow_negative_numbers = true)]
-    memory: Option<u64>,
-    /// Reserve N of a resource for each element: `license=1`
-    ///
-    /// Nodes have such resources if they are started with `up --resource license=4`. This can be repeated.
-    #[arg(long, value_name = "NAME=N", value_parser = Counted::parse_one, hide_short_help = true)]
-    reserve: Vec<(String, u64)>,
+    #[command(flatten)]
+    limits: LimitArgs,
     /// Hold a lock while each element runs, or N of it: `db`, `api=2`
     ///
     /// Only as many attempts in the whole cluster hold a lock as its size allows: one, unless `windlass lock set` says
@@ -166,7 +158,7 @@ impl JobArgs {
 
     /// A warning about a suspicious memory reservation.
     pub(super) fn memory_warning(&self) -> Option<String> {
-        self.memory.and_then(memory::warning)
+        self.limits.warning()
     }
 
     /// Whether standard input is read, or another file is meant to replace it.
@@ -219,9 +211,7 @@ impl JobArgs {
             RunnerArg::Noop => Runner::Noop,
         };
         task.priority = self.priority.unwrap_or(task.priority);
-        task.resources.cpu_milli = self.cpus.unwrap_or(task.resources.cpu_milli);
-        task.resources.memory_bytes = self.memory.unwrap_or(task.resources.memory_bytes);
-        task.counted = self.reserve.iter().cloned().collect();
+        self.limits.fill(&mut task);
         task.locks = self.locks.iter().cloned().collect();
         task.nodes = self.nodes.selection().into();
         task.graph = TaskGraph { children: self.children, ..TaskGraph::default() }.into();

@@ -1,5 +1,6 @@
 //! The details of a single element: each attempt with its node, times, result and resource usage.
 
+use model::Usage;
 use model::text::{duration_ms, size};
 use proto::api::{AttemptStatus, ElementStatus};
 use proto::job::Outcome;
@@ -67,10 +68,30 @@ fn attempt(attempt: &AttemptStatus, now_ms: u64) -> Facts {
     if let Some(outcome) = attempt.outcome.as_ref().filter(|outcome| is_measured(attempt, outcome))
     {
         facts.push(("cpu", duration_ms(outcome.cpu_us / 1000)));
-        facts.push(("memory", format!("{} at its peak", size(outcome.memory_peak_bytes))));
+        let usage = outcome.usage.map(Usage::from);
+        facts.push(("memory", memory(outcome.memory_peak_bytes, usage.unwrap_or_default())));
+        let disk = |usage: Usage| {
+            format!("{} read, {} written", size(usage.read_bytes), size(usage.written_bytes))
+        };
+        facts.extend(usage.map(|usage| ("disk", disk(usage))));
+        let unenforced = usage.map(|usage| usage.unenforced).filter(|limits| !limits.is_empty());
+        facts.extend(
+            unenforced.map(|limits| ("limits", format!("{limits} not enforced by its node"))),
+        );
         facts.push(("output", output(outcome)));
     }
     facts
+}
+
+/// The peak of the whole attempt if it was measured, and otherwise that of its largest process.
+fn memory(largest_bytes: u64, usage: Usage) -> String {
+    match (usage.memory_peak_bytes, usage.memory_limit_bytes) {
+        (0, _) => format!("{} at its peak, in its largest process", size(largest_bytes)),
+        (peak, 0) => format!("{} at its peak", Usage::peak_text(peak)),
+        (peak, limit) => {
+            format!("{} of {} allowed at its peak", Usage::peak_text(peak), size(limit))
+        }
+    }
 }
 
 /// Whether the start and the end were observed, so that the resource usage is known.
@@ -157,7 +178,7 @@ mod tests {
         result: signal 15 (SIGTERM)
         because: user:ann: wrong day
         cpu: 801ms
-        memory: 9 MiB at its peak
+        memory: 9 MiB at its peak, in its largest process
         output: 5 MiB, 1 MiB of it dropped, perhaps incomplete: a process that it left running was ended or kept the pipes open
 
         attempt: 2 on alpha, running

@@ -2,9 +2,10 @@
 
 use model::job::{Conditions, Keep, Retries};
 use model::outcome::signal_name;
+use model::text::{cpus, size};
 use model::{
-    Constraint, JobGraph, JobId, JobSpec, MaxFailed, NodeSelection, Placement, ProcessOptions,
-    Rule, Source, TaskSpec, Ulimit, WhenFull,
+    By, Constraint, JobGraph, JobId, JobSpec, Limits, MaxFailed, NodeSelection, OnOom, Placement,
+    ProcessOptions, Rule, Source, TaskSpec, Ulimit, WhenFull,
 };
 use proto::job::Job;
 
@@ -44,7 +45,11 @@ pub(super) fn facts(job: &Job, task: Option<&str>) -> Facts {
         tell("max failed", task.max_failed.map(max_failed).into_iter().collect());
         tell("placement", placement(task.placement));
         tell("nodes", nodes(&task.nodes));
-        tell("reserves", task.counted.iter().map(|(name, n)| format!("{name} {n}")).collect());
+        tell(
+            "reserves",
+            Vec::from_iter((!task.counted.is_empty()).then(|| task.counted.to_string())),
+        );
+        tell("at most", limits(&task.limits));
         tell("process", process(&task.process));
     }
     let keep = |keep: Keep| format!("{} days or {} runs", keep.days, keep.runs);
@@ -140,10 +145,35 @@ fn placement(requested: Placement) -> Vec<String> {
     if requested.headroom_percent > 0 {
         parts.push(format!("{}% of each node stay free", requested.headroom_percent));
     }
+    parts.extend((requested.by == By::Measured).then(|| "by measured load".to_owned()));
     if requested.when_full == WhenFull::Fail {
         parts.push("does not wait for room".to_owned());
     }
     parts
+}
+
+fn limits(limits: &Limits) -> Vec<String> {
+    let Limits { memory_bytes, cpu_milli, pids, .. } = *limits;
+    let raised = |on_oom: OnOom| {
+        format!(
+            "×{} up to {} if that is too little",
+            cpus(on_oom.factor_milli.into()),
+            size(on_oom.max_bytes)
+        )
+    };
+    let amounts = [
+        (memory_bytes > 0).then(|| format!("memory {}", size(memory_bytes))),
+        limits.on_oom.map(raised),
+        (cpu_milli > 0).then(|| format!("cpus {}", cpus(cpu_milli))),
+        (pids > 0).then(|| format!("{pids} processes")),
+    ];
+    let required = limits.is_required.then(|| "only where enforced".to_owned());
+    amounts
+        .into_iter()
+        .flatten()
+        .chain(limits.io.iter().map(ToString::to_string))
+        .chain(required)
+        .collect()
 }
 
 fn nodes(nodes: &NodeSelection) -> Vec<String> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use model::job::limits::{LABELS_MAX, NAME_BYTES_MAX};
-use model::{Counted, Keep, Resources, Retention, counted, text};
+use model::{Counted, Keep, Resources, Retention, counted, gpus, text};
 use node::{ClusterConfig, Config, StorageConfig};
 
 use super::logging::Format;
@@ -73,10 +73,13 @@ pub(crate) struct Args {
     memory: Option<u64>,
     /// Offer N of a resource that is only counted: `license=4`
     ///
-    /// Tasks reserve it with `run --reserve license=1`. This can be repeated, and `license=0` overrides what `join` has
-    /// saved.
+    /// Tasks reserve it with `run --reserve license=1`. N may be a size, as in `scratch=500GiB`. `gpu=2` replaces the number
+    /// of GPUs that the node finds. This can be repeated, and `license=0` overrides what `join` has saved.
     #[arg(long = "resource", value_name = "NAME=N", value_parser = resource, hide_short_help = true)]
     resources: Vec<(String, u64)>,
+    /// Look for the device files of GPUs in DIR
+    #[arg(long, value_name = "DIR", default_value = "/dev", hide_short_help = true)]
+    device_dir: PathBuf,
     /// Set the lease of nodes to TIME, from 1s to 10m (default: 30s)
     ///
     /// A node that has had no contact with the cluster for this long ends its tasks.
@@ -189,6 +192,11 @@ impl Args {
             labels: self.all_labels(),
             capacity,
             counted: self.counted(),
+            device_dir: self
+                .resources
+                .iter()
+                .all(|(name, _)| name != gpus::NAME)
+                .then(|| self.device_dir.clone()),
             exe,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             storage: self.storage_config(),
@@ -253,10 +261,17 @@ fn memory(text: &str) -> Result<u64, String> {
 }
 
 fn resource(text: &str) -> Result<(String, u64), String> {
-    match text.strip_suffix("=0") {
-        Some(name) if counted::is_name(name) => Ok((name.to_owned(), 0)),
-        _ => Counted::parse_one(text).map_err(|error| error.to_string()),
+    let (name, amount) = match text.strip_suffix("=0") {
+        Some(gpus::SHORT_NAME) => (gpus::NAME.to_owned(), 0),
+        Some(name) if counted::is_name(name) => (name.to_owned(), 0),
+        _ => Counted::parse_one(text).map_err(|error| error.to_string())?,
+    };
+    if name == gpus::NAME
+        && (!amount.is_multiple_of(gpus::WHOLE) || amount > gpus::MAX * gpus::WHOLE)
+    {
+        return Err("a node has a whole number of GPUs, at most 64".to_owned());
     }
+    Ok((name, amount))
 }
 
 fn lease(text: &str) -> Result<u64, String> {

@@ -1,0 +1,81 @@
+//! What an attempt has used as a whole, and which limits it has met.
+
+use crate::job::Controllers;
+use crate::rare::shared_default;
+use crate::text;
+
+/// What the kernel has counted for an attempt, beyond processor time and its largest process.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Usage {
+    /// The peak memory of its cgroup, including page cache, and at least
+    /// [`Usage::MEMORY_PEAK_BYTES_MIN`]; 0 if it was not measured.
+    pub memory_peak_bytes: u64,
+    /// The limit of memory that was enforced; 0 for none.
+    pub memory_limit_bytes: u64,
+    /// What its processes have read from block devices, in bytes.
+    pub read_bytes: u64,
+    /// What they have written, in bytes.
+    pub written_bytes: u64,
+    /// Why the kernel has killed one of its processes for memory.
+    pub oom: Option<Oom>,
+    /// The limit of processes, if it has made a fork fail; otherwise 0.
+    pub pids_limit_reached: u64,
+    /// The limits of its task that its node could not enforce.
+    pub unenforced: Controllers,
+}
+
+shared_default!(Usage);
+
+/// Whose memory has run out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Oom {
+    /// The attempt has exceeded its own limit.
+    Limit,
+    /// The machine, or the cgroup of the node as a whole, had none left.
+    Machine,
+}
+
+impl Usage {
+    /// Lower peaks are not told apart: the kernel charges memory in batches for each processor.
+    pub const MEMORY_PEAK_BYTES_MIN: u64 = 4 << 20;
+
+    /// A peak of memory in words: `31 MiB`, or `under 4 MiB`.
+    pub fn peak_text(bytes: u64) -> String {
+        let under = if bytes == Usage::MEMORY_PEAK_BYTES_MIN { "under " } else { "" };
+        format!("{under}{}", text::size(bytes))
+    }
+
+    /// Describes a kill for memory.
+    pub(crate) fn describe_oom(&self) -> Option<String> {
+        Some(match self.oom? {
+            Oom::Limit => format!("out of memory (limit {})", text::size(self.memory_limit_bytes)),
+            Oom::Machine => format!(
+                "killed by the machine's memory shortage (peak {})",
+                Usage::peak_text(self.memory_peak_bytes)
+            ),
+        })
+    }
+}
+
+/// How busy a machine is with everything that runs on it, whether it is a task or not.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Load {
+    /// The processors that were busy lately, in thousandths.
+    pub busy_cpu_milli: u64,
+    /// Those that were idle.
+    pub idle_cpu_milli: u64,
+    /// The memory that is available without swapping, in bytes.
+    pub free_memory_bytes: u64,
+    /// The free space on the disk of the data directory, in bytes.
+    pub free_disk_bytes: u64,
+}
+
+impl Load {
+    /// Whether the difference is worth telling the leader.
+    pub fn differs_from(&self, other: &Load) -> bool {
+        let differs = |a: u64, b: u64, least: u64| a.abs_diff(b) > least.max(a.max(b) / 32);
+        differs(self.idle_cpu_milli, other.idle_cpu_milli, 150)
+            || differs(self.free_memory_bytes, other.free_memory_bytes, 16 << 20)
+            || differs(self.free_disk_bytes, other.free_disk_bytes, 16 << 20)
+    }
+}

@@ -1,0 +1,73 @@
+//! Turns an assignment into the message that starts it, with the variables that the node adds.
+
+use model::GpuSet;
+use proto::job::Variable;
+use proto::session::Assignment;
+use proto::supervisor::Start;
+
+use super::config::{Config, Gpus};
+
+pub(super) fn message(config: &Config, epoch: u64, assignment: Assignment) -> Start {
+    let task_name = assignment.spec.as_ref().map_or("", |spec| spec.name.as_str());
+    let mut env = vec![
+        variable("WINDLASS_JOB", &assignment.job_name),
+        variable("WINDLASS_RUN", &assignment.run.to_string()),
+        variable("WINDLASS_TASK", task_name),
+        variable("WINDLASS_NODE_NAME", &config.name),
+    ];
+    if assignment.gpus != 0 {
+        env.extend(gpu_variables(&config.gpus, GpuSet(assignment.gpus)));
+    }
+    let mut spec = assignment.spec;
+    if let Some(spec) =
+        spec.as_mut().filter(|spec| spec.graph.as_ref().is_some_and(|graph| graph.children))
+    {
+        for (name, value) in config.children_env.iter().cloned() {
+            if spec.env.iter().all(|set| set.name != name) {
+                spec.env.push(Variable { name, value });
+            }
+        }
+    }
+    Start {
+        epoch,
+        seq: assignment.seq,
+        run: assignment.run,
+        task: assignment.task,
+        items: assignment.items,
+        fence: assignment.fence,
+        env,
+        run_as: assignment.run_as,
+        stdin: assignment.stdin,
+        spec,
+    }
+}
+
+fn variable(name: &str, value: &str) -> Variable {
+    Variable { name: name.to_owned(), value: value.to_owned() }
+}
+
+fn gpu_variables(gpus: &Gpus, own: GpuSet) -> [Variable; 3] {
+    let id = |at: usize| gpus.ids.get(at).cloned().unwrap_or_else(|| at.to_string());
+    let ids = own.iter().map(id).collect::<Vec<_>>().join(",");
+    // AMD's HIP applies CUDA's variable to what that of ROCr has left.
+    let from_zero = (0..own.iter().count()).map(|at| at.to_string()).collect::<Vec<_>>().join(",");
+    [
+        variable("WINDLASS_GPU", &ids),
+        variable("ROCR_VISIBLE_DEVICES", &ids),
+        variable("CUDA_VISIBLE_DEVICES", if gpus.is_amd { &from_zero } else { &ids }),
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_task_is_told_its_gpus_as_their_driver_counts() {
+        let told = |gpus: Gpus| gpu_variables(&gpus, GpuSet(0b110)).map(|variable| variable.value);
+        assert_eq!(told(Gpus::default()), ["1,2", "1,2", "1,2"]);
+        assert_eq!(told(Gpus { is_amd: true, ..Gpus::default() }), ["1,2", "1,2", "0,1"]);
+        let ids = ["3", "5", "GPU-8f"].map(str::to_owned).to_vec();
+        assert_eq!(told(Gpus { ids, is_amd: false })[2], "5,GPU-8f");
+    }
+}

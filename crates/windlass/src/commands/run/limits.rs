@@ -1,0 +1,118 @@
+//! Flags of `run` for what a task reserves, and for the most that it may use.
+
+use model::{Counted, IoLimit, Limits, OnOom, TaskSpec, text};
+
+/// No program runs with less memory.
+const SMALL_BYTES: u64 = 1 << 20;
+
+#[derive(clap::Args, Debug, Default)]
+pub(super) struct LimitArgs {
+    /// Reserve N processors for each element (default: 1)
+    #[arg(long, value_name = "N", value_parser = text::parse_cpus, allow_negative_numbers = true)]
+    cpus: Option<u64>,
+    /// Reserve SIZE of memory for each element: `256MiB` (default: 0)
+    #[arg(long, value_name = "SIZE", value_parser = crate::size::parse, allow_negative_numbers = true)]
+    memory: Option<u64>,
+    /// Reserve N of a resource for each element: `gpu=1`, `license=1`
+    ///
+    /// Nodes find their GPUs, and have other resources if they are started with `up --resource license=4`. `gpu=0.5` is a
+    /// share of one GPU. This can be repeated.
+    #[arg(long, value_name = "NAME=N", value_parser = Counted::parse_one, hide_short_help = true)]
+    reserve: Vec<(String, u64)>,
+    /// Kill an element that uses more than SIZE of memory
+    ///
+    /// Without `--memory`, as much is reserved. See `windlass help limits`.
+    #[arg(long, value_name = "SIZE", value_parser = size, hide_short_help = true)]
+    memory_max: Option<u64>,
+    /// Slow an element down to N processors
+    ///
+    /// Without `--cpus`, as many are reserved.
+    #[arg(long, value_name = "N", value_parser = cpus, hide_short_help = true)]
+    cpus_max: Option<u64>,
+    /// Allow an element N processes and threads
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..), hide_short_help = true)]
+    pids_max: Option<u64>,
+    /// Limit the use of a disk: `/dev/sda:rbps=10MiB,wiops=100`
+    ///
+    /// `rbps` and `wbps` are bytes per second, `riops` and `wiops` operations. This can be repeated for other disks.
+    #[arg(long, value_name = "DEVICE:RATES", value_parser = IoLimit::parse, hide_short_help = true)]
+    io_max: Vec<IoLimit>,
+    /// With `required`, use only nodes that enforce the limits
+    ///
+    /// With `best_effort`, the default, a node without cgroups of its own runs the task without them.
+    #[arg(long, value_name = "HOW", value_parser = ["best_effort", "required"])]
+    #[arg(hide_possible_values = true, hide_short_help = true)]
+    enforce: Option<String>,
+    /// Retry with a higher `--memory-max` if it is exceeded: `x1.5,max=8GiB`
+    #[arg(long, value_name = "FACTOR,max=SIZE", value_parser = OnOom::parse, hide_short_help = true)]
+    on_oom: Option<OnOom>,
+}
+
+impl LimitArgs {
+    pub(super) fn fill(&self, task: &mut TaskSpec) {
+        let limits = Limits {
+            memory_bytes: self.memory_max.unwrap_or(0),
+            cpu_milli: self.cpus_max.unwrap_or(0),
+            pids: self.pids_max.unwrap_or(0),
+            io: self.io_max.clone(),
+            is_required: self.enforce.as_deref() == Some("required"),
+            on_oom: self.on_oom,
+        };
+        let default = limits.default_resources();
+        task.resources.cpu_milli = self.cpus.unwrap_or(default.cpu_milli);
+        task.resources.memory_bytes = self.memory.unwrap_or(default.memory_bytes);
+        task.counted = self.reserve.iter().cloned().collect();
+        task.limits = limits.into();
+    }
+
+    /// A warning about a memory reservation whose unit was probably forgotten.
+    pub(super) fn warning(&self) -> Option<String> {
+        self.memory.filter(|bytes| (1..SMALL_BYTES).contains(bytes)).map(|bytes| {
+            format!(
+                "`--memory {bytes}` reserves {bytes} bytes; add a unit to the number, as in `512M`"
+            )
+        })
+    }
+}
+
+fn size(text: &str) -> Result<u64, String> {
+    crate::size::parse(text).and_then(above_zero)
+}
+
+fn cpus(text: &str) -> Result<u64, String> {
+    text::parse_cpus(text).map_err(|error| error.to_string()).and_then(above_zero)
+}
+
+fn above_zero(amount: u64) -> Result<u64, String> {
+    if amount > 0 {
+        Ok(amount)
+    } else {
+        Err("must be above 0; leave the flag out for no limit".to_owned())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_implausible_sizes_are_reported() {
+        let warns =
+            |bytes| LimitArgs { memory: Some(bytes), ..LimitArgs::default() }.warning().is_some();
+        assert_eq!([0, 512, 1 << 20].map(warns), [false, true, false]);
+    }
+
+    #[test]
+    fn a_limit_alone_reserves_as_much() {
+        let reserved = |args: LimitArgs| {
+            let mut task = TaskSpec::new(Vec::new());
+            LimitArgs { memory_max: Some(1 << 30), cpus_max: Some(2_000), ..args }.fill(&mut task);
+            task.resources.to_string()
+        };
+        assert_eq!(reserved(LimitArgs::default()), "cpus 2, memory 1 GiB");
+        assert_eq!(
+            reserved(LimitArgs { memory: Some(0), cpus: Some(500), ..LimitArgs::default() }),
+            "cpus 0.5"
+        );
+    }
+}

@@ -1,0 +1,195 @@
+//! Limits, GPUs and measured load on real nodes. Limits need root.
+
+#[cfg(target_arch = "x86_64")]
+mod cgroup_v2;
+
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+
+use rustix::process::Signal;
+
+use crate::jobs::{done, write};
+use crate::node::{Home, Node, until};
+
+const EAT: &str = "exec dd if=/dev/zero of=/dev/null bs=40M count=1 status=none";
+
+fn attempts(node: &Node, id: &str) -> Vec<serde_json::Value> {
+    node.windlass(&["status", id, "--json"]).json()["elements"][0]["attempts"]
+        .as_array()
+        .unwrap()
+        .clone()
+}
+
+#[test]
+fn a_task_beyond_its_memory_fails_or_gets_more() {
+    let node = Home::new().up();
+    let killed = node.windlass(&["run", "--memory-max", "16M", "--", "sh", "-c", EAT]);
+    assert_eq!(killed.0.status.code(), Some(137), "{killed}");
+    assert!(killed.to_string().contains("failed: out of memory (limit 16 MiB)"), "{killed}");
+    let status = done(node.windlass(&["status", "1/main"]));
+    assert!(status.contains("16 MiB of 16 MiB allowed at its peak"), "{status}");
+
+    let job = format!(
+        "tasks:\n- script: {EAT}\n  limits: {{memory: 16MiB}}\n  on_oom: {{memory: x2, max: 1GiB}}"
+    );
+    write(&node, "job.yaml", &job);
+    done(node.windlass(&["run", "--file", "job.yaml"]));
+    let told = |attempt: &serde_json::Value| {
+        let usage = &attempt["outcome"]["usage"];
+        format!(
+            "{} {}",
+            usage["memory_limit_bytes"].as_u64().unwrap() >> 20,
+            usage["out_of_memory"]
+        )
+    };
+    let node = node.crash().up();
+    assert_eq!(
+        attempts(&node, "2").iter().map(told).collect::<Vec<_>>(),
+        ["16 \"limit\"", "32 \"limit\"", "64 null"]
+    );
+    let history = node.windlass(&["history", "--json"]).json();
+    assert!(history["runs"][0]["memory_peak_bytes"].as_u64() > Some(40 << 20), "{history}");
+
+    done(node.windlass(&["run", "--memory", "1G", "--", "true"]));
+    let why = done(node.windlass(&["why", "3"]));
+    assert!(why.contains("it reserved 1 GiB of memory, and its peak was"), "{why}");
+}
+
+#[test]
+fn limits_hold_after_daemon_and_supervisor_were_killed() {
+    let node = Home::new().up();
+    let script = format!("touch ready; until test -e go; do sleep 0.01; done; {EAT}");
+    let (ready, go) = (node.home().path().join("ready"), node.home().path().join("go"));
+    let submit = |node: &Node| {
+        let _ = [&ready, &go].map(std::fs::remove_file);
+        done(node.windlass(&["run", "-d", "--memory-max", "16M", "--", "sh", "-c", &script]));
+        until(|| ready.exists().then_some(()));
+    };
+    let check = |node: &Node, count: usize| {
+        assert_eq!(node.windlass(&["wait", "last"]).0.status.code(), Some(137));
+        let attempts = attempts(node, "last");
+        assert_eq!(attempts[count - 1]["summary"], "out of memory (limit 16 MiB)", "{attempts:?}");
+    };
+    submit(&node);
+    let home = node.crash();
+    std::fs::write(&go, "").unwrap();
+    let node = home.up();
+    check(&node, 1);
+
+    submit(&node);
+    let supervisor = node.ready["supervisor_pid"].as_i64().unwrap() as i32;
+    let home = node.crash();
+    rustix::process::kill_process(
+        rustix::process::Pid::from_raw(supervisor).unwrap(),
+        Signal::KILL,
+    )
+    .unwrap();
+    let node = home.up();
+    until(|| (attempts(&node, "last").len() == 2).then_some(()));
+    std::fs::write(&go, "").unwrap();
+    check(&node, 2);
+}
+
+#[test]
+fn a_disk_is_written_no_faster_than_its_limit() {
+    let node = Home::new().up();
+    let image = node.home().path().join("disk");
+    std::fs::File::create(&image).unwrap().set_len(8 << 20).unwrap();
+    let attached = Command::new("losetup").args(["--find", "--show"]).arg(&image).output().unwrap();
+    let device = String::from_utf8(attached.stdout).unwrap().trim().to_owned();
+    assert!(device.starts_with("/dev/loop"), "{}", String::from_utf8_lossy(&attached.stderr));
+    let script = format!("dd if=/dev/zero of={device} bs=64K count=32 oflag=direct status=none");
+    let begun = std::time::Instant::now();
+    let ran = node.windlass(&[
+        "run",
+        "--io-max",
+        &format!("{device}:wbps=1M"),
+        "--",
+        "sh",
+        "-c",
+        &script,
+    ]);
+    let took = begun.elapsed();
+    assert!(Command::new("losetup").args(["--detach", &device]).status().unwrap().success());
+    done(ran);
+    assert!(took.as_millis() > 1_500, "{took:?}");
+    assert!(attempts(&node, "1")[0]["outcome"]["usage"]["written_bytes"].as_u64() >= Some(2 << 20));
+}
+
+#[test]
+fn a_node_without_the_rights_says_so() {
+    let home = Home::new();
+    let program = home.path().join("windlass");
+    std::fs::hard_link(env!("CARGO_BIN_EXE_windlass"), &program)
+        .or_else(|_| std::fs::copy(env!("CARGO_BIN_EXE_windlass"), &program).map(drop))
+        .unwrap();
+    std::os::unix::fs::chown(home.path(), Some(65_534), Some(65_534)).unwrap();
+    let node = home.up_changed(|usual| {
+        let mut command = Command::new(&program);
+        command
+            .args(usual.get_args())
+            .env_clear()
+            .envs(usual.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        command.uid(65_534).gid(65_534).current_dir(usual.get_current_dir().unwrap());
+        command
+    });
+    let says = |args: &[&str], text: &str| {
+        let shown =
+            node.windlass(args).to_string().split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(shown.contains(text), "{shown}");
+    };
+    says(&["node", "status"], "limits not enforced: it may not create cgroups");
+    write(&node, "job.yaml", "name: j\ntasks:\n- {command: ['true'], limits: {memory: 16MiB}}");
+    says(&["plan", "job.yaml"], "its limits are not enforced on");
+    done(node.windlass(&["run", "--memory-max", "16M", "--", "sh", "-c", EAT]));
+    says(&["why", "last"], "it ran without its limits of memory");
+    done(node.windlass(&["run", "-d", "--pids-max", "9", "--enforce", "required", "--", "true"]));
+    says(&["why", "last"], "cannot enforce its limits of pids: it may not create cgroups");
+}
+
+#[test]
+fn a_task_is_told_only_its_own_gpus() {
+    let home = Home::new();
+    let devices = home.path().join("dev");
+    std::fs::create_dir(&devices).unwrap();
+    ["nvidia0", "nvidia1", "nvidiactl"]
+        .iter()
+        .for_each(|name| std::fs::write(devices.join(name), "").unwrap());
+    let node =
+        home.up_with(&["--device-dir", devices.to_str().unwrap(), "--resource", "scratch=500GiB"]);
+    let told = |flags: &[&str]| {
+        let script =
+            "echo ${WINDLASS_GPU-no}/${CUDA_VISIBLE_DEVICES-no}/${ROCR_VISIBLE_DEVICES-no}";
+        node.windlass(&[&["run"], flags, &["--", "sh", "-c", script]].concat()).stdout()
+    };
+    assert_eq!([told(&[]), told(&["--reserve", "gpu=2"])], ["no/no/no\n", "0,1/0,1/0,1\n"]);
+    let holds = [
+        "run",
+        "-d",
+        "--cpus",
+        "0",
+        "--reserve",
+        "gpu=0.5",
+        "--reserve",
+        "scratch=20GiB",
+        "--",
+        "sleep",
+        "600",
+    ];
+    done(node.windlass(&holds));
+    let listed = done(node.windlass(&["node", "ls"]));
+    assert!(listed.contains("gpu 0.5/2, scratch 20GiB/500GiB"), "{listed}");
+    assert_eq!(told(&["--reserve", "gpu=1", "--env", "CUDA_VISIBLE_DEVICES=0"]), "1/1/1\n");
+    assert_eq!(told(&["--reserve", "gpu=0.25"]), "0/0/0\n");
+}
+
+#[test]
+fn a_node_reports_the_load_of_its_machine() {
+    let node = Home::new().up();
+    let load =
+        until(|| node.windlass(&["node", "ls", "--json"]).json()["nodes"][0].get("load").cloned());
+    let number = |name: &str| load[name].as_u64().unwrap();
+    assert!(number("free_memory_bytes") > 1 << 20 && number("free_disk_bytes") > 1 << 20, "{load}");
+    let processors = rustix::thread::sched_getaffinity(None).unwrap().count();
+    assert_eq!(number("busy_cpu_milli") + number("idle_cpu_milli"), u64::from(processors) * 1000);
+}
