@@ -14,6 +14,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "windlass/supervisor/v1/supervisor.proto",
         "windlass/v1/windlass.proto",
         "windlass/v1/jobs.proto",
+        "windlass/v1/files.proto",
     ];
     println!("cargo::rerun-if-changed=proto");
     let descriptors = protox::compile(files, ["proto"])?;
@@ -36,6 +37,12 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".windlass.record.v1.SubmitJob.job")
         .bytes(".windlass.record.v1.StageTasks.part")
         .boxed(".windlass.job.v1.Task.limits")
+        .boxed(".windlass.job.v1.Task.files")
+        .boxed(".windlass.job.v1.Results.artifacts")
+        .bytes(".windlass.v1.Chunks.chunks")
+        .bytes(".windlass.peer.v1.FilesRequest.values")
+        .bytes(".windlass.peer.v1.FilesReply.values")
+        .btree_map(".windlass.record.v1.TaskResults.artifacts")
         .btree_map(".windlass.record.v1.TaskResults.results")
         .compile_fds(descriptors)?;
     // A foreign protocol, which is not part of the descriptors for reflection either.

@@ -11,11 +11,13 @@ mod cluster;
 mod crowd;
 mod durable;
 mod failover;
+mod files;
 mod graphs;
 mod harness;
 mod history;
 mod idle;
 mod latency;
+mod limits;
 mod noop;
 mod options;
 mod pairs;
@@ -63,6 +65,8 @@ const SCALE: &[Work] = &[
     Work { name: "queued", rows: queued::rows },
     Work { name: "schedules", rows: schedules::rows },
     Work { name: "graphs", rows: graphs::rows },
+    Work { name: "limits", rows: limits::rows },
+    Work { name: "files", rows: files::rows },
     Work { name: "scale", rows: scale::rows },
     Work { name: "cluster", rows: cluster::rows },
     Work { name: "workers", rows: workers::rows },

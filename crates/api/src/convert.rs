@@ -74,6 +74,7 @@ fn fill_defaults(job: &mut JobSpec) {
     for task in &mut job.tasks {
         task.counted = std::mem::take(&mut task.counted).with_gpus_in_milli();
     }
+    job.give_directories();
     for array in job.tasks.iter_mut().filter_map(|task| task.array.as_mut()) {
         array.step = array.step.max(1);
     }

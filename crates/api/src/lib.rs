@@ -32,6 +32,7 @@ mod calls;
 mod cluster;
 mod convert;
 mod details;
+mod files;
 mod filter;
 mod hold;
 mod nodes;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use axum::Router;
 use futures::FutureExt;
 use prometheus_client::metrics::gauge::Gauge;
+use proto::api::files_server::FilesServer;
 use proto::api::jobs_server::JobsServer;
 use proto::api::windlass_server::WindlassServer;
 use tonic::service::Routes;
@@ -178,10 +179,12 @@ fn calls(service: Arc<Service>) -> Routes {
     let runs = WindlassServer::from_arc(service.clone())
         .max_decoding_message_size(model::job::limits::JOB_BYTES_MAX)
         .max_encoding_message_size(RESPONSE_BYTES_MAX);
+    let files = FilesServer::from_arc(service.clone())
+        .max_decoding_message_size(files::BATCH_BYTES + (1 << 20));
     let jobs = JobsServer::from_arc(service)
         .max_decoding_message_size(REQUEST_BYTES_MAX)
         .max_encoding_message_size(RESPONSE_BYTES_MAX);
-    Routes::new(runs).add_service(jobs)
+    Routes::new(runs).add_service(jobs).add_service(files)
 }
 
 #[cfg(test)]

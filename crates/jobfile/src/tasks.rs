@@ -1,10 +1,10 @@
-//! Completes the tasks of a converted job with their directory, secrets and locks, and turns the
+//! Completes the tasks of a converted job with their directory, files, secrets and locks, and turns the
 //! job into a specification.
 
 use model::definition::escape;
 use model::{JobSpec, TaskSpec};
 use serde::Deserialize;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use crate::faults::Faults;
 use crate::options::Options;
@@ -21,7 +21,12 @@ pub(crate) fn read(
 ) -> Option<JobSpec> {
     job.retain(|key, _| !["$schema", "actor", "origin"].contains(&key.as_str()));
     let locks = job.remove("locks").unwrap_or_default();
-    let directory = options.directory.as_deref();
+    let files = job.remove("files").unwrap_or_default();
+    let has_any = |list: &Value| list.as_array().is_some_and(|list| !list.is_empty());
+    let mut all = LISTS.iter().filter_map(|list| job.get(*list)?.as_array()).flatten();
+    let has_directory =
+        has_any(&files) || all.any(|task| has_any(&task["files"]) || has_any(&task["artifacts"]));
+    let directory = options.directory.as_deref().filter(|_| !has_directory);
     let directory =
         directory.map(|path| if has_references { escape(path) } else { path.to_owned() });
     for list in LISTS {
@@ -30,6 +35,9 @@ pub(crate) fn read(
             match cwd(task.get("cwd"), directory.as_deref(), has_references) {
                 Ok(cwd) => task["cwd"] = cwd,
                 Err(problem) => faults.add(&format!("{list}[{at}].cwd"), problem),
+            }
+            if has_directory {
+                task["files"] = uploads(&files, &task["files"]);
             }
             remove_secrets_without_value(task, (list, at), options, faults);
             for (name, amount) in locks.as_object().into_iter().flatten() {
@@ -41,6 +49,12 @@ pub(crate) fn read(
     let mut spec = spec(job.into(), faults)?;
     spec.tasks.iter_mut().for_each(|task| add_secrets(task, options));
     Some(spec)
+}
+
+/// The files of the job and of a task. A text is short for its `path`.
+fn uploads(of_job: &Value, own: &Value) -> Value {
+    let all = [of_job, own].into_iter().filter_map(Value::as_array).flatten();
+    all.map(|file| if file.is_string() { json!({ "path": file }) } else { file.clone() }).collect()
 }
 
 /// The working directory of a task. What is still relative is refused by the model.

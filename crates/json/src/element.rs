@@ -4,6 +4,7 @@ use proto::{api, job};
 use serde::Serialize;
 use utoipa::ToSchema;
 
+use crate::files::Tree;
 use crate::format::{at_ms, at_us, text};
 use crate::limits::Usage;
 
@@ -122,6 +123,9 @@ pub struct Outcome {
     /// What the kernel has counted for it. Left out if that is nothing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub usage: Option<Usage>,
+    /// The files that it has left. Left out if its task names none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub artifacts: Option<Tree>,
 }
 
 impl From<&job::Outcome> for Outcome {
@@ -157,6 +161,11 @@ impl From<&job::Outcome> for Outcome {
             output_dropped_bytes: outcome.output_dropped_bytes,
             output_truncated: outcome.output_truncated,
             usage: outcome.usage.map(|usage| model::Usage::from(usage).into()),
+            artifacts: outcome
+                .results
+                .as_ref()
+                .and_then(|results| results.artifacts.as_deref())
+                .map(Tree::from),
         }
     }
 }

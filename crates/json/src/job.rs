@@ -123,7 +123,7 @@ impl Job {
         if !faults.is_empty() {
             return Err(faults);
         }
-        Ok(JobSpec {
+        let mut spec = JobSpec {
             namespace: self.namespace,
             owner: self.owner.unwrap_or_default(),
             run_as: self.run_as.unwrap_or_default(),
@@ -142,7 +142,9 @@ impl Job {
                 parent: None,
             }
             .into(),
-        })
+        };
+        spec.give_directories();
+        Ok(spec)
     }
 }
 

@@ -12,6 +12,7 @@ mod cluster;
 mod dependencies;
 mod element;
 mod event;
+mod files;
 mod format;
 mod graph;
 mod history;
@@ -49,6 +50,7 @@ pub use cluster::ClusterSnapshot;
 pub use dependencies::{After, Approval, Rule};
 pub use element::{Attempt, Because, Element, Outcome};
 pub use event::Event;
+pub use files::{ArtifactFile, Artifacts, ElementArtifacts, Tree, Upload};
 pub use graph::{Approve, Approved, Graph, GraphOfRun, GraphTask};
 pub use history::{History, PastRun};
 pub use hold::{

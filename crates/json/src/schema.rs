@@ -75,6 +75,7 @@ pub fn schemas() -> Vec<CommandSchema> {
         one("job rm", schema::<RegisteredJob>("job rm")),
         one("job show", schema::<JobDetail>("job show")),
         one("job versions", schema::<JobDetail>("job versions")),
+        one("artifact ls", schema::<crate::Artifacts>("artifact ls")),
         one("lock ls", schema::<Locks>("lock ls")),
         one("lock set", schema::<Lock>("lock set")),
         one("schedule backfill", schema::<Backfilled>("schedule backfill")),

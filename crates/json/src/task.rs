@@ -8,6 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
 use crate::dependencies::{self, Approval, Rule};
+use crate::files::Upload;
 use crate::format::text;
 use crate::limits::{Limits, OnOom};
 use crate::node_selection::NodeSelection;
@@ -51,6 +52,15 @@ pub struct Task {
     /// How its process is started. Responses leave it out if all of it has default values.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub process: Option<Process>,
+    /// Files and directories that travel with the job. If any task of a job has `files` or `artifacts`,
+    /// each attempt starts in a directory of its own. Responses leave it out if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub files: Vec<Upload>,
+    /// The paths and patterns of what is kept of that directory, also for the tasks that need this one.
+    /// Responses leave it out if there are none.
+    #[schema(example = json!(["out", "*.png"]))]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub artifacts: Vec<String>,
     /// The resources that an element reserves on its node while it runs.
     pub resources: Resources,
     /// The most that an attempt may use. Responses leave it out if there are no limits.
@@ -178,6 +188,8 @@ impl From<&TaskSpec> for Task {
             max_failed: task.max_failed.map(MaxFailed::from),
             runner: task.runner.into(),
             process: task.process.get().map(Process::from),
+            files: task.files.uploads.iter().map(Upload::from).collect(),
+            artifacts: task.files.artifacts.clone(),
             resources: Resources::new(task.resources, &task.counted),
             limits,
             on_oom,
@@ -221,6 +233,8 @@ impl Task {
         };
         let graph = self.take_graph(&mut fault).into();
         let limits = self.limits.unwrap_or_default().into_spec(self.on_oom, &mut fault);
+        let uploads = self.files.into_iter().map(|upload| upload.into_spec(&mut fault)).collect();
+        let files = model::TaskFiles { uploads, artifacts: self.artifacts, has_directory: false };
         let (resources, counted) = self.resources.into_spec(&limits);
         TaskSpec {
             name: self.name,
@@ -254,6 +268,7 @@ impl Task {
             process: self.process.unwrap_or_default().into_spec(&mut fault).into(),
             resources,
             counted,
+            files: files.into(),
             limits: limits.into(),
             priority: self.priority,
             nodes: self.nodes.unwrap_or_default().into_spec(&mut fault).into(),

@@ -2,10 +2,14 @@
 
 use std::sync::Arc;
 
-use model::{ItemList, Outcome, Rare, Results, TaskPosition, TaskState};
+use model::{ItemList, Outcome, Rare, Results, Runner, TaskPosition, TaskState};
 
 use crate::record::LEVEL_GRAPHS;
 use crate::run::Run;
+
+/// Artifacts that another task needs count towards the results of their run with three times their size
+/// in an assignment, so that all of them fit into one. That is this plus the name of their task.
+const ARTIFACTS_BYTES: usize = 55;
 
 /// Counts the results of an attempt, or replaces them with the reason why they cannot be used, which
 /// makes the attempt a failure. Returns its list, if it has succeeded and another task needs one.
@@ -19,7 +23,16 @@ pub(crate) fn accept(
         outcome.results = Rare::default();
         return None;
     }
-    let bytes = run.results_bytes + outcome.results.bytes() as u64;
+    let spec = &run.spec.tasks[task as usize];
+    let succeeded =
+        |outcome: &Outcome| outcome.state(&spec.success_codes) == Some(TaskState::Succeeded);
+    let owes_artifacts = !spec.files.artifacts.is_empty() && spec.runner == Runner::Process;
+    if owes_artifacts && outcome.results.artifacts.is_none() && succeeded(outcome) {
+        outcome.results = Results::refused("its node has lost its artifacts").into();
+    }
+    let is_kept = outcome.results.artifacts.is_some() && is_needed(run, task);
+    let kept_bytes = usize::from(is_kept) * 3 * (ARTIFACTS_BYTES + spec.name.len());
+    let bytes = run.results_bytes + (outcome.results.bytes() + kept_bytes) as u64;
     if bytes > Results::RUN_BYTES_MAX {
         outcome.results =
             Results::refused("the results of its run would have more than 16 MiB together").into();
@@ -27,9 +40,7 @@ pub(crate) fn accept(
     }
     run.results_bytes = bytes;
     let graph = run.graph.as_ref()?;
-    let succeeded =
-        outcome.state(&run.spec.tasks[task as usize].success_codes) == Some(TaskState::Succeeded);
-    if !succeeded || !graph.topology.writes_items(&run.spec, task) {
+    if !succeeded(outcome) || !graph.topology.writes_items(&run.spec, task) {
         return None;
     }
     let written = outcome
@@ -52,9 +63,15 @@ pub(crate) fn keep(
 ) {
     let is_read = run.graph.as_ref().is_some_and(|graph| graph.topology.is_read(task));
     let result = outcome.results.result.clone().filter(|_| is_read);
-    if result.is_some() || list.is_some() {
+    let artifacts = outcome.results.artifacts.filter(|_| is_needed(run, task));
+    if result.is_some() || list.is_some() || artifacts.is_some() {
         let kept = run.tasks[task as usize].results.get_or_insert_default();
         kept.results.extend(result.map(|result| (ordinal, result)));
+        kept.artifacts.extend(artifacts.map(|artifacts| (ordinal, artifacts.tree)));
         kept.list = list.map(Arc::new);
     }
+}
+
+fn is_needed(run: &Run, task: TaskPosition) -> bool {
+    run.graph.as_ref().is_some_and(|graph| !graph.topology.children(task).is_empty())
 }

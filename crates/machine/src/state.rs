@@ -241,13 +241,29 @@ impl State {
     /// The uploaded lists and files that runs and registered jobs refer to.
     pub fn uploads(&self) -> BTreeSet<Items> {
         let mut uploads = BTreeSet::new();
-        let mut add = |job: &JobSpec| uploads.extend(job.tasks.iter().flat_map(TaskSpec::uploads));
-        self.runs.iter().for_each(|(_, run)| add(&run.spec));
+        self.visit_uploading_jobs(|job| {
+            uploads.extend(job.tasks.iter().flat_map(TaskSpec::uploads))
+        });
+        uploads
+    }
+
+    /// The trees of files that runs and registered jobs need.
+    pub fn trees(&self) -> BTreeSet<[u8; 32]> {
+        let mut trees = BTreeSet::new();
+        self.visit_uploading_jobs(|job| {
+            let uploads = job.tasks.iter().flat_map(|task| &task.files.uploads);
+            trees.extend(uploads.filter_map(|upload| upload.tree));
+        });
+        self.runs.iter().for_each(|(_, run)| trees.extend(run.kept_artifacts()));
+        trees
+    }
+
+    fn visit_uploading_jobs(&self, mut visit: impl FnMut(&JobSpec)) {
+        self.runs.iter().for_each(|(_, run)| visit(&run.spec));
         let versions = self.jobs.iter().flat_map(|(_, job)| &job.versions);
         versions
             .filter(|version| version.has_uploads)
-            .for_each(|version| add(&version.definition().job));
-        uploads
+            .for_each(|version| visit(&version.definition().job));
     }
 
     /// All nodes with a worker part.

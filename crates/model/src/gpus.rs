@@ -1,9 +1,4 @@
 //! GPUs: a counted resource whose units have numbers, and can be shared.
-//!
-//! A task takes whole GPUs, or a share of a single one. So the sum of what is free does not tell
-//! whether a task fits.
-
-use crate::counted::Counted;
 
 /// The name of the counted resource, whose amounts are thousandths of a GPU.
 pub const NAME: &str = "gpu_milli";
@@ -23,88 +18,5 @@ impl GpuSet {
     pub fn iter(self) -> impl Iterator<Item = usize> {
         let end = (u64::BITS - self.0.leading_zeros()) as usize;
         (0..end).filter(move |at| self.0 >> at & 1 == 1)
-    }
-}
-
-/// How much of each GPU of a node is reserved. Unused ones at the end are left out.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct GpuUse(Vec<u64>);
-
-impl GpuUse {
-    /// Nothing is reserved.
-    pub const NONE: GpuUse = GpuUse(Vec::new());
-
-    /// What is free of each GPU of a node that has these resources.
-    fn free(&self, has: &Counted) -> impl Iterator<Item = u64> {
-        let count = (has.get(NAME) / WHOLE).min(MAX) as usize;
-        (0..count).map(|at| WHOLE.saturating_sub(self.0.get(at).copied().unwrap_or(0)))
-    }
-
-    /// How many elements that want these resources fit on the GPUs of a node.
-    pub fn fit_count(&self, has: &Counted, wants: &Counted) -> u64 {
-        match wants.get(NAME) {
-            0 => u64::MAX,
-            share @ ..WHOLE => self.free(has).map(|free| free / share).sum(),
-            all => {
-                self.free(has).filter(|free| *free == WHOLE).count() as u64 / all.div_ceil(WHOLE)
-            }
-        }
-    }
-
-    /// The GPUs for the next element. A share goes to the fullest one that has room, so that whole
-    /// ones stay free.
-    pub fn choose(&self, has: &Counted, wants: &Counted) -> GpuSet {
-        let wants = wants.get(NAME);
-        if wants == 0 {
-            return GpuSet::default();
-        }
-        let mut able: Vec<(u64, usize)> =
-            self.free(has).zip(0..).filter(|(free, _)| *free >= wants.min(WHOLE)).collect();
-        able.sort_unstable();
-        GpuSet(able.iter().take(wants.div_ceil(WHOLE) as usize).map(|(_, at)| 1 << at).sum())
-    }
-
-    /// Reserves these GPUs for an element that wants these resources.
-    pub fn add(&mut self, gpus: GpuSet, wants: &Counted) {
-        for at in gpus.iter() {
-            self.0.resize(self.0.len().max(at + 1), 0);
-            self.0[at] += wants.get(NAME).min(WHOLE);
-        }
-    }
-
-    /// The reverse of [`GpuUse::add`].
-    pub fn sub(&mut self, gpus: GpuSet, wants: &Counted) {
-        for at in gpus.iter() {
-            if let Some(used) = self.0.get_mut(at) {
-                *used = used.saturating_sub(wants.get(NAME).min(WHOLE));
-            }
-        }
-        while self.0.pop_if(|used| *used == 0).is_some() {}
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn gpus(amount: &str) -> Counted {
-        [Counted::parse_one(&format!("gpu={amount}")).unwrap()].into_iter().collect()
-    }
-
-    #[test]
-    fn shares_fill_one_gpu_first_and_never_span_two() {
-        let (has, mut used) = (gpus("3"), GpuUse::default());
-        let mut take = |amount| {
-            let chosen = used.choose(&has, &gpus(amount));
-            used.add(chosen, &gpus(amount));
-            chosen.iter().collect::<Vec<_>>()
-        };
-        assert_eq!([take("0.6"), take("0.6"), take("0.25")], [[0], [1], [0]]);
-        let fit = |amount| used.fit_count(&has, &gpus(amount));
-        assert_eq!([fit("0.5"), fit("0.4"), fit("1"), fit("2")], [2, 3, 1, 0]);
-        used.sub(GpuSet(0b10), &gpus("0.6"));
-        assert_eq!(used.choose(&has, &gpus("2")), GpuSet(0b110));
-        used.sub(GpuSet(1), &gpus("0.85"));
-        assert_eq!(used, GpuUse::NONE);
     }
 }

@@ -8,8 +8,10 @@
 
 mod named;
 
+mod controllers;
 pub mod counted;
 pub mod definition;
+mod gpu_use;
 pub mod gpus;
 pub mod ids;
 pub mod job;
@@ -34,19 +36,21 @@ pub mod lease;
 pub mod text;
 pub mod words;
 
+pub use controllers::Controllers;
 pub use counted::Counted;
 pub use definition::{JobDefinition, JobId, Moment, ScheduleId, ScheduleSpec};
-pub use gpus::{GpuSet, GpuUse};
+pub use gpu_use::GpuUse;
+pub use gpus::GpuSet;
 pub use ids::{
     Attempt, AttemptNumber, ClusterId, Element, Fence, NodeId, RunId, SupervisorId, TaskIndex,
     TaskPosition,
 };
 pub use job::graph::{After, JobGraph, Parent, ParentEnd, Rule, TaskGraph, Topology};
 pub use job::{
-    ArraySpec, By, Constraint, Controllers, IoLimit, Items, ItemsKind, JobSpec, Keep, Limits,
-    MaxFailed, NodeSelection, OnLost, OnOom, Placement, Policy, ProcessOptions, RawWord,
-    Requirements, Retention, Retries, Runner, Secret, SecretRef, Source, TaskSpec, Ulimit,
-    UlimitResource, Warn, WhenFull,
+    ArraySpec, By, Constraint, IoLimit, Items, ItemsKind, JobSpec, Keep, Limits, MaxFailed,
+    NodeSelection, OnLost, OnOom, Placement, Policy, ProcessOptions, RawWord, Requirements,
+    Retention, Retries, Runner, Secret, SecretRef, Source, TaskFiles, TaskSpec, Ulimit,
+    UlimitResource, Upload, Warn, WhenFull,
 };
 pub use lease::{
     LEASE_MARGIN_MS, LEASE_MS_DEFAULT, LEASE_MS_MAX, LEASE_MS_MIN, lease_heartbeat_ms,
@@ -57,7 +61,7 @@ pub use ranges::RangeSet;
 pub use rare::Rare;
 pub use refused::Refused;
 pub use resources::Resources;
-pub use results::{ItemList, Results};
+pub use results::{Artifacts, ItemList, Results};
 pub use role::Role;
 pub use roles::Roles;
 pub use selector::Selector;

@@ -1,22 +1,35 @@
-//! What an attempt hands to other tasks: its result, and a list of items.
+//! What an attempt hands to other tasks: its result, a list of items, and its artifacts.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde_json::value::RawValue;
 
-/// The contents of the files `$WINDLASS_RESULT` and `$WINDLASS_ITEMS` after an attempt.
+/// What an attempt has left in `$WINDLASS_RESULT`, in `$WINDLASS_ITEMS` and in its directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Results {
     /// The result, without its last line ending; `None` if the attempt wrote none.
     pub result: Option<Arc<str>>,
     /// The list as it was written; `None` unless another task takes its items from this one.
     pub items: Option<Arc<str>>,
+    /// Its artifacts, if its task names any.
+    pub artifacts: Option<Artifacts>,
     /// Why they cannot be used, which makes the attempt a failure; empty if they can.
     pub fault: String,
 }
 
 crate::rare::shared_default!(Results);
+
+/// What an attempt has left.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Artifacts {
+    /// The hash of their tree.
+    pub tree: [u8; 32],
+    /// The number of files and links.
+    pub files: u64,
+    /// The size of the files.
+    pub bytes: u64,
+}
 
 impl Results {
     /// The maximum size of a result, in bytes.

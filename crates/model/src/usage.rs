@@ -1,6 +1,6 @@
 //! What an attempt has used as a whole, and which limits it has met.
 
-use crate::job::Controllers;
+use crate::controllers::Controllers;
 use crate::rare::shared_default;
 use crate::text;
 

@@ -16,6 +16,7 @@ use crate::info::{Info, StopReason};
 use crate::metrics::Metrics;
 use crate::parts::Parts;
 use crate::services::activity::Activity;
+use crate::services::files::FileService;
 use crate::services::jobs::{Jobs, Schedules};
 use crate::services::locks::Locks;
 use crate::services::maintenance::Maintenance;
@@ -92,6 +93,7 @@ impl Handle {
             state: &self.state,
             committer: &self.committer,
             uploads: self.uploads(),
+            files: &self.parts.stores.files,
             history: &self.parts.stores.history,
             admission: Admission {
                 disk: &self.parts.stores.disk,
@@ -129,6 +131,11 @@ impl Handle {
     /// Stores the lists and files that jobs refer to.
     pub fn uploads(&self) -> Uploads<'_> {
         Uploads { state: &self.state, lists: &self.parts.stores.lists }
+    }
+
+    /// Stores the files that travel with jobs, and reads artifacts.
+    pub fn files(&self) -> FileService {
+        FileService(self.parts.stores.files.clone())
     }
 
     /// Answers questions about runs.

@@ -59,10 +59,21 @@ pub struct StorageConfig {
     pub output_bytes: u64,
     /// The most bytes of history; the oldest is removed first.
     pub history_bytes: u64,
+    /// The most bytes of uploaded files and artifacts; what has been unused longest is removed first.
+    pub files_bytes: u64,
+    /// How long files and artifacts stay after their last use.
+    pub files_keep: std::time::Duration,
     /// How long runs stay in history if the job does not specify it.
     pub retention: Retention,
     /// Retention for the runs of certain namespaces.
     pub namespaces: BTreeMap<String, Retention>,
+}
+
+impl StorageConfig {
+    /// The most bytes of files, and how long they stay.
+    pub(crate) fn for_files(&self) -> (u64, std::time::Duration) {
+        (self.files_bytes, self.files_keep)
+    }
 }
 
 impl Default for StorageConfig {
@@ -71,6 +82,8 @@ impl Default for StorageConfig {
             checkpoint_bytes: 16 << 20,
             output_bytes: 10 << 30,
             history_bytes: 10 << 30,
+            files_bytes: 10 << 30,
+            files_keep: std::time::Duration::from_secs(7 * 86_400),
             retention: Retention::default(),
             namespaces: BTreeMap::new(),
         }

@@ -65,6 +65,7 @@ pub use reactor::clock_skew::is_wrong as clock_is_wrong;
 /// After how many milliseconds of silence a voter is replaced by another node.
 pub use reactor::voters::REPLACE_VOTER_AFTER_MS as VOTER_AWAY_MS;
 pub use services::changes::{ChangeBatch, ChangeStream};
+pub use services::files::FileService;
 pub use services::jobs::{Author, JobToApply};
 pub use services::nodes::NodeDetail;
 pub use services::run_control::{Canceled, Held, Released};

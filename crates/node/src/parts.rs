@@ -11,6 +11,7 @@ use query::{HistoryReader, View, Watchers};
 use tokio::sync::{mpsc, watch};
 
 use crate::cluster::copies::ItemLists;
+use crate::cluster::files::Files;
 use crate::cluster::health::HealthReport;
 use crate::cluster::identity::NodeIdentity;
 use crate::cluster::leader::LeaderClient;
@@ -55,6 +56,7 @@ pub(crate) struct Stores {
     pub(crate) history: HistoryReader,
     pub(crate) history_writer: HistoryWriter,
     pub(crate) lists: Arc<ItemLists>,
+    pub(crate) files: Arc<Files>,
     pub(crate) outputs: Arc<OutputSources>,
     pub(crate) secrets: Arc<Secrets>,
 }

@@ -11,9 +11,10 @@ use model::{ClusterId, NodeId};
 use proto::peer::peer_server::{Peer, PeerServer};
 use proto::peer::raft_snapshot_part::Part;
 use proto::peer::{
-    CopyRequest, ForwardReply, ForwardRequest, KeepListReply, KeepListRequest, KeepTailsReply,
-    KeepTailsRequest, Piece, RaftReply, RaftRequest, RaftSnapshotPart, RaftStreamAnswer,
-    RaftStreamMessage, ReadOutputRequest, RenewReply, RenewRequest, renew_reply,
+    CopyRequest, FilesReply, FilesRequest, ForwardReply, ForwardRequest, KeepListReply,
+    KeepListRequest, KeepTailsReply, KeepTailsRequest, Piece, RaftReply, RaftRequest,
+    RaftSnapshotPart, RaftStreamAnswer, RaftStreamMessage, ReadOutputRequest, RenewReply,
+    RenewRequest, renew_reply,
 };
 use proto::session::{Output, ToControl, ToWorker};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -302,6 +303,11 @@ impl Peer for GrpcService {
         let list = list.ok_or_else(|| Status::invalid_argument("it names no list"))?;
         self.service.keep_list(from, list).await.map_err(status)?;
         Ok(Response::new(KeepListReply {}))
+    }
+
+    async fn files(&self, request: Request<FilesRequest>) -> Result<Response<FilesReply>, Status> {
+        let _call = self.begin(&request)?;
+        Ok(Response::new(self.service.files(request.into_inner()).await.map_err(status)?))
     }
 
     type CopyStream = streams::Answers<Piece>;

@@ -141,6 +141,15 @@ pub trait Service: Send + Sync + 'static {
         not_served()
     }
 
+    /// Stores or reads files of jobs for any node.
+    fn files(
+        &self,
+        request: proto::peer::FilesRequest,
+    ) -> ResponseFuture<'_, Result<proto::peer::FilesReply, Refused>> {
+        let _ = request;
+        not_served()
+    }
+
     /// Sends files from this node's disk to a control node. The last piece must be marked as such. The future
     /// is dropped if the caller is gone.
     fn copy(

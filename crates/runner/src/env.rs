@@ -13,6 +13,7 @@
 //! | `WINDLASS_INDEX`, `WINDLASS_ATTEMPT`, `WINDLASS_FENCE` | those of the attempt |
 //! | `WINDLASS_ITEM` | the element's item, if its array has a list of items; any bytes but NUL |
 //! | `WINDLASS_RESULT`, `WINDLASS_ITEMS` | the files for its result and its list of items |
+//! | `WINDLASS_WORKDIR` | the directory of the attempt, if its job has files or artifacts |
 //!
 //! `TMPDIR` is not set. A task also starts with: a session of its own; standard input from
 //! `/dev/null`, standard output and error in pipes, and no other descriptors; the job's working
@@ -44,6 +45,8 @@ pub const ITEM: &str = "WINDLASS_ITEM";
 pub const RESULT: &str = "WINDLASS_RESULT";
 /// The file for its list of items.
 pub const ITEMS: &str = "WINDLASS_ITEMS";
+/// The directory of the attempt.
+pub const WORKDIR: &str = "WINDLASS_WORKDIR";
 
 /// The variables that differ between attempts: UUID, index, number, fence and item.
 pub(crate) const ATTEMPT_VARIABLES: [&str; 5] =

@@ -18,6 +18,8 @@ pub(crate) struct JobFile {
     name: String,
     text: String,
     file: jobfile::JobFile,
+    /// Where the relative paths of its `files` start.
+    pub(crate) directory: PathBuf,
 }
 
 /// Reads a whole text file, or standard input for `-`. Returns its name for messages, and its text.
@@ -56,9 +58,10 @@ impl JobFile {
         let parent = path.parent().filter(|dir| {
             !dir.as_os_str().is_empty() && path.is_file() && !path.starts_with("/dev")
         });
-        let directory = Some(without_dots(&working_dir::directory(parent)?));
-        match jobfile::read(&text, &jobfile::Options { directory, secrets, needs_name }) {
-            Ok(file) => Ok(JobFile { name, text, file }),
+        let directory = without_dots(&working_dir::directory(parent)?);
+        let options = jobfile::Options { directory: Some(directory.clone()), secrets, needs_name };
+        match jobfile::read(&text, &options) {
+            Ok(file) => Ok(JobFile { name, text, file, directory: directory.into() }),
             Err(faults) => Err(failure(faults.iter().map(|fault| fault.show(&name, &text)))),
         }
     }

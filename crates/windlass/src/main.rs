@@ -15,6 +15,7 @@ mod register;
 mod settings;
 mod show;
 mod size;
+mod transfer;
 mod working_dir;
 mod zone;
 
@@ -25,9 +26,9 @@ use clap::CommandFactory;
 
 use cli::{Cli, Command};
 use commands::{
-    apply, approve, audit, cancel, cluster, completions, config, down, events, graph, help,
-    history, hold, import, job, join, lock, logs, man, node, plan, priority, ps, purge, release,
-    rerun, run, schedule, secret, status, synonyms, token, top, up, version, wait, why,
+    apply, approve, artifact, audit, cancel, cluster, completions, config, down, events, graph,
+    help, history, hold, import, job, join, lock, logs, man, node, plan, priority, ps, purge,
+    release, rerun, run, schedule, secret, status, synonyms, token, top, up, version, wait, why,
 };
 use failure::Failure;
 
@@ -86,6 +87,7 @@ fn execute(line: Cli) -> Result<u8, Failure> {
         Command::Import(args) => client(import::execute(args, target)),
         Command::Secret(args) => client(secret::execute(args, target)),
         Command::Lock(args) => client(lock::execute(args, target)),
+        Command::Artifact(args) => client(artifact::execute(args, target)),
         Command::Node(args) => client(node::execute(args, target)),
         Command::Cluster(args) => client(cluster::execute(args, target)),
         Command::Audit(args) => client(audit::execute(args, target)),

@@ -7,8 +7,9 @@ use tonic::Status;
 
 use crate::client::{self, Client};
 use crate::failure::Failure;
-use crate::job_file;
+use crate::job_file::{self, JobFile};
 use crate::show::{out, time};
+use crate::transfer;
 
 /// A request to register jobs.
 #[derive(Clone, Default)]
@@ -20,6 +21,20 @@ pub(crate) struct Registration {
 }
 
 impl Registration {
+    /// Adds the jobs of files, and uploads what travels with them.
+    pub(crate) async fn add(
+        &mut self,
+        client: &mut Client,
+        files: &[JobFile],
+    ) -> Result<(), Failure> {
+        for file in files {
+            let mut definition = file.definition().clone();
+            transfer::upload(client, &mut definition.job, &file.directory, self.dry_run).await?;
+            self.definitions.push(definition);
+        }
+        Ok(())
+    }
+
     pub(crate) async fn send(&self, client: &Client) -> Result<Vec<AppliedJob>, Status> {
         let job = |definition: &JobDefinition| JobToRegister {
             definition: Some(definition.into()),

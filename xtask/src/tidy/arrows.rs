@@ -30,6 +30,7 @@ const CRATES: &[CrateRule] = &[
     // Transports messages between nodes without interpreting them; of the journal it only handles bytes.
     CrateRule { name: "peer", may_use: &["model", "proto", "journal"] },
     CrateRule { name: "blobs", may_use: &["model"] },
+    CrateRule { name: "files", may_use: &["model"] },
     CrateRule { name: "webhook", may_use: &[] },
     // Uses `reactor` to explain placement by the rules that decide it.
     CrateRule {
@@ -45,6 +46,7 @@ const CRATES: &[CrateRule] = &[
         may_use: &[
             "timetable",
             "blobs",
+            "files",
             "webhook",
             "query",
             "output",
@@ -66,7 +68,7 @@ const CRATES: &[CrateRule] = &[
     CrateRule { name: "jobfile", may_use: &["model", "calendar", "timetable", "json", "document"] },
     CrateRule {
         name: "api",
-        may_use: &["document", "jobfile", "timetable", "json", "node", "model", "proto"],
+        may_use: &["document", "jobfile", "timetable", "json", "node", "files", "model", "proto"],
     },
     // Uses the certificate authority of `peer` for the API listener.
     CrateRule {
@@ -74,6 +76,7 @@ const CRATES: &[CrateRule] = &[
         may_use: &[
             "api",
             "document",
+            "files",
             "import",
             "jobfile",
             "json",

@@ -18,6 +18,7 @@ mod fallback;
 mod audit;
 mod elements;
 mod events;
+mod files;
 mod graph;
 mod hold;
 mod jobs;

@@ -11,8 +11,8 @@ use utoipa::{Modify, OpenApi as _};
 
 use super::problem::PROBLEM;
 use super::{
-    audit, elements, events, graph, hold, jobs, lists, locks, members, negotiate, nodes, output,
-    runs, schedules, secrets, security, submit,
+    audit, elements, events, files, graph, hold, jobs, lists, locks, members, negotiate, nodes,
+    output, runs, schedules, secrets, security, submit,
 };
 
 /// The description.
@@ -31,6 +31,7 @@ use super::{
         schedules::list, schedules::get, schedules::ticks, schedules::pause, schedules::resume,
         schedules::run, schedules::backfill, secrets::list, secrets::set, secrets::remove,
         events::watch_events, events::watch_run, events::why, lists::upload,
+        files::upload, files::list, files::download,
         nodes::list, nodes::get, nodes::elements, nodes::drain, nodes::resume, nodes::remove,
         nodes::down, nodes::cluster, members::list, members::create_token, nodes::snapshot, nodes::authority, nodes::version,
         security::list, security::create, security::revoke, audit::list, audit::follow, serve,
@@ -43,6 +44,7 @@ use super::{
         (name = "output", description = "The output of tasks"),
         (name = "events", description = "Events, and explanations of the state of runs"),
         (name = "lists", description = "Lists of items for the elements of arrays"),
+        (name = "files", description = "Files that travel with jobs, and artifacts"),
         (name = "nodes", description = "Nodes and the cluster"),
         (name = "security", description = "Tokens, named secrets, and the audit log"),
     ),

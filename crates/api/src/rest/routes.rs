@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use axum::Router;
+use axum::extract::DefaultBodyLimit;
 use axum::extract::Request;
 use axum::middleware::{from_fn, from_fn_with_state, map_response};
 use axum::response::Response;
@@ -14,8 +15,8 @@ use super::limiter::{self, Limiter};
 use super::problem::Problem;
 use super::state::Rest;
 use super::{
-    audit, elements, events, fallback, graph, hold, jobs, lists, locks, members, negotiate, nodes,
-    openapi, output, runs, schedules, secrets, security, submit, warnings,
+    audit, elements, events, fallback, files, graph, hold, jobs, lists, locks, members, negotiate,
+    nodes, openapi, output, runs, schedules, secrets, security, submit, warnings,
 };
 use crate::calls::Service;
 
@@ -35,7 +36,7 @@ pub(crate) fn is_node_local(path: &str) -> bool {
 }
 
 /// The routes that respond with JSON.
-fn json_routes() -> [(&'static str, MethodRouter<Rest>); 48] {
+fn json_routes() -> [(&'static str, MethodRouter<Rest>); 50] {
     [
         ("/v1/runs", get(runs::list).post(submit::submit)),
         ("/v1/runs/purge", post(submit::purge)),
@@ -44,6 +45,7 @@ fn json_routes() -> [(&'static str, MethodRouter<Rest>); 48] {
         ("/v1/runs/{id}/tasks", get(elements::tasks)),
         ("/v1/runs/{id}/tasks/{task}/elements/{index}", get(elements::get)),
         ("/v1/runs/{id}/graph", get(graph::get)),
+        ("/v1/runs/{id}/artifacts", get(files::list)),
         ("/v1/runs/{id}/approve", post(graph::approve)),
         ("/v1/runs/{id}/cancel", post(submit::cancel)),
         ("/v1/runs/{id}/hold", post(hold::hold)),
@@ -69,6 +71,7 @@ fn json_routes() -> [(&'static str, MethodRouter<Rest>); 48] {
         ("/v1/locks", get(locks::list)),
         ("/v1/locks/{lock}", post(locks::set)),
         ("/v1/lists", post(lists::upload)),
+        ("/v1/files", post(files::upload).layer(DefaultBodyLimit::max(files::FORM_BYTES_MAX))),
         ("/v1/nodes", get(nodes::list)),
         ("/v1/nodes/{node}", get(nodes::get)),
         ("/v1/nodes/{node}/elements", get(nodes::elements)),
@@ -89,9 +92,10 @@ fn json_routes() -> [(&'static str, MethodRouter<Rest>); 48] {
 }
 
 /// The routes with other response formats.
-fn other_routes() -> [(&'static str, MethodRouter<Rest>); 5] {
+fn other_routes() -> [(&'static str, MethodRouter<Rest>); 6] {
     [
         ("/v1/runs/{id}/output", get(output::read)),
+        ("/v1/runs/{id}/artifacts/file", get(files::download)),
         ("/v1/runs/{id}/events", get(events::watch_run)),
         ("/v1/events", get(events::watch_events)),
         ("/v1/audit/events", get(audit::follow)),

@@ -8,7 +8,7 @@ use model::{Cause, Ending, Fence, NodeId, Outcome, OutputRef, RunId, StopCause, 
 use uuid::Uuid;
 
 use super::table::{Key, Kind, Table};
-use super::{results, usage};
+use super::{artifacts, results, usage};
 use crate::bytes::{Decoder, Encoder};
 use crate::codes;
 use crate::fact::{AttemptFact, StateSet};
@@ -79,7 +79,7 @@ impl Table for Attempts {
         nodes.write(&mut out);
         columns.iter().for_each(|column| out.bytes(&column.0));
         // Empty columns at the end are left out.
-        let later = [results::column(rows), usage::column(rows)];
+        let later = [results::column(rows), usage::column(rows), artifacts::column(rows)];
         let used = later.iter().rposition(|column| !column.is_empty()).map_or(0, |last| last + 1);
         later[..used].iter().for_each(|column| out.bytes(column));
         out.0
@@ -108,7 +108,7 @@ impl Table for Attempts {
             }
             found.push(row);
         }
-        for read in [results::read, usage::read] {
+        for read in [results::read, usage::read, artifacts::read] {
             read(Decoder(if bytes.is_empty() { &[] } else { bytes.bytes()? }), &mut found)?;
         }
         columns.iter().all(Decoder::is_empty).then_some(found)
@@ -321,7 +321,12 @@ mod tests {
             node: NodeId(Uuid::from_u128(5)),
             placed_ms: 1_000,
             outcome: Outcome {
-                results: model::Results { result: Some("7".into()), ..Default::default() }.into(),
+                results: model::Results {
+                    result: Some("7".into()),
+                    artifacts: Some(model::Artifacts { tree: [5; 32], files: 2, bytes: 9 }),
+                    ..Default::default()
+                }
+                .into(),
                 usage: model::Usage {
                     read_bytes: 9,
                     oom: Some(model::Oom::Machine),

@@ -9,6 +9,7 @@
 //! A block can be found, verified and read independently of the rest of its file. No byte is
 //! trusted: damaged data yields `None`, and memory use is bounded by the size of the data.
 
+mod artifacts;
 mod attempts;
 mod heads;
 mod jobs;

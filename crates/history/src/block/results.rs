@@ -10,7 +10,9 @@ use crate::fact::AttemptFact;
 pub(super) fn column(rows: &[&AttemptFact]) -> Vec<u8> {
     let mut column = Encoder::default();
     for (at, row) in rows.iter().enumerate() {
-        let Some(Results { result, items, fault }) = row.outcome.results.get() else { continue };
+        let Some(Results { result, items, fault, artifacts: _ }) = row.outcome.results.get() else {
+            continue;
+        };
         column.number(at as u64);
         for text in [result, items] {
             column.number(u64::from(text.is_some()));
@@ -30,7 +32,8 @@ pub(super) fn read(mut column: Decoder<'_>, rows: &mut [AttemptFact]) -> Option<
             _ => Some(Some(column.str()?.into())),
         };
         let (result, items) = (text()?, text()?);
-        row.outcome.results = Results { result, items, fault: column.text()? }.into();
+        row.outcome.results =
+            Results { result, items, fault: column.text()?, artifacts: None }.into();
     }
     Some(())
 }

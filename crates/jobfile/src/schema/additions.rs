@@ -115,6 +115,11 @@ fn job(types: &mut Value) {
     types["Job"]["description"] = "A job with its parameters and schedules.".into();
     types["Job"]["patternProperties"] = json!({ format!("^{EXTENSION}"): {} });
     let locks = types["Task"]["properties"]["locks"].clone();
+    let files = &mut types["Task"]["properties"]["files"];
+    files["items"] =
+        json!({ "anyOf": [{ "title": "path", "type": "string" }, reference("Upload")] });
+    let files =
+        described(files.clone(), "Files and directories that every task gets, before its own.");
     let job = &mut types["Job"]["properties"];
     job["$schema"] = text("The schema for editors; ignored.");
     for key in ["actor", "origin"] {
@@ -138,12 +143,13 @@ fn job(types: &mut Value) {
         "The receivers for each schedule that does not name its own for that kind of alert.",
     );
     job["locks"] = described(locks, "Locks that every task holds, in addition to its own.");
+    job["files"] = files;
 }
 
 fn task(task: &mut Value) {
     task["cwd"] = json!({
         "type": ["string", "null"],
-        "description": "The working directory, absolute or relative to the default one; `null` for `/`.",
+        "description": "The working directory, absolute or relative to the default one; `null` for `/`. In a job with `files` or `artifacts`, the default and `null` are the directory of the attempt.",
     });
 }
 

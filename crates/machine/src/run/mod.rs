@@ -5,6 +5,7 @@
 //! with a step is still a single range. Only elements that are placed or being retried have an
 //! entry of their own; all others cost nothing individually.
 
+mod artifacts;
 mod children;
 mod graph;
 mod results;

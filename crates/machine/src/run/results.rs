@@ -14,6 +14,8 @@ pub struct TaskResults {
     pub results: OrdMap<u32, Arc<str>>,
     /// Its list, if it has succeeded and another task takes its items from it.
     pub list: Option<Arc<ItemList>>,
+    /// The tree of the artifacts of each element that has any, if another task needs this one.
+    pub artifacts: OrdMap<u32, [u8; 32]>,
     /// The ordinals of the elements that have succeeded. This and the next two are only kept if
     /// another task depends on the elements individually.
     pub succeeded: RangeSet,
@@ -48,6 +50,7 @@ impl TaskResults {
         proto::record::TaskResults {
             results: self.results.iter().map(|(at, result)| (*at, result.to_string())).collect(),
             items: self.list.as_ref().map(|list| list.written().to_owned()),
+            artifacts: self.artifacts.iter().map(|(at, tree)| (*at, tree.to_vec())).collect(),
             succeeded: proto::ranges(&self.succeeded),
             skipped: proto::ranges(&self.skipped),
             failed: proto::ranges(&self.failed),
@@ -60,9 +63,13 @@ impl TaskResults {
     ) -> Result<TaskResults, String> {
         let list = message.items.as_deref().map(|written| ItemList::parse(written.into()));
         let results = message.results.iter();
+        let tree =
+            |(at, tree): (&u32, &Vec<u8>)| Some((*at, <[u8; 32]>::try_from(&tree[..]).ok()?));
+        let artifacts = message.artifacts.iter().map(tree).collect::<Option<_>>();
         Ok(TaskResults {
             results: results.map(|(at, result)| (*at, Arc::<str>::from(&**result))).collect(),
             list: list.transpose()?.map(Arc::new),
+            artifacts: artifacts.ok_or("the hash of a tree has the wrong length")?,
             succeeded: proto::element_ranges(&message.succeeded).collect(),
             skipped: proto::element_ranges(&message.skipped).collect(),
             failed: proto::element_ranges(&message.failed).collect(),

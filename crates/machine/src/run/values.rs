@@ -43,7 +43,7 @@ impl Run {
                 ));
             }
         }
-        match spec.cwd.is_empty() || spec.cwd.starts_with('/') {
+        match spec.cwd.is_empty() || spec.cwd.starts_with('/') || spec.files.has_directory {
             true => Ok(spec),
             false => Err(never("a reference gives it a `cwd` that is not an absolute path")),
         }

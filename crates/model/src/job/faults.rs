@@ -1,6 +1,7 @@
 //! Validates jobs and reports all faults at once.
 
 mod cgroup;
+mod files;
 mod graph;
 mod process;
 
@@ -184,7 +185,10 @@ impl Faults {
         self.command("command", task);
         self.env("env", task);
         let is_filled_in = task.graph.reads_results() && task.cwd.starts_with(reference::OPENING);
-        let cwd = task.cwd.is_empty() || task.cwd.starts_with('/') || is_filled_in;
+        let cwd = task.cwd.is_empty()
+            || task.cwd.starts_with('/')
+            || is_filled_in
+            || task.files.has_directory;
         self.check(cwd && !task.cwd.contains('\0'), "cwd", "must be an absolute path");
         let problem = "is longer than a path may be, 4,096 bytes";
         self.check(task.cwd.len() <= 4_096, "cwd", problem);
@@ -198,6 +202,7 @@ impl Faults {
         self.process(task);
         self.requirements(task);
         self.limits(task);
+        self.files(task);
         self.placement("placement.headroom", task.placement);
         self.times(task);
         let percent = |max: MaxFailed| !matches!(max, MaxFailed::Percent(101..));

@@ -6,6 +6,7 @@
 mod array;
 mod cgroup;
 mod faults;
+mod files;
 pub mod graph;
 mod items;
 mod locks;
@@ -19,6 +20,7 @@ mod source;
 
 use std::sync::Arc;
 
+use crate::controllers::Controllers;
 use crate::counted::Counted;
 use crate::ranges::RangeSet;
 use crate::rare::{Rare, shared_default};
@@ -26,9 +28,10 @@ use crate::resources::Resources;
 use crate::state::TaskState;
 
 pub use array::ArraySpec;
-pub use cgroup::{Controllers, IoLimit, Limits, OnOom};
+pub use cgroup::{IoLimit, Limits, OnOom};
 pub use faults::{Fault, is_name, is_plain_name, limits};
 pub(crate) use faults::{Faults, script_position};
+pub use files::{TaskFiles, Upload, plain_path};
 use graph::{JobGraph, TaskGraph};
 pub use items::{Items, ItemsKind};
 pub use locks::parse_lock;
@@ -81,8 +84,11 @@ pub struct TaskSpec {
     pub secrets: Vec<Secret>,
     /// Environment variables whose values are named secrets of the cluster.
     pub named_secrets: Vec<(String, SecretRef)>,
-    /// The working directory, as an absolute path; empty for `/`.
+    /// The working directory, as an absolute path; empty for `/`. If attempts have a directory of
+    /// their own, a path that is empty or relative starts there.
     pub cwd: String,
+    /// The directory of its attempts.
+    pub files: Rare<TaskFiles>,
     /// The indices, if the task is an array.
     pub array: Option<ArraySpec>,
     /// The items that the elements of the array receive in addition to their index.
@@ -192,9 +198,18 @@ impl JobSpec {
         !self.tasks.is_empty() && self.tasks.iter().all(has_any)
     }
 
-    /// Whether any of its tasks needs an uploaded list or file.
+    /// Whether any of its tasks needs an uploaded list, file or tree.
     pub fn has_uploads(&self) -> bool {
-        self.tasks.iter().flat_map(TaskSpec::uploads).next().is_some()
+        self.tasks
+            .iter()
+            .any(|task| task.uploads().next().is_some() || !task.files.uploads.is_empty())
+    }
+
+    /// Gives each task a directory if any names uploads or artifacts, so that all can pass files on.
+    pub fn give_directories(&mut self) {
+        if self.tasks.iter().any(|task| task.files.has_directory || task.files.names_any()) {
+            self.tasks.iter_mut().for_each(|task| task.files.has_directory = true);
+        }
     }
 
     /// The named secrets that its tasks use, each with the field that names it.
@@ -307,6 +322,7 @@ impl TaskSpec {
             secrets: Vec::new(),
             named_secrets: Vec::new(),
             cwd: String::new(),
+            files: Rare::default(),
             array: None,
             items: None,
             max_failed: None,
@@ -336,7 +352,8 @@ impl TaskSpec {
 
     /// The level that a node has to support to run it: see [`level`].
     pub fn level(&self) -> u32 {
-        if self.limits.get().is_some() || self.counted.get(crate::gpus::NAME) > 0 {
+        let has_gpus = self.counted.get(crate::gpus::NAME) > 0;
+        if self.limits.get().is_some() || self.files.has_directory || has_gpus {
             return level::LIMITS_AND_FILES;
         }
         let is_new_list = self.items.is_some_and(|items| items.kind == ItemsKind::NulSeparated);
@@ -362,7 +379,7 @@ impl TaskSpec {
                 counted: self.counted.clone(),
                 locks: self.locks.clone(),
                 level,
-                has_stdin: self.process.stdin.is_some(),
+                has_files: self.process.stdin.is_some() || self.files.has_directory,
                 enforced: match self.limits.is_required {
                     true => self.limits.controllers(),
                     false => Controllers::default(),

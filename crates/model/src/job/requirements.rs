@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use super::cgroup::Controllers;
+use crate::controllers::Controllers;
 use crate::counted::Counted;
 use crate::text::InvalidAmount;
 
@@ -43,18 +43,18 @@ pub struct Requirements {
     pub locks: Counted,
     /// The level that the node has to support.
     pub level: u32,
-    /// Whether it reads a file from standard input.
-    pub has_stdin: bool,
+    /// Whether it reads a file from standard input, or has a directory of its own.
+    pub has_files: bool,
     /// The limits that the node has to enforce.
     pub enforced: Controllers,
 }
 
 impl Requirements {
     /// Whether its elements may wait on a node for free processors and memory. Counted resources
-    /// and locks are taken when an element is placed, and files for standard input would take up
-    /// the node's memory.
+    /// and locks are taken when an element is placed, and files would take up the node's memory or
+    /// disk.
     pub fn allow_prefetch(&self) -> bool {
-        self.counted.is_empty() && self.locks.is_empty() && !self.has_stdin
+        self.counted.is_empty() && self.locks.is_empty() && !self.has_files
     }
 }
 

@@ -13,6 +13,7 @@
 //!  session        the connection between a worker and the leader
 //!  api_proxy      forwards API requests from a worker-only node
 //!  copies         lists, history and tails of output, shared between control nodes
+//!  files          the files that travel with jobs, and artifacts
 //!  snapshot       the whole cluster in one file
 //!  recovery       continues a cluster from a snapshot, or without its majority
 //! ```
@@ -26,6 +27,7 @@ mod config;
 mod connections;
 pub(crate) mod contacts;
 pub(crate) mod copies;
+pub(crate) mod files;
 pub(crate) mod health;
 pub(crate) mod identity;
 pub(crate) mod leader;

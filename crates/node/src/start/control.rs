@@ -108,6 +108,7 @@ pub(super) async fn start(
             assignments: AssignmentSource::Local { state: handle.state().clone(), node: info.node },
             output: parts.stores.outputs.local.store.clone(),
             live: parts.stores.outputs.local.live.clone(),
+            files: parts.stores.files.clone(),
             running: parts.running.clone(),
             down: closed_rx,
             stopped: parts.stopped.clone(),
@@ -116,6 +117,7 @@ pub(super) async fn start(
     });
     spawn_shutdown(down_rx, Some((parts.inputs.clone(), parts.journal.clone())), closed);
     spawn_upkeep(&config, &parts, info.node);
+    spawn_files_upkeep(&parts);
     spawn_cluster(&config, data_dir, &parts, this_node.clone());
     let (last_contact_ms, supervisor_pid) = match worker_part {
         Some(WorkerPart { last_contact_ms, supervisor_pid, registered, .. }) => {
@@ -212,6 +214,17 @@ pub(super) fn spawn_upkeep(config: &Config, parts: &Parts, node: NodeId) {
     tokio::spawn(async move {
         if let Err(error) = tokio::spawn(upkeep.run()).await {
             stop(&failed, StopReason::Failed(format!("the upkeep failed: {error}")));
+        }
+    });
+}
+
+fn spawn_files_upkeep(parts: &Parts) {
+    let upkeep = parts.stores.files.clone().upkeep(Some(parts.peers.state.clone()));
+    let mut stopped = parts.stopped.subscribe();
+    tokio::spawn(async move {
+        tokio::select! {
+            () = upkeep => {}
+            _ = stopped.wait_for(Option::is_some) => {}
         }
     });
 }

@@ -18,6 +18,7 @@ use crate::clock::Clock;
 use crate::cluster::commit::Committer;
 use crate::cluster::contacts::Contacts;
 use crate::cluster::copies::{CopyServer, HistoryCopier, ItemLists};
+use crate::cluster::files::Files;
 use crate::cluster::health::{HealthMonitor, HealthReport};
 use crate::cluster::identity::NodeIdentity;
 use crate::cluster::leader::{LeaderClient, LeaderLocation};
@@ -125,6 +126,12 @@ fn open_stores(
         history: HistoryReader::new(history),
         history_writer,
         lists: Arc::new(lists),
+        files: Files::open(
+            data_dir,
+            config.storage.for_files(),
+            this_node.clone(),
+            Some(leader.journal.clone()),
+        )?,
         outputs: outputs(data_dir, this_node, leader),
         secrets: Arc::new(Secrets::open(data_dir)?),
     };
@@ -174,6 +181,7 @@ fn peer_service(
             history: stores.history.unlimited(),
             tails: stores.outputs.tails.clone(),
         },
+        files: stores.files.clone(),
         peer_listener: Arc::new(peer_listener),
         certificate_life: config.cluster_config.certificate_life,
         clock: clock.clone(),

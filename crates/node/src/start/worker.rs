@@ -20,6 +20,7 @@ use super::shutdown::{spawn_removal_watch, spawn_shutdown};
 use super::worker_part::{self, Links, WorkerPart, wait_registered};
 use crate::cluster::api_proxy::ApiProxy;
 use crate::cluster::commit::check_lengths;
+use crate::cluster::files::Files;
 use crate::cluster::identity::NodeIdentity;
 use crate::cluster::leader::{ask_node, ask_placed_attempts};
 use crate::cluster::recovery;
@@ -126,6 +127,7 @@ pub(super) async fn start(
         last: Mutex::default(),
     };
     let removal_watch = spawn_removal_watch(&this_node, stopped_tx.clone());
+    let files = Files::open(&data_dir.path, config.storage.for_files(), this_node.clone(), None)?;
     let links = Links {
         authority: peer::files::certificate_pem(&this_node.credentials.trust().authority),
         endpoints: ControlEndpoints::Remote {
@@ -137,6 +139,7 @@ pub(super) async fn start(
         assignments: AssignmentSource::Remote { dialer, contacts },
         output: output.clone(),
         live,
+        files: files.clone(),
         running: running.clone(),
         down: closed_rx,
         stopped: stopped_tx,
@@ -158,6 +161,7 @@ pub(super) async fn start(
         removal_watch,
         session_client,
         tokio::spawn(renewer.run()),
+        tokio::spawn(files.upkeep(None)),
         tokio::spawn(refresh_contacts(this_node.clone(), config.name.clone())),
         tokio::spawn(sweep(output, this_node.clone(), config.storage.output_bytes)),
     ];

@@ -9,13 +9,14 @@ use runner::output::Store;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
+use crate::cluster::files::Files;
 use crate::cluster::session::{ControlEndpoints, SessionClient};
 use crate::data_dir::DataDir;
 use crate::error::StartError;
 use crate::executor::SupervisorConnector;
 use crate::host_change::HostChangeGuard;
 use crate::info::{ApiCertificate, Config, Info, StopReason};
-use crate::worker::{self, AssignmentSource, LocalTasks, Signals};
+use crate::worker::{self, AssignmentSource, LocalTasks, Signals, Staging};
 
 /// How long a start waits for the supervisor before it continues in the background.
 const SUPERVISOR_TIMEOUT: Duration = Duration::from_secs(10);
@@ -28,6 +29,7 @@ pub(super) struct Links {
     pub(super) assignments: AssignmentSource,
     pub(super) output: Arc<Store>,
     pub(super) live: Arc<LiveOutput>,
+    pub(super) files: Arc<Files>,
     /// Counts the running attempts.
     pub(super) running: Arc<AtomicU64>,
     /// Becomes `true` when the tasks are to be stopped.
@@ -73,7 +75,8 @@ pub(super) fn start(
     life: u32,
     links: Links,
 ) -> WorkerPart {
-    let Links { authority, endpoints, assignments, output, live, running, down, stopped } = links;
+    let Links { authority, endpoints, assignments, output, live, files, running, down, stopped } =
+        links;
     let (worker_session, session) = SessionClient::start(info.node, endpoints);
     let reactor_config = reactor::worker::Config {
         life,
@@ -100,6 +103,7 @@ pub(super) fn start(
         assignments,
         output,
         live,
+        staging: Staging::open(files, &data_dir.path, info.node),
         host_change: HostChangeGuard::open(&data_dir.path),
         loads: worker::load::watch(data_dir.path.clone()),
         supervisor_pid: pid_tx,

@@ -16,6 +16,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::assignments::AssignmentSource;
+use super::staging::Staging;
 use crate::clock::since_boot;
 use crate::executor::Connection;
 use crate::host_change::HostChangeGuard;
@@ -25,6 +26,7 @@ pub(crate) struct LocalTasks {
     pub(crate) assignments: AssignmentSource,
     pub(crate) output: Arc<Store>,
     pub(crate) live: Arc<LiveOutput>,
+    pub(crate) staging: Staging,
     pub(crate) host_change: HostChangeGuard,
     /// How busy the machine is.
     pub(crate) loads: watch::Receiver<model::Load>,
@@ -38,13 +40,21 @@ impl LocalTasks {
         self.last_contact_ms.store(since_boot().as_millis() as u64, Ordering::Relaxed);
     }
 
-    /// Passes output on to its readers. Everything else is returned for the reactor, unless the
-    /// lease is held back.
+    /// Passes output on to its readers. Everything else is returned for the reactor, unless it is
+    /// held back.
     pub(super) fn received(&mut self, message: FromSupervisor) -> Option<FromSupervisor> {
         match message.kind {
             Some(from_supervisor::Kind::Output(output)) => {
                 self.live.reported(output);
                 None
+            }
+            Some(from_supervisor::Kind::Stage(stage)) => {
+                self.staging.stage(stage);
+                None
+            }
+            Some(from_supervisor::Kind::Ended(ended)) => {
+                let ended = self.staging.ended(ended)?;
+                Some(FromSupervisor { kind: Some(from_supervisor::Kind::Ended(ended)) })
             }
             Some(from_supervisor::Kind::Lease(lease))
                 if self.host_change.hold_back(lease, Instant::now()) =>
@@ -56,19 +66,34 @@ impl LocalTasks {
     }
 
     /// Attempts that the supervisor may forget are committed, so nothing follows their output here
-    /// any more.
-    pub(super) fn forget(&self, message: &ToSupervisor) {
-        if let (Some(to_supervisor::Kind::Forget(forget)), AssignmentSource::Remote { .. }) =
-            (&message.kind, &self.assignments)
-        {
-            let ended: Vec<Attempt> =
-                forget.attempts.iter().map(|attempt| Attempt::from(*attempt)).collect();
-            self.live.forget(&ended);
+    /// any more, and their directories can go.
+    pub(super) fn forget(&mut self, message: &ToSupervisor) {
+        let Some(to_supervisor::Kind::Forget(forget)) = &message.kind else { return };
+        let ended = forget.attempts.iter().map(|attempt| Attempt::from(*attempt));
+        ended.clone().for_each(|attempt| self.staging.forget(attempt));
+        if let AssignmentSource::Remote { .. } = self.assignments {
+            self.live.forget(&ended.collect::<Vec<_>>());
         }
     }
 
+    /// Takes up a connection, and returns how the attempts of a former supervisor ended.
+    pub(super) async fn connected(
+        &mut self,
+        connection: &impl Connection,
+        mut down: watch::Receiver<bool>,
+    ) -> Vec<AttemptEnd> {
+        let mut recovered = self.recovered(connection, down.clone()).await;
+        let held = connection.hello().held.iter().map(|attempt| Attempt::from(*attempt)).collect();
+        let is_collected = tokio::select! {
+            biased;
+            () = self.staging.connected(held, &mut recovered) => true,
+            Ok(_) = down.wait_for(|down| *down) => false,
+        };
+        if is_collected { recovered } else { Vec::new() }
+    }
+
     /// How the attempts of a former supervisor ended, if this one is new.
-    pub(super) async fn recovered(
+    async fn recovered(
         &self,
         connection: &impl Connection,
         mut down: watch::Receiver<bool>,

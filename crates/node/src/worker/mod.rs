@@ -4,8 +4,10 @@
 //! down and the supervisor has exited.
 
 mod assignments;
+mod directory;
 pub(crate) mod load;
 mod local_tasks;
+mod staging;
 
 use std::io;
 use std::sync::Arc;
@@ -16,6 +18,8 @@ pub(crate) use assignments::AssignmentSource;
 pub(crate) use local_tasks::LocalTasks;
 use proto::supervisor::{FromSupervisor, ToSupervisor, from_supervisor, to_supervisor};
 use reactor::worker::{Config, Effect, Event, Worker};
+use staging::Done;
+pub(crate) use staging::Staging;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -138,8 +142,8 @@ impl<C: Connector> Task<C> {
     /// first messages to it.
     async fn supervisor_up(&mut self, connection: &C::Connection) -> Vec<ToSupervisor> {
         let (mut hello, mut recovered) = (connection.hello().clone(), Vec::new());
-        if let Some(local) = &self.local {
-            recovered = local.recovered(connection, self.signals.down.clone()).await;
+        if let Some(local) = &mut self.local {
+            recovered = local.connected(connection, self.signals.down.clone()).await;
             hello = local.host_change.filter_hello(hello);
             local.record_contact();
         }
@@ -165,7 +169,8 @@ impl<C: Connector> Task<C> {
             }
             let wake = self.timer.unwrap_or_else(|| Instant::now() + Duration::from_secs(3600));
             let release_at = self.local.as_ref().and_then(|local| local.host_change.release_at());
-            let has_ended = is_down && self.worker.running() == 0;
+            let collecting = self.local.as_ref().map_or(0, |local| local.staging.collecting());
+            let has_ended = is_down && self.worker.running() <= collecting;
             ended_at = has_ended.then(|| ended_at.unwrap_or_else(Instant::now));
             let report_deadline = ended_at.map_or(wake, |at| at + REPORT_TIMEOUT);
             let next = tokio::select! {
@@ -178,6 +183,13 @@ impl<C: Connector> Task<C> {
                 event = self.session.next() => match event {
                     Some(event) => event,
                     None => return ConnectionEnd::NodeStops,
+                },
+                done = next_done(&mut self.local) => match done {
+                    Done::Staged(staged) => {
+                        out.push(ToSupervisor { kind: Some(to_supervisor::Kind::Staged(staged)) });
+                        continue;
+                    }
+                    Done::Collected(ended) => from_supervisor(from_supervisor::Kind::Ended(ended)),
                 },
                 load = next_load(&mut loads) => Event::Measured(load),
                 Ok(()) = down.changed() => {
@@ -200,8 +212,7 @@ impl<C: Connector> Task<C> {
                     let local = self.local.as_mut();
                     let released = local.and_then(|local| local.host_change.release());
                     let Some(lease) = released else { continue };
-                    let kind = Some(from_supervisor::Kind::Lease(lease));
-                    Event::FromSupervisor(FromSupervisor { kind })
+                    from_supervisor(from_supervisor::Kind::Lease(lease))
                 }
             };
             self.step(next, &mut out);
@@ -243,7 +254,7 @@ impl<C: Connector> Task<C> {
                 Effect::ToControl(message) => self.session.send(message),
                 Effect::ToSupervisor(mut message) => {
                     move_secrets_to_env(&mut message);
-                    if let Some(local) = &self.local {
+                    if let Some(local) = &mut self.local {
                         local.forget(&message);
                     }
                     out.push(*message);
@@ -255,6 +266,7 @@ impl<C: Connector> Task<C> {
         let registered = self.worker.is_registered();
         if registered && let Some(local) = &mut self.local {
             local.host_change.confirm_registered();
+            local.staging.registered();
         }
         if registered != *self.signals.registered.borrow() {
             self.signals.registered.send_replace(registered);
@@ -279,6 +291,17 @@ fn move_secrets_to_env(message: &mut ToSupervisor) {
         env.insert(0, proto::job::Variable { name, value });
         false
     });
+}
+
+fn from_supervisor(kind: from_supervisor::Kind) -> Event {
+    Event::FromSupervisor(FromSupervisor { kind: Some(kind) })
+}
+
+async fn next_done(local: &mut Option<LocalTasks>) -> Done {
+    match local {
+        Some(local) => local.staging.next().await,
+        None => std::future::pending().await,
+    }
 }
 
 async fn next_load(loads: &mut Option<watch::Receiver<model::Load>>) -> model::Load {

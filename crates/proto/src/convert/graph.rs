@@ -96,12 +96,14 @@ impl From<&Results> for job::Results {
             result: results.result.as_deref().map(str::to_owned),
             items: results.items.as_deref().map(str::to_owned),
             fault: results.fault.clone(),
+            artifacts: results.artifacts.map(|artifacts| Box::new(artifacts.into())),
         }
     }
 }
 
 impl From<job::Results> for Results {
-    fn from(job::Results { result, items, fault }: job::Results) -> Self {
-        Results { result: result.map(Into::into), items: items.map(Into::into), fault }
+    fn from(job::Results { result, items, fault, artifacts }: job::Results) -> Self {
+        let artifacts = artifacts.and_then(|artifacts| (*artifacts).try_into().ok());
+        Results { result: result.map(Into::into), items: items.map(Into::into), artifacts, fault }
     }
 }

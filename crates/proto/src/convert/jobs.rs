@@ -153,6 +153,7 @@ impl From<&TaskSpec> for job::Task {
             locks: resources::amounts(&task.locks),
             process: task.process.get().map(Into::into),
             nodes: task.nodes.get().map(Into::into),
+            files: task.files.get().map(|files| Box::new(files.into())),
             limits: task.limits.get().map(|limits| Box::new(limits.into())),
             graph: task.graph.get().map(Into::into),
             placement: (task.placement != Placement::default()).then(|| task.placement.into()),
@@ -219,6 +220,7 @@ impl TryFrom<job::Task> for TaskSpec {
             locks: task.locks.into_iter().map(|lock| (lock.name, lock.amount)).collect(),
             process: task.process.map(ProcessOptions::try_from).transpose()?.into(),
             nodes: task.nodes.map(NodeSelection::try_from).transpose()?.into(),
+            files: task.files.map(|files| model::TaskFiles::try_from(*files)).transpose()?.into(),
             limits: task.limits.as_deref().map(model::Limits::from).into(),
             graph: task.graph.map(TaskGraph::try_from).transpose()?.into(),
             placement: task.placement.map(Placement::try_from).transpose()?.unwrap_or_default(),
@@ -440,6 +442,8 @@ mod tests {
         task.runner = Runner::Noop;
         task.secrets = vec![Secret { name: "KEY".into(), key: 7, value: vec![1, 2] }];
         task.placement = Placement::parse("spread,headroom=25%,by=measured").unwrap();
+        task.files.uploads = vec![model::Upload { path: "src".into(), tree: Some([3; 32]) }];
+        (task.files.artifacts, task.files.has_directory) = (vec!["out".into()], true);
         task.limits.io = vec![model::IoLimit { device: "8:0".into(), rates: [2, 3, 4, 5] }];
         task.counted = [("license".to_owned(), 2)].into_iter().collect();
         let constraint = |text| Constraint::parse(text).unwrap();

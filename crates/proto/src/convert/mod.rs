@@ -2,6 +2,7 @@
 
 mod cgroup;
 mod definition;
+mod files;
 mod graph;
 mod jobs;
 mod placement;

@@ -367,7 +367,12 @@ impl Worker {
                     self.hello(now, effects);
                 }
             }
-            Some(from_supervisor::Kind::Hello(_) | from_supervisor::Kind::Output(_)) | None => {}
+            Some(
+                from_supervisor::Kind::Hello(_)
+                | from_supervisor::Kind::Output(_)
+                | from_supervisor::Kind::Stage(_),
+            )
+            | None => {}
         }
     }
 

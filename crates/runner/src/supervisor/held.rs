@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use model::{Attempt, Outcome, StopCause};
+use proto::supervisor::Start;
 
 use super::prepared_task::PreparedTask;
 
@@ -13,6 +14,8 @@ pub(super) const HELD_MAX: usize = 200_000;
 /// The state of an attempt.
 #[derive(Debug)]
 pub(super) enum State {
+    /// It waits for its directory.
+    Staging { start: Arc<Start>, seq: u64, item: Option<Box<[u8]>> },
     /// It waits for free resources.
     Waiting { prepared: Arc<PreparedTask>, item: Option<Box<[u8]>> },
     /// Its process is being spawned. With a cause, it is stopped as soon as that is done.

@@ -19,6 +19,7 @@ use http::HeaderValue;
 use model::RunId;
 use model::selector::{RunSelector, Selector};
 use proto::api::GetRunRequest;
+use proto::api::files_client::FilesClient;
 use proto::api::jobs_client::JobsClient;
 use proto::api::windlass_client::WindlassClient;
 use tonic::transport::Endpoint;
@@ -100,6 +101,11 @@ impl Client {
     /// The calls for registered jobs, schedules, secrets and locks.
     pub(crate) fn jobs(&self) -> JobsClient<AuthorizedChannel> {
         JobsClient::new(self.channel.clone()).max_decoding_message_size(RESPONSE_BYTES_MAX)
+    }
+
+    /// The calls for files and artifacts.
+    pub(crate) fn files(&self) -> FilesClient<AuthorizedChannel> {
+        FilesClient::new(self.channel.clone()).max_decoding_message_size(RESPONSE_BYTES_MAX)
     }
 
     /// Call this before a wait that may take long: the client then learns the addresses of the other nodes in the

@@ -36,9 +36,9 @@ pub(crate) struct Args {
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let Args { files, if_version, reason, json } = args;
     let files = JobFile::read_all(&files)?;
-    let client = Client::connect(&target).await?;
-    let definitions = files.iter().map(|file| file.definition().clone()).collect();
-    let registration = Registration { definitions, if_version, dry_run: false, reason };
+    let mut client = Client::connect(&target).await?;
+    let mut registration = Registration { if_version, reason, ..Registration::default() };
+    registration.add(&mut client, &files).await?;
     let applied = registration.send(&client).await;
     let applied = applied.map_err(|status| {
         registration.failure(&client, &status, |at, fault| files[at].show(fault))

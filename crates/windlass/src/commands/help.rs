@@ -37,6 +37,7 @@ const TOPICS: &[Topic] = &[
     topic!("states", "the states of a task, and what they mean", "concepts/states.md"),
     topic!("placement", "how the node for a task is chosen", "concepts/placement.md"),
     topic!("limits", "limits of memory, processors and disks", "concepts/limits.md"),
+    topic!("files", "files that travel with a job, and artifacts", "concepts/files.md"),
     topic!("schedules", "cron expressions, overlap, outages and alerts", "concepts/schedules.md"),
     topic!("graphs", "rules, results, children and `finally`", "concepts/dependencies.md"),
     topic!("job-file", "the fields of a job file", "reference/job-file.md"),

@@ -4,6 +4,7 @@ pub(crate) mod up;
 
 pub(crate) mod apply;
 pub(crate) mod approve;
+pub(crate) mod artifact;
 pub(crate) mod audit;
 pub(crate) mod cancel;
 pub(crate) mod cluster;

@@ -181,6 +181,10 @@ mod tests {
         };
         node.capacity = counted(&[("license", 4), ("scratch", 9)]);
         node.reserved = counted(&[("license", 1)]);
-        insta::assert_snapshot!(table(&[node, spare]), @"");
+        insta::assert_snapshot!(table(&[node, spare]), @r"
+    NAME   STATE    CPUS       MEMORY  COUNTED                   RUNNING  WAITING  CONTAINMENT  VERSION  LOAD  MEM FREE  DISK FREE
+    alpha  ready     4/4  1 GiB/1 GiB  license 1/4, scratch 0/9        2    10000  cgroup-v2    0.1.0     3.5    20 GiB    300 GiB
+    spare  drained     -            -  -                               -        -  -            -           -         -          -
+    ");
     }
 }

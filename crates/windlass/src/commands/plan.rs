@@ -41,9 +41,9 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 
 async fn plan(args: Args, target: Target) -> Result<u8, Failure> {
     let files = JobFile::read_all(&args.files)?;
-    let client = Client::connect(&target).await?;
-    let definitions = files.iter().map(|file| file.definition().clone()).collect();
-    let registration = Registration { definitions, dry_run: true, ..Registration::default() };
+    let mut client = Client::connect(&target).await?;
+    let mut registration = Registration { dry_run: true, ..Registration::default() };
+    registration.add(&mut client, &files).await?;
     let planned = registration.send(&client).await;
     let planned = planned.map_err(|status| {
         registration.failure(&client, &status, |at, fault| files[at].show(fault))

@@ -3,6 +3,7 @@
 mod after;
 mod env;
 mod file;
+mod files;
 mod flag_names;
 mod follow;
 mod items;
@@ -18,7 +19,7 @@ mod stdin;
 pub(crate) mod words;
 
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use json::Submitted;
 use model::JobSpec;
@@ -33,7 +34,7 @@ use crate::client::{self, Client, Target};
 use crate::failure::Failure;
 use crate::show::out;
 use crate::show::output::{Output, OutputFormat};
-use crate::working_dir;
+use crate::{transfer, working_dir};
 
 const EXIT_CODES: &str = "\
 Exit codes: the task's own; 128+N if signal N ended it; 124 if it ran longer
@@ -118,9 +119,11 @@ fn param(text: &str) -> Result<(String, String), String> {
 
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     if let Some(path) = &args.file {
-        let job = file::job(path, &args.params, &args.job)?;
+        let (mut job, directory) = file::job(path, &args.params, &args.job)?;
+        let mut client = Client::connect(&target).await?;
+        transfer::upload(&mut client, &mut job, &directory, false).await?;
         let request = SubmitRequest { job: Some((&job).into()), ..SubmitRequest::default() };
-        return start(&args, Client::connect(&target).await?, request, &target).await;
+        return start(&args, client, request, &target).await;
     }
     match args.job.registered() {
         Some(name) => registered(&args, name, &target).await,
@@ -164,6 +167,7 @@ async fn command(args: &Args, target: &Target) -> Result<u8, Failure> {
     if !uploaded.is_empty() {
         job = args.job.job_with(&uploaded)?;
     }
+    transfer::upload(&mut client, &mut job, Path::new("."), false).await?;
     let (definition, job) = (scheduled(&job)?, proto::job::Job::from(&job));
     let path_warning = job.tasks.first().and_then(|task| program::path_warning(task, &client.addr));
     path_warning.iter().for_each(out::note);
@@ -224,7 +228,11 @@ async fn start(
         bar_wanted,
         stdin_warning,
     )?;
-    follow.run().await
+    let (code, ended) = follow.run().await?;
+    if let Some((mut client, run)) = ended {
+        args.job.files.fetch(&mut client, run).await?;
+    }
+    Ok(code)
 }
 
 /// Submits the job and prints only the run number.

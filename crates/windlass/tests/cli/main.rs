@@ -19,6 +19,7 @@ mod disconnects;
 mod documented;
 mod drain;
 mod ended_runs;
+mod files;
 mod full_disk;
 mod graphs;
 mod grpc;

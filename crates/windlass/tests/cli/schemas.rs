@@ -51,6 +51,13 @@ fn json_output_matches_the_schemas() {
     check(&node, "wait", &["wait", "--json", "last"]);
     check(&node, "why", &["why", "--json", "1"]);
     check(&node, "history", &["history", "--json"]);
+    check(
+        &node,
+        "run",
+        &["run", "--json", "--upload", "data/token=in", "--get", "in", "--", "true"],
+    );
+    check(&node, "status", &["status", "--json", "last"]);
+    check(&node, "artifact-ls", &["artifact", "ls", "--json", "last"]);
     check(&node, "events", &["events", "--json", "-n", "100"]);
     check(&node, "purge", &["purge", "--json", "--dry-run", "--all"]);
     check(&node, "node-ls", &["node", "ls", "--json"]);

@@ -14,8 +14,8 @@ use peer::service::{JoiningNode, Refused as ServiceRefusal, ResponseFuture};
 use peer::{CertificateDer, CertificateInfo, Identity, PublicKey, Service, journal_number};
 use prost::Message;
 use proto::peer::{
-    Barrier, Confirmed, Connection, ContactList, Health, Joined, Piece, PlacedList, Request,
-    Response, copy_request, request, response,
+    Barrier, Confirmed, Connection, ContactList, FilesReply, FilesRequest, Health, Joined, Piece,
+    PlacedList, Request, Response, copy_request, request, response,
 };
 use proto::record::command::Kind;
 use proto::session::{Output, OutputRequest, Tails, ToControl, ToWorker};
@@ -28,6 +28,7 @@ use crate::clock::Clock;
 use crate::cluster::api_proxy::ApiHandler;
 use crate::cluster::commit::Committer;
 use crate::cluster::copies::CopyServer;
+use crate::cluster::files::Files;
 use crate::cluster::identity::NodeIdentity;
 use crate::cluster::leader::{LeaderClient, LeaderLocation};
 use crate::cluster::peer_listener::PeerListener;
@@ -44,6 +45,7 @@ pub(crate) struct PeerService {
     pub(crate) committer: Committer,
     pub(crate) sessions: Arc<SessionServer>,
     pub(crate) copies: CopyServer,
+    pub(crate) files: Arc<Files>,
     pub(crate) peer_listener: Arc<PeerListener>,
     /// Validity of the certificates that this node issues.
     pub(crate) certificate_life: Duration,
@@ -276,6 +278,13 @@ impl Service for PeerService {
         list: Items,
     ) -> ResponseFuture<'_, Result<(), ServiceRefusal>> {
         Box::pin(self.copies.keep_list(from.identity.node, list))
+    }
+
+    fn files(
+        &self,
+        request: FilesRequest,
+    ) -> ResponseFuture<'_, Result<FilesReply, ServiceRefusal>> {
+        Box::pin(async move { Ok(self.files.clone().serve(request).await) })
     }
 
     fn copy(

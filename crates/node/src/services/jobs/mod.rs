@@ -80,6 +80,10 @@ impl Jobs<'_> {
                 .collect(),
             Some(Author { because, is_operator }) => {
                 admission.check_space(&view)?;
+                let files = super::files::FileService(self.submissions.files.clone());
+                for (at, job) in jobs.iter().enumerate() {
+                    files.keep_uploads(&job.definition.job, &format!("jobs[{at}].")).await?;
+                }
                 let (because, from) = (Some(because.into()), committer.source());
                 let apply = record::ApplyJobs {
                     jobs: encoded,

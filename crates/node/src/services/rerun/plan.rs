@@ -84,12 +84,16 @@ fn results(
         carried.iter().for_each(|(state, ordinals)| results.add_ends(ordinals, state));
     }
     let is_read = topology.is_read(task);
-    if is_read || topology.writes_items(&resolved.spec, task) {
+    let passes_files = !resolved.spec.tasks[task as usize].files.artifacts.is_empty()
+        && !topology.children(task).is_empty();
+    if is_read || passes_files || topology.writes_items(&resolved.spec, task) {
         past.visit_last_attempts(resolved, task, carried, |attempt| {
             let written = &attempt.outcome.results;
             results.results.extend(
                 written.result.clone().filter(|_| is_read).map(|text| (attempt.ordinal, text)),
             );
+            let artifacts = written.artifacts.filter(|_| passes_files);
+            results.artifacts.extend(artifacts.map(|artifacts| (attempt.ordinal, artifacts.tree)));
             let items =
                 written.items.clone().filter(|_| attempt.state == Some(TaskState::Succeeded));
             results.list = items.and_then(|items| ItemList::parse(items).ok()).map(Into::into);

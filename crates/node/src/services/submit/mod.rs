@@ -8,6 +8,8 @@ mod payload;
 pub(crate) use admission::Admission;
 use bytes::Bytes;
 use machine::{Answer, LEVEL_GRAPHS};
+use std::sync::Arc;
+
 use model::job::Fault;
 use model::{JobSpec, Refused, RunId};
 use prost::Message;
@@ -15,8 +17,10 @@ use proto::record;
 use proto::record::command::Kind;
 use query::HistoryReader;
 
+use super::files::FileService;
 use super::uploads::Uploads;
 use crate::cluster::commit::{Committer, unexpected};
+use crate::cluster::files::Files;
 use crate::cluster::read::StateReader;
 use crate::memory;
 use crate::random::random_bytes;
@@ -55,6 +59,7 @@ pub struct Submissions<'a> {
     pub(crate) state: &'a StateReader,
     pub(crate) committer: &'a Committer,
     pub(crate) uploads: Uploads<'a>,
+    pub(crate) files: &'a Arc<Files>,
     pub(crate) history: &'a HistoryReader,
     pub(crate) admission: Admission<'a>,
     pub(crate) secrets: &'a Secrets,
@@ -110,6 +115,7 @@ impl Submissions<'_> {
             return Err(Refused::InvalidJob(faults));
         }
         self.committer.require_level(spec.level()).await?;
+        FileService(self.files.clone()).keep_uploads(&spec, "").await?;
         let mut job = proto::encode_job(&spec);
         let has_secrets = secrets::has_unsealed(&spec);
         let (payload, rerun) = match origin {

@@ -57,7 +57,8 @@ pub(super) fn assignments(
         || spec.counted.get(model::gpus::NAME) > 0
         || spec.graph.children
         || run.spec.graph.parent.is_some()
-        || run.reads_element_wise(task);
+        || run.reads_element_wise(task)
+        || run.gets_artifacts_element_wise(task);
     let mut assignments = Vec::new();
     let (mut rest, mut seq) = (elements, seq);
     while let Some(&(index, number)) = rest.first() {
@@ -105,7 +106,7 @@ pub(super) fn assignments(
     assignments
 }
 
-/// A task as its node needs it: with the results that it refers to, the current values of its named
+/// A task as its node needs it: with the results and artifacts of other tasks, the current values of its named
 /// secrets, and its tick.
 fn task_for_node(state: &State, run: &Run, position: TaskPosition, ordinal: u32) -> job::Task {
     let spec = &run.spec.tasks[position as usize];
@@ -121,6 +122,14 @@ fn task_for_node(state: &State, run: &Run, position: TaskPosition, ordinal: u32)
         children,
         ..Default::default()
     });
+    if let Some(files) = &mut task.files {
+        let upload = |(below, tree): (String, [u8; 32])| job::Upload {
+            below,
+            tree: tree.into(),
+            path: String::new(),
+        };
+        files.uploads.extend(run.needed_artifacts(position, ordinal).into_iter().map(upload));
+    }
     task.named_secrets.clear();
     let sealed = spec
         .named_secrets

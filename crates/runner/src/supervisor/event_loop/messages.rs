@@ -19,6 +19,8 @@ use crate::supervisor::prepared_task::PreparedTask;
 
 /// An element's item, which need not be UTF-8.
 type Item = Box<[u8]>;
+/// An attempt with its sequence number and its item.
+pub(super) type NewAttempt = (u64, Attempt, Option<Item>);
 
 impl EventLoop {
     /// Carries out a request of the daemon.
@@ -43,7 +45,9 @@ impl EventLoop {
             }
             Some(Request::Withdraw(withdraw)) => {
                 for attempt in withdraw.attempts.into_iter().map(Attempt::from) {
-                    if let Some(State::Waiting { .. }) = self.held.get(&attempt) {
+                    if let Some(State::Staging { .. } | State::Waiting { .. }) =
+                        self.held.get(&attempt)
+                    {
                         self.withdraw(attempt, StopCause::Drain);
                     }
                 }
@@ -56,6 +60,7 @@ impl EventLoop {
                     }
                 }
             }
+            Some(Request::Staged(staged)) => self.staged(staged),
             Some(Request::Shutdown(_)) => self.shut_down(),
             Some(Request::Lease(lease)) => self.set_lease(lease),
             None => log::line(format_args!("ignored a message of an unknown kind")),
@@ -109,7 +114,7 @@ impl EventLoop {
         }
         let held: Vec<(Attempt, Option<Outcome>)> = (self.held.iter())
             .filter_map(|(attempt, state)| match state {
-                State::Waiting { .. } | State::Starting(_) => None,
+                State::Staging { .. } | State::Waiting { .. } | State::Starting(_) => None,
                 State::Running(_) | State::Ending { .. } => Some((*attempt, None)),
                 State::Ended(outcome) => Some((*attempt, Some(outcome.clone()))),
             })
@@ -120,6 +125,7 @@ impl EventLoop {
                 Some(outcome) => self.send_ended(attempt, outcome, false),
             }
         }
+        self.stage_again();
     }
 
     fn send_ended(&mut self, attempt: Attempt, outcome: Outcome, urgent: bool) {
@@ -185,6 +191,15 @@ impl EventLoop {
             }
             return;
         }
+        match spec.is_some_and(|spec| spec.files.is_some()) {
+            true => self.stage(start, items),
+            false => self.enqueue(start, items),
+        }
+    }
+
+    /// Lets attempts wait for free resources, unless they cannot run.
+    pub(super) fn enqueue(&mut self, start: Start, items: Vec<NewAttempt>) {
+        let spec = start.spec.as_ref();
         let priority = spec.map_or(0, |spec| spec.priority());
         let resources = spec.and_then(|spec| spec.resources.as_ref());
         let wants = resources.map(Resources::from).unwrap_or_default();
@@ -216,8 +231,8 @@ impl EventLoop {
         }
     }
 
-    /// The new attempts of a message, without the first `skip`: sequence number, attempt and item.
-    fn new_attempts(&self, start: &mut Start, skip: usize) -> Vec<(u64, Attempt, Option<Item>)> {
+    /// The new attempts of a message, without the first `skip`.
+    fn new_attempts(&self, start: &mut Start, skip: usize) -> Vec<NewAttempt> {
         let (run, task) = (RunId(start.run), start.task);
         let numbered = (start.seq..).zip(std::mem::take(&mut start.items)).skip(skip);
         let attempts = numbered.map(|(seq, item)| {

@@ -7,6 +7,7 @@ mod attended;
 mod ends;
 mod lifecycle;
 mod messages;
+mod staging;
 mod starts;
 mod stops;
 

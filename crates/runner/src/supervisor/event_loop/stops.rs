@@ -11,7 +11,7 @@ use crate::supervisor::{clock, log};
 impl EventLoop {
     pub(super) fn stop_attempt(&mut self, attempt: Attempt, cause: StopCause) {
         match self.held.get(&attempt) {
-            Some(State::Waiting { .. }) => self.withdraw(attempt, cause),
+            Some(State::Staging { .. } | State::Waiting { .. }) => self.withdraw(attempt, cause),
             Some(State::Starting(_)) => self.stop_start(attempt, cause),
             Some(State::Running(key)) => {
                 let key = *key;

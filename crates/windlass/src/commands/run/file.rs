@@ -1,6 +1,6 @@
 //! `run --file`: runs the job of a job file without registering it.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use model::JobSpec;
 
@@ -13,12 +13,12 @@ use crate::show::{out, time};
 /// With more tasks, only the node checks what the flags have added to the file.
 const TASKS_CHECKED_MAX: usize = 5_000;
 
-/// The job of the file, with these parameters and with what the flags add.
+/// The job of the file, with these parameters and with what the flags add, and the file's directory.
 pub(super) fn job(
     path: &Path,
     params: &[(String, String)],
     flags: &JobArgs,
-) -> Result<JobSpec, Failure> {
+) -> Result<(JobSpec, PathBuf), Failure> {
     let file = JobFile::read(path, false, flags.secrets()?)?;
     let definition = file.definition();
     let job = definition.instantiate(params, timetable::moment(definition, time::now_ms()));
@@ -36,5 +36,5 @@ pub(super) fn job(
     if !definition.schedules.is_empty() {
         out::note("the job runs once; `windlass apply` registers it with its schedule");
     }
-    Ok(job)
+    Ok((job, file.directory))
 }

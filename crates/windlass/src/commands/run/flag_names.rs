@@ -3,7 +3,9 @@
 use crate::failure::Failure;
 
 /// Fields of the task, and the flags that set them.
-const FLAGS: [(&str, &str); 17] = [
+const FLAGS: [(&str, &str); 19] = [
+    ("artifacts", "--get"),
+    ("files", "--upload"),
     ("limits.cpu_milli", "--cpus-max"),
     ("limits.io", "--io-max"),
     ("limits.memory_bytes", "--memory-max"),

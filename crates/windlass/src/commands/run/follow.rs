@@ -83,14 +83,17 @@ impl Follow {
         })
     }
 
-    /// Follows the run to its end; returns the exit code of the command.
-    pub(super) async fn run(mut self) -> Result<u8, Failure> {
+    /// Follows the run to its end; returns the exit code of the command, and unless it has
+    /// detached, the connection and the run.
+    pub(super) async fn run(mut self) -> Result<(u8, Option<(Client, u64)>), Failure> {
         self.client.discover_other_nodes();
         let mut backoff = Backoff::new();
         loop {
             match self.stream(&mut backoff).await {
-                Stop::Ended(end) => return self.ended(&end),
-                Stop::Detached => return Ok(self.detached()),
+                Stop::Ended(end) => {
+                    return Ok((self.ended(&end)?, self.run.map(|run| (self.client, run))));
+                }
+                Stop::Detached => return Ok((self.detached(), None)),
                 Stop::Failed(failure) => return Err(failure),
                 Stop::Lost(status)
                     if status.code() == Code::AlreadyExists
@@ -101,7 +104,7 @@ impl Follow {
                     let failed = tokio::select! {
                         waited = backoff.wait(&mut self.client, &what, &status) => waited.err(),
                         _ = self.interrupts.recv() => match self.interrupted().await {
-                            Some(_) => return Ok(self.detached()),
+                            Some(_) => return Ok((self.detached(), None)),
                             None => None,
                         },
                     };

@@ -8,6 +8,7 @@ use model::job::{ArraySpec, OnLost, parse_lock};
 use model::{Items, ItemsKind, JobId, JobSpec, Runner, Secret, TaskGraph, TaskSpec};
 
 use super::env::EnvArgs;
+use super::files::FileArgs;
 use super::items::{self, ItemsArgs};
 use super::limits::LimitArgs;
 use super::nodes::NodeArgs;
@@ -47,6 +48,8 @@ pub(super) struct JobArgs {
     /// Run in DIR (default: the current directory)
     #[arg(long, value_name = "DIR")]
     cwd: Option<PathBuf>,
+    #[command(flatten)]
+    pub(super) files: FileArgs,
     /// Run as USER (default: the token's first user, or else the node's)
     #[arg(long, value_name = "USER", default_value = "", hide_default_value = true)]
     #[arg(hide_short_help = true)]
@@ -201,7 +204,11 @@ impl JobArgs {
         let secrets: Vec<_> = task.secrets.iter().map(|secret| secret.name.as_str()).collect();
         task.env = self.env.variables(&secrets)?;
         task.named_secrets = self.secrets.named();
-        task.cwd = working_dir::directory(self.cwd.as_deref())?;
+        task.files = self.files.files().into();
+        task.cwd = match task.files.has_directory {
+            true => self.cwd.clone().unwrap_or_default().display().to_string(),
+            false => working_dir::directory(self.cwd.as_deref())?,
+        };
         if let (Some(array), Some(most)) = (&mut task.array, self.parallel) {
             array.parallel_max = most;
         }

@@ -79,6 +79,14 @@ fn attempt(attempt: &AttemptStatus, now_ms: u64) -> Facts {
             unenforced.map(|limits| ("limits", format!("{limits} not enforced by its node"))),
         );
         facts.push(("output", output(outcome)));
+        let artifacts = outcome.results.as_ref().and_then(|results| results.artifacts.as_ref());
+        let plural = |files| if files == 1 { "" } else { "s" };
+        facts.extend(artifacts.map(|left| {
+            (
+                "artifacts",
+                format!("{} file{}, {}", left.files, plural(left.files), size(left.bytes)),
+            )
+        }));
     }
     facts
 }

@@ -50,6 +50,8 @@ pub(super) fn facts(job: &Job, task: Option<&str>) -> Facts {
             Vec::from_iter((!task.counted.is_empty()).then(|| task.counted.to_string())),
         );
         tell("at most", limits(&task.limits));
+        tell("files", task.files.uploads.iter().map(|upload| upload.path.clone()).collect());
+        tell("keeps", task.files.artifacts.clone());
         tell("process", process(&task.process));
     }
     let keep = |keep: Keep| format!("{} days or {} runs", keep.days, keep.runs);

@@ -122,6 +122,14 @@ pub(crate) struct Args {
     /// Beyond that, the oldest output is deleted.
     #[arg(long, value_name = "SIZE", value_parser = text::parse_size, hide_short_help = true)]
     output_disk: Option<u64>,
+    /// Disk space for uploaded files and artifacts (default: 10GiB)
+    ///
+    /// Beyond that, what has been unused for longest is deleted, unless a job still needs it.
+    #[arg(long, value_name = "SIZE", value_parser = text::parse_size, hide_short_help = true)]
+    files_disk: Option<u64>,
+    /// Keep uploaded files and artifacts this long after their last use (default: 7d)
+    #[arg(long, value_name = "TIME", value_parser = text::parse_duration_ms, hide_short_help = true)]
+    files_keep: Option<u64>,
     /// Log to stderr at this level, or per module: `info,journal=debug`
     #[arg(long, value_name = "LEVEL,…", env = "WINDLASS_LOG", hide_env = true)]
     #[arg(hide_short_help = true)]
@@ -219,6 +227,10 @@ impl Args {
         StorageConfig {
             checkpoint_bytes: self.checkpoint_size.unwrap_or(defaults.checkpoint_bytes),
             output_bytes: self.output_disk.unwrap_or(defaults.output_bytes),
+            files_bytes: self.files_disk.unwrap_or(defaults.files_bytes),
+            files_keep: self
+                .files_keep
+                .map_or(defaults.files_keep, std::time::Duration::from_millis),
             retention: self.retention(),
             namespaces: self.namespaces(),
             history_bytes: self.history_disk.unwrap_or(defaults.history_bytes),

@@ -1,0 +1,211 @@
+//! Uploads of files as a form, and downloads of artifacts.
+
+use std::time::Duration;
+
+use axum::Json;
+use axum::body::Body;
+use axum::extract::multipart::{Field, MultipartError, MultipartRejection};
+use axum::extract::{Multipart, State};
+use axum::response::{IntoResponse, Response};
+use bytes::{Bytes, BytesMut};
+use files::{BATCH_BYTES, BATCH_CHUNKS_MAX, CHUNK_BYTES, Entry, Hash, Tree};
+use futures::StreamExt;
+use http::StatusCode;
+use http::header::{CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_TYPE};
+use json::Artifacts;
+use node::{FileService, Refused};
+use serde::Deserialize;
+use utoipa::openapi::schema::AdditionalProperties;
+use utoipa::openapi::{KnownFormat, ObjectBuilder, RefOr, Schema, SchemaFormat, Type};
+use utoipa::{IntoParams, PartialSchema, ToSchema};
+
+use super::problem::Problem;
+use super::request::{Id, Params, timeout_problem};
+use super::state::Rest;
+use crate::caller::Caller;
+
+/// How long a client may take to send the next piece.
+const PIECE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The most bytes of a form. Its parser may keep all of one in memory that is not well-formed.
+pub(super) const FORM_BYTES_MAX: usize = 1 << 30;
+
+/// The names that the parts of the form may have, each any number of times.
+const PARTS: [&str; 2] = ["file", "executable"];
+
+/// Describes the form.
+struct Form;
+
+impl ToSchema for Form {}
+
+impl PartialSchema for Form {
+    fn schema() -> RefOr<Schema> {
+        let file = ObjectBuilder::new()
+            .schema_type(Type::String)
+            .format(Some(SchemaFormat::KnownFormat(KnownFormat::Binary)));
+        let (file, form) = (
+            file.build(),
+            ObjectBuilder::new().additional_properties(Some(AdditionalProperties::FreeForm(false))),
+        );
+        PARTS.iter().fold(form, |form, name| form.property(*name, file.clone())).into()
+    }
+}
+
+/// Upload files
+///
+/// Each part of the form is a file, whose `filename` is its path in the directory of a task. Parts
+/// are named `file`, or `executable` if they may be executed. A form has at most 1 GiB. A job names the result in `files`.
+#[utoipa::path(post, path = "/v1/files", tag = "files", operation_id = "upload_files",
+    request_body(content = inline(Form), content_type = "multipart/form-data", description = "The files"),
+    responses((status = 201, description = "A majority of the voters has the files on disk", body = json::Tree),
+        (status = 408, description = "The body took too long", body = super::Problem, content_type = "application/problem+json"),
+        (status = 422, description = "A part is not a file with a valid path", body = super::Problem, content_type = "application/problem+json"),
+        (status = 507, description = "There is not enough disk space", body = super::Problem, content_type = "application/problem+json")))]
+pub(super) async fn upload(
+    State(rest): State<Rest>,
+    caller: Caller,
+    form: Result<Multipart, MultipartRejection>,
+) -> Result<Response, Problem> {
+    caller.require_submitter_or_task("upload files")?;
+    let mut form = form.map_err(|_| {
+        Problem::bad_request(
+            "the body must be a form with files, as from `curl -F file=@data.csv`".to_owned(),
+        )
+    })?;
+    let (mut tree, mut batch) = (
+        Tree::default(),
+        Batch { files: rest.service.handle.files(), chunks: Vec::new(), bytes: 0 },
+    );
+    while let Some(mut part) = in_time(form.next_field()).await? {
+        let name =
+            part.file_name().filter(|_| part.name().is_some_and(|name| PARTS.contains(&name)));
+        let name = name.ok_or_else(|| {
+            Refused::Invalid(
+                "each part must be named `file` or `executable`, and have a `filename`".to_owned(),
+            )
+        })?;
+        let path = model::job::plain_path(name).unwrap_or_else(|| name.to_owned());
+        let entry = batch.read(&mut part).await?;
+        tree.insert(path.as_bytes(), entry).map_err(|error| Refused::Invalid(error.to_string()))?;
+    }
+    batch.store().await?;
+    let (files, bytes) = tree.size();
+    let tree = json::hex(&batch.files.keep(tree).await?);
+    Ok((StatusCode::CREATED, Json(json::Tree { tree, files, bytes })).into_response())
+}
+
+async fn in_time<T>(piece: impl Future<Output = Result<T, MultipartError>>) -> Result<T, Problem> {
+    let piece = tokio::time::timeout(PIECE_TIMEOUT, piece)
+        .await
+        .map_err(|_| timeout_problem("the next piece"))?;
+    piece.map_err(|error| match error.status() {
+        StatusCode::PAYLOAD_TOO_LARGE => Problem::bad_request(
+            "the form has more than 1 GiB; `windlass run --upload` takes more".to_owned(),
+        ),
+        _ => Problem::bad_request(format!("the form cannot be read: {}", error.body_text())),
+    })
+}
+
+/// Chunks that are stored together.
+struct Batch {
+    files: FileService,
+    chunks: Vec<Bytes>,
+    bytes: usize,
+}
+
+impl Batch {
+    async fn read(&mut self, part: &mut Field<'_>) -> Result<Entry, Problem> {
+        let (mut rest, mut bytes, mut chunks) = (BytesMut::new(), 0, Vec::new());
+        while let Some(piece) = in_time(part.chunk()).await? {
+            bytes += piece.len() as u64;
+            rest.extend_from_slice(&piece);
+            while rest.len() >= CHUNK_BYTES {
+                chunks.push(self.add(rest.split_to(CHUNK_BYTES).freeze()).await?);
+            }
+        }
+        if !rest.is_empty() {
+            chunks.push(self.add(rest.freeze()).await?);
+        }
+        Ok(Entry::File { is_executable: part.name() == Some("executable"), bytes, chunks })
+    }
+
+    async fn add(&mut self, chunk: Bytes) -> Result<Hash, Refused> {
+        if self.bytes >= BATCH_BYTES || self.chunks.len() >= BATCH_CHUNKS_MAX {
+            self.store().await?;
+        }
+        let hash = files::hash(&chunk);
+        self.bytes += chunk.len();
+        self.chunks.push(chunk);
+        Ok(hash)
+    }
+
+    async fn store(&mut self) -> Result<(), Refused> {
+        self.bytes = 0;
+        self.files.put(std::mem::take(&mut self.chunks)).await
+    }
+}
+
+/// Which elements to look at.
+#[derive(Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(super) struct Select {
+    /// A part of the run, such as `main[3-7]`.
+    select: Option<String>,
+}
+
+/// List the artifacts of a run
+#[utoipa::path(get, path = "/v1/runs/{id}/artifacts", tag = "files", operation_id = "list_artifacts",
+    params(("id" = String, Path, description = "A run's number, `last`, or a job's name"), Select),
+    responses((status = 200, description = "The files of each element that has left any", body = Artifacts)))]
+pub(super) async fn list(
+    State(rest): State<Rest>,
+    caller: Caller,
+    id: Id,
+    Params(Select { select }): Params<Select>,
+) -> Result<Json<Artifacts>, Problem> {
+    let request =
+        proto::api::ListArtifactsRequest { id: id.select(select.as_deref()), with_files: true };
+    Ok(Json(Artifacts::from(&rest.service.list_artifacts(&caller, request).await?)))
+}
+
+/// Which file to download.
+#[derive(Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(super) struct Wanted {
+    /// Its path in the directory of the attempt.
+    path: String,
+    /// The element, such as `main[3]`, if the run has several.
+    select: Option<String>,
+}
+
+/// Download an artifact
+#[utoipa::path(get, path = "/v1/runs/{id}/artifacts/file", tag = "files", operation_id = "get_artifact",
+    params(("id" = String, Path, description = "A run's number, `last`, or a job's name"), Wanted),
+    responses((status = 200, description = "The content of the file", content_type = "application/octet-stream")))]
+pub(super) async fn download(
+    State(rest): State<Rest>,
+    caller: Caller,
+    id: Id,
+    Params(Wanted { path, select }): Params<Wanted>,
+) -> Result<Response, Problem> {
+    let artifacts = rest.service.artifacts_of(&caller, &id.select(select.as_deref())).await?;
+    let files = rest.service.handle.files();
+    let Some(Entry::File { bytes, chunks, .. }) =
+        files.tree(artifacts.tree).await?.get(path.as_bytes()).cloned()
+    else {
+        return Err(
+            Refused::NotFound(format!("there is no file `{path}` among the artifacts")).into()
+        );
+    };
+    let mut content = Box::pin(futures::stream::iter(chunks).then(move |hash| {
+        let files = files.clone();
+        async move { files.chunk(hash).await }
+    }));
+    // A later error can only cut the response short of its length.
+    let first = content.next().await.transpose()?;
+    let body = Body::from_stream(futures::stream::iter(first.map(Ok)).chain(content));
+    // A browser must never show what a task has written as a page of this node.
+    let kind = [(CONTENT_TYPE, "application/octet-stream"), (CONTENT_DISPOSITION, "attachment")];
+    Ok((kind, [(CONTENT_LENGTH, bytes)], body).into_response())
+}

@@ -1,0 +1,38 @@
+//! Spreads work over a few threads.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use crate::error::Error;
+
+/// Enough to keep a disk, a connection and a processor busy at once.
+const THREADS: usize = 4;
+
+/// Does `work` for each item, with a buffer that its thread keeps. Stops at the first error.
+pub(crate) fn map<T: Sync, R: Send>(
+    items: &[T],
+    work: impl Fn(&T, &mut Vec<u8>) -> Result<R, Error> + Sync,
+) -> Result<Vec<R>, Error> {
+    let next = AtomicUsize::new(0);
+    let some = || {
+        let (mut done, mut buffer) = (Vec::new(), Vec::new());
+        loop {
+            let at = next.fetch_add(1, Ordering::Relaxed);
+            let Some(item) = items.get(at) else { return Ok(done) };
+            let result = work(item, &mut buffer);
+            done.push((at, result.inspect_err(|_| next.store(items.len(), Ordering::Relaxed))?));
+        }
+    };
+    let mut all = std::thread::scope(|scope| {
+        // If a thread cannot be started, the others do its part.
+        let start =
+            |_| std::thread::Builder::new().name("files".into()).spawn_scoped(scope, some).ok();
+        let others: Vec<_> = (1..THREADS.min(items.len())).filter_map(start).collect();
+        let mut all: Vec<(usize, R)> = some()?;
+        for other in others {
+            all.extend(other.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?);
+        }
+        Ok::<_, Error>(all)
+    })?;
+    all.sort_unstable_by_key(|(at, _)| *at);
+    Ok(all.into_iter().map(|(_, result)| result).collect())
+}

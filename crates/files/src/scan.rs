@@ -1,0 +1,248 @@
+//! Reads files from a disk into a tree: those to upload, or the artifacts of an attempt.
+
+use std::collections::{BTreeMap, HashMap};
+use std::fs::File;
+use std::io::Read;
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::Path;
+
+use bytes::Bytes;
+use globset::{GlobBuilder, GlobMatcher};
+use rustix::fs::{AtFlags, Dir, FileType, readlinkat, statat};
+use rustix::io::Errno;
+
+use crate::chunk::{self, CHUNK_BYTES, Hash};
+use crate::error::Error;
+use crate::tree::{self, Entry, StoredTree, Tree};
+use crate::{beneath, parallel};
+
+/// How many entries a pattern may have to look at.
+const VISITED_MAX: usize = 10 * tree::ENTRIES_MAX;
+
+/// A tree whose files are still where they were found.
+#[derive(Debug)]
+pub struct Scan {
+    /// The tree.
+    pub stored: StoredTree,
+    top: Top,
+    /// A file that has each chunk, and where.
+    places: HashMap<Hash, (Vec<u8>, u64)>,
+}
+
+/// The directory in which the files lie.
+#[derive(Debug)]
+struct Top {
+    dir: OwnedFd,
+    /// The user who must own the files, if they are read with other rights than that user's.
+    owner: Option<u32>,
+}
+
+/// Paths below the top, and what they are.
+type Found = BTreeMap<Vec<u8>, FileType>;
+
+impl Scan {
+    /// Scans a file or a directory, which is at `to` in the tree. Of a directory, `.git` and what
+    /// `.gitignore` and `.windlassignore` name is left out.
+    pub fn upload(path: &Path, to: &str) -> Result<Scan, Error> {
+        let failed = |error| Error::io("read", path.as_os_str().as_bytes(), error);
+        let real = path.canonicalize().map_err(failed)?;
+        if !real.is_dir() {
+            let top = Top { dir: beneath::top(real.parent().unwrap_or(&real))?, owner: None };
+            let name = real.file_name().unwrap_or_default().as_bytes().to_vec();
+            return Scan::new(top, Found::from([(name, FileType::RegularFile)]), |_| to.into());
+        }
+        let mut walk = ignore::WalkBuilder::new(&real);
+        walk.hidden(false).ignore(false).git_global(false).git_exclude(false);
+        // In a repository, the rules of the directories above apply as well.
+        let is_in_repository = real.ancestors().any(|dir| dir.join(".git").exists());
+        walk.require_git(is_in_repository).parents(is_in_repository);
+        walk.add_custom_ignore_filename(".windlassignore")
+            .filter_entry(|entry| entry.file_name() != ".git");
+        let mut found = Found::new();
+        for entry in walk.build() {
+            let entry = entry.map_err(|error| Error::Failed(format!("cannot read {error}")))?;
+            let kind = match entry.file_type() {
+                Some(kind) if kind.is_dir() => FileType::Directory,
+                Some(kind) if kind.is_file() => FileType::RegularFile,
+                Some(kind) if kind.is_symlink() => FileType::Symlink,
+                _ => continue,
+            };
+            found.insert(
+                entry.path().strip_prefix(&real).unwrap_or(&real).as_os_str().as_bytes().to_vec(),
+                kind,
+            );
+            tree::check_size(found.len(), 0)?;
+        }
+        Scan::new(Top { dir: beneath::top(&real)?, owner: None }, found, |path| {
+            beneath::join(to.as_bytes(), path)
+        })
+    }
+
+    /// Scans what these paths and patterns name in a directory. Also returns the first of them that
+    /// names nothing.
+    pub fn artifacts<'a>(
+        dir: &Path,
+        wanted: &'a [String],
+        owner: Option<u32>,
+    ) -> Result<(Scan, Option<&'a str>), Error> {
+        let top = Top { dir: beneath::top(dir)?, owner };
+        let (mut found, mut missing) = (Found::new(), None);
+        for one in wanted {
+            let matched = top.find(one)?;
+            missing = missing.or(matched.is_empty().then_some(one.as_str()));
+            found.extend(matched);
+            tree::check_size(found.len(), 0)?;
+        }
+        Ok((Scan::new(top, found, <[u8]>::to_vec)?, missing))
+    }
+
+    fn new(top: Top, found: Found, place: impl Fn(&[u8]) -> Vec<u8>) -> Result<Scan, Error> {
+        let found: Vec<_> = found.into_iter().collect();
+        let total = std::sync::atomic::AtomicU64::new(0);
+        let entries = parallel::map(&found, |(path, kind), buffer| match kind {
+            FileType::Directory => Ok(Entry::Dir),
+            FileType::Symlink => top.link(path),
+            _ => {
+                let (file, meta) = top.open(path)?;
+                let before = total.fetch_add(meta.len(), std::sync::atomic::Ordering::Relaxed);
+                tree::check_size(0, before.saturating_add(meta.len()))?;
+                hash_file(file, &meta, buffer).map_err(|error| Error::io("read", path, error))
+            }
+        })?;
+        let (mut tree, mut places) = (Tree::default(), HashMap::new());
+        for ((path, _), entry) in found.into_iter().zip(entries) {
+            if let Entry::File { chunks, .. } = &entry {
+                let offsets = (0..).step_by(CHUNK_BYTES);
+                places.extend(
+                    chunks.iter().zip(offsets).map(|(hash, at)| (*hash, (path.clone(), at))),
+                );
+            }
+            let path = place(&path);
+            if !path.is_empty() || entry != Entry::Dir {
+                tree.insert(&path, entry)?;
+            }
+        }
+        Ok(Scan { stored: tree.store()?, top, places })
+    }
+
+    /// Reads a chunk again. Its receiver notices if the file has changed since.
+    pub fn read(&self, hash: &Hash, bytes: usize) -> Result<Bytes, Error> {
+        if let Some(own) = self.stored.own_chunks.get(hash) {
+            return Ok(own.clone());
+        }
+        let (path, offset) = self.places.get(hash).ok_or(Error::Missing)?;
+        let mut chunk = vec![0; bytes];
+        let read = self.top.open(path)?.0.read_exact_at(&mut chunk, *offset);
+        read.map(|()| chunk.into()).map_err(|error| Error::io("read", path, error))
+    }
+}
+
+fn hash_file(file: File, meta: &std::fs::Metadata, buffer: &mut Vec<u8>) -> std::io::Result<Entry> {
+    let mut chunks = Vec::new();
+    for size in chunk::sizes(meta.len()) {
+        buffer.resize(buffer.len().max(size), 0);
+        (&file).read_exact(&mut buffer[..size])?;
+        chunks.push(chunk::hash(&buffer[..size]));
+    }
+    Ok(Entry::File { is_executable: meta.mode() & 0o100 != 0, bytes: meta.len(), chunks })
+}
+
+/// Whether a path matches a text with `*`, `?` or `[`; `None` for a plain path.
+pub fn pattern(text: &str) -> Result<Option<GlobMatcher>, Error> {
+    let build = || GlobBuilder::new(text).literal_separator(true).build();
+    let built = text.contains(['*', '?', '[']).then(build).transpose();
+    let built = built.map_err(|error| {
+        Error::invalid(text.as_bytes(), &format!("is not a pattern: {}", error.kind()))
+    })?;
+    Ok(built.map(|glob| glob.compile_matcher()))
+}
+
+impl Top {
+    fn open(&self, path: &[u8]) -> Result<(File, std::fs::Metadata), Error> {
+        let file = File::from(
+            beneath::file(self.dir.as_fd(), path)
+                .map_err(|error| Error::io("read", path, error))?,
+        );
+        let meta = file.metadata().map_err(|error| Error::io("read", path, error))?;
+        match (meta.is_file(), self.owner.is_none_or(|owner| owner == meta.uid())) {
+            (false, _) => Err(Error::invalid(path, "is neither a plain file nor a directory")),
+            // It may be a hard link to a file that this user must not read.
+            (_, false) => Err(Error::invalid(path, "belongs to another user")),
+            _ => Ok((file, meta)),
+        }
+    }
+
+    fn link(&self, path: &[u8]) -> Result<Entry, Error> {
+        let (parent, name) = beneath::split(path);
+        let target = beneath::dir(self.dir.as_fd(), parent)
+            .and_then(|dir| readlinkat(dir, name, Vec::new()));
+        target
+            .map(|target| Entry::Link(target.into_bytes()))
+            .map_err(|error| Error::io("read", path, error))
+    }
+
+    /// What a path is; `None` if it does not exist, or can only be reached through a link.
+    fn kind(&self, path: &[u8]) -> Result<Option<FileType>, Error> {
+        let (parent, name) = beneath::split(path);
+        let flags = AtFlags::SYMLINK_NOFOLLOW | AtFlags::EMPTY_PATH;
+        match beneath::dir(self.dir.as_fd(), parent).and_then(|dir| statat(dir, name, flags)) {
+            Ok(stat) => Ok(Some(FileType::from_raw_mode(stat.st_mode))),
+            Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP) => Ok(None),
+            Err(error) => Err(Error::io("read", path, error)),
+        }
+    }
+
+    /// Everything that a path or a pattern names, with what lies below it.
+    fn find(&self, wanted: &str) -> Result<Found, Error> {
+        let wanted = model::job::plain_path(wanted)
+            .ok_or_else(|| Error::invalid(wanted.as_bytes(), "leaves the directory"))?;
+        let pattern = pattern(&wanted)?;
+        let fixed: Vec<&str> =
+            wanted.split('/').take_while(|name| !name.contains(['*', '?', '[', '{'])).collect();
+        let first = if pattern.is_some() { fixed.join("/") } else { wanted };
+        let matches = |path: &[u8]| {
+            pattern
+                .as_ref()
+                .is_none_or(|pattern| pattern.is_match(std::ffi::OsStr::from_bytes(path)))
+        };
+        let mut waiting: Vec<_> = self
+            .kind(first.as_bytes())?
+            .map(|kind| (first.into_bytes(), kind, false))
+            .into_iter()
+            .collect();
+        let (mut found, mut visited) = (Found::new(), 0);
+        while let Some((path, kind, is_below_match)) = waiting.pop() {
+            let is_match =
+                is_below_match || (pattern.is_none() || !path.is_empty()) && matches(&path);
+            if kind == FileType::Directory {
+                let failed = |error| Error::io("read", &path, error);
+                for entry in
+                    beneath::dir(self.dir.as_fd(), &path).and_then(Dir::new).map_err(failed)?
+                {
+                    let entry = entry.map_err(failed)?;
+                    let name = entry.file_name().to_bytes();
+                    visited += 1;
+                    tree::check_size(
+                        found.len().max(visited / (VISITED_MAX / tree::ENTRIES_MAX)),
+                        0,
+                    )?;
+                    if name != b"." && name != b".." {
+                        let below = beneath::join(&path, name);
+                        let known =
+                            Some(entry.file_type()).filter(|kind| *kind != FileType::Unknown);
+                        let kind = if known.is_some() { known } else { self.kind(&below)? };
+                        waiting.extend(kind.map(|kind| (below, kind, is_match)));
+                    }
+                }
+            }
+            if is_match
+                && matches!(kind, FileType::Directory | FileType::RegularFile | FileType::Symlink)
+            {
+                found.insert(path, kind);
+            }
+        }
+        Ok(found)
+    }
+}

@@ -1,0 +1,253 @@
+//! Directories on a real disk: scanned, stored, sent and unpacked.
+
+// Clippy does not recognise test helpers as tests.
+#![allow(clippy::unwrap_used)]
+
+use std::fs;
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::Path;
+use std::sync::atomic::{AtomicIsize, Ordering};
+use std::time::{Duration, SystemTime};
+
+use bytes::Bytes;
+use files::{
+    CHUNK_BYTES, ChunkReader, Entry, Error, Hash, Scan, Sink, Store, StoreLimits, StoredTree, Tree,
+    pull, push, unpack,
+};
+use tempfile::TempDir;
+
+const DAY: Duration = Duration::from_secs(86_400);
+
+fn dir(files: &[(&str, &str)]) -> TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    for (path, text) in files {
+        let path = dir.path().join(path);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        match text.strip_prefix("-> ") {
+            Some(target) => symlink(target, path).unwrap(),
+            None => fs::write(path, text).unwrap(),
+        }
+    }
+    dir
+}
+
+fn store(dir: &TempDir, bytes_max: u64) -> Store {
+    Store::open(
+        dir.path(),
+        StoreLimits { bytes_max, reserve_bytes: 0, keep: 7 * DAY, is_durable: true },
+    )
+    .unwrap()
+}
+
+fn send(scan: &Scan, sink: &dyn Sink) -> Result<u64, Error> {
+    push(&scan.stored, |hash, size| scan.read(hash, size), sink)
+}
+
+fn paths(scan: &Scan) -> String {
+    let names = scan.stored.tree.entries().map(|(path, _)| String::from_utf8_lossy(path));
+    names.collect::<Vec<_>>().join(" ")
+}
+
+/// A file of several chunks that differ.
+fn large(path: &Path, chunks: usize) {
+    fs::write(
+        path,
+        (0..chunks * CHUNK_BYTES - 7)
+            .map(|at| (at / CHUNK_BYTES + at % 251) as u8)
+            .collect::<Vec<_>>(),
+    )
+    .unwrap();
+}
+
+#[test]
+fn a_directory_arrives_as_it_was_and_only_changes_travel_again() {
+    let from = dir(&[
+        ("a/b/run.sh", "echo"),
+        ("a/empty", ""),
+        ("a/link", "-> b/run.sh"),
+        ("same", "echo"),
+    ]);
+    fs::set_permissions(from.path().join("a/b/run.sh"), fs::Permissions::from_mode(0o4755))
+        .unwrap();
+    large(&from.path().join("large"), 3);
+    let [first, second, to] = [(); 3].map(|()| dir(&[]));
+    let (first, second) = (store(&first, u64::MAX), store(&second, u64::MAX));
+    let scan = Scan::upload(from.path(), "").unwrap();
+    assert!(send(&scan, &first).unwrap() > 5 << 20);
+    let tree = pull(scan.stored.id, &first, &second).unwrap().tree;
+    let mut reader = ChunkReader::new(&tree, &second);
+    unpack(&tree, to.path(), None, |hash| reader.read(hash)).unwrap();
+    assert_eq!(Scan::upload(to.path(), "").unwrap().stored.id, scan.stored.id);
+    assert_eq!(
+        fs::metadata(to.path().join("a/b/run.sh")).unwrap().permissions().mode() & 0o7100,
+        0o100
+    );
+    assert_eq!(send(&scan, &first), Ok(0));
+    fs::write(from.path().join("same"), "other").unwrap();
+    assert!(send(&Scan::upload(from.path(), "").unwrap(), &first).unwrap() < 1000);
+}
+
+#[test]
+fn ignored_files_stay_at_home() {
+    let from = dir(&[
+        (".gitignore", "*.o\n/target\n"),
+        (".windlassignore", "\u{feff}secret\r\n!keep.o\r\n"),
+        (".git/HEAD", ""),
+        (".env", ""),
+        ("secret", ""),
+        ("target/x", ""),
+        ("src/a.c", ""),
+        ("src/a.o", ""),
+        ("src/keep.o", ""),
+    ]);
+    let upload = |path: &str, to| paths(&Scan::upload(&from.path().join(path), to).unwrap());
+    assert_eq!(upload(".", ""), ".env .gitignore .windlassignore src src/a.c src/keep.o");
+    assert_eq!(upload("src", "to/here"), "to to/here to/here/a.c to/here/keep.o");
+    assert_eq!(
+        [upload("target", ""), upload("src/a.o", "b")],
+        ["x", "b"],
+        "what is named is taken"
+    );
+}
+
+#[test]
+fn no_tree_has_a_path_or_a_link_that_leaves_it() {
+    let link = |target: &str| Entry::Link(target.into());
+    for path in ["", "/etc/x", "../x", "a/../../x", "a//b", "./a", "a/", "a\0"] {
+        assert!(Tree::default().insert(path.as_bytes(), Entry::Dir).is_err(), "{path}");
+    }
+    for (target, stays) in [
+        ("../x", true),
+        ("./b//c", true),
+        ("..", true),
+        ("../..", false),
+        ("/a", false),
+        ("b/..", false),
+        ("", false),
+    ] {
+        assert_eq!(Tree::default().insert(b"a/link", link(target)).is_ok(), stays, "{target}");
+    }
+    let mut tree = Tree::default();
+    tree.insert(b"a/link", link("..")).unwrap();
+    assert!(Tree::default().graft(b"", &tree, b"a").is_err(), "one level higher it would leave");
+    assert!(tree.insert(b"a/link/x", Entry::Dir).is_err(), "nothing is written through a link");
+
+    let list = Bytes::from_static(b"d\x04\x00../x");
+    let root = Bytes::from([b"windlass tree\x01", &files::hash(&list)[..]].concat());
+    let forged = StoredTree::load(files::hash(&root), |hash| {
+        Ok(if *hash == files::hash(&root) { root.clone() } else { list.clone() })
+    });
+    assert_eq!(forged.unwrap_err().to_string(), "`../x` is not a path within the directory");
+}
+
+#[test]
+fn links_on_the_disk_are_never_followed() {
+    let outside = dir(&[("secret", "s")]);
+    let to_outside = format!("-> {}", outside.path().display());
+    let work = dir(&[("out", &to_outside), ("file", &format!("{to_outside}/secret"))]);
+    let wanted = ["out/secret".to_owned()];
+    let (scan, missing) = Scan::artifacts(work.path(), &wanted, None).unwrap();
+    assert_eq!((paths(&scan).as_str(), missing), ("", Some("out/secret")));
+    let refused = Scan::artifacts(work.path(), &["file".to_owned()], None).unwrap_err();
+    assert_eq!(refused.to_string(), "`file` is a link that leads out of the directory");
+    let refused =
+        Scan::artifacts(outside.path(), &["secret".to_owned()], Some(u32::MAX - 7)).unwrap_err();
+    assert_eq!(refused.to_string(), "`secret` belongs to another user");
+
+    let from = dir(&[("file", "new"), ("out/secret", "new")]);
+    let scan = Scan::upload(from.path(), "").unwrap();
+    let refused =
+        unpack(&scan.stored.tree, work.path(), None, |hash| scan.read(hash, 3)).unwrap_err();
+    assert_eq!(refused.to_string(), "`out` is in the way: it is not a directory");
+    assert_eq!(fs::read_to_string(outside.path().join("secret")).unwrap(), "s");
+}
+
+#[test]
+fn artifacts_are_named_by_path_or_pattern() {
+    let work = dir(&[
+        ("a.png", ""),
+        ("b.txt", ""),
+        ("out/c.png", ""),
+        ("out/deep/d.png", ""),
+        (".gitignore", "*"),
+    ]);
+    let found = |wanted: &str| {
+        let wanted: Vec<String> = wanted.split(' ').map(str::to_owned).collect();
+        let (scan, missing) = Scan::artifacts(work.path(), &wanted, None).unwrap();
+        format!("{}|{}", paths(&scan), missing.unwrap_or_default())
+    };
+    assert_eq!(found("*.png ./b.txt"), "a.png b.txt|");
+    assert_eq!(found("out/**/*.png"), "out out/c.png out/deep out/deep/d.png|");
+    assert_eq!(found("out/deep/ *.jpg"), "out out/deep out/deep/d.png|*.jpg");
+    assert_eq!(found(".").split(' ').count(), 7);
+}
+
+/// A connection that breaks after some batches.
+struct Breaks<'a>(&'a Store, AtomicIsize);
+
+impl Sink for Breaks<'_> {
+    fn missing(&self, hashes: &[Hash]) -> Result<Vec<Hash>, Error> {
+        self.0.missing(hashes)
+    }
+
+    fn put(&self, chunks: Vec<Bytes>) -> Result<(), Error> {
+        match self.1.fetch_sub(1, Ordering::Relaxed) {
+            1.. => self.0.put(chunks),
+            _ => Err(Error::Unavailable("cut".into())),
+        }
+    }
+}
+
+#[test]
+fn an_interrupted_upload_goes_on_where_it_stopped() {
+    let (from, stored) = (dir(&[]), dir(&[]));
+    large(&from.path().join("large"), 8);
+    let scan = Scan::upload(from.path(), "").unwrap();
+    assert!(send(&scan, &Breaks(&store(&stored, u64::MAX), 2.into())).is_err());
+    fs::write(stored.path().join("7.new"), "torn").unwrap();
+    let again = store(&stored, u64::MAX);
+    assert!((1..13 << 20).contains(&send(&scan, &again).unwrap()));
+    assert!(!stored.path().join("7.new").exists());
+}
+
+#[test]
+fn changed_and_damaged_files_are_noticed() {
+    let (from, stored) = (dir(&[("a", "one")]), dir(&[]));
+    let (scan, store) = (Scan::upload(from.path(), "").unwrap(), store(&stored, u64::MAX));
+    fs::write(from.path().join("a"), "two").unwrap();
+    assert_eq!(
+        send(&scan, &store).unwrap_err().to_string(),
+        "a file has changed while it was read"
+    );
+    fs::read_dir(stored.path())
+        .unwrap()
+        .for_each(|file| fs::write(file.unwrap().path(), "bad").unwrap());
+    assert_eq!(store.read(&scan.stored.id), Err(Error::Missing));
+    assert_eq!(store.missing(&[scan.stored.id]).unwrap().len(), 1, "so it is fetched again");
+}
+
+#[test]
+fn the_oldest_chunks_make_room_but_never_those_in_use() {
+    let stored = dir(&[]);
+    let store = store(&stored, 3 * 4096);
+    let put = |text: &'static str| store.put(vec![Bytes::from(text)]);
+    let has = |text: &str| store.read(&files::hash(text.as_bytes())).is_ok();
+    for text in ["a", "b", "c"] {
+        put(text).unwrap();
+        for file in fs::read_dir(stored.path())
+            .unwrap()
+            .map(|file| fs::File::open(file.unwrap().path()).unwrap())
+        {
+            file.set_modified(file.metadata().unwrap().modified().unwrap() - DAY).unwrap();
+        }
+    }
+    assert!(matches!(put("d"), Err(Error::NoSpace(_))), "it is not known yet what is needed");
+    store.touch(&files::hash(b"a"));
+    store.sweep(SystemTime::now()).unwrap();
+    put("d").unwrap();
+    assert_eq!([has("a"), has("b"), has("d")], [true, false, true]);
+    put("e").unwrap();
+    assert!(put("f").unwrap_err().to_string().contains("--files-disk"));
+    store.sweep(SystemTime::now() + 8 * DAY).unwrap();
+    assert_eq!((store.bytes(), has("a")), (0, false));
+}

@@ -1,0 +1,32 @@
+//! The column of artifacts, which follows that of usage in a block of attempts. It lists only the
+//! rows that have any.
+
+use model::Artifacts;
+
+use crate::bytes::{Decoder, Encoder};
+use crate::fact::AttemptFact;
+
+pub(super) fn column(rows: &[&AttemptFact]) -> Vec<u8> {
+    let mut column = Encoder::default();
+    for (at, row) in rows.iter().enumerate() {
+        let Some(Artifacts { tree, files, bytes }) = row.outcome.results.artifacts else {
+            continue;
+        };
+        column.number(at as u64);
+        column.bytes(&tree);
+        column.number(files);
+        column.number(bytes);
+    }
+    column.0
+}
+
+/// `None` if the column is damaged.
+pub(super) fn read(mut column: Decoder<'_>, rows: &mut [AttemptFact]) -> Option<()> {
+    while !column.is_empty() {
+        let row = rows.get_mut(usize::try_from(column.number()?).ok()?)?;
+        let tree = column.bytes()?.try_into().ok()?;
+        row.outcome.results.artifacts =
+            Some(Artifacts { tree, files: column.number()?, bytes: column.number()? });
+    }
+    Some(())
+}

@@ -1,0 +1,94 @@
+//! Files that travel with a job, and the artifacts of attempts.
+
+use proto::api;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::format::text;
+use crate::shape::{hex, sha256};
+
+/// A file or a directory that travels with a job.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct Upload {
+    /// What the command line uploads, as `PATH` or `PATH=DEST`. With `tree` it is only shown.
+    pub path: String,
+    /// The hash of what was uploaded, as `POST /v1/files` returns it.
+    pub tree: Option<String>,
+}
+
+impl From<&model::Upload> for Upload {
+    fn from(upload: &model::Upload) -> Upload {
+        Upload { path: upload.path.clone(), tree: upload.tree.map(|tree| hex(&tree)) }
+    }
+}
+
+impl Upload {
+    pub(crate) fn into_spec(self, fault: &mut impl FnMut(&str, &str)) -> model::Upload {
+        let tree = self.tree.as_deref().map(sha256);
+        if tree == Some(None) {
+            fault("files", "`tree` must be 64 hexadecimal digits");
+        }
+        model::Upload { path: self.path, tree: tree.flatten() }
+    }
+}
+
+/// Files that are stored in the cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct Tree {
+    /// Their hash, by which a task can name them in `files`.
+    pub tree: String,
+    /// The number of files and links.
+    pub files: u64,
+    /// The size of the files, in bytes.
+    pub bytes: u64,
+}
+
+impl From<&proto::job::Artifacts> for Tree {
+    fn from(artifacts: &proto::job::Artifacts) -> Tree {
+        Tree { tree: hex(&artifacts.tree), files: artifacts.files, bytes: artifacts.bytes }
+    }
+}
+
+/// The artifacts of a run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct Artifacts {
+    /// The selected elements whose last attempt has left any, by task and index.
+    pub elements: Vec<ElementArtifacts>,
+}
+
+/// What the last attempt of an element has left.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct ElementArtifacts {
+    /// The id of the element.
+    #[schema(example = "812/main[37]")]
+    pub id: String,
+    /// Its files and links; `null` if they are no longer stored.
+    pub files: Option<Vec<ArtifactFile>>,
+}
+
+/// A file or a symbolic link.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct ArtifactFile {
+    /// Its path in the directory of the attempt. Bytes that are not UTF-8 are replaced.
+    pub path: String,
+    /// Its size, in bytes.
+    pub bytes: u64,
+    /// Its target if it is a link.
+    pub link: Option<String>,
+}
+
+impl From<&api::ListArtifactsResponse> for Artifacts {
+    fn from(answer: &api::ListArtifactsResponse) -> Artifacts {
+        let file = |file: &api::ArtifactFile| ArtifactFile {
+            path: file.path.clone(),
+            bytes: file.bytes,
+            link: text(&file.link),
+        };
+        let element = |element: &api::ElementArtifacts| ElementArtifacts {
+            id: element.id.clone(),
+            files: (!element.is_gone).then(|| element.files.iter().map(file).collect()),
+        };
+        Artifacts { elements: answer.elements.iter().map(element).collect() }
+    }
+}

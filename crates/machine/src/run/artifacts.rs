@@ -1,0 +1,48 @@
+//! The artifacts that an element gets from the tasks that it needs.
+
+use model::TaskPosition;
+
+use super::Run;
+
+impl Run {
+    /// The trees that an element gets, each with its place in the element's directory.
+    pub fn needed_artifacts(&self, task: TaskPosition, ordinal: u32) -> Vec<(String, [u8; 32])> {
+        let mut trees = Vec::new();
+        for parent in self.parents_with_artifacts(task) {
+            let spec = &self.spec.tasks[parent as usize];
+            let Some(kept) = &self.tasks[parent as usize].results else { continue };
+            let below = format!("needs/{}", spec.name);
+            match spec.array.filter(|_| !self.is_paired(task, parent)) {
+                Some(array) => trees.extend(
+                    kept.artifacts
+                        .iter()
+                        .map(|(at, tree)| (format!("{below}/{}", array.index(*at)), *tree)),
+                ),
+                None => {
+                    let at = if spec.array.is_some() { ordinal } else { 0 };
+                    trees.extend(kept.artifacts.get(&at).map(|tree| (below, *tree)));
+                }
+            }
+        }
+        trees
+    }
+
+    /// Whether the elements of a task get different artifacts.
+    pub fn gets_artifacts_element_wise(&self, task: TaskPosition) -> bool {
+        self.parents_with_artifacts(task).any(|parent| self.is_paired(task, parent))
+    }
+
+    /// The trees that its tasks may still need.
+    pub(crate) fn kept_artifacts(&self) -> impl Iterator<Item = [u8; 32]> {
+        let kept = self.tasks.iter().filter_map(|task| task.results.as_ref());
+        kept.flat_map(|kept| kept.artifacts.values().copied())
+    }
+
+    fn parents_with_artifacts(&self, task: TaskPosition) -> impl Iterator<Item = TaskPosition> {
+        let graph =
+            self.graph.iter().filter(move |_| self.spec.tasks[task as usize].files.has_directory);
+        let parents =
+            graph.flat_map(move |graph| graph.topology.parents(task)).map(|edge| edge.task);
+        parents.filter(|parent| !self.spec.tasks[*parent as usize].files.artifacts.is_empty())
+    }
+}

@@ -1,0 +1,35 @@
+//! Faults in the uploads and the artifacts of a task.
+
+use super::Faults;
+use crate::job::{TaskFiles, TaskSpec, Upload, plain_path};
+
+/// The longest path of Linux, in bytes.
+const PATH_BYTES_MAX: usize = 4095;
+
+impl Faults {
+    pub(super) fn files(&mut self, task: &TaskSpec) {
+        let Some(TaskFiles { uploads, artifacts, .. }) = task.files.get() else { return };
+        for (field, count) in [("files", uploads.len()), ("artifacts", artifacts.len())] {
+            self.check(
+                count <= TaskFiles::ENTRIES_MAX,
+                field,
+                "has more than 1,000 entries; name their directory",
+            );
+        }
+        for Upload { path, tree } in uploads.iter().take(TaskFiles::ENTRIES_MAX) {
+            self.check(path.len() <= 2 * PATH_BYTES_MAX, "files", "has a path that is too long");
+            if let (None, Err(invalid)) = (tree, Upload::parts(path)) {
+                self.check(false, "files", &invalid.to_string());
+            }
+        }
+        for path in artifacts.iter().take(TaskFiles::ENTRIES_MAX) {
+            if path.is_empty() || path.len() > PATH_BYTES_MAX || plain_path(path).is_none() {
+                self.check(
+                    false,
+                    "artifacts",
+                    &format!("`{path}` is not a path within the task's directory"),
+                );
+            }
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! The files that a task starts with, and those that it leaves.
+
+use crate::rare::shared_default;
+use crate::text::InvalidAmount;
+
+/// The directory of a task's attempts.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TaskFiles {
+    /// What is in it at the start. A later one replaces files of an earlier one.
+    pub uploads: Vec<Upload>,
+    /// The paths and patterns of what is kept of it at the end.
+    pub artifacts: Vec<String>,
+    /// Whether there is one. Each task has one if any task of its job has uploads or artifacts.
+    pub has_directory: bool,
+}
+
+shared_default!(TaskFiles);
+
+/// A file or a directory that travels with a job.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Upload {
+    /// What the client uploads, as `PATH` or `PATH=DEST`. Nodes only show it.
+    pub path: String,
+    /// The hash of the uploaded tree, in which the files are at their destination.
+    pub tree: Option<[u8; 32]>,
+}
+
+impl TaskFiles {
+    /// The maximum number of uploads, and of artifacts.
+    pub const ENTRIES_MAX: usize = 1_000;
+
+    /// Whether it names any uploads or artifacts.
+    pub fn names_any(&self) -> bool {
+        !self.uploads.is_empty() || !self.artifacts.is_empty()
+    }
+}
+
+impl Upload {
+    /// The path to read, and where it is in the task's directory; empty for the directory itself.
+    /// Without `=DEST`, a relative path stays as it is, and any other keeps its last name.
+    pub fn parts(text: &str) -> Result<(&str, String), InvalidAmount> {
+        let parts = match text.rsplit_once('=') {
+            Some((path, to)) => plain_path(to).map(|to| (path, to)),
+            None => {
+                let last = || plain_path(text.trim_end_matches('/').rsplit('/').next()?);
+                Some((text, plain_path(text).or_else(last).unwrap_or_default()))
+            }
+        };
+        parts.filter(|(path, _)| !path.is_empty()).ok_or_else(|| InvalidAmount {
+            text: text.to_owned(),
+            expected: "a path, or `PATH=DEST` with a destination within the task's directory",
+        })
+    }
+}
+
+/// A relative path without `.` and spare slashes; `None` if it could leave its directory.
+pub fn plain_path(path: &str) -> Option<String> {
+    let names: Vec<&str> = path.split('/').filter(|name| !matches!(*name, "" | ".")).collect();
+    let stays = !path.starts_with('/') && !names.contains(&"..") && !path.contains('\0');
+    stays.then(|| names.join("/"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_upload_lands_within_the_directory() {
+        let to = |text| Upload::parts(text).map(|(_, to)| to).ok();
+        for (text, expected) in [
+            (".", ""),
+            ("./src/", "src"),
+            ("data/a.csv", "data/a.csv"),
+            ("/srv/data/", "data"),
+            ("../lib", "lib"),
+            ("..", ""),
+            ("src=.", ""),
+            ("day=3/a.csv=in.csv", "in.csv"),
+        ] {
+            assert_eq!(to(text).as_deref(), Some(expected), "{text}");
+        }
+        assert_eq!(["", "=a", "a=/etc", "a=b/../.."].map(to), [None, None, None, None]);
+    }
+}

@@ -1,0 +1,179 @@
+//! The files that travel with jobs, as far as this node has them, and its way to the others.
+//!
+//! ```text
+//!  upload    client ──> a control node         only the chunks that it lacks
+//!  submit    that node ──> the other voters    a majority has a tree before its job is committed
+//!  start     a worker <── any control node     into its own store, and from there into the directory
+//!  end       a worker ──> a control node       and on to a majority, before the end is reported
+//! ```
+//!
+//! Workers only call, so they may be behind NAT. Everything here blocks; see [`on_thread`].
+
+mod remote;
+mod upkeep;
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::time::Duration;
+
+use bytes::Bytes;
+use files::{Error, Hash, Scan, Sink, Source, Store, StoreLimits, StoredTree};
+use journal::raft::Raft;
+use peer::journal_number;
+use remote::Remote;
+pub(crate) use remote::to_hashes;
+use runner::output::DiskSpace;
+
+use crate::cluster::identity::NodeIdentity;
+use crate::error::StartError;
+
+/// The files of a node.
+pub(crate) struct Files {
+    pub(crate) store: Store,
+    this_node: Arc<NodeIdentity>,
+    /// `None` on a node that only works. Its store is a cache.
+    journal: Option<Arc<Raft>>,
+    runtime: tokio::runtime::Handle,
+    /// The elements of an array all want the same tree at once; the first fetches it.
+    fetching: Mutex<()>,
+}
+
+/// Does work that blocks for long. Unlike with the threads of the runtime, the node can exit meanwhile.
+pub(crate) async fn on_thread<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, Error> + Send + 'static,
+) -> Result<T, Error> {
+    let (done, result) = tokio::sync::oneshot::channel();
+    let started =
+        std::thread::Builder::new().name("files".to_owned()).spawn(move || _ = done.send(work()));
+    started.map_err(|error| Error::Unavailable(format!("cannot start a thread: {error}")))?;
+    result
+        .await
+        .unwrap_or_else(|_| Err(Error::Failed("the thread for the files has failed".to_owned())))
+}
+
+impl Files {
+    pub(crate) fn open(
+        data_dir: &Path,
+        (bytes_max, keep): (u64, Duration),
+        this_node: Arc<NodeIdentity>,
+        journal: Option<Arc<Raft>>,
+    ) -> Result<Arc<Files>, StartError> {
+        let limits = StoreLimits {
+            bytes_max,
+            reserve_bytes: DiskSpace::of(data_dir).map_or(0, |space| space.reserve()),
+            keep,
+            is_durable: journal.is_some(),
+        };
+        let (path, what) = (data_dir.join("files"), "cannot use it for the files of jobs");
+        let store = Store::open(&path, limits).map_err(|source| StartError::DataDir {
+            path,
+            what,
+            source,
+        })?;
+        let runtime = tokio::runtime::Handle::current();
+        Ok(Arc::new(Files { store, this_node, journal, runtime, fetching: Mutex::default() }))
+    }
+
+    /// The other control nodes.
+    fn others(&self) -> Vec<Remote> {
+        let remote = |(node, _)| Remote {
+            node,
+            dialer: self.this_node.dialer.clone(),
+            runtime: self.runtime.clone(),
+        };
+        self.this_node.contacts.all().into_iter().map(remote).collect()
+    }
+
+    /// Reads a tree, without the content of its files.
+    pub(crate) fn load(&self, id: Hash) -> Result<StoredTree, Error> {
+        StoredTree::load(id, |hash| files::ChunkReader::one(self, hash))
+    }
+
+    /// Returns a tree once this node has all of it.
+    pub(crate) fn fetch(&self, id: Hash) -> Result<StoredTree, Error> {
+        files::pull(id, &Nowhere, &self.store).or_else(|_| {
+            let _one = self.fetching.lock().unwrap_or_else(PoisonError::into_inner);
+            files::pull(id, self, &self.store)
+        })
+    }
+
+    /// Returns a tree once a majority of the voters has it on disk. The others get it as well.
+    pub(crate) fn keep(self: &Arc<Self>, id: Hash) -> Result<Arc<StoredTree>, Error> {
+        let journal = self
+            .journal
+            .as_ref()
+            .ok_or_else(|| Error::Unavailable("it is not a control node".to_owned()))?;
+        let stored = Arc::new(self.fetch(id)?);
+        let membership = journal.membership().borrow().clone();
+        let voters: BTreeSet<u64> = membership.voters().map(|role| role.member.node).collect();
+        let (done, results) = mpsc::channel();
+        for voter in
+            self.others().into_iter().filter(|other| voters.contains(&journal_number(other.node)))
+        {
+            let (files, stored, done) = (self.clone(), stored.clone(), done.clone());
+            // If it cannot be started, that voter does not count.
+            let _ = std::thread::Builder::new().name("files".to_owned()).spawn(move || {
+                let pushed = files::push(&stored, |hash, _| files.store.read(hash), &voter);
+                let _ = done.send(pushed.map(|_| journal_number(voter.node)));
+            });
+        }
+        drop(done);
+        let (mut kept, mut failure) = (BTreeSet::from([journal.member().node]), None);
+        while !membership.is_majority(|member| kept.contains(&member.node)) {
+            match (results.recv(), &failure) {
+                (Ok(Ok(node)), _) => _ = kept.insert(node),
+                (Ok(Err(error)), _) => failure = Some(error),
+                (Err(_), Some(full @ Error::NoSpace(_))) => return Err(full.clone()),
+                (Err(_), _) => {
+                    let why = failure.map(|error| format!(": {error}")).unwrap_or_default();
+                    return Err(Error::Unavailable(format!(
+                        "the files have not reached a majority of the voters{why}"
+                    )));
+                }
+            }
+        }
+        Ok(stored)
+    }
+
+    /// Brings files from this node's disk to a majority of the voters.
+    pub(crate) fn deliver(self: &Arc<Self>, scan: &Scan) -> Result<(), Error> {
+        let push =
+            |sink: &dyn Sink| files::push(&scan.stored, |hash, size| scan.read(hash, size), sink);
+        if self.journal.is_some() {
+            return push(&self.store).and_then(|_| self.keep(scan.stored.id)).map(drop);
+        }
+        self.at_any_other(|other| push(other).and_then(|_| other.keep(scan.stored.id)))
+    }
+
+    /// Tries one control node after the other. While one does not answer, the outcome is open.
+    fn at_any_other<T>(&self, ask: impl Fn(&Remote) -> Result<T, Error>) -> Result<T, Error> {
+        let mut failure = Error::Missing;
+        for other in self.others() {
+            match ask(&other) {
+                Ok(answer) => return Ok(answer),
+                Err(_) if matches!(failure, Error::Unavailable(_)) => {}
+                Err(error) => failure = error,
+            }
+        }
+        Err(failure)
+    }
+}
+
+/// From this node's store, or else from another node.
+impl Source for Files {
+    fn get(&self, hashes: &[Hash]) -> Result<Vec<Bytes>, Error> {
+        match self.store.get(hashes) {
+            Err(Error::Missing) => self.at_any_other(|other| other.get(hashes)),
+            got => got,
+        }
+    }
+}
+
+struct Nowhere;
+
+impl Source for Nowhere {
+    fn get(&self, _: &[Hash]) -> Result<Vec<Bytes>, Error> {
+        Err(Error::Missing)
+    }
+}

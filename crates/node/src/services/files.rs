@@ -1,0 +1,136 @@
+//! Uploads of files, validation of jobs that name them, and downloads of artifacts.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use files::{Error, Hash, Sink, Source, StoredTree, Tree};
+use model::job::Fault;
+use model::job::limits::FAULTS_MAX;
+use model::{JobSpec, Refused, TaskFiles};
+
+use crate::cluster::files::{Files, on_thread, to_hashes};
+
+/// When to retry after space has to be freed.
+const RETRY_AFTER_NO_SPACE: Duration = Duration::from_secs(60);
+
+/// Stores and reads the files of jobs.
+#[derive(Clone)]
+pub struct FileService(pub(crate) Arc<Files>);
+
+impl FileService {
+    async fn with<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Arc<Files>) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Refused> {
+        let files = self.0.clone();
+        on_thread(move || work(&files)).await.map_err(|error| match error {
+            Error::Invalid(why) => Refused::Invalid(why),
+            Error::Missing => Refused::NotFound(error.to_string()),
+            Error::NoSpace(why) => Refused::NoSpace { why, retry_after: RETRY_AFTER_NO_SPACE },
+            Error::Unavailable(why) => Refused::Unavailable(why),
+            Error::Failed(why) => Refused::Failed(why),
+        })
+    }
+
+    /// Those of these chunks that this node lacks.
+    pub async fn missing(&self, hashes: Vec<Vec<u8>>) -> Result<Vec<Hash>, Refused> {
+        self.with(move |files| files.store.missing(&to_hashes(&hashes)?)).await
+    }
+
+    /// Stores chunks on this node.
+    pub async fn put(&self, chunks: Vec<Bytes>) -> Result<(), Refused> {
+        if chunks.len() > files::BATCH_CHUNKS_MAX {
+            return Err(Refused::Invalid("at most 8,192 chunks can be sent at once".to_owned()));
+        }
+        self.with(move |files| files.store.put(chunks)).await
+    }
+
+    /// Stores a tree whose files this node has, and returns once a majority has all of it.
+    pub async fn keep(&self, tree: Tree) -> Result<Hash, Refused> {
+        self.with(move |files| {
+            let StoredTree { id, own_chunks, .. } = tree.store()?;
+            files.store.put(own_chunks.into_values().collect())?;
+            files.keep(id).map(|_| id)
+        })
+        .await
+    }
+
+    /// The entries of a tree.
+    pub async fn tree(&self, id: Hash) -> Result<Tree, Refused> {
+        self.with(move |files| Ok(files.load(id)?.tree)).await
+    }
+
+    /// Reads chunks of a tree that the caller may read.
+    pub async fn read(&self, tree: Hash, hashes: Vec<Vec<u8>>) -> Result<Vec<Bytes>, Refused> {
+        self.with(move |files| {
+            let (hashes, all) = (to_hashes(&hashes)?, files.load(tree)?.all_chunks());
+            let all: HashSet<Hash> = all.into_iter().map(|(hash, _)| hash).collect();
+            match hashes.iter().all(|hash| all.contains(hash)) {
+                true => files.get(&hashes),
+                false => Err(Error::Invalid("a chunk is not part of these artifacts".to_owned())),
+            }
+        })
+        .await
+    }
+
+    /// Reads a chunk that [`FileService::tree`] has named.
+    pub async fn chunk(&self, hash: Hash) -> Result<Bytes, Refused> {
+        self.with(move |files| files::ChunkReader::one(&**files, &hash)).await
+    }
+
+    /// Validates the uploads of a job, and returns once a majority of the voters has them. `at` is the
+    /// start of the job's fields in faults.
+    pub(crate) async fn keep_uploads(&self, spec: &JobSpec, at: &str) -> Result<(), Refused> {
+        let mut faults = self.faults(spec).await?;
+        faults.iter_mut().for_each(|fault| fault.field.insert_str(0, at));
+        if faults.is_empty() { Ok(()) } else { Err(Refused::InvalidJob(faults)) }
+    }
+
+    async fn faults(&self, spec: &JobSpec) -> Result<Vec<Fault>, Refused> {
+        let (mut seen, mut tasks, mut faults) = (BTreeSet::new(), Vec::new(), Vec::new());
+        for (at, task) in spec.tasks.iter().enumerate() {
+            let Some(TaskFiles { uploads, artifacts, .. }) = task.files.get() else { continue };
+            if !uploads.is_empty() && seen.insert(uploads) {
+                tasks.push((format!("{}.files", spec.task_field(at)), uploads.clone()));
+            }
+            let invalid = artifacts.iter().find_map(|wanted| files::pattern(wanted).err());
+            faults.extend(invalid.map(|error| Fault {
+                field: format!("{}.artifacts", spec.task_field(at)),
+                problem: error.to_string(),
+            }));
+        }
+        faults.truncate(FAULTS_MAX);
+        if tasks.is_empty() || !faults.is_empty() {
+            return Ok(faults);
+        }
+        self.with(move |files| {
+            let mut kept = BTreeMap::new();
+            for (field, uploads) in tasks {
+                let mut all = Tree::default();
+                let checked = uploads.iter().try_for_each(|upload| {
+                    let path = &upload.path;
+                    let id = upload.tree.ok_or_else(|| {
+                        Error::Invalid(format!(
+                            "`{path}` has no `tree`; upload it with `POST /v1/files` first"
+                        ))
+                    })?;
+                    match kept.entry(id).or_insert_with(|| files.keep(id)) {
+                        Ok(stored) => all.graft(b"", &stored.tree, b""),
+                        Err(Error::Missing) => Err(Error::Invalid(format!(
+                            "`{path}` is not stored, or no longer; upload it again"
+                        ))),
+                        Err(error) => Err(error.clone()),
+                    }
+                });
+                match checked {
+                    Err(Error::Invalid(problem)) => return Ok(vec![Fault { field, problem }]),
+                    checked => checked?,
+                }
+            }
+            Ok(Vec::new())
+        })
+        .await
+    }
+}

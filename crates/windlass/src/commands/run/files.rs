@@ -1,0 +1,126 @@
+//! Flags of `run` for the files that travel with a task, and those that come back.
+
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+use files::{Error, Tree};
+use model::job::plain_path;
+use model::{TaskFiles, Upload};
+
+use crate::client::Client;
+use crate::failure::{Failure, exit};
+use crate::transfer;
+
+#[derive(clap::Args, Clone, Debug, Default)]
+pub(super) struct FileArgs {
+    /// Take a file or directory along; the task starts in a copy
+    ///
+    /// Only what the cluster lacks is sent, and nothing that `.gitignore` or `.windlassignore` names. DEST is its path in
+    /// the task's directory. This can be repeated; see `windlass help files`.
+    #[arg(long, value_name = "PATH[=DEST]", value_parser = upload, hide_short_help = true)]
+    upload: Vec<Upload>,
+    /// Fetch PATH from the task's directory when it has ended
+    ///
+    /// PATH may be a pattern such as `'*.png'`; HERE is then a directory. The files of an array go to `HERE/INDEX/PATH`.
+    /// With `--detach`, `windlass artifact get` fetches them later. This can be repeated.
+    #[arg(long, value_name = "PATH[=HERE]", value_parser = get, hide_short_help = true)]
+    get: Vec<Get>,
+}
+
+#[derive(Clone, Debug)]
+struct Get {
+    /// Empty for the whole directory.
+    path: String,
+    here: Option<PathBuf>,
+}
+
+fn upload(text: &str) -> Result<Upload, String> {
+    Upload::parts(text).map_err(|invalid| invalid.to_string())?;
+    Ok(Upload { path: text.to_owned(), tree: None })
+}
+
+fn get(text: &str) -> Result<Get, String> {
+    let (path, here) =
+        text.rsplit_once('=').map_or((text, None), |(path, here)| (path, Some(here)));
+    let plain = plain_path(path)
+        .filter(|_| !path.is_empty())
+        .ok_or("PATH must be within the task's directory, such as `out`")?;
+    files::pattern(&plain).map_err(|error| error.to_string())?;
+    Ok(Get { path: plain, here: here.filter(|here| !here.is_empty()).map(PathBuf::from) })
+}
+
+impl FileArgs {
+    pub(super) fn files(&self) -> TaskFiles {
+        let path = |get: &Get| if get.path.is_empty() { ".".to_owned() } else { get.path.clone() };
+        let files = TaskFiles {
+            uploads: self.upload.clone(),
+            artifacts: self.get.iter().map(path).collect(),
+            has_directory: false,
+        };
+        TaskFiles { has_directory: files.names_any(), ..files }
+    }
+
+    /// Downloads what `--get` names of a run that has ended.
+    pub(super) async fn fetch(&self, client: &mut Client, run: u64) -> Result<(), Failure> {
+        if self.get.is_empty() {
+            return Ok(());
+        }
+        // Ctrl-C no longer ends the process by itself, since the run was followed.
+        tokio::select! {
+            fetched = self.download(client, run) => fetched,
+            _ = tokio::signal::ctrl_c() => std::process::exit(exit::INTERRUPTED.into()),
+        }
+    }
+
+    async fn download(&self, client: &mut Client, run: u64) -> Result<(), Failure> {
+        let later =
+            |failure: Failure| failure.hint(format!("`windlass artifact get {run}` tries again"));
+        for element in
+            transfer::list(client, &run.to_string(), false).await.map_err(later)?.elements
+        {
+            let (gets, index) = (self.get.clone(), element.index);
+            let place = move |all: Tree| gets.iter().map(|get| get.place(&all, index)).collect();
+            transfer::download(client, &element, place).await.map_err(later)?;
+        }
+        Ok(())
+    }
+}
+
+impl Get {
+    /// The directory to write to, and what goes there. Nothing else does, whatever the node sends.
+    fn place(&self, all: &Tree, index: Option<u32>) -> Result<(PathBuf, Tree), Error> {
+        let (mut tree, path) = (Tree::default(), self.path.as_bytes());
+        let mut dir = self.here.clone().unwrap_or_else(|| ".".into());
+        let is_renamed = index.is_none() && self.here.is_some();
+        dir.extend(index.map(|index| index.to_string()));
+        match files::pattern(&self.path)? {
+            Some(pattern) => {
+                let matches = |path| {
+                    Path::new(OsStr::from_bytes(path))
+                        .ancestors()
+                        .any(|path| path != "" && pattern.is_match(path))
+                };
+                for (path, entry) in all.entries().filter(|(path, _)| matches(path)) {
+                    tree.insert(path, entry.clone())?;
+                }
+            }
+            None if !is_renamed => tree.graft(path, all, path)?,
+            None if path.is_empty() || all.get(path) == Some(&files::Entry::Dir) => {
+                tree.graft(b"", all, path)?
+            }
+            None => {
+                // As with `cp`, a file goes into a directory, or else gets the new name.
+                let is_dir = dir.is_dir() || dir.as_os_str().as_bytes().ends_with(b"/");
+                let named = if is_dir { Path::new(&self.path) } else { &dir };
+                tree.graft(named.file_name().unwrap_or_default().as_bytes(), all, path)?;
+                dir = if is_dir {
+                    dir
+                } else {
+                    Path::new(".").join(dir.parent().unwrap_or(Path::new("")))
+                };
+            }
+        }
+        Ok((dir, tree))
+    }
+}

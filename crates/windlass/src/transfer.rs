@@ -1,0 +1,192 @@
+//! Uploads the files of a job, and downloads artifacts.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
+
+use bytes::Bytes;
+use files::{ChunkReader, Error, Hash, Scan, Sink, Source, StoredTree, Tree};
+use model::{JobSpec, Upload};
+use proto::api::{
+    ChunkHashes, Chunks, ElementArtifacts, ListArtifactsRequest, ReadArtifactsRequest,
+};
+use tonic::{Response, Status};
+
+use crate::client::Client;
+use crate::client::backoff::Backoff;
+use crate::failure::Failure;
+
+/// Calls the node from threads that read and write files.
+struct Node {
+    client: Mutex<Client>,
+    runtime: tokio::runtime::Handle,
+    /// What is being done, for messages.
+    what: String,
+    /// The element whose artifacts are read.
+    element: String,
+    /// Why the node was given up.
+    failure: Mutex<Option<Failure>>,
+}
+
+impl Node {
+    /// Runs `work` on a thread that may block.
+    async fn run<T: Send + 'static>(
+        client: &mut Client,
+        (what, element): (String, String),
+        work: impl FnOnce(&Node) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Failure> {
+        let runtime = tokio::runtime::Handle::current();
+        let node = Node {
+            client: client.clone().into(),
+            runtime,
+            what,
+            element,
+            failure: Mutex::default(),
+        };
+        let done = tokio::task::spawn_blocking(move || (work(&node), node)).await;
+        let (result, node) =
+            done.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
+        // It may have turned to another node.
+        *client = node.client.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let failure = node.failure.into_inner().unwrap_or_else(PoisonError::into_inner);
+        result.map_err(|error| {
+            failure.unwrap_or_else(|| Failure::new(format!("cannot {}: {error}", node.what)))
+        })
+    }
+
+    /// Every call can be repeated, so a node that restarts is waited for.
+    fn call<T>(
+        &self,
+        call: impl AsyncFn(&Client) -> Result<Response<T>, Status>,
+    ) -> Result<T, Error> {
+        let shared = || self.client.lock().unwrap_or_else(PoisonError::into_inner);
+        let (mut client, mut backoff) = (shared().clone(), Backoff::new());
+        loop {
+            let status = match self.runtime.block_on(call(&client)) {
+                Ok(answer) => return Ok(answer.into_inner()),
+                Err(status) => status,
+            };
+            // Room for files does not come back within a retry.
+            let waited = match status.code() {
+                tonic::Code::ResourceExhausted => Err(client.failure(&self.what, &status)),
+                _ => self.runtime.block_on(backoff.wait(&mut client, &self.what, &status)),
+            };
+            if let Err(failure) = waited {
+                *self.failure.lock().unwrap_or_else(PoisonError::into_inner) = Some(failure);
+                return Err(Error::Unavailable(status.message().to_owned()));
+            }
+            *shared() = client.clone();
+        }
+    }
+}
+
+impl Sink for Node {
+    fn missing(&self, hashes: &[Hash]) -> Result<Vec<Hash>, Error> {
+        let request = ChunkHashes { hashes: hashes.iter().map(Vec::from).collect() };
+        let missing =
+            self.call(async |client| client.files().find_missing_chunks(request.clone()).await)?;
+        Ok(missing.hashes.into_iter().filter_map(|hash| hash.try_into().ok()).collect())
+    }
+
+    fn put(&self, chunks: Vec<Bytes>) -> Result<(), Error> {
+        self.call(async |client| client.files().put_chunks(Chunks { chunks: chunks.clone() }).await)
+            .map(drop)
+    }
+}
+
+impl Source for Node {
+    fn get(&self, hashes: &[Hash]) -> Result<Vec<Bytes>, Error> {
+        let request = ReadArtifactsRequest {
+            id: self.element.clone(),
+            hashes: hashes.iter().map(Vec::from).collect(),
+        };
+        Ok(self.call(async |client| client.files().read_artifacts(request.clone()).await)?.chunks)
+    }
+}
+
+/// Gives each upload of a job its tree, and sends what the node lacks unless it is a `dry_run`.
+/// Relative paths start at `base`.
+pub(crate) async fn upload(
+    client: &mut Client,
+    job: &mut JobSpec,
+    base: &Path,
+    dry_run: bool,
+) -> Result<(), Failure> {
+    let mut trees: BTreeMap<String, Hash> = BTreeMap::new();
+    let tasks = job.tasks.iter_mut().filter(|task| !task.files.uploads.is_empty());
+    for upload in
+        tasks.flat_map(|task| &mut task.files.uploads).filter(|upload| upload.tree.is_none())
+    {
+        if !trees.contains_key(&upload.path) {
+            let (path, to) = Upload::parts(&upload.path)
+                .map_err(|invalid| Failure::usage(invalid.to_string()))?;
+            let (what, path) = (format!("upload `{path}`"), base.join(path));
+            let scan = Scan::upload(&path, &to).map_err(|error| match error {
+                Error::Invalid(_) if path.is_dir() => {
+                    Failure::usage(format!("cannot {what}: {error}"))
+                        .hint("leave files out with a `.windlassignore` in that directory")
+                }
+                error => Failure::usage(format!("cannot {what}: {error}")),
+            })?;
+            trees.insert(upload.path.clone(), scan.stored.id);
+            if !dry_run {
+                let push = move |node: &Node| {
+                    files::push(&scan.stored, |hash, size| scan.read(hash, size), node)
+                };
+                Node::run(client, (what, String::new()), push).await?;
+            }
+        }
+        upload.tree = trees.get(&upload.path).copied();
+    }
+    Ok(())
+}
+
+/// The selected elements that have left artifacts.
+pub(crate) async fn list(
+    client: &mut Client,
+    id: &str,
+    with_files: bool,
+) -> Result<proto::api::ListArtifactsResponse, Failure> {
+    let mut backoff = Backoff::new();
+    loop {
+        match client
+            .files()
+            .list_artifacts(ListArtifactsRequest { id: id.to_owned(), with_files })
+            .await
+        {
+            Ok(answer) => return Ok(answer.into_inner()),
+            Err(status) => {
+                backoff.wait(client, &format!("list the artifacts of `{id}`"), &status).await?
+            }
+        }
+    }
+}
+
+/// Downloads artifacts of an element. `place` says which parts go into which directories. Returns
+/// the number of files and their size.
+pub(crate) async fn download(
+    client: &mut Client,
+    element: &ElementArtifacts,
+    place: impl FnOnce(Tree) -> Result<Vec<(PathBuf, Tree)>, Error> + Send + 'static,
+) -> Result<(u64, u64), Failure> {
+    let id = element.artifacts.as_ref().and_then(|artifacts| artifacts.tree[..].try_into().ok());
+    let names = (format!("get the artifacts of `{}`", element.id), element.id.clone());
+    Node::run(client, names, move |node| {
+        let all =
+            StoredTree::load(id.ok_or(Error::Missing)?, |hash| ChunkReader::one(node, hash))?.tree;
+        let (mut files, mut bytes) = (0, 0);
+        for (dir, tree) in
+            place(all)?.into_iter().filter(|(_, tree)| tree.entries().next().is_some())
+        {
+            let made = std::fs::create_dir_all(&dir);
+            made.map_err(|error| {
+                Error::Failed(format!("cannot make `{}`: {error}", dir.display()))
+            })?;
+            let mut reader = ChunkReader::new(&tree, node);
+            files::unpack(&tree, &dir, None, |hash| reader.read(hash))?;
+            (files, bytes) = (files + tree.size().0, bytes + tree.size().1);
+        }
+        Ok((files, bytes))
+    })
+    .await
+}

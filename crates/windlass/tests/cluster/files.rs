@@ -1,0 +1,49 @@
+//! Files and artifacts between nodes.
+
+use crate::harness::{Harness, PATIENCE, text, until};
+
+#[test]
+fn files_and_artifacts_survive_the_node_that_took_them() {
+    let harness = Harness::with_lease(PATIENCE);
+    let [mut a, b, c] = harness.three();
+    let worker = harness.join("w", &a, "worker");
+    let content: Vec<u8> = (0..5u32 << 18).flat_map(u32::to_le_bytes).collect();
+    std::fs::write(harness.path("in"), &content).unwrap();
+    let job = "tasks:
+- {name: first, nodes: {names: [a]}, script: 'seq 1000000 > made', artifacts: [made]}
+- name: second
+  needs: [first]
+  approval: Go on?
+  nodes: {names: [w]}
+  files: [in]
+  script: cat in needs/first/made > out
+  artifacts: [out]";
+    std::fs::write(harness.path("job.yaml"), job).unwrap();
+    let succeed = |node, words: &[&str]| {
+        let ran = harness.ask(node, words);
+        assert!(ran.status.success(), "{words:?}: {}", text(&ran.stderr));
+    };
+    let file = harness.path("job.yaml").display().to_string();
+    harness.json(&a, &["run", "-d", "--file", &file]).unwrap();
+    until("the first task has ended", || {
+        (harness.json(&b, &["artifact", "ls", "1"])?["elements"] != serde_json::json!([]))
+            .then_some(())
+    });
+    a.kill();
+    until("another one leads", || (harness.leader(&b, 3) != "a").then_some(()));
+    succeed(&b, &["approve", "1/second"]);
+    succeed(&c, &["wait", "1"]);
+
+    let token = harness.path("viewer");
+    std::fs::write(&token, harness.ask(&b, &["token", "create", "v", "--role", "viewer"]).stdout)
+        .unwrap();
+    let (token, to) = (token.to_str().unwrap(), harness.path("got").display().to_string());
+    succeed(&worker, &["artifact", "get", "1/second", "--to", &to, "--token-file", token]);
+    let made: String = (1..=1_000_000).map(|number| format!("{number}\n")).collect();
+    assert!(
+        std::fs::read(harness.path("got/out")).unwrap() == [content, made.into_bytes()].concat()
+    );
+    let upload =
+        harness.ask(&worker, &["run", "--upload", &file, "--token-file", token, "--", "true"]);
+    assert!(text(&upload.stderr).contains("upload files"), "{}", text(&upload.stderr));
+}
