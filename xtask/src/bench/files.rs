@@ -25,10 +25,11 @@ pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
     fill(&source, harness.scaled(FILES))?;
     let upload = format!("{}=.", source.display());
     // The task never starts, so only the way to the nodes is measured.
-    let submit = ["run", "--detach", "--constraint", "nowhere", "--upload", &upload, "--", "true"];
+    let submit = ["run", "--detach", "--after", "1", "--upload", &upload, "--", "true"];
     let (mut new, mut known) = ([Vec::new(), Vec::new()], Vec::new());
     for _ in 0..ROUNDS {
         let nodes = harness.cluster("files", &[])?;
+        nodes[0].run(&["run", "--detach", "--", "sleep", "1000000"])?;
         let copies = ["1", "2", "3"].map(|name| top.join(name));
         new[0].push(on_disk(|| {
             nodes[0].run(&submit)?;
