@@ -172,13 +172,18 @@ fn table(runs: &[RunSummary], sums: &[Option<Sum>], now_ms: u64) -> String {
             span(run.submitted_ms, started_ms),
             span(started_ms, run.ended_ms),
             sum.map_or("-".to_owned(), |sum| model::text::duration_ms(sum.cpu_us / 1000)),
-            short_size(sum.map(|sum| sum.memory_peak_bytes).filter(|peak| *peak > 0)),
+            peak(sum.map(|sum| sum.memory_peak_bytes).filter(|peak| *peak > 0)),
             short_size(sum.map(|sum| sum.read_bytes + sum.written_bytes)),
             sum.map_or("-".to_owned(), |sum| sum.attempts.to_string()),
             super::ps::command(run),
         ]);
     }
     table.render()
+}
+
+fn peak(bytes: Option<u64>) -> String {
+    let under = if bytes == Some(model::Usage::MEMORY_PEAK_BYTES_MIN) { "<" } else { "" };
+    format!("{under}{}", short_size(bytes))
 }
 
 #[cfg(test)]
