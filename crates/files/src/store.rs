@@ -42,6 +42,8 @@ pub struct Store {
     dir: File,
     limits: StoreLimits,
     bytes: AtomicU64,
+    /// The size of the chunks that are being written.
+    arriving: AtomicU64,
     /// Names the files that are being written.
     written: AtomicU64,
     /// Nothing is removed before the node has touched what it needs.
@@ -69,6 +71,7 @@ impl Store {
             dir: File::open(path)?,
             limits,
             bytes: bytes.into(),
+            arriving: 0.into(),
             written: 0.into(),
             was_swept: false.into(),
             removing: Mutex::default(),
@@ -213,14 +216,20 @@ impl Sink for Store {
         if chunks.iter().any(|chunk| chunk.len() > CHUNK_BYTES) {
             return Err(Error::Invalid("a chunk has more than 2 MiB".to_owned()));
         }
-        self.make_room(
-            chunks.iter().map(|chunk| (chunk.len() as u64).next_multiple_of(BLOCK_BYTES)).sum(),
-        )?;
-        let chunks: Vec<_> = chunks.iter().map(|chunk| (chunk::hash(chunk), chunk)).collect();
-        let mut new = Vec::new();
-        let written = self.write(&chunks, &mut new);
-        new.iter().for_each(|path| _ = fs::remove_file(path));
-        written.map_err(|error| self.failed("write in", error))
+        let bytes =
+            chunks.iter().map(|chunk| (chunk.len() as u64).next_multiple_of(BLOCK_BYTES)).sum();
+        // Those of other threads need room as well.
+        let stored =
+            self.make_room(self.arriving.fetch_add(bytes, Relaxed) + bytes).and_then(|()| {
+                let chunks: Vec<_> =
+                    chunks.iter().map(|chunk| (chunk::hash(chunk), chunk)).collect();
+                let mut new = Vec::new();
+                let written = self.write(&chunks, &mut new);
+                new.iter().for_each(|path| _ = fs::remove_file(path));
+                written.map_err(|error| self.failed("write in", error))
+            });
+        self.arriving.fetch_sub(bytes, Relaxed);
+        stored
     }
 }
 

@@ -251,3 +251,22 @@ fn the_oldest_chunks_make_room_but_never_those_in_use() {
     store.sweep(SystemTime::now() + 8 * DAY).unwrap();
     assert_eq!((store.bytes(), has("a")), (0, false));
 }
+
+#[test]
+fn an_interrupted_download_leaves_the_old_file_whole() {
+    let (from, to) = (dir(&[]), dir(&[("model", "old")]));
+    large(&from.path().join("model"), 3);
+    let scan = Scan::upload(from.path(), "").unwrap();
+    let tree = &scan.stored.tree;
+    let download = |chunks: usize| {
+        let mut sizes = tree.chunks().take(chunks);
+        unpack(tree, to.path(), None, |hash| scan.read(hash, sizes.next().ok_or(Error::Missing)?.1))
+    };
+    assert!(download(2).is_err());
+    assert_eq!(fs::read_dir(to.path()).unwrap().count(), 1);
+    assert_eq!(fs::read_to_string(to.path().join("model")).unwrap(), "old");
+    download(3).unwrap();
+    assert!(
+        fs::read(to.path().join("model")).unwrap() == fs::read(from.path().join("model")).unwrap()
+    );
+}

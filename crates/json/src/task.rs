@@ -164,7 +164,8 @@ impl std::fmt::Debug for Hidden {
 
 impl Default for Task {
     fn default() -> Task {
-        Task { resources: Resources::default(), ..Task::from(&TaskSpec::new(Vec::new())) }
+        let usual = Task::from(&TaskSpec::new(Vec::new()));
+        Task { resources: Resources::default(), ..usual }
     }
 }
 

@@ -70,6 +70,18 @@ fn free(node: &Node) -> u64 {
 }
 
 #[test]
+fn an_upload_that_does_not_fit_the_disk_is_refused() {
+    let (disk, node) = node();
+    let mut large = std::fs::File::create(node.home().path().join("large")).unwrap();
+    let mut random = std::io::Read::take(std::fs::File::open("/dev/urandom").unwrap(), free(&node));
+    std::io::copy(&mut random, &mut large).unwrap();
+    let refused = node.windlass(&["run", "--upload", "large", "--", "true"]);
+    assert!(refused.to_string().contains("the disk of the node is nearly full"), "{refused}");
+    check_in_service(&node);
+    end((disk, node));
+}
+
+#[test]
 fn large_output_does_not_take_a_node_out_of_service() {
     let (disk, node) = node();
     // The output of both runs together does not fit the disk.

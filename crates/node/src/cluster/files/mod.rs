@@ -61,7 +61,8 @@ impl Files {
     ) -> Result<Arc<Files>, StartError> {
         let limits = StoreLimits {
             bytes_max,
-            reserve_bytes: DiskSpace::of(data_dir).map_or(0, |space| space.reserve()),
+            // At its reserve, the node would refuse all jobs.
+            reserve_bytes: DiskSpace::of(data_dir).map_or(0, |space| 2 * space.reserve()),
             keep,
             is_durable: journal.is_some(),
         };

@@ -36,7 +36,9 @@ impl Files {
                 let is_complete = |id: &_| files::pull(*id, &super::Nowhere, &files.store).is_ok();
                 let incomplete: Vec<_> = needed.into_iter().filter(|id| !is_complete(id)).collect();
                 files.store.sweep(SystemTime::now())?;
-                Ok(incomplete.into_iter().filter_map(|id| files.fetch(id).err()).last())
+                Ok(incomplete
+                    .into_iter()
+                    .fold(None, |failure, id| files.fetch(id).err().or(failure)))
             });
             match swept.await {
                 Ok(None) => {}

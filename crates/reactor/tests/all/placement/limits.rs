@@ -1,5 +1,7 @@
 //! Elements that get more memory, GPUs, limits that are required, and placement by measured load.
 
+#![allow(clippy::unwrap_used)]
+
 use machine::{NodeLimits, State};
 use model::{
     Attempt, Controllers, Counted, Ending, JobSpec, OnOom, Oom, Outcome, Placement, Resources,
