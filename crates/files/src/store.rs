@@ -6,6 +6,7 @@
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
@@ -58,6 +59,7 @@ impl Store {
     /// Opens the directory, and removes what was not written completely.
     pub fn open(path: &Path, limits: StoreLimits) -> io::Result<Store> {
         fs::create_dir_all(path)?;
+        fs::set_permissions(path, fs::Permissions::from_mode(0o700))?;
         let mut bytes = 0;
         for entry in fs::read_dir(path)? {
             let entry = entry?;
