@@ -4,7 +4,7 @@ use clap::{Arg, ArgAction, Command};
 
 /// Variables that are set for tasks or have a special meaning, and so cannot set a flag.
 /// `docs/reference/environment.md` lists those set for tasks.
-pub(super) const RESERVED: [&str; 15] = [
+pub(super) const RESERVED: [&str; 17] = [
     "WINDLASS_JOB",
     "WINDLASS_RUN",
     "WINDLASS_TASK",
@@ -18,6 +18,8 @@ pub(super) const RESERVED: [&str; 15] = [
     "WINDLASS_TICK",
     "WINDLASS_RESULT",
     "WINDLASS_ITEMS",
+    "WINDLASS_WORKDIR",
+    "WINDLASS_GPU",
     "WINDLASS_NODE_CERT",
     "WINDLASS_TOKEN",
 ];
