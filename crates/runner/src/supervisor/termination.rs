@@ -73,7 +73,7 @@ pub(super) struct Termination {
     grace_us: u64,
     frozen: bool,
     killed_since: Option<u64>,
-    /// The main process exited before it was asked to.
+    /// The main process exited before it was sent a signal to end it.
     ended_by_itself: bool,
     /// The tree was sent a signal to end it.
     signaled: bool,
@@ -153,10 +153,11 @@ impl Termination {
         if status.main_ended && status.empty {
             return if std::mem::take(&mut self.frozen) { Action::Thaw } else { Action::Gone };
         }
+        // A stop may have been read before the exit was seen.
+        self.ended_by_itself |= status.main_ended && !self.signaled;
         match self.phase {
             Phase::Running if !status.main_ended => Action::Wait(None),
             Phase::Running => {
-                self.ended_by_itself = true;
                 self.phase = Phase::Lingering { since: now };
                 self.step(now, status)
             }
@@ -324,6 +325,16 @@ mod tests {
             );
             assert!(p.killed_leftovers());
         }
+    }
+
+    #[test]
+    fn leftovers_count_even_if_the_stop_comes_before_the_exit_is_seen() {
+        let mut p = Termination::new(30_000_000);
+        assert!(p.stop(0));
+        for now in 0..4 {
+            p.step(now * 1_000_000, LEFT);
+        }
+        assert!(p.killed_leftovers());
     }
 
     #[test]
