@@ -150,7 +150,8 @@ async fn nodes_are_found_by_name_and_id() {
     assert_eq!((listed.name.as_str(), listed.state.as_str()), ("alpha", "ready"));
     for id in [&listed.name, &listed.id] {
         let one = client.get_node(GetNodeRequest { id: id.clone() }).await.unwrap();
-        assert_eq!(one.into_inner(), *listed);
+        // The load changes between calls.
+        assert_eq!(NodeStatus { load: listed.load, ..one.into_inner() }, *listed);
     }
     for id in ["omega", "", &listed.id[1..]] {
         let refused = client.get_node(GetNodeRequest { id: id.to_owned() }).await.unwrap_err();

@@ -307,3 +307,10 @@ pub(crate) fn peak_mib(pid: u64) -> u64 {
     let line = status.lines().find(|line| line.starts_with("VmHWM:")).unwrap();
     line.split_whitespace().nth(1).unwrap().parse::<u64>().unwrap() / 1024
 }
+
+/// A node's JSON without the load of its machine, which changes between two calls.
+pub(crate) fn without_load(node: &serde_json::Value) -> serde_json::Value {
+    let mut fields = node.as_object().unwrap().clone();
+    fields.remove("load");
+    fields.into()
+}

@@ -1,6 +1,6 @@
 //! Commands for runs and nodes: `ps`, `status`, `logs`, `wait`, `cancel`, `node ls`.
 
-use crate::node::{Home, Node};
+use crate::node::{Home, Node, without_load};
 use crate::terminal::Terminal;
 
 /// Run 1 fails, and run 2 is an array that succeeds.
@@ -268,7 +268,8 @@ fn nodes_are_listed() {
     let node = Home::new().up_with(&["--label", "disk=ssd"]);
     let listed = node.windlass(&["node", "ls"]).stdout();
     assert!(listed.contains("alpha  ready   0/4  0 B/1 GiB "), "{listed}");
-    assert_eq!(node.windlass(&["workers"]).stdout(), listed);
+    let under_its_other_name = node.windlass(&["workers"]).stdout();
+    assert!(under_its_other_name.contains("alpha  ready   0/4"), "{under_its_other_name}");
     let json = node.windlass(&["workers", "ls", "--json"]).json();
     assert_eq!(json["nodes"][0]["labels"]["disk"], "ssd");
     assert_eq!(json["nodes"][0]["id"], node.ready["node_id"]);
@@ -290,7 +291,8 @@ fn all_facts_of_a_node_are_shown() {
     let json = of(&["--json"]).json();
     assert_eq!(json["node"]["name"], "alpha");
     assert_eq!(json["elements"].as_array().unwrap().len(), 2);
-    assert_eq!(of(&["--json", json["node"]["id"].as_str().unwrap()]).json()["node"], json["node"]);
+    let by_id = of(&["--json", json["node"]["id"].as_str().unwrap()]).json();
+    assert_eq!(without_load(&by_id["node"]), without_load(&json["node"]));
     check!(node, ["node", "status", "nosuch"], @r"
     exit code: 1
     --- stderr ---

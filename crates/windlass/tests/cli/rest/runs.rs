@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use super::client::Call;
-use crate::node::{Home, Node};
+use crate::node::{Home, Node, without_load};
 
 fn submit(node: &Node, task: Value) -> u64 {
     let job = json!({ "tasks": [task] });
@@ -206,8 +206,8 @@ fn a_node_is_drained_and_resumed() {
 fn nodes_and_the_cluster_are_shown() {
     let node = Home::new().up();
     let nodes = Call::get(&node, "/v1/nodes").answer().with(200);
-    assert_eq!(nodes, node.windlass(&["node", "ls", "--json"]).json());
-    let one = &nodes["nodes"][0];
+    let (one, listed) = (&nodes["nodes"][0], node.windlass(&["node", "ls", "--json"]).json());
+    assert_eq!(without_load(one), without_load(&listed["nodes"][0]));
     for id in [one["id"].as_str().unwrap(), "alpha"] {
         assert_eq!(Call::get(&node, format!("/v1/nodes/{id}")).answer().with(200)["id"], one["id"]);
     }
