@@ -88,6 +88,25 @@ fn a_worker_behind_nat_streams_output_and_survives_its_control_node() {
     assert_eq!(start.strip_prefix("start 1 "), end.strip_prefix("end 1 "));
 }
 
+#[test]
+fn files_reach_a_worker_behind_nat_and_come_back() {
+    let task_log = TaskLog::new();
+    let (network, here) = (Network::new(), task_log.path());
+    let control = Machine::new("c", network.host(1), "control", here);
+    let worker = Machine::new("w", network.host_behind_nat(11), "worker", here);
+    control.start_first();
+    worker.join(&control);
+    std::fs::write(here.join("word"), "hello").unwrap();
+    let flags = "run --array 1-2 --upload word --get loud=back -- sh -c".split(' ');
+    let script = "tr a-z A-Z < word > loud; echo $WINDLASS_INDEX $WINDLASS_NODE_NAME >> loud";
+    let mut run = control.windlass(&flags.chain([script]).collect::<Vec<_>>());
+    run.command.current_dir(here);
+    let ran = run.output().unwrap();
+    assert!(ran.status.success(), "{ran:?}");
+    let back = |index| std::fs::read_to_string(here.join(format!("back/{index}/loud"))).unwrap();
+    assert_eq!([back(1), back(2)], ["HELLO1 w\n", "HELLO2 w\n"]);
+}
+
 /// The control node that the worker is connected to.
 fn control_node(worker: &Machine) -> Result<Ipv4Addr, String> {
     let table = worker.host.within(|| std::fs::read_to_string("/proc/thread-self/net/tcp"));
