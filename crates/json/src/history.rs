@@ -3,6 +3,7 @@
 use serde::Serialize;
 use utoipa::ToSchema;
 
+use crate::element::Element;
 use crate::run::Run;
 
 /// A list of runs that have ended.
@@ -31,4 +32,7 @@ pub struct PastRun {
     pub read_bytes: Option<u64>,
     /// What they have written, in bytes; `null` for runs with more than 100 elements.
     pub written_bytes: Option<u64>,
+    /// Its first 100 elements with their attempts; only with `--attempts`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_elements: Option<Vec<Element>>,
 }

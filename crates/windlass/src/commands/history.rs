@@ -1,10 +1,13 @@
 //! `windlass history`: runs that have ended, with their result and duration.
 
 use json::{History, PastRun};
-use proto::api::{GetRunRequest, ListRunsRequest, ListRunsResponse, RunSummary};
+use proto::api::{
+    AttemptStatus, ElementStatus, GetRunRequest, ListRunsRequest, ListRunsResponse, RunSummary,
+};
 
 use crate::client::{Client, Target};
 use crate::commands::filter::FilterArgs;
+use crate::commands::status::attempt_took;
 use crate::failure::Failure;
 use crate::show::table::{Align, Table, name_width, screen_width, truncate};
 use crate::show::{out, time};
@@ -17,6 +20,7 @@ Examples:
   windlass history                       the latest finished runs
   windlass history --name nightly -n 5
   windlass history --state failed,timed_out --since 2d
+  windlass history --attempts -n 1       what each attempt has used
   windlass history --json | jq '.runs[] | {run, exit_code, cpu_us}'
 
 By default, finished runs are kept for 30 days or as one of the latest 1,000 of
@@ -34,6 +38,9 @@ pub(crate) struct Args {
     before: u64,
     #[command(flatten)]
     filter: FilterArgs,
+    /// Show each attempt, of the first 100 elements of each run
+    #[arg(long)]
+    attempts: bool,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -42,24 +49,34 @@ pub(crate) struct Args {
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let mut client = Client::connect(&target).await?;
     let found = list(&mut client, &args).await?;
-    let mut sums = Vec::new();
+    let (mut sums, mut shown) = (Vec::new(), Vec::new());
     for run in &found.runs {
-        sums.push(sum(&mut client, run).await?);
+        let is_small = run.elements <= u64::from(ELEMENTS_MAX);
+        let elements = match is_small || args.attempts {
+            true => elements(&mut client, run).await?,
+            false => None,
+        };
+        sums.push(elements.as_deref().filter(|_| is_small).map(Sum::of));
+        shown.push(elements.filter(|_| args.attempts).unwrap_or_default());
     }
     if args.json {
-        let runs = found.runs.iter().zip(&sums).map(|(run, sum)| PastRun {
+        let runs = found.runs.iter().zip(&sums).zip(&shown).map(|((run, sum), shown)| PastRun {
             run: run.into(),
             attempts: sum.map(|sum| sum.attempts),
             cpu_us: sum.map(|sum| sum.cpu_us),
             memory_peak_bytes: sum.map(|sum| sum.memory_peak_bytes).filter(|peak| *peak > 0),
             read_bytes: sum.map(|sum| sum.read_bytes),
             written_bytes: sum.map(|sum| sum.written_bytes),
+            first_elements: args.attempts.then(|| shown.iter().map(Into::into).collect()),
         });
         let next_before = (found.next_before > 0).then_some(found.next_before);
         out::json(&History { runs: runs.collect(), next_before })?;
         return Ok(0);
     }
-    out::data(table(&found.runs, &sums, time::now_ms()))?;
+    out::data(match args.attempts {
+        true => attempts_table(&shown.concat(), time::now_ms()),
+        false => table(&found.runs, &sums, time::now_ms()),
+    })?;
     if found.damaged > 0 {
         let count = found.damaged;
         out::note(super::ps::damage_note(count));
@@ -109,28 +126,35 @@ struct Sum {
     written_bytes: u64,
 }
 
-/// Sums up the attempts of a run; `None` if it has too many elements or was purged meanwhile.
-async fn sum(client: &mut Client, run: &RunSummary) -> Result<Option<Sum>, Failure> {
-    if run.elements > u64::from(ELEMENTS_MAX) {
-        return Ok(None);
+impl Sum {
+    fn of(elements: &[ElementStatus]) -> Sum {
+        elements.iter().flat_map(|element| &element.attempts).fold(Sum::default(), Sum::with)
     }
+
+    fn with(self, attempt: &AttemptStatus) -> Sum {
+        let usage = attempt.outcome.as_ref().and_then(|outcome| outcome.usage).unwrap_or_default();
+        Sum {
+            attempts: self.attempts + 1,
+            cpu_us: self.cpu_us + attempt.outcome.as_ref().map_or(0, |outcome| outcome.cpu_us),
+            memory_peak_bytes: self.memory_peak_bytes.max(usage.memory_peak_bytes),
+            read_bytes: self.read_bytes + usage.read_bytes,
+            written_bytes: self.written_bytes + usage.written_bytes,
+        }
+    }
+}
+
+/// The first elements of a run; `None` if it was purged meanwhile.
+async fn elements(
+    client: &mut Client,
+    run: &RunSummary,
+) -> Result<Option<Vec<ElementStatus>>, Failure> {
     let request =
         GetRunRequest { id: run.run.to_string(), limit: ELEMENTS_MAX, states: Vec::new() };
-    let detail = match client.rpc.get_run(request).await {
-        Ok(detail) => detail.into_inner(),
-        Err(status) if status.code() == tonic::Code::NotFound => return Ok(None),
-        Err(status) => return Err(client.failure("look at a run", &status)),
-    };
-    let mut sum = Sum::default();
-    for attempt in detail.elements.iter().flat_map(|element| &element.attempts) {
-        sum.attempts += 1;
-        sum.cpu_us += attempt.outcome.as_ref().map_or(0, |outcome| outcome.cpu_us);
-        let usage = attempt.outcome.as_ref().and_then(|outcome| outcome.usage).unwrap_or_default();
-        sum.memory_peak_bytes = sum.memory_peak_bytes.max(usage.memory_peak_bytes);
-        sum.read_bytes += usage.read_bytes;
-        sum.written_bytes += usage.written_bytes;
+    match client.rpc.get_run(request).await {
+        Ok(detail) => Ok(Some(detail.into_inner().elements)),
+        Err(status) if status.code() == tonic::Code::NotFound => Ok(None),
+        Err(status) => Err(client.failure("look at a run", &status)),
     }
-    Ok(Some(sum))
 }
 
 /// A size in few columns: `31M`.
@@ -177,6 +201,30 @@ fn table(runs: &[RunSummary], sums: &[Option<Sum>], now_ms: u64) -> String {
             sum.map_or("-".to_owned(), |sum| sum.attempts.to_string()),
             super::ps::command(run),
         ]);
+    }
+    table.render()
+}
+
+fn attempts_table(elements: &[ElementStatus], now_ms: u64) -> String {
+    let numbers = ["TOOK", "CPU", "MEM", "READ", "WRITTEN"].map(|title| (title, Align::Right));
+    let names = [("ELEMENT", Align::Left), ("TRY", Align::Right), ("STATE", Align::Left)];
+    let columns = [&names[..], &numbers, &[("NODE", Align::Left)]].concat();
+    let mut table = Table::new(&columns).with_state_column(2);
+    for element in elements {
+        for attempt in &element.attempts {
+            let used = Sum::default().with(attempt);
+            table.row(vec![
+                element.id.clone(),
+                attempt.number.to_string(),
+                attempt.state.clone(),
+                attempt_took(attempt, now_ms),
+                model::text::duration_ms(used.cpu_us / 1000),
+                peak(Some(used.memory_peak_bytes).filter(|peak| *peak > 0)),
+                short_size(Some(used.read_bytes)),
+                short_size(Some(used.written_bytes)),
+                attempt.node.clone(),
+            ]);
+        }
     }
     table.render()
 }

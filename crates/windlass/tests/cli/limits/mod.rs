@@ -49,6 +49,9 @@ fn a_task_beyond_its_memory_fails_or_gets_more() {
     );
     let history = node.windlass(&["history", "--json"]).json();
     assert!(history["runs"][0]["memory_peak_bytes"].as_u64() > Some(40 << 20), "{history}");
+    let each = done(node.windlass(&["history", "--attempts", "-n", "1"]));
+    let peaks: Vec<_> = each.lines().map(|line| line.split_whitespace().nth(5).unwrap()).collect();
+    assert!(matches!(peaks[..], ["MEM", "16M", "32M", _]), "{each}");
 
     done(node.windlass(&["run", "--memory", "1G", "--", "true"]));
     let why = done(node.windlass(&["why", "3"]));
