@@ -38,6 +38,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".windlass.record.v1.StageTasks.part")
         .boxed(".windlass.job.v1.Task.limits")
         .boxed(".windlass.job.v1.Task.files")
+        .boxed(".windlass.job.v1.Task.container")
+        .boxed(".windlass.supervisor.v1.Stage.container")
         .boxed(".windlass.job.v1.Results.artifacts")
         .bytes(".windlass.v1.Chunks.chunks")
         .bytes(".windlass.peer.v1.FilesRequest.values")

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use calendar::{Expression, Zone};
 use model::definition::{CatchUp, CatchUpPolicy, Overlap, escape};
 use model::job::{is_name, is_plain_name};
-use model::{JobDefinition, JobSpec, OnLost, ScheduleSpec, TaskSpec};
+use model::{JobDefinition, JobSpec, OnLost, Pull, ScheduleSpec, TaskSpec};
 use timetable::{Timetable, Zones};
 
 use crate::context::Context;
@@ -113,6 +113,14 @@ fn have_common_tick(timetables: &[Timetable], now_ms: u64) -> bool {
     let mut seen = BTreeSet::new();
     let mut ticks = timetables.iter().flat_map(|one| one.ticks(now_ms).take(COMPARED_TICKS_MAX));
     timetables.len() > 1 && ticks.any(|tick| !seen.insert(tick.at_ms))
+}
+
+/// Nomad and Kubernetes always pull an image whose tag is `latest`, or that has none.
+pub(crate) fn pull_by_tag(image: &str) -> Pull {
+    match image.rsplit('/').next().and_then(|last| last.split_once(':')) {
+        None | Some((_, "latest")) => Pull::Always,
+        Some(_) => Pull::Missing,
+    }
 }
 
 /// The text with `-` for the characters that a name cannot have.

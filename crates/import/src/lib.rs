@@ -1,4 +1,4 @@
-//! Turns crontabs, systemd timers and periodic jobs of Nomad into job definitions.
+//! Turns crontabs, systemd timers, periodic jobs of Nomad and CronJobs of Kubernetes into job definitions.
 //!
 //! Whoever moves a job here must be able to see what became of it, so each line or field gets a
 //! note: it was taken, taken with a warning, or refused.
@@ -9,14 +9,17 @@ mod context;
 mod report;
 
 mod crontab;
+mod kubernetes;
 mod nomad;
 mod systemd;
 
 mod fields;
+mod go_cron;
 mod job;
 
 pub use context::{Context, User};
 pub use crontab::{comment_out, crontab};
+pub use kubernetes::kubernetes;
 pub use nomad::nomad;
 pub use report::{BYTES_MAX, Import, ImportedJob, Note, Verdict};
 pub use systemd::{service_of_timer, systemd};
@@ -26,7 +29,11 @@ mod tests {
     #[test]
     fn the_reference_has_the_tables_of_fields() {
         let page = include_str!("../../../docs/reference/import.md");
-        for table in crate::systemd::TABLES.iter().chain(&crate::nomad::TABLES) {
+        for table in crate::systemd::TABLES
+            .iter()
+            .chain(&crate::nomad::TABLES)
+            .chain(&crate::kubernetes::TABLES)
+        {
             let expected = table.markdown();
             assert!(
                 page.contains(&expected),

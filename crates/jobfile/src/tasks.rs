@@ -32,7 +32,9 @@ pub(crate) fn read(
     for list in LISTS {
         let tasks = job.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten();
         for (at, task) in tasks.enumerate() {
-            match cwd(task.get("cwd"), directory.as_deref(), has_references) {
+            // The directory of the file is not that of a container.
+            let directory = directory.as_deref().filter(|_| task["container"].is_null());
+            match cwd(task.get("cwd"), directory, has_references) {
                 Ok(cwd) => task["cwd"] = cwd,
                 Err(problem) => faults.add(&format!("{list}[{at}].cwd"), problem),
             }
@@ -47,7 +49,12 @@ pub(crate) fn read(
         }
     }
     let mut spec = spec(job.into(), faults)?;
-    spec.tasks.iter_mut().for_each(|task| add_secrets(task, options));
+    for task in &mut spec.tasks {
+        add_secrets(task, options);
+        if let (Some(_), Some(directory)) = (task.container.get(), &options.directory) {
+            task.container.make_absolute(directory);
+        }
+    }
     Some(spec)
 }
 

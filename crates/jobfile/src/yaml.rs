@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 
 /// The order of keys. Those that are not listed stand in the place of `*`, alphabetically.
 const ORDER: &str = "name namespace type default choices description run_as labels cron seconds every \
-    at zone command script cwd files path tree artifacts env secrets named_secrets array items cpus memory resources policy \
+    at zone container image rootfs command script cwd files path tree artifacts env secrets named_secrets array items cpus memory resources policy \
     attempts backoff base factor webhook signal soft success params schedule * on not_on missed late \
     failed recovered tasks";
 /// Maps whose keys are chosen by users, and so are only sorted.

@@ -9,6 +9,7 @@
 mod answer;
 mod audit;
 mod cluster;
+mod container;
 mod dependencies;
 mod element;
 mod event;
@@ -47,6 +48,7 @@ mod why;
 pub use answer::{Canceled, Cancellation, Purged, ServerVersion, Submitted, Version, Versions};
 pub use audit::{Audit, AuditPage, Change};
 pub use cluster::ClusterSnapshot;
+pub use container::{Container, Pull};
 pub use dependencies::{After, Approval, Rule};
 pub use element::{Attempt, Because, Element, Outcome};
 pub use event::Event;

@@ -70,6 +70,7 @@ pub fn schemas() -> Vec<CommandSchema> {
         one("run --cron", schema::<AppliedJobs>("run --cron")),
         one("import crontab", schema::<Import>("import crontab")),
         one("import nomad", schema::<Import>("import nomad")),
+        one("import kubernetes", schema::<Import>("import kubernetes")),
         one("import systemd", schema::<Import>("import systemd")),
         one("job ls", schema::<RegisteredJobs>("job ls")),
         one("job rm", schema::<RegisteredJob>("job rm")),

@@ -7,6 +7,7 @@ use model::{TaskGraph, TaskSpec};
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
+use crate::container::Container;
 use crate::dependencies::{self, Approval, Rule};
 use crate::files::Upload;
 use crate::format::text;
@@ -49,6 +50,9 @@ pub struct Task {
     pub max_failed: Option<MaxFailed>,
     /// What executes the task.
     pub runner: Runner,
+    /// The container that each attempt runs in. Responses leave it out if there is none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub container: Option<Container>,
     /// How its process is started. Responses leave it out if all of it has default values.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub process: Option<Process>,
@@ -188,6 +192,7 @@ impl From<&TaskSpec> for Task {
             items: task.items.map(Items::from),
             max_failed: task.max_failed.map(MaxFailed::from),
             runner: task.runner.into(),
+            container: task.container.get().map(Container::from),
             process: task.process.get().map(Process::from),
             files: task.files.uploads.iter().map(Upload::from).collect(),
             artifacts: task.files.artifacts.clone(),
@@ -266,6 +271,7 @@ impl Task {
                 }
             }),
             runner: self.runner.into(),
+            container: self.container.map(|container| container.into_spec(&mut fault)).into(),
             process: self.process.unwrap_or_default().into_spec(&mut fault).into(),
             resources,
             counted,

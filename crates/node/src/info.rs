@@ -28,6 +28,8 @@ pub struct Config {
     pub counted: Counted,
     /// Where GPUs are looked for; `None` if `counted` says how many there are.
     pub device_dir: Option<PathBuf>,
+    /// The socket of the container engine, if the node has one.
+    pub container_engine: Option<PathBuf>,
     /// The binary to start as the supervisor.
     pub exe: PathBuf,
     /// The version of this binary.

@@ -71,9 +71,24 @@ pub fn for_task(
         ("PWD", if cwd.is_empty() { "/" } else { cwd }),
     ];
     let base = base.map(|(name, value)| (name.to_owned(), value.to_owned()));
-    let own = [(NODE_ID.to_owned(), node_id.to_string())];
+    merge(node_id, base.into_iter().chain(job).chain(daemon))
+}
+
+/// The same for a task in a container, whose image has the defaults.
+pub fn for_container(
+    node_id: NodeId,
+    job: impl Iterator<Item = (String, String)>,
+    daemon: impl Iterator<Item = (String, String)>,
+) -> Vec<(String, String)> {
+    merge(
+        node_id,
+        job.chain(daemon).filter(|(name, _)| name != model::Container::REGISTRY_VARIABLE),
+    )
+}
+
+fn merge(node_id: NodeId, all: impl Iterator<Item = (String, String)>) -> Vec<(String, String)> {
     let mut env: Vec<(String, String)> = Vec::new();
-    for (name, value) in base.into_iter().chain(job).chain(daemon).chain(own) {
+    for (name, value) in all.chain([(NODE_ID.to_owned(), node_id.to_string())]) {
         if ATTEMPT_VARIABLES.contains(&name.as_str()) {
             continue;
         }

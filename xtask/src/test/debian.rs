@@ -5,8 +5,10 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, Result, bail};
 
 /// Programs and their packages: `curl` for the REST examples, `ip` and `nft` for simulated networks, `faketime` for
-/// wrong clocks, btrfs for the journal, and QEMU with busybox for cgroup v2.
-const PROGRAMS: [(&str, &str); 7] = [
+/// wrong clocks, btrfs for the journal, QEMU with busybox for cgroup v2, and Docker with a registry for containers.
+const PROGRAMS: [(&str, &str); 9] = [
+    ("dockerd", "docker.io"),
+    ("docker-registry", "docker-registry"),
     ("busybox", "busybox-static"),
     ("qemu-system-x86_64", "qemu-system-x86"),
     ("curl", "curl"),

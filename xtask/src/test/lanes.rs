@@ -36,9 +36,10 @@ const PURE_PACKAGES: [&str; 15] = [
 
 /// Tests that take minutes: their source file and the start of their names. Faster tests check the same promises one
 /// by one.
-pub(super) const LONG: [(&str, &str); 3] = [
+pub(super) const LONG: [(&str, &str); 4] = [
     ("tests/chaos/main.rs", "storm::"),
     ("tests/cluster/main.rs", "schedules::for_two_minutes"),
+    ("tests/cli/main.rs", "containers::kills::for_five_thousand"),
     ("tests/package/main.rs", ""),
 ];
 

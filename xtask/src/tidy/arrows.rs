@@ -25,7 +25,8 @@ const CRATES: &[CrateRule] = &[
     // Uses typed facts, which makes a million of them small, and searchable by state without decoding.
     CrateRule { name: "history", may_use: &["model"] },
     CrateRule { name: "machine", may_use: &["model", "proto"] },
-    CrateRule { name: "runner", may_use: &["model", "proto", "conformance"] },
+    CrateRule { name: "container", may_use: &["model", "proto"] },
+    CrateRule { name: "runner", may_use: &["model", "proto", "conformance", "container"] },
     CrateRule { name: "reactor", may_use: &["model", "timetable", "proto", "machine"] },
     // Transports messages between nodes without interpreting them; of the journal it only handles bytes.
     CrateRule { name: "peer", may_use: &["model", "proto", "journal"] },
@@ -46,6 +47,7 @@ const CRATES: &[CrateRule] = &[
         may_use: &[
             "timetable",
             "blobs",
+            "container",
             "files",
             "webhook",
             "query",
@@ -62,8 +64,8 @@ const CRATES: &[CrateRule] = &[
         ],
     },
     CrateRule { name: "json", may_use: &["model", "proto"] },
-    CrateRule { name: "import", may_use: &["model", "calendar", "timetable"] },
     CrateRule { name: "document", may_use: &[] },
+    CrateRule { name: "import", may_use: &["model", "calendar", "timetable", "document"] },
     // Uses `json`, so that the JSON of a job is a valid file and its fields are defined only once.
     CrateRule { name: "jobfile", may_use: &["model", "calendar", "timetable", "json", "document"] },
     CrateRule {
@@ -75,6 +77,7 @@ const CRATES: &[CrateRule] = &[
         name: "windlass",
         may_use: &[
             "api",
+            "container",
             "document",
             "files",
             "import",

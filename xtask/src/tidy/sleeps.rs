@@ -16,6 +16,10 @@ const MAY_SLEEP: &[(&str, &str)] = &[
     ("crates/peer/tests/peers/support.rs", "looks again until a deadline"),
     ("crates/runner/tests/supervisor/support.rs", "looks again until a deadline"),
     ("xtask/tests/package/engine.rs", "looks again until a deadline"),
+    (
+        "crates/windlass/tests/cli/containers/engine.rs",
+        "looks again until the engine serves or has failed",
+    ),
     ("crates/windlass/tests/cli/jobs/schedules.rs", "is an outage of some seconds"),
     ("crates/windlass/tests/cluster/harness.rs", "polls with a time limit"),
     (

@@ -140,7 +140,7 @@ impl Service {
         caller: &Caller,
         job: &mut model::JobSpec,
     ) -> Result<(), Refused> {
-        if job.tasks.iter().all(|task| task.named_secrets.is_empty()) {
+        if job.named_secrets().is_empty() {
             return Ok(());
         }
         rights::authorize_secrets(caller, &*self.handle.state().view().await?, job.named_secrets())

@@ -1,9 +1,9 @@
-//! Reads a periodic job of Nomad that runs a plain command.
+//! Reads a periodic job of Nomad that runs a plain command, or an image with Docker.
 //!
 //! It becomes one job, or none if any field is refused.
 
 mod constraint;
-mod cron;
+mod docker;
 mod hcl;
 mod json;
 mod reader;

@@ -7,12 +7,14 @@ use model::definition::{DstGap, DstOverlap, Overlap, Timing};
 use model::job::limits::RETRIES_MAX;
 use model::{ArraySpec, OnLost, Retries, ScheduleSpec};
 
+use super::constraint;
+use super::docker::Docker;
 use super::tables::{BLOCKS, JOB};
 use super::tree::{Node, Value};
 use super::variables::Variables;
-use super::{constraint, cron};
 use crate::context::Context;
 use crate::fields::{Outcome, refusal, warn};
+use crate::go_cron;
 use crate::job::{CATCH_UP_LATEST, Draft, kept_name};
 use crate::report::{Import, Place};
 
@@ -26,6 +28,7 @@ pub(super) struct Reader<'a> {
     context: &'a Context<'a>,
     draft: Draft,
     variables: Variables,
+    docker: Option<Docker>,
     /// Which of `job`, `group`, `task` and `driver` have occurred.
     seen: BTreeSet<String>,
     timings: Vec<Timing>,
@@ -46,6 +49,7 @@ impl<'a> Reader<'a> {
             context,
             draft,
             variables: Variables::of(job),
+            docker: Docker::of(job),
             seen: BTreeSet::new(),
             timings: Vec::new(),
             zone: "UTC".to_owned(),
@@ -104,7 +108,7 @@ impl<'a> Reader<'a> {
                 task.array = (last > 0).then_some(ArraySpec { last, ..ArraySpec::SINGLE });
             }
             ("task", "driver") => match value.text()? {
-                "raw_exec" => {}
+                "raw_exec" | "docker" => {}
                 "exec" => {
                     return warn(
                         "the process is not isolated, and does not run as `nobody` unless `user` says so",
@@ -112,10 +116,13 @@ impl<'a> Reader<'a> {
                 }
                 other => {
                     return Err(refusal(format!(
-                        "`{other}` is not supported; only `raw_exec` and `exec` run plain commands"
+                        "`{other}` is not supported; only `raw_exec`, `exec` and `docker` are"
                     )));
                 }
             },
+            ("task", "user") if self.docker.is_some() => {
+                task.container.user = value.text()?.to_owned()
+            }
             ("task", "user") => {
                 self.draft.run_as = self.context.known_user(value.text()?).map_err(refusal)?.name
             }
@@ -159,6 +166,19 @@ impl<'a> Reader<'a> {
                 let words = value.texts()?.into_iter().map(|word| self.word(word, false));
                 self.draft.task.command = words.collect::<Outcome<_>>()?;
             }
+            "config.image"
+            | "config.entrypoint"
+            | "config.force_pull"
+            | "config.network_mode"
+            | "config.volumes" => {
+                let docker =
+                    self.docker.as_mut().ok_or_else(|| refusal("is for the driver `docker`"))?;
+                docker.field(task, &path["config.".len()..], value, &mut self.variables)?;
+            }
+            "resources.memory_max" => match &mut self.docker {
+                Some(docker) => docker.memory_max_bytes = u64::from(value.number()?) << 20,
+                None => return warn("is not applied"),
+            },
             "config.work_dir" => task.cwd = self.variables.replace(value.text()?)?,
             "resources.cpu" => {
                 task.resources.cpu_milli = u64::from(value.number()?) * 1_000 / MHZ_PER_PROCESSOR
@@ -181,7 +201,7 @@ impl<'a> Reader<'a> {
 
     fn add_timings(&mut self, texts: &[&str]) -> Outcome {
         for text in texts {
-            self.timings.push(cron::timing(text)?);
+            self.timings.push(go_cron::timing(text)?);
         }
         if texts.iter().any(|text| text.split_ascii_whitespace().count() == 6) {
             return warn(
@@ -193,7 +213,8 @@ impl<'a> Reader<'a> {
 
     fn word(&mut self, text: &str, is_program: bool) -> Outcome<String> {
         let word = self.variables.replace(text)?;
-        let is_relative = is_program && word.contains('/') && !word.starts_with('/');
+        let is_relative =
+            is_program && self.docker.is_none() && word.contains('/') && !word.starts_with('/');
         if is_relative
             || ["local/", "secrets/", "../alloc/"].iter().any(|start| word.starts_with(start))
         {
@@ -209,8 +230,13 @@ impl<'a> Reader<'a> {
         if self.timings.is_empty() {
             return Err("has no `periodic` block with an expression");
         }
-        let program = self.program.filter(|_| self.seen.contains("driver"));
-        draft.task.command.insert(0, program.ok_or("has no task with a `driver` and a `command`")?);
+        let has_work = self.program.is_some() && self.docker.is_none()
+            || !draft.task.container.image.is_empty();
+        if !has_work || !self.seen.contains("driver") {
+            return Err("has no task with a `driver` and a `command`, or for `docker` an `image`");
+        }
+        draft.task.command.splice(..0, self.program);
+        self.docker.into_iter().for_each(|docker| docker.finish(&mut draft.task));
         // Nomad restarts a task on its node, and then as often again on each node that it moves to.
         let attempts =
             self.restarts.saturating_add(1).saturating_mul(self.reschedules.saturating_add(1)) - 1;

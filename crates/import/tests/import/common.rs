@@ -77,7 +77,7 @@ fn show_job(imported: &ImportedJob) -> String {
         on_lost
     );
     show_changed!(retries.attempts, retries.base_ms, process.nice, process.umask, process.ulimits);
-    show_changed!(nodes.names, nodes.constraints, locks);
+    show_changed!(nodes.names, nodes.constraints, locks, container, limits.memory_bytes);
     if !job.run_as.is_empty() {
         shown += &format!("  run_as {}\n", job.run_as);
     }

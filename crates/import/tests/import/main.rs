@@ -3,5 +3,6 @@
 mod common;
 mod crontab;
 mod files;
+mod kubernetes;
 mod nomad;
 mod systemd;

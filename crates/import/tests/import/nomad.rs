@@ -60,7 +60,7 @@ fn the_periodic_block_becomes_schedules() {
 #[test]
 fn only_one_plain_command_is_taken() {
     check("raw_exec", "exec", "Warning driver");
-    check("raw_exec", "docker", "0:8 Refused driver");
+    check("raw_exec", "java", "0:8 Refused driver");
     check("#task", "template {}", "Refused template");
     check("#task", "artifact {}", "Refused artifact");
     check("#group", "task \"u\" {}", "Refused task: there is more than one");
@@ -121,4 +121,30 @@ fn resources_retries_and_nodes_are_translated() {
     constraint("meta.disk", "!=", "Warning constraint: becomes the constraint `disk!=x`");
     constraint("meta.disk", "regexp", "Refused constraint");
     constraint("attr.cpu.arch", "=", "Refused constraint");
+}
+
+#[test]
+fn the_driver_docker_becomes_an_image() {
+    let check = |driver: &str, config: &str, expected: &str| {
+        let task = format!(
+            "driver = \"{driver}\"\nuser = \"ada\"\nresources {{\nmemory = 64\n}}\nconfig {{\n{config}\n}}"
+        );
+        let text = format!(
+            "job \"j\" {{\nperiodic {{\ncron = \"@daily\"\n}}\ngroup \"g\" {{\ntask \"t\" {{\n{task}\n}}\n}}\n}}"
+        );
+        crate::common::check(&import::nomad(&text, &context()), &text, expected);
+    };
+    check("docker", "image = \"tool:1\"", "image: \"tool:1\", rootfs: \"\", pull: Missing");
+    check(
+        "docker",
+        "image = \"tool\"",
+        "pull: Always, registry_secret: None, volumes: [], user: \"ada\"",
+    );
+    check("docker", "image = \"tool\"", "limits.memory_bytes 67108864");
+    let words = "image = \"a\"\nargs = [\"4\"]\ncommand = \"3\"\nentrypoint = [\"1\", \"2\"]";
+    check("docker", words, "command [\"1\", \"2\", \"3\", \"4\"]");
+    check("docker", "image = \"a\"\nvolumes = [\"local/a:/a\"]", "Refused config.volumes");
+    check("docker", "image = \"a\"\nprivileged = true", "Refused config.privileged");
+    check("docker", "command = \"/bin/true\"", "Refused job");
+    check("raw_exec", "image = \"a\"", "Refused config.image");
 }

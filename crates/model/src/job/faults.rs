@@ -1,6 +1,7 @@
 //! Validates jobs and reports all faults at once.
 
 mod cgroup;
+mod container;
 mod files;
 mod graph;
 mod process;
@@ -203,6 +204,7 @@ impl Faults {
         self.requirements(task);
         self.limits(task);
         self.files(task);
+        self.container(task);
         self.placement("placement.headroom", task.placement);
         self.times(task);
         let percent = |max: MaxFailed| !matches!(max, MaxFailed::Percent(101..));
@@ -257,7 +259,9 @@ impl Faults {
         if task.runner == Runner::Noop || task.is_gate() {
             return;
         }
-        let program = task.command.first().is_some_and(|program| !program.is_empty());
+        // An image has a command of its own.
+        let has_own = !task.container.image.is_empty() || task.container.rootfs.starts_with("oci:");
+        let program = task.command.first().map_or(has_own, |program| !program.is_empty());
         self.check(program, field, "needs a program to run");
         let plain = task.command.iter().all(|word| !word.contains('\0'));
         self.check(plain, field, "must not contain a NUL byte");

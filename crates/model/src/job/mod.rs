@@ -5,6 +5,7 @@
 
 mod array;
 mod cgroup;
+mod container;
 mod faults;
 mod files;
 pub mod graph;
@@ -29,6 +30,7 @@ use crate::state::TaskState;
 
 pub use array::ArraySpec;
 pub use cgroup::{IoLimit, Limits, OnOom};
+pub use container::{Container, Pull, Rootfs, Volume};
 pub use faults::{Fault, is_name, is_plain_name, limits};
 pub(crate) use faults::{Faults, script_position};
 pub use files::{TaskFiles, Upload, plain_path};
@@ -97,6 +99,8 @@ pub struct TaskSpec {
     pub max_failed: Option<MaxFailed>,
     /// What executes the task.
     pub runner: Runner,
+    /// The container that its attempts run in.
+    pub container: Rare<Container>,
     /// How its process is started, where this differs from the defaults.
     pub process: Rare<ProcessOptions>,
     /// The resources an element needs while it runs.
@@ -187,7 +191,7 @@ pub mod level {
     pub const REGISTERED_JOBS: u32 = 8;
     /// Graphs, results, children and large jobs. Only control nodes need to know them.
     pub const GRAPHS: u32 = 9;
-    /// Limits, GPUs, placement by measured load, and files.
+    /// Limits, GPUs, placement by measured load, files and containers.
     pub const LIMITS_AND_FILES: u32 = 10;
 }
 
@@ -218,6 +222,11 @@ impl JobSpec {
         for (at, task) in self.tasks.iter_mut().enumerate() {
             for (_, secret) in &mut task.named_secrets {
                 secrets.push((format!("{}.named_secrets", task_field(at, main)), secret));
+            }
+            if task.container.registry_secret.is_some() {
+                let field = format!("{}.container.registry_secret", task_field(at, main));
+                secrets
+                    .extend(task.container.registry_secret.as_mut().map(|secret| (field, secret)));
             }
         }
         secrets
@@ -327,6 +336,7 @@ impl TaskSpec {
             items: None,
             max_failed: None,
             runner: Runner::Process,
+            container: Rare::default(),
             process: Rare::default(),
             resources: Resources { cpu_milli: 1000, memory_bytes: 0 },
             counted: Counted::default(),
@@ -353,13 +363,18 @@ impl TaskSpec {
     /// The level that a node has to support to run it: see [`level`].
     pub fn level(&self) -> u32 {
         let has_gpus = self.counted.get(crate::gpus::NAME) > 0;
-        if self.limits.get().is_some() || self.files.has_directory || has_gpus {
+        if self.limits.get().is_some() || self.has_own_files() || has_gpus {
             return level::LIMITS_AND_FILES;
         }
         let is_new_list = self.items.is_some_and(|items| items.kind == ItemsKind::NulSeparated);
         let is_plain =
             self.process.get().is_none() && self.counted.is_empty() && self.nodes.get().is_none();
         if is_plain && !is_new_list { level::FIRST } else { level::PROCESS_OPTIONS }
+    }
+
+    /// Whether its attempts have a directory or a container of their own.
+    pub fn has_own_files(&self) -> bool {
+        self.files.has_directory || self.container.get().is_some()
     }
 
     /// The uploaded lists and files that it needs.
@@ -374,12 +389,16 @@ impl TaskSpec {
     pub fn requirements(&self) -> Option<Arc<Requirements>> {
         let level = self.level();
         (level > level::FIRST || !self.locks.is_empty()).then(|| {
+            let mut nodes = NodeSelection::clone(&self.nodes);
+            if !self.container.image.is_empty() {
+                nodes.constraints.push(Constraint::Has(Container::ENGINE_LABEL.to_owned()));
+            }
             Arc::new(Requirements {
-                nodes: NodeSelection::clone(&self.nodes),
+                nodes,
                 counted: self.counted.clone(),
                 locks: self.locks.clone(),
                 level,
-                has_files: self.process.stdin.is_some() || self.files.has_directory,
+                has_files: self.process.stdin.is_some() || self.has_own_files(),
                 enforced: match self.limits.is_required {
                     true => self.limits.controllers(),
                     false => Controllers::default(),
@@ -406,7 +425,10 @@ impl TaskSpec {
 
     /// Whether it has nothing to run, and succeeds when it is approved.
     pub fn is_gate(&self) -> bool {
-        self.graph.approval.is_some() && self.command.is_empty() && self.runner == Runner::Process
+        self.graph.approval.is_some()
+            && self.command.is_empty()
+            && self.runner == Runner::Process
+            && self.container.get().is_none()
     }
 
     /// Its indices; only index 0 if the task is not an array.

@@ -43,7 +43,7 @@ pub struct Requirements {
     pub locks: Counted,
     /// The level that the node has to support.
     pub level: u32,
-    /// Whether it reads a file from standard input, or has a directory of its own.
+    /// Whether it reads a file from standard input, or has a directory or a container of its own.
     pub has_files: bool,
     /// The limits that the node has to enforce.
     pub enforced: Controllers,
@@ -78,6 +78,11 @@ impl Constraint {
             text: text.to_owned(),
             expected: "a condition on a label of the node: `gpu=a100`, `gpu!=a100`, `gpu` or `!gpu`",
         })
+    }
+
+    /// Whether it is the one that every task with an image has.
+    pub fn is_for_engine(&self) -> bool {
+        matches!(self, Constraint::Has(key) if key == super::container::Container::ENGINE_LABEL)
     }
 
     fn key(&self) -> &str {

@@ -45,6 +45,7 @@ impl LeaderConnections {
                         limits,
                         unenforced_reason: enforcement.reason,
                         load,
+                        pulls: one.pulls,
                     },
                 ))
             });

@@ -164,6 +164,7 @@ fn config(setup: &Setup) -> Config {
         labels: Vec::new(),
         capacity: Resources::default(),
         counted: Counted::default(),
+        container_engine: None,
         exe: PathBuf::new(),
         version: String::new(),
         storage: StorageConfig { checkpoint_bytes, ..StorageConfig::default() },

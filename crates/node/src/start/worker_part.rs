@@ -16,7 +16,7 @@ use crate::error::StartError;
 use crate::executor::SupervisorConnector;
 use crate::host_change::HostChangeGuard;
 use crate::info::{ApiCertificate, Config, Info, StopReason};
-use crate::worker::{self, AssignmentSource, LocalTasks, Signals, Staging};
+use crate::worker::{self, AssignmentSource, Images, LocalTasks, Signals, Staging};
 
 /// How long a start waits for the supervisor before it continues in the background.
 const SUPERVISOR_TIMEOUT: Duration = Duration::from_secs(10);
@@ -99,11 +99,12 @@ pub(super) fn start(
     let last_contact_ms = Arc::new(AtomicU64::new(0));
     let (pid_tx, supervisor_pid) = watch::channel(0);
     let (registered_tx, registered) = watch::channel(false);
+    let images = Images::open(config.container_engine.clone(), &data_dir.path, info.node);
     let local = LocalTasks {
         assignments,
         output,
         live,
-        staging: Staging::open(files, &data_dir.path, info.node),
+        staging: Staging::open(files, images, &data_dir.path, info.node),
         host_change: HostChangeGuard::open(&data_dir.path),
         loads: worker::load::watch(data_dir.path.clone()),
         supervisor_pid: pid_tx,

@@ -5,6 +5,7 @@
 
 mod assignments;
 mod directory;
+mod images;
 pub(crate) mod load;
 mod local_tasks;
 mod staging;
@@ -15,6 +16,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 pub(crate) use assignments::AssignmentSource;
+pub(crate) use images::Images;
 pub(crate) use local_tasks::LocalTasks;
 use proto::supervisor::{FromSupervisor, ToSupervisor, from_supervisor, to_supervisor};
 use reactor::worker::{Config, Effect, Event, Worker};
@@ -158,6 +160,8 @@ impl<C: Connector> Task<C> {
         let mut out = self.supervisor_up(&connection).await;
         let mut ended_at = None;
         let mut loads = self.local.as_ref().map(|local| local.loads.clone());
+        let mut pulls = self.local.as_ref().map(|local| local.staging.images.progress());
+        pulls.iter_mut().for_each(watch::Receiver::mark_changed);
         loop {
             if !out.is_empty() && connection.send(std::mem::take(&mut out)).await.is_err() {
                 return ConnectionEnd::Lost;
@@ -191,7 +195,8 @@ impl<C: Connector> Task<C> {
                     }
                     Done::Collected(ended) => from_supervisor(from_supervisor::Kind::Ended(ended)),
                 },
-                load = next_load(&mut loads) => Event::Measured(load),
+                load = next_value(&mut loads) => Event::Measured(load),
+                pulls = next_value(&mut pulls) => Event::Pulling(pulls),
                 Ok(()) = down.changed() => {
                     if !*down.borrow_and_update() {
                         continue;
@@ -304,11 +309,11 @@ async fn next_done(local: &mut Option<LocalTasks>) -> Done {
     }
 }
 
-async fn next_load(loads: &mut Option<watch::Receiver<model::Load>>) -> model::Load {
-    if let Some(loads) = loads
-        && loads.changed().await.is_ok()
+async fn next_value<T: Clone>(values: &mut Option<watch::Receiver<T>>) -> T {
+    if let Some(values) = values
+        && values.changed().await.is_ok()
     {
-        return *loads.borrow_and_update();
+        return values.borrow_and_update().clone();
     }
     std::future::pending().await
 }

@@ -1,5 +1,5 @@
-//! Stands between the supervisor and the reactor for attempts that have a directory: it answers the
-//! request for one, and holds an end back until the artifacts are stored.
+//! Stands between the supervisor and the reactor for attempts that have a directory or an image: it
+//! answers the request for them, and holds an end back until the artifacts are stored.
 //!
 //! The supervisor repeats requests and ends on each new connection, so what was begun for an earlier
 //! one is dropped.
@@ -9,6 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use container::engine::PullError;
 use files::Error;
 use model::{Attempt, NodeId};
 use proto::job::outcome::Ending;
@@ -18,6 +19,7 @@ use tokio::sync::{Mutex, Semaphore};
 use tokio::task::JoinSet;
 
 use super::directory::{Collected, Directories};
+use super::images::{Images, Wanted};
 use crate::cluster::files::{Files, on_thread};
 
 /// How many directories are filled at once, and how many are searched or removed.
@@ -35,6 +37,7 @@ pub(super) enum Done {
 
 /// The attempts that have a directory, and the work on them.
 pub(crate) struct Staging {
+    pub(super) images: Arc<Images>,
     directories: Arc<Directories>,
     /// Each with the lock for its directory.
     attempts: BTreeMap<Attempt, Arc<Mutex<()>>>,
@@ -105,7 +108,12 @@ impl Turn {
 }
 
 impl Staging {
-    pub(crate) fn open(files: Arc<Files>, data_dir: &Path, node: NodeId) -> Staging {
+    pub(crate) fn open(
+        files: Arc<Files>,
+        images: Arc<Images>,
+        data_dir: &Path,
+        node: NodeId,
+    ) -> Staging {
         let directories = Arc::new(Directories::new(files, data_dir, node));
         Staging {
             attempts: directories
@@ -114,6 +122,7 @@ impl Staging {
                 .map(|attempt| (attempt, Arc::default()))
                 .collect(),
             directories,
+            images,
             former: Vec::new(),
             collecting: BTreeSet::new(),
             work: JoinSet::new(),
@@ -150,24 +159,46 @@ impl Staging {
         std::mem::take(&mut self.former).into_iter().for_each(|attempt| self.forget(attempt));
     }
 
-    /// Makes the directory that the supervisor asks for.
-    pub(super) fn stage(&mut self, stage: Stage) {
+    /// Provides what the supervisor asks for.
+    pub(super) fn stage(&mut self, mut stage: Stage) {
         let Some(attempt) = stage.attempt else { return };
-        self.attempts.entry(attempt.into()).or_default();
-        let Some(turn) = self.turn(attempt.into(), &self.starts) else { return };
+        if stage.files.is_some() {
+            self.attempts.entry(attempt.into()).or_default();
+        }
+        let (turn, images) = (self.turn(attempt.into(), &self.starts), self.images.clone());
+        let container = stage.container.take().filter(|container| !container.image.is_empty());
+        let wanted = container.map(|container| Wanted {
+            task: (attempt.run, attempt.task),
+            container: (*container).into(),
+            login: stage
+                .registry_secret
+                .take()
+                .and_then(|secret| String::from_utf8(secret.value).ok()),
+        });
         self.work.spawn(async move {
-            let staged = Staged { attempt: Some(attempt), ..Staged::default() };
-            Done::Staged(
+            let mut staged = Staged { attempt: Some(attempt), ..Staged::default() };
+            // The directory comes first: the attempt may be canceled and forgotten during a long pull.
+            if let Some(turn) = turn {
                 match turn.run(move |directories, attempt| directories.make(attempt, &stage)).await
                 {
-                    Ok(dir) => Staged { dir: dir.display().to_string(), ..staged },
-                    Err(error) => Staged {
-                        is_transient: !matches!(error, Error::Invalid(_) | Error::Missing),
-                        fault: format!("its files cannot be provided: {error}"),
-                        ..staged
-                    },
-                },
-            )
+                    Ok(dir) => staged.dir = dir.display().to_string(),
+                    Err(error) => {
+                        staged.is_transient = !matches!(error, Error::Invalid(_) | Error::Missing);
+                        staged.fault = format!("its files cannot be provided: {error}");
+                    }
+                }
+            }
+            if let Some(wanted) = wanted.filter(|_| staged.fault.is_empty()) {
+                let image = wanted.container.image.clone();
+                match images.provide(wanted).await {
+                    Ok(provided) => (staged.engine, staged.image_id) = provided,
+                    Err(error) => {
+                        staged.is_transient = matches!(error, PullError::Transient(_));
+                        staged.fault = format!("cannot get the image `{image}`: {error}");
+                    }
+                }
+            }
+            Done::Staged(staged)
         });
     }
 

@@ -1,6 +1,7 @@
 //! Conversions between the types of `model` and their messages.
 
 mod cgroup;
+mod container;
 mod definition;
 mod files;
 mod graph;

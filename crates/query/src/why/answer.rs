@@ -131,6 +131,8 @@ codes! {
     NodeExcluded = "node_excluded",
     /// A node has a version that does not support an option of the task.
     NodeTooOld = "node_too_old",
+    /// Its node is pulling its image.
+    PullsImage = "pulls_image",
     /// A node cannot enforce limits of the task.
     NotEnforced = "not_enforced",
     /// A machine is busy with other things than tasks.

@@ -122,6 +122,11 @@ impl Context<'_> {
                 format!("node {name} is not named by the job: {}", task.nodes.names.join(", ")),
                 "submit it again with another `--on`",
             ),
+            Misfit::Constraint(constraint) if constraint.is_for_engine() => Reason::new(
+                ReasonCode::NodeExcluded,
+                format!("node {name} has no container engine for its image"),
+                "install Docker or Podman there, and start the node again",
+            ),
             Misfit::Constraint(constraint) => Reason::new(
                 ReasonCode::NodeExcluded,
                 format!("node {name} does not meet the constraint `{constraint}`"),

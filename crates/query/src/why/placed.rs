@@ -53,7 +53,9 @@ pub(super) fn groups(
         let mut reason = match state {
             TaskState::Scheduled if context.has_not_rejoined(node) => not_rejoined(&name),
             TaskState::Scheduled if prefetched => context.waits_for_room(node, &name, task),
-            TaskState::Scheduled if context.view.is_ready(node) => starting(context, first, &name),
+            TaskState::Scheduled if context.view.is_ready(node) => {
+                context.pulls(node, &name, task).unwrap_or_else(|| starting(context, first, &name))
+            }
             TaskState::Scheduled => unready(&name),
             TaskState::Running => runs(context, run, first, &name, task, &group.id),
             TaskState::Stopping => stopping(first, &name, context.spec(task).grace_ms),
@@ -80,6 +82,18 @@ impl Context<'_> {
         let state = &self.view.state;
         let is_later = state.cluster().is_some_and(|cluster| cluster.incarnation > 1);
         is_later && state.members().get(node).is_none()
+    }
+
+    /// The reason for a task whose image is being pulled.
+    fn pulls(&self, node: NodeId, name: &str, task: TaskPosition) -> Option<Reason> {
+        let image = &self.spec(task).container.image;
+        let pulls = &self.view.connections.get(&node)?.pulls;
+        let progress = &pulls.iter().find(|pull| pull.image == *image)?.progress;
+        Some(Reason::new(
+            ReasonCode::PullsImage,
+            format!("node {name} is pulling its image `{image}`: {progress}"),
+            "the pull ends; it is tried again if it makes no progress for a minute",
+        ))
     }
 
     fn waits_for_room(&self, node: NodeId, name: &str, task: TaskPosition) -> Reason {

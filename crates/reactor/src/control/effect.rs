@@ -156,6 +156,8 @@ pub struct Connection {
     pub unenforced_reason: String,
     /// How busy its machine is, if it has reported that.
     pub load: Option<model::Load>,
+    /// The images that it is pulling.
+    pub pulls: Vec<proto::job::ImagePull>,
 }
 
 /// Why a request was not answered.

@@ -193,7 +193,7 @@ impl Sessions {
             Some(to_control::Kind::Condition(condition)) => {
                 if let Some(session) = self.by_id.get_mut(&id) {
                     (session.degraded, session.leaving) = (condition.degraded, condition.leaving);
-                    session.hello.load = condition.load;
+                    (session.hello.load, session.hello.pulls) = (condition.load, condition.pulls);
                     session.note_load(context.state);
                     self.availability_cache.mark_changed(session.node);
                     self.connections.insert(session.node, session.connection());

@@ -16,7 +16,7 @@ pub use config::{Config, Gpus};
 use lease::{Lease, LeaseRequest};
 use model::{Attempt, Element, Load, Resources, RunId};
 use offer::OfferTimer;
-use proto::job::Label;
+use proto::job::{ImagePull, Label};
 use proto::session::{
     Assignment, Condition, Heartbeat, Hello, Offer, SupervisorLost, ToControl, ToWorker, Welcome,
     to_control, to_worker,
@@ -51,6 +51,8 @@ pub enum Event {
     SupervisorLost,
     /// The load of the machine has changed.
     Measured(Load),
+    /// The images that the node is pulling have changed, or their progress.
+    Pulling(Vec<ImagePull>),
     /// The time of the last [`Effect::Timer`] has come.
     Timer,
     /// The node is shutting down, so its tasks have to end.
@@ -90,6 +92,7 @@ pub struct Worker {
     /// The node is shutting down.
     leaving: bool,
     load: Option<Load>,
+    pulls: Vec<ImagePull>,
     /// The time of the current timer, on the monotonic clock.
     timer_at_ms: Option<u64>,
 }
@@ -112,6 +115,7 @@ impl Worker {
             offers,
             leaving: false,
             load: None,
+            pulls: Vec::new(),
             timer_at_ms: None,
         }
     }
@@ -174,6 +178,11 @@ impl Worker {
                 self.load = Some(load);
                 self.condition(effects);
             }
+            Event::Pulling(pulls) if pulls == self.pulls => {}
+            Event::Pulling(pulls) => {
+                self.pulls = pulls;
+                self.condition(effects);
+            }
             Event::Timer => self.timer_at_ms = None,
             Event::Down => {
                 // Stop further placements before ending the tasks.
@@ -220,6 +229,7 @@ impl Worker {
             task_level: proto::task_level(supervisor.level),
             enforcement: supervisor.enforcement.clone(),
             load: self.load.map(Into::into),
+            pulls: self.pulls.clone(),
         };
         self.lease.sent(LeaseRequest::Hello(self.last_hello), now.steady_ms);
         self.epoch = None;
@@ -235,7 +245,8 @@ impl Worker {
             return; // It is part of the next hello.
         };
         let (degraded, load) = (supervisor.degraded.clone(), self.load.map(Into::into));
-        let condition = Condition { degraded, leaving: self.leaving, load };
+        let condition =
+            Condition { degraded, leaving: self.leaving, load, pulls: self.pulls.clone() };
         effects.push(to_control(to_control::Kind::Condition(condition)));
     }
 

@@ -23,7 +23,9 @@ pub(super) fn message(config: &Config, epoch: u64, assignment: Assignment) -> St
         spec.as_mut().filter(|spec| spec.graph.as_ref().is_some_and(|graph| graph.children))
     {
         for (name, value) in config.children_env.iter().cloned() {
-            if spec.env.iter().all(|set| set.name != name) {
+            // A container has programs of its own.
+            let applies = name != "PATH" || spec.container.is_none();
+            if applies && spec.env.iter().all(|set| set.name != name) {
                 spec.env.push(Variable { name, value });
             }
         }

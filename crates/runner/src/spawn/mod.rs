@@ -33,6 +33,7 @@ pub use stdin::StdinFile;
 use streams::Streams;
 use template::ExecPointers;
 pub use template::ProcessTemplate;
+pub use ulimits::number as ulimit_number;
 
 /// A process id.
 pub type Pid = i32;

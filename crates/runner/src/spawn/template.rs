@@ -82,6 +82,17 @@ impl ProcessTemplate {
         })
     }
 
+    /// Runs a hidden command of this binary instead, with the task's command as its arguments.
+    pub fn through(&mut self, hidden: &str) -> Result<(), NulError> {
+        // Until it executes a program, a child has the supervisor's, even if that file was replaced.
+        self.programs = vec![c"/proc/self/exe".into()];
+        self.argv.splice(..0, [c"windlass".into(), CString::new(hidden)?]);
+        self.replaced.iter_mut().for_each(|word| word.position += 2);
+        // They are for the task, which may have fewer rights than the command.
+        (self.nice, self.ulimits) = (None, Vec::new());
+        Ok(())
+    }
+
     /// The file that each attempt reads as standard input, from its beginning.
     pub fn stdin(&self) -> Option<&Arc<StdinFile>> {
         self.stdin.as_ref()

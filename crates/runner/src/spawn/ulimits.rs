@@ -19,7 +19,8 @@ impl From<&Ulimit> for RawUlimit {
     }
 }
 
-fn number(resource: UlimitResource) -> usize {
+/// The kernel's number of a resource.
+pub fn number(resource: UlimitResource) -> usize {
     let number = match resource {
         UlimitResource::As => libc::RLIMIT_AS,
         UlimitResource::Core => libc::RLIMIT_CORE,

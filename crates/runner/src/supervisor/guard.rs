@@ -5,7 +5,7 @@
 //! supervisor, and once the lease is over the same work may start on another node.
 //!
 //! Orphans below a dead supervisor are re-parented to the guard, whatever they do to hide, and the
-//! guard exits only when it has no child left. So it needs no disk, lock or record, and cannot kill
+//! guard exits only when it has no child left. So it needs no disk, lock or record for them, and cannot kill
 //! what another supervisor has started.
 //!
 //! It must do nothing else, so that only SIGKILL ends it: no runtime, no protocol, and no other
@@ -14,6 +14,8 @@
 use std::io;
 use std::process::{Command, ExitCode, ExitStatus};
 use std::time::Duration;
+
+use container::{Remains, StateDir};
 
 use super::{lock, log, startup};
 use crate::args::{self, Args};
@@ -31,6 +33,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 pub(super) fn main(args: &Args) -> ExitCode {
     let ended = startup::prepare_process().and_then(|()| supervise(args));
     kill_descendants(args);
+    remove_containers(args);
     if ended.as_ref().is_ok_and(ExitStatus::success) {
         return ExitCode::SUCCESS;
     }
@@ -74,4 +77,12 @@ fn kill_descendants(args: &Args) {
         });
         std::thread::sleep(CHECK_INTERVAL);
     }
+}
+
+/// Removes the containers of an engine, which are no descendants. If the next supervisor runs already, it does that.
+fn remove_containers(args: &Args) {
+    let mut all = Vec::new();
+    lock::try_with_lock(&args.data_dir, || all = Remains::all(&StateDir::within(&args.data_dir)));
+    all.iter().for_each(|remains| _ = remains.kill());
+    all.iter().for_each(Remains::remove_container);
 }

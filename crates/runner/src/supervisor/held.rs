@@ -14,7 +14,7 @@ pub(super) const HELD_MAX: usize = 200_000;
 /// The state of an attempt.
 #[derive(Debug)]
 pub(super) enum State {
-    /// It waits for its directory.
+    /// It waits for its directory or its image.
     Staging { start: Arc<Start>, seq: u64, item: Option<Box<[u8]>> },
     /// It waits for free resources.
     Waiting { prepared: Arc<PreparedTask>, item: Option<Box<[u8]>> },

@@ -11,6 +11,7 @@
 
 mod clock;
 mod connection;
+mod contained;
 mod daemon;
 mod error;
 mod event_loop;
@@ -40,7 +41,7 @@ use std::process::ExitCode;
 
 use crate::args::{self, Args};
 
-/// Runs a supervisor or a guard to its end if the `arguments` (without the program's name) ask for
+/// Runs a supervisor, a guard or a shim to its end if the `arguments` (without the program's name) ask for
 /// one; returns `None` otherwise.
 ///
 /// Call this before the process does anything else. Afterwards only SIGKILL ends it.
@@ -49,6 +50,7 @@ pub fn start(mut arguments: impl Iterator<Item = OsString>) -> Option<ExitCode> 
     let begin = match name.to_str()? {
         args::SUPERVISOR => main as fn(&Args) -> ExitCode,
         args::GUARD => guard::main,
+        container::SHIM => return Some(container::shim(arguments)),
         _ => return None,
     };
     let Some(args) = Args::parse(arguments) else {

@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
+use container::StateDir;
 use model::{Fence, Limits, NodeId, NotStarted, ProcessOptions};
-use proto::job::Runner;
-use proto::supervisor::Start;
+use proto::job::{Runner, Task, Variable};
+use proto::supervisor::{Launch, Staged, Start};
 
+use super::contained::ContainerTask;
 use super::result_dirs::ResultDirs;
 use super::stdin_files::StdinFiles;
 use crate::containment::Settings;
@@ -22,6 +24,8 @@ pub(super) struct PreparedTask {
     pub(super) template: ProcessTemplate,
     /// Its limits and its weight.
     pub(super) settings: Settings,
+    /// If it runs in a container, the template is that of its shim.
+    pub(super) container: Option<Arc<ContainerTask>>,
     /// There is no process: an attempt is given its resources and succeeds.
     pub(super) noop: bool,
     /// How long `execve` may take; `None` for no limit.
@@ -39,48 +43,65 @@ pub(super) struct Warn {
     pub(super) before_us: u64,
 }
 
+/// What tasks are prepared with.
+pub(super) struct Host {
+    pub(super) node_id: NodeId,
+    /// The supervisor's own user.
+    pub(super) user: User,
+    pub(super) result_dirs: ResultDirs,
+    pub(super) containers: StateDir,
+}
+
 impl PreparedTask {
-    /// Prepares a task for a supervisor that runs as `own_user`, or explains why that is
-    /// impossible.
+    /// Prepares a task with what the daemon has `staged` for it, or explains why that is impossible.
     pub(super) fn new(
         start: Start,
-        node_id: NodeId,
-        own_user: &User,
-        result_dirs: &ResultDirs,
+        staged: Staged,
+        host: &Host,
         stdin_files: &mut StdinFiles,
     ) -> Result<PreparedTask, NotStarted> {
-        let spec = start.spec.ok_or_else(|| refused("the assignment has no task"))?;
-        if let Some(secret) = spec.secrets.first() {
-            let (name, key) = (&secret.name, secret.key);
-            return Err(refused(match secret.from.as_str() {
-                from if secret.value.is_empty() && !from.is_empty() => {
-                    format!("the secret `{from}` was removed")
-                }
-                _ => format!(
-                    "the secret `{name}` could not be opened with key {key}; the daemon's log says why"
-                ),
-            }));
-        }
+        let mut spec = start.spec.ok_or_else(|| refused("the assignment has no task"))?;
+        check_secrets(&spec)?;
         let noop = spec.runner() == Runner::Noop;
-        let resolved = User::resolve(&start.run_as, own_user);
-        let (user, changes) = resolved.map_err(refused)?;
-        let pairs = |variables: Vec<proto::job::Variable>| {
-            variables.into_iter().map(|variable| (variable.name, variable.value))
-        };
-        let env = env::for_task(&user, node_id, &spec.cwd, pairs(spec.env), pairs(start.env));
-        let user = changes.then_some(user);
-        let results =
-            result_dirs.files(user.as_ref(), spec.graph.is_some_and(|graph| graph.writes_items));
-        let options = spec.process.map(ProcessOptions::try_from).transpose();
+        let (user, changes) = User::resolve(&start.run_as, &host.user).map_err(refused)?;
+        let options = spec.process.take().map(ProcessOptions::try_from).transpose();
         let options = options.map_err(refused)?.unwrap_or_default();
         let limits = spec.limits.as_deref().map(Limits::from).unwrap_or_default();
-        let reserved = spec.resources.map_or(0, |resources| resources.cpu_milli);
-        let settings = Settings::new(limits, reserved, options.nice).map_err(refused)?;
-        let fence = Fence(start.fence);
-        let template = ProcessTemplate::new(&spec.command, &env, &spec.cwd, user, fence, &options);
+        let reserved = spec.resources.as_ref().map_or(0, |resources| resources.cpu_milli);
+        let mut settings = Settings::new(limits, reserved, options.nice).map_err(refused)?;
+        let (fence, mut container) = (Fence(start.fence), None);
+        let (of_job, mut of_daemon) = (pairs(std::mem::take(&mut spec.env)), start.env);
+        let template = if spec.container.is_some() {
+            let (task, launch) =
+                ContainerTask::new(&host.containers, &spec, &options, (&user, changes), staged);
+            let (node_id, weight) = (host.node_id.to_string(), settings.weight);
+            let launch = Launch { node_id, run: start.run, task: start.task, weight, ..launch };
+            let env = env::for_container(host.node_id, of_job, pairs(of_daemon));
+            let env = container::shim_environment(&launch, env.into_iter());
+            (settings, container) = (task.settings(settings), Some(Arc::new(task)));
+            ProcessTemplate::new(&spec.command, &env, "", None, fence, &options)
+                .and_then(|mut template| template.through(container::SHIM).map(|()| template))
+        } else {
+            if !staged.dir.is_empty() {
+                if !spec.cwd.starts_with('/') {
+                    spec.cwd =
+                        format!("{}/{}", staged.dir, spec.cwd).trim_end_matches('/').to_owned();
+                }
+                of_daemon.push(Variable { name: env::WORKDIR.to_owned(), value: staged.dir });
+            }
+            let env = env::for_task(&user, host.node_id, &spec.cwd, of_job, pairs(of_daemon));
+            let (user, has_items) =
+                (changes.then_some(user), spec.graph.is_some_and(|graph| graph.writes_items));
+            let results = host.result_dirs.files(user.as_ref(), has_items);
+            ProcessTemplate::new(&spec.command, &env, &spec.cwd, user, fence, &options).map(
+                |mut template| {
+                    template.results = Some(results);
+                    template
+                },
+            )
+        };
         let mut template =
             template.map_err(|_| refused("command, environment or directory have a NUL byte"))?;
-        template.results = Some(results);
         if let Some(sha256) = options.stdin {
             template.set_stdin(stdin_file(sha256, start.stdin, stdin_files)?);
         }
@@ -90,6 +111,7 @@ impl PreparedTask {
         Ok(PreparedTask {
             template,
             settings,
+            container,
             noop,
             // A start that takes longer than the run itself may is of no use either.
             start_timeout_us: some_us(spec.start_timeout_ms).into_iter().chain(timeout_us).min(),
@@ -101,6 +123,24 @@ impl PreparedTask {
             grace_us: spec.grace_ms.unwrap_or_default().saturating_mul(1000),
         })
     }
+}
+
+fn pairs(variables: Vec<Variable>) -> impl Iterator<Item = (String, String)> {
+    variables.into_iter().map(|variable| (variable.name, variable.value))
+}
+
+/// The daemon has moved those to the variables that it could open.
+pub(super) fn check_secrets(spec: &Task) -> Result<(), NotStarted> {
+    let Some(secret) = spec.secrets.first() else { return Ok(()) };
+    let (name, key) = (&secret.name, secret.key);
+    Err(refused(match secret.from.as_str() {
+        from if secret.value.is_empty() && !from.is_empty() => {
+            format!("the secret `{from}` was removed")
+        }
+        _ => format!(
+            "the secret `{name}` could not be opened with key {key}; the daemon's log says why"
+        ),
+    }))
 }
 
 fn refused(why: impl ToString) -> NotStarted {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use model::{Attempt, Ending, NotStarted, StopCause};
 
+use super::contained::Contained;
 use super::prepared_task::PreparedTask;
 use super::termination::Termination;
 use crate::containment::{ResourceGroup, Tree};
@@ -29,6 +30,7 @@ pub(super) struct RunningAttempt {
     /// The file for its standard input, kept for later attempts that read the same one.
     pub(super) _stdin: Option<Arc<StdinFile>>,
     pub(super) results: Option<ResultFiles>,
+    pub(super) container: Option<Contained>,
     /// The read ends of standard output and standard error; `None` after end of file, or if both
     /// share the first one.
     pub(super) pipes: [Option<OwnedFd>; 2],
@@ -76,6 +78,7 @@ impl RunningAttempt {
             start_failure: None,
             _stdin: task.template.stdin().cloned(),
             results: task.template.results.clone(),
+            container: task.container.as_ref().map(Contained::new),
             pipes: [None, None],
             pipes_watched: false,
             tree_watched: false,

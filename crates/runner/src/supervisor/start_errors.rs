@@ -97,6 +97,7 @@ mod tests {
         let prepared = PreparedTask {
             template,
             settings: Default::default(),
+            container: None,
             noop: false,
             start_timeout_us: None,
             timeout_us: None,

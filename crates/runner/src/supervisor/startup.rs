@@ -8,6 +8,7 @@ use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use container::StateDir;
 use model::{NodeId, SupervisorId};
 use rustix::fs::Mode;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -16,9 +17,10 @@ use super::daemon::Daemon;
 use super::error::Error;
 use super::event_loop::{EventLoop, Identity};
 use super::poll::Poll;
+use super::prepared_task::Host;
 use super::result_dirs::ResultDirs;
 use super::threads::THREADS;
-use super::{lock, log};
+use super::{contained, lock, log};
 use crate::args::Args;
 use crate::client::socket_path;
 use crate::containment::predecessor::{self, Predecessor};
@@ -44,6 +46,8 @@ pub(super) fn prepare(args: &Args) -> Result<(EventLoop, Vec<Spawner>), Error> {
     made.map_err(path("make the directory"))?;
     lock::take(data_dir)?;
     kill_predecessor(data_dir, args.node_id);
+    let containers = StateDir::within(data_dir);
+    contained::remove_all(&containers);
     let reset_oom = lower_oom_score();
     let user = User::own();
     let spawners = (0..THREADS).map(|_| Spawner::new(reset_oom));
@@ -59,8 +63,8 @@ pub(super) fn prepare(args: &Args) -> Result<(EventLoop, Vec<Spawner>), Error> {
     let (listener, socket) = listen(data_dir).map_err(path("listen in"))?;
     log::line(format_args!("serves `{}`, containment {}", data_dir.display(), containment.kind()));
     let (node_id, supervisor_id) = (args.node_id, SupervisorId(uuid::Uuid::new_v4()));
-    let identity =
-        Identity { node_id, supervisor_id, user, result_dirs: ResultDirs::new(data_dir, node_id) };
+    let host = Host { node_id, user, result_dirs: ResultDirs::new(data_dir, node_id), containers };
+    let identity = Identity { supervisor_id, host };
     let daemon = Daemon::new(listener);
     let event_loop =
         EventLoop::new(identity, socket, daemon, poll, writer, containment, running_max);

@@ -28,6 +28,7 @@ Examples:
   windlass import crontab /etc/cron.d/backup --system --take-over
   windlass import systemd /etc/systemd/system/backup.timer
   windlass import nomad report.nomad.hcl
+  kubectl get cronjobs -o yaml | windlass import kubernetes -
 
 The exit code is 1 if a line or a field was refused; all other jobs are
 registered. `windlass help importing` tells how each format is read.";
@@ -45,8 +46,10 @@ enum Command {
     Crontab(CrontabArgs),
     /// Register a systemd timer with its service
     Systemd(SystemdArgs),
-    /// Register a periodic job of Nomad that runs plain commands
+    /// Register a periodic job of Nomad
     Nomad(NomadArgs),
+    /// Register CronJobs of Kubernetes
+    Kubernetes(KubernetesArgs),
 }
 
 #[derive(clap::Args, Debug)]
@@ -80,6 +83,14 @@ struct SystemdArgs {
 #[derive(clap::Args, Debug)]
 struct NomadArgs {
     /// The job in HCL or JSON (`-`: stdin)
+    file: PathBuf,
+    #[command(flatten)]
+    common: CommonArgs,
+}
+
+#[derive(clap::Args, Debug)]
+struct KubernetesArgs {
+    /// The manifests in YAML or JSON (`-`: stdin)
     file: PathBuf,
     #[command(flatten)]
     common: CommonArgs,
@@ -127,6 +138,17 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
                 "the timer runs as well until you stop it: `systemctl disable --now {file_name}`"
             );
             common.finish(report, &target, &advice).await
+        }
+        Command::Kubernetes(KubernetesArgs { file, common }) => {
+            let (name, text) = read_text(&file, import::BYTES_MAX)?;
+            let report = Report::new(import::kubernetes(&text, &common.context()?), vec![name]);
+            common
+                .finish(
+                    report,
+                    &target,
+                    "Kubernetes runs the jobs as well until you suspend them there",
+                )
+                .await
         }
         Command::Nomad(NomadArgs { file, common }) => {
             let (name, text) = read_text(&file, import::BYTES_MAX)?;

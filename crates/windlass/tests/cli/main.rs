@@ -15,6 +15,7 @@ mod arrays;
 mod audit;
 mod capacity;
 mod config;
+mod containers;
 mod disconnects;
 mod documented;
 mod drain;

@@ -45,6 +45,8 @@ impl Home {
             .env("HOME", self.path())
             .env("XDG_STATE_HOME", self.path().join("state"))
             .env("USER", "ann")
+            // The engine of this machine is not the tests' to use.
+            .env("WINDLASS_UP_CONTAINER_ENGINE", "none")
             .current_dir(self.path())
             .stdin(Stdio::null());
         command

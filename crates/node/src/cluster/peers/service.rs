@@ -157,6 +157,7 @@ fn connection((node, connection): (&NodeId, &reactor::control::Connection)) -> C
             reason: connection.unenforced_reason.clone(),
         }),
         load: connection.load.map(Into::into),
+        pulls: connection.pulls.clone(),
         foreign: Some(connection.limits.foreign.into()),
     }
 }

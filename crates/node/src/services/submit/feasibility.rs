@@ -81,6 +81,10 @@ fn fault(nodes: &[&Node], task: &TaskSpec) -> Option<Fault> {
     if let Some(Misfit::Constraint(constraint)) =
         has(|misfit| matches!(misfit, Misfit::Constraint(_)))
     {
+        if constraint.is_for_engine() {
+            let problem = "no node that could run it has a container engine; install Docker or Podman, and start the node again";
+            return fault("container.image", problem.to_owned());
+        }
         let problem = format!("no node has labels that meet `{constraint}` and the others");
         return fault("nodes.constraints", problem);
     }

@@ -31,6 +31,7 @@ impl Session {
                 .map(|one| one.reason.as_str())
                 .collect(),
             load: self.hello.load.map(Into::into),
+            pulls: self.hello.pulls.clone(),
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use machine::{Assigned, Run, State};
 use model::job::graph::reference;
-use model::{Attempt, Element, Fence, NodeId, RunId, StopCause, TaskPosition, instant};
+use model::{Attempt, Container, Element, Fence, NodeId, RunId, StopCause, TaskPosition, instant};
 use prost::Message;
 use proto::job::{self, AssignedElement, AttemptEnd, AttemptStart, StopAttempts, WithdrawAttempts};
 use proto::record::{self, command::Kind};
@@ -136,6 +136,10 @@ fn task_for_node(state: &State, run: &Run, position: TaskPosition, ordinal: u32)
         .iter()
         .map(|(variable, secret)| state.secrets().sealed(variable, secret));
     task.secrets.extend(sealed);
+    let for_registry = spec.container.registry_secret.iter();
+    task.secrets.extend(
+        for_registry.map(|secret| state.secrets().sealed(Container::REGISTRY_VARIABLE, secret)),
+    );
     if let Some(source) = run.spec.source.as_ref().filter(|source| source.tick_ms > 0) {
         let value = instant::rfc3339_seconds(source.tick_ms);
         task.env.push(job::Variable { name: "WINDLASS_TICK".to_owned(), value });

@@ -20,7 +20,7 @@ const IO_FILES: [&str; 4] = [
 pub struct Settings {
     pub(super) limits: Limits,
     /// Its share of contended processors, in thousandths of that of one process.
-    weight: u64,
+    pub weight: u64,
 }
 
 /// A file of a cgroup and its value. A kernel may lack those that are not `is_needed`.

@@ -230,7 +230,13 @@ impl EventLoop {
         }
     }
 
+    /// Ends an attempt whose processes are gone, unless it has to wait for something else.
     fn finish(&mut self, key: usize, now: u64) {
+        let removing =
+            |running: &mut RunningAttempt| running.container.as_mut()?.remove(running.attempt, now);
+        if let Some(at) = self.running.get(key).and_then(removing) {
+            return self.set_wake(key, Some(at));
+        }
         let unstopped = |running: &mut RunningAttempt| {
             running.stopped.is_none() && running.start_failure.is_none()
         };
@@ -262,7 +268,7 @@ impl EventLoop {
         let seen = reaped.as_ref().map_or(Ending::Gone, |reaped| reaped.ending.clone());
         let used = reaped.filter(|_| ran);
         let [read_bytes, written_bytes] = used.as_ref().map_or([0; 2], |used| used.io_bytes);
-        let outcome = Outcome {
+        let mut outcome = Outcome {
             ending: start_failure.map_or(seen, Ending::NotStarted),
             stopped: running.stopped,
             started_us: if ran { running.started_us } else { 0 },
@@ -274,6 +280,7 @@ impl EventLoop {
             results: running.results.as_ref().map(|files| files.take(attempt)).into(),
             ..Outcome::from_ending(Ending::Gone)
         };
+        running.container.inspect(|container| container.complete(&mut outcome));
         self.report_end(attempt, outcome);
         if overdue {
             self.set_degraded();

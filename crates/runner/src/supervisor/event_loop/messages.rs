@@ -3,19 +3,19 @@
 use std::sync::Arc;
 
 use model::{Attempt, Element, NotStarted, Outcome, Resources, RunId, StopCause};
-use proto::job::{Enforcement, OnLost};
+use proto::job::{Enforcement, OnLost, Task};
 use proto::supervisor::{
-    Ended, Hello, Output, Start, Started, ToSupervisor, from_supervisor::Kind as Event,
+    Ended, Hello, Output, Staged, Start, Started, ToSupervisor, from_supervisor::Kind as Event,
     to_supervisor::Kind as Request,
 };
 use proto::{SUPERVISOR_LEVEL, SUPERVISOR_VERSION};
 
-use super::{EventLoop, Identity};
+use super::EventLoop;
 use crate::containment::boot_id;
 use crate::output::Written;
 use crate::supervisor::held::{HELD_MAX, State};
 use crate::supervisor::log;
-use crate::supervisor::prepared_task::PreparedTask;
+use crate::supervisor::prepared_task::{PreparedTask, check_secrets};
 
 /// An element's item, which need not be UTF-8.
 type Item = Box<[u8]>;
@@ -191,21 +191,23 @@ impl EventLoop {
             }
             return;
         }
-        match spec.is_some_and(|spec| spec.files.is_some()) {
+        let has_image =
+            |spec: &Task| spec.container.as_ref().is_some_and(|it| !it.image.is_empty());
+        let waits = |spec: &Task| spec.files.is_some() || has_image(spec);
+        match spec.is_some_and(|spec| waits(spec) && check_secrets(spec).is_ok()) {
             true => self.stage(start, items),
-            false => self.enqueue(start, items),
+            false => self.enqueue(start, Staged::default(), items),
         }
     }
 
     /// Lets attempts wait for free resources, unless they cannot run.
-    pub(super) fn enqueue(&mut self, start: Start, items: Vec<NewAttempt>) {
+    pub(super) fn enqueue(&mut self, start: Start, staged: Staged, items: Vec<NewAttempt>) {
         let spec = start.spec.as_ref();
         let priority = spec.map_or(0, |spec| spec.priority());
         let resources = spec.and_then(|spec| spec.resources.as_ref());
         let wants = resources.map(Resources::from).unwrap_or_default();
         let has_list = spec.is_some_and(|spec| spec.items.is_some());
-        let Identity { node_id, user, result_dirs, .. } = &self.identity;
-        let prepared = PreparedTask::new(start, *node_id, user, result_dirs, &mut self.stdin_files)
+        let prepared = PreparedTask::new(start, staged, &self.identity.host, &mut self.stdin_files)
             .map(Arc::new);
         for (seq, attempt, item) in items {
             match (&prepared, &item) {

@@ -16,7 +16,7 @@ use std::io;
 use std::path::PathBuf;
 
 use model::slots::Slots;
-use model::{Attempt, NodeId, Resources, SupervisorId};
+use model::{Attempt, Resources, SupervisorId};
 use proto::supervisor::{Condition, from_supervisor::Kind as Event};
 use rustix::event::epoll::EventFlags;
 
@@ -26,14 +26,13 @@ use super::host_state::HostState;
 use super::lease::LeaseTimer;
 use super::pending_starts::PendingStarts;
 use super::poll::{LOOP_TIMER, Poll, Timers, Token, Waiter};
-use super::result_dirs::ResultDirs;
+use super::prepared_task::Host;
 use super::running::RunningTable;
 use super::stdin_files::StdinFiles;
 use super::threads::Threads;
 use super::{clock, log};
 use crate::containment::Containment;
 use crate::output::Writer;
-use crate::user::User;
 
 /// How long an idle supervisor waits for its first daemon.
 const FIRST_DAEMON_US: u64 = 20_000_000;
@@ -51,10 +50,8 @@ pub(super) enum Next {
 
 /// Who this supervisor is, and where its tasks write.
 pub(super) struct Identity {
-    pub(super) node_id: NodeId,
     pub(super) supervisor_id: SupervisorId,
-    pub(super) user: User,
-    pub(super) result_dirs: ResultDirs,
+    pub(super) host: Host,
 }
 
 /// The state that the threads of the loop share.

@@ -3,8 +3,15 @@
 use crate::failure::Failure;
 
 /// Fields of the task, and the flags that set them.
-const FLAGS: [(&str, &str); 19] = [
+const FLAGS: [(&str, &str); 26] = [
     ("artifacts", "--get"),
+    ("container.entrypoint", "--entrypoint"),
+    ("container.image", "--image"),
+    ("container.network", "--network"),
+    ("container.registry_secret", "--registry-secret"),
+    ("container.rootfs", "--rootfs"),
+    ("container.user", "--container-user"),
+    ("container.volumes", "--volume"),
     ("files", "--upload"),
     ("limits.cpu_milli", "--cpus-max"),
     ("limits.io", "--io-max"),

@@ -7,6 +7,7 @@ use clap_complete::ArgValueCandidates;
 use model::job::{ArraySpec, OnLost, parse_lock};
 use model::{Items, ItemsKind, JobId, JobSpec, Runner, Secret, TaskGraph, TaskSpec};
 
+use super::container::ContainerArgs;
 use super::env::EnvArgs;
 use super::files::FileArgs;
 use super::items::{self, ItemsArgs};
@@ -50,6 +51,8 @@ pub(super) struct JobArgs {
     cwd: Option<PathBuf>,
     #[command(flatten)]
     pub(super) files: FileArgs,
+    #[command(flatten)]
+    container: ContainerArgs,
     /// Run as USER (default: the token's first user, or else the node's)
     #[arg(long, value_name = "USER", default_value = "", hide_default_value = true)]
     #[arg(hide_short_help = true)]
@@ -205,7 +208,8 @@ impl JobArgs {
         task.env = self.env.variables(&secrets)?;
         task.named_secrets = self.secrets.named();
         task.files = self.files.files().into();
-        task.cwd = match task.files.has_directory {
+        task.container = self.container.container()?.into();
+        task.cwd = match task.has_own_files() {
             true => self.cwd.clone().unwrap_or_default().display().to_string(),
             false => working_dir::directory(self.cwd.as_deref())?,
         };
@@ -257,7 +261,9 @@ impl JobArgs {
     /// The words before and after `--`. Without `--` the first word would be the name of a registered job.
     fn words(&self, dashes: bool) -> Result<Vec<OsString>, Failure> {
         match self.words.first() {
-            None if matches!(self.runner, RunnerArg::Noop) => Ok(self.command.clone()),
+            None if matches!(self.runner, RunnerArg::Noop) || self.container.is_set() => {
+                Ok(self.command.clone())
+            }
             Some(_) if !dashes => {
                 let readable: Vec<_> =
                     self.words.iter().map(|word| command::readable(word)).collect();

@@ -30,6 +30,7 @@ pub(super) fn facts(job: &Job, task: Option<&str>) -> Facts {
                 vec![model::words::shell_line(task.command.iter().map(String::as_str))],
             );
         }
+        tell("container", task.container.get().map(container).unwrap_or_default());
         tell("needs", task.graph.needs.clone());
         let named = task
             .named_secrets
@@ -64,6 +65,22 @@ pub(super) fn facts(job: &Job, task: Option<&str>) -> Facts {
         },
     );
     facts
+}
+
+fn container(container: &model::Container) -> Vec<String> {
+    let named = |name: &str, value: &str| (!value.is_empty()).then(|| format!("{name} {value}"));
+    let pull = Some(container.pull).filter(|pull| *pull != model::Pull::default());
+    let facts = [
+        named("image", &container.image),
+        named("rootfs", &container.rootfs),
+        named("pull", pull.map_or("", model::Pull::name)),
+        named("user", &container.user),
+        named("network", &container.network),
+        container.entrypoint.as_ref().map(|program| format!("entry point `{program}`")),
+        container.no_init.then(|| "no init".to_owned()),
+    ];
+    let volumes = container.volumes.iter().map(|volume| format!("volume {volume}"));
+    facts.into_iter().flatten().chain(volumes).collect()
 }
 
 /// The parent of the run, the runs that it waits for, and its limits.

@@ -1,6 +1,6 @@
-//! Translates the cron expressions of Nomad's library `cronexpr`.
+//! Translates the cron expressions of the libraries that Nomad and Kubernetes use.
 //!
-//! A sixth field is the year there, and only a seventh adds seconds. A day field with `*/2` is
+//! For Nomad a sixth field is the year, and only a seventh adds seconds. A day field with `*/2` is
 //! restricted, whereas for cron and Windlass it is not.
 
 use calendar::Expression;
@@ -15,7 +15,7 @@ const RANGES: [(u32, u32); 6] = [(0, 59), (0, 59), (0, 23), (1, 31), (1, 12), (0
 const LONG_NAMES: &str = "january february march april june july august september october november december \
                           sunday monday tuesday wednesday thursday friday saturday";
 
-pub(super) fn timing(text: &str) -> Outcome<Timing> {
+pub(crate) fn timing(text: &str) -> Outcome<Timing> {
     let mut short = text.trim().to_lowercase();
     if short.starts_with('@') {
         Expression::parse(&short, false).map_err(refusal)?;

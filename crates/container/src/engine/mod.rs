@@ -1,0 +1,34 @@
+//! Containers of an engine that speaks Docker's API on a Unix socket, as Docker and Podman do.
+
+mod client;
+mod images;
+mod pull;
+mod request;
+mod rights;
+mod session;
+mod streams;
+mod usage;
+
+use std::path::{Path, PathBuf};
+
+pub use client::{Engine, Error};
+pub use images::Images;
+pub use pull::PullError;
+use rustix::fs::{Access, access};
+pub(crate) use session::run;
+
+/// The socket of this machine's engine, if there is one that this user may call.
+pub fn find() -> Option<PathBuf> {
+    let named = std::env::var("DOCKER_HOST").ok();
+    let named = named.as_deref().and_then(|host| host.strip_prefix("unix://")).map(PathBuf::from);
+    let dirs =
+        std::env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from).into_iter().chain(["/run".into()]);
+    let usual =
+        dirs.flat_map(|dir| ["docker.sock", "podman/podman.sock"].map(|name| dir.join(name)));
+    named.into_iter().chain(usual).find(|socket| access(socket, Access::WRITE_OK).is_ok())
+}
+
+/// The kind of engine that a socket is named after.
+pub fn kind(socket: &Path) -> &'static str {
+    if socket.to_string_lossy().contains("podman") { "podman" } else { "docker" }
+}

@@ -1,0 +1,243 @@
+//! The shim for an image: creates the container, attaches to it before its start, and follows it to its end.
+
+use std::io::{self, Read};
+use std::os::fd::AsFd;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use model::{Ending, NotStarted, Oom, Outcome, Usage};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::process::{Pid, Signal};
+use serde_json::{Value, json};
+
+use super::client::{Body, Engine, Error, escape};
+use super::streams::Streams;
+use super::usage::Samples;
+use super::{request, rights};
+use crate::launch::{Task, cannot};
+use crate::processes;
+use crate::signals::Signals;
+use crate::state::{self, EndNote};
+
+/// How often the counters are read, and an engine that is away is looked for.
+const INTERVAL: Duration = Duration::from_millis(200);
+/// How long the engine may take to pass a signal on, before the shim tries that itself.
+const SIGNAL_TIMEOUT: Duration = Duration::from_secs(2);
+
+struct Session<'a> {
+    task: &'a Task,
+    engine: Engine,
+    id: String,
+    signals: Signals,
+    pid: Option<Pid>,
+    samples: Samples,
+    /// Output may have been written while the engine was away.
+    has_gap: bool,
+}
+
+/// The connections by which a container is followed.
+struct Attached {
+    streams: Streams,
+    /// It closes when the engine stops. With socket activation, nothing else tells that.
+    events: Body,
+}
+
+/// Runs the container, and notes its end.
+pub(crate) fn run(task: &Task, end: &EndNote) -> Result<Ending, NotStarted> {
+    rights::check(task).map_err(NotStarted::Refused)?;
+    let engine = Engine::new(&task.launch.engine);
+    let id = create(task, &engine)?;
+    let signals = Signals::block().map_err(cannot("watch for signals"))?;
+    let samples = Samples::default();
+    let mut session = Session { task, engine, id, signals, pid: None, samples, has_gap: false };
+    let attached = session.attach(task.launch.has_stdin).map_err(not_started)?;
+    let outcome = match session.call("POST", "start") {
+        // The program may have run.
+        Err(Error::NoAnswer(_)) => Outcome::from_ending(Ending::Gone),
+        Err(error) => return Err(not_started(error)),
+        Ok(_) => session.follow(attached),
+    };
+    end.write(outcome.clone());
+    Ok(outcome.ending)
+}
+
+fn create(task: &Task, engine: &Engine) -> Result<String, NotStarted> {
+    let home = task.dir.make_home(rustix::process::geteuid().as_raw());
+    let results = home.and_then(|home| state::make_results_dir(&home.join(&task.dir.name)));
+    let results = results.map_err(cannot("make a directory for its results"))?;
+    let body = request::create(task, &results, Path::new("/dev/kfd").exists());
+    let body = body.ok_or_else(|| {
+        NotStarted::Refused("an engine takes only items that are UTF-8".to_owned())
+    })?;
+    let name = request::name(task);
+    let request = format!("POST /containers/create?name={name}");
+    let created = match engine.call(&request, &body) {
+        // A cluster that was restored uses the numbers of runs again.
+        Err(Error::Refused { status: 409, .. }) => {
+            engine.remove_container(&name).and_then(|()| engine.call(&request, &body))
+        }
+        created => created,
+    };
+    let created = created.map_err(not_started)?;
+    let id = created["Id"].as_str().unwrap_or_default();
+    let noted = task
+        .dir
+        .write(state::ENGINE, &task.launch.engine)
+        .and_then(|()| task.dir.write(state::ID, id));
+    noted.map_err(cannot("note its container"))?;
+    Ok(id.to_owned())
+}
+
+fn not_started(error: Error) -> NotStarted {
+    let Error::Refused { status, message } = error else {
+        return NotStarted::Transient(error.to_string());
+    };
+    let has = |words: &[&str]| words.iter().any(|word| message.to_lowercase().contains(word));
+    let is_of_program = has(&["exec: \"", "executable file"]);
+    let is_of_task = status < 500
+        || has(&["unable to find", "mount", "chdir", "device driver", "rlimit", "too low"]);
+    let why = format!("the container engine refuses: {message}");
+    if is_of_program && has(&["not found", "no such file"]) {
+        NotStarted::NotFound(why)
+    } else if is_of_program {
+        NotStarted::NotExecutable(why)
+    } else if is_of_task && !has(&["no such image", "no space left", "no such container"]) {
+        NotStarted::Refused(why)
+    } else {
+        NotStarted::Transient(why)
+    }
+}
+
+impl Session<'_> {
+    fn call(&self, method: &str, what: &str) -> Result<Value, Error> {
+        self.engine.call(&format!("{method} /containers/{}/{what}", self.id), &Value::Null)
+    }
+
+    fn attach(&self, with_stdin: bool) -> Result<Attached, Error> {
+        let filter = json!({ "container": [self.id], "event": ["rename"] }).to_string();
+        let events = self.engine.open(
+            &format!("GET /events?filters={}", escape(&filter)),
+            "",
+            &Value::Null,
+        )?;
+        let stdin = u8::from(with_stdin);
+        let request =
+            format!("POST /containers/{}/attach?stream=1&stdout=1&stderr=1&stdin={stdin}", self.id);
+        let streams = Streams::new(self.engine.open(&request, "", &Value::Null)?)?;
+        if with_stdin {
+            streams.send_stdin()?;
+        }
+        Ok(Attached { streams, events })
+    }
+
+    fn follow(&mut self, mut attached: Attached) -> Outcome {
+        loop {
+            let state = self.until_exit(attached.streams).and_then(|()| self.call("GET", "json"));
+            if let Ok(found) = state
+                && found["State"]["Running"] == false
+                && is_open(&mut attached.events)
+            {
+                return self.outcome(&found["State"]);
+            }
+            // An engine that stops ends its containers with SIGTERM, so their exit codes say nothing of the task.
+            match self.attach_again() {
+                Some(again) => (attached, self.has_gap) = (again, true),
+                None => return Outcome::from_ending(Ending::Gone),
+            }
+        }
+    }
+
+    /// Returns when the output has ended and the engine has answered a wait, or has gone.
+    fn until_exit(&mut self, streams: Streams) -> Result<(), Error> {
+        let pid =
+            self.call("GET", "json").map(|found| found["State"]["Pid"].as_i64().unwrap_or(0))?;
+        (self.pid, self.samples) = (Pid::from_raw(pid as i32), Samples::new(pid, &self.id));
+        let wait =
+            self.engine.send(&format!("POST /containers/{}/wait", self.id), "", &Value::Null)?;
+        let (mut streams, mut wait, mut sampled) = (Some(streams), Some(wait), Instant::now());
+        while streams.is_some() || wait.is_some() {
+            let has_buffered = streams.as_ref().is_some_and(Streams::has_buffered);
+            let sources = [
+                streams.as_ref().map(AsFd::as_fd),
+                wait.as_ref().map(|wait| wait.get_ref().as_fd()),
+            ];
+            let [has_output, has_answer] =
+                if has_buffered { [true, false] } else { self.pause(sources) };
+            streams.take_if(|streams| has_output && !streams.copy());
+            wait.take_if(|wait| {
+                has_answer && !matches!(wait.get_mut().read(&mut [0; 4096]), Ok(1..))
+            });
+            if sampled.elapsed() >= INTERVAL {
+                sampled = Instant::now();
+                self.samples.take();
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits for a moment, and passes signals on; returns which of the sources can be read.
+    fn pause(&self, sources: [Option<std::os::fd::BorrowedFd<'_>>; 2]) -> [bool; 2] {
+        let [first, second] = sources.map(|source| source.unwrap_or(self.signals.as_fd()));
+        let mut all = [first, second, self.signals.as_fd()]
+            .map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN));
+        let _ = poll(&mut all, Timespec::try_from(INTERVAL).ok().as_ref());
+        while let Some(signal) = self.signals.next() {
+            let request = format!("POST /containers/{}/kill?signal={signal}", self.id);
+            if self.engine.with_timeout(SIGNAL_TIMEOUT).call(&request, &Value::Null).is_err()
+                && let Some((pid, signal)) = self.pid.zip(Signal::from_named_raw(signal))
+            {
+                processes::signal(pid, &self.id, signal);
+            }
+        }
+        [0, 1].map(|at| sources[at].is_some() && !all[at].revents().is_empty())
+    }
+
+    /// Waits for the engine for as long as the container runs without it.
+    fn attach_again(&self) -> Option<Attached> {
+        loop {
+            self.pause([None, None]);
+            match self.call("GET", "json") {
+                Ok(found) if found["State"]["Running"] == true => {
+                    if let Ok(attached) = self.attach(false) {
+                        return Some(attached);
+                    }
+                }
+                Ok(_) | Err(Error::Refused { status: 404, .. }) => return None,
+                Err(_) if processes::of(&self.id).is_empty() => return None,
+                Err(_) => {}
+            }
+        }
+    }
+
+    fn outcome(&self, state: &Value) -> Outcome {
+        let limits = self.task.launch.limits.clone().unwrap_or_default();
+        let cause = if limits.memory_bytes > 0 { Oom::Limit } else { Oom::Machine };
+        let oom = (state["OOMKilled"] == true).then_some(cause);
+        let reached = if oom.is_some() { limits.memory_bytes } else { 0 };
+        let usage = Usage {
+            memory_peak_bytes: self.samples.memory_peak_bytes.max(reached),
+            memory_limit_bytes: limits.memory_bytes,
+            oom,
+            pids_limit_reached: if self.samples.has_refused_forks { limits.pids } else { 0 },
+            ..Usage::default()
+        };
+        let code = state["ExitCode"].as_u64().and_then(|code| u8::try_from(code).ok());
+        Outcome {
+            cpu_us: self.samples.cpu_us,
+            output_truncated: self.has_gap,
+            usage: usage.into(),
+            ..Outcome::from_ending(
+                code.map_or(Ending::Gone, |code| Ending::Exited { code: code.into() }),
+            )
+        }
+    }
+}
+
+/// Whether the engine has kept a connection open.
+fn is_open(connection: &mut Body) -> bool {
+    let ended = connection
+        .get_ref()
+        .set_nonblocking(true)
+        .and_then(|()| io::copy(connection, &mut io::sink()));
+    ended.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
+}

@@ -1,0 +1,116 @@
+//! How a task gets from the supervisor to its shim: in variables and arguments.
+//!
+//! A shim may have more rights than its task, so the task's variables, such as `LD_PRELOAD`, travel under other names.
+
+use std::ffi::{OsStr, OsString};
+use std::fmt::Display;
+use std::io;
+use std::os::unix::ffi::OsStrExt;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use model::{Attempt, Container, Element, NotStarted, RunId, Volume};
+use prost::Message;
+use proto::supervisor::Launch;
+
+use crate::state::{AttemptDir, StateDir};
+
+/// The hidden command that runs a shim. Its arguments are the command of the task.
+pub const SHIM: &str = "__shim";
+
+const LAUNCH: &str = "WINDLASS_LAUNCH";
+/// No job can set variables that begin like this, so they need no other name.
+const OWN: &str = "WINDLASS_";
+const PREFIX: &str = "TASK_";
+
+/// Where a container finds the directory of its attempt.
+const WORK_DIR: &str = "/work";
+/// Where it writes its results.
+pub(crate) const RESULTS_DIR: &str = "/run/windlass";
+
+/// The variables of a shim, given those of its task. The supervisor adds those of the attempt.
+pub fn shim_environment(
+    launch: &Launch,
+    of_task: impl Iterator<Item = (String, String)>,
+) -> Vec<(String, String)> {
+    let renamed = of_task.map(|(name, value)| match name.starts_with(OWN) {
+        true => (name, value),
+        false => (format!("{PREFIX}{name}"), value),
+    });
+    renamed.chain([(LAUNCH.to_owned(), BASE64_STANDARD.encode(launch.encode_to_vec()))]).collect()
+}
+
+/// All that a shim knows of its attempt.
+pub(crate) struct Task {
+    pub(crate) launch: Launch,
+    /// The directory of the attempt is among its volumes.
+    pub(crate) container: Container,
+    pub(crate) command: Vec<OsString>,
+    pub(crate) env: Vec<(OsString, OsString)>,
+    pub(crate) dir: AttemptDir,
+}
+
+impl Task {
+    pub(crate) fn from_environment(command: Vec<OsString>) -> Option<Task> {
+        let launch = BASE64_STANDARD.decode(std::env::var(LAUNCH).ok()?).ok()?;
+        let launch = Launch::decode(&launch[..]).ok()?;
+        let number = |name| std::env::var(name).ok()?.parse().ok();
+        let (run, task) = (RunId(launch.run), launch.task);
+        let element = Element { run, task, index: number("WINDLASS_INDEX")? };
+        let attempt = Attempt { element, number: number("WINDLASS_ATTEMPT")? };
+        let env = std::env::vars_os().filter(|(name, _)| name != LAUNCH).map(|(name, value)| {
+            let bytes = name.as_bytes();
+            (
+                OsStr::from_bytes(bytes.strip_prefix(PREFIX.as_bytes()).unwrap_or(bytes)).into(),
+                value,
+            )
+        });
+        Some(Task::new(launch, attempt, command, env.collect()))
+    }
+
+    pub(crate) fn new(
+        mut launch: Launch,
+        attempt: Attempt,
+        command: Vec<OsString>,
+        mut env: Vec<(OsString, OsString)>,
+    ) -> Task {
+        let mut container = Container::from(launch.container.take().unwrap_or_default());
+        let dir = StateDir::at(&launch.state_dir).attempt(attempt);
+        let file = |kind| format!("{RESULTS_DIR}/{}.{kind}", dir.name).into();
+        let items = if launch.writes_items { file("items") } else { "/dev/null".into() };
+        env.extend([("WINDLASS_RESULT".into(), file("result")), ("WINDLASS_ITEMS".into(), items)]);
+        if !launch.work_dir.is_empty() {
+            let (source, target) = (launch.work_dir.clone(), WORK_DIR.to_owned());
+            container.volumes.insert(0, Volume { source, target, read_only: false });
+            env.push(("WINDLASS_WORKDIR".into(), WORK_DIR.into()));
+            if !launch.cwd.starts_with('/') {
+                launch.cwd = format!("{WORK_DIR}/{}", launch.cwd).trim_end_matches('/').to_owned();
+            }
+        }
+        Task { launch, container, command, env, dir }
+    }
+
+    pub(crate) fn variable(&self, name: &str) -> Option<&OsStr> {
+        self.env.iter().find(|(own, _)| own == name).map(|(_, value)| value.as_os_str())
+    }
+
+    /// Whether it runs as the task's user and not as the image's, so that its files on the node are that user's.
+    pub(crate) fn keeps_user(&self) -> bool {
+        let has_paths = self.container.volumes.iter().any(Volume::is_path);
+        self.container.user.is_empty() && (has_paths || self.launch.is_other_user)
+    }
+}
+
+/// Explains a failed step of a start. A shortage may be over for the next attempt.
+pub(crate) fn cannot<E: Into<io::Error>>(what: impl Display) -> impl FnOnce(E) -> NotStarted {
+    move |error| {
+        let error = error.into();
+        let why = format!("cannot {what}: {error}");
+        match error.raw_os_error() {
+            Some(libc::EAGAIN | libc::ENOMEM | libc::ENOSPC | libc::EDQUOT | libc::ENFILE) => {
+                NotStarted::Transient(why)
+            }
+            _ => NotStarted::Refused(why),
+        }
+    }
+}

@@ -1,0 +1,50 @@
+//! Runs one attempt in a container.
+//!
+//! The supervisor starts a *shim* in place of the task's program. The shim has the container started, passes output and
+//! signals on, and notes how it ended. Then the supervisor has the [`Remains`] removed, whatever became of the shim.
+//! Everything here blocks, and knows nothing of other attempts.
+
+pub mod engine;
+mod launch;
+mod processes;
+mod remains;
+mod rootfs;
+mod signals;
+mod state;
+
+use std::ffi::OsString;
+use std::process::ExitCode;
+
+pub use launch::{SHIM, shim_environment};
+use model::{Ending, Outcome};
+pub use remains::Remains;
+pub use rootfs::remove_unused_rootfs;
+pub use state::StateDir;
+
+/// Runs a shim to its end. The process must have no other threads.
+pub fn shim(command: impl Iterator<Item = OsString>) -> ExitCode {
+    let Some(task) = launch::Task::from_environment(command.collect()) else {
+        eprintln!("`{SHIM}` is an internal command: the supervisor runs it");
+        return ExitCode::from(2);
+    };
+    let _ = rustix::thread::set_name(c"task-shim");
+    let umask = rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o077));
+    let end = match task.dir.create() {
+        Ok(end) => end,
+        Err(error) => {
+            eprintln!("windlass: cannot make a directory for its container: {error}");
+            return ExitCode::from(125);
+        }
+    };
+    let ended = match task.container.image.is_empty() {
+        true => rootfs::run(&task, umask, &end),
+        false => engine::run(&task, &end),
+    };
+    let ending = ended.unwrap_or_else(|why| {
+        let ending = Ending::NotStarted(why);
+        end.write(Outcome::from_ending(ending.clone()));
+        ending
+    });
+    // If the disk was too full for the note, this is all that the supervisor learns.
+    signals::end_like(&ending)
+}

@@ -1,0 +1,109 @@
+//! The user in a container. Without root, it is only another name for the task's user.
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::Path;
+
+use model::NotStarted;
+use proto::supervisor::Launch;
+use rustix::fs::{Mode, OFlags, ResolveFlags};
+use rustix::process::{DumpableBehavior, Gid, Signal, Uid, getegid, geteuid};
+use rustix::thread::{self, UnshareFlags};
+
+use super::fork;
+use crate::launch::{Task, cannot};
+
+const TABLE_BYTES_MAX: u64 = 16 << 20;
+
+/// Whom the command runs as, as the container sees it.
+pub(super) struct User {
+    pub(super) uid: u32,
+    pub(super) gid: u32,
+    pub(super) groups: Vec<u32>,
+    pub(super) home: String,
+}
+
+impl User {
+    /// The user that the task names, or else its image.
+    pub(super) fn of(task: &Task, root: &Path, of_image: &str) -> Result<User, NotStarted> {
+        let launch = &task.launch;
+        let own = format!("{}:{}", launch.uid, launch.gid);
+        let names = [task.container.user.as_str(), of_image];
+        let wanted = names.into_iter().find(|name| !name.is_empty()).unwrap_or("0");
+        let wanted = if task.keeps_user() { &own } else { wanted };
+        let (name, group) =
+            wanted.split_once(':').map_or((wanted, None), |(name, group)| (name, Some(group)));
+        let unknown = |name: &str| {
+            NotStarted::Refused(format!("its root file system does not know `{name}`"))
+        };
+        let entry = find(root, "etc/passwd", name);
+        let field = |at: usize| entry.as_ref().and_then(|fields| fields.get(at));
+        let uid = field(2).map_or(name, String::as_str).parse().map_err(|_| unknown(name))?;
+        let gid = match group {
+            None => field(3).and_then(|gid| gid.parse().ok()).unwrap_or(0),
+            Some(group) => {
+                let found = || find(root, "etc/group", group)?.get(2)?.parse().ok();
+                group.parse().ok().or_else(found).ok_or_else(|| unknown(group))?
+            }
+        };
+        let groups = if task.keeps_user() { launch.groups.clone() } else { vec![gid] };
+        Ok(User { uid, gid, groups, home: field(5).cloned().unwrap_or_else(|| "/".to_owned()) })
+    }
+}
+
+/// The fields of the line for a name or a number, in a table of the root file system.
+fn find(root: &Path, table: &str, name: &str) -> Option<Vec<String>> {
+    let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    let file = rustix::fs::openat2(
+        File::open(root).ok()?,
+        table,
+        flags,
+        Mode::empty(),
+        ResolveFlags::IN_ROOT,
+    );
+    let mut text = String::new();
+    File::from(file.ok()?).take(TABLE_BYTES_MAX).read_to_string(&mut text).ok()?;
+    let mut lines = text.lines().map(|line| line.split(':').map(str::to_owned).collect::<Vec<_>>());
+    lines.find(|fields| fields.len() > 2 && (fields[0] == name || fields[2] == name))
+}
+
+/// Changes the ids of this process, which has a single thread.
+pub(super) fn set_ids(uid: u32, gid: u32, groups: &[u32]) -> io::Result<()> {
+    let (uid, gid) = (Uid::from_raw_unchecked(uid), Gid::from_raw_unchecked(gid));
+    if uid.as_raw() == u32::MAX || gid.as_raw() == u32::MAX {
+        // The kernel would leave the id as it is.
+        return Err(io::ErrorKind::InvalidInput.into());
+    }
+    thread::set_thread_groups(
+        &groups.iter().copied().map(Gid::from_raw_unchecked).collect::<Vec<_>>(),
+    )?;
+    thread::set_thread_res_gid(gid, gid, gid)?;
+    Ok(thread::set_thread_res_uid(uid, uid, uid)?)
+}
+
+/// Gives up root for the task's user, and restores what that resets.
+pub(super) fn become_user(launch: &Launch) -> io::Result<()> {
+    set_ids(launch.uid, launch.gid, &launch.groups)?;
+    rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;
+    Ok(rustix::process::set_dumpable_behavior(DumpableBehavior::Dumpable)?)
+}
+
+/// Unless this process is root, enters a user namespace in which it has these ids and may mount.
+pub(super) fn enter_user_namespace(uid: u32, gid: u32) -> Result<(), NotStarted> {
+    let (outer_uid, outer_gid) = (geteuid(), getegid());
+    if outer_uid.is_root() {
+        return Ok(());
+    }
+    let entered = fork::unshare(UnshareFlags::NEWUSER).and_then(|()| {
+        fs::write("/proc/self/setgroups", "deny")?;
+        fs::write("/proc/self/uid_map", format!("{uid} {} 1", outer_uid.as_raw()))?;
+        fs::write("/proc/self/gid_map", format!("{gid} {} 1", outer_gid.as_raw()))
+    });
+    entered.map_err(|error| {
+        match cannot("make a user namespace, which this machine may forbid")(error) {
+            // The limit of namespaces is reported as a full disk.
+            NotStarted::Transient(why) => NotStarted::Refused(why),
+            why => why,
+        }
+    })
+}

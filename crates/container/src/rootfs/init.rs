@@ -1,0 +1,122 @@
+//! Process 1 of a container: starts the command, reaps orphans, and notes the end.
+
+use std::ffi::OsString;
+use std::io::{self, PipeWriter, Write};
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+
+use model::{Ending, NotStarted, Outcome};
+use rustix::fs::Mode;
+use rustix::process::{WaitOptions, geteuid};
+
+use super::fork;
+use super::identity::{self, User};
+use super::oci::Config;
+use crate::launch::{Task, cannot};
+use crate::signals::{self, Signals};
+use crate::state::EndNote;
+
+const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+
+/// The command of the task, completed from its image as Docker does it.
+pub(super) fn command(
+    task: &Task,
+    image: &Config,
+    user: &User,
+    umask: Mode,
+) -> Result<Command, NotStarted> {
+    let (entrypoint, default) = match &task.container.entrypoint {
+        Some(program) => {
+            (Vec::from_iter(Some(program.clone()).filter(|it| !it.is_empty())), &[][..])
+        }
+        None => (image.entrypoint.clone(), &image.command[..]),
+    };
+    let default = default.iter().filter(|_| task.command.is_empty()).cloned();
+    let mut words =
+        entrypoint.into_iter().chain(default).map(OsString::from).chain(task.command.clone());
+    let no_command =
+        || NotStarted::Refused("its image has no command; give one after `--`".to_owned());
+    let mut command = Command::new(words.next().ok_or_else(no_command)?);
+    command.args(words).env_clear().envs([("PATH", PATH), ("HOME", &user.home)]);
+    command
+        .envs(image.env.iter().filter_map(|variable| variable.split_once('=')))
+        .envs(task.env.clone());
+    command.current_dir(
+        [&task.launch.cwd, &image.cwd]
+            .into_iter()
+            .find(|dir| !dir.is_empty())
+            .map_or("/", |dir| dir),
+    );
+    let ids = geteuid().is_root().then(|| (user.uid, user.gid, user.groups.clone()));
+    let (nice, ulimits) = (task.launch.nice, task.launch.ulimits.clone());
+    let prepare = move || {
+        rustix::process::umask(umask);
+        nice.map(|nice| rustix::process::setpriority_process(None, nice)).transpose()?;
+        for ulimit in &ulimits {
+            let limit = libc::rlimit64 { rlim_cur: ulimit.soft, rlim_max: ulimit.hard };
+            // SAFETY: the limit is valid for the call.
+            if unsafe { libc::setrlimit64(ulimit.number as _, &limit) } < 0 {
+                return Err(io::Error::last_os_error());
+            }
+        }
+        ids.as_ref().map(|(uid, gid, groups)| identity::set_ids(*uid, *gid, groups)).transpose()?;
+        rustix::thread::set_no_new_privs(true)?;
+        signals::unblock();
+        Ok(())
+    };
+    // SAFETY: the process has a single thread, so its copy may do anything.
+    unsafe { command.pre_exec(prepare) };
+    Ok(command)
+}
+
+/// Runs the command, and returns when no process is left. If some outlive the command, its code is sent to `linger`.
+pub(super) fn run(
+    task: &Task,
+    mut command: Command,
+    signals: &Signals,
+    end: &EndNote,
+    mut linger: PipeWriter,
+) -> Result<Ending, NotStarted> {
+    if let Some(dir) = command.get_current_dir() {
+        std::fs::create_dir_all(dir).map_err(cannot(format!("change to `{}`", dir.display())))?;
+    }
+    if task.container.no_init {
+        let error = command.exec();
+        return Err(not_executed(&command, error));
+    }
+    let main = command.spawn().map_err(|error| not_executed(&command, error))?.id() as i32;
+    // Later signals reach the command by themselves: the supervisor sends them to all processes.
+    signals.pass_on(main);
+    let ended = std::iter::from_fn(|| fork::wait(-1)).find(|(pid, _)| *pid == main);
+    let ending = ended.map_or(Ending::Gone, |(_, ending)| ending);
+    end.write(Outcome { cpu_us: children_cpu_us(), ..Outcome::from_ending(ending.clone()) });
+    if rustix::process::wait(WaitOptions::NOHANG).is_ok() {
+        let _ = linger.write_all(&[signals::exit_code(&ending)]);
+        while fork::wait(-1).is_some() {}
+    }
+    Ok(ending)
+}
+
+fn not_executed(command: &Command, error: io::Error) -> NotStarted {
+    let program = command.get_program().to_string_lossy();
+    match (error.kind(), cannot(format!("execute `{program:.1000}` in its container"))(error)) {
+        (io::ErrorKind::NotFound, _) => NotStarted::NotFound(format!(
+            "`{program:.1000}`: not in its root file system, or its interpreter is missing"
+        )),
+        (_, NotStarted::Refused(why)) => NotStarted::NotExecutable(why),
+        (_, why) => why,
+    }
+}
+
+fn children_cpu_us() -> u64 {
+    // SAFETY: all zeros is a valid `rusage`, which the call fills in.
+    let usage = unsafe {
+        let mut usage = std::mem::zeroed::<libc::rusage>();
+        libc::getrusage(libc::RUSAGE_CHILDREN, &mut usage);
+        usage
+    };
+    [usage.ru_utime, usage.ru_stime]
+        .iter()
+        .map(|time| (time.tv_sec * 1_000_000 + time.tv_usec).unsigned_abs())
+        .sum()
+}

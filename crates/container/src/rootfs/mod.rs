@@ -1,0 +1,57 @@
+//! The shim for a root file system: namespaces, an overlay that takes the changes, and an init.
+//!
+//! All of it stays in the cgroup of the attempt, so the supervisor limits, signals and kills it as any other processes.
+//! The shim becomes the task's user before it opens anything that the task names, so the kernel decides what that may be.
+
+mod cache;
+mod fork;
+mod identity;
+mod init;
+mod mounts;
+mod oci;
+mod unpack;
+
+use std::io::Read;
+use std::path::Path;
+
+pub use cache::remove_unused_rootfs;
+use model::{Ending, NotStarted, Outcome};
+use rustix::fs::Mode;
+use rustix::thread::UnshareFlags;
+
+use crate::launch::{Task, cannot};
+use crate::signals::{self, Signals};
+use crate::state::EndNote;
+
+/// Runs the command, and returns when it has ended. `umask` is the task's.
+pub(crate) fn run(task: &Task, umask: Mode, end: &EndNote) -> Result<Ending, NotStarted> {
+    let home = task.dir.make_home(task.launch.uid).and_then(std::env::set_current_dir);
+    home.map_err(cannot("make a directory for its container"))?;
+    if task.launch.is_other_user {
+        identity::become_user(&task.launch).map_err(cannot("become its user"))?;
+    }
+    let image = cache::open(&task.container.rootfs)
+        .map_err(cannot(format!("use the root file system `{}`", task.container.rootfs)))?;
+    let user = identity::User::of(task, &image.dir, &image.config.user)?;
+    let command = init::command(task, &image.config, &user, umask)?;
+    identity::enter_user_namespace(user.uid, user.gid)?;
+    fork::unshare(UnshareFlags::NEWPID).map_err(cannot("make a namespace for its processes"))?;
+    let (mut lingers, linger) = std::io::pipe().map_err(cannot("make a pipe"))?;
+    let signals = Signals::block().map_err(cannot("watch for signals"))?;
+    let first = fork::spawn(|| {
+        let entered = mounts::enter(task, &image.dir, Path::new(&task.dir.name));
+        let ended = entered.and_then(|()| init::run(task, command, &signals, end, linger));
+        signals::exit_code(&ended.unwrap_or_else(|why| {
+            end.write(Outcome::from_ending(Ending::NotStarted(why)));
+            Ending::Gone
+        }))
+    });
+    let first = first.map_err(cannot("make a process"))?;
+    signals.pass_on(first);
+    // The init stays while the command has left processes, which the supervisor treats like those of any task.
+    let mut code = [0];
+    match lingers.read(&mut code) {
+        Ok(1) => Ok(Ending::Exited { code: code[0].into() }),
+        _ => Ok(fork::wait(first).map_or(Ending::Gone, |(_, ending)| ending)),
+    }
+}

@@ -1,0 +1,91 @@
+//! Signals for a process that only passes them on.
+
+use std::io;
+use std::os::fd::{AsFd, BorrowedFd, FromRawFd, OwnedFd};
+use std::process::ExitCode;
+
+use model::Ending;
+
+/// The signals that have reached this process, which blocks all of them.
+pub(crate) struct Signals(OwnedFd);
+
+impl Signals {
+    /// Blocks all signals. After a fork, the child reads its own from the same value.
+    pub(crate) fn block() -> io::Result<Signals> {
+        let all = set_mask(libc::sigfillset);
+        // SAFETY: the set is initialised, and the new descriptor has no other owner.
+        unsafe {
+            match libc::signalfd(-1, &all, libc::SFD_CLOEXEC | libc::SFD_NONBLOCK) {
+                -1 => Err(io::Error::last_os_error()),
+                fd => Ok(Signals(OwnedFd::from_raw_fd(fd))),
+            }
+        }
+    }
+
+    /// The next one that is meant for the task.
+    pub(crate) fn next(&self) -> Option<i32> {
+        loop {
+            let mut info = [0; size_of::<libc::signalfd_siginfo>()];
+            rustix::io::read(&self.0, &mut info).ok()?;
+            // The number is the first field. The supervisor sends SIGCONT after SIGTERM.
+            let signal = i32::from_ne_bytes([info[0], info[1], info[2], info[3]]);
+            if ![libc::SIGCHLD, libc::SIGCONT, libc::SIGPIPE].contains(&signal) {
+                return Some(signal);
+            }
+        }
+    }
+
+    /// Sends those that have arrived so far to a process that did not exist then.
+    pub(crate) fn pass_on(&self, pid: i32) {
+        while let Some(signal) = self.next() {
+            // SAFETY: a plain system call.
+            unsafe { libc::kill(pid, signal) };
+        }
+    }
+}
+
+impl AsFd for Signals {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.0.as_fd()
+    }
+}
+
+fn set_mask(fill: unsafe extern "C" fn(*mut libc::sigset_t) -> i32) -> libc::sigset_t {
+    // SAFETY: all zeros is a valid set, and the calls use only that.
+    unsafe {
+        let mut set = std::mem::zeroed();
+        fill(&mut set);
+        libc::pthread_sigmask(libc::SIG_SETMASK, &set, std::ptr::null_mut());
+        set
+    }
+}
+
+pub(crate) fn unblock() {
+    set_mask(libc::sigemptyset);
+}
+
+/// The code with which a shell would report an ending.
+pub(crate) fn exit_code(ending: &Ending) -> u8 {
+    match ending {
+        Ending::Exited { code } => *code as u8,
+        Ending::Signaled { signal } => 128 + *signal as u8,
+        Ending::NotStarted(_) | Ending::Gone => 125,
+    }
+}
+
+/// Ends this process as another one has ended, but without a core dump.
+pub(crate) fn end_like(ending: &Ending) -> ExitCode {
+    if let Ending::Signaled { signal } = *ending {
+        let _ =
+            rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable);
+        // SAFETY: plain system calls.
+        unsafe {
+            libc::signal(signal, libc::SIG_DFL);
+            libc::raise(signal);
+            let mut only = std::mem::zeroed();
+            libc::sigaddset(&mut only, signal);
+            libc::pthread_sigmask(libc::SIG_UNBLOCK, &only, std::ptr::null_mut());
+        }
+    }
+    ExitCode::from(exit_code(ending))
+}

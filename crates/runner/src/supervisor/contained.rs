@@ -1,0 +1,167 @@
+//! Attempts in containers. Their main process is a shim, and they end only when their container is gone too.
+//!
+//! That takes calls to an engine and work on a disk, so a thread does it for each such attempt.
+
+use std::sync::{Arc, OnceLock};
+
+use container::{Remains, StateDir};
+use model::{Attempt, Ending, Outcome, Results};
+use proto::job::Task;
+use proto::supervisor::{Launch, Rlimit, Staged};
+
+use super::log;
+use crate::containment::Settings;
+use crate::spawn::{ResultFiles, ulimit_number};
+use crate::user::User;
+
+/// The shortest and the longest pause before the thread is looked at again, in microseconds.
+const CHECK_US: (u64, u64) = (200, 50_000);
+
+/// What the containers of a task have in common.
+#[derive(Debug)]
+pub(super) struct ContainerTask {
+    state: StateDir,
+    /// Whether its processes are outside of the attempt's cgroup.
+    has_engine: bool,
+    has_items: bool,
+}
+
+/// The container of a running attempt.
+#[derive(Debug)]
+pub(super) struct Contained {
+    task: Arc<ContainerTask>,
+    removed: Arc<OnceLock<Removed>>,
+    removing_since: Option<u64>,
+}
+
+#[derive(Debug)]
+struct Removed {
+    end: Option<Outcome>,
+    results: Results,
+}
+
+impl ContainerTask {
+    /// The task, and what its shim is told apart from the run and the node.
+    pub(super) fn new(
+        state: &StateDir,
+        spec: &Task,
+        options: &model::ProcessOptions,
+        (user, is_other_user): (&User, bool),
+        staged: Staged,
+    ) -> (ContainerTask, Launch) {
+        let has_items = spec.graph.as_ref().is_some_and(|graph| graph.writes_items);
+        let ulimit = |ulimit: &model::Ulimit| Rlimit {
+            name: ulimit.resource.name().to_owned(),
+            number: ulimit_number(ulimit.resource) as u32,
+            soft: ulimit.soft,
+            hard: ulimit.hard,
+        };
+        let task = ContainerTask {
+            state: state.clone(),
+            has_engine: !staged.engine.is_empty(),
+            has_items,
+        };
+        let launch = Launch {
+            container: spec.container.as_deref().cloned(),
+            state_dir: state.path().to_string_lossy().into_owned(),
+            work_dir: staged.dir,
+            engine: staged.engine,
+            image_id: staged.image_id,
+            uid: user.uid,
+            gid: user.gid,
+            groups: user.groups.clone(),
+            is_other_user,
+            cwd: spec.cwd.clone(),
+            limits: spec.limits.as_deref().cloned(),
+            nice: options.nice,
+            ulimits: options.ulimits.iter().map(ulimit).collect(),
+            has_stdin: options.stdin.is_some(),
+            writes_items: has_items,
+            ..Launch::default()
+        };
+        (task, launch)
+    }
+
+    /// The limits of the shim. An engine applies those of the task to its container.
+    pub(super) fn settings(&self, of_task: Settings) -> Settings {
+        if self.has_engine { Settings::default() } else { of_task }
+    }
+
+    fn remove(&self, attempt: Attempt, removed: &OnceLock<Removed>) {
+        let mut remains = Remains::of(&self.state, attempt);
+        remains.remove_container();
+        let results = remains.results().map(|(dir, uid)| {
+            let owner = Some(uid).filter(|uid| *uid != rustix::process::geteuid().as_raw());
+            ResultFiles { dir: dir.into(), owner, has_items: self.has_items }.take(attempt)
+        });
+        let _ =
+            removed.set(Removed { end: remains.end.take(), results: results.unwrap_or_default() });
+        remains.remove_files();
+    }
+}
+
+impl Contained {
+    pub(super) fn new(task: &Arc<ContainerTask>) -> Contained {
+        Contained { task: task.clone(), removed: Arc::default(), removing_since: None }
+    }
+
+    /// Has the container of an attempt removed whose shim is gone. Returns when to ask again, or `None` if it is done.
+    pub(super) fn remove(&mut self, attempt: Attempt, now: u64) -> Option<u64> {
+        if self.removed.get().is_some() {
+            return None;
+        }
+        if self.removing_since.is_none() {
+            let (task, removed) = (self.task.clone(), self.removed.clone());
+            let thread = std::thread::Builder::new().name("container".to_owned());
+            // Without a thread, this is tried again.
+            self.removing_since =
+                thread.spawn(move || task.remove(attempt, &removed)).ok().map(|_| now);
+        }
+        let waited = self.removing_since.map_or(u64::MAX, |since| now - since);
+        Some(now + (waited / 8).clamp(CHECK_US.0, CHECK_US.1))
+    }
+
+    /// Turns the outcome of the shim into that of its container.
+    pub(super) fn complete(&self, outcome: &mut Outcome) {
+        let Some(Removed { end, results }) = self.removed.get() else { return };
+        if matches!(outcome.ending, Ending::NotStarted(_)) {
+            return;
+        }
+        outcome.results = results.clone().into();
+        if self.task.has_engine {
+            outcome.usage = end.as_ref().map(|end| *end.usage).into();
+            (outcome.cpu_us, outcome.memory_peak_bytes) = (0, 0);
+        }
+        match end {
+            Some(end) => {
+                outcome.ending = end.ending.clone();
+                outcome.cpu_us = outcome.cpu_us.max(end.cpu_us);
+                outcome.output_truncated |= end.output_truncated;
+            }
+            // Something has killed the shim, which is not the fault of the task.
+            None if self.task.has_engine && outcome.stopped.is_none() => {
+                if matches!(outcome.ending, Ending::Signaled { .. }) {
+                    outcome.ending = Ending::Gone;
+                }
+            }
+            None => {}
+        }
+        if matches!(outcome.ending, Ending::NotStarted(_)) {
+            (outcome.started_us, outcome.cpu_us, outcome.usage) = (0, 0, Default::default());
+            outcome.results = Default::default();
+        }
+    }
+}
+
+/// Removes the containers of an earlier supervisor, whose shims must be gone, however long that takes.
+pub(super) fn remove_all(state: &StateDir) {
+    let all = Remains::all(state);
+    all.iter().for_each(|remains| _ = remains.kill());
+    if !all.is_empty() {
+        log::line(format_args!("removes {} containers of an earlier supervisor", all.len()));
+    }
+    for remains in all {
+        remains.remove_container();
+        remains.remove_files();
+    }
+}

@@ -1,0 +1,162 @@
+//! Tasks in containers. What holds for a process is checked here for each kind of container.
+
+mod engine;
+mod image;
+mod kills;
+mod registry;
+mod rootfs;
+
+use std::fs;
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::Value;
+
+use crate::jobs::{done, read, refused, write};
+use crate::node::{CommandOutput, Node, until};
+
+const EAT: &str = "exec dd if=/dev/zero of=/dev/null bs=64M count=1";
+
+/// Makes a root file system with busybox in `dir`, and `dir.tar` of it.
+pub(crate) fn make_root(dir: &Path) {
+    ["bin", "etc", "tmp"].iter().for_each(|name| fs::create_dir_all(dir.join(name)).unwrap());
+    fs::set_permissions(dir.join("tmp"), fs::Permissions::from_mode(0o1777)).unwrap();
+    fs::copy("/bin/busybox", dir.join("bin/busybox")).unwrap();
+    for name in "sh cat dd echo env grep id ls mkdir pwd rm sleep stty touch tr true tty".split(' ')
+    {
+        symlink("busybox", dir.join("bin").join(name)).unwrap();
+    }
+    fs::write(dir.join("etc/passwd"), "root:x:0:0::/root:/bin/sh\napp:x:700:701::/srv:/bin/sh\n")
+        .unwrap();
+    pack(dir, &dir.with_extension("tar"), "-cf");
+}
+
+fn pack(dir: &Path, file: &Path, flags: &str) {
+    assert!(
+        Command::new("tar")
+            .arg("-C")
+            .arg(dir)
+            .arg(flags)
+            .arg(file)
+            .arg(".")
+            .status()
+            .unwrap()
+            .success()
+    );
+}
+
+/// Runs a script with these flags.
+fn sh(node: &Node, flags: &str, script: &str) -> CommandOutput {
+    let flags: Vec<_> = flags.split_whitespace().collect();
+    node.windlass(&[&["run"], &flags[..], &["--", "sh", "-c", script]].concat())
+}
+
+fn element(node: &Node) -> Value {
+    node.windlass(&["status", "last", "--json"]).json()["elements"][0].take()
+}
+
+fn attempts(node: &Node) -> Vec<Value> {
+    element(node)["attempts"].as_array().unwrap().clone()
+}
+
+fn until_printed(node: &Node, text: &str) {
+    until(|| node.windlass(&["logs", "last"]).stdout().contains(text).then_some(()));
+}
+
+/// A word that only processes of this test have among their arguments.
+fn mark(dir: &Path) -> String {
+    format!("mark{}", dir.file_name().unwrap().display())
+}
+
+/// The processes that have `word` within an argument.
+fn processes_with(word: &str) -> Vec<i32> {
+    let all = fs::read_dir("/proc").unwrap().flatten();
+    let has = |entry: &fs::DirEntry| {
+        fs::read(entry.path().join("cmdline"))
+            .is_ok_and(|line| String::from_utf8_lossy(&line).contains(word))
+    };
+    all.filter(has).filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect()
+}
+
+/// Starts a task that ignores SIGTERM and never ends, and returns the word that its processes have.
+fn start_stubborn(node: &Node, flags: &str) -> String {
+    let mark = mark(&node.home().path());
+    let script = format!(
+        "trap 'echo asked' TERM; echo ready $WINDLASS_ATTEMPT; while :; do sleep 0.1; done # {mark}"
+    );
+    done(sh(node, &format!("-d {flags}"), &script));
+    until_printed(node, "ready 1");
+    mark
+}
+
+fn streams_and_codes_pass_through(node: &Node, kind: &str) {
+    let ran =
+        sh(node, kind, "pwd; echo $$ | grep -cx 1; ls /usr 2>/dev/null; echo last >&2; exit 3");
+    let stderr = String::from_utf8_lossy(&ran.0.stderr);
+    assert_eq!((ran.0.status.code(), ran.stdout().as_str()), (Some(3), "/\n0\n"), "{ran}");
+    assert!(stderr.starts_with("last\n"), "{ran}");
+    assert_eq!(done(sh(node, &format!("{kind} --no-init --cwd /a/b"), "echo $$ $PWD")), "1 /a/b\n");
+    assert_eq!(done(sh(node, kind, "dd if=/dev/zero bs=1M count=3 2>/dev/null")).len(), 3 << 20);
+    for init in ["", " --no-init"] {
+        let line = format!("run {kind}{init} -- missing");
+        assert_eq!(
+            node.windlass(&line.split(' ').collect::<Vec<_>>()).0.status.code(),
+            Some(127),
+            "{line}"
+        );
+    }
+    write(node, "in", "quiet");
+    let ran = sh(
+        node,
+        &format!("{kind} --stdin=in --env LD_PRELOAD=/x --ulimit nofile=77"),
+        "tr a-z A-Z; echo $LD_PRELOAD; ulimit -n",
+    );
+    assert_eq!(
+        (ran.stdout().as_str(), ran.to_string().contains("preload")),
+        ("QUIET/x\n77\n", false),
+        "{ran}"
+    );
+    let line = format!("run {kind} --array 4-4 --replace s -- echo s");
+    assert!(done(node.windlass(&line.split(' ').collect::<Vec<_>>())).ends_with("4\n"));
+}
+
+fn files_and_results_come_back(node: &Node, kind: &str) {
+    write(node, "word", "hello\n");
+    fs::create_dir(node.home().path().join("shared")).unwrap();
+    write(node, "shared/more", "world\n");
+    let flags = format!("{kind} --upload word --get out --volume ./shared:/in:ro");
+    done(sh(node, &flags, "cat word /in/more > out; echo 7 > $WINDLASS_RESULT; ! touch /in/new"));
+    assert_eq!(
+        (read(node, "out").as_str(), &element(node)["result"]),
+        ("hello\nworld\n", &"7".into())
+    );
+    done(sh(node, kind, "! ls /left && touch /left"));
+    done(sh(node, kind, "! ls /left && touch /left"));
+    refused(sh(node, &format!("{kind} --volume ./missing:/in"), "true"), "missing");
+}
+
+fn a_stop_ends_all_of_it(node: &Node, kind: &str) {
+    done(sh(node, &format!("-d {kind}"), "echo ready; exec sleep 600"));
+    until_printed(node, "ready");
+    done(node.windlass(&["cancel", "last"]));
+    assert_eq!(node.windlass(&["wait", "last"]).0.status.code(), Some(143));
+
+    let mark = start_stubborn(node, &format!("{kind} --grace 3s"));
+    done(node.windlass(&["cancel", "last"]));
+    assert_eq!(node.windlass(&["wait", "last"]).0.status.code(), Some(137));
+    assert_eq!(processes_with(&mark), [0; 0], "it has ended only once its container is gone");
+    assert!(node.windlass(&["logs", "last"]).stdout().contains("asked"));
+    assert!(!attempts(node)[0]["summary"].to_string().contains("memory"));
+    let notes = node.home().path().join("data/containers/attempts");
+    until(|| (fs::read_dir(&notes).unwrap().count() == 0).then_some(()));
+}
+
+fn memory_is_limited(node: &Node, kind: &str) {
+    refused(sh(node, &format!("{kind} --memory-max 32M"), EAT), "out of memory (limit 32 MiB)");
+    let killed = sh(node, &format!("{kind} --memory-max 32M"), "kill -9 $$");
+    assert!(
+        killed.0.status.code() == Some(137) && !killed.to_string().contains("memory"),
+        "{killed}"
+    );
+}

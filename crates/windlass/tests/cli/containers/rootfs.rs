@@ -1,0 +1,171 @@
+//! Root file systems in namespaces of Windlass's own, with and without root.
+
+use std::os::unix::process::CommandExt;
+use std::time::{Duration, SystemTime};
+
+use serde_json::json;
+
+use super::*;
+use crate::node::Home;
+
+fn home() -> Home {
+    let home = Home::new();
+    fs::set_permissions(home.path(), fs::Permissions::from_mode(0o755)).unwrap();
+    make_root(&home.path().join("root"));
+    home
+}
+
+#[test]
+fn a_rootfs_keeps_the_promises_of_a_process() {
+    let (node, kind) = (home().up(), "--rootfs root");
+    streams_and_codes_pass_through(&node, kind);
+    files_and_results_come_back(&node, kind);
+    a_stop_ends_all_of_it(&node, kind);
+    memory_is_limited(&node, kind);
+    assert!(!node.home().path().join("root/left").exists());
+    assert_eq!(
+        done(sh(&node, "--rootfs root --container-user app", "id -u; id -g; echo $HOME")),
+        "700\n701\n/srv\n"
+    );
+    assert_eq!(
+        done(sh(
+            &node,
+            "--rootfs root --network none",
+            "grep -c '^ *\\(lo\\|e.*\\):' /proc/net/dev"
+        )),
+        "1\n"
+    );
+    assert_eq!(done(sh(&node, kind, "(sleep 0.2; echo late) & echo early")), "early\nlate\n");
+    assert!(
+        !fs::read_to_string("/proc/mounts").unwrap().contains(node.home().path().to_str().unwrap())
+    );
+
+    let mark = start_stubborn(&node, "--rootfs root --grace 0s");
+    let node = node.crash().up();
+    assert!(!processes_with(&mark).is_empty() && attempts(&node).len() == 1);
+    done(node.windlass(&["down"]));
+}
+
+#[test]
+fn a_node_without_root_runs_a_rootfs() {
+    let home = home();
+    let program = home.path().join("windlass");
+    let built = env!("CARGO_BIN_EXE_windlass");
+    fs::hard_link(built, &program).or_else(|_| fs::copy(built, &program).map(drop)).unwrap();
+    std::os::unix::fs::chown(home.path(), Some(65_534), Some(65_534)).unwrap();
+    let node = home.up_changed(|usual| {
+        let mut command = Command::new(&program);
+        command
+            .args(usual.get_args())
+            .env_clear()
+            .envs(usual.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        command.uid(65_534).gid(65_534).current_dir(usual.get_current_dir().unwrap());
+        command
+    });
+    let kind = "--rootfs root.tar";
+    streams_and_codes_pass_through(&node, kind);
+    files_and_results_come_back(&node, kind);
+    a_stop_ends_all_of_it(&node, kind);
+    assert_eq!(done(sh(&node, kind, "rm -r /etc && mkdir /etc && ls /etc; id -u")), "0\n");
+    assert_eq!(done(sh(&node, "--rootfs root", "echo ran")), "ran\n");
+    let own = node.home().path().join("data/containers/users/65534");
+    until(|| (fs::read_dir(&own).unwrap().count() == 1).then_some(()));
+}
+
+#[test]
+fn another_user_reaches_only_what_it_could_reach_anyway() {
+    let (node, nobody) = (home().up(), "--run-as nobody --rootfs root.tar");
+    assert_eq!(done(sh(&node, nobody, "id -u; echo 1 > $WINDLASS_RESULT")), "65534\n");
+    assert_eq!(element(&node)["result"], "1");
+    refused(
+        sh(&node, &format!("{nobody} --volume ./data/token:/token"), "true"),
+        "Permission denied",
+    );
+    refused(
+        sh(&node, &format!("{nobody} --container-user root --volume .:/in"), "cat /in/data/token"),
+        "Permission denied",
+    );
+    fs::rename(node.home().path().join("root.tar"), node.home().path().join("data/root.tar"))
+        .unwrap();
+    refused(sh(&node, "--run-as nobody --rootfs data/root.tar", "true"), "Permission denied");
+}
+
+/// Adds a file to the layout, and returns its descriptor.
+fn blob(layout: &Path, file: &Path) -> Value {
+    let sum = Command::new("sha256sum").arg(file).output().unwrap().stdout;
+    let hash = String::from_utf8_lossy(&sum[..64]).into_owned();
+    fs::rename(file, layout.join("blobs/sha256").join(&hash)).unwrap();
+    json!({ "digest": format!("sha256:{hash}") })
+}
+
+#[test]
+fn an_oci_image_has_its_layers_and_its_settings() {
+    let node = home().up();
+    let (home, layout) = (node.home().path(), node.home().path().join("oci"));
+    fs::create_dir_all(layout.join("blobs/sha256")).unwrap();
+    let document = |value: Value| {
+        fs::write(home.join("blob"), value.to_string()).unwrap();
+        blob(&layout, &home.join("blob"))
+    };
+    let layer = |name: &str, script: &str| {
+        fs::create_dir(home.join(name)).unwrap();
+        assert!(
+            Command::new("sh")
+                .args(["-c", script])
+                .current_dir(home.join(name))
+                .status()
+                .unwrap()
+                .success()
+        );
+        pack(&home.join(name), &home.join("blob"), "-czf");
+        blob(&layout, &home.join("blob"))
+    };
+    let layers = [
+        blob(&layout, &home.join("root.tar")),
+        layer("one", "mkdir -p srv/dir; touch srv/gone srv/kept srv/dir/old"),
+        layer("two", "mkdir -p srv/dir; touch srv/.wh.gone srv/dir/new srv/dir/.wh..wh..opq"),
+    ];
+    let settings = json!({ "Env": ["A=image", "B=image"], "Entrypoint": ["sh", "-c"], "Cmd": ["echo $A $B * */*; id -u"], "WorkingDir": "/srv", "User": "app" });
+    let mut manifest =
+        document(json!({ "layers": layers, "config": document(json!({ "config": settings })) }));
+    manifest["annotations"] = json!({ "org.opencontainers.image.ref.name": "v1" });
+    fs::write(layout.join("index.json"), json!({ "manifests": [manifest] }).to_string()).unwrap();
+
+    let ran = node.windlass(&["run", "--rootfs", "oci:oci:v1", "--env", "B=job"]);
+    assert_eq!(done(ran), "image job dir kept dir/new\n700\n");
+    refused(node.windlass(&["run", "--rootfs", "oci:oci:v2"]), "it has `v1`");
+    refused(sh(&node, "--rootfs ready", "true"), "nor a tar file");
+
+    let state = container::StateDir::within(&home.join("data"));
+    let removed = |days: u64| {
+        container::remove_unused_rootfs(
+            &state,
+            SystemTime::now() + Duration::from_secs(days * 86_400),
+        )
+    };
+    done(node.windlass(&["run", "-d", "--rootfs", "oci:oci", "--", "echo ready; exec sleep 600"]));
+    until_printed(&node, "ready");
+    assert_eq!(removed(8), 0, "it is in use");
+    done(node.windlass(&["cancel", "last"]));
+    node.windlass(&["wait", "last"]);
+    assert_eq!((removed(0), removed(8)), (0, 1));
+    done(node.windlass(&["run", "--rootfs", "oci:oci"]));
+}
+
+#[test]
+fn no_name_in_a_tar_file_leads_out_of_it() {
+    let node = home().up();
+    let script = "mkdir outside a b b/link; ln -s $PWD/outside a/link; touch b/link/file
+        tar -C a -rf root.tar link; tar -C b -rf root.tar link/file
+        tar -C b -P --transform \"s,link,../../../../../../../..$PWD/outside,\" -rf root.tar link/file";
+    assert!(
+        Command::new("sh")
+            .args(["-ec", script])
+            .current_dir(node.home().path())
+            .status()
+            .unwrap()
+            .success()
+    );
+    sh(&node, "--rootfs root.tar", "true");
+    assert_eq!(fs::read_dir(node.home().path().join("outside")).unwrap().count(), 0);
+}
