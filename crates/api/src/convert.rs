@@ -190,6 +190,7 @@ pub(crate) fn node(node: query::NodeStatus) -> api::NodeStatus {
         epoch: node.epoch,
         version: node.version,
         containment: node.containment,
+        processor: node.processor,
         labels: node.labels.into_iter().collect::<HashMap<_, _>>(),
         drain: node.drain.map(|drain| api::Drain {
             because: Some(drain.because.into()),
@@ -275,6 +276,7 @@ mod tests {
             epoch: 1,
             version: String::new(),
             containment: String::new(),
+            processor: None,
             labels: BTreeMap::new(),
             drain: None,
             connection: None,

@@ -21,6 +21,7 @@ mod jobs;
 mod listener;
 mod metrics;
 mod paging;
+mod processors;
 mod protocol;
 mod server;
 mod shutdown_progress;

@@ -10,6 +10,7 @@ use futures::FutureExt;
 use prometheus_client::metrics::gauge::Gauge;
 use proto::api::files_server::FilesServer;
 use proto::api::jobs_server::JobsServer;
+use proto::api::processors_server::ProcessorsServer;
 use proto::api::windlass_server::WindlassServer;
 use tonic::service::Routes;
 use tonic::transport::Server;
@@ -181,10 +182,11 @@ fn calls(service: Arc<Service>) -> Routes {
         .max_encoding_message_size(RESPONSE_BYTES_MAX);
     let files = FilesServer::from_arc(service.clone())
         .max_decoding_message_size(files::BATCH_BYTES + (1 << 20));
+    let processors = ProcessorsServer::from_arc(service.clone());
     let jobs = JobsServer::from_arc(service)
         .max_decoding_message_size(REQUEST_BYTES_MAX)
         .max_encoding_message_size(RESPONSE_BYTES_MAX);
-    Routes::new(runs).add_service(jobs).add_service(files)
+    Routes::new(runs).add_service(jobs).add_service(files).add_service(processors)
 }
 
 #[cfg(test)]

@@ -66,7 +66,9 @@ pub use ledger::{
 pub use limits::{Enforce, Enforcement, IoRates, Limits, Load, OnOom, Usage};
 pub use lock::{Lock, Locks, SetLock};
 pub use members::{ClusterStatus, CreateJoinToken, JoinToken, Member};
-pub use node::{Drain, Draining, Node, NodeDetail, Nodes, Remove, Removed, Resume, Resumed};
+pub use node::{
+    AddNode, Drain, Draining, Node, NodeDetail, Nodes, Remove, Removed, Resume, Resumed,
+};
 pub use node_selection::NodeSelection;
 pub use output::{Encoding, Line, Output, Stream};
 pub use page::{

@@ -66,6 +66,9 @@ pub struct Node {
     /// How busy its machine is. Left out if it is not connected, or has not measured that yet.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub load: Option<Load>,
+    /// The URL of a node that is a processor. Left out for others.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub url: Option<String>,
 }
 
 /// The drain of a node.
@@ -167,6 +170,53 @@ pub struct Resume {
     pub actor: Option<String>,
 }
 
+/// A processor to add as a node: a plain HTTP service that runs commands.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct AddNode {
+    /// What comes before `/job/new`.
+    #[schema(example = "http://127.0.0.1:1/processor")]
+    pub url: String,
+    /// The name of the node. No other may have it.
+    pub name: String,
+    /// How many tasks it runs at once; 1 if omitted.
+    pub slots: Option<u32>,
+    /// The memory for tasks that reserve any, in bytes.
+    pub memory_bytes: u64,
+    /// The labels of the node.
+    pub labels: BTreeMap<String, String>,
+    /// The named secret with its bearer token.
+    pub secret: Option<String>,
+    /// The authorities of its certificate in PEM, instead of those of the system.
+    pub ca: Option<String>,
+    /// A human-readable reason.
+    pub reason: Option<String>,
+    /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
+    pub actor: Option<String>,
+}
+
+impl crate::RequestBody for AddNode {}
+
+impl From<AddNode> for api::AddProcessorRequest {
+    fn from(add: AddNode) -> api::AddProcessorRequest {
+        let secret = add.secret.map(|name| proto::job::SecretRef { name, owner: String::new() });
+        let (slots, ca) = (add.slots.unwrap_or(1), add.ca.unwrap_or_default());
+        api::AddProcessorRequest {
+            name: add.name,
+            processor: Some(proto::job::Processor {
+                url: add.url,
+                slots,
+                memory_bytes: add.memory_bytes,
+                secret,
+                ca,
+            }),
+            labels: add.labels.into_iter().collect(),
+            reason: add.reason.unwrap_or_default(),
+            actor: add.actor.unwrap_or_default(),
+        }
+    }
+}
+
 /// How to remove a node. All fields are optional.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -200,6 +250,7 @@ impl From<&api::NodeStatus> for Node {
             drain: node.drain.as_ref().map(Draining::from),
             limits: node.enforcement.as_ref().map(Enforcement::from),
             load: node.load.map(Load::from),
+            url: node.processor.as_ref().map(|processor| processor.url.clone()),
         }
     }
 }

@@ -46,6 +46,7 @@ pub fn schemas() -> Vec<CommandSchema> {
         lines("logs", schema::<Line>("logs")),
         one("node drain", schema::<Node>("node drain")),
         one("node ls", schema::<Nodes>("node ls")),
+        one("node add", schema::<crate::Node>("node add")),
         one("node resume", schema::<Resumed>("node resume")),
         one("node rm", schema::<Removed>("node rm")),
         one("node status", schema::<NodeDetail>("node status")),

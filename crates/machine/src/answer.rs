@@ -130,6 +130,9 @@ pub struct AppliedJob {
 /// Why a command was refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
+    /// A processor would have the name of another node.
+    #[error("another node has that name")]
+    NodeNameTaken,
     /// The cluster has already been created.
     #[error("the cluster is founded already")]
     AlreadyFounded,

@@ -8,7 +8,7 @@ use crate::context::Context;
 use crate::event::Event;
 use crate::fire;
 use crate::graph;
-use crate::record::{LEVEL_GRAPHS, LEVEL_JOBS};
+use crate::record::{LEVEL_GRAPHS, LEVEL_JOBS, LEVEL_PROCESSORS};
 use crate::scheduling;
 use crate::state::State;
 
@@ -118,6 +118,7 @@ impl State {
             Some(Kind::SetSecret(set)) => command::secret::set(self, context, set),
             Some(Kind::RemoveSecret(remove)) => command::secret::remove(self, context, remove),
             Some(Kind::SetLock(set)) => command::lock::set(self, context, set),
+            Some(Kind::AddProcessor(add)) => command::add_processor::apply(self, context, add),
             Some(Kind::Approve(approve)) => command::approve::apply(self, context, approve),
             Some(Kind::StageTasks(stage)) => {
                 self.staged.add(stage, context.now_ms).map(|()| Answer::Done)
@@ -143,6 +144,7 @@ impl State {
 /// The level that a batch needs for a command to count.
 fn level_of(kind: &Kind) -> u32 {
     match kind {
+        Kind::AddProcessor(_) => LEVEL_PROCESSORS,
         Kind::Approve(_) | Kind::StageTasks(_) => LEVEL_GRAPHS,
         Kind::ApplyJobs(_)
         | Kind::RemoveJob(_)

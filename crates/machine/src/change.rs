@@ -73,11 +73,13 @@ pub enum Action {
     RemoveSecret,
     /// The size of a lock was set.
     SetLock,
+    /// A processor was added.
+    AddNode,
 }
 
 impl Action {
     /// All actions.
-    pub const ALL: [Action; 31] = [
+    pub const ALL: [Action; 32] = [
         Action::Submit,
         Action::Rerun,
         Action::Cancel,
@@ -109,6 +111,7 @@ impl Action {
         Action::SetSecret,
         Action::RemoveSecret,
         Action::SetLock,
+        Action::AddNode,
     ];
 
     /// The name used in the API, the command line and the documentation.
@@ -145,6 +148,7 @@ impl Action {
             Action::SetSecret => "set-secret",
             Action::RemoveSecret => "remove-secret",
             Action::SetLock => "set-lock",
+            Action::AddNode => "add-node",
         }
     }
 }

@@ -2,8 +2,8 @@
 //! validation of jobs and the explanations for users all ask here.
 
 use model::{
-    By, Constraint, Controllers, Counted, GpuUse, Placement, Requirements, Resources, TaskSpec,
-    gpus,
+    By, Constraint, Controllers, Counted, GpuUse, JobSpec, Placement, Requirements, Resources,
+    TaskSpec, gpus,
 };
 
 use crate::node::Node;
@@ -18,6 +18,8 @@ pub struct Demand<'a> {
     pub placement: Placement,
     /// Everything else; `None` for nothing, as for most tasks.
     pub requirements: Option<&'a Requirements>,
+    /// Whether a processor could run it.
+    pub is_plain: bool,
 }
 
 /// A node, and how much of it is taken.
@@ -57,6 +59,8 @@ pub enum Misfit {
     OtherNode,
     /// The labels of the node do not meet this constraint.
     Constraint(Constraint),
+    /// The node is a processor, and the task is more than a plain command.
+    NotPlain,
     /// The node, or its supervisor, has a version that is too old for the task.
     Version,
     /// The task requires these limits to be enforced, and the node cannot do that.
@@ -82,7 +86,17 @@ pub enum Misfit {
 impl<'a> Demand<'a> {
     /// The demand of a task with these requirements, which are those of the same task.
     pub fn new(task: &TaskSpec, requirements: Option<&'a Requirements>) -> Demand<'a> {
-        Demand { wants: task.resources, placement: task.placement, requirements }
+        Demand {
+            wants: task.resources,
+            placement: task.placement,
+            requirements,
+            is_plain: task.is_plain(),
+        }
+    }
+
+    /// The same for a task of this job.
+    pub fn within(self, job: &JobSpec) -> Demand<'a> {
+        Demand { is_plain: self.is_plain && job.is_plain(), ..self }
     }
 
     /// The same for an element whose limit of memory was raised to `bytes`; 0 if it was not.
@@ -97,7 +111,12 @@ impl<'a> Demand<'a> {
     /// The demand of all tasks of a shape.
     pub fn of(shape: &'a Shape) -> Demand<'a> {
         let requirements = shape.requirements.as_deref();
-        Demand { wants: shape.wants, placement: shape.placement, requirements }
+        Demand {
+            wants: shape.wants,
+            placement: shape.placement,
+            requirements,
+            is_plain: shape.is_plain,
+        }
     }
 
     /// Whether elements may be placed on a node that has no room yet, and wait there.
@@ -147,6 +166,10 @@ impl<'a> Room<'a> {
         let (capacity, wants) = (self.node.capacity, demand.wants);
         let limit = demand.placement.limit(capacity);
         let mut most = most;
+        if self.node.processor.is_some() && !demand.is_plain {
+            demand.requirements.map_or(Ok(()), |requirements| self.node.accepts(requirements))?;
+            return Err(Misfit::NotPlain);
+        }
         if let Some(requirements) = demand.requirements {
             most = self.fit_requirements(requirements, most)?;
         }

@@ -79,7 +79,7 @@ impl State {
             let parallel_max = array.parallel_max as usize;
             let is_within = parallel_max == 0 || task.live.len() <= parallel_max;
             check(is_within, "more elements are placed than its parallel limit allows");
-            let is_in_queue = queue.contains(&(Shape::of(spec), id, position));
+            let is_in_queue = queue.contains(&(Shape::of(&run.spec, spec), id, position));
             let agrees = is_in_queue == run.can_place_more(position);
             check(agrees, "the queue disagrees with what is queued");
         }

@@ -27,6 +27,8 @@ pub struct Node {
     pub version: String,
     /// How the node tracks and ends a task's process tree.
     pub containment: String,
+    /// Where it is, if it is a plain HTTP service.
+    pub processor: Option<std::sync::Arc<proto::job::Processor>>,
     /// The supervisor process that this epoch belongs to.
     pub supervisor: SupervisorId,
     /// The number of the hello message that registered it.

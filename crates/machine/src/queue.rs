@@ -21,16 +21,19 @@ pub struct Shape {
     pub placement: Placement,
     /// What else each element requires of its node.
     pub requirements: Option<Arc<Requirements>>,
+    /// Whether a processor could run it.
+    pub is_plain: bool,
 }
 
 impl Shape {
-    /// The shape of a task.
-    pub fn of(spec: &TaskSpec) -> Shape {
+    /// The shape of a task of this job.
+    pub fn of(job: &model::JobSpec, spec: &TaskSpec) -> Shape {
         Shape {
             priority: Reverse(spec.priority),
             wants: spec.resources,
             placement: spec.placement,
             requirements: spec.requirements(),
+            is_plain: job.is_plain() && spec.is_plain(),
         }
     }
 }

@@ -401,7 +401,7 @@ impl State {
     pub(crate) fn remove_from_queue(&mut self, id: RunId) {
         let Some(run) = self.runs.touched(id) else { return };
         for (spec, task) in run.spec.tasks.iter().zip(0..) {
-            self.queue.remove(Shape::of(spec), (id, task));
+            self.queue.remove(Shape::of(&run.spec, spec), (id, task));
         }
     }
 
@@ -409,7 +409,7 @@ impl State {
     /// placed.
     pub(crate) fn update_queue(&mut self, run: RunId, task: TaskPosition) {
         let Some(state) = self.runs.touched(run) else { return };
-        let shape = Shape::of(&state.spec.tasks[task as usize]);
+        let shape = Shape::of(&state.spec, &state.spec.tasks[task as usize]);
         if state.can_place_more(task) {
             self.queue.insert(shape, (run, task));
         } else {
@@ -435,7 +435,7 @@ impl RunIndexEntry {
         RunIndexEntry {
             name: run.spec.name.clone(),
             owner: run.spec.owner.clone(),
-            queued: queued.map(|(spec, task)| (Shape::of(spec), task)).collect(),
+            queued: queued.map(|(spec, task)| (Shape::of(&run.spec, spec), task)).collect(),
             waiting: run.tasks.iter().map(|task| task.waiting()).sum(),
         }
     }

@@ -22,6 +22,7 @@ use crate::services::locks::Locks;
 use crate::services::maintenance::Maintenance;
 use crate::services::named_secrets::NamedSecrets;
 use crate::services::nodes::Nodes;
+use crate::services::processors::Processors;
 use crate::services::purge::Purges;
 use crate::services::rerun::Reruns;
 use crate::services::run_control::RunControl;
@@ -126,6 +127,15 @@ impl Handle {
     /// Sets and lists locks.
     pub fn locks(&self) -> Locks<'_> {
         Locks { state: &self.state, committer: &self.committer }
+    }
+
+    /// Adds processors.
+    pub fn processors(&self) -> Processors<'_> {
+        Processors {
+            state: &self.state,
+            committer: &self.committer,
+            secrets: &self.parts.stores.secrets,
+        }
     }
 
     /// Stores the lists and files that jobs refer to.

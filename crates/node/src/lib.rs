@@ -26,6 +26,7 @@ mod lock;
 mod memory;
 pub mod metrics;
 mod parts;
+mod processors;
 mod publish;
 mod random;
 mod run_filter;

@@ -24,6 +24,7 @@ mod merger;
 mod messages;
 mod outbound;
 mod peer_client;
+mod processors;
 mod reader;
 mod remote;
 mod request;
@@ -44,6 +45,7 @@ pub use local::LocalOutput;
 use merger::{Finished, OutputMerger, Step};
 pub use outbound::Outbound;
 pub use peer_client::{Contacts, PeerClient};
+pub use processors::ProcessorLogs;
 #[cfg(test)]
 pub(crate) use reader::{OutputReader, ReadError};
 pub use remote::RemoteOutput;

@@ -1,6 +1,6 @@
 //! All sources of a node's output. The nearest one is used.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use model::NodeId;
 use proto::session::{Output, OutputRequest};
@@ -8,6 +8,7 @@ use tokio::sync::{mpsc, watch};
 
 use crate::control_peers::ControlPeers;
 use crate::local::LocalOutput;
+use crate::processors::{self, ProcessorLogs};
 use crate::reader::{OutputReader, ReadError};
 use crate::remote::RemoteOutput;
 use crate::request::ReadRequest;
@@ -27,6 +28,8 @@ pub struct OutputSources {
     pub tails: Arc<Tails>,
     /// `None` if there are no other control nodes.
     pub control_peers: Option<Arc<dyn ControlPeers>>,
+    /// The logs of processors, once the node has its state.
+    pub processors: OnceLock<Arc<dyn ProcessorLogs>>,
 }
 
 impl OutputSources {
@@ -37,6 +40,9 @@ impl OutputSources {
     }
 
     fn read_here(&self, node: NodeId, request: &ReadRequest) -> Option<OutputReader> {
+        if let Some(logs) = self.processors.get().filter(|logs| logs.has(node)) {
+            return Some(processors::read(logs.clone(), node, request.clone()));
+        }
         match node == self.own {
             true => Some(self.local.read(request.clone())),
             false => self.remote.read(node, request),

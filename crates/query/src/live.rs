@@ -65,7 +65,7 @@ pub(crate) fn ended_of(
 /// The state to show: `unknown` if the attempt had started and its node does not respond.
 pub(crate) fn shown_state(view: &View, node: NodeId, state: TaskState) -> TaskState {
     match state {
-        TaskState::Running | TaskState::Stopping if !view.is_ready(node) => TaskState::Unknown,
+        TaskState::Running | TaskState::Stopping if !view.answers(node) => TaskState::Unknown,
         state => state,
     }
 }

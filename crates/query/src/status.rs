@@ -208,6 +208,8 @@ pub struct NodeStatus {
     pub version: String,
     /// How it tracks and kills the processes of a task.
     pub containment: String,
+    /// Where it is, if it is a plain HTTP service.
+    pub processor: Option<proto::job::Processor>,
     /// The labels.
     pub labels: BTreeMap<String, String>,
     /// What it has reported in its session, if it is connected.

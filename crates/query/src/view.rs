@@ -21,6 +21,13 @@ impl View {
         self.connections.get(&node).is_some_and(|connection| connection.ready)
     }
 
+    /// Whether it is known what runs on the node. A processor is connected even while it is silent.
+    pub fn answers(&self, node: NodeId) -> bool {
+        let is_processor = || self.state.node(node).is_some_and(|node| node.processor.is_some());
+        let connection = self.connections.get(&node).filter(|connection| connection.ready);
+        connection.is_some_and(|connection| connection.degraded.is_empty() || !is_processor())
+    }
+
     /// What the node has reported about itself; no limits if it is not connected.
     pub fn limits(&self, node: NodeId) -> NodeLimits {
         self.connections.get(&node).map(|connection| connection.limits).unwrap_or_default()

@@ -32,6 +32,7 @@ const CRATES: &[CrateRule] = &[
     CrateRule { name: "peer", may_use: &["model", "proto", "journal"] },
     CrateRule { name: "blobs", may_use: &["model"] },
     CrateRule { name: "files", may_use: &["model"] },
+    CrateRule { name: "processor", may_use: &[] },
     CrateRule { name: "webhook", may_use: &[] },
     // Uses `reactor` to explain placement by the rules that decide it.
     CrateRule {
@@ -49,6 +50,7 @@ const CRATES: &[CrateRule] = &[
             "blobs",
             "container",
             "files",
+            "processor",
             "webhook",
             "query",
             "output",
@@ -70,7 +72,17 @@ const CRATES: &[CrateRule] = &[
     CrateRule { name: "jobfile", may_use: &["model", "calendar", "timetable", "json", "document"] },
     CrateRule {
         name: "api",
-        may_use: &["document", "jobfile", "timetable", "json", "node", "files", "model", "proto"],
+        may_use: &[
+            "document",
+            "jobfile",
+            "timetable",
+            "json",
+            "node",
+            "files",
+            "processor",
+            "model",
+            "proto",
+        ],
     },
     // Uses the certificate authority of `peer` for the API listener.
     CrateRule {

@@ -71,29 +71,53 @@ pub(super) async fn upload(
             "the body must be a form with files, as from `curl -F file=@data.csv`".to_owned(),
         )
     })?;
-    let (mut tree, mut batch) = (
-        Tree::default(),
-        Batch { files: rest.service.handle.files(), chunks: Vec::new(), bytes: 0 },
-    );
+    let mut files = FormFiles::new(&rest);
     while let Some(mut part) = in_time(form.next_field()).await? {
-        let name =
-            part.file_name().filter(|_| part.name().is_some_and(|name| PARTS.contains(&name)));
-        let name = name.ok_or_else(|| {
-            Refused::Invalid(
-                "each part must be named `file` or `executable`, and have a `filename`".to_owned(),
-            )
-        })?;
-        let path = model::job::plain_path(name).unwrap_or_else(|| name.to_owned());
-        let entry = batch.read(&mut part).await?;
-        tree.insert(path.as_bytes(), entry).map_err(|error| Refused::Invalid(error.to_string()))?;
+        if part.file_name().is_none() || !part.name().is_some_and(|name| PARTS.contains(&name)) {
+            let problem = "each part must be named `file` or `executable`, and have a `filename`";
+            return Err(Refused::Invalid(problem.to_owned()).into());
+        }
+        files.add(&mut part).await?;
     }
-    batch.store().await?;
-    let (files, bytes) = tree.size();
-    let tree = json::hex(&batch.files.keep(tree).await?);
-    Ok((StatusCode::CREATED, Json(json::Tree { tree, files, bytes })).into_response())
+    let model::Artifacts { tree, files, bytes } = files.keep().await?;
+    Ok((StatusCode::CREATED, Json(json::Tree { tree: json::hex(&tree), files, bytes }))
+        .into_response())
 }
 
-async fn in_time<T>(piece: impl Future<Output = Result<T, MultipartError>>) -> Result<T, Problem> {
+/// The files of a form, which are stored as they arrive.
+pub(super) struct FormFiles {
+    tree: Tree,
+    batch: Batch,
+}
+
+impl FormFiles {
+    pub(super) fn new(rest: &Rest) -> FormFiles {
+        let batch = Batch { files: rest.service.handle.files(), chunks: Vec::new(), bytes: 0 };
+        FormFiles { tree: Tree::default(), batch }
+    }
+
+    /// Adds a part under its `filename`.
+    pub(super) async fn add(&mut self, part: &mut Field<'_>) -> Result<(), Problem> {
+        let name = part.file_name().unwrap_or_default();
+        let path = model::job::plain_path(name).unwrap_or_else(|| name.to_owned());
+        let entry = self.batch.read(part).await?;
+        Ok(self
+            .tree
+            .insert(path.as_bytes(), entry)
+            .map_err(|error| Refused::Invalid(error.to_string()))?)
+    }
+
+    /// Returns when a majority of the voters has them.
+    pub(super) async fn keep(mut self) -> Result<model::Artifacts, Refused> {
+        self.batch.store().await?;
+        let (files, bytes) = self.tree.size();
+        Ok(model::Artifacts { tree: self.batch.files.keep(self.tree).await?, files, bytes })
+    }
+}
+
+pub(super) async fn in_time<T>(
+    piece: impl Future<Output = Result<T, MultipartError>>,
+) -> Result<T, Problem> {
     let piece = tokio::time::timeout(PIECE_TIMEOUT, piece)
         .await
         .map_err(|_| timeout_problem("the next piece"))?;

@@ -27,6 +27,7 @@ mod locks;
 mod members;
 mod nodes;
 mod output;
+mod plain;
 mod runs;
 mod schedules;
 mod secrets;

@@ -77,6 +77,21 @@ pub(super) async fn drain(
     Ok(Json(Node::from(&rest.service.drain_node(&caller, request).await?)))
 }
 
+/// Add a processor as a node
+///
+/// The processor has to answer. Requires the role admin.
+#[utoipa::path(post, path = "/v1/nodes", tag = "nodes", operation_id = "add_node",
+    request_body = json::AddNode,
+    responses((status = 201, description = "The node", body = Node)))]
+pub(super) async fn add(
+    State(rest): State<Rest>,
+    caller: Caller,
+    body: Body<json::AddNode>,
+) -> Result<(StatusCode, Json<Node>), Problem> {
+    let node = rest.service.add_processor(&caller, body.validated()?.into()).await?;
+    Ok((StatusCode::CREATED, Json(Node::from(&node))))
+}
+
 /// Return a node to service
 ///
 /// Tasks that are already being stopped will still be stopped. Requires the role operator.

@@ -32,7 +32,7 @@ use super::{
         schedules::run, schedules::backfill, secrets::list, secrets::set, secrets::remove,
         events::watch_events, events::watch_run, events::why, lists::upload,
         files::upload, files::list, files::download,
-        nodes::list, nodes::get, nodes::elements, nodes::drain, nodes::resume, nodes::remove,
+        nodes::list, nodes::add, nodes::get, nodes::elements, nodes::drain, nodes::resume, nodes::remove,
         nodes::down, nodes::cluster, members::list, members::create_token, nodes::snapshot, nodes::authority, nodes::version,
         security::list, security::create, security::revoke, audit::list, audit::follow, serve,
     ),
@@ -114,6 +114,9 @@ fn refusals(path: &str, operation: &mut Operation) {
     ];
     if path.contains('{') {
         common.push(("404", "The object does not exist"));
+    }
+    if operation.operation_id.as_deref() == Some("add_node") {
+        common.push(("409", "Another node has that name"));
     }
     if operation.operation_id.as_deref() == Some("remove_node") {
         common.push(("409", "Tasks may still be running on the node"));

@@ -160,7 +160,7 @@ impl From<ParseError> for Problem {
 }
 
 /// Reads a body, within the limits for size and time.
-async fn read(mut body: HttpBody, bytes_max: usize) -> Result<Bytes, Problem> {
+pub(super) async fn read(mut body: HttpBody, bytes_max: usize) -> Result<Bytes, Problem> {
     let mut limited = Limited::new(&mut body, bytes_max);
     match tokio::time::timeout(BODY_TIMEOUT, (&mut limited).collect()).await {
         Ok(Ok(body)) => Ok(body.to_bytes()),

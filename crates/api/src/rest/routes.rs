@@ -16,7 +16,7 @@ use super::problem::Problem;
 use super::state::Rest;
 use super::{
     audit, elements, events, fallback, files, graph, hold, jobs, lists, locks, members, negotiate,
-    nodes, openapi, output, runs, schedules, secrets, security, submit, warnings,
+    nodes, openapi, output, plain, runs, schedules, secrets, security, submit, warnings,
 };
 use crate::calls::Service;
 
@@ -72,7 +72,7 @@ fn json_routes() -> [(&'static str, MethodRouter<Rest>); 50] {
         ("/v1/locks/{lock}", post(locks::set)),
         ("/v1/lists", post(lists::upload)),
         ("/v1/files", post(files::upload).layer(DefaultBodyLimit::max(files::FORM_BYTES_MAX))),
-        ("/v1/nodes", get(nodes::list)),
+        ("/v1/nodes", get(nodes::list).post(nodes::add)),
         ("/v1/nodes/{node}", get(nodes::get)),
         ("/v1/nodes/{node}/elements", get(nodes::elements)),
         ("/v1/nodes/{node}/drain", post(nodes::drain)),
@@ -111,7 +111,7 @@ pub(crate) fn router(service: Arc<Service>) -> Router {
     let json_routes = json_routes().into_iter().fold(Router::new(), add);
     let json_routes =
         json_routes.method_not_allowed_fallback(method_not_allowed).layer(from_fn(negotiate::json));
-    let other_routes = other_routes().into_iter().fold(Router::new(), add);
+    let other_routes = other_routes().into_iter().chain(plain::routes()).fold(Router::new(), add);
     let other_routes = other_routes.method_not_allowed_fallback(method_not_allowed);
     json_routes
         .merge(other_routes)

@@ -152,6 +152,7 @@ impl StateBuilder {
             labels: register.labels.into_iter().map(|label| (label.key, label.value)).collect(),
             version: register.version,
             containment: register.containment,
+            processor: item.processor.map(Arc::new),
             supervisor: SupervisorId::from_bytes(&register.supervisor_id)
                 .ok_or("the supervisor id is invalid")?,
             epoch: item.epoch,

@@ -112,6 +112,7 @@ fn node(id: NodeId, node: &Node) -> SnapshotNode {
     let drain = node.drain.as_ref();
     SnapshotNode {
         node: Some(register),
+        processor: node.processor.as_deref().cloned(),
         epoch: node.epoch,
         last_seq: node.last_seq,
         is_lost: node.is_lost,

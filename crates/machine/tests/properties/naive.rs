@@ -28,7 +28,9 @@ pub(crate) fn queue(state: &State) -> Vec<QueuedTask> {
         }
     }
     queue.sort_by_key(|(priority, wants, how, requirements, run, task)| {
-        (Reverse(*priority), *wants, *how, requirements.clone(), *run, *task)
+        let job = state.run(*run).unwrap().spec.clone();
+        let is_plain = job.is_plain() && job.tasks[*task as usize].is_plain();
+        (Reverse(*priority), *wants, *how, requirements.clone(), is_plain, *run, *task)
     });
     queue
 }
@@ -78,7 +80,7 @@ pub(crate) fn check_allocation(state: &State) {
 pub(crate) fn check(state: &State) {
     let kept: Vec<QueuedTask> = (state.queue().iter())
         .map(|(shape, run, task)| {
-            let Shape { priority, wants, placement, requirements } = shape;
+            let Shape { priority, wants, placement, requirements, .. } = shape;
             (priority.0, wants, placement, requirements, run, task)
         })
         .collect();

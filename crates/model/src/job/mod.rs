@@ -12,6 +12,7 @@ pub mod graph;
 mod items;
 mod locks;
 mod placement;
+mod plain;
 mod process;
 mod requirements;
 mod retention;

@@ -221,7 +221,7 @@ fn is_idempotent(command: &Kind) -> bool {
     match command {
         Kind::SubmitJob(submit) => !submit.idempotency_key.is_empty(),
         Kind::SetMember(_) | Kind::AdmitNode(_) | Kind::Cancel(_) => true,
-        Kind::DrainNode(_) | Kind::ResumeNode(_) => true,
+        Kind::DrainNode(_) | Kind::ResumeNode(_) | Kind::AddProcessor(_) => true,
         Kind::Approve(_) | Kind::StageTasks(_) => true,
         Kind::HoldRun(_) | Kind::ReleaseRun(_) | Kind::SetPriority(_) => true,
         Kind::ApplyJobs(apply) => apply.jobs.iter().all(|job| job.if_version.is_none()),
@@ -249,6 +249,7 @@ fn refused(refusal: Refusal) -> Refused {
         | Refusal::OtherVersion { .. }
         | Refusal::AuthorRevoked { .. }
         | Refusal::NotAwaitingApproval { .. }
+        | Refusal::NodeNameTaken
         | Refusal::ParentEnded
         | Refusal::WaitsForParent
         | Refusal::Full { .. } => Refused::Conflict(refusal.to_string()),

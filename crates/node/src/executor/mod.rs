@@ -2,7 +2,7 @@
 //!
 //! An *executor* is whatever speaks the protocol in `supervisor.proto`. That file
 //! lists what an executor promises, and the crate `conformance` checks it. The supervisor of the
-//! data directory is one, and benchmarks have one that runs nothing.
+//! data directory is one, benchmarks have one that runs nothing, and each processor has one.
 //!
 //! The worker part needs a [`Connector`] and the [`Connection`] that it makes, and no more. Nothing
 //! here may know of sessions with the control part, or decide what runs.
@@ -10,6 +10,7 @@
 // The feature is for the workers; the executor itself is tested in any case.
 #[cfg(any(test, feature = "noop-workers"))]
 mod noop;
+mod processor;
 mod socket;
 mod supervisor;
 
@@ -17,6 +18,7 @@ use std::io;
 
 #[cfg(feature = "noop-workers")]
 pub(crate) use noop::NoopConnector;
+pub(crate) use processor::{Endpoint, ProcessorConnector};
 use proto::supervisor::{FromSupervisor, Hello, ToSupervisor};
 pub(crate) use supervisor::{SupervisorConnector, stop_former_supervisor};
 

@@ -263,7 +263,15 @@ fn removal_conflict(view: &View, node: &NodeStatus, force: bool) -> Option<Refus
     let NodeStatus { id, name, .. } = node;
     let worker = view.state.node(*id)?;
     let placed = worker.assigned.len();
-    let (why, hint) = if view.is_ready(*id) {
+    let (why, hint) = if worker.processor.is_some() {
+        if placed == 0 || (force && !view.answers(*id)) {
+            return None;
+        }
+        let hint = format!(
+            "`windlass node drain {name}` first; if it does not answer and is surely off, `--force` removes it"
+        );
+        ("tasks are placed there".to_owned(), hint)
+    } else if view.is_ready(*id) {
         return Some(alive_conflict(name, "it is connected"));
     } else if force {
         return None;

@@ -12,6 +12,7 @@ pub(crate) mod locks;
 pub(crate) mod maintenance;
 pub(crate) mod named_secrets;
 pub(crate) mod nodes;
+pub(crate) mod processors;
 pub(crate) mod purge;
 pub(crate) mod rerun;
 pub(crate) mod run_control;

@@ -33,6 +33,7 @@ use crate::handle::Handle;
 use crate::info::{Config, Info, StopReason};
 use crate::metrics::{Gauges, Metrics};
 use crate::parts::Parts;
+use crate::processors;
 use crate::secrets::Secrets;
 use crate::stopping::stop;
 use crate::webhooks::Webhooks;
@@ -144,6 +145,13 @@ async fn join_group(
     if !parts.journal.is_only_voter() {
         open_listener(config, parts, socket.take()).await?;
     }
+    let logs = Arc::new(processors::Logs {
+        views: parts.views.clone(),
+        secrets: parts.stores.secrets.clone(),
+    });
+    let _ = parts.stores.outputs.processors.set(logs.clone());
+    let (state, sessions) = (parts.peers.state.clone(), parts.peers.sessions.clone());
+    tokio::spawn(processors::Processors { state, sessions, logs }.run(parts.journal.leadership()));
     let announcement = announcement(config, parts);
     let (leader, views) = (parts.leader.clone(), parts.views.clone());
     tokio::spawn(announcement.find_leader(this_node.clone(), leader, views));

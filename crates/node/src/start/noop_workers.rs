@@ -8,7 +8,6 @@ use std::sync::Arc;
 use model::{Counted, NodeId, Resources};
 use output::RemoteOutput;
 use reactor::worker::Config;
-use tokio::sync::watch;
 use uuid::Uuid;
 
 use crate::cluster::session::{ControlEndpoints, SessionClient, SessionServer};
@@ -46,7 +45,7 @@ pub(super) fn start(
         };
         let (session, _) = SessionClient::start(node, ControlEndpoints::Local(sessions.clone()));
         let connector = NoopConnector(capacity);
-        let task = Task::new(config, connector, session, no_signals(), None);
+        let task = Task::new(config, connector, session, Signals::unused(), None);
         // Tells readers of output not to wait for this node.
         let silent = remote.silent(node);
         tokio::spawn(async move {
@@ -55,14 +54,5 @@ pub(super) fn start(
             }
             drop(silent);
         });
-    }
-}
-
-/// Nobody counts the tasks of these workers, or ends them before the node.
-fn no_signals() -> Signals {
-    Signals {
-        running: Arc::default(),
-        registered: watch::Sender::new(false),
-        down: watch::channel(false).1,
     }
 }

@@ -260,6 +260,7 @@ fn outputs(
         remote: output::RemoteOutput::new(),
         tails: Arc::new(output::Tails::open(data_dir.join("tails"))),
         control_peers: Some(Arc::new(peers)),
+        processors: Default::default(),
     })
 }
 

@@ -59,6 +59,17 @@ pub(crate) struct Signals {
     pub(crate) down: watch::Receiver<bool>,
 }
 
+impl Signals {
+    /// For a worker part whose tasks do not run on this machine, so that nobody counts or ends them with the node.
+    pub(crate) fn unused() -> Signals {
+        Signals {
+            running: Arc::default(),
+            registered: watch::Sender::new(false),
+            down: watch::channel(false).1,
+        }
+    }
+}
+
 /// Starts the task. When it ends, the reason is recorded unless there is one already.
 pub(crate) fn spawn<C: Connector>(task: Task<C>, stopped: watch::Sender<Option<StopReason>>) {
     let down = task.signals.down.clone();

@@ -124,6 +124,7 @@ impl Control {
             remote: RemoteOutput::new(),
             tails,
             control_peers,
+            processors: Default::default(),
         };
         Control { sources: Arc::new(sources), replicator, _dir: dir }
     }

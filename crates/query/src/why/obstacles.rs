@@ -103,7 +103,7 @@ impl Context<'_> {
             )
         } else {
             let requirements = task.requirements();
-            let demand = Demand::new(task, requirements.as_deref());
+            let demand = Demand::new(task, requirements.as_deref()).within(&self.resolved.spec);
             let misfit = Room::now(node, self.view.limits(id)).fit(&demand, 1).err()?;
             self.misfit(&name, node, task, misfit)
         };
@@ -131,6 +131,11 @@ impl Context<'_> {
                 ReasonCode::NodeExcluded,
                 format!("node {name} does not meet the constraint `{constraint}`"),
                 "submit it again with another `--constraint`, or start the node with other labels",
+            ),
+            Misfit::NotPlain => Reason::new(
+                ReasonCode::NodeExcluded,
+                format!("node {name} is a processor, which runs only plain commands"),
+                "`windlass help processors` lists what a task must do without",
             ),
             Misfit::Version => Reason::new(
                 ReasonCode::NodeTooOld,

@@ -51,6 +51,11 @@ pub(super) fn groups(
         group.since_ms = if state == TaskState::Unknown { 0 } else { since_us(first) / 1000 };
         let name = context.view.node_name(node);
         let mut reason = match state {
+            TaskState::Scheduled | TaskState::Unknown
+                if !prefetched && context.is_processor(node) =>
+            {
+                at_processor(context, node, &name)
+            }
             TaskState::Scheduled if context.has_not_rejoined(node) => not_rejoined(&name),
             TaskState::Scheduled if prefetched => context.waits_for_room(node, &name, task),
             TaskState::Scheduled if context.view.is_ready(node) => {
@@ -84,6 +89,10 @@ impl Context<'_> {
         is_later && state.members().get(node).is_none()
     }
 
+    fn is_processor(&self, node: NodeId) -> bool {
+        self.view.state.node(node).is_some_and(|node| node.processor.is_some())
+    }
+
     /// The reason for a task whose image is being pulled.
     fn pulls(&self, node: NodeId, name: &str, task: TaskPosition) -> Option<Reason> {
         let image = &self.spec(task).container.image;
@@ -107,6 +116,24 @@ impl Context<'_> {
             reason.holders = self.holders(node, true);
         }
         reason
+    }
+}
+
+fn at_processor(context: &Context<'_>, node: NodeId, name: &str) -> Reason {
+    let connection = context.view.connections.get(&node);
+    match connection.map(|connection| connection.degraded.as_str()).filter(|why| !why.is_empty()) {
+        None => Reason::new(
+            ReasonCode::Starting,
+            format!("the processor {name} has not said that it runs"),
+            "the processor starts it, or says why not",
+        ),
+        Some(why) => Reason::new(
+            ReasonCode::NodeSilent,
+            format!("it may be running on the processor {name}, but {why}"),
+            format!(
+                "the processor answers; if it is surely off, `windlass node rm --force {name}`"
+            ),
+        ),
     }
 }
 

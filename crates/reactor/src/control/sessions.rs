@@ -131,9 +131,10 @@ impl Sessions {
         self.sole_voter = sole_voter;
     }
 
-    /// The lease that a node should have. 0 for none.
-    fn lease_ms(&self, node: NodeId) -> u64 {
-        if self.sole_voter == Some(node) { 0 } else { self.lease_ms }
+    /// The lease that a node should have. 0 for none, as for a processor, which would not keep to it.
+    fn lease_ms(&self, state: &machine::State, node: NodeId) -> u64 {
+        let is_processor = state.node(node).is_some_and(|node| node.processor.is_some());
+        if is_processor || self.sole_voter == Some(node) { 0 } else { self.lease_ms }
     }
 
     /// Returns the heartbeat if the message is one.
@@ -238,7 +239,7 @@ impl Sessions {
             foreign: model::Resources::default(),
         };
         session.note_load(context.state);
-        session.register(id, self.lease_ms(node), context);
+        session.register(id, self.lease_ms(context.state, node), context);
         self.connections.insert(node, session.connection());
         self.availability_cache.mark_changed(node);
         if let Some(before) = self.by_id.insert(id, session) {
@@ -249,7 +250,7 @@ impl Sessions {
     /// Registers every session that is not registered, or that has the wrong lease.
     pub(super) fn register(&mut self, context: &mut Context<'_>) {
         for (id, session) in &self.by_id {
-            let lease_ms = self.lease_ms(session.node);
+            let lease_ms = self.lease_ms(context.state, session.node);
             let node = context.state.node(session.node);
             let held_ms = node.map(|node| node.lease_ms);
             let capacity = session.capacity(context.state.level());
@@ -389,7 +390,7 @@ impl Sessions {
     /// Handles a node that is being given up. Its messages are ignored and its heartbeats not
     /// acknowledged until it sends another hello, which is committed after the loss.
     pub(super) fn lose_node(&mut self, node: NodeId, effects: &mut Vec<Effect>) {
-        let lease_ms = self.lease_ms(node);
+        let lease_ms = if self.sole_voter == Some(node) { 0 } else { self.lease_ms };
         let Some((id, session)) = self.session_of(node) else { return };
         (session.epoch, session.needs_hello) = (None, true);
         if !session.supervisor_lost {

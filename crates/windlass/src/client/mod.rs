@@ -21,6 +21,7 @@ use model::selector::{RunSelector, Selector};
 use proto::api::GetRunRequest;
 use proto::api::files_client::FilesClient;
 use proto::api::jobs_client::JobsClient;
+use proto::api::processors_client::ProcessorsClient;
 use proto::api::windlass_client::WindlassClient;
 use tonic::transport::Endpoint;
 use tonic::{Code, Status};
@@ -101,6 +102,11 @@ impl Client {
     /// The calls for registered jobs, schedules, secrets and locks.
     pub(crate) fn jobs(&self) -> JobsClient<AuthorizedChannel> {
         JobsClient::new(self.channel.clone()).max_decoding_message_size(RESPONSE_BYTES_MAX)
+    }
+
+    /// The calls for processors.
+    pub(crate) fn processors(&self) -> ProcessorsClient<AuthorizedChannel> {
+        ProcessorsClient::new(self.channel.clone())
     }
 
     /// The calls for files and artifacts.

@@ -1,5 +1,6 @@
 //! `windlass node`, also `windlass workers`: lists and manages nodes.
 
+mod add;
 mod drain;
 pub(crate) mod remaining;
 mod resume;
@@ -32,6 +33,8 @@ enum Command {
     Ls(ListArgs),
     /// Show the details of a node, and what is running there
     Status(status::Args),
+    /// Add a processor: an HTTP service that runs commands
+    Add(add::Args),
     /// Take a node out of service, and wait until it is empty
     Drain(drain::Args),
     /// Put a drained node back into service
@@ -51,6 +54,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let args = match args.command {
         Some(Command::Ls(list)) => list,
         Some(Command::Status(args)) => return status::execute(args, target).await,
+        Some(Command::Add(args)) => return add::execute(args, target).await,
         Some(Command::Drain(args)) => return drain::execute(args, target).await,
         Some(Command::Resume(args)) => return resume::execute(args, target).await,
         Some(Command::Rm(args)) => return rm::execute(args, target).await,

@@ -39,6 +39,7 @@ mod metrics;
 mod page;
 mod placement;
 mod process;
+mod processors;
 mod python;
 mod queries;
 mod recovery;

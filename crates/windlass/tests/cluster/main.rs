@@ -16,6 +16,7 @@ mod local_copies;
 #[allow(dead_code)]
 mod mount;
 mod permanent_loss;
+mod processors;
 mod rejoin;
 mod rolling_restart;
 mod schedules;

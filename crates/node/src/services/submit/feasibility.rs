@@ -11,7 +11,7 @@ use model::{JobSpec, Resources, TaskSpec, counted};
 pub(crate) fn faults<'a>(nodes: impl Iterator<Item = &'a Arc<Node>>, spec: &JobSpec) -> Vec<Fault> {
     let nodes: Vec<&Node> = nodes.map(|node| &**node).collect();
     let fault = |(at, task): (usize, &TaskSpec)| {
-        let Fault { field, problem } = fault(&nodes, task).filter(|_| !task.is_gate())?;
+        let Fault { field, problem } = fault(&nodes, spec, task).filter(|_| !task.is_gate())?;
         Some(Fault { field: format!("{}.{field}", spec.task_field(at)), problem })
     };
     match nodes.is_empty() {
@@ -36,9 +36,9 @@ pub(crate) fn lock_faults(locks: &Locks, spec: &JobSpec) -> Vec<Fault> {
     faults
 }
 
-fn fault(nodes: &[&Node], task: &TaskSpec) -> Option<Fault> {
+fn fault(nodes: &[&Node], job: &JobSpec, task: &TaskSpec) -> Option<Fault> {
     let requirements = task.requirements();
-    let demand = Demand::new(task, requirements.as_deref());
+    let demand = Demand::new(task, requirements.as_deref()).within(job);
     let misfits: Vec<Misfit> = (nodes.iter())
         .map(|node| Room::empty(node).fit(&demand, 1).err())
         .collect::<Option<_>>()?;
@@ -77,6 +77,10 @@ fn fault(nodes: &[&Node], task: &TaskSpec) -> Option<Fault> {
         };
         let problem = format!("no node has {wants}; the most there is: {most}");
         return fault(&format!("resources{which}"), problem);
+    }
+    if has(|misfit| *misfit == Misfit::NotPlain).is_some() {
+        let problem = "only processors could take it, and it is more than a plain command; see `windlass help processors`";
+        return fault("nodes", problem.to_owned());
     }
     if let Some(Misfit::Constraint(constraint)) =
         has(|misfit| matches!(misfit, Misfit::Constraint(_)))

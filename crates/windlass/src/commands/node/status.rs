@@ -117,6 +117,7 @@ fn facts(node: &NodeStatus, now_ms: u64) -> Vec<(&'static str, String)> {
     facts.splice(7..7, node.enforcement.iter().map(|enforcement| ("limits", limits(enforcement))));
     facts.splice(5..5, node.load.iter().map(|load| ("machine", machine(load))));
     facts.splice(5..5, counted(&has, &taken).map(|text| ("counted", text)));
+    facts.splice(3..3, node.processor.iter().map(|processor| ("url", printable(&processor.url))));
     facts.splice(3..3, drain);
     facts
 }

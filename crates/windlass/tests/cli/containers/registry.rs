@@ -6,6 +6,7 @@ use std::process::{Child, Stdio};
 
 use super::engine::Engine;
 use super::*;
+use crate::jobs::set_secret;
 use crate::node::{Home, unique_addr};
 
 /// The user `ann` with the password `sesame`.
@@ -41,18 +42,6 @@ fn registry(engine: &Engine) -> (Registry, String) {
     engine.docker(&["push", &image]);
     engine.docker(&["rmi", "tool", &image]);
     (registry, image)
-}
-
-fn set_secret(node: &Node, name: &str, value: &str) {
-    write(node, name, value);
-    let mut set = node.command(&["secret", "set", name]);
-    assert!(
-        set.stdin(fs::File::open(node.home().path().join(name)).unwrap())
-            .output()
-            .unwrap()
-            .status
-            .success()
-    );
 }
 
 #[test]

@@ -37,6 +37,13 @@ pub(crate) fn refused(shown: CommandOutput, why: &str) {
     assert!(!shown.0.status.success() && shown.to_string().contains(why), "{shown}");
 }
 
+/// Stores a named secret.
+pub(crate) fn set_secret(node: &Node, name: &str, value: &str) {
+    write(node, "secret", value);
+    let file = std::fs::File::open(node.home().path().join("secret")).unwrap();
+    done(CommandOutput(node.command(&["secret", "set", name]).stdin(file).output().unwrap()));
+}
+
 /// Applies a job file with this text.
 #[track_caller]
 pub(crate) fn apply(node: &Node, text: &str) {

@@ -1,0 +1,192 @@
+//! New jobs, from JSON or from a form, which may have files.
+
+use axum::Json;
+use axum::extract::{FromRequest, Multipart, Request, State};
+use http::header::CONTENT_TYPE;
+use model::{OnLost, TaskSpec, Upload};
+use node::Refused;
+use processor::{Command, Job};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use super::super::files::{self, FormFiles};
+use super::super::problem::Problem;
+use super::super::request;
+use super::super::state::Rest;
+use super::status::{self, JobStatus};
+use crate::caller::Caller;
+
+/// The most bytes of a body, or of the fields of a form with files.
+const TEXT_BYTES_MAX: usize = 4 << 20;
+
+/// The fields of a form.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Form {
+    /// Lines for a shell.
+    command: Vec<String>,
+    /// Each as `NAME=VALUE`.
+    env: Vec<String>,
+    request_id: Option<String>,
+    /// The job as JSON, to which the other fields add.
+    job: Option<String>,
+}
+
+pub(super) async fn for_processor(
+    State(rest): State<Rest>,
+    caller: Caller,
+    request: Request,
+) -> Result<Json<JobStatus>, Problem> {
+    let (job, mut task) = read(&rest, &caller, request).await?;
+    if job.request_id.is_empty() {
+        return Err(Refused::Invalid("request_id: is missing".to_owned()).into());
+    }
+    // A job has one log, and whoever has asked for it decides whether it runs again.
+    (task.process.merge_output, task.on_lost) = (true, OnLost::Fail);
+    start(&rest, &caller, job, task).await
+}
+
+pub(super) async fn for_scheduler(
+    State(rest): State<Rest>,
+    caller: Caller,
+    request: Request,
+) -> Result<Json<JobStatus>, Problem> {
+    let (job, task) = read(&rest, &caller, request).await?;
+    start(&rest, &caller, job, task).await
+}
+
+async fn start(
+    rest: &Rest,
+    caller: &Caller,
+    job: Job,
+    mut task: TaskSpec,
+) -> Result<Json<JobStatus>, Problem> {
+    let Job { commands, mut environment, request_id, grace_seconds } = job;
+    if !request_id.is_empty()
+        && (!processor::is_request_id(&request_id) || request_id == processor::PROBE_ID)
+    {
+        let problem =
+            "request_id: has at most 100 letters, digits, `-` and `_`, and is not `probe`";
+        return Err(Refused::Invalid(problem.to_owned()).into());
+    }
+    if commands.is_empty() || commands.iter().any(|command| command.exec.is_empty()) {
+        let problem = "there is nothing to run\nhint: send `command=…`, or `{\"commands\": [{\"exec\": [\"date\"]}]}`";
+        return Err(Refused::Invalid(problem.to_owned()).into());
+    }
+    environment
+        .extend((!request_id.is_empty()).then(|| ("REQUEST_ID".to_owned(), request_id.clone())));
+    // A job cannot set these, but those of the cluster that has sent it are the ones that count.
+    let (outer, own): (Vec<_>, _) =
+        environment.into_iter().partition(|(name, _)| name.starts_with("WINDLASS_"));
+    let outer = outer.into_iter().map(|(name, value)| format!("{name}={value}"));
+    let prefix: Vec<_> = std::iter::once("env".to_owned()).chain(outer).collect();
+    let words = match &commands[..] {
+        [only] if prefix.len() == 1 || !only.exec[0].contains('=') => only.exec.clone(),
+        all => {
+            let lines: Vec<_> =
+                all.iter().map(|command| format!("(exec {})", quoted(&command.exec))).collect();
+            shell(&lines.join(" && ")).exec
+        }
+    };
+    task.command = if prefix.len() > 1 { [prefix, words].concat() } else { words };
+    (task.env, task.grace_ms) =
+        (own, grace_seconds.map_or(task.grace_ms, |seconds| u64::from(seconds) * 1000));
+    let run = status::submit(&rest.service, caller, &request_id, task).await?;
+    Ok(Json(status::of(&rest.service, caller, run).await?))
+}
+
+/// The words as any `sh` reads them back.
+fn quoted(words: &[String]) -> String {
+    words
+        .iter()
+        .map(|word| format!("'{}'", word.replace('\'', r"'\''")))
+        .collect::<Vec<_>>()
+        .join(" ")
+}
+
+fn shell(line: &str) -> Command {
+    Command { exec: ["/bin/sh", "-c", line].map(str::to_owned).into() }
+}
+
+/// The job of a request, and a task with its files.
+async fn read(rest: &Rest, caller: &Caller, request: Request) -> Result<(Job, TaskSpec), Problem> {
+    caller.require_submitter_or_task("submit a job")?;
+    let mut task = TaskSpec::new(Vec::new());
+    let kind = request.headers().get(CONTENT_TYPE).map(|kind| kind.as_bytes().to_ascii_lowercase());
+    let form = if kind.is_some_and(|kind| kind.starts_with(b"multipart/")) {
+        let parts = Multipart::from_request(request, &())
+            .await
+            .map_err(|error| Problem::bad_request(error.body_text()))?;
+        read_parts(rest, parts, &mut task).await?
+    } else {
+        let body = request::read(request.into_body(), TEXT_BYTES_MAX).await?;
+        match is_json(&body) {
+            true => return Ok((parse(&body)?, task)),
+            false => parse(&body)?,
+        }
+    };
+    let mut job: Job = form.job.map(|text| parse(text.as_bytes())).transpose()?.unwrap_or_default();
+    job.commands.extend(form.command.iter().map(|line| shell(line)));
+    for variable in &form.env {
+        let (name, value) = variable
+            .split_once('=')
+            .ok_or_else(|| Problem::bad_request("env: must be NAME=VALUE"))?;
+        job.environment.insert(name.to_owned(), value.to_owned());
+    }
+    job.request_id = form.request_id.unwrap_or(job.request_id);
+    Ok((job, task))
+}
+
+async fn read_parts(
+    rest: &Rest,
+    mut parts: Multipart,
+    task: &mut TaskSpec,
+) -> Result<Form, Problem> {
+    let (mut form, mut uploads, mut room) = (Form::default(), None, TEXT_BYTES_MAX);
+    while let Some(mut part) = files::in_time(parts.next_field()).await? {
+        let name = part.name().unwrap_or_default().to_owned();
+        if part.file_name().is_some() && name != "job" {
+            uploads.get_or_insert_with(|| FormFiles::new(rest)).add(&mut part).await?;
+            continue;
+        }
+        let mut bytes = Vec::new();
+        let too_large = || Problem::bad_request("the fields of the form have more than 4 MiB");
+        room = room.checked_sub(64).ok_or_else(too_large)?;
+        while let Some(piece) = files::in_time(part.chunk()).await? {
+            room = room.checked_sub(piece.len()).ok_or_else(too_large)?;
+            bytes.extend(piece);
+        }
+        let text = String::from_utf8(bytes)
+            .map_err(|_| Problem::bad_request(format!("{name}: must be UTF-8")))?;
+        match name.as_str() {
+            "command" => form.command.push(text),
+            "env" => form.env.push(text),
+            "request_id" => form.request_id = Some(text),
+            "job" => form.job = Some(text),
+            _ => {
+                return Err(Problem::bad_request(format!(
+                    "`{name}` is not `command`, `env`, `request_id`, `job` or a file"
+                )));
+            }
+        }
+    }
+    if let Some(uploads) = uploads {
+        task.files.uploads =
+            vec![Upload { path: ".".to_owned(), tree: Some(uploads.keep().await?.tree) }];
+    }
+    Ok(form)
+}
+
+/// `curl -d` calls every body a form, so its first character decides.
+fn is_json(body: &[u8]) -> bool {
+    body.trim_ascii_start().starts_with(b"{")
+}
+
+/// Reads JSON or a form.
+pub(super) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Problem> {
+    let parsed = match is_json(body) {
+        true => serde_json::from_slice(body).map_err(|error| error.to_string()),
+        false => serde_html_form::from_bytes(body).map_err(|error| error.to_string()),
+    };
+    parsed.map_err(|error| Problem::bad_request(format!("the body cannot be read: {error}")))
+}

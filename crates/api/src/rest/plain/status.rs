@@ -1,0 +1,139 @@
+//! A run as a job of the protocol: how it is found by its id, and its status.
+
+use model::{Ending, JobSpec, Keep, Outcome, Retention, Role, Runner, TaskSpec};
+use node::Refused;
+use processor::{State, Status, Verdict};
+use proto::api::{GetRunRequest, GetRunResponse};
+use serde::Serialize;
+
+use crate::caller::Caller;
+use crate::calls::Service;
+
+/// The name and the idempotency key of a run are this and its `request_id`.
+const PREFIX: &str = "request-";
+/// The reason for which a run is canceled when its status is set to `good`.
+pub(super) const SET_GOOD: &str = "its status was set to good";
+
+/// The status of a job, with what only Windlass adds.
+#[derive(Serialize)]
+pub(super) struct JobStatus {
+    request_id: String,
+    #[serde(flatten)]
+    status: Status,
+    node: Option<String>,
+    #[serde(rename = "created-at")]
+    created_at: String,
+    pub(super) run: u64,
+}
+
+/// Submits a task as the job with this id, unless there is one already; returns its run.
+pub(super) async fn submit(
+    service: &Service,
+    caller: &Caller,
+    id: &str,
+    task: TaskSpec,
+) -> Result<u64, Refused> {
+    let name = if id.is_empty() { String::new() } else { format!("{PREFIX}{id}") };
+    // Each name is used once, so the latest runs of a name would be kept for ever.
+    let keep = Keep { runs: 0, ..Keep::default() };
+    let mut job = JobSpec {
+        namespace: "default".to_owned(),
+        origin: "api".to_owned(),
+        retention: (!id.is_empty()).then_some(Retention { success: keep, failure: keep }),
+        name: name.clone(),
+        tasks: vec![task],
+        ..JobSpec::default()
+    };
+    job.give_directories();
+    match service.submit_spec(caller, job, &name).await {
+        Err(Refused::KeyUsed { run }) => Ok(run.0),
+        submitted => Ok(submitted?.run),
+    }
+}
+
+/// Uses up an id, so that a request for it that comes late starts nothing.
+pub(super) async fn forbid(service: &Service, caller: &Caller, id: &str) -> Result<u64, Refused> {
+    let nothing = TaskSpec {
+        runner: Runner::Noop,
+        resources: Default::default(),
+        ..TaskSpec::new(Vec::new())
+    };
+    submit(service, caller, id, nothing).await
+}
+
+/// The run that the caller has submitted with this id.
+pub(super) async fn find(
+    service: &Service,
+    caller: &Caller,
+    id: &str,
+) -> Result<Option<u64>, Refused> {
+    caller.require_role(Role::Viewer, "look at a job")?;
+    let (owner, name) = (caller.resolve_owner(""), format!("{PREFIX}{id}"));
+    let by_key = service.handle.state().view().await?.state.run_by_idempotency_key(&owner, &name);
+    if by_key.is_some() || !processor::is_request_id(id) || id == processor::PROBE_ID {
+        return Ok(by_key.map(|run| run.0));
+    }
+    // Keys are forgotten after a day.
+    match detail(service, caller, name).await {
+        Ok(detail) => Ok(detail.run.filter(|run| run.owner == owner).map(|run| run.run)),
+        Err(Refused::NotFound(_)) => Ok(None),
+        Err(refused) => Err(refused),
+    }
+}
+
+async fn detail(service: &Service, caller: &Caller, id: String) -> Result<GetRunResponse, Refused> {
+    service.get_run(caller, GetRunRequest { id, limit: 1, states: Vec::new() }).await
+}
+
+pub(super) async fn of(service: &Service, caller: &Caller, run: u64) -> Result<JobStatus, Refused> {
+    let detail = detail(service, caller, run.to_string()).await?;
+    let summary = detail.run.unwrap_or_default();
+    let last = detail.elements.first().and_then(|element| element.attempts.last());
+    let outcome = last.and_then(|attempt| Outcome::try_from(attempt.outcome.clone()?).ok());
+    let is_forbidden = detail
+        .job
+        .iter()
+        .flat_map(|job| &job.tasks)
+        .all(|task| task.runner() == proto::job::Runner::Noop);
+    let is_set_good = detail.canceled.is_some_and(|because| because.reason == SET_GOOD)
+        && summary.state == "canceled";
+    let state = match summary.ended_ms > 0 || is_forbidden {
+        true => State::Stopped,
+        false if summary.started_us > 0 => State::Running,
+        false => State::Queued,
+    };
+    let mut status = Status {
+        state,
+        status: Verdict::Unknown,
+        exit_code: None,
+        started: None,
+        lost: false,
+        log_bytes: None,
+        message: None,
+    };
+    if state == State::Stopped {
+        let is_good = !is_forbidden && (summary.state == "succeeded" || is_set_good);
+        let ending = outcome.as_ref().map(|outcome| &outcome.ending).filter(|_| !is_forbidden);
+        let has_run = ending.is_some_and(|ending| !matches!(ending, Ending::NotStarted(_)));
+        status.status = if is_good { Verdict::Good } else { Verdict::Error };
+        status.lost = ending == Some(&Ending::Gone) && !is_good;
+        status.started = (!has_run && !is_good).then_some(false);
+        let code =
+            if is_good { Some(0) } else { summary.exit_code.filter(|_| has_run && !status.lost) };
+        status.exit_code = code.and_then(|code| code.try_into().ok());
+        status.log_bytes = (summary.elements == 1)
+            .then(|| outcome.as_ref().map_or(0, |outcome| outcome.output_bytes));
+        status.message =
+            last.map(|attempt| attempt.summary.clone()).filter(|_| !is_good && !is_forbidden);
+    }
+    Ok(JobStatus {
+        request_id: summary
+            .name
+            .strip_prefix(PREFIX)
+            .map_or_else(|| run.to_string(), str::to_owned),
+        status,
+        node: last.map(|attempt| attempt.node.clone()),
+        created_at: model::instant::rfc3339_ms(summary.submitted_ms),
+        run,
+    })
+}

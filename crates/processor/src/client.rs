@@ -1,0 +1,221 @@
+//! Calls to one processor, each on a connection of its own.
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::{HeaderValue, Method, StatusCode, Uri, header};
+use http_body_util::{BodyExt, Full};
+use hyper_util::rt::TokioIo;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::{ClientConfig, RootCertStore};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+use tokio_util::either::Either;
+
+use crate::protocol::{Job, PROBE_ID, Status};
+
+/// How long a connection may take, and how long a request on it.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// How much of a response is read.
+const BODY_BYTES_MAX: usize = 1 << 20;
+const MESSAGE_CHARS_MAX: usize = 300;
+
+/// Why a call has failed.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum Error {
+    /// Nothing was sent.
+    #[error("it cannot be reached: {0}")]
+    Unreachable(String),
+    /// The request may or may not have had its effect.
+    #[error("{0}")]
+    Unknown(String),
+    /// It, or a proxy before it, has answered with an error.
+    #[error("it answers with status {status}{}{message}", if message.is_empty() { "" } else { ": " })]
+    Refused {
+        /// The status of HTTP.
+        status: u16,
+        /// The explanation in the response, if it has one.
+        message: String,
+    },
+}
+
+/// Calls a processor.
+#[derive(Clone)]
+pub struct Client {
+    base: Uri,
+    tls: Option<Arc<ClientConfig>>,
+    authorization: Option<HeaderValue>,
+}
+
+impl Client {
+    /// A client for this base URL. `ca` has authorities in PEM, which replace those of the system.
+    pub fn new(url: &str, ca: &str) -> Result<Client, String> {
+        let invalid = || {
+            "expected a URL such as `http://HOST:PORT/BASE`, without a password or a query"
+                .to_owned()
+        };
+        let base: Uri = url.parse().map_err(|_| invalid())?;
+        let is_plain =
+            base.host().is_some_and(|host| !host.is_empty()) && !url.contains(['@', '?', '#']);
+        let tls = match base.scheme_str().filter(|_| is_plain) {
+            Some("http") if ca.is_empty() => None,
+            Some("http") => return Err("an authority is for a URL with `https`".to_owned()),
+            Some("https") if ca.is_empty() => Some(system_tls()),
+            Some("https") => Some(own_tls(ca).ok_or("the authority is not a certificate in PEM")?),
+            _ => return Err(invalid()),
+        };
+        Ok(Client { base, tls, authorization: None })
+    }
+
+    /// The same client with a bearer token.
+    pub fn with_token(&self, token: &str) -> Result<Client, Error> {
+        let mut value = HeaderValue::try_from(format!("Bearer {}", token.trim()))
+            .map_err(|_| Error::Unreachable("its token is not one line of text".to_owned()))?;
+        value.set_sensitive(true);
+        Ok(Client { authorization: Some(value), ..self.clone() })
+    }
+
+    /// Asks for a job. A processor that knows its id starts nothing.
+    pub async fn start(&self, job: &Job) -> Result<(), Error> {
+        let body = serde_json::to_vec(job).expect("a job is valid JSON");
+        self.call(Method::POST, "job/new", body).await.map(drop)
+    }
+
+    /// The status of a job; `None` if the processor does not know it.
+    pub async fn status(&self, id: &str) -> Result<Option<Status>, Error> {
+        let Some(body) = self.find(Method::GET, &format!("job/{id}/status")).await? else {
+            return Ok(None);
+        };
+        serde_json::from_slice(&body)
+            .map(Some)
+            .map_err(|_| Error::Unknown("its answer is not the status of a job".to_owned()))
+    }
+
+    /// A part of a job's log from `offset` on; empty at its end.
+    pub async fn log(&self, id: &str, offset: u64) -> Result<Option<Vec<u8>>, Error> {
+        self.find(Method::GET, &format!("job/{id}/log?offset={offset}")).await
+    }
+
+    /// Ends a job, or keeps it from ever starting.
+    pub async fn kill(&self, id: &str) -> Result<(), Error> {
+        self.find(Method::POST, &format!("job/{id}/kill")).await.map(drop)
+    }
+
+    /// Checks that a processor answers at the URL.
+    pub async fn probe(&self) -> Result<(), Error> {
+        self.status(PROBE_ID).await.map(drop)
+    }
+
+    /// Only a processor answers 404 with JSON. That of a web server or a proxy says nothing of the job.
+    async fn find(&self, method: Method, path: &str) -> Result<Option<Vec<u8>>, Error> {
+        match self.exchange(method, path, Vec::new()).await? {
+            (StatusCode::NOT_FOUND, body) if is_of_unknown_job(&body) => Ok(None),
+            response => accept(response).map(Some),
+        }
+    }
+
+    async fn call(&self, method: Method, path: &str, body: Vec<u8>) -> Result<Vec<u8>, Error> {
+        accept(self.exchange(method, path, body).await?)
+    }
+
+    async fn exchange(
+        &self,
+        method: Method,
+        path: &str,
+        body: Vec<u8>,
+    ) -> Result<(StatusCode, Vec<u8>), Error> {
+        let unknown = |_| Error::Unknown("its answer has broken off".to_owned());
+        let connected =
+            timeout(TIMEOUT, self.connect()).await.unwrap_or_else(|late| Err(late.into()));
+        let stream = connected.map_err(|error| Error::Unreachable(error.to_string()))?;
+        let (mut sender, connection) =
+            hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(unknown)?;
+        let mut request = http::Request::builder()
+            .method(method)
+            .uri(format!("{}/{path}", self.base.path().trim_end_matches('/')))
+            .header(header::HOST, self.base.authority().map_or("", |authority| authority.as_str()))
+            .header(header::CONNECTION, "close")
+            .header(header::CONTENT_TYPE, "application/json")
+            .header(header::CONTENT_LENGTH, body.len());
+        if let Some(authorization) = &self.authorization {
+            request = request.header(header::AUTHORIZATION, authorization);
+        }
+        let request = request
+            .body(Full::<Bytes>::from(body))
+            .map_err(|error| Error::Unreachable(error.to_string()))?;
+        let response = async {
+            let (head, mut body) = sender.send_request(request).await?.into_parts();
+            let mut bytes = Vec::new();
+            while bytes.len() < BODY_BYTES_MAX
+                && let Some(frame) = body.frame().await
+            {
+                bytes.extend_from_slice(&frame?.into_data().unwrap_or_default());
+            }
+            Ok((head.status, bytes))
+        };
+        let mut response = std::pin::pin!(response);
+        let both = async {
+            tokio::select! {
+                response = &mut response => response,
+                _ = connection => response.await,
+            }
+        };
+        let late =
+            |_| Error::Unknown(format!("it has not answered within {} s", TIMEOUT.as_secs()));
+        timeout(TIMEOUT, both).await.map_err(late)?.map_err(unknown)
+    }
+
+    async fn connect(
+        &self,
+    ) -> std::io::Result<Either<tokio_rustls::client::TlsStream<TcpStream>, TcpStream>> {
+        let host = self.base.host().unwrap_or_default().trim_matches(['[', ']']);
+        let port = self.base.port_u16().unwrap_or(if self.tls.is_some() { 443 } else { 80 });
+        let stream = TcpStream::connect((host, port)).await?;
+        stream.set_nodelay(true)?;
+        let Some(tls) = self.tls.clone() else { return Ok(Either::Right(stream)) };
+        let name = ServerName::try_from(host.to_owned()).map_err(std::io::Error::other)?;
+        TlsConnector::from(tls).connect(name, stream).await.map(Either::Left)
+    }
+}
+
+fn is_of_unknown_job(body: &[u8]) -> bool {
+    serde_json::from_slice::<serde_json::Value>(body).is_ok_and(|body| body.is_object())
+}
+
+fn accept((status, body): (StatusCode, Vec<u8>)) -> Result<Vec<u8>, Error> {
+    if status.is_success() {
+        return Ok(body);
+    }
+    let said: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
+    let message = said["message"].as_str().or(said["detail"].as_str()).unwrap_or_default();
+    let message = message
+        .chars()
+        .map(|c| if c.is_control() { ' ' } else { c })
+        .take(MESSAGE_CHARS_MAX)
+        .collect();
+    Err(Error::Refused { status: status.as_u16(), message })
+}
+
+fn system_tls() -> Arc<ClientConfig> {
+    static SHARED: OnceLock<Arc<ClientConfig>> = OnceLock::new();
+    SHARED.get_or_init(|| tls(rustls_native_certs::load_native_certs().certs).0).clone()
+}
+
+fn own_tls(pem: &str) -> Option<Arc<ClientConfig>> {
+    let (config, count) =
+        tls(CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<_, _>>().ok()?);
+    (count > 0).then_some(config)
+}
+
+/// The configuration, and how many of the authorities it trusts.
+fn tls(authorities: Vec<CertificateDer<'static>>) -> (Arc<ClientConfig>, usize) {
+    let mut roots = RootCertStore::empty();
+    let (count, _) = roots.add_parsable_certificates(authorities);
+    let builder =
+        ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
+    let builder = builder.with_safe_default_protocol_versions().expect("ring supports them");
+    (Arc::new(builder.with_root_certificates(roots).with_no_client_auth()), count)
+}
