@@ -62,9 +62,9 @@ impl TokenStore for node::Handle {
         if let Some(task) = self.tokens().authenticate_task(text) {
             return Some(Caller::from_task(task));
         }
-        let node::TokenStatus { id, name, role, owner, run_as, .. } =
+        let node::TokenStatus { id, name, role, owner, run_as, allow_exec, .. } =
             self.tokens().authenticate(text)?;
-        Some(Caller { name, role, token: Some(id), owner, run_as, ..Caller::default() })
+        Some(Caller { name, role, token: Some(id), owner, run_as, allow_exec, ..Caller::default() })
     }
 
     fn has(&self, caller: &Caller) -> bool {

@@ -25,6 +25,8 @@ pub struct Caller {
     /// The users that jobs submitted with this token may run as; if empty, only the node's own
     /// user.
     pub run_as: Vec<String>,
+    /// Whether the token may run commands inside of tasks.
+    pub allow_exec: bool,
     /// The address the call came from.
     pub address: String,
     /// The span of the caller's own trace, if it sent one.
@@ -38,7 +40,7 @@ impl Caller {
     /// The caller that holds the data directory's token: a user of this machine, with all rights.
     pub(crate) fn from_data_directory() -> Caller {
         let name = "the data directory's token".to_owned();
-        Caller { name, role: Role::Admin, ..Caller::default() }
+        Caller { name, role: Role::Admin, allow_exec: true, ..Caller::default() }
     }
 
     /// A task that has presented its token.

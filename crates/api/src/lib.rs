@@ -33,6 +33,7 @@ mod calls;
 mod cluster;
 mod convert;
 mod details;
+mod exec;
 mod files;
 mod filter;
 mod hold;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use axum::Router;
 use futures::FutureExt;
 use prometheus_client::metrics::gauge::Gauge;
+use proto::api::exec_server::ExecServer;
 use proto::api::files_server::FilesServer;
 use proto::api::jobs_server::JobsServer;
 use proto::api::processors_server::ProcessorsServer;
@@ -183,10 +184,11 @@ fn calls(service: Arc<Service>) -> Routes {
     let files = FilesServer::from_arc(service.clone())
         .max_decoding_message_size(files::BATCH_BYTES + (1 << 20));
     let processors = ProcessorsServer::from_arc(service.clone());
+    let exec = ExecServer::from_arc(service.clone()).max_decoding_message_size(1 << 20);
     let jobs = JobsServer::from_arc(service)
         .max_decoding_message_size(REQUEST_BYTES_MAX)
         .max_encoding_message_size(RESPONSE_BYTES_MAX);
-    Routes::new(runs).add_service(jobs).add_service(files).add_service(processors)
+    Routes::new(runs).add_service(jobs).add_service(files).add_service(processors).add_service(exec)
 }
 
 #[cfg(test)]

@@ -19,7 +19,8 @@ impl Service {
         request: CreateTokenRequest,
     ) -> Result<CreateTokenResponse, Refused> {
         caller.require_role(Role::Admin, "make a token")?;
-        let CreateTokenRequest { name, role, owner, run_as, lasts_ms, reason, actor } = request;
+        let CreateTokenRequest { name, role, owner, run_as, lasts_ms, reason, actor, allow_exec } =
+            request;
         let nobody = || invalid(format!("role: `{role}` is none of {}", roles()));
         let role = role.parse().map_err(|()| nobody())?;
         let cause = caller.cause(&actor, reason)?;
@@ -28,7 +29,12 @@ impl Service {
             let may = "the users that your own token lists";
             return Err(Refused::Forbidden(format!("run_as: a token may list no more than {may}")));
         }
-        let new = NewToken { name, role, owner, run_as, lasts_ms };
+        if allow_exec && !caller.allow_exec {
+            return Err(Refused::Forbidden(
+                "allow_exec: your own token does not have that right".to_owned(),
+            ));
+        }
+        let new = NewToken { name, role, owner, run_as, allow_exec, lasts_ms };
         let (text, token) = self.handle_for(caller).tokens().create(new, cause).await?;
         let warning = if token.runs_as_root() { ROOT_WARNING } else { "" }.to_owned();
         Ok(CreateTokenResponse { text, token: Some(token_to_message(token)), warning })
@@ -64,6 +70,7 @@ fn token_to_message(token: TokenStatus) -> Token {
         role: token.role.to_string(),
         owner: token.owner,
         run_as: token.run_as,
+        allow_exec: token.allow_exec,
         created_ms: token.created_ms,
         expires_ms: token.expires_ms,
         creator: token.creator,

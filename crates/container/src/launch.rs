@@ -17,6 +17,8 @@ use crate::state::{AttemptDir, StateDir};
 
 /// The hidden command that runs a shim. Its arguments are the command of the task.
 pub const SHIM: &str = "__shim";
+/// The hidden command that runs its arguments in the container of a running attempt.
+pub const ENTER: &str = "__enter";
 
 const LAUNCH: &str = "WINDLASS_LAUNCH";
 /// No job can set variables that begin like this, so they need no other name.
@@ -33,11 +35,13 @@ pub fn shim_environment(
     launch: &Launch,
     of_task: impl Iterator<Item = (String, String)>,
 ) -> Vec<(String, String)> {
-    let renamed = of_task.map(|(name, value)| match name.starts_with(OWN) {
-        true => (name, value),
-        false => (format!("{PREFIX}{name}"), value),
-    });
+    let renamed = of_task.map(|(name, value)| (shim_variable(&name), value));
     renamed.chain([(LAUNCH.to_owned(), BASE64_STANDARD.encode(launch.encode_to_vec()))]).collect()
+}
+
+/// The name under which a shim gets a variable of its task.
+pub fn shim_variable(name: &str) -> String {
+    if name.starts_with(OWN) { name.to_owned() } else { format!("{PREFIX}{name}") }
 }
 
 /// All that a shim knows of its attempt.

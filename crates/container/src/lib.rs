@@ -15,10 +15,11 @@ mod state;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-pub use launch::{SHIM, shim_environment};
-use model::{Ending, Outcome};
+pub use launch::{ENTER, SHIM, shim_environment, shim_variable};
+use model::{Ending, NotStarted, Outcome};
 pub use remains::Remains;
-pub use rootfs::remove_unused_rootfs;
+pub use rootfs::{limit_itself, remove_unused_rootfs, set_ids};
+pub use signals::{Signals, unblock as unblock_signals};
 pub use state::StateDir;
 
 /// Runs a shim to its end. The process must have no other threads.
@@ -47,4 +48,29 @@ pub fn shim(command: impl Iterator<Item = OsString>) -> ExitCode {
     });
     // If the disk was too full for the note, this is all that the supervisor learns.
     signals::end_like(&ending)
+}
+
+/// Runs another command in the container of an attempt, given the variables of its shim. The process must have no other
+/// threads.
+pub fn enter(command: impl Iterator<Item = OsString>) -> ExitCode {
+    let Some(mut task) = launch::Task::from_environment(command.collect()) else {
+        eprintln!("`{ENTER}` is an internal command: `windlass exec` runs it");
+        return ExitCode::from(2);
+    };
+    (task.container.entrypoint, task.launch.nice) = (Some(String::new()), None);
+    let umask = rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o077));
+    let ended = if task.container.image.is_empty() {
+        rootfs::enter(&task, umask)
+    } else {
+        engine::enter(&task)
+    };
+    let (why, code) = match ended {
+        Ok(ending) => return ExitCode::from(signals::exit_code(&ending)),
+        Err(NotStarted::NotFound(why)) => (why, 127),
+        Err(NotStarted::NotExecutable(why)) => (why, 126),
+        Err(NotStarted::Refused(why) | NotStarted::Transient(why)) => (why, 125),
+        Err(NotStarted::Withdrawn) => return ExitCode::from(125),
+    };
+    eprintln!("windlass: {why}");
+    ExitCode::from(code)
 }

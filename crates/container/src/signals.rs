@@ -7,11 +7,11 @@ use std::process::ExitCode;
 use model::Ending;
 
 /// The signals that have reached this process, which blocks all of them.
-pub(crate) struct Signals(OwnedFd);
+pub struct Signals(OwnedFd);
 
 impl Signals {
     /// Blocks all signals. After a fork, the child reads its own from the same value.
-    pub(crate) fn block() -> io::Result<Signals> {
+    pub fn block() -> io::Result<Signals> {
         let all = set_mask(libc::sigfillset);
         // SAFETY: the set is initialised, and the new descriptor has no other owner.
         unsafe {
@@ -60,7 +60,8 @@ fn set_mask(fill: unsafe extern "C" fn(*mut libc::sigset_t) -> i32) -> libc::sig
     }
 }
 
-pub(crate) fn unblock() {
+/// Lets all signals through again, for a program that is about to be executed.
+pub fn unblock() {
     set_mask(libc::sigemptyset);
 }
 

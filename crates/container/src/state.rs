@@ -22,6 +22,8 @@ use prost::Message;
 pub(crate) const ENGINE: &str = "engine";
 /// The note with the id of the container. It is written before the container is started.
 pub(crate) const ID: &str = "id";
+/// The note with the pid of the first process in namespaces of our own, once they are complete.
+pub(crate) const FIRST: &str = "first";
 const USER: &str = "user";
 const END: &str = "end";
 const NOTE_BYTES_MAX: u64 = 8 << 10;
@@ -102,7 +104,9 @@ impl AttemptDir {
 
     /// Makes the directory of the user whose files the container writes, and returns it.
     pub(crate) fn make_home(&self, uid: u32) -> io::Result<PathBuf> {
-        self.write(USER, &uid.to_string())?;
+        if self.read(USER).is_none() {
+            self.write(USER, &uid.to_string())?;
+        }
         let home = self.home(uid);
         make_dir(&home)?;
         std::os::unix::fs::chown(&home, Some(uid), None)?;

@@ -50,8 +50,8 @@ pub struct Change {
     /// `create-token`, `revoke-token`, `expire-token`, `down`, `register-node`, `lose-node`,
     /// `create-join-token`, `admit-node`, `drain-node`, `resume-node`, `remove-node`,
     /// `cut-off-node`, `restore`, `recover`, `apply-job`, `remove-job`, `pause-schedule`,
-    /// `resume-schedule`, `run-schedule`, `backfill`, `set-secret`, `remove-secret`, `set-lock`
-    /// or `add-node`.
+    /// `resume-schedule`, `run-schedule`, `backfill`, `set-secret`, `remove-secret`, `set-lock`,
+    /// `add-node` or `exec`.
     #[schema(example = "cancel")]
     pub action: String,
     /// What was changed.

@@ -34,6 +34,9 @@ pub struct Token {
     pub owner: String,
     /// The users that jobs may run as; if empty, only the node's own user.
     pub run_as: Vec<String>,
+    /// Whether it may run commands inside of tasks. Responses leave it out if not.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub allow_exec: bool,
     /// When it was created.
     pub created_at: Option<String>,
     /// When it expires; `null` if it never does.
@@ -52,6 +55,7 @@ impl From<&api::Token> for Token {
             role: token.role.clone(),
             owner: token.owner.clone(),
             run_as: token.run_as.clone(),
+            allow_exec: token.allow_exec,
             created_at: at_ms(token.created_ms),
             expires_at: at_ms(token.expires_ms),
             created_by: text(&token.creator),
@@ -94,6 +98,9 @@ pub struct CreateToken {
     pub owner: Option<String>,
     /// The users that jobs may run as; if empty, only the node's own user, which is often root.
     pub run_as: Vec<String>,
+    /// Whether it may run commands inside of tasks. Responses leave it out if not.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub allow_exec: bool,
     /// How long it is valid, in milliseconds; `null` if it never expires.
     pub lasts_ms: Option<u64>,
     /// A human-readable reason.

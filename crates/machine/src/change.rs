@@ -75,11 +75,13 @@ pub enum Action {
     SetLock,
     /// A processor was added.
     AddNode,
+    /// A command was run inside of a task.
+    Exec,
 }
 
 impl Action {
     /// All actions.
-    pub const ALL: [Action; 32] = [
+    pub const ALL: [Action; 33] = [
         Action::Submit,
         Action::Rerun,
         Action::Cancel,
@@ -112,6 +114,7 @@ impl Action {
         Action::RemoveSecret,
         Action::SetLock,
         Action::AddNode,
+        Action::Exec,
     ];
 
     /// The name used in the API, the command line and the documentation.
@@ -149,6 +152,7 @@ impl Action {
             Action::RemoveSecret => "remove-secret",
             Action::SetLock => "set-lock",
             Action::AddNode => "add-node",
+            Action::Exec => "exec",
         }
     }
 }

@@ -53,8 +53,8 @@ pub use members::{JoinToken, Member, Members};
 pub use node::{Assigned, Drain, Loan, Node};
 pub use queue::{Queue, Shape};
 pub use record::{
-    DecodeError, FIRST_LEVEL, LEVEL, LEVEL_GRAPHS, LEVEL_HOLD, LEVEL_JOBS, LEVEL_LIMITS,
-    LEVEL_PROCESSORS, decode, decode_up_to, encode,
+    DecodeError, FIRST_LEVEL, LEVEL, LEVEL_EXEC, LEVEL_GRAPHS, LEVEL_HOLD, LEVEL_JOBS,
+    LEVEL_LIMITS, LEVEL_PROCESSORS, decode, decode_up_to, encode,
 };
 pub use run::{ActiveAttempt, Children, GraphRun, RetryState, Run, TaskResults, TaskRun, Verdict};
 pub use runs::Runs;

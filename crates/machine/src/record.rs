@@ -24,6 +24,8 @@ pub const LEVEL_GRAPHS: u32 = model::job::level::GRAPHS;
 pub const LEVEL_LIMITS: u32 = model::job::level::LIMITS_AND_FILES;
 /// From this level on, a node may be a processor.
 pub const LEVEL_PROCESSORS: u32 = 10;
+/// From this level on, commands can be run inside of tasks.
+pub const LEVEL_EXEC: u32 = 10;
 
 /// Why a record cannot be applied by this binary.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -26,6 +26,8 @@ pub struct Token {
     pub owner: String,
     /// The users that jobs may run as; if empty, only the node's own user.
     pub run_as: Vec<String>,
+    /// Whether it may run commands inside of tasks.
+    pub allow_exec: bool,
     /// The hash that a presented token is checked against.
     pub hash: TokenHash,
     /// When it was created, Unix milliseconds.

@@ -64,7 +64,7 @@ pub use resources::Resources;
 pub use results::{Artifacts, ItemList, Results};
 pub use role::Role;
 pub use roles::Roles;
-pub use selector::Selector;
+pub use selector::{RunSelector, Selector};
 pub use state::{Cause, TaskState};
 pub use tick::{TickOutcome, TickRecord, Trigger};
 pub use usage::{Load, Oom, Usage};

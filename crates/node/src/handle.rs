@@ -16,6 +16,7 @@ use crate::info::{Info, StopReason};
 use crate::metrics::Metrics;
 use crate::parts::Parts;
 use crate::services::activity::Activity;
+use crate::services::exec::Execs;
 use crate::services::files::FileService;
 use crate::services::jobs::{Jobs, Schedules};
 use crate::services::locks::Locks;
@@ -127,6 +128,16 @@ impl Handle {
     /// Sets and lists locks.
     pub fn locks(&self) -> Locks<'_> {
         Locks { state: &self.state, committer: &self.committer }
+    }
+
+    /// Runs commands inside of tasks.
+    pub fn execs(&self) -> Execs<'_> {
+        Execs {
+            runs: self.runs(),
+            state: &self.state,
+            committer: &self.committer,
+            sessions: &self.parts.peers.sessions,
+        }
     }
 
     /// Adds processors.

@@ -14,6 +14,7 @@ mod control_input;
 mod data_dir;
 mod disk;
 mod error;
+mod exec;
 mod executor;
 #[doc(hidden)]
 pub mod fuzz;
@@ -46,6 +47,7 @@ pub use cluster::{
     ClusterConfig, Join, api_proxy, reachable_address, recovery, snapshot as cluster_snapshot,
 };
 pub use error::StartError;
+pub use exec::ExecStreams;
 pub use handle::Handle;
 pub use history::{Change, ChangeFilter, Position, TickFilter};
 #[cfg(feature = "noop-workers")]

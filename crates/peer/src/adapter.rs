@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use model::{ClusterId, NodeId};
+use proto::job::{ExecInput, ExecOutput, exec_output};
 use proto::peer::peer_server::{Peer, PeerServer};
 use proto::peer::raft_snapshot_part::Part;
 use proto::peer::{
@@ -308,6 +309,43 @@ impl Peer for GrpcService {
     async fn files(&self, request: Request<FilesRequest>) -> Result<Response<FilesReply>, Status> {
         let _call = self.begin(&request)?;
         Ok(Response::new(self.service.files(request.into_inner()).await.map_err(status)?))
+    }
+
+    type ExecStream = streams::Answers<ExecInput>;
+
+    async fn exec(
+        &self,
+        request: Request<Streaming<ExecOutput>>,
+    ) -> Result<Response<Self::ExecStream>, Status> {
+        let (from, _call) = self.begin(&request)?;
+        let mut outputs = request.into_inner();
+        let Some(exec_output::Kind::Ticket(ticket)) =
+            outputs.message().await?.and_then(|first| first.kind)
+        else {
+            return Err(Status::invalid_argument("it begins with its ticket"));
+        };
+        let (mut input, output) = self
+            .service
+            .exec(from, ticket)
+            .ok_or_else(|| Status::not_found("no client waits for it"))?;
+        Ok(Response::new(streams::answers(1, async move |answers| {
+            let up = async {
+                while let Ok(Some(message)) = outputs.message().await {
+                    let _ = output.send(message).await;
+                }
+            };
+            let down = async {
+                while let Some(message) = input.recv().await {
+                    let _ = answers.send(message).await;
+                }
+            };
+            tokio::select! {
+                () = up => {}
+                () = down => {}
+                () = output.closed() => {}
+            }
+            Ok(())
+        })))
     }
 
     type CopyStream = streams::Answers<Piece>;

@@ -23,6 +23,7 @@ mod connection;
 mod copies;
 mod credentials;
 mod dial;
+mod exec;
 mod join;
 mod join_service;
 mod journal_transport;

@@ -4,6 +4,7 @@
 use std::pin::Pin;
 
 use bytes::Bytes;
+use proto::job::{ExecInput, ExecOutput};
 use proto::peer::{Joined, Piece, copy_request};
 use proto::session::{Output, OutputRequest, Tails, ToControl, ToWorker};
 use rustls::pki_types::CertificateDer;
@@ -118,6 +119,16 @@ pub trait Service: Send + Sync + 'static {
     ) -> ResponseFuture<'_, Result<(), Refused>> {
         let _ = (from, node, wanted, answers);
         not_served()
+    }
+
+    /// The streams to and from the client of a command, if one waits here with this ticket for that node.
+    fn exec(
+        &self,
+        from: CertificateInfo,
+        ticket: Vec<u8>,
+    ) -> Option<(mpsc::Receiver<ExecInput>, mpsc::Sender<ExecOutput>)> {
+        let _ = (from, ticket);
+        None
     }
 
     /// Stores output tails of `node`, sent by another control node.

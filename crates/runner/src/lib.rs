@@ -5,6 +5,7 @@
 
 pub mod args;
 pub mod client;
+pub mod exec;
 pub mod supervisor;
 
 pub mod bare;

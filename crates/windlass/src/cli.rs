@@ -6,9 +6,10 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::client::Target;
 use crate::commands::{
-    apply, approve, artifact, audit, cancel, cluster, completions, config, down, events, graph,
-    help, history, hold, import, job, join, lock, logs, man, node, plan, priority, ps, purge,
-    release, rerun, run, schedule, secret, status, synonyms, token, top, up, version, wait, why,
+    apply, approve, artifact, audit, cancel, cluster, completions, config, down, events, exec,
+    graph, help, history, hold, import, job, join, lock, logs, man, node, plan, priority, ps,
+    purge, release, rerun, run, schedule, secret, status, synonyms, token, top, up, version, wait,
+    why,
 };
 use crate::settings::Node;
 use crate::show::color;
@@ -100,6 +101,8 @@ pub(crate) enum Command {
     Why(why::Args),
     /// Show the output of a run
     Logs(logs::Args),
+    /// Run a command inside of a running task
+    Exec(exec::Args),
     /// List and download the files that a run has left
     Artifact(artifact::Args),
     /// Wait for runs to end, and exit with their code

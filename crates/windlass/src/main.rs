@@ -26,9 +26,10 @@ use clap::CommandFactory;
 
 use cli::{Cli, Command};
 use commands::{
-    apply, approve, artifact, audit, cancel, cluster, completions, config, down, events, graph,
-    help, history, hold, import, job, join, lock, logs, man, node, plan, priority, ps, purge,
-    release, rerun, run, schedule, secret, status, synonyms, token, top, up, version, wait, why,
+    apply, approve, artifact, audit, cancel, cluster, completions, config, down, events, exec,
+    graph, help, history, hold, import, job, join, lock, logs, man, node, plan, priority, ps,
+    purge, release, rerun, run, schedule, secret, status, synonyms, token, top, up, version, wait,
+    why,
 };
 use failure::Failure;
 
@@ -70,6 +71,9 @@ fn execute(line: Cli) -> Result<u8, Failure> {
         Command::History(args) => client(history::execute(args, target)),
         Command::Events(args) => client(events::execute(args, target)),
         Command::Logs(args) => client(logs::execute(args, target)),
+        Command::Exec(args) => {
+            client(exec::execute(args, target)).map_err(Failure::for_task_command)
+        }
         Command::Wait(args) => {
             client(wait::execute(args, target)).map_err(Failure::for_task_command)
         }

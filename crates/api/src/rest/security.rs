@@ -42,6 +42,7 @@ pub(super) async fn create(
         role: token.role,
         owner: token.owner.unwrap_or_default(),
         run_as: token.run_as,
+        allow_exec: token.allow_exec,
         lasts_ms: token.lasts_ms.unwrap_or_default(),
         reason: token.reason.unwrap_or_default(),
         actor: token.actor.unwrap_or_default(),

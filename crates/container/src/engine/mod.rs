@@ -1,6 +1,7 @@
 //! Containers of an engine that speaks Docker's API on a Unix socket, as Docker and Podman do.
 
 mod client;
+mod enter;
 mod images;
 mod pull;
 mod request;
@@ -12,6 +13,7 @@ mod usage;
 use std::path::{Path, PathBuf};
 
 pub use client::{Engine, Error};
+pub(crate) use enter::enter;
 pub use images::Images;
 pub use pull::PullError;
 use rustix::fs::{Access, access};

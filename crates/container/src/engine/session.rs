@@ -123,7 +123,7 @@ impl Session<'_> {
         let stdin = u8::from(with_stdin);
         let request =
             format!("POST /containers/{}/attach?stream=1&stdout=1&stderr=1&stdin={stdin}", self.id);
-        let streams = Streams::new(self.engine.open(&request, "", &Value::Null)?)?;
+        let streams = Streams::new(self.engine.open(&request, "", &Value::Null)?, false)?;
         if with_stdin {
             streams.send_stdin()?;
         }

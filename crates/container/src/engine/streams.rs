@@ -25,11 +25,14 @@ struct Frames {
 }
 
 impl Streams {
-    pub(super) fn new(body: Body) -> io::Result<Streams> {
+    /// The output of a terminal has no frames.
+    pub(super) fn new(body: Body, has_terminal: bool) -> io::Result<Streams> {
         body.get_ref().set_write_timeout(None)?;
         let file = |fd: BorrowedFd<'_>| fd.try_clone_to_owned().map(File::from);
         let outputs = [file(io::stdout().as_fd())?, file(io::stderr().as_fd())?];
-        Ok(Streams { body, frames: Frames::default(), outputs })
+        let frames =
+            Frames { left: if has_terminal { usize::MAX } else { 0 }, ..Frames::default() };
+        Ok(Streams { body, frames, outputs })
     }
 
     /// Sends this process's standard input, on a thread that ends with it.

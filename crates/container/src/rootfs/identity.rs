@@ -68,7 +68,7 @@ fn find(root: &Path, table: &str, name: &str) -> Option<Vec<String>> {
 }
 
 /// Changes the ids of this process, which has a single thread.
-pub(super) fn set_ids(uid: u32, gid: u32, groups: &[u32]) -> io::Result<()> {
+pub fn set_ids(uid: u32, gid: u32, groups: &[u32]) -> io::Result<()> {
     let (uid, gid) = (Uid::from_raw_unchecked(uid), Gid::from_raw_unchecked(gid));
     if uid.as_raw() == u32::MAX || gid.as_raw() == u32::MAX {
         // The kernel would leave the id as it is.
@@ -79,6 +79,19 @@ pub(super) fn set_ids(uid: u32, gid: u32, groups: &[u32]) -> io::Result<()> {
     )?;
     thread::set_thread_res_gid(gid, gid, gid)?;
     Ok(thread::set_thread_res_uid(uid, uid, uid)?)
+}
+
+/// Sets the nice value and the ulimits of this process.
+pub fn limit_itself(nice: Option<i32>, ulimits: &[proto::supervisor::Rlimit]) -> io::Result<()> {
+    nice.map(|nice| rustix::process::setpriority_process(None, nice)).transpose()?;
+    for ulimit in ulimits {
+        let limit = libc::rlimit64 { rlim_cur: ulimit.soft, rlim_max: ulimit.hard };
+        // SAFETY: the limit is valid for the call.
+        if unsafe { libc::setrlimit64(ulimit.number as _, &limit) } < 0 {
+            return Err(io::Error::last_os_error());
+        }
+    }
+    Ok(())
 }
 
 /// Gives up root for the task's user, and restores what that resets.

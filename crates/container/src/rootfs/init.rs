@@ -51,14 +51,7 @@ pub(super) fn command(
     let (nice, ulimits) = (task.launch.nice, task.launch.ulimits.clone());
     let prepare = move || {
         rustix::process::umask(umask);
-        nice.map(|nice| rustix::process::setpriority_process(None, nice)).transpose()?;
-        for ulimit in &ulimits {
-            let limit = libc::rlimit64 { rlim_cur: ulimit.soft, rlim_max: ulimit.hard };
-            // SAFETY: the limit is valid for the call.
-            if unsafe { libc::setrlimit64(ulimit.number as _, &limit) } < 0 {
-                return Err(io::Error::last_os_error());
-            }
-        }
+        identity::limit_itself(nice, &ulimits)?;
         ids.as_ref().map(|(uid, gid, groups)| identity::set_ids(*uid, *gid, groups)).transpose()?;
         rustix::thread::set_no_new_privs(true)?;
         signals::unblock();
@@ -97,7 +90,7 @@ pub(super) fn run(
     Ok(ending)
 }
 
-fn not_executed(command: &Command, error: io::Error) -> NotStarted {
+pub(super) fn not_executed(command: &Command, error: io::Error) -> NotStarted {
     let program = command.get_program().to_string_lossy();
     match (error.kind(), cannot(format!("execute `{program:.1000}` in its container"))(error)) {
         (io::ErrorKind::NotFound, _) => NotStarted::NotFound(format!(

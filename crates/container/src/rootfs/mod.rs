@@ -4,42 +4,44 @@
 //! The shim becomes the task's user before it opens anything that the task names, so the kernel decides what that may be.
 
 mod cache;
+mod enter;
 mod fork;
 mod identity;
 mod init;
 mod mounts;
 mod oci;
+mod prepare;
 mod unpack;
 
-use std::io::Read;
+use std::fs::File;
+use std::io::{Read, Write};
 use std::path::Path;
 
 pub use cache::remove_unused_rootfs;
+pub(crate) use enter::enter;
+pub use identity::{limit_itself, set_ids};
 use model::{Ending, NotStarted, Outcome};
 use rustix::fs::Mode;
 use rustix::thread::UnshareFlags;
 
 use crate::launch::{Task, cannot};
 use crate::signals::{self, Signals};
-use crate::state::EndNote;
+use crate::state::{self, EndNote};
 
 /// Runs the command, and returns when it has ended. `umask` is the task's.
 pub(crate) fn run(task: &Task, umask: Mode, end: &EndNote) -> Result<Ending, NotStarted> {
-    let home = task.dir.make_home(task.launch.uid).and_then(std::env::set_current_dir);
-    home.map_err(cannot("make a directory for its container"))?;
-    if task.launch.is_other_user {
-        identity::become_user(&task.launch).map_err(cannot("become its user"))?;
-    }
-    let image = cache::open(&task.container.rootfs)
-        .map_err(cannot(format!("use the root file system `{}`", task.container.rootfs)))?;
-    let user = identity::User::of(task, &image.dir, &image.config.user)?;
-    let command = init::command(task, &image.config, &user, umask)?;
+    let mut note =
+        File::create(task.dir.path().join(state::FIRST)).map_err(cannot("note its container"))?;
+    let (image, user, command) = prepare::command(task, umask)?;
     identity::enter_user_namespace(user.uid, user.gid)?;
     fork::unshare(UnshareFlags::NEWPID).map_err(cannot("make a namespace for its processes"))?;
     let (mut lingers, linger) = std::io::pipe().map_err(cannot("make a pipe"))?;
     let signals = Signals::block().map_err(cannot("watch for signals"))?;
     let first = fork::spawn(|| {
+        // The node's `/proc` has the pid under which the node knows this process.
+        let pid = std::fs::read_link("/proc/self").unwrap_or_default();
         let entered = mounts::enter(task, &image.dir, Path::new(&task.dir.name));
+        let entered = entered.inspect(|()| _ = note.write_all(pid.as_os_str().as_encoded_bytes()));
         let ended = entered.and_then(|()| init::run(task, command, &signals, end, linger));
         signals::exit_code(&ended.unwrap_or_else(|why| {
             end.write(Outcome::from_ending(Ending::NotStarted(why)));

@@ -74,6 +74,7 @@ pub(crate) fn read(token: &record::Token) -> Result<Token, Refusal> {
         role,
         owner: token.owner.clone(),
         run_as: token.run_as.clone(),
+        allow_exec: token.allow_exec,
         hash: token.hash[..].try_into().map_err(|_| proto::InvalidField("token.hash"))?,
         created_ms: token.created_ms,
         expires_ms: token.expires_ms,

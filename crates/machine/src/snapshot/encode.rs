@@ -167,6 +167,7 @@ fn join_token(id: JoinTokenId, token: &JoinToken) -> proto::record::JoinToken {
 
 fn token(token: &Token) -> proto::record::Token {
     proto::record::Token {
+        allow_exec: token.allow_exec,
         id: token.id.to_string(),
         name: token.name.clone(),
         role: token.role.to_string(),

@@ -6,6 +6,7 @@
 
 pub(crate) mod activity;
 pub(crate) mod changes;
+pub(crate) mod exec;
 pub(crate) mod files;
 pub(crate) mod jobs;
 pub(crate) mod locks;

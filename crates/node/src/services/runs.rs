@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use futures::FutureExt;
-use model::{JobSpec, Refused, RunId, TaskState};
+use model::{JobSpec, Refused, RunId, RunSelector, Selector, TaskState};
 use output::OutputSources;
 use output::logs::{self, Logs, LogsRequest, ReaderContext};
 use query::{
@@ -76,6 +76,15 @@ impl Runs<'_> {
     pub async fn job_spec(&self, id: &str) -> Result<Arc<JobSpec>, Refused> {
         let view = self.state.view().await?;
         Ok(self.history.resolve(&view, id).await?.spec)
+    }
+
+    /// The job of the run that `id` refers to, and an ID that goes on referring to that run, as a
+    /// name or `last` does not.
+    pub async fn pinned(&self, id: &str) -> Result<(Arc<JobSpec>, String), Refused> {
+        let view = self.state.view().await?;
+        let resolved = self.history.resolve(&view, id).await?;
+        let run = RunSelector::Id(resolved.run);
+        Ok((resolved.spec, Selector { run, ..Selector::parse(id)? }.to_string()))
     }
 
     /// The progress of what `id` refers to.

@@ -44,6 +44,8 @@ pub struct NewToken {
     pub owner: String,
     /// The users a job may run as; only the node's own user if empty.
     pub run_as: Vec<String>,
+    /// Whether it may run commands inside of tasks.
+    pub allow_exec: bool,
     /// Lifetime in milliseconds; 0 for no expiry.
     pub lasts_ms: u64,
 }
@@ -61,6 +63,8 @@ pub struct TokenStatus {
     pub owner: String,
     /// The users a job may run as; only the node's own user if empty.
     pub run_as: Vec<String>,
+    /// Whether it may run commands inside of tasks.
+    pub allow_exec: bool,
     /// Creation time, Unix milliseconds.
     pub created_ms: u64,
     /// Expiry time, Unix milliseconds; 0 for never.
@@ -101,7 +105,10 @@ impl Tokens<'_> {
         because: Cause,
     ) -> Result<(String, TokenStatus), Refused> {
         check(&new, &because)?;
-        let NewToken { name, role, owner, run_as, lasts_ms } = new;
+        let NewToken { name, role, owner, run_as, allow_exec, lasts_ms } = new;
+        if allow_exec {
+            self.committer.require_level(machine::LEVEL_EXEC).await?;
+        }
         let owner = if owner.is_empty() { name.clone() } else { owner };
         let id = hex(&random_bytes::<ID_BYTES>()?);
         let text = format!("{PREFIX}{id}_{}", hex(&random_bytes::<SECRET_BYTES>()?));
@@ -111,6 +118,7 @@ impl Tokens<'_> {
             role: role.to_string(),
             owner,
             run_as,
+            allow_exec,
             hash: Sha256::digest(&text).to_vec(),
             ..record::Token::default()
         };
@@ -195,6 +203,7 @@ impl Tokens<'_> {
             role: token.role,
             owner: token.owner.clone(),
             run_as: token.run_as.clone(),
+            allow_exec: token.allow_exec,
             created_ms: token.created_ms,
             expires_ms: token.expires_ms,
             creator: token.creator.clone(),

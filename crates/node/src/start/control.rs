@@ -29,6 +29,7 @@ use crate::cluster::recovery;
 use crate::cluster::session::ControlEndpoints;
 use crate::data_dir::DataDir;
 use crate::error::StartError;
+use crate::exec::LocalExecs;
 use crate::handle::Handle;
 use crate::info::{Config, Info, StopReason};
 use crate::metrics::{Gauges, Metrics};
@@ -110,6 +111,11 @@ pub(super) async fn start(
             output: parts.stores.outputs.local.store.clone(),
             live: parts.stores.outputs.local.live.clone(),
             files: parts.stores.files.clone(),
+            execs: LocalExecs::new(
+                info.node,
+                this_node.dialer.clone(),
+                Some(parts.peers.sessions.tickets.clone()),
+            ),
             running: parts.running.clone(),
             down: closed_rx,
             stopped: parts.stopped.clone(),

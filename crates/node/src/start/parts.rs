@@ -155,6 +155,8 @@ fn session_server(
         tails: output::TailReplicator::new(outputs.tails.clone(), outputs.control_peers.clone()),
         outputs,
         last_session: Default::default(),
+        workers: Default::default(),
+        tickets: Default::default(),
     };
     (server, received)
 }

@@ -27,6 +27,7 @@ use crate::cluster::recovery;
 use crate::cluster::session::ControlEndpoints;
 use crate::data_dir::DataDir;
 use crate::error::StartError;
+use crate::exec::LocalExecs;
 use crate::info::{Config, Info, StopReason};
 use crate::upkeep::sweep_output;
 use crate::worker::AssignmentSource;
@@ -136,6 +137,7 @@ pub(super) async fn start(
             local,
             at,
         },
+        execs: LocalExecs::new(info.node, dialer.clone(), None),
         assignments: AssignmentSource::Remote { dialer, contacts },
         output: output.clone(),
         live,

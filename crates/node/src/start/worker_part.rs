@@ -13,6 +13,7 @@ use crate::cluster::files::Files;
 use crate::cluster::session::{ControlEndpoints, SessionClient};
 use crate::data_dir::DataDir;
 use crate::error::StartError;
+use crate::exec::LocalExecs;
 use crate::executor::SupervisorConnector;
 use crate::host_change::HostChangeGuard;
 use crate::info::{ApiCertificate, Config, Info, StopReason};
@@ -30,6 +31,7 @@ pub(super) struct Links {
     pub(super) output: Arc<Store>,
     pub(super) live: Arc<LiveOutput>,
     pub(super) files: Arc<Files>,
+    pub(super) execs: LocalExecs,
     /// Counts the running attempts.
     pub(super) running: Arc<AtomicU64>,
     /// Becomes `true` when the tasks are to be stopped.
@@ -75,8 +77,18 @@ pub(super) fn start(
     life: u32,
     links: Links,
 ) -> WorkerPart {
-    let Links { authority, endpoints, assignments, output, live, files, running, down, stopped } =
-        links;
+    let Links {
+        authority,
+        endpoints,
+        assignments,
+        output,
+        live,
+        files,
+        execs,
+        running,
+        down,
+        stopped,
+    } = links;
     let (worker_session, session) = SessionClient::start(info.node, endpoints);
     let reactor_config = reactor::worker::Config {
         life,
@@ -104,6 +116,7 @@ pub(super) fn start(
         assignments,
         output,
         live,
+        execs,
         staging: Staging::open(files, images, &data_dir.path, info.node),
         host_change: HostChangeGuard::open(&data_dir.path),
         loads: worker::load::watch(data_dir.path.clone()),

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use super::assignments::AssignmentSource;
 use super::staging::Staging;
 use crate::clock::since_boot;
+use crate::exec::LocalExecs;
 use crate::executor::Connection;
 use crate::host_change::HostChangeGuard;
 
@@ -27,6 +28,7 @@ pub(crate) struct LocalTasks {
     pub(crate) output: Arc<Store>,
     pub(crate) live: Arc<LiveOutput>,
     pub(crate) staging: Staging,
+    pub(crate) execs: LocalExecs,
     pub(crate) host_change: HostChangeGuard,
     /// How busy the machine is.
     pub(crate) loads: watch::Receiver<model::Load>,
@@ -50,6 +52,10 @@ impl LocalTasks {
             }
             Some(from_supervisor::Kind::Stage(stage)) => {
                 self.staging.stage(stage);
+                None
+            }
+            Some(from_supervisor::Kind::Description(description)) => {
+                self.execs.described(description);
                 None
             }
             Some(from_supervisor::Kind::Ended(ended)) => {

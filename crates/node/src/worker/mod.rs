@@ -18,6 +18,7 @@ use std::time::Duration;
 pub(crate) use assignments::AssignmentSource;
 pub(crate) use images::Images;
 pub(crate) use local_tasks::LocalTasks;
+use proto::session::{ToWorker, to_worker};
 use proto::supervisor::{FromSupervisor, ToSupervisor, from_supervisor, to_supervisor};
 use reactor::worker::{Config, Effect, Event, Worker};
 use staging::Done;
@@ -260,6 +261,10 @@ impl<C: Connector> Task<C> {
 
     /// Handles an event and performs the reactor's effects.
     fn step(&mut self, event: Event, out: &mut Vec<ToSupervisor>) {
+        if let Event::FromControl(ToWorker { kind: Some(to_worker::Kind::OpenExec(open)) }) = event
+        {
+            return out.extend(self.local.as_mut().map(|local| local.execs.open(open)));
+        }
         let effects = self.worker.handle(self.clock.now(), event);
         self.perform(effects, out);
     }

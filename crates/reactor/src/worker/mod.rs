@@ -312,6 +312,7 @@ impl Worker {
             Some(
                 to_worker::Kind::Assign(_)
                 | to_worker::Kind::RequestHello(_)
+                | to_worker::Kind::OpenExec(_)
                 | to_worker::Kind::ReadOutput(_)
                 | to_worker::Kind::StopReading(_),
             )
@@ -381,6 +382,7 @@ impl Worker {
             Some(
                 from_supervisor::Kind::Hello(_)
                 | from_supervisor::Kind::Output(_)
+                | from_supervisor::Kind::Description(_)
                 | from_supervisor::Kind::Stage(_),
             )
             | None => {}

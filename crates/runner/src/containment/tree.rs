@@ -36,6 +36,15 @@ impl Tree {
         }
     }
 
+    /// The directory of its cgroup, if it has one.
+    pub fn dir(&self) -> Option<&std::path::Path> {
+        match self {
+            Tree::V2(cgroup) => Some(&cgroup.path),
+            Tree::V1(cgroup) => Some(&cgroup.path),
+            Tree::Weak(_) => None,
+        }
+    }
+
     /// How the first process enters the tree.
     pub fn entry(&self) -> CgroupEntry<'_> {
         match self {

@@ -60,7 +60,7 @@ impl Cgroups {
 /// A cgroup for one attempt at a time.
 #[derive(Debug)]
 pub struct AttemptCgroup {
-    path: PathBuf,
+    pub(super) path: PathBuf,
     dir: OwnedFd,
     procs: File,
     freezes: bool,

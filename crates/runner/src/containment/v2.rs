@@ -52,7 +52,7 @@ impl Cgroups {
 /// A cgroup for one attempt at a time.
 #[derive(Debug)]
 pub struct AttemptCgroup {
-    path: PathBuf,
+    pub(super) path: PathBuf,
     dir: OwnedFd,
     events: File,
     /// Open if processes have to enter the cgroup by themselves.

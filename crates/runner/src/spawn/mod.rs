@@ -83,6 +83,18 @@ impl AttemptStart {
         template.program(self.attempt, self.item.as_deref())
     }
 
+    /// Its variables, each as `NAME=VALUE` with a NUL byte after it.
+    pub fn environment(&self, template: &ProcessTemplate) -> Vec<u8> {
+        let mut pointers = ExecPointers::default();
+        pointers.point(template, self.attempt, self.item.as_deref());
+        let variables = pointers.envp.iter().filter(|pointer| !pointer.is_null());
+        // SAFETY: each points to a string of `pointers` or of the template.
+        variables
+            .flat_map(|pointer| unsafe { std::ffi::CStr::from_ptr(*pointer) }.to_bytes_with_nul())
+            .copied()
+            .collect()
+    }
+
     /// The pid, once there is a process. It may have ended since.
     pub fn pid(&self) -> Option<Pid> {
         Some(self.pid.load(Relaxed)).filter(|pid| *pid > 0)

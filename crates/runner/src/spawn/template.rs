@@ -93,9 +93,31 @@ impl ProcessTemplate {
         Ok(())
     }
 
-    /// The file that each attempt reads as standard input, from its beginning.
-    pub fn stdin(&self) -> Option<&Arc<StdinFile>> {
-        self.stdin.as_ref()
+    /// The user, unless it is the supervisor's own.
+    pub fn user(&self) -> Option<&User> {
+        self.user.as_ref()
+    }
+
+    /// The nice value, if the task asks for one.
+    pub fn nice(&self) -> Option<i32> {
+        self.nice
+    }
+
+    /// The ulimits that the task asks for.
+    pub fn ulimits(&self) -> Vec<proto::supervisor::Rlimit> {
+        let message =
+            |RawUlimit { resource, number, limit }: &RawUlimit| proto::supervisor::Rlimit {
+                name: resource.name().to_owned(),
+                number: *number as u32,
+                soft: limit.rlim_cur,
+                hard: limit.rlim_max,
+            };
+        self.ulimits.iter().map(message).collect()
+    }
+
+    /// The file mode creation mask.
+    pub fn umask(&self) -> u32 {
+        self.umask
     }
 
     /// Sets the file for standard input, which is empty otherwise.

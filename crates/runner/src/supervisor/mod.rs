@@ -41,7 +41,7 @@ use std::process::ExitCode;
 
 use crate::args::{self, Args};
 
-/// Runs a supervisor, a guard or a shim to its end if the `arguments` (without the program's name) ask for
+/// Runs a supervisor, or one of the small processes around it, to its end if the `arguments` (without the program's name) ask for
 /// one; returns `None` otherwise.
 ///
 /// Call this before the process does anything else. Afterwards only SIGKILL ends it.
@@ -50,6 +50,8 @@ pub fn start(mut arguments: impl Iterator<Item = OsString>) -> Option<ExitCode> 
     let begin = match name.to_str()? {
         args::SUPERVISOR => main as fn(&Args) -> ExitCode,
         args::GUARD => guard::main,
+        crate::exec::EXEC => return Some(crate::exec::main()),
+        container::ENTER => return Some(container::enter(arguments)),
         container::SHIM => return Some(container::shim(arguments)),
         _ => return None,
     };

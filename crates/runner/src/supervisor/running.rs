@@ -10,7 +10,7 @@ use super::contained::Contained;
 use super::prepared_task::PreparedTask;
 use super::termination::Termination;
 use crate::containment::{ResourceGroup, Tree};
-use crate::spawn::{Pid, ResultFiles, StdinFile};
+use crate::spawn::{AttemptStart, Pid};
 
 /// An attempt, from the spawning of its process until its tree is proved gone.
 #[derive(Debug)]
@@ -27,9 +27,9 @@ pub(super) struct RunningAttempt {
     pub(super) ended_at: u64,
     /// Why its program never ran, although a process was spawned.
     pub(super) start_failure: Option<NotStarted>,
-    /// The file for its standard input, kept for later attempts that read the same one.
-    pub(super) _stdin: Option<Arc<StdinFile>>,
-    pub(super) results: Option<ResultFiles>,
+    /// It also keeps the file for standard input, for later attempts that read the same one.
+    pub(super) task: Arc<PreparedTask>,
+    pub(super) start: Arc<AttemptStart>,
     pub(super) container: Option<Contained>,
     /// The read ends of standard output and standard error; `None` after end of file, or if both
     /// share the first one.
@@ -51,24 +51,24 @@ pub(super) struct RunningAttempt {
     pub(super) wake_at: Option<u64>,
     /// It has survived SIGKILL for too long.
     pub(super) overdue: bool,
-    /// Its cgroup was removed by something else, and must not be reused.
+    /// Its cgroup was removed by something else, or may be entered by something else, and must not be reused.
     pub(super) tree_removed: bool,
 }
 
 impl RunningAttempt {
     /// An attempt whose main process was just spawned; its timeouts count from `now`.
     pub(super) fn new(
-        attempt: Attempt,
+        start: Arc<AttemptStart>,
         generation: u32,
         (tree, group): (Tree, ResourceGroup),
         main_pid: Pid,
-        task: &PreparedTask,
+        task: &Arc<PreparedTask>,
         now: u64,
     ) -> RunningAttempt {
         let timeout_at = task.timeout_us.map(|timeout| now.saturating_add(timeout));
         let warn = task.warn.zip(timeout_at);
         RunningAttempt {
-            attempt,
+            attempt: start.attempt(),
             generation,
             tree,
             group,
@@ -76,8 +76,8 @@ impl RunningAttempt {
             main_exit: None,
             ended_at: 0,
             start_failure: None,
-            _stdin: task.template.stdin().cloned(),
-            results: task.template.results.clone(),
+            task: task.clone(),
+            start,
             container: task.container.as_ref().map(Contained::new),
             pipes: [None, None],
             pipes_watched: false,

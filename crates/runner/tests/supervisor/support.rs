@@ -327,7 +327,11 @@ impl Node {
                     let outcome = ended.outcome.unwrap().try_into().unwrap();
                     self.ended.insert(ended.attempt.unwrap().into(), outcome);
                 }
-                Event::Output(_) | Event::Condition(_) | Event::Lease(_) | Event::Stage(_) => {}
+                Event::Output(_)
+                | Event::Condition(_)
+                | Event::Lease(_)
+                | Event::Stage(_)
+                | Event::Description(_) => {}
             }
             self.received.push(event);
         }

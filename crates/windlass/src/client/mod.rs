@@ -19,6 +19,7 @@ use http::HeaderValue;
 use model::RunId;
 use model::selector::{RunSelector, Selector};
 use proto::api::GetRunRequest;
+use proto::api::exec_client::ExecClient;
 use proto::api::files_client::FilesClient;
 use proto::api::jobs_client::JobsClient;
 use proto::api::processors_client::ProcessorsClient;
@@ -102,6 +103,11 @@ impl Client {
     /// The calls for registered jobs, schedules, secrets and locks.
     pub(crate) fn jobs(&self) -> JobsClient<AuthorizedChannel> {
         JobsClient::new(self.channel.clone()).max_decoding_message_size(RESPONSE_BYTES_MAX)
+    }
+
+    /// The call for commands inside of tasks.
+    pub(crate) fn exec(&self) -> ExecClient<AuthorizedChannel> {
+        ExecClient::new(self.channel.clone())
     }
 
     /// The calls for processors.

@@ -7,9 +7,8 @@ use clap::builder::UnknownArgumentValueParser;
 use crate::failure::Failure;
 
 /// Each name with its replacement.
-const WORDS: [(&str, &str); 20] = [
+const WORDS: [(&str, &str); 19] = [
     ("submit", "`windlass run -d -- COMMAND` submits a command and does not wait for it"),
-    ("exec", "`windlass run -- COMMAND` runs a command"),
     ("kill", "`windlass cancel ID` stops a run"),
     ("stop", "`windlass cancel ID` stops a run, `windlass down` the node"),
     ("delete", "`windlass cancel ID` stops a run, `windlass purge` deletes finished ones"),

@@ -63,6 +63,9 @@ struct CreateArgs {
     /// The flag can be repeated; jobs then run as the first USER unless they choose another.
     #[arg(long, value_name = "USER")]
     run_as: Vec<String>,
+    /// Let it run commands inside of tasks, with `windlass exec`
+    #[arg(long)]
+    allow_exec: bool,
     /// Record a reason in the audit log
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     reason: String,
@@ -99,12 +102,13 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 }
 
 async fn create(client: &mut Client, args: CreateArgs) -> Result<u8, Failure> {
-    let CreateArgs { name, role, expires, owner, run_as, reason, json } = args;
+    let CreateArgs { name, role, expires, owner, run_as, allow_exec, reason, json } = args;
     let request = CreateTokenRequest {
         name,
         role: role.to_string(),
         owner,
         run_as,
+        allow_exec,
         lasts_ms: expires.unwrap_or(0),
         reason,
         actor: client::actor(),
@@ -181,7 +185,7 @@ fn table(tokens: &[Token], now_ms: u64) -> String {
         table.row(vec![
             token.name.clone(),
             token.id.clone(),
-            token.role.clone(),
+            if token.allow_exec { format!("{}+exec", token.role) } else { token.role.clone() },
             token.owner.clone(),
             token.run_as.join(","),
             match token.expires_ms {
@@ -209,6 +213,7 @@ mod tests {
     #[test]
     fn tokens_are_listed_with_role_and_expiry() {
         let token = |name: &str, expires_ms, used_ms| Token {
+            allow_exec: false,
             id: "0123456789".into(),
             name: name.into(),
             role: "submitter".into(),

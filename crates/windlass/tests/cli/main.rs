@@ -20,6 +20,7 @@ mod disconnects;
 mod documented;
 mod drain;
 mod ended_runs;
+mod exec;
 mod files;
 mod full_disk;
 mod graphs;

@@ -6,6 +6,7 @@
 mod certificates;
 mod clocks;
 mod drain_and_remove;
+mod exec;
 mod files;
 mod full;
 mod graphs;

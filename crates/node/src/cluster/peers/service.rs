@@ -125,9 +125,16 @@ impl PeerService {
                 let attempts = attempts.into_iter().map(Into::into).collect();
                 Ok(response::Kind::Placed(PlacedList { attempts }))
             }
-            request::Kind::Barrier(_) | request::Kind::Keys(_) | request::Kind::Health(_) => {
-                Err(forbidden())
+            request::Kind::OpenExec(at) if control => {
+                let node = NodeId::from_bytes(&at.node_id)
+                    .ok_or_else(|| invalid("no node has this id"))?;
+                self.sessions.open_exec(node, at.open.unwrap_or_default())?;
+                Ok(response::Kind::Passed(proto::peer::Passed {}))
             }
+            request::Kind::Barrier(_)
+            | request::Kind::Keys(_)
+            | request::Kind::Health(_)
+            | request::Kind::OpenExec(_) => Err(forbidden()),
         }
     }
 
@@ -259,6 +266,10 @@ impl Service for PeerService {
             self.sessions.outputs.answer(node, wanted, answers).await;
             Ok(())
         })
+    }
+
+    fn exec(&self, from: CertificateInfo, ticket: Vec<u8>) -> Option<crate::exec::Ends> {
+        self.sessions.tickets.redeem(from.identity.node, ticket)
     }
 
     fn keep_tails(

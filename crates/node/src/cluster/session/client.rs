@@ -87,7 +87,7 @@ impl SessionClient {
         let (to_control, from_worker) = mpsc::channel(MESSAGES_MAX);
         match &self.endpoints {
             ControlEndpoints::Local(server) => {
-                if let Some((link, ended)) = server.link_directly() {
+                if let Some((link, ended)) = server.link_directly(self.node) {
                     self.out.send(SessionEvent::Opened(Link::Direct(link))).await.map_err(drop)?;
                     ended.await;
                     return self.out.send(SessionEvent::Closed).await.map_err(drop);

@@ -1,16 +1,17 @@
 //! The control node's end of sessions. It serves them on the leader, and otherwise relays them to
 //! it.
 
-use std::sync::Arc;
+use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::StreamExt;
 use journal::{Journal, Leadership};
-use model::NodeId;
+use model::{NodeId, Refused};
 use output::{Inbound, TailReplicator};
 use peer::service::Refused as ServiceRefusal;
-use proto::session::{ToControl, ToWorker};
+use proto::session::{OpenExec, ToControl, ToWorker, to_worker};
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -19,6 +20,7 @@ use super::output_mux::OutputMux;
 use crate::cluster::copies::{ItemAttacher, ItemLists};
 use crate::cluster::leader::{LeaderClient, LeaderLocation};
 use crate::control_input::Input;
+use crate::exec::Tickets;
 use crate::secrets::Secrets;
 
 /// Messages that may wait for a slow worker before its session is closed.
@@ -39,15 +41,22 @@ pub(crate) struct SessionServer {
     pub(crate) tails: Arc<TailReplicator>,
     /// Ids of sessions are increasing.
     pub(crate) last_session: AtomicU64,
+    /// The latest session of each node, while this one leads.
+    pub(crate) workers: Mutex<HashMap<NodeId, mpsc::WeakUnboundedSender<ToWorker>>>,
+    /// The clients that wait here for a command inside of a task.
+    pub(crate) tickets: Arc<Tickets>,
 }
 
 impl SessionServer {
     /// Opens a session for a worker in this process, if this node leads. The future completes when
     /// the session is over.
-    pub(super) fn link_directly(&self) -> Option<(DirectLink, impl Future<Output = ()> + use<>)> {
+    pub(super) fn link_directly(
+        &self,
+        node: NodeId,
+    ) -> Option<(DirectLink, impl Future<Output = ()> + use<>)> {
         let deposed = self.deposed()?;
         let (messages, from_control) = mpsc::unbounded_channel();
-        let (session, opened) = self.open(messages);
+        let (session, opened) = self.open(node, messages);
         self.local_sessions.send(opened).ok()?;
         let (_in_use, dropped) = oneshot::channel();
         let ended = async {
@@ -62,7 +71,11 @@ impl SessionServer {
 
     /// The id of a new session, and the input that announces it to the control part. Messages arrive
     /// at `worker` with their secrets and items.
-    fn open(&self, worker: mpsc::UnboundedSender<ToWorker>) -> (u64, Input) {
+    fn open(&self, node: NodeId, worker: mpsc::UnboundedSender<ToWorker>) -> (u64, Input) {
+        self.workers
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(node, worker.downgrade());
         let session = self.last_session.fetch_add(1, Ordering::Relaxed) + 1;
         let secrets = self.secrets.clone();
         let mut attacher = ItemAttacher::start(self.lists.clone(), worker);
@@ -72,6 +85,20 @@ impl SessionServer {
             attacher.send(message);
         });
         (session, Input::SessionOpened { session, send })
+    }
+
+    /// Asks a node for a command inside of one of its attempts.
+    pub(crate) fn open_exec(&self, node: NodeId, open: OpenExec) -> Result<(), Refused> {
+        let session = self
+            .workers
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(&node)
+            .and_then(|weak| weak.upgrade());
+        let sent = session.and_then(|session| {
+            session.send(ToWorker { kind: Some(to_worker::Kind::OpenExec(open)) }).ok()
+        });
+        sent.ok_or_else(|| Refused::Unavailable("its node is not connected".to_owned()))
     }
 
     /// Completes when this node no longer leads; `None` if it does not lead now.
@@ -107,7 +134,7 @@ impl SessionServer {
     ) -> Result<(), ServiceRefusal> {
         let deposed = self.deposed().ok_or_else(|| unavailable("this node does not lead"))?;
         let (messages, mut inbox) = mpsc::unbounded_channel();
-        let (session, opened) = self.open(messages.clone());
+        let (session, opened) = self.open(node, messages.clone());
         let stops = || unavailable("the node stops");
         tracing::debug!(%node, session, "a worker's session begins");
         // This node's own output and tails are read directly. If a node reconnects, its new session

@@ -113,7 +113,7 @@ impl Attempts {
                 (self.lease, self.lease_is_over) = (lease, false);
                 self.send(Event::Lease(lease));
             }
-            Some(Request::Staged(_)) | None => {}
+            Some(Request::Staged(_) | Request::Describe(_)) | None => {}
         }
         self.enforce_lease(now);
         if self.shutting_down {

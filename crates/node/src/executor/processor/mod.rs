@@ -240,7 +240,11 @@ impl Connection for ProcessorConnection {
                 }
                 Some(Order::Lease(lease)) => self.out.push_back(Event::Lease(lease)),
                 Some(
-                    Order::Greeting(_) | Order::Forget(_) | Order::Shutdown(_) | Order::Staged(_),
+                    Order::Greeting(_)
+                    | Order::Forget(_)
+                    | Order::Shutdown(_)
+                    | Order::Staged(_)
+                    | Order::Describe(_),
                 )
                 | None => {}
             }

@@ -129,6 +129,11 @@ impl ResourceGroup {
         Ok(())
     }
 
+    /// Its directories in v1.
+    pub fn dirs(&self) -> impl Iterator<Item = &Path> {
+        self.dirs.iter().map(PathBuf::as_path)
+    }
+
     /// Whether it is for attempts with these settings.
     pub(in crate::containment) fn has(&self, settings: &Settings) -> bool {
         self.settings == *settings

@@ -277,7 +277,7 @@ impl EventLoop {
             memory_peak_bytes: used.as_ref().map_or(0, |used| used.memory_peak_bytes),
             output_truncated: truncated,
             usage: ran.then_some(Usage { read_bytes, written_bytes, ..usage }).into(),
-            results: running.results.as_ref().map(|files| files.take(attempt)).into(),
+            results: running.task.template.results.as_ref().map(|files| files.take(attempt)).into(),
             ..Outcome::from_ending(Ending::Gone)
         };
         running.container.inspect(|container| container.complete(&mut outcome));

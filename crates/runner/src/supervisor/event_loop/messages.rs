@@ -61,6 +61,9 @@ impl EventLoop {
                 }
             }
             Some(Request::Staged(staged)) => self.staged(staged),
+            Some(Request::Describe(asked)) => {
+                self.describe(asked.attempt.unwrap_or_default().into())
+            }
             Some(Request::Shutdown(_)) => self.shut_down(),
             Some(Request::Lease(lease)) => self.set_lease(lease),
             None => log::line(format_args!("ignored a message of an unknown kind")),

@@ -4,6 +4,7 @@
 //! when a job names a user.
 
 mod attended;
+mod describe;
 mod ends;
 mod lifecycle;
 mod messages;

@@ -192,7 +192,7 @@ impl EventLoop {
             start_failure,
             pipes,
             started_us,
-            ..RunningAttempt::new(attempt, generation, (tree, group), main_pid, &prepared, now)
+            ..RunningAttempt::new(start, generation, (tree, group), main_pid, &prepared, now)
         });
         self.held.insert(attempt, State::Running(key));
         if ran {

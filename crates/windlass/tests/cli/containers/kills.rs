@@ -1,4 +1,5 @@
-//! Daemon, supervisor, shims and engine are killed in a random order while an array runs in containers.
+//! Daemon, supervisor, shims, engine and a processor's server are killed in a random order while
+//! arrays run in images, in root file systems and on the processor.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
@@ -9,71 +10,76 @@ use super::engine::Engine;
 use super::image::kill;
 use super::*;
 use crate::node::Home;
+use crate::processors::Script;
 
 #[test]
 fn no_element_is_lost_or_runs_twice_at_once() {
-    run(24, 4);
+    run([12, 12, 12], 6);
 }
 
 #[test]
 fn for_five_thousand_elements() {
-    run(5_000, 25);
+    run([500, 2_500, 2_000], 50);
 }
 
 /// Something is killed whenever `between` more elements have begun.
-fn run(elements: usize, between: usize) {
-    let mut engine = Engine::start(&["--shutdown-timeout=1"]);
+fn run(sizes: [usize; 3], between: usize) {
+    let (mut engine, mut processor) = (Engine::start(&["--shutdown-timeout=1"]), Script::new());
     let mut node = engine.node(Home::new(), &[]);
-    let mark = mark(&node.home().path());
-    let note = "echo $WINDLASS_INDEX $WINDLASS_ATTEMPT $step >> /here/notes";
-    let script = format!("for step in start a b end; do {note}; sleep 0.1; done # {mark}");
-    done(sh(
-        &node,
-        &format!("-d --image tool --volume .:/here --array 1-{elements} --losses-max 1000"),
-        &script,
-    ));
-    let first = RandomState::new().hash_one(0) as usize % 4;
+    processor.add_to(&node);
+    let (home, elements) = (node.home().path(), sizes.iter().sum());
+    make_root(&home.join("root"));
+    let (mark, here) = (mark(&home), home.display());
+    let kinds = ["--image tool --volume .", "--rootfs root --volume .", "--on n1"];
+    for (run, (kind, size)) in kinds.iter().zip(sizes).enumerate() {
+        let note = format!("echo {run}/$WINDLASS_INDEX $WINDLASS_ATTEMPT $step >> {here}/notes");
+        let script = format!("for step in start a end; do {note}; sleep 0.05; done # {mark}");
+        let kind = kind.replace(" .", &format!(" .:{here} --cpus 0.5"));
+        done(sh(&node, &format!("-d {kind} --array 1-{size}%3 --losses-max 1000"), &script));
+    }
+    let random = RandomState::new();
     for (turn, begun) in (between..elements).step_by(between).enumerate() {
         while read(&node, "notes").matches(" start").count() < begun {
-            let status = node.windlass(&["status", "1", "--json"]).json();
-            assert!(status["run"]["counts"]["failed"].as_u64().unwrap_or(0) == 0, "{status:#}");
-            if status["run"]["ended_at"].is_string() {
+            let listed = node.windlass(&["ps", "--json"]).json();
+            if listed["runs"].as_array().unwrap().iter().all(|run| run["ended_at"].is_string()) {
                 break;
             }
         }
-        let named = |name: &'static str| {
-            move |pid: &i32| {
-                fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|own| own.trim() == name)
-            }
-        };
-        match (first + turn) % 4 {
+        // Each of the five has its turn in every round.
+        match (random.hash_one(turn / 5) as usize % 5 + turn) % 5 {
             0 => node = engine.node(node.crash(), &[]),
-            1 => {
-                let data = format!("__supervisor\0--dir\0{}", node.home().path().display());
-                processes_with(&data).into_iter().for_each(|pid| kill(pid.into()));
-            }
-            2 => processes_with(&mark)
-                .into_iter()
-                .filter(named("task-shim"))
-                .for_each(|pid| kill(pid.into())),
-            _ => engine.restart(Signal::KILL),
+            1 => kill_all(&format!("__supervisor\0--dir\0{here}"), ""),
+            2 => kill_all(&mark, "task-shim"),
+            3 => engine.restart(Signal::KILL),
+            _ => processor.restart(),
         }
     }
-    done(node.windlass(&["wait", "1"]));
+    done(node.windlass(&["wait", "1", "2", "3"]));
     assert_eq!(processes_with(&mark), [0; 0]);
-    let (notes, mut last) = (read(&node, "notes"), BTreeMap::new());
+    check(&read(&node, "notes"), elements);
+    let _node = engine.node(node.crash(), &[]);
+    engine.until_empty();
+}
+
+/// Kills the processes that have `word` within an argument, and a name that starts with `name`.
+fn kill_all(word: &str, name: &str) {
+    for pid in processes_with(word) {
+        if fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|own| own.starts_with(name)) {
+            kill(pid.into());
+        }
+    }
+}
+
+fn check(notes: &str, elements: usize) {
+    let mut last = BTreeMap::new();
     for line in notes.lines() {
-        let [index, attempt, step] = line.split(' ').collect::<Vec<_>>()[..] else {
+        let [element, attempt, step] = line.split(' ').collect::<Vec<_>>()[..] else {
             panic!("{line}")
         };
         let attempt: u32 = attempt.parse().unwrap();
-        let before = last.insert(index, (attempt, step));
-        assert!(
-            before.is_none_or(|(earlier, _)| earlier <= attempt),
-            "two at once: {line}\n{notes}"
-        );
+        let before = last.insert(element, (attempt, step));
+        let is_in_order = |(earlier, _)| earlier < attempt || earlier == attempt && step != "start";
+        assert!(before.is_none_or(is_in_order), "two at once: {line}\n{notes}");
     }
     assert_eq!(last.values().filter(|(_, step)| *step == "end").count(), elements, "{notes}");
-    let _node = engine.node(node.crash(), &[]);
-    engine.until_empty();
 }

@@ -17,14 +17,14 @@ fn contrib(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../contrib/processor").join(name)
 }
 
-struct Script {
+pub(crate) struct Script {
     dir: TempDir,
     address: SocketAddr,
     httpd: Option<Child>,
 }
 
 impl Script {
-    fn new() -> Script {
+    pub(crate) fn new() -> Script {
         let dir = tempfile::tempdir().unwrap();
         std::fs::create_dir_all(dir.path().join("www/cgi-bin")).unwrap();
         std::os::unix::fs::symlink(contrib("processor"), dir.path().join("www/cgi-bin/processor"))
@@ -56,20 +56,23 @@ impl Script {
         format!("http://{}/cgi-bin/processor", self.address)
     }
 
+    pub(crate) fn restart(&mut self) {
+        self.stop();
+        self.start();
+    }
+
+    /// Makes it the node `n1`.
+    pub(crate) fn add_to(&self, node: &Node) {
+        set_secret(node, "n1", "sesame");
+        let add =
+            format!("node add {} --name n1 --slots 2 --secret n1 --label site=lab", self.url());
+        assert_eq!(done(line(node, &add)), "n1 is ready\n");
+    }
+
     /// Starts a cluster that has it as the node `n1`.
     fn cluster(&self) -> Node {
         let node = Home::new().up();
-        set_secret(&node, "n1", "sesame");
-        assert_eq!(
-            done(line(
-                &node,
-                &format!(
-                    "node add {} --name n1 --slots 2 --secret n1 --label site=lab",
-                    self.url()
-                )
-            )),
-            "n1 is ready\n"
-        );
+        self.add_to(&node);
         node
     }
 

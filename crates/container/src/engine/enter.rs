@@ -1,0 +1,102 @@
+//! Runs another command in a container, with the streams or the terminal of this process.
+
+use std::io::{self, IsTerminal};
+use std::os::fd::AsFd;
+use std::time::Duration;
+
+use model::{Ending, NotStarted};
+use rustix::event::{PollFd, PollFlags, poll};
+use rustix::process::{Pid, Signal};
+use rustix::termios::{self, OptionalActions};
+use serde_json::{Value, json};
+
+use super::client::{Engine, Error};
+use super::streams::Streams;
+use crate::launch::Task;
+use crate::signals::Signals;
+use crate::{processes, state};
+
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+/// How often a container is looked for that its shim is still starting.
+const TRIES_MAX: u32 = 500;
+
+pub(crate) fn enter(task: &Task) -> Result<Ending, NotStarted> {
+    run(task).map_err(|error| NotStarted::Refused(error.to_string()))
+}
+
+fn run(task: &Task) -> Result<Ending, Error> {
+    let (engine, has_terminal) = (Engine::new(&task.launch.engine), io::stdin().is_terminal());
+    let (container, id) = create(task, &engine, has_terminal)?;
+    let signals = Signals::block()?;
+    if has_terminal {
+        // The engine makes another terminal, which echoes and edits.
+        let mut settings = termios::tcgetattr(io::stdin()).map_err(io::Error::from)?;
+        settings.make_raw();
+        termios::tcsetattr(io::stdin(), OptionalActions::Now, &settings)
+            .map_err(io::Error::from)?;
+    }
+    let body =
+        engine.open(&format!("POST /exec/{id}/start"), "", &json!({ "Tty": has_terminal }))?;
+    let mut streams = Streams::new(body, has_terminal)?;
+    let inspect = || engine.call(&format!("GET /exec/{id}/json"), &Value::Null);
+    let resize = || {
+        let size = termios::tcgetwinsize(io::stdin()).ok()?;
+        engine
+            .call(
+                &format!("POST /exec/{id}/resize?h={}&w={}", size.ws_row, size.ws_col),
+                &Value::Null,
+            )
+            .ok()
+    };
+    resize();
+    streams.send_stdin()?;
+    loop {
+        let mut sources = [streams.as_fd(), signals.as_fd()]
+            .map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN));
+        let has_output = streams.has_buffered()
+            || (poll(&mut sources, None).is_ok() && !sources[0].revents().is_empty());
+        while let Some(signal) = signals.next() {
+            if signal == libc::SIGWINCH {
+                resize();
+            } else if signal == libc::SIGHUP {
+                // An engine has no call that ends it.
+                let pid = inspect()?["Pid"].as_i64().and_then(|pid| Pid::from_raw(pid as i32));
+                pid.inspect(|pid| processes::signal(*pid, &container, Signal::KILL));
+            }
+        }
+        if has_output && !streams.copy() {
+            break;
+        }
+    }
+    loop {
+        match inspect()? {
+            found if found["Running"] == true => std::thread::sleep(RETRY_INTERVAL),
+            found => {
+                return Ok(Ending::Exited {
+                    code: found["ExitCode"].as_i64().unwrap_or(125) as i32,
+                });
+            }
+        }
+    }
+}
+
+/// The ids of the container and of the command in it.
+fn create(task: &Task, engine: &Engine, has_terminal: bool) -> Result<(String, String), Error> {
+    let words: Vec<_> = task.command.iter().map(|word| word.to_string_lossy()).collect();
+    let term = task.variable("TERM").map(|term| format!("TERM={}", term.display()));
+    let request = json!({
+        "Cmd": words, "Env": Vec::from_iter(term), "Tty": has_terminal,
+        "AttachStdin": true, "AttachStdout": true, "AttachStderr": true,
+    });
+    for _ in 0..TRIES_MAX {
+        if let Some(container) = task.dir.read(state::ID)
+            && engine.call(&format!("GET /containers/{container}/json"), &Value::Null)?["State"]["Running"]
+                == true
+        {
+            let created = engine.call(&format!("POST /containers/{container}/exec"), &request)?;
+            return Ok((container, created["Id"].as_str().unwrap_or_default().to_owned()));
+        }
+        std::thread::sleep(RETRY_INTERVAL);
+    }
+    Err(Error::Refused { status: 409, message: "its container does not run".to_owned() })
+}

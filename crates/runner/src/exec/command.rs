@@ -1,0 +1,55 @@
+//! The process for a command: as the task's own, or a shim that enters the task's container.
+
+use std::ffi::OsStr;
+use std::io;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+
+use proto::job::ExecCommand;
+use proto::supervisor::Description;
+use rustix::fs::Mode;
+use rustix::process::Signal;
+
+pub(super) fn new(attempt: &Description, wanted: &ExecCommand) -> io::Result<Command> {
+    let mut words = wanted.words.iter().map(|word| OsStr::from_bytes(word));
+    let mut command = match attempt.has_shim {
+        true => Command::new("/proc/self/exe"),
+        false => Command::new(words.next().unwrap_or_default()),
+    };
+    command.args(attempt.has_shim.then_some(container::ENTER)).args(words).env_clear();
+    let variables = attempt.environment.iter().flat_map(|all| all.value.split(|byte| *byte == 0));
+    for variable in variables {
+        if let Some(at) = variable.iter().position(|byte| *byte == b'=') {
+            command.env(OsStr::from_bytes(&variable[..at]), OsStr::from_bytes(&variable[at + 1..]));
+        }
+    }
+    if wanted.terminal.is_some() && !wanted.term.is_empty() {
+        command.env(
+            if attempt.has_shim { container::shim_variable("TERM") } else { "TERM".to_owned() },
+            &wanted.term,
+        );
+    }
+    let (user, umask, has_terminal) =
+        (attempt.user.clone(), attempt.umask, wanted.terminal.is_some());
+    let cwd = std::ffi::CString::new(attempt.cwd.clone())?;
+    let (nice, ulimits) = (attempt.nice, attempt.ulimits.clone());
+    let prepare = move || {
+        rustix::process::setsid()?;
+        if has_terminal {
+            rustix::process::ioctl_tiocsctty(io::stdin())?;
+        }
+        rustix::process::umask(Mode::from_raw_mode(umask));
+        user.as_ref()
+            .map(|user| container::set_ids(user.uid, user.gid, &user.groups))
+            .transpose()?;
+        container::limit_itself(nice, &ulimits)?;
+        rustix::process::chdir(&cwd)?;
+        rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?;
+        container::unblock_signals();
+        Ok(())
+    };
+    // SAFETY: the process has a single thread when it spawns the command, so its copy may do anything.
+    unsafe { command.pre_exec(prepare) };
+    Ok(command)
+}

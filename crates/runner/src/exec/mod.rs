@@ -1,0 +1,109 @@
+//! The process that runs a command inside of a running attempt, for `windlass exec`.
+//!
+//! The daemon starts it, and exchanges frames with it on its standard streams. It joins the attempt's cgroups, so the
+//! command has the task's limits and ends with it. It must never look at the task's processes for what to do, since
+//! they may have changed it.
+
+mod command;
+mod streams;
+
+use std::fs::{self, File};
+use std::io::{self, Read, Write};
+use std::os::fd::AsFd;
+use std::os::unix::process::ExitStatusExt;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use proto::frame::{self, Decoder};
+use proto::job::exec_output::Kind;
+use proto::job::{ExecInput, ExecOutput, exec_input};
+use proto::supervisor::{Description, ExecOrder};
+use rustix::process::{Pid, Signal, kill_process_group};
+use streams::{Input, Streams};
+
+/// The hidden command that runs this process.
+pub const EXEC: &str = "__exec";
+/// How long a command has between SIGHUP and SIGKILL.
+const HANG_UP_GRACE: Duration = Duration::from_secs(1);
+
+pub(crate) fn main() -> ExitCode {
+    let _ = rustix::thread::set_name(c"task-exec");
+    // A signal for the task reaches the command as well, whose end is then reported.
+    let _signals = container::Signals::block();
+    let last = run().unwrap_or_else(|error| Kind::Error(error.to_string()));
+    if send(last).is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+fn run() -> io::Result<Kind> {
+    let mut daemon = File::from(io::stdin().as_fd().try_clone_to_owned()?);
+    let mut length = [0; 4];
+    daemon.read_exact(&mut length)?;
+    let mut order = Vec::new();
+    Read::by_ref(&mut daemon).take(u32::from_le_bytes(length).into()).read_to_end(&mut order)?;
+    let ExecOrder { attempt, command } = prost::Message::decode(&order[..])?;
+    let (attempt, wanted) = (attempt.unwrap_or_default(), command.unwrap_or_default());
+    join(&attempt)?;
+    let mut command = command::new(&attempt, &wanted)?;
+    let (streams, input) =
+        Streams::open(&mut command, wanted.terminal, attempt.user.as_ref().map(|user| user.uid))?;
+    let mut child = match command.spawn() {
+        Ok(child) => child,
+        Err(error) => {
+            send(Kind::Stderr(
+                format!("cannot execute `{}`: {error}\n", command.get_program().display()).into(),
+            ))?;
+            return Ok(Kind::ExitCode(if error.kind() == io::ErrorKind::NotFound {
+                127
+            } else {
+                126
+            }));
+        }
+    };
+    // It holds the other ends of the streams.
+    drop(command);
+    let pid = Pid::from_child(&child);
+    std::thread::Builder::new().name("input".to_owned()).spawn(move || {
+        pass_input(daemon, input);
+        let _ = kill_process_group(pid, Signal::HUP);
+        std::thread::sleep(HANG_UP_GRACE);
+        let _ = kill_process_group(pid, Signal::KILL);
+    })?;
+    // Without a reader, the command is about to be hung up on.
+    let _ = streams.copy(pid, send);
+    let status = child.wait()?;
+    Ok(Kind::ExitCode(
+        status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(125).unsigned_abs(),
+    ))
+}
+
+/// The supervisor looks for processes that are left only after the main one has ended. So if that one is still there
+/// afterwards, this one cannot be missed.
+fn join(attempt: &Description) -> io::Result<()> {
+    let joined =
+        attempt.cgroups.iter().try_for_each(|dir| fs::write(format!("{dir}/cgroup.procs"), "0"));
+    let stat = fs::read_to_string(format!("/proc/{}/stat", attempt.pid)).unwrap_or_default();
+    if stat.rsplit_once(") ").is_none_or(|(_, rest)| rest.starts_with('Z')) {
+        return Err(io::Error::other("it has ended"));
+    }
+    joined.map_err(|error| io::Error::other(format!("cannot enter its cgroup: {error}")))
+}
+
+fn send(kind: Kind) -> io::Result<()> {
+    let mut daemon = io::stdout().lock();
+    daemon.write_all(&frame::encode(&ExecOutput { kind: Some(kind) }))?;
+    daemon.flush()
+}
+
+/// Returns when the daemon has closed its side.
+fn pass_input(mut daemon: File, mut input: Input) {
+    let (mut decoder, mut buffer) = (Decoder::<ExecInput>::new(), vec![0; 64 << 10]);
+    while let Ok(length @ 1..) = daemon.read(&mut buffer) {
+        decoder.push(&buffer[..length]);
+        while let Ok(Some(ExecInput { kind: Some(kind) })) = decoder.next_message() {
+            match kind {
+                exec_input::Kind::Stdin(bytes) => input.write(&bytes),
+                exec_input::Kind::Resize(size) => input.resize(size),
+            }
+        }
+    }
+}

@@ -1,0 +1,22 @@
+//! Commands inside of a task on another node.
+
+use crate::harness::{Harness, text, until};
+
+#[test]
+fn every_node_reaches_a_task_on_every_other() {
+    let harness = Harness::new();
+    let [a, b, c] = harness.three();
+    let worker = harness.join("w", &a, "worker");
+    for on in ["a", "b", "w"] {
+        let run = harness.ask(&a, &["run", "-d", "--on", on, "--", "sleep", "600"]);
+        let id = text(&run.stdout).trim().to_owned();
+        for node in [&a, &b, &c, &worker] {
+            until("it runs", || {
+                let status = harness.json(node, &["status", &id])?;
+                (status["elements"][0]["state"] == "running").then_some(())
+            });
+            let ran = harness.ask(node, &["exec", &id, "--", "printenv", "WINDLASS_NODE_NAME"]);
+            assert_eq!(text(&ran.stdout), format!("{on}\n"), "{}", text(&ran.stderr));
+        }
+    }
+}
