@@ -8,6 +8,7 @@ mod array;
 mod bare;
 mod chain;
 mod cluster;
+mod containers;
 mod crowd;
 mod durable;
 mod failover;
@@ -15,12 +16,14 @@ mod files;
 mod graphs;
 mod harness;
 mod history;
+mod http;
 mod idle;
 mod latency;
 mod limits;
 mod noop;
 mod options;
 mod pairs;
+mod processors;
 mod queued;
 mod rest;
 mod scale;
@@ -67,6 +70,8 @@ const SCALE: &[Work] = &[
     Work { name: "graphs", rows: graphs::rows },
     Work { name: "limits", rows: limits::rows },
     Work { name: "files", rows: files::rows },
+    Work { name: "containers", rows: containers::rows },
+    Work { name: "processors", rows: processors::rows },
     Work { name: "scale", rows: scale::rows },
     Work { name: "cluster", rows: cluster::rows },
     Work { name: "workers", rows: workers::rows },
