@@ -17,6 +17,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "windlass/v1/files.proto",
         "windlass/v1/processors.proto",
         "windlass/v1/exec.proto",
+        "windlass/v1/logins.proto",
     ];
     println!("cargo::rerun-if-changed=proto");
     let descriptors = protox::compile(files, ["proto"])?;

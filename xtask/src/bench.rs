@@ -10,6 +10,7 @@ mod chain;
 mod cluster;
 mod containers;
 mod crowd;
+mod dashboard;
 mod durable;
 mod failover;
 mod files;
@@ -72,6 +73,7 @@ const SCALE: &[Work] = &[
     Work { name: "files", rows: files::rows },
     Work { name: "containers", rows: containers::rows },
     Work { name: "processors", rows: processors::rows },
+    Work { name: "dashboard", rows: dashboard::rows },
     Work { name: "scale", rows: scale::rows },
     Work { name: "cluster", rows: cluster::rows },
     Work { name: "workers", rows: workers::rows },

@@ -6,6 +6,7 @@
 pub(crate) mod debian;
 mod kernel;
 mod lanes;
+mod npm;
 mod python;
 mod summary;
 
@@ -58,6 +59,7 @@ fn install() {
     for (what, done) in [
         ("Python", python::install()),
         ("programs", debian::install_missing()),
+        ("npm", npm::install()),
         ("kernel", kernel::fetch()),
     ] {
         if let Err(error) = done {

@@ -27,6 +27,7 @@ pub(crate) use names::HostNames;
 use crate::caller::Caller;
 use crate::forwarded;
 use crate::listener::ConnectionInfo;
+use crate::logins::{self, Logins};
 use crate::metrics::RefusalReason;
 use crate::protocol::is_grpc;
 use crate::token::{self, TokenCheck};
@@ -47,6 +48,7 @@ pub(crate) struct Authenticator {
     token: TokenCheck,
     /// The tokens created in the cluster.
     tokens: Arc<dyn TokenStore>,
+    logins: Option<Arc<Logins>>,
 }
 
 /// The tokens created in the cluster, as opposed to the data directory's own.
@@ -62,9 +64,7 @@ impl TokenStore for node::Handle {
         if let Some(task) = self.tokens().authenticate_task(text) {
             return Some(Caller::from_task(task));
         }
-        let node::TokenStatus { id, name, role, owner, run_as, allow_exec, .. } =
-            self.tokens().authenticate(text)?;
-        Some(Caller { name, role, token: Some(id), owner, run_as, allow_exec, ..Caller::default() })
+        self.tokens().authenticate(text).map(Caller::from_token)
     }
 
     fn has(&self, caller: &Caller) -> bool {
@@ -81,13 +81,24 @@ impl Authenticator {
         token: TokenCheck,
         tokens: Arc<dyn TokenStore>,
     ) -> Authenticator {
-        Authenticator { names: Some(names), token, tokens }
+        Authenticator { names: Some(names), token, tokens, logins: None }
     }
 
     /// For requests that another node has checked and forwarded. Only tokens created in the cluster
     /// are accepted: a data directory's token is valid at its own node alone.
     pub(crate) fn for_forwarded(tokens: Arc<dyn TokenStore>) -> Authenticator {
-        Authenticator { names: None, token: TokenCheck::new(""), tokens }
+        Authenticator { names: None, token: TokenCheck::new(""), tokens, logins: None }
+    }
+
+    /// Also accepts tickets and logins.
+    pub(crate) fn with_logins(self, logins: Arc<Logins>) -> Authenticator {
+        Authenticator { logins: Some(logins), ..self }
+    }
+
+    /// Whether a caller that was accepted would still be.
+    fn still_accepts(&self, caller: &Caller) -> bool {
+        caller.login.as_ref().is_none_or(|login| login.expires_ms > logins::now_ms())
+            && (caller.token.is_none() || self.tokens.has(caller))
     }
 
     fn check(&self, uri: &http::Uri, headers: &HeaderMap) -> Result<Caller, Denied> {
@@ -95,11 +106,31 @@ impl Authenticator {
             check_host_and_origin(names, uri, headers)?;
         }
         let text = token_of(headers)?;
-        match self.token.admits(text) {
-            true => Ok(Caller::from_data_directory()),
-            false => self.tokens.find(text).ok_or(Denied::Token),
-        }
+        let logins = self.logins.as_deref();
+        let caller = match uri.path() {
+            logins::PATH => logins.and_then(|logins| logins.redeem(text)),
+            _ if self.token.admits(text) => Some(Caller::from_data_directory()),
+            _ => self.tokens.find(text).or_else(|| logins?.find(text)),
+        };
+        // What came from the data directory's token is not valid through another node either.
+        caller.filter(|caller| caller.token.is_some() || self.names.is_some()).ok_or(Denied::Token)
     }
+}
+
+/// Denies requests that name another host. Returns how they name this one.
+pub(crate) fn check_host<'a>(
+    names: &HostNames,
+    uri: &'a http::Uri,
+    headers: &'a HeaderMap,
+) -> Result<Vec<&'a [u8]>, Denied> {
+    // HTTP/2 names the host in the URI, HTTP/1.1 in a header; if both are present, both must match.
+    let named = uri.authority().map(|authority| authority.as_str().as_bytes());
+    let hosts: Vec<_> =
+        named.into_iter().chain(headers.get_all(HOST).iter().map(|v| v.as_bytes())).collect();
+    if hosts.is_empty() || !hosts.iter().all(|host| names.is_own(host)) {
+        return Err(Denied::Host);
+    }
+    Ok(hosts)
 }
 
 /// Denies requests that name another host, and those of web pages that this node did not serve.
@@ -108,13 +139,7 @@ pub(crate) fn check_host_and_origin(
     uri: &http::Uri,
     headers: &HeaderMap,
 ) -> Result<(), Denied> {
-    // HTTP/2 names the host in the URI, HTTP/1.1 in a header; if both are present, both must match.
-    let named = uri.authority().map(|authority| authority.as_str().as_bytes());
-    let hosts: Vec<_> =
-        named.into_iter().chain(headers.get_all(HOST).iter().map(|v| v.as_bytes())).collect();
-    if hosts.is_empty() || !hosts.iter().all(|host| names.is_own(host)) {
-        return Err(Denied::Host);
-    }
+    let hosts = check_host(names, uri, headers)?;
     let origins = headers.get_all(ORIGIN);
     if !origins.iter().all(|origin| names.is_own_origin(origin.as_bytes(), &hosts)) {
         return Err(Denied::Origin);
@@ -161,13 +186,13 @@ pub(crate) async fn authenticate(
     }
     caller.span = traces::caller_span(request.headers());
     let (revocable, was_forwarded) = (
-        caller.token.is_some().then(|| caller.clone()),
+        (caller.token.is_some() || caller.login.is_some()).then(|| caller.clone()),
         forwarded::is_forwarded(request.extensions()),
     );
     request.extensions_mut().insert(caller);
     let mut answer = match revocable {
         None => next.run(request).await,
-        Some(caller) => while_valid(&auth.tokens, caller, request, next).await,
+        Some(caller) => while_valid(&auth, caller, request, next).await,
     };
     forwarded::mark_authenticated(was_forwarded, &mut answer);
     answer
@@ -176,27 +201,27 @@ pub(crate) async fn authenticate(
 /// Responds while the token is valid: a long call or stream ends soon after the token is revoked or
 /// expires.
 async fn while_valid(
-    tokens: &Arc<dyn TokenStore>,
+    auth: &Arc<Authenticator>,
     caller: Caller,
     request: Request,
     next: Next,
 ) -> Response {
     let headers = request.headers().clone();
-    let revoked = |tokens: Arc<dyn TokenStore>, caller: Caller| async move {
+    let revoked = |auth: Arc<Authenticator>, caller: Caller| async move {
         let mut interval = tokio::time::interval(CHECK_INTERVAL);
         loop {
             interval.tick().await;
-            if !tokens.has(&caller) {
+            if !auth.still_accepts(&caller) {
                 return;
             }
         }
     };
     let response = tokio::select! {
         response = next.run(request) => response,
-        () = revoked(tokens.clone(), caller.clone()) => return Denied::Token.response(&headers),
+        () = revoked(auth.clone(), caller.clone()) => return Denied::Token.response(&headers),
     };
     let grpc = is_grpc(&headers);
-    let revoked = revoked(tokens.clone(), caller);
+    let revoked = revoked(auth.clone(), caller);
     response.map(|body| {
         Body::new(UntilRevoked { body, revoked: Box::pin(revoked), grpc, ended: false })
     })

@@ -9,7 +9,7 @@ use http::Extensions;
 use model::job::limits::{NAME_BYTES_MAX, REASON_BYTES_MAX};
 use model::{Cause, Parent, Role};
 use node::traces::SpanRef;
-use node::{Refused, TaskCaller};
+use node::{Refused, TaskCaller, TokenStatus};
 
 /// The caller of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -34,6 +34,17 @@ pub struct Caller {
     /// The attempt, if the token is that of a task. It may submit and cancel children, and has the role
     /// of a viewer otherwise.
     pub task: Option<Parent>,
+    /// The login, if the request has one instead of the token itself.
+    pub login: Option<Login>,
+}
+
+/// The login of a browser.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Login {
+    /// Whom it acts as, if it came from the data directory's token.
+    pub user: String,
+    /// When it expires, Unix milliseconds.
+    pub expires_ms: u64,
 }
 
 impl Caller {
@@ -41,6 +52,17 @@ impl Caller {
     pub(crate) fn from_data_directory() -> Caller {
         let name = "the data directory's token".to_owned();
         Caller { name, role: Role::Admin, allow_exec: true, ..Caller::default() }
+    }
+
+    /// The holder of a token that was created in the cluster.
+    pub(crate) fn from_token(token: TokenStatus) -> Caller {
+        let TokenStatus { id, name, role, owner, run_as, allow_exec, .. } = token;
+        Caller { name, role, token: Some(id), owner, run_as, allow_exec, ..Caller::default() }
+    }
+
+    /// The user behind the data directory's token, if a request names none.
+    fn user(&self) -> &str {
+        self.login.as_ref().map_or("api", |login| &login.user)
     }
 
     /// A task that has presented its token.
@@ -100,7 +122,7 @@ impl Caller {
         match (&self.token, claimed) {
             _ if self.task.is_some() => Ok(self.name.clone()),
             (Some(_), _) => Ok(format!("token:{}", self.name)),
-            (None, "") => Ok("user:api".to_owned()),
+            (None, "") => Ok(format!("user:{}", self.user())),
             (None, long) if long.len() > NAME_BYTES_MAX => {
                 Err(Refused::Invalid(format!("actor: must be at most {NAME_BYTES_MAX} bytes")))
             }
@@ -122,7 +144,7 @@ impl Caller {
     pub(crate) fn resolve_owner(&self, claimed: &str) -> String {
         match (&self.token, claimed) {
             (Some(_), _) => self.owner.clone(),
-            (None, "") => "api".to_owned(),
+            (None, "") => self.user().to_owned(),
             (None, user) => user.to_owned(),
         }
     }

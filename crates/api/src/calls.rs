@@ -22,6 +22,7 @@ const IDS_MAX: usize = 100;
 /// Implements the calls for one node.
 pub(crate) struct Service {
     pub(crate) handle: Handle,
+    pub(crate) logins: std::sync::Arc<crate::logins::Logins>,
 }
 
 impl Service {

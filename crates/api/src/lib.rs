@@ -4,7 +4,7 @@
 //! status codes, so that the internal types can change freely.
 //!
 //! It must never make decisions that belong to the node, hold state of jobs, or let an
-//! unauthenticated call through.
+//! unauthenticated call through. Only the files of the dashboard are public.
 
 pub mod lines;
 
@@ -19,7 +19,9 @@ mod health;
 mod hints;
 mod jobs;
 mod listener;
+mod logins;
 mod metrics;
+mod pages;
 mod paging;
 mod processors;
 mod protocol;
@@ -44,6 +46,7 @@ mod rest;
 mod service;
 mod streams;
 mod tail;
+mod tickets;
 mod tokens;
 pub mod traces;
 mod unary;
@@ -71,7 +74,8 @@ pub fn serve(
     shutdown: BoxFuture<'static, ()>,
 ) -> BoxFuture<'static, Result<(), Error>> {
     let tokens = Arc::new(handle.clone());
-    let service = Arc::new(calls::Service { handle });
+    let logins = Arc::new(logins::Logins::new(handle.clone(), config.token.clone()));
+    let service = Arc::new(calls::Service { handle, logins });
     Box::pin(server::serve(listener, service, config, tokens, shutdown))
 }
 

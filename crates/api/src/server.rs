@@ -11,6 +11,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use proto::api::exec_server::ExecServer;
 use proto::api::files_server::FilesServer;
 use proto::api::jobs_server::JobsServer;
+use proto::api::logins_server::LoginsServer;
 use proto::api::processors_server::ProcessorsServer;
 use proto::api::windlass_server::WindlassServer;
 use tonic::service::Routes;
@@ -24,6 +25,7 @@ use crate::health::HealthService;
 use crate::hints::{self, Hints};
 use crate::listener;
 use crate::metrics::{self, RequestMetrics};
+use crate::pages;
 use crate::rest;
 use crate::tls::{OptionalTls, SharedCertificate};
 use crate::token::TokenCheck;
@@ -85,18 +87,20 @@ pub(crate) async fn serve(
     let handle = service.handle.clone();
     let requests = Arc::new(RequestMetrics::new(handle.metrics()));
     let connections = requests.connections.clone();
-    let forwarded_auth = Arc::new(Authenticator::for_forwarded(tokens.clone()));
+    let forwarded_auth =
+        Arc::new(Authenticator::for_forwarded(tokens.clone()).with_logins(service.logins.clone()));
     let forwarded = routes(service.clone(), forwarded_auth, requests.clone(), false).await?;
     handle.set_api_handler(Arc::new(RouterHandler(forwarded)));
-    let auth = Arc::new(Authenticator::new(HostNames::of(listening, tls.clone()), token, tokens));
+    let auth = Authenticator::new(HostNames::of(listening, tls.clone()), token, tokens);
+    let auth = Arc::new(auth.with_logins(service.logins.clone()));
     let routes = routes(service, auth, requests, redirects).await?;
-    listen(listener, routes.into(), tls, connections, shutdown).await
+    listen(listener, routes, tls, connections, shutdown).await
 }
 
-/// Serves until `shutdown` completes and running calls have had a moment to finish.
+/// Serves these routes and the dashboard, until `shutdown` completes and running calls have had a moment to finish.
 pub(crate) async fn listen(
     listener: TcpListener,
-    routes: Routes,
+    routes: Router,
     tls: Option<SharedCertificate>,
     connections: Gauge,
     shutdown: impl Future<Output = ()> + Send + 'static,
@@ -105,6 +109,8 @@ pub(crate) async fn listen(
     let listener = tokio::net::TcpListener::from_std(listener).map_err(Error::Listener)?;
     let listening = listener.local_addr().map_err(Error::Listener)?;
     let optional_tls = optional_tls(listening, tls.as_ref())?;
+    let names = Arc::new(HostNames::of(listening, tls.clone()));
+    let routes = routes.layer(axum::middleware::from_fn_with_state(names, pages::serve));
     // Clients that drop off the network do not close their connections.
     let ping = tls.is_some().then_some(PING_INTERVAL);
     let shutdown = shutdown.shared();
@@ -113,7 +119,7 @@ pub(crate) async fn listen(
         .max_concurrent_streams(STREAMS_MAX)
         .http2_keepalive_interval(ping)
         .http2_keepalive_timeout(Some(PONG_TIMEOUT))
-        .add_routes(routes)
+        .add_routes(routes.into())
         .serve_with_incoming_shutdown(
             listener::connections(listener, optional_tls, connections),
             shutdown.clone(),
@@ -149,7 +155,7 @@ async fn routes(
 ) -> Result<Router, Error> {
     let grpc = calls(Arc::clone(&service));
     let handle = service.handle.clone();
-    let stale = Arc::new(Service { handle: handle.stale() });
+    let stale = Arc::new(Service { handle: handle.stale(), logins: service.logins.clone() });
     let stale = calls(Arc::clone(&stale))
         .into_axum_router()
         .layer(axum::middleware::from_fn(rest::only_grpc))
@@ -185,10 +191,16 @@ fn calls(service: Arc<Service>) -> Routes {
         .max_decoding_message_size(files::BATCH_BYTES + (1 << 20));
     let processors = ProcessorsServer::from_arc(service.clone());
     let exec = ExecServer::from_arc(service.clone()).max_decoding_message_size(1 << 20);
+    let logins = LoginsServer::from_arc(service.clone());
     let jobs = JobsServer::from_arc(service)
         .max_decoding_message_size(REQUEST_BYTES_MAX)
         .max_encoding_message_size(RESPONSE_BYTES_MAX);
-    Routes::new(runs).add_service(jobs).add_service(files).add_service(processors).add_service(exec)
+    Routes::new(runs)
+        .add_service(jobs)
+        .add_service(files)
+        .add_service(processors)
+        .add_service(exec)
+        .add_service(logins)
 }
 
 #[cfg(test)]

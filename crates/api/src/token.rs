@@ -25,6 +25,11 @@ impl TokenCheck {
         TokenCheck { expected: token.as_bytes().into() }
     }
 
+    /// The token, for what must end with it.
+    pub(crate) fn bytes(&self) -> &[u8] {
+        &self.expected
+    }
+
     /// Whether this is the token.
     pub(crate) fn admits(&self, text: &[u8]) -> bool {
         !self.expected.is_empty() && equal(text, &self.expected)

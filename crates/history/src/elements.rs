@@ -60,6 +60,20 @@ impl History {
         run: RunId,
         wanted: fn(&AttemptFact) -> bool,
     ) -> Option<Vec<AttemptFact>> {
+        self.scan_run(run, wanted).collect()
+    }
+
+    /// The attempts of all tasks of a run that can be read, in order, without loading all of them.
+    pub fn all_attempts(&self, run: RunId) -> impl Iterator<Item = AttemptFact> {
+        self.scan_run(run, |_| true).flatten()
+    }
+
+    /// `None` stands for damaged records.
+    fn scan_run(
+        &self,
+        run: RunId,
+        wanted: fn(&AttemptFact) -> bool,
+    ) -> impl Iterator<Item = Option<AttemptFact>> {
         let inner = self.catalog.read();
         let in_memory = inner.mem_tables().flat_map(|memory| &memory.attempts);
         let in_memory =
@@ -69,7 +83,7 @@ impl History {
         let (from, to) = (Key::of_run(run.0), Key { run: run.0, ..Key::MAX });
         let filter = ScanFilter { row: Box::new(wanted), ..ScanFilter::all(from, to, deleted) };
         let row = |step| if let ScanItem::Row(attempt) = step { Some(attempt) } else { None };
-        Scan::<Attempts>::begin(filter, &parts, in_memory).map(row).collect()
+        Scan::<Attempts>::begin(filter, &parts, in_memory).map(row)
     }
 
     /// The records of a task's elements with these ordinals and states. [`StateSet::FINAL`] selects

@@ -69,6 +69,19 @@ impl Filter<TickRecord> for TickFilter {
     }
 }
 
+/// Selects the ticks of all jobs that did not run, and were decided at this time or later.
+pub(crate) struct MissedSince(pub(crate) u64);
+
+impl Filter<TickRecord> for MissedSince {
+    fn since_ms(&self) -> u64 {
+        self.0
+    }
+
+    fn matches(&self, record: &TickRecord) -> bool {
+        record.outcome.is_missed() && record.decided_ms >= self.0
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use model::{TickOutcome, Trigger};

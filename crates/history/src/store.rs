@@ -218,6 +218,16 @@ impl History {
         self.ledger.page(filter, before, limit)
     }
 
+    /// The same for the ticks of all jobs that did not run, and were decided at `since_ms` or later.
+    pub fn missed_ticks(
+        &self,
+        since_ms: u64,
+        before: Option<Position>,
+        limit: usize,
+    ) -> LogPage<TickRecord> {
+        self.ledger.page(&crate::ledger::MissedSince(since_ms), before, limit)
+    }
+
     /// Changes after `after`, earliest first, in whole journal entries, until there are at least
     /// `limit`. If the changes right after it have already been removed, the error is the lowest
     /// index to continue after.

@@ -23,6 +23,7 @@ mod job;
 mod ledger;
 mod limits;
 mod lock;
+mod login;
 mod members;
 mod node;
 mod node_selection;
@@ -39,6 +40,7 @@ mod schema;
 mod secret;
 mod settings;
 mod shape;
+mod summary;
 mod task;
 #[cfg(test)]
 mod tests;
@@ -65,6 +67,7 @@ pub use ledger::{
 };
 pub use limits::{Enforce, Enforcement, IoRates, Limits, Load, OnOom, Usage};
 pub use lock::{Lock, Locks, SetLock};
+pub use login::{CreateTicket, Link, Login, Ticket};
 pub use members::{ClusterStatus, CreateJoinToken, JoinToken, Member};
 pub use node::{
     AddNode, Drain, Draining, Node, NodeDetail, Nodes, Remove, Removed, Resume, Resumed,
@@ -91,6 +94,9 @@ pub use secret::{Secret, Secrets, SetSecret};
 pub use settings::{Setting, Settings};
 pub use shape::hex;
 pub use shape::{Array, Items, ItemsKind, MaxFailed, OnLost, Resources, Runner, Warn};
+pub use summary::{
+    ElementMap, Hour, Origin, Origins, Overview, Plan, Queue, QueueGroup, Span, TaskSpans, Timeline,
+};
 pub use task::Task;
 pub use token::{CreateToken, CreatedToken, Revoke, Token, Tokens};
 pub use why::{Holder, Reason, Usual, Why, Whys};

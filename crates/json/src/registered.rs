@@ -153,16 +153,19 @@ pub struct TaskNodes {
     pub unenforced: Vec<String>,
 }
 
+impl From<&api::TaskNodes> for TaskNodes {
+    fn from(nodes: &api::TaskNodes) -> TaskNodes {
+        let api::TaskNodes { task, free, busy, names, unenforced } = nodes.clone();
+        TaskNodes { task, free, busy, nodes: names, unenforced }
+    }
+}
+
 impl AppliedJobs {
     /// `diff` compares two definitions.
     pub fn new(
         applied: &[api::AppliedJob],
         diff: fn(Option<&JobDefinition>, &JobDefinition) -> String,
     ) -> AppliedJobs {
-        let nodes = |nodes: &api::TaskNodes| {
-            let api::TaskNodes { task, free, busy, names, unenforced } = nodes.clone();
-            TaskNodes { task, free, busy, nodes: names, unenforced }
-        };
         let job = |job: &api::AppliedJob| AppliedJob {
             name: job.job.clone(),
             version: job.version,
@@ -170,7 +173,7 @@ impl AppliedJobs {
             next_at: at_second(job.next_ms),
             diff: definition(job.after.as_ref())
                 .map(|after| diff(definition(job.before.as_ref()).as_ref(), &after)),
-            tasks: job.tasks.iter().map(nodes).collect(),
+            tasks: job.tasks.iter().map(TaskNodes::from).collect(),
         };
         AppliedJobs { jobs: applied.iter().map(job).collect() }
     }

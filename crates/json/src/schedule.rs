@@ -25,6 +25,27 @@ pub struct SchedulePreview {
     pub ticks: Vec<Tick>,
 }
 
+impl SchedulePreview {
+    /// A preview with these of its ticks.
+    pub fn new(preview: timetable::Preview, ticks: &[calendar::Tick]) -> SchedulePreview {
+        let timetable::Preview { expression, resolved, description, calendar } = preview;
+        let tick = |tick: &calendar::Tick| Tick {
+            at: model::instant::rfc3339_seconds(tick.at_ms),
+            local: tick.to_string(),
+            scheduled: tick.scheduled().to_string(),
+            clock_change: tick.clock_change.map(|change| match change {
+                calendar::ClockChange::Moved { .. } => ClockChange::Moved,
+                calendar::ClockChange::First => ClockChange::First,
+                calendar::ClockChange::Second => ClockChange::Second,
+            }),
+        };
+        let (zone, zone_data) =
+            (calendar.zone.name().into(), calendar::Zone::data_version().into());
+        let ticks = ticks.iter().map(tick).collect();
+        SchedulePreview { expression, resolved, description, zone, zone_data, ticks }
+    }
+}
+
 /// A time at which a schedule runs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct Tick {

@@ -63,6 +63,7 @@ pub fn schemas() -> Vec<CommandSchema> {
         one("cluster token", schema::<JoinToken>("cluster token")),
         one("token create", schema::<CreatedToken>("token create")),
         one("token ls", schema::<Tokens>("token ls")),
+        one("ui", schema::<crate::Link>("ui")),
         one("version", schema::<Versions>("version")),
         one("wait", schema::<Ends>("wait")),
         one("why", schema::<Whys>("why")),

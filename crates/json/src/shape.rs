@@ -200,7 +200,7 @@ impl From<Amount> for u64 {
 
 impl Resources {
     /// Combines what the model keeps apart.
-    pub(crate) fn new(resources: model::Resources, counted: &model::Counted) -> Resources {
+    pub fn new(resources: model::Resources, counted: &model::Counted) -> Resources {
         let model::Resources { cpu_milli, memory_bytes } = resources;
         let counted = counted.iter().map(|(name, amount)| (name.to_owned(), amount));
         Resources {

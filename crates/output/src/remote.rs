@@ -252,7 +252,7 @@ impl FlowControl for CreditGranter {
         let message = ToWorker { kind: Some(message) };
         self.remote.with(self.node, self.session, |session| {
             // Fails if the session has ended.
-            session.messages.as_ref().map(|messages| messages.send(message))
+            session.messages.as_ref().map(|messages| messages.send(message).is_ok())
         });
     }
 }

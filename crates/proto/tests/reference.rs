@@ -13,7 +13,7 @@ const ABOUT: &str = "\
 # gRPC
 
 Made from the `.proto` files, which are the contract.
-The services are `windlass.v1.Windlass` and `windlass.v1.Jobs` on the node's one listener, with the standard services for health and reflection beside them.
+The services of `windlass.v1` are on the node's one listener, with the standard services for health and reflection beside them.
 Every call, those of reflection too, needs `authorization: Bearer TOKEN`.
 [A client in Python](../examples/python/windlass.py) shows calls without generated code.
 
@@ -77,8 +77,17 @@ impl File {
 fn files() -> Vec<File> {
     let set = FileDescriptorSet::decode(proto::DESCRIPTORS)
         .expect("the build script generates valid descriptors");
-    let wanted =
-        ["/v1/windlass.proto", "windlass/v1/jobs.proto", "/job.proto", "/definition.proto"];
+    let wanted = [
+        "/v1/windlass.proto",
+        "windlass/v1/jobs.proto",
+        "windlass/v1/files.proto",
+        "windlass/v1/processors.proto",
+        "windlass/v1/exec.proto",
+        "windlass/v1/logins.proto",
+        "/job.proto",
+        "/definition.proto",
+        "job/v1/exec.proto",
+    ];
     let files =
         wanted.iter().flat_map(|name| set.file.iter().filter(|f| f.name().ends_with(*name)));
     files.map(|file| File { comments: comments(file), file: file.clone() }).collect()

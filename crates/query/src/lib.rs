@@ -22,6 +22,7 @@ mod resolve;
 mod runs;
 mod select;
 mod status;
+pub mod summary;
 #[cfg(test)]
 mod tests;
 pub mod unsuccessful;

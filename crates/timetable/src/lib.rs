@@ -9,8 +9,10 @@
 
 mod due;
 mod faults;
+mod preview;
 mod timetable;
 
 pub use due::{Due, DueTick, Leadership, Progress};
 pub use faults::{faults, parse_time};
+pub use preview::Preview;
 pub use timetable::{Timetable, Zones, moment};

@@ -8,8 +8,8 @@ use crate::client::Target;
 use crate::commands::{
     apply, approve, artifact, audit, cancel, cluster, completions, config, down, events, exec,
     graph, help, history, hold, import, job, join, lock, logs, man, node, plan, priority, ps,
-    purge, release, rerun, run, schedule, secret, status, synonyms, token, top, up, version, wait,
-    why,
+    purge, release, rerun, run, schedule, secret, status, synonyms, token, top, ui, up, version,
+    wait, why,
 };
 use crate::settings::Node;
 use crate::show::color;
@@ -146,6 +146,8 @@ pub(crate) enum Command {
     Cluster(cluster::Args),
     /// Watch runs, nodes and output live
     Top(top::Args),
+    /// Print a link that opens the dashboard
+    Ui(ui::Args),
     /// Create, list and revoke tokens
     Token(token::Args),
     /// Show the audit log: who changed what, and when

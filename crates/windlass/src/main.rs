@@ -28,8 +28,8 @@ use cli::{Cli, Command};
 use commands::{
     apply, approve, artifact, audit, cancel, cluster, completions, config, down, events, exec,
     graph, help, history, hold, import, job, join, lock, logs, man, node, plan, priority, ps,
-    purge, release, rerun, run, schedule, secret, status, synonyms, token, top, up, version, wait,
-    why,
+    purge, release, rerun, run, schedule, secret, status, synonyms, token, top, ui, up, version,
+    wait, why,
 };
 use failure::Failure;
 
@@ -100,6 +100,7 @@ fn execute(line: Cli) -> Result<u8, Failure> {
         Command::Help(args) => help::execute(&args, Cli::command()),
         Command::Man(args) => man::execute(&args, Cli::command()),
         Command::Top(args) => client(top::execute(args, target)),
+        Command::Ui(args) => client(ui::execute(args, target)),
         Command::Config(args) => config::execute(&args, &target, &Cli::command()),
         Command::Version(args) => client(version::execute(args, target)),
         Command::Synonym(args) => synonyms::execute(&args),

@@ -34,6 +34,8 @@ const CRATES: &[CrateRule] = &[
     CrateRule { name: "files", may_use: &["model"] },
     CrateRule { name: "processor", may_use: &[] },
     CrateRule { name: "webhook", may_use: &[] },
+    CrateRule { name: "dashboard", may_use: &[] },
+    CrateRule { name: "browser", may_use: &[] },
     // Uses `reactor` to explain placement by the rules that decide it.
     CrateRule {
         name: "query",
@@ -65,7 +67,7 @@ const CRATES: &[CrateRule] = &[
             "peer",
         ],
     },
-    CrateRule { name: "json", may_use: &["model", "proto"] },
+    CrateRule { name: "json", may_use: &["model", "calendar", "timetable", "proto"] },
     CrateRule { name: "document", may_use: &[] },
     CrateRule { name: "import", may_use: &["model", "calendar", "timetable", "document"] },
     // Uses `json`, so that the JSON of a job is a valid file and its fields are defined only once.
@@ -73,6 +75,8 @@ const CRATES: &[CrateRule] = &[
     CrateRule {
         name: "api",
         may_use: &[
+            "calendar",
+            "dashboard",
             "document",
             "jobfile",
             "timetable",
@@ -89,6 +93,7 @@ const CRATES: &[CrateRule] = &[
         name: "windlass",
         may_use: &[
             "api",
+            "browser",
             "container",
             "document",
             "files",
@@ -120,7 +125,7 @@ const CRATES: &[CrateRule] = &[
         ],
     },
     // Independent of the other crates, so that it builds in seconds. `bench` starts Windlass as a program.
-    CrateRule { name: "xtask", may_use: &[] },
+    CrateRule { name: "xtask", may_use: &["browser"] },
 ];
 
 /// Crates that only tests may use.

@@ -20,6 +20,7 @@ REST      /v1, with JSON; /v1/openapi.json describes every route
 gRPC      windlass.v1.Windlass, with health and reflection
 metrics   /metrics, for Prometheus
 health    /healthz, /readyz
+dashboard /ui/; `windlass ui` prints a link that logs you in
 manual    `windlass help rest`, or docs/reference of the source
 
 Every request needs the header `authorization: Bearer TOKEN`.

@@ -13,12 +13,12 @@ use proto::api;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use super::cursor;
 use super::problem::Problem;
 use super::query::limit;
 use super::request::{Body, JobFileText, Params};
 use super::state::Rest;
 use super::submit::{created, key};
+use super::{cursor, job_file};
 use crate::caller::Caller;
 
 /// A page of a list.
@@ -77,11 +77,7 @@ pub(super) async fn apply(
     Params(params): Params<Apply>,
     JobFileText(text): JobFileText,
 ) -> Result<Json<AppliedJobs>, Problem> {
-    // Reading a file takes long enough to ask first.
-    caller.require_role(model::Role::Submitter, "apply a job")?;
-    let options = jobfile::Options { needs_name: true, ..jobfile::Options::default() };
-    let file =
-        node::query::blocking::in_place(|| jobfile::read(&text, &options)).map_err(problem)?;
+    let file = job_file::read(&caller, &text, true)?;
     let job = api::JobToRegister {
         definition: Some((&file.definition).into()),
         if_version: params.if_version,
@@ -99,24 +95,10 @@ pub(super) async fn apply(
                 let field = field.strip_prefix("jobs[0].").unwrap_or(&field).to_owned();
                 file.locate(&Fault { field, problem })
             };
-            Err(problem(faults.into_iter().map(in_file).collect()))
+            Err(job_file::problem(faults.into_iter().map(in_file).collect()))
         }
         Err(refused) => Err(refused.into()),
     }
-}
-
-/// The faults of a file, each with its field and its place.
-fn problem(faults: Vec<document::Fault>) -> Problem {
-    let fault = |document::Fault { position, problem, hint }| {
-        let split = problem.split_once(": ").filter(|(field, _)| !field.contains(' '));
-        let (field, problem) = split.unwrap_or(("body", &problem));
-        let hint = hint.map(|hint| format!("; {hint}")).unwrap_or_default();
-        let document::Position { line, column, .. } = position;
-        let place =
-            if line > 0 { format!(" (line {line}, column {column})") } else { String::new() };
-        Fault { field: field.to_owned(), problem: format!("{problem}{hint}{place}") }
-    };
-    Problem::faults(faults.into_iter().map(fault).collect())
 }
 
 /// Show a registered job and its versions

@@ -4,7 +4,7 @@
 //! request to a message and passes it to the same calls that gRPC uses, so the two cannot differ in
 //! behaviour or in the required role.
 //!
-//! It must never do anything that gRPC cannot, and must answer every refusal with a problem
+//! It must never change anything that gRPC cannot, and must answer every refusal with a problem
 //! document.
 
 // A problem is created once per refused request and moved only a few times.
@@ -21,9 +21,11 @@ mod events;
 mod files;
 mod graph;
 mod hold;
+mod job_file;
 mod jobs;
 mod lists;
 mod locks;
+mod logins;
 mod members;
 mod nodes;
 mod output;
@@ -33,6 +35,7 @@ mod schedules;
 mod secrets;
 mod security;
 mod submit;
+mod summary;
 
 mod cursor;
 mod limiter;

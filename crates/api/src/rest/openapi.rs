@@ -11,8 +11,8 @@ use utoipa::{Modify, OpenApi as _};
 
 use super::problem::PROBLEM;
 use super::{
-    audit, elements, events, files, graph, hold, jobs, lists, locks, members, negotiate, nodes,
-    output, runs, schedules, secrets, security, submit,
+    audit, elements, events, files, graph, hold, job_file, jobs, lists, locks, logins, members,
+    negotiate, nodes, output, runs, schedules, secrets, security, submit, summary,
 };
 
 /// The description.
@@ -31,6 +31,9 @@ use super::{
         schedules::list, schedules::get, schedules::ticks, schedules::pause, schedules::resume,
         schedules::run, schedules::backfill, secrets::list, secrets::set, secrets::remove,
         events::watch_events, events::watch_run, events::why, lists::upload,
+        summary::run::map, summary::run::timeline, summary::run::origins, summary::cluster::overview,
+        summary::cluster::queue, summary::preview::get, summary::changes::watch, job_file::plan,
+        logins::create_ticket, logins::create,
         files::upload, files::list, files::download,
         nodes::list, nodes::add, nodes::get, nodes::elements, nodes::drain, nodes::resume, nodes::remove,
         nodes::down, nodes::cluster, members::list, members::create_token, nodes::snapshot, nodes::authority, nodes::version,
@@ -99,6 +102,7 @@ const BODY_OPTIONAL: &[&str] = &[
     "resume_schedule",
     "run_schedule",
     "remove_secret",
+    "create_ticket",
 ];
 
 fn refusals(path: &str, operation: &mut Operation) {

@@ -132,8 +132,7 @@ impl<S: Send + Sync> FromRequest<S> for JobFileText {
     async fn from_request(request: Request, _: &S) -> Result<JobFileText, Problem> {
         let (parts, body) = request.into_parts();
         let bytes = read(body, model::definition::limits::BYTES_MAX).await?;
-        let yaml = ["application/yaml", "application/x-yaml", "text/yaml"];
-        if !is_json(&parts.headers) && !yaml.contains(&media_type(&parts.headers).as_str()) {
+        if !is_json(&parts.headers) && !is_yaml(&parts.headers) {
             let detail = "the body must be a job file, with `content-type: application/yaml` or `application/json`";
             return Err(unsupported(detail));
         }
@@ -186,6 +185,10 @@ pub(super) fn timeout_problem(what: &str) -> Problem {
 fn media_type(headers: &HeaderMap) -> String {
     let kind = headers.get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or_default();
     kind.split(';').next().unwrap_or_default().trim().to_ascii_lowercase()
+}
+
+pub(super) fn is_yaml(headers: &HeaderMap) -> bool {
+    ["application/yaml", "application/x-yaml", "text/yaml"].contains(&media_type(headers).as_str())
 }
 
 fn is_json(headers: &HeaderMap) -> bool {

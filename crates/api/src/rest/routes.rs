@@ -15,8 +15,9 @@ use super::limiter::{self, Limiter};
 use super::problem::Problem;
 use super::state::Rest;
 use super::{
-    audit, elements, events, fallback, files, graph, hold, jobs, lists, locks, members, negotiate,
-    nodes, openapi, output, plain, runs, schedules, secrets, security, submit, warnings,
+    audit, elements, events, fallback, files, graph, hold, job_file, jobs, lists, locks, logins,
+    members, negotiate, nodes, openapi, output, plain, runs, schedules, secrets, security, submit,
+    summary, warnings,
 };
 use crate::calls::Service;
 
@@ -36,7 +37,7 @@ pub(crate) fn is_node_local(path: &str) -> bool {
 }
 
 /// The routes that respond with JSON.
-fn json_routes() -> [(&'static str, MethodRouter<Rest>); 50] {
+fn json_routes() -> [(&'static str, MethodRouter<Rest>); 59] {
     [
         ("/v1/runs", get(runs::list).post(submit::submit)),
         ("/v1/runs/purge", post(submit::purge)),
@@ -44,6 +45,8 @@ fn json_routes() -> [(&'static str, MethodRouter<Rest>); 50] {
         ("/v1/runs/{id}/elements", get(elements::list)),
         ("/v1/runs/{id}/tasks", get(elements::tasks)),
         ("/v1/runs/{id}/tasks/{task}/elements/{index}", get(elements::get)),
+        ("/v1/runs/{id}/tasks/{task}/map", get(summary::run::map)),
+        ("/v1/runs/{id}/timeline", get(summary::run::timeline)),
         ("/v1/runs/{id}/graph", get(graph::get)),
         ("/v1/runs/{id}/artifacts", get(files::list)),
         ("/v1/runs/{id}/approve", post(graph::approve)),
@@ -54,6 +57,11 @@ fn json_routes() -> [(&'static str, MethodRouter<Rest>); 50] {
         ("/v1/runs/{id}/rerun", post(submit::rerun)),
         ("/v1/runs/{id}/wait", get(runs::wait)),
         ("/v1/runs/{id}/why", get(events::why)),
+        ("/v1/origins", get(summary::run::origins)),
+        ("/v1/overview", get(summary::cluster::overview)),
+        ("/v1/queue", get(summary::cluster::queue)),
+        ("/v1/preview", get(summary::preview::get)),
+        ("/v1/plan", post(job_file::plan)),
         ("/v1/jobs", get(jobs::list).post(jobs::apply)),
         ("/v1/jobs/{job}", get(jobs::get)),
         ("/v1/jobs/{job}/runs", post(jobs::start)),
@@ -81,6 +89,8 @@ fn json_routes() -> [(&'static str, MethodRouter<Rest>); 50] {
         (DOWN, post(nodes::down)),
         ("/v1/tokens", get(security::list).post(security::create)),
         ("/v1/tokens/{token}/revoke", post(security::revoke)),
+        ("/v1/tickets", post(logins::create_ticket)),
+        (crate::logins::PATH, post(logins::create)),
         ("/v1/audit", get(audit::list)),
         ("/v1/cluster", get(nodes::cluster)),
         ("/v1/cluster/members", get(members::list)),
@@ -92,12 +102,13 @@ fn json_routes() -> [(&'static str, MethodRouter<Rest>); 50] {
 }
 
 /// The routes with other response formats.
-fn other_routes() -> [(&'static str, MethodRouter<Rest>); 6] {
+fn other_routes() -> [(&'static str, MethodRouter<Rest>); 7] {
     [
         ("/v1/runs/{id}/output", get(output::read)),
         ("/v1/runs/{id}/artifacts/file", get(files::download)),
         ("/v1/runs/{id}/events", get(events::watch_run)),
         ("/v1/events", get(events::watch_events)),
+        ("/v1/changes", get(summary::changes::watch)),
         ("/v1/audit/events", get(audit::follow)),
         ("/v1/cluster/snapshot", get(nodes::snapshot)),
     ]

@@ -1,16 +1,17 @@
 //! Requests that change runs: submit, cancel, rerun, purge.
 
 use axum::Json;
-use axum::extract::State;
+use axum::extract::{FromRequest, Request, State};
 use axum::response::{IntoResponse, Response};
 use http::header::LOCATION;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use json::{Cancel, Cancellation, Job, Purge, Purged, Rerun, Submitted};
 use proto::api;
 
+use super::job_file;
 use super::problem::Problem;
 use super::query::instant;
-use super::request::{Body, Id};
+use super::request::{Body, Id, JobFileText, is_yaml};
 use super::runs::check_etag;
 use super::state::Rest;
 use crate::caller::Caller;
@@ -24,10 +25,11 @@ const REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
 ///
 /// Responds when the job is on disk. Omitted fields have default values, and all errors in an
 /// invalid job are reported at once. If there is no response, repeat the request with the same
-/// `Idempotency-Key`.
+/// `Idempotency-Key`. With `application/yaml`, the body is a job file, which runs once with the defaults
+/// of its parameters.
 #[utoipa::path(post, path = "/v1/runs", tag = "runs", operation_id = "submit_job",
     params(("Idempotency-Key" = Option<String>, Header, description = "1 to 255 bytes, chosen by the caller. For at least 24 hours, the same key with the same job returns the same response; with a different job, the request is refused with 422")),
-    request_body = Job,
+    request_body(content((Job = "application/json"), (Object = "application/yaml"))),
     responses((status = 201, description = "The new run", body = Submitted,
         headers(("Location" = String, description = "The path of the run"),
             ("Idempotent-Replayed" = String, description = "`true` if the key had been used before"))),
@@ -37,14 +39,20 @@ pub(super) async fn submit(
     State(rest): State<Rest>,
     caller: Caller,
     headers: HeaderMap,
-    body: Body<Job>,
+    request: Request,
 ) -> Result<Response, Problem> {
-    let idempotency_key = key(&headers)?;
-    let Body { value: job, mut faults } = body;
-    let spec = match job.into_spec() {
+    let spec = match is_yaml(&headers) {
+        true => job_file::job(&caller, &JobFileText::from_request(request, &()).await?.0)?,
+        false => spec(Body::from_request(request, &()).await?)?,
+    };
+    Ok(created(&rest.service.submit_spec(&caller, spec, &key(&headers)?).await?))
+}
+
+fn spec(Body { value: job, mut faults }: Body<Job>) -> Result<model::JobSpec, Problem> {
+    match job.into_spec() {
         Ok(mut spec) if faults.is_empty() => {
             spec.origin = if spec.origin.is_empty() { "rest".to_owned() } else { spec.origin };
-            spec
+            Ok(spec)
         }
         read => {
             // Also report the faults of the part that could be parsed, except where values are
@@ -56,11 +64,9 @@ pub(super) async fn submit(
             };
             let more: Vec<_> = more.into_iter().filter(|fault| !left_out(&fault.field)).collect();
             faults.extend(more);
-            return Err(Problem::faults(faults));
+            Err(Problem::faults(faults))
         }
-    };
-    let answer = rest.service.submit_spec(&caller, spec, &idempotency_key).await?;
-    Ok(created(&answer))
+    }
 }
 
 /// Repeat a run that has ended, or a part of it

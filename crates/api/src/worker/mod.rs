@@ -62,7 +62,7 @@ pub(crate) async fn serve(
     let frontend = Frontend { names, token, handle: handle.clone() };
     let routes: Router =
         local::router(handle).layer(from_fn_with_state(Arc::new(frontend), authenticate));
-    server::listen(listener, routes.into(), certificate, Gauge::default(), shutdown).await
+    server::listen(listener, routes, certificate, Gauge::default(), shutdown).await
 }
 
 /// Denies requests that fail the checks, and forwards those that are not for this node.

@@ -64,7 +64,7 @@ impl Pause {
     pub(crate) const TOKEN: &str = "token-revoked";
 
     /// Whether nobody has asked for it, so that somebody has to be told about missed ticks.
-    pub(crate) fn is_automatic(&self) -> bool {
+    pub fn is_automatic(&self) -> bool {
         [Pause::FAILURES, Pause::TOKEN].contains(&self.because.actor.as_str())
     }
 }

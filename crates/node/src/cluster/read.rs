@@ -1,6 +1,7 @@
 //! Linearizable reads: the leader confirms its leadership with a majority, then the answer comes
 //! from this node's own state once it has caught up.
 
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,6 +21,27 @@ use crate::traces;
 /// How long a read waits for this node's state to catch up.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+
+/// How often a reader that waits for a change asks the leader, whose connections no entry announces.
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Tells views apart that differ in more than the load of nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ViewMark {
+    /// The last journal entry in it.
+    pub index: u64,
+    connections: u64,
+}
+
+impl ViewMark {
+    fn of(view: &View) -> ViewMark {
+        let mut hash = DefaultHasher::new();
+        for (node, connection) in view.connections.iter() {
+            (node, connection.ready, &connection.degraded).hash(&mut hash);
+        }
+        ViewMark { index: view.state.applied(), connections: hash.finish() }
+    }
+}
 
 /// Reads the replicated state.
 #[derive(Clone)]
@@ -91,6 +113,22 @@ impl StateReader {
                 return Err(why);
             }
             tokio::time::sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    /// Waits for a view with another mark, and returns that. Fails if the node loses its cluster.
+    pub async fn changed_since(&self, seen: Option<ViewMark>) -> Result<ViewMark, Refused> {
+        let mut views = self.views.clone();
+        loop {
+            let local = ViewMark::of(&views.borrow_and_update());
+            let mark = ViewMark::of(&*self.view().await?);
+            if Some(mark) != seen {
+                return Ok(mark);
+            }
+            let changed = views.wait_for(|view| ViewMark::of(view) != local);
+            if let Ok(Err(_)) = tokio::time::timeout(CHECK_INTERVAL, changed).await {
+                return Err(Refused::Unavailable("the node is stopping".to_owned()));
+            }
         }
     }
 

@@ -37,16 +37,7 @@ impl Execs<'_> {
         command: ExecCommand,
         mut because: Cause,
     ) -> Result<ExecStreams, Refused> {
-        let bytes =
-            command.words.iter().map(|word| word.len() + 1).sum::<usize>() + command.term.len();
-        if command.words.is_empty()
-            || bytes > COMMAND_BYTES_MAX
-            || command.words.iter().any(|word| word.contains(&0))
-        {
-            return Err(Refused::Invalid(
-                "a command needs a program, and has at most 256 KiB without NUL bytes".to_owned(),
-            ));
-        }
+        check(&command)?;
         let not_running = || {
             Refused::Conflict(format!(
                 "nothing of `{id}` is running\nhint: `windlass why {id}` says why"
@@ -116,4 +107,17 @@ impl Execs<'_> {
             .and_then(Result::ok)
             .ok_or_else(silent)
     }
+}
+
+fn check(command: &ExecCommand) -> Result<(), Refused> {
+    let bytes = command.words.iter().map(|word| word.len() + 1).sum::<usize>() + command.term.len();
+    if command.words.is_empty()
+        || bytes > COMMAND_BYTES_MAX
+        || command.words.iter().any(|word| word.contains(&0))
+    {
+        return Err(Refused::Invalid(
+            "a command needs a program, and has at most 256 KiB without NUL bytes".to_owned(),
+        ));
+    }
+    Ok(())
 }

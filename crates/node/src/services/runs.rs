@@ -66,6 +66,15 @@ impl Runs<'_> {
         self.history.read(read).await
     }
 
+    /// Answers a query from the state and from history.
+    pub async fn read<T>(
+        &self,
+        query: impl FnOnce(&query::View, &history::History) -> Result<T, Refused>,
+    ) -> Result<T, Refused> {
+        let view = self.state.view().await?;
+        self.history.read(|history| query(&view, history)).await
+    }
+
     /// The graph of the run that `id` refers to, followed by those of its descendants.
     pub async fn graph(&self, id: &str) -> Result<Vec<query::RunGraph>, Refused> {
         let view = self.state.view().await?;

@@ -170,13 +170,26 @@ impl Tokens<'_> {
     /// Authenticates a token; `None` if it is not valid.
     pub fn authenticate(&self, text: &[u8]) -> Option<TokenStatus> {
         let id = id_of(text)?;
+        let hash = self.state.applied_view().state.tokens().get(id)?.hash;
+        constant_time_eq(&Sha256::digest(text), &hash).then(|| self.find(id))?
+    }
+
+    /// The token with this id, which counts as its use; `None` if it is no longer valid.
+    pub fn find(&self, id: &str) -> Option<TokenStatus> {
         let view = self.state.applied_view();
         let token = view.state.tokens().get(id)?;
-        if !constant_time_eq(&Sha256::digest(text), &token.hash) {
-            return None;
-        }
         self.token_uses.record(&token.id, now_ms());
         Some(self.status(token))
+    }
+
+    /// A MAC that only the control nodes of this cluster can make.
+    pub fn mac(&self, payload: &[u8]) -> Vec<u8> {
+        self.secrets.hash(payload)
+    }
+
+    /// A text that nobody can guess.
+    pub fn random_text(&self) -> Result<String, Refused> {
+        Ok(hex(&random_bytes::<SECRET_BYTES>()?))
     }
 
     /// Authenticates the token of a task; `None` if it is not one, or no longer valid.

@@ -22,6 +22,7 @@ use proto::api::GetRunRequest;
 use proto::api::exec_client::ExecClient;
 use proto::api::files_client::FilesClient;
 use proto::api::jobs_client::JobsClient;
+use proto::api::logins_client::LoginsClient;
 use proto::api::processors_client::ProcessorsClient;
 use proto::api::windlass_client::WindlassClient;
 use tonic::transport::Endpoint;
@@ -53,6 +54,7 @@ pub(crate) struct Client {
     channel: AuthorizedChannel,
     /// Canonical, always with a port.
     pub(crate) addr: String,
+    scheme: &'static str,
     target: Arc<Target>,
     other_nodes: OtherNodes,
     discovery: Option<Arc<Discovery>>,
@@ -67,8 +69,8 @@ impl Client {
     async fn connect_with(target: &Target, other_nodes: OtherNodes) -> Result<Client, Failure> {
         let address = Address::parse(&target.node)?;
         let transport = Transport::for_address(&address, target)?;
-        let addr = address.text;
-        let endpoint = Endpoint::from_shared(format!("{}://{addr}", transport.scheme()))
+        let (addr, scheme) = (address.text, transport.scheme());
+        let endpoint = Endpoint::from_shared(format!("{scheme}://{addr}"))
             .map_err(|error| {
                 Failure::usage(format!("`{}` is not an address: {error}", target.node))
             })?
@@ -94,6 +96,7 @@ impl Client {
             rpc,
             channel,
             addr,
+            scheme,
             target: Arc::new(target.clone()),
             other_nodes,
             discovery: None,
@@ -108,6 +111,16 @@ impl Client {
     /// The call for commands inside of tasks.
     pub(crate) fn exec(&self) -> ExecClient<AuthorizedChannel> {
         ExecClient::new(self.channel.clone())
+    }
+
+    /// The call for tickets of the dashboard.
+    pub(crate) fn logins(&self) -> LoginsClient<AuthorizedChannel> {
+        LoginsClient::new(self.channel.clone())
+    }
+
+    /// The node's address with its scheme.
+    pub(crate) fn url(&self) -> String {
+        format!("{}://{}", self.scheme, self.addr)
     }
 
     /// The calls for processors.

@@ -1,5 +1,6 @@
 //! One module per command, with its flags and its implementation.
 
+pub(crate) mod ui;
 pub(crate) mod up;
 
 pub(crate) mod apply;

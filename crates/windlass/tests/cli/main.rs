@@ -16,6 +16,7 @@ mod audit;
 mod capacity;
 mod config;
 mod containers;
+mod dashboard;
 mod disconnects;
 mod documented;
 mod drain;

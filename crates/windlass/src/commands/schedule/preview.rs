@@ -1,11 +1,10 @@
 //! `windlass schedule preview`: the next times of a schedule, and what it means. A cron expression needs no node.
 
-use calendar::{Calendar, ClockChange, Expression, Schedule, SyntaxError, Tick, Zone};
+use calendar::{ClockChange, Expression, SyntaxError, Tick, Zone};
 use clap_complete::ArgValueCandidates;
 use json::SchedulePreview;
-use model::definition::Timing;
 use model::{JobId, ScheduleSpec};
-use timetable::{Timetable, Zones};
+use timetable::{Preview, Timetable, Zones};
 
 use super::list;
 use crate::client::{Client, Target};
@@ -62,16 +61,6 @@ pub(super) struct Args {
     json: bool,
 }
 
-/// What is previewed.
-struct Subject {
-    /// As it was written.
-    expression: String,
-    /// With the values that `H` stands for.
-    resolved: String,
-    description: String,
-    calendar: Calendar,
-}
-
 pub(super) async fn execute(args: &Args, target: &Target) -> Result<u8, Failure> {
     if !args.unquoted.is_empty() {
         return Err(Failure::usage("the expression consists of several words")
@@ -81,37 +70,24 @@ pub(super) async fn execute(args: &Args, target: &Target) -> Result<u8, Failure>
         Ok((job, _)) => registered(args, &job, target).await?,
         Err(_) => written(args)?,
     };
-    let calendar = &subject.calendar;
-    let first = calendar.next(args.from.unwrap_or_else(time::now_ms));
-    let ticks = std::iter::successors(first, |tick| calendar.next(tick.at_ms));
-    let ticks: Vec<Tick> = ticks.take(args.limit as usize).collect();
+    let ticks = subject.ticks(args.from.unwrap_or_else(time::now_ms), args.limit as usize);
     if !args.json {
         return out::data(format!("{}\n{}", facts(&subject), table(&ticks))).map(|()| 0);
     }
-    let Subject { expression, resolved, description, calendar } = subject;
-    let (zone, zone_data) = (calendar.zone.name().to_owned(), Zone::data_version().to_owned());
-    let ticks = ticks.iter().map(tick_json).collect();
-    out::json(&SchedulePreview { expression, resolved, description, zone, zone_data, ticks })
-        .map(|()| 0)
+    out::json(&SchedulePreview::new(subject, &ticks)).map(|()| 0)
 }
 
-fn written(args: &Args) -> Result<Subject, Failure> {
+fn written(args: &Args) -> Result<Preview, Failure> {
     let expression = Expression::parse(&args.expression, args.seconds)
         .map_err(|error| refusal(&args.expression, args.seconds, &error))?;
     if expression.has_choice() && args.name.is_none() {
         out::note("`H` depends on the name of the job: give it with `--name`");
     }
-    let resolved = expression.resolve(args.name.as_deref().unwrap_or_default());
-    let zone = args.zone.clone().unwrap_or_default();
-    Ok(Subject {
-        expression: expression.to_string(),
-        resolved: resolved.to_string(),
-        description: resolved.describe(),
-        calendar: Calendar { zone, ..Calendar::new(Schedule::Expression(resolved)) },
-    })
+    let (name, zone) = (args.name.as_deref(), args.zone.clone());
+    Ok(Preview::of_expression(&expression, name.unwrap_or_default(), zone.unwrap_or_default()))
 }
 
-async fn registered(args: &Args, job: &JobId, target: &Target) -> Result<Subject, Failure> {
+async fn registered(args: &Args, job: &JobId, target: &Target) -> Result<Preview, Failure> {
     let schedules = list::fetch(&Client::connect(target).await?, &args.expression).await?;
     let [status] = &schedules[..] else {
         let ids: Vec<_> = schedules.iter().map(|one| one.id.as_str()).collect();
@@ -124,15 +100,7 @@ async fn registered(args: &Args, job: &JobId, target: &Target) -> Result<Subject
     spec.zone = args.zone.as_ref().map_or(spec.zone, |zone| zone.name().to_owned());
     let timetable =
         Timetable::new(&spec, job.name(), status.first_applied_ms, &mut Zones::default());
-    let timetable = timetable.map_err(|_| unknown())?;
-    let (description, calendar) = (timetable.describe(), timetable.calendar().clone());
-    let (expression, resolved) = match (spec.timing, &calendar.schedule) {
-        (Timing::Cron { expression, .. }, Schedule::Expression(resolved)) => {
-            (expression, resolved.to_string())
-        }
-        _ => (description.clone(), description.clone()),
-    };
-    Ok(Subject { expression, resolved, description, calendar })
+    Ok(Preview::of_schedule(&spec.timing, &timetable.map_err(|_| unknown())?))
 }
 
 /// An error that marks the part of the expression that is wrong.
@@ -153,7 +121,7 @@ fn refusal(text: &str, seconds: bool, error: &SyntaxError) -> Failure {
     if error.advice.is_empty() { failure } else { failure.hint(&error.advice) }
 }
 
-fn facts(Subject { expression, resolved, description, calendar }: &Subject) -> String {
+fn facts(Preview { expression, resolved, description, calendar }: &Preview) -> String {
     let mut facts = Vec::new();
     facts.extend((expression != description).then(|| ("expression", expression.clone())));
     facts.extend((resolved != expression).then(|| ("resolved", resolved.clone())));
@@ -194,19 +162,6 @@ fn table(ticks: &[Tick]) -> String {
     table.render()
 }
 
-fn tick_json(tick: &Tick) -> json::Tick {
-    json::Tick {
-        at: model::instant::rfc3339_seconds(tick.at_ms),
-        local: tick.to_string(),
-        scheduled: tick.scheduled().to_string(),
-        clock_change: tick.clock_change.map(|change| match change {
-            ClockChange::Moved { .. } => json::ClockChange::Moved,
-            ClockChange::First => json::ClockChange::First,
-            ClockChange::Second => json::ClockChange::Second,
-        }),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -214,10 +169,7 @@ mod tests {
     fn shown(expression: &str, zone: &str, from: &str) -> String {
         let expression = Expression::parse(expression, false).unwrap();
         let zone = Zone::find(zone).unwrap();
-        let calendar = Calendar { zone, ..Calendar::new(Schedule::Expression(expression)) };
-        let first = calendar.next(when(from).unwrap());
-        let ticks = std::iter::successors(first, |tick| calendar.next(tick.at_ms)).take(3);
-        table(&ticks.collect::<Vec<_>>())
+        table(&Preview::of_expression(&expression, "", zone).ticks(when(from).unwrap(), 3))
     }
 
     #[test]

@@ -51,6 +51,8 @@ fn every_response_is_documented() {
         .args(["run", "openapi.json", "--url", &format!("http://{}", node.api())])
         .args(["--checks", "all", "--max-examples", "12", "--seed", "1", "--no-color"])
         .args(["--exclude-path", "/v1/node/down", "--request-timeout", "40"])
+        // One takes only a ticket, and the other never ends.
+        .args(["--exclude-path", "/v1/logins", "--exclude-path", "/v1/changes"])
         .args(["--generation-database", "none", "--warnings", "off"])
         .output()
         .unwrap();

@@ -1,0 +1,56 @@
+//! Serves the files of the dashboard below `/ui/`, the only responses that need no token.
+//!
+//! A link to the dashboard may be on any site, so only the Host is checked. That is safe as long as the
+//! files say nothing about the cluster, no other page can frame or script them, and no address of a
+//! screen does anything.
+
+use std::sync::Arc;
+
+use axum::extract::{Request, State};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Redirect, Response};
+use http::header::{ALLOW, CONTENT_TYPE, ETAG, IF_NONE_MATCH};
+use http::{Method, StatusCode};
+
+use crate::auth::{self, HostNames};
+
+const HEADERS: [(&str, &str); 6] = [
+    ("content-security-policy", dashboard::POLICY),
+    ("cross-origin-opener-policy", "same-origin"),
+    ("cross-origin-resource-policy", "same-origin"),
+    ("referrer-policy", "no-referrer"),
+    ("x-content-type-options", "nosniff"),
+    ("cache-control", "no-cache"),
+];
+
+/// Answers requests for the dashboard, and passes all others on.
+pub(crate) async fn serve(
+    State(names): State<Arc<HostNames>>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let below = request.uri().path().strip_prefix("/ui");
+    let Some(below) = below.filter(|below| below.is_empty() || below.starts_with('/')) else {
+        return next.run(request).await;
+    };
+    if let Err(denied) = auth::check_host(&names, request.uri(), request.headers()) {
+        return denied.response(request.headers());
+    }
+    if ![Method::GET, Method::HEAD].contains(request.method()) {
+        return (StatusCode::METHOD_NOT_ALLOWED, [(ALLOW, "GET, HEAD")]).into_response();
+    }
+    let Some(path) = below.strip_prefix('/') else {
+        return Redirect::permanent("/ui/").into_response();
+    };
+    let Some(file) = dashboard::find(path) else {
+        return (StatusCode::NOT_FOUND, HEADERS, "The dashboard is at /ui/.\n").into_response();
+    };
+    let (tag, bytes) = file.read();
+    let is_known =
+        request.headers().get(IF_NONE_MATCH).zip(tag).is_some_and(|(had, tag)| had == tag);
+    let tag = tag.map(|tag| [(ETAG, tag)]);
+    match is_known {
+        true => (StatusCode::NOT_MODIFIED, HEADERS, tag, ()).into_response(),
+        false => (HEADERS, tag, [(CONTENT_TYPE, file.media_type())], bytes).into_response(),
+    }
+}

@@ -1,0 +1,135 @@
+//! All elements of a task, the times of all tasks of a run, and what has started runs.
+
+use std::fmt::Write as _;
+use std::ops::RangeInclusive;
+
+use axum::Json;
+use axum::extract::{Path, State};
+use json::{ElementMap, Origin, Origins, Span, TaskSpans, Timeline};
+use model::RunId;
+use model::instant::rfc3339_ms;
+use node::query::resolve;
+use node::query::summary::{self, Measure};
+use serde::Deserialize;
+use utoipa::{IntoParams, ToSchema};
+
+use crate::rest::problem::Problem;
+use crate::rest::request::{Id, Params};
+use crate::rest::state::Rest;
+
+const ORIGINS_MAX: usize = 100;
+
+/// The part of a task, and what is wanted of it.
+#[derive(Debug, Default, Deserialize, IntoParams)]
+#[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(in crate::rest) struct MapOf {
+    /// The first position.
+    from: u32,
+    /// Adds a number for each element: its `time` in microseconds, or its peak of `memory` in bytes.
+    #[param(inline)]
+    values: Option<Values>,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+enum Values {
+    Time,
+    Memory,
+}
+
+/// Show the states of a task's elements as ranges
+#[utoipa::path(get, path = "/v1/runs/{id}/tasks/{task}/map", tag = "runs", operation_id = "get_map",
+    params(("id" = String, Path, description = "A run's number, `last`, or a job's name"),
+        ("task" = String, Path, description = "The task's name"), MapOf),
+    responses((status = 200, description = "Up to 1,000,000 elements", body = ElementMap)))]
+pub(in crate::rest) async fn map(
+    State(rest): State<Rest>,
+    Path((_, task)): Path<(String, String)>,
+    id: Id,
+    Params(MapOf { from, values }): Params<MapOf>,
+) -> Result<Json<ElementMap>, Problem> {
+    let (id, runs) = (id.select(Some(&task)), rest.service.handle.runs());
+    let measure = values.map(|values| match values {
+        Values::Time => Measure::Time,
+        Values::Memory => Measure::Memory,
+    });
+    let map = runs.read(|view, history| {
+        let summary::Map { indices, count, states, values } =
+            summary::map(view, history, &resolve(view, history, &id)?, from, measure)?;
+        let states =
+            states.iter().map(|(state, ranges)| (state.to_string(), text(ranges))).collect();
+        let (elements, first, step) = (indices.count(), indices.first, indices.step);
+        Ok(ElementMap { elements, first, step, from, count, states, values })
+    });
+    Ok(Json(map.await?))
+}
+
+/// `3,7-9`
+fn text(ranges: &[RangeInclusive<u32>]) -> String {
+    let mut text = String::new();
+    for range in ranges {
+        let _ = match (range.start(), range.end()) {
+            (first, last) if first == last => write!(text, "{first},"),
+            (first, last) => write!(text, "{first}-{last},"),
+        };
+    }
+    text.pop();
+    text
+}
+
+/// Show when each task of a run ran
+#[utoipa::path(get, path = "/v1/runs/{id}/timeline", tag = "runs", operation_id = "get_timeline",
+    params(("id" = String, Path, description = "A run's number, `last`, or a job's name")),
+    responses((status = 200, description = "The times", body = Timeline)))]
+pub(in crate::rest) async fn timeline(
+    State(rest): State<Rest>,
+    id: Id,
+) -> Result<Json<Timeline>, Problem> {
+    let span = |span: summary::Span| Span {
+        started_at: rfc3339_ms(span.started_us / 1_000),
+        ended_at: span.ended_us.map(|us| rfc3339_ms(us / 1_000)),
+        state: span.state.to_string(),
+    };
+    let runs = rest.service.handle.runs();
+    let tasks = runs.read(|view, history| {
+        let resolved = resolve(view, history, &id.0)?;
+        let tasks = resolved.spec.tasks.iter().zip(summary::timeline(view, history, &resolved));
+        let started = tasks.filter(|(_, spans)| !spans.is_empty()).map(|(task, spans)| TaskSpans {
+            task: task.name.clone(),
+            spans: spans.into_iter().map(span).collect(),
+        });
+        Ok(started.collect())
+    });
+    Ok(Json(Timeline { tasks: tasks.await? }))
+}
+
+/// Some runs.
+#[derive(Debug, Default, Deserialize, IntoParams)]
+#[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(in crate::rest) struct OfRuns {
+    /// The number of a run. Repeat it for up to 100.
+    run: Vec<u64>,
+}
+
+/// Show the parent or the schedule that has started each of some runs
+#[utoipa::path(get, path = "/v1/origins", tag = "runs", operation_id = "list_origins", params(OfRuns),
+    responses((status = 200, description = "Their origins", body = Origins)))]
+pub(in crate::rest) async fn origins(
+    State(rest): State<Rest>,
+    Params(OfRuns { run: wanted }): Params<OfRuns>,
+) -> Result<Json<Origins>, Problem> {
+    if wanted.len() > ORIGINS_MAX {
+        return Err(Problem::parameter("run", format!("may be given {ORIGINS_MAX} times")));
+    }
+    let runs = rest.service.handle.runs();
+    let origins = runs.read(|view, history| {
+        let origin = |run| {
+            let summary::Origin { parent, schedule } = summary::origin(view, history, RunId(run))?;
+            Some(Origin { run, parent: parent.map(|parent| parent.0), schedule })
+        };
+        Ok(wanted.into_iter().filter_map(origin).collect())
+    });
+    Ok(Json(Origins { origins: origins.await? }))
+}

@@ -1,0 +1,73 @@
+// Requests to the REST API of the node that has served this page.
+
+import { begin, end, login } from "./login.js";
+import { path } from "./route.js";
+import { Value } from "./value.js";
+
+/** Requests for one list, whose pages may be short or empty. */
+const PAGES_MAX = 20;
+
+/** Counts the changes of the cluster that this tab knows of. */
+export const changes = new Value(0);
+export const noteChange = () => changes.set(changes.value + 1);
+
+/** A refusal by the node. Any other error means that it has not answered. */
+export class Problem extends Error {
+  constructor(status, { detail, hint, errors }) {
+    super(detail ?? `the node has answered with ${status}`);
+    Object.assign(this, { status, hint, errors });
+  }
+}
+
+export const mayPass = (error) => !(error instanceof Problem) || [429, 503].includes(error.status);
+
+export async function request(parts, query, { token = login.value?.token, headers, ...rest } = {}) {
+  const response = await fetch(path(["v1", ...parts], query), {
+    headers: { authorization: `Bearer ${token}`, "windlass-redirect": "false", ...headers },
+    cache: "no-store",
+    ...rest,
+  });
+  if (response.ok) return response;
+  if (response.status === 401) end(token, "Your login has ended.");
+  throw new Problem(response.status, await response.json().catch(() => ({})));
+}
+
+export const get = async (parts, query) => (await request(parts, query)).json();
+
+/** Sends an object as JSON, or a text as a job file. With the same `key`, it is done only once. */
+export async function post(parts, body = {}, { query, key } = {}) {
+  const isFile = typeof body === "string";
+  const response = await request(parts, query, {
+    method: "POST",
+    headers: {
+      "content-type": isFile ? "application/yaml" : "application/json",
+      ...(key && { "idempotency-key": key }),
+    },
+    body: isFile ? body : JSON.stringify(body),
+  });
+  return response.json();
+}
+
+/** Follows a list until it has `limit` entries of `field`. */
+export async function list(parts, field, { limit = 100, cursor, ...query } = {}) {
+  const found = { entries: [], next: cursor, damaged: 0 };
+  for (let pages = 0; pages < PAGES_MAX && found.entries.length < limit; pages++) {
+    const rest = Math.min(limit - found.entries.length, 1000);
+    const page = await get(parts, { ...query, limit: rest, cursor: found.next });
+    found.entries.push(...page[field]);
+    found.damaged += page.damaged ?? 0;
+    found.next = page.next_cursor;
+    if (!found.next) break;
+  }
+  return found;
+}
+
+export async function logInWithTicket(ticket) {
+  begin(await (await request(["logins"], {}, { method: "POST", token: ticket })).json());
+}
+
+/** The token itself is not kept. */
+export async function logInWithToken(token) {
+  const { ticket } = await (await request(["tickets"], {}, { method: "POST", token })).json();
+  await logInWithTicket(ticket);
+}

@@ -1,0 +1,77 @@
+// Numbers, times and users' text in words.
+
+const UNITS = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
+const two = (number) => String(number).padStart(2, "0");
+
+export const UNSUCCESSFUL = ["failed", "timed_out", "lost", "dead"];
+
+export const number = (value) => value.toLocaleString("en");
+export const count = (value, noun) => `${number(value)} ${noun}${value === 1 ? "" : "s"}`;
+export const words = (name) => name.replaceAll("_", " ");
+export const sum = (numbers) => numbers.reduce((total, one) => total + one, 0);
+export const cpus = (milli) => `${number(milli / 1000)} CPU${milli === 1000 ? "" : "s"}`;
+export const cause = ({ actor, reason }) => (reason ? `${actor}: ${reason}` : actor);
+
+export function bytes(value) {
+  const power = Math.min(4, Math.floor(Math.log2(Math.max(value, 1)) / 10));
+  return `${Number((value / 1024 ** power).toFixed(1))} ${["B", "KiB", "MiB", "GiB", "TiB"][power]}`;
+}
+
+export function duration(ms) {
+  if (ms < 1000) return `${Math.max(0, Math.round(ms))} ms`;
+  if (ms < 60_000) return `${Number((ms / 1000).toFixed(ms < 10_000 ? 1 : 0))} s`;
+  const [large, small] = ms < UNITS.h ? "ms" : ms < UNITS.d ? "hm" : "dh";
+  const rest = Math.floor((ms % UNITS[large]) / UNITS[small]);
+  return `${Math.floor(ms / UNITS[large])}${large}${rest ? ` ${rest}${small}` : ""}`;
+}
+
+/** Reads `90s` or `1h30m`. */
+export function parseDuration(text) {
+  const parts = [...text.matchAll(/(\d+)(ms|[dhms])/g)];
+  if (!parts.length || parts.map(([part]) => part).join("") !== text.replaceAll(" ", "")) {
+    throw new RangeError(`“${text}” is not a duration such as 90s, 1h30m or 7d`);
+  }
+  return sum(parts.map(([, amount, unit]) => amount * UNITS[unit]));
+}
+
+/** Reads a duration as that long ago, or a date and time. */
+export function parseInstant(text) {
+  if (!text) return undefined;
+  const ms = /^\d{4}-/.test(text) ? Date.parse(text) : Date.now() - parseDuration(text);
+  if (Number.isNaN(ms)) throw new RangeError(`“${text}” is not a time such as 2026-11-20T16:50`);
+  return new Date(ms).toISOString();
+}
+
+/** In the zone of the browser. */
+export function time(instant) {
+  const at = new Date(instant);
+  const date = `${at.getFullYear()}-${two(at.getMonth() + 1)}-${two(at.getDate())}`;
+  return `${date} ${two(at.getHours())}:${two(at.getMinutes())}:${two(at.getSeconds())}`;
+}
+
+export function resources({ cpu_milli, memory_bytes, counted = {} }) {
+  const others = Object.entries(counted).map(([name, amount]) =>
+    name === "gpu_milli" ? `${amount / 1000} gpu` : `${number(amount)} ${name}`,
+  );
+  return [cpus(cpu_milli), memory_bytes && bytes(memory_bytes), ...others].filter(Boolean).join(", ");
+}
+
+/** Shows control characters, and those that would turn the text around, instead of obeying them. */
+export function printable(text) {
+  return text.replace(/(?![\t\n])[\p{Cc}\p{Bidi_Control}]/gu, (character) => {
+    const code = character.charCodeAt(0);
+    return code < 32 ? String.fromCharCode(0x2400 + code) : `\\u{${code.toString(16)}}`;
+  });
+}
+
+/** A program and its arguments, as a shell would read them. */
+export const shellLine = (command) =>
+  command.map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`)).join(" ");
+
+const LATER = ["stopping", "unknown", "running", "scheduled", "queued", "waiting"];
+
+/** The pairs of a state and its count, as in a progress bar: what has succeeded first, what waits last. */
+export function inOrder(counts) {
+  const rank = ([state]) => (state === "succeeded" ? -2 : LATER.indexOf(state));
+  return Object.entries(counts).sort((a, b) => rank(a) - rank(b));
+}

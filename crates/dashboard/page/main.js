@@ -1,0 +1,84 @@
+// The frame around the screens: logging in, navigation, and the state of the connection.
+
+import { logInWithTicket } from "./lib/api.js";
+import { isConnected } from "./lib/changes.js";
+import { askOtherTabs, end, hasRole, login, notice } from "./lib/login.js";
+import { link, route, setQuery } from "./lib/route.js";
+import { useValue } from "./lib/value.js";
+import { Empty, Failure, Heading } from "./parts/basics.js";
+import { html, render, useLayoutEffect, useState } from "./vendor/preact.js";
+
+/** The first part of an address, its title, the role that it needs, and the screen for one entry. */
+const SECTIONS = [
+  ["overview", "Overview", "viewer"],
+  ["runs", "Runs", "viewer", "run"],
+  ["queue", "Queue", "viewer"],
+  ["schedules", "Schedules", "viewer", "schedule"],
+  ["jobs", "Jobs", "viewer", "job"],
+  ["nodes", "Nodes", "viewer", "node"],
+  ["submit", "Submit", "submitter"],
+  ["cluster", "Cluster", "viewer"],
+  ["audit", "Audit", "admin"],
+  ["tokens", "Tokens", "admin"],
+];
+
+const screens = new Map();
+
+/** Loads the code of a screen when it is first shown. */
+function Screen({ name, ...rest }) {
+  const [outcome, setOutcome] = useState();
+  useLayoutEffect(() => {
+    import(`./screens/${name}.js`).then((module) => setOutcome(screens.set(name, module.default)), setOutcome);
+    // A browser does not try a module again.
+    return isConnected.watch((connected) => connected && !screens.has(name) && location.reload());
+  }, []);
+  if (screens.has(name)) return html`<${screens.get(name)} ...${rest} />`;
+  return outcome ? html`<${Failure} error=${outcome} />` : html`<p class="loading" aria-busy="true">Loading…</p>`;
+}
+
+function Page() {
+  const { parts, query } = useValue(route);
+  const [who, connected] = [useValue(login), useValue(isConnected)];
+  const [section = "overview", id, ...rest] = parts;
+  const key = `${section}/${id}`;
+  useLayoutEffect(() => scrollTo(0, 0), [key, query.cursor]);
+  if (!who) return html`<main class="alone"><${Screen} name="log-in" /></main>`;
+  const offered = SECTIONS.filter(([, , role]) => hasRole(role));
+  const found = offered.find(([name]) => name === section);
+  const name = id ? found?.[3] : found?.[0];
+  return html`<header class="top">
+      <button type="button" class="skip" onClick=${() => document.querySelector("h1")?.focus()}>Skip to content</button>
+      <a class="brand" href="#/"><img src="icon.svg" alt="" width="22" height="22" />Windlass</a>
+      <nav aria-label="Screens">
+        ${offered.map(([to, title]) => html`<a href=${link([to])} aria-current=${to === section && "page"}>${title}</a>`)}
+      </nav>
+      <div class="who">
+        <span>${who.actor}<small>${who.role}</small></span>
+        <button type="button" class="small" onClick=${() => end(who.token, "You have logged out.")}>Log out</button>
+      </div>
+    </header>
+    <main key=${who.token}>
+      <div role="status" class="banner">
+        ${!connected && html`<p>The connection is lost, so this may be out of date. It goes on by itself.</p>`}
+      </div>
+      ${
+        name
+          ? html`<${Screen} key=${key} name=${name} id=${id} rest=${rest} query=${query} />`
+          : html`<${Heading} title="Not found" /><${Empty}>There is no such screen, or not for your role.<//>`
+      }
+    </main>`;
+}
+
+/** Takes a ticket out of the address before anything else can see it. */
+async function redeem({ query: { ticket } }) {
+  if (!ticket) return;
+  setQuery({ ticket: "" });
+  await logInWithTicket(ticket).catch((error) =>
+    notice.set(error.status === 401 ? "This link has been used, or has expired." : error.message),
+  );
+}
+
+await redeem(route.value);
+route.watch(redeem);
+askOtherTabs();
+render(html`<${Page} />`, document.body);

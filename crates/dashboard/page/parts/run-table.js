@@ -1,0 +1,32 @@
+// A list of runs.
+
+import { printable } from "../lib/format.js";
+import { link } from "../lib/route.js";
+import { html } from "../vendor/preact.js";
+import { Ago, Counts, State, Table, Took } from "./basics.js";
+
+export function RunState({ run }) {
+  if (run.awaiting_approval) return html`<${State} state="approval" text="needs approval" />`;
+  if (run.held) return html`<${State} state="held" />`;
+  return html`<${State} state=${run.state} />`;
+}
+
+/** Each row has a `run`, and may have a `depth` and something `below` its name. `first` is a column before the others. */
+export function RunTable({ rows, first, empty }) {
+  const name = ({ run, depth = 0, below }) => html`<div style=${{ paddingLeft: `${Math.min(depth, 4)}rem` }}>
+    <a href=${link(["runs", run.run])}><b>${run.run}</b> ${run.name}</a>
+    <code class="command">${printable(run.command)}</code>${below}
+  </div>`;
+  const detail = ({ run }) =>
+    run.elements > 1 ? html`<${Counts} counts=${run.counts} />` : run.exit_code ? `exit code ${run.exit_code}` : "";
+  const columns = [
+    first,
+    ["Run", name, "grow"],
+    ["State", ({ run }) => html`<${RunState} run=${run} />`, "tight"],
+    ["Progress", detail, "wide progress"],
+    ["Owner", ({ run }) => run.owner, "wide tight"],
+    ["Submitted", ({ run }) => html`<${Ago} at=${run.submitted_at} />`, "wide tight"],
+    ["Took", ({ run }) => html`<${Took} from=${run.started_at} to=${run.ended_at} />`, "tight number"],
+  ];
+  return html`<${Table} columns=${columns} rows=${rows} empty=${empty} id=${({ run }) => run.run} />`;
+}

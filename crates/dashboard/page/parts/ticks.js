@@ -1,0 +1,53 @@
+// Ticks of schedules: those that were, and those to come.
+
+import { count, printable } from "../lib/format.js";
+import { link } from "../lib/route.js";
+import { html } from "../vendor/preact.js";
+import { Ago, Message, RunLink, State, Table } from "./basics.js";
+
+/** A time in the zone of its schedule. */
+export const local = (text) => text.slice(0, 19).replace("T", " ").replace(/:00$/, "");
+
+/** The state whose color a tick has. */
+export function stateOf({ outcome, reason, run_state }) {
+  if (outcome === "ran") return run_state ?? "succeeded";
+  return ["excluded", "dst"].includes(reason) ? "skipped" : "not_run";
+}
+
+export const Outcome = ({ tick }) => html`<${State} state=${stateOf(tick)} text=${tick.run_state ?? tick.outcome} />`;
+
+export function Ledger({ ticks, withSchedule, empty }) {
+  const columns = [
+    withSchedule && [
+      "Schedule",
+      (tick) => html`<a href=${link(["schedules", `${tick.job}:${tick.schedule}`])}>${tick.job}</a>`,
+    ],
+    [
+      "Tick",
+      (tick) =>
+        html`${local(tick.local)}${tick.count > 1 && html`<small> and ${count(tick.count - 1, "later one")}</small>`}`,
+    ],
+    ["Outcome", (tick) => html`<${Outcome} tick=${tick} />`],
+    ["Run", (tick) => tick.run && html`<${RunLink} run=${tick.run} />`],
+    ["Trigger", (tick) => tick.trigger],
+    ["Reason", (tick) => tick.reason && html`<${Message} text=${printable(tick.reason)} />`, "grow"],
+  ];
+  return html`<${Table} columns=${columns} rows=${ticks} empty=${empty} isStacked />`;
+}
+
+const CLOCK_CHANGES = {
+  moved: "the clocks skip its time",
+  first: "first of two such times",
+  second: "second of two such times",
+};
+
+export const Preview = ({ preview: { description, zone, ticks } }) => html`<p><b>${description}</b>, in ${zone}</p>
+  <ul class="plain">
+    ${ticks.slice(0, 5).map(
+      (tick) => html`<li>
+        ${new Date(`${tick.local.slice(0, 10)}T12:00`).toLocaleDateString("en", { weekday: "short" })} ${local(tick.local)}
+        <small> <${Ago} at=${tick.at} />${tick.clock_change && `; ${CLOCK_CHANGES[tick.clock_change]}`}</small>
+      </li>`,
+    )}
+    ${!ticks.length && html`<li>There is no next tick.</li>`}
+  </ul>`;

@@ -1,0 +1,38 @@
+// Why the elements of a run are in their state.
+
+import { get } from "../lib/api.js";
+import { count, resources } from "../lib/format.js";
+import { useLive } from "../lib/live.js";
+import { html } from "../vendor/preact.js";
+import { Ago, Loaded, Message, RunLink, State } from "./basics.js";
+
+const GROUPS_MAX = 12;
+
+const Reason = ({ text, change, until, holders }) => html`<li>
+  <${Message} text=${text} />${until && html` (<${Ago} at=${until} />)`}
+  ${holders.map((held) => html`<div>run <${RunLink} run=${held.run} />${held.name && ` ${held.name}`} holds ${resources(held.reserved)}</div>`)}
+  ${change && html`<div class="muted">What changes it: <${Message} text=${change} /></div>`}
+</li>`;
+
+const Group = ({ id, state, count: elements, reasons }) => html`<div class="why">
+  <p>
+    <${State} state=${state} /> <b>${id.length > 60 ? `${id.slice(0, 60)}…` : id}</b>
+    ${elements > 1 && html` <small>${count(elements, "element")}</small>`}
+  </p>
+  <ul>${reasons.map(Reason)}</ul>
+</div>`;
+
+/** With `state`, only about the elements in it. What has succeeded is explained only if there is nothing else. */
+export function Why({ run, select, state, isFinal }) {
+  const live = useLive(() => get(["runs", run, "why"], { select }), [run, select, Boolean(isFinal)], {
+    isFinal: () => isFinal,
+  });
+  return html`<${Loaded} live=${live}>
+    ${({ groups }) => {
+      const wanted = groups.filter((group) => (state ? group.state === state : group.state !== "succeeded"));
+      const shown = wanted.length ? wanted : groups;
+      return html`${shown.slice(0, GROUPS_MAX).map(Group)}
+        ${shown.length > GROUPS_MAX && html`<p class="muted">Open a task for the reasons of the others.</p>`}`;
+    }}
+  <//>`;
+}

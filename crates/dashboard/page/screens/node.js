@@ -1,0 +1,70 @@
+// One node: its room, what runs there, and its drain.
+
+import { get, post } from "../lib/api.js";
+import { cause, count, parseDuration, printable, resources } from "../lib/format.js";
+import { useLive } from "../lib/live.js";
+import { hasRole } from "../lib/login.js";
+import { link } from "../lib/route.js";
+import { Action } from "../parts/action.js";
+import { Ago, Facts, Field, Heading, Loaded, Message, Section, State, Table, Took } from "../parts/basics.js";
+import { LOAD_EVERY_MS, ROOM } from "../parts/room.js";
+import { html } from "../vendor/preact.js";
+
+const elementLink = ({ id, task, index }) =>
+  html`<a href=${link(["runs", id.split("/")[0], "tasks", task], { index: id.endsWith("]") && index })}>${id}</a>`;
+
+const COLUMNS = [
+  ["Element", elementLink, "grow"],
+  ["State", ({ state }) => html`<${State} state=${state} />`, "tight"],
+  ["For", ({ attempts }) => html`<${Took} from=${attempts.at(-1)?.started_at} />`, "tight number"],
+];
+
+function Actions({ node: { name, drain }, elements }) {
+  if (drain) {
+    return html`<${Action} label="Resume" title=${`Return ${name} to service?`} send=${(values) => post(["nodes", name, "resume"], values)} />`;
+  }
+  const send = async ({ wait, reason }) =>
+    post(["nodes", name, "drain"], { reason, wait_ms: wait ? parseDuration(wait) : null });
+  const ids =
+    elements
+      .slice(0, 5)
+      .map(({ id }) => id)
+      .join(", ") + (elements.length > 5 ? ", …" : "");
+  return html`<${Action} label="Drain" title=${`Drain ${name}?`} send=${send} isHarmful>
+    <p>It takes no new tasks. ${elements.length ? `In the way: ${count(elements.length, "element")} (${ids}).` : "Nothing is in the way."}</p>
+    <${Field} label="Wait for them" name="wait" defaultValue="1h" wide
+      hint="What still runs then is stopped, and runs again elsewhere. Leave it empty to wait without a limit." />
+  <//>`;
+}
+
+function Body({ node, elements }) {
+  const { drain } = node;
+  const facts = {
+    Reason: node.reason && html`<${Message} text=${node.reason} />`,
+    "Drained by": drain && printable(cause(drain.because)),
+    "Tasks are stopped": drain?.until_at && elements.length > 0 && html`<${Ago} at=${drain.until_at} />`,
+    Vote: drain?.gives_vote && "is being handed over",
+    Capacity: resources(node.capacity),
+    Version: node.version,
+    Processor: node.url,
+    Containment: node.containment,
+    Labels: printable(
+      Object.entries(node.labels)
+        .map((label) => label.join("="))
+        .join(", "),
+    ),
+  };
+  return html`<${Facts} facts=${facts} />
+    <${Section} title="Room"><${Facts} facts=${Object.fromEntries(ROOM.map(([name, show]) => [name, show(node)]))} /><//>
+    <${Section} title=${drain ? "In the way of the drain" : "What runs here"}>
+      <${Table} columns=${COLUMNS} rows=${elements.slice(0, 500)} empty="Nothing." />
+    <//>`;
+}
+
+export default function Node({ id }) {
+  const live = useLive(() => get(["nodes", id, "elements"]), [id], { everyMs: LOAD_EVERY_MS });
+  return html`<${Heading} title=${`Node ${id}`} beside=${live.data && html`<${State} state=${live.data.node.state} />`}>
+      ${live.data && hasRole("operator") && html`<${Actions} ...${live.data} />`}
+    <//>
+    <${Loaded} live=${live}>${(data) => html`<${Body} ...${data} />`}<//>`;
+}

@@ -1,0 +1,176 @@
+// The elements of an array as cells, by state, time or memory. Only the rows in view are drawn.
+
+import { get } from "../../lib/api.js";
+import { bytes, duration, number, words } from "../../lib/format.js";
+import { go, linkWith } from "../../lib/route.js";
+import { Filter, Loaded, Section, State } from "../../parts/basics.js";
+import { useSize } from "../../parts/size.js";
+import { html, useLayoutEffect, useMemo, useRef, useState } from "../../vendor/preact.js";
+import { useRunLive } from "./elements.js";
+
+const CELLS = [1, 2, 4, 8, 16, 32];
+const HEIGHT_MAX = 520;
+const PART = 1_000_000;
+const BY = [
+  ["", "state"],
+  ["time", "time"],
+  ["memory", "peak memory"],
+];
+const SHOW = { time: (us) => duration(us / 1000), memory: bytes };
+/** From little to much, as `.scale` has them. */
+const RAMP = [
+  [68, 1, 84],
+  [59, 82, 139],
+  [33, 145, 140],
+  [94, 201, 98],
+  [253, 231, 37],
+];
+
+const pixel = ([red, green, blue]) => (255 << 24) | (blue << 16) | (green << 8) | red;
+
+/** The color that the style sheet gives a state. */
+function colorOf(state) {
+  const probe = document.body.appendChild(document.createElement("i"));
+  probe.dataset.state = state;
+  probe.style.color = "var(--state)";
+  const color = pixel(getComputedStyle(probe).color.match(/\d+/g).map(Number));
+  probe.remove();
+  return color;
+}
+
+function shade(share) {
+  const at = Math.min(RAMP.length - 2, Math.floor(share * (RAMP.length - 1)));
+  const rest = share * (RAMP.length - 1) - at;
+  return pixel(RAMP[at].map((channel, of) => Math.round(channel + rest * (RAMP[at + 1][of] - channel))));
+}
+
+/** The color and the state of each element. */
+function paint({ count, from, states, values }) {
+  const [colors, kinds, names] = [new Uint32Array(count), new Uint8Array(count), Object.keys(states)];
+  const totals = names.map((state, kind) => {
+    let [total, color] = [0, colorOf(state)];
+    for (const range of states[state].split(",")) {
+      const [first, last = first] = range.split("-").map(Number);
+      colors.fill(color, first - from, last - from + 1);
+      kinds.fill(kind, first - from, last - from + 1);
+      total += last - first + 1;
+    }
+    return total;
+  });
+  let [least, most] = [Infinity, 0];
+  if (values) {
+    for (const value of values) if (value) [least, most] = [Math.min(least, value), Math.max(most, value)];
+    const [shades, none] = [Array.from({ length: 256 }, (_, at) => shade(at / 255)), colorOf("waiting")];
+    const factor = 255 / (Math.log(most / least) || 1);
+    for (let at = 0; at < count; at++) {
+      colors[at] = values[at] ? shades[Math.round(Math.log(values[at] / least) * factor)] : none;
+    }
+  }
+  return { colors, kinds, names, totals, least, most };
+}
+
+function drawCells(canvas, colors, { columns, cell, top, rows, marked }) {
+  const image = new ImageData(columns, rows);
+  new Uint32Array(image.data.buffer).set(colors.subarray(top * columns, (top + rows) * columns));
+  const context = canvas.getContext("2d");
+  context.clearRect(0, 0, canvas.width, canvas.height);
+  const source = new OffscreenCanvas(columns, rows);
+  source.getContext("2d").putImageData(image, 0, 0);
+  context.imageSmoothingEnabled = false;
+  context.drawImage(source, 0, 0, columns * cell, rows * cell);
+  if (cell >= 8) {
+    for (let column = 1; column <= columns; column++) context.clearRect(column * cell - 1, 0, 1, canvas.height);
+    for (let row = 1; row <= rows; row++) context.clearRect(0, row * cell - 1, canvas.width, 1);
+  }
+  if (marked === undefined) return;
+  context.strokeStyle = getComputedStyle(canvas).color;
+  context.lineWidth = 2;
+  context.strokeRect(
+    (marked % columns) * cell - 1,
+    (Math.floor(marked / columns) - top) * cell - 1,
+    cell + 1,
+    cell + 1,
+  );
+}
+
+function Cells({ map, by, chosen, open }) {
+  const [frame, canvas] = [useRef(), useRef()];
+  const { width } = useSize(frame);
+  const { colors, kinds, names, totals, least, most } = useMemo(() => paint(map), [map]);
+  const [[zoomed, setZoomed], [top, setTop], [pointed, setPointed]] = [useState(), useState(0), useState()];
+  const cell =
+    zoomed ?? CELLS.findLast((size) => Math.ceil(map.count / Math.floor(width / size)) * size <= HEIGHT_MAX) ?? 1;
+  const columns = Math.max(1, Math.floor(width / cell));
+  const allRows = Math.ceil(map.count / columns);
+  const rows = Math.min(allRows, Math.floor(HEIGHT_MAX / cell));
+  const indexOf = (at) => map.first + (map.from + at) * map.step;
+  const within = (at) => (Number.isInteger(at) && at >= 0 && at < map.count ? at : undefined);
+  const marked = within(pointed) ?? within((chosen - map.first) / map.step - map.from);
+  const first = Math.min(top, allRows - rows);
+  useLayoutEffect(() => drawCells(canvas.current, colors, { columns, cell, top: first, rows, marked }));
+  const show = (row) => {
+    frame.current.scrollTop = row * cell;
+    setTop(Math.round(frame.current.scrollTop / cell));
+  };
+  const center = useRef(0);
+  useLayoutEffect(() => show(Math.max(0, Math.floor(center.current / columns - rows / 2))), [cell]);
+  const zoom = (steps) => {
+    center.current = marked ?? (first + rows / 2) * columns;
+    setZoomed(CELLS[CELLS.indexOf(cell) + steps] ?? cell);
+  };
+  const under = ({ offsetX, offsetY }) =>
+    within((first + Math.floor(offsetY / cell)) * columns + Math.floor(offsetX / cell));
+  const onKeyDown = (event) => {
+    const step = { ArrowLeft: -1, ArrowRight: 1, ArrowUp: -columns, ArrowDown: columns }[event.key];
+    if (event.key === "Enter" && marked !== undefined) open(indexOf(marked));
+    if (!step) return;
+    event.preventDefault();
+    const next = marked === undefined ? first * columns : (within(marked + step) ?? marked);
+    const row = Math.floor(next / columns);
+    setPointed(next);
+    show(Math.min(row, Math.max(first, row - rows + 1)));
+  };
+  const value = map.values?.[marked];
+  return html`<div class="toolbar">
+      ${
+        map.values && most
+          ? html`<span class="legend">${SHOW[by](least)}<i class="scale" />${SHOW[by](most)}</span>`
+          : names.map((state, at) => html`<${State} state=${state} text=${`${number(totals[at])} ${words(state)}`} />`)
+      }
+      <button type="button" class="small" aria-label="Zoom out" onClick=${() => zoom(-1)}>−</button>
+      <button type="button" class="small" aria-label="Zoom in" onClick=${() => zoom(1)}>+</button>
+    </div>
+    <div class="heat-map" ref=${frame} style=${{ height: `${rows * cell}px` }} tabindex="0" role="application"
+      aria-label="Elements. Arrows choose one, and Enter opens it." onKeyDown=${onKeyDown}
+      onScroll=${({ target }) => setTop(Math.round(target.scrollTop / cell))}>
+      <div style=${{ height: `${allRows * cell}px` }}>
+        <canvas ref=${canvas} width=${columns * cell} height=${rows * cell}
+          onPointerMove=${(event) => setPointed(under(event))} onPointerLeave=${() => setPointed()}
+          onClick=${(event) => under(event) !== undefined && open(indexOf(under(event)))} />
+      </div>
+    </div>
+    <p class="muted" role="status">
+      ${
+        marked === undefined
+          ? `${number(map.count)} elements. Click one to open it.`
+          : `Element ${indexOf(marked)}: ${words(names[kinds[marked]])}${value ? `, ${SHOW[by](value)}` : ""}`
+      }
+    </p>`;
+}
+
+export function HeatMap({ run, task, query: { by, from, index } }) {
+  const load = () => get(["runs", run.run, "tasks", task, "map"], { values: by, from });
+  const open = (chosen) => go(["runs", run.run, "tasks", task], { index: chosen, by, from });
+  const parts = ({ elements }) =>
+    Array.from(
+      { length: Math.ceil(elements / PART) },
+      (_, at) => html`<a href=${linkWith({ from: at * PART })}>Million ${at + 1}</a>`,
+    );
+  return html`<${Section} title="Elements">
+    <div class="filters"><${Filter} label="Color by" name="by" choices=${BY} /></div>
+    <${Loaded} live=${useRunLive(run, load, [task, by, from])}>
+      ${(map) => html`<${Cells} map=${map} by=${by} chosen=${index} open=${open} />
+        ${map.elements > PART && html`<p class="pages">${parts(map)}</p>`}`}
+    <//>
+  <//>`;
+}

@@ -1,0 +1,131 @@
+// One schedule: its next ticks, its calendar and its ledger.
+
+import { get, list, post } from "../lib/api.js";
+import { cause, count, parseInstant, printable } from "../lib/format.js";
+import { useLive, useSettled } from "../lib/live.js";
+import { mayChange } from "../lib/login.js";
+import { link, linkWith } from "../lib/route.js";
+import { Action } from "../parts/action.js";
+import {
+  Counts,
+  countsInWords,
+  Facts,
+  Failure,
+  Field,
+  Heading,
+  Loaded,
+  Pages,
+  RunLink,
+  Section,
+  State,
+} from "../parts/basics.js";
+import { Ledger, Preview, stateOf } from "../parts/ticks.js";
+import { html, useState } from "../vendor/preact.js";
+
+const DAY_MS = 86_400_000;
+const [WEEKS, CALENDAR_TICKS_MAX, LEDGER_ROWS] = [5, 1000, 50];
+
+async function load(id, cursor) {
+  const [schedule] = (await get(["schedules", id])).schedules;
+  const [{ job }, preview, ledger] = await Promise.all([
+    get(["jobs", schedule.job]),
+    get(["preview"], { schedule: schedule.id, limit: 100 }),
+    list(["schedules", schedule.id, "ticks"], "ticks", { limit: CALENDAR_TICKS_MAX, cursor }),
+  ]);
+  return { schedule, job, preview, ledger };
+}
+
+/** Days in the zone of the schedule. A day with ticks that did not run is a hole. */
+function Calendar({ ledger, upcoming, zone, chosen, isLatest }) {
+  const days = new Map();
+  const note = (tick, state) => {
+    const counts = days.get(tick.local.slice(0, 10)) ?? {};
+    days.set(tick.local.slice(0, 10), { ...counts, [state]: (counts[state] ?? 0) + (tick.count ?? 1) });
+  };
+  for (const tick of ledger.entries) note(tick, stateOf(tick));
+  const earliest = ledger.next && ledger.entries.at(-1)?.local.slice(0, 10);
+  const planned = new Set(upcoming.map((tick) => tick.local.slice(0, 10)));
+  const today = new Date().toLocaleDateString("sv", { timeZone: zone });
+  const last = new Date(isLatest ? today : (ledger.entries[0]?.local.slice(0, 10) ?? today));
+  const monday = last.getTime() - (((last.getUTCDay() + 6) % 7) + 7 * (WEEKS - 1)) * DAY_MS;
+  const cell = (_, at) => {
+    const date = new Date(monday + at * DAY_MS).toISOString().slice(0, 10);
+    const counts = days.get(date);
+    const day = html`<span>${at === 0 || date.endsWith("-01") ? date.slice(5) : date.slice(8)}</span>`;
+    const classes = `${date === today ? "today" : ""} ${counts?.not_run ? "hole" : ""}`;
+    if (!counts) {
+      return html`<div class=${classes}>${day}<small>${date < earliest ? "…" : planned.has(date) && "due"}</small></div>`;
+    }
+    return html`<a class=${classes} href=${linkWith({ day: date !== chosen && date })} aria-current=${date === chosen && "date"}
+      title=${`${date}: ${countsInWords(counts)}`}>${day}<${Counts} counts=${counts} /></a>`;
+  };
+  return html`<div class="calendar">
+      ${["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"].map((name) => html`<small>${name}</small>`)}
+      ${Array.from({ length: 7 * WEEKS }, cell)}
+    </div>
+    <p class="muted">Hatched days have ticks that did not run.${earliest && " Earlier ticks are on the next page."}</p>`;
+}
+
+function BackfillFields({ id }) {
+  const [range, setRange] = useState({});
+  const { from, to } = useSettled(range);
+  const plan = async () =>
+    from && post(["schedules", id, "backfill"], { from: parseInstant(from), to: parseInstant(to), dry_run: true });
+  const { data, error } = useLive(plan, [from, to]);
+  const onInput = ({ target }) => setRange({ ...range, [target.name]: target.value });
+  return html`<${Field} label="From" name="from" placeholder="3d, or 2026-11-20" required onInput=${onInput} wide />
+    <${Field} label="To" name="to" placeholder="now" onInput=${onInput} wide />
+    <${Failure} error=${error} />
+    <p role="status">${data && `${count(data.ticks.length, "tick")} would run, one after another.`}</p>`;
+}
+
+function Actions({ schedule: { id, paused, backfill } }) {
+  const change = (verb, body) => (values) => post(["schedules", id, verb], { ...values, ...body });
+  const fill = async ({ from, to, reason }) =>
+    change("backfill")({ from: parseInstant(from), to: parseInstant(to), reason });
+  const verb = paused ? "Resume" : "Pause";
+  return html`<${Action} label=${verb} title=${`${verb} ${id}?`} send=${change(verb.toLowerCase())} />
+    <${Action} label="Run now" title=${`Run ${id} now?`} send=${change("run")} />
+    <${Action} label="Backfill" title=${`Run past ticks of ${id}`} send=${fill}><${BackfillFields} id=${id} /><//>
+    ${
+      backfill > 0 &&
+      html`<${Action} label="Cancel backfill" title="Drop the ticks that have not started?" isHarmful
+      send=${change("backfill", { cancel: true })} />`
+    }`;
+}
+
+function Body({ schedule, preview, ledger, query }) {
+  const facts = {
+    Job: html`<a href=${link(["jobs", schedule.job])}>${schedule.job}</a>`,
+    Cron: schedule.cron && html`<code>${schedule.cron}</code>`,
+    "Paused by": schedule.paused && printable(cause(schedule.paused)),
+    Running:
+      schedule.running.length > 0 && schedule.running.slice(0, 10).map((run) => html`<${RunLink} run=${run} />${" "}`),
+    Waiting: schedule.waiting + schedule.backfill > 0 && count(schedule.waiting + schedule.backfill, "tick"),
+    "Failures in a row": schedule.failures || null,
+  };
+  const ofDay = ledger.entries.filter((tick) => !query.day || tick.local.startsWith(query.day));
+  const ticks = query.all ? ofDay : ofDay.slice(0, LEDGER_ROWS);
+  return html`<${Facts} facts=${facts} />
+    <div class="columns">
+      <${Section} title=${schedule.paused ? "Next ticks, if it is resumed" : "Next ticks"}><${Preview} preview=${preview} /><//>
+      <${Section} title="Calendar">
+        <${Calendar} ledger=${ledger} upcoming=${schedule.paused ? [] : preview.ticks} zone=${preview.zone}
+          chosen=${query.day} isLatest=${!query.cursor} />
+      <//>
+    </div>
+    <${Section} title=${query.day ? `Ledger of ${query.day}` : "Ledger"}>
+      <${Ledger} ticks=${ticks} empty="There has been no tick." />
+      ${ticks.length < ofDay.length && html`<p class="pages"><a href=${linkWith({ all: true })}>Show all ${ofDay.length}</a></p>`}
+      <${Pages} page=${ledger} />
+    <//>`;
+}
+
+export default function Schedule({ id, query }) {
+  const live = useLive(() => load(id, query.cursor), [id, query.cursor]);
+  const { schedule, job } = live.data ?? {};
+  return html`<${Heading} title=${`Schedule ${schedule?.id ?? id}`} beside=${schedule?.paused && html`<${State} state="paused" />`}>
+      ${schedule && mayChange(job.owner) && html`<${Actions} schedule=${schedule} />`}
+    <//>
+    <${Loaded} live=${live}>${(data) => html`<${Body} ...${data} query=${query} />`}<//>`;
+}

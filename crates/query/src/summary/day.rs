@@ -1,0 +1,117 @@
+//! The last day: runs that have ended, ticks that did not run, and schedules that are late.
+
+use std::collections::BTreeMap;
+
+use history::{History, RunFilter};
+use machine::Schedule;
+use model::{RunId, ScheduleId, TaskState, TickOutcome};
+use proto::api;
+use timetable::Zones;
+
+use crate::jobs::{FoundJob, tick_status};
+use crate::view::View;
+
+/// An hour in milliseconds.
+pub const HOUR_MS: u64 = 3_600_000;
+const HOURS: usize = 24;
+/// Pages of runs that are read; history examines 20,000 runs for each.
+const RUN_PAGES_MAX: usize = 25;
+const TICK_PAGES_MAX: usize = 4;
+const PAGE: usize = 20_000;
+/// Ticks and schedules that are named.
+const LISTED_MAX: usize = 100;
+
+/// The current hour and the 23 before it.
+#[derive(Clone, Debug, Default)]
+pub struct Day {
+    /// When the first hour begins, Unix milliseconds.
+    pub since_ms: u64,
+    /// For each hour, the number of runs that ended in it, by state.
+    pub hours: Vec<BTreeMap<TaskState, u64>>,
+    /// The number of ticks that did not run, apart from those of a pause that somebody asked for.
+    pub ticks_missed: u64,
+    /// The latest of their entries in the ledger.
+    pub missed: Vec<api::TickStatus>,
+    /// Schedules with a tick that has not ended by its deadline.
+    pub late: Vec<api::ScheduleStatus>,
+    /// Whether the numbers count everything.
+    pub is_complete: bool,
+}
+
+/// Sums up the day until `now_ms`.
+pub fn day(view: &View, history: &History, now_ms: u64) -> Day {
+    let since_ms = (now_ms / HOUR_MS).saturating_sub(HOURS as u64 - 1) * HOUR_MS;
+    let hours = vec![BTreeMap::new(); HOURS];
+    let mut day = Day { since_ms, hours, late: late(view, history), ..Day::default() };
+    let (runs, ticks) = (day.count_runs(history), day.count_ticks(view, history));
+    Day { is_complete: runs && ticks && !history.is_copy_pending(), ..day }
+}
+
+impl Day {
+    /// Returns whether it has seen all runs.
+    fn count_runs(&mut self, history: &History) -> bool {
+        let filter = RunFilter { since_ms: Some(self.since_ms), ..RunFilter::default() };
+        let (mut before, mut damaged) = (RunId(u64::MAX), 0);
+        for _ in 0..RUN_PAGES_MAX {
+            let page = history.list(&filter, before, PAGE);
+            for head in &page.heads {
+                let hour = ((head.ended_ms - self.since_ms) / HOUR_MS) as usize;
+                *self.hours[hour.min(HOURS - 1)].entry(head.profile.state).or_default() += 1;
+            }
+            damaged += page.damaged;
+            let Some(next) = page.next else { return damaged == 0 };
+            before = next;
+        }
+        false
+    }
+
+    /// Returns whether it has seen all ticks.
+    fn count_ticks(&mut self, view: &View, history: &History) -> bool {
+        let (mut before, mut damaged) = (None, 0);
+        for _ in 0..TICK_PAGES_MAX {
+            let page = history.missed_ticks(self.since_ms, before, PAGE);
+            for (_, record) in &page.records {
+                if record.outcome == TickOutcome::Paused
+                    && !has_paused_itself(view, &record.schedule)
+                {
+                    continue;
+                }
+                self.ticks_missed += record.count;
+                if self.missed.len() < LISTED_MAX {
+                    self.missed.push(tick_status(view, history, record));
+                }
+            }
+            (before, damaged) = (page.next, damaged + page.damaged);
+            if before.is_none() {
+                return damaged == 0;
+            }
+        }
+        false
+    }
+}
+
+fn has_paused_itself(view: &View, id: &ScheduleId) -> bool {
+    let job = view.state.jobs().get(&id.job);
+    let schedule = job.and_then(|job| job.schedules.iter().find(|one| one.name == id.name));
+    schedule.and_then(|schedule| schedule.paused.as_ref()).is_some_and(|pause| pause.is_automatic())
+}
+
+fn late(view: &View, history: &History) -> Vec<api::ScheduleStatus> {
+    let (mut late, mut zones) = (Vec::new(), Zones::default());
+    for (id, job) in view.state.jobs().after(None) {
+        for (position, _) in job.schedules.iter().enumerate().filter(|(_, one)| is_overdue(one)) {
+            let found = FoundJob::current(id, job);
+            if late.len() < LISTED_MAX && found.definition.schedules[position].deadline.is_some() {
+                late.push(found.schedule_status(view, history, position, &mut zones));
+            }
+        }
+    }
+    late
+}
+
+/// A deadline is dropped when it has passed, with an alert, or when a run has succeeded, which ends all alerts.
+fn is_overdue(schedule: &Schedule) -> bool {
+    let mut ticks = schedule.active.iter().map(|(_, tick)| tick).chain(schedule.waiting.iter());
+    let is_watched = |at_ms| schedule.deadlines.iter().any(|(_, tick_ms)| *tick_ms == at_ms);
+    schedule.is_alerting && ticks.any(|one| !is_watched(one.tick.at_ms))
+}

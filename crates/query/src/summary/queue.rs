@@ -1,0 +1,90 @@
+//! What waits for a node, by what it asks for.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use model::job::Constraint;
+use model::{Counted, Resources, RunId};
+
+use crate::view::View;
+
+/// Tasks that are examined, those of the oldest runs first.
+const TASKS_MAX: usize = 250_000;
+const GROUPS_MAX: usize = 100;
+
+/// What an element asks for.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Request {
+    /// Whether its run is held.
+    pub is_held: bool,
+    /// Its priority.
+    pub priority: Reverse<u32>,
+    /// Processors and memory.
+    pub resources: Resources,
+    /// Other resources.
+    pub counted: Counted,
+    /// The locks that it takes.
+    pub locks: Counted,
+    /// The nodes that may run it; empty for any.
+    pub nodes: Vec<String>,
+    /// What their labels must meet.
+    pub constraints: Vec<Constraint>,
+}
+
+/// The queued elements with the same request.
+#[derive(Clone, Debug)]
+pub struct Waiting {
+    /// Their number.
+    pub elements: u64,
+    /// The number of their runs.
+    pub runs: u64,
+    /// Since when the oldest has waited, Unix milliseconds, and its run and task.
+    pub oldest: (u64, RunId, String),
+    last_run: RunId,
+}
+
+/// The queue.
+#[derive(Clone, Debug, Default)]
+pub struct Queue {
+    /// The highest priority first, and what is held last.
+    pub groups: BTreeMap<Request, Waiting>,
+    /// Whether it has everything that is queued.
+    pub is_complete: bool,
+}
+
+/// Groups the queued elements.
+pub fn queue(view: &View) -> Queue {
+    let (mut queue, mut examined) = (Queue { is_complete: true, ..Queue::default() }, 0);
+    for (id, run) in view.state.runs().iter() {
+        if examined >= TASKS_MAX {
+            return Queue { is_complete: false, ..queue };
+        }
+        examined += run.spec.tasks.len();
+        let tasks = run.spec.tasks.iter().zip(run.tasks.iter());
+        for (spec, task) in tasks.filter(|(_, task)| task.waiting() > 0) {
+            let request = Request {
+                is_held: run.held.is_some(),
+                priority: Reverse(spec.priority),
+                resources: spec.resources,
+                counted: spec.counted.clone(),
+                locks: spec.locks.clone(),
+                nodes: spec.nodes.names.clone(),
+                constraints: spec.nodes.constraints.clone(),
+            };
+            if queue.groups.len() >= GROUPS_MAX && !queue.groups.contains_key(&request) {
+                queue.is_complete = false;
+                continue;
+            }
+            let since_ms = task.ready_ms.unwrap_or(run.submitted_ms);
+            let own = || (since_ms, id, spec.name.clone());
+            let new = || Waiting { elements: 0, runs: 1, oldest: own(), last_run: id };
+            let group = queue.groups.entry(request).or_insert_with(new);
+            group.elements += task.waiting();
+            group.runs += u64::from(std::mem::replace(&mut group.last_run, id) != id);
+            if since_ms < group.oldest.0 {
+                group.oldest = own();
+            }
+        }
+    }
+    queue
+}

@@ -1,0 +1,71 @@
+//! When the tasks of a run ran.
+
+use history::History;
+use model::{TaskSpec, TaskState};
+
+use crate::live::shown_state;
+use crate::resolve::Resolved;
+use crate::runs::counts;
+use crate::view::View;
+
+/// The attempts of a task that have a span each. The last span covers all later ones too.
+const SPANS_MAX: usize = 20;
+
+/// A time in which a task ran.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Span {
+    /// Its beginning, Unix microseconds.
+    pub started_us: u64,
+    /// Its end; `None` while it goes on.
+    pub ended_us: Option<u64>,
+    /// The state of the attempt, or of the array.
+    pub state: TaskState,
+}
+
+/// For each task of the job, a span for each attempt that has started, or one for all of an array.
+pub fn timeline(view: &View, history: &History, resolved: &Resolved) -> Vec<Vec<Span>> {
+    let specs = &resolved.spec.tasks;
+    let mut tasks = vec![Vec::new(); specs.len()];
+    let run = view.state.run(resolved.run).filter(|_| resolved.ended.is_none());
+    for attempt in history.all_attempts(resolved.run) {
+        let (task, outcome) = (attempt.task as usize, &attempt.outcome);
+        let live = run.as_ref().and_then(|run| run.tasks[task].live.get(&attempt.ordinal));
+        // History may be newer than the state, which is read below.
+        if live.is_none_or(|live| live.number > attempt.number) {
+            let own = || outcome.state(&specs[task].success_codes);
+            let state = attempt.state.or_else(own).unwrap_or(TaskState::Lost);
+            let (started_us, ended_us) =
+                (outcome.started_us, outcome.ended_us.max(outcome.started_us));
+            add(
+                &mut tasks[task],
+                &specs[task],
+                Span { started_us, ended_us: Some(ended_us), state },
+            );
+        }
+    }
+    for (task, live) in run.iter().flat_map(|run| run.tasks.iter().enumerate()) {
+        for attempt in live.live.values() {
+            let state = shown_state(view, attempt.node, attempt.state());
+            let span = Span { started_us: attempt.started_us, ended_us: None, state };
+            add(&mut tasks[task], &specs[task], span);
+        }
+    }
+    for ((spans, spec), counts) in tasks.iter_mut().zip(specs).zip(counts(view, resolved)) {
+        if let (Some(_), [all]) = (spec.array, &mut spans[..]) {
+            all.state = TaskState::overall(counts.into_keys());
+        }
+    }
+    tasks
+}
+
+fn add(spans: &mut Vec<Span>, spec: &TaskSpec, span: Span) {
+    let is_full = spans.len() >= if spec.array.is_some() { 1 } else { SPANS_MAX };
+    match spans.last_mut().filter(|_| is_full) {
+        _ if span.started_us == 0 => {}
+        None => spans.push(span),
+        Some(last) => {
+            let ended_us = last.ended_us.zip(span.ended_us).map(|(a, b)| a.max(b));
+            *last = Span { started_us: last.started_us.min(span.started_us), ended_us, ..span };
+        }
+    }
+}

@@ -1,0 +1,53 @@
+//! The dashboard in a real Chromium, and the routes that it rests on.
+
+mod connections;
+mod hostile;
+mod logins;
+mod screens;
+mod summaries;
+mod work;
+
+use anyhow::Result;
+use browser::Browser;
+use serde_json::Value;
+
+use crate::jobs::done;
+use crate::node::Node;
+
+/// Runs a command whose words have no spaces, and then a script if there is one.
+fn windlass(node: &Node, line: &str, script: &str) -> String {
+    let script = ["--", "sh", "-c", script].into_iter().filter(|_| !script.is_empty());
+    done(node.windlass(&line.split(' ').chain(script).collect::<Vec<_>>())).trim().to_owned()
+}
+
+/// The address of a screen.
+fn at(node: &Node, screen: &str) -> String {
+    format!("http://{}/ui/#/{screen}", node.api())
+}
+
+fn logged_in(node: &Node) -> Result<Browser> {
+    let browser = Browser::start()?;
+    browser.go(&windlass(node, "ui", ""))?;
+    browser.until_shown("Latest runs")?;
+    Ok(browser)
+}
+
+/// Sends a request, which is a POST if it has a body. Returns the status, and the body if it is JSON.
+fn call(api: &str, token: &str, path: &str, body: Option<&str>) -> (u16, Value) {
+    let agent: ureq::Agent =
+        ureq::Agent::config_builder().http_status_as_error(false).build().into();
+    let (url, bearer) = (format!("http://{api}{path}"), format!("Bearer {}", token.trim()));
+    let kind =
+        |body: &str| if body.starts_with('{') { "application/json" } else { "application/yaml" };
+    let mut response = match body {
+        Some(body) => {
+            agent.post(url).header("authorization", bearer).content_type(kind(body)).send(body)
+        }
+        None => agent.get(url).header("authorization", bearer).call(),
+    }
+    .unwrap();
+    let text = response.body_mut().read_to_string().unwrap();
+    (response.status().as_u16(), serde_json::from_str(&text).unwrap_or_default())
+}
+
+const NO_ERRORS: [&str; 0] = [];

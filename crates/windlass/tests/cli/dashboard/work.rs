@@ -1,0 +1,147 @@
+//! What people do in the dashboard, by mouse and by keyboard.
+
+use browser::{ENTER, RIGHT, TAB};
+
+use super::*;
+use crate::jobs::{apply, write};
+use crate::node::Home;
+
+/// Clicks a button, and the same in its dialog.
+fn confirm(browser: &Browser, name: &str) -> Result<()> {
+    browser.click(name)?;
+    browser.until("document.querySelector('dialog[open]')")?;
+    browser.click(name)?;
+    browser.until("!document.querySelector('dialog')")
+}
+
+#[test]
+fn a_command_is_submitted_watched_explained_and_canceled() -> Result<()> {
+    let node = Home::new().up();
+    let browser = logged_in(&node)?;
+    assert!(!browser.run("return location.href", &[])?.to_string().contains("ticket"));
+    browser.click("Submit")?;
+    let go = node.home().path().join("go");
+    let script = format!(
+        "echo one$((1)); until test -e {}; do sleep 0.1; done; echo two$((2)); sleep 600",
+        go.display()
+    );
+    browser.fill("Command", &script)?;
+    browser.fill("CPUs", "4")?;
+    browser.until_shown("can run now on alpha")?;
+    browser.click("Run")?;
+    browser.until("document.querySelector('.heading [data-state=running]')")?;
+    browser.click("Log")?;
+    browser.until_shown("one1")?;
+    write(&node, "go", "");
+    browser.until_shown("two2")?;
+
+    windlass(&node, "run -d --name second", "true");
+    browser.click("Queue")?;
+    browser.until_shown("run 1 holds 4 CPUs")?;
+    browser.click("Nodes")?;
+    browser.click("alpha")?;
+    confirm(&browser, "Drain")?;
+    browser.until_shown("In the way of the drain")?;
+    browser.click("1/main")?;
+    confirm(&browser, "Cancel run")?;
+    browser.until("document.querySelector('.heading [data-state=canceled]')")?;
+    browser.go(&at(&node, "nodes/alpha"))?;
+    confirm(&browser, "Resume")?;
+    windlass(&node, "wait second", "");
+
+    browser.click("Runs")?;
+    browser.until_shown("second")?;
+    browser.click("Select all")?;
+    confirm(&browser, "Rerun 2 runs")?;
+    browser.until("document.querySelectorAll('tbody tr').length === 4")?;
+    let audit = windlass(&node, "audit --action cancel", "");
+    assert!(audit.contains("user:ann"), "{audit}");
+    assert_eq!(browser.errors()?, NO_ERRORS);
+    Ok(())
+}
+
+#[test]
+fn jobs_and_schedules_are_offered_to_those_who_may_change_them() -> Result<()> {
+    let node = Home::new().up();
+    apply(
+        &node,
+        "name: greet\nparams: {who: world}\nschedule: {cron: '0 0 29 2 *'}
+tasks:
+- {name: ask, script: 'true', approval: true}
+- {name: say, script: 'echo hello $PARAM_WHO', needs: [ask]}",
+    );
+    let browser = logged_in(&node)?;
+    browser.go(&at(&node, "schedules/greet"))?;
+    confirm(&browser, "Pause")?;
+    browser.until_shown("Paused by")?;
+    assert!(windlass(&node, "schedule ls", "").contains("paused"));
+    browser.go(&at(&node, "jobs/greet"))?;
+    browser.click("Run")?;
+    browser.fill("who", "wide-")?;
+    browser.click("Run")?;
+    confirm(&browser, "Approve ask")?;
+    browser.click("Log")?;
+    browser.until_shown("hello wide-world")?;
+
+    browser.click("Log out")?;
+    browser.fill("Token", &(windlass(&node, "token create eve --role viewer", "") + ENTER))?;
+    browser.until_shown("hello wide-world")?;
+    for (screen, text) in [
+        ("runs/1", "Attempts"),
+        ("runs", "greet"),
+        ("jobs/greet", "Versions"),
+        ("schedules/greet", "Ledger"),
+        ("nodes/alpha", "Room"),
+    ] {
+        browser.go(&at(&node, screen))?;
+        browser.until_shown(text)?;
+        for name in
+            ["Submit", "Audit", "Tokens", "Rerun all", "Select all", "Run", "Resume", "Drain"]
+        {
+            assert!(!browser.offers(name)?, "{screen}: {name}");
+        }
+    }
+    assert_eq!(browser.errors()?, NO_ERRORS);
+    Ok(())
+}
+
+#[test]
+fn an_array_and_a_long_log_are_read_with_the_keyboard() -> Result<()> {
+    let node = Home::new().up();
+    node.windlass(&[
+        "run",
+        "--array=11-20",
+        "--",
+        "sh",
+        "-c",
+        "exit $((WINDLASS_INDEX == 13 ? 7 : 0))",
+    ]);
+    windlass(&node, "run -d", "seq -f 'line %.0f.' 500000");
+    windlass(&node, "wait 2", "");
+    let browser = logged_in(&node)?;
+    browser.go(&at(&node, "runs/1"))?;
+    browser.until_shown("10 elements.")?;
+    for _ in 0..50 {
+        if browser.run("return document.activeElement.role", &[])? != "application" {
+            browser.press(TAB)?;
+        }
+    }
+    browser.press(&RIGHT.repeat(3))?;
+    browser.until_shown("Element 13: failed")?;
+    browser.press(ENTER)?;
+    browser.until("location.hash.endsWith('main?index=13') && document.querySelectorAll('tbody tr').length === 1")?;
+
+    browser.go(&at(&node, "runs/2/log"))?;
+    browser.until_shown("500,000 lines, complete")?;
+    browser.until("document.querySelectorAll('.log a').length < 100")?;
+    browser.fill("Search", &format!("E 456789.{ENTER}"))?;
+    browser.until_shown("line 456789.")?;
+    browser.run("document.querySelector('.log').scrollTop = 1e9", &[])?;
+    browser.until_shown("line 500000.")?;
+    browser.click("Regular expressions")?;
+    browser.fill("Filter", " (1|2)0{5}")?;
+    browser.until_shown("2 of 500,000 lines")?;
+    browser.until_shown("line 200000.")?;
+    assert_eq!(browser.errors()?, NO_ERRORS);
+    Ok(())
+}

@@ -1,0 +1,179 @@
+//! The dashboard in Chromium, on a node with many runs. Times are taken in the page, until the frame is drawn.
+
+use std::io::Write as _;
+use std::net::TcpStream;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use browser::Browser;
+use serde_json::{Value, json};
+
+use super::harness::Harness;
+use super::pairs;
+use super::table::Row;
+use crate::node::Node;
+use crate::proc;
+
+/// Defined in each page before its own scripts.
+const TOOLS: &str = include_str!("dashboard.js");
+const SCREENS: [&str; 11] = [
+    "overview",
+    "runs",
+    "runs/last",
+    "runs/last/log",
+    "queue",
+    "schedules",
+    "jobs",
+    "nodes",
+    "submit",
+    "cluster",
+    "audit",
+];
+const DASHBOARDS: usize = 100;
+const WATCH: Duration = Duration::from_secs(30);
+
+struct Bench<'a> {
+    harness: &'a Harness,
+    node: &'a Node,
+    browser: Browser,
+    /// The address of the page.
+    url: String,
+}
+
+pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
+    let node = harness.node("dashboard", &["--cpus", "1024"])?;
+    let link = node.ask(&["ui"])?;
+    let url = link.split('#').next().unwrap_or_default().to_owned();
+    let bench = Bench { harness, node: &node, browser: Browser::start()?, url };
+    bench.browser.devtools("Page.addScriptToEvaluateOnNewDocument", &json!({ "source": TOOLS }))?;
+    bench.browser.go(link.trim())?;
+    bench.browser.until_shown("Latest runs")?;
+    let mut rows = bench.idle()?;
+    let runs = harness.scaled(100_000).to_string();
+    node.load(&["submit", "--runner", "noop", "--clients", "64", "--jobs", &runs])?;
+    node.load(&["drain"])?;
+    node.run(&["run", "--", "echo", "hello"])?;
+    for part in [Bench::screens, Bench::array, Bench::graph, Bench::log] {
+        rows.extend(part(&bench)?);
+    }
+    drop(bench);
+    harness.end(node)?;
+    Ok(rows)
+}
+
+impl Bench<'_> {
+    /// The median of what a script returns.
+    fn median(&self, script: &str) -> Result<f64> {
+        let run = |_| self.browser.run(script, &[])?.as_f64().context("it has returned no number");
+        Ok(pairs::median(&(0..self.harness.pairs).map(run).collect::<Result<Vec<_>>>()?))
+    }
+
+    fn row(&self, work: &str, ms: f64, most: f64) -> Row {
+        Row::new(format!("dashboard: {work}"), format!("{ms:.0} ms"))
+            .target(format!("at most {most} ms"), self.harness.verdict(ms <= most))
+    }
+
+    /// Submits a job, and waits for its end.
+    fn run(&self, job: &Value) -> Result<()> {
+        self.browser.run("await submit(arguments[0])", std::slice::from_ref(job))?;
+        self.node.ask(&["wait", "last"]).map(drop)
+    }
+
+    /// Each without a cache.
+    fn screens(&self) -> Result<Vec<Row>> {
+        let (mut slowest, mut largest) = ((0.0, ""), 0.0_f64);
+        for screen in SCREENS {
+            let mut times = Vec::new();
+            for _ in 0..self.harness.pairs {
+                self.browser.go(&format!("{}icon.svg", self.url))?;
+                self.browser.devtools("Network.clearBrowserCache", &json!({}))?;
+                self.browser.go(&format!("{}#/{screen}", self.url))?;
+                let loaded = self.browser.run("return await firstLoad", &[])?;
+                times.extend(loaded["ms"].as_f64());
+                largest = largest.max(loaded["bytes"].as_f64().unwrap_or(f64::NAN));
+            }
+            let median = pairs::median(&times);
+            eprintln!("  {screen}: {median:.0} ms");
+            slowest = if median > slowest.0 { (median, screen) } else { slowest };
+        }
+        let size = Row::new(
+            "dashboard: the largest screen on the wire",
+            format!("{:.0} KB", largest / 1e3),
+        );
+        Ok(vec![
+            self.row(&format!("the slowest screen with its data, {}", slowest.1), slowest.0, 300.0),
+            size.target("at most 150 KB", Some(largest <= 150e3)),
+            self.row(
+                "from a submission until it is listed",
+                self.median("return change()")?,
+                200.0,
+            ),
+        ])
+    }
+
+    fn array(&self) -> Result<Vec<Row>> {
+        let array = json!({ "first": 1, "last": self.harness.scaled(1_000_000) });
+        self.run(&json!({ "tasks": [{ "command": ["true"], "runner": "noop", "array": array }] }))?;
+        let open = |query| self.median(&format!("return show('#/runs/last{query}', 'canvas')"));
+        Ok(vec![
+            self.row("a million elements by time, open", open("?by=time")?, 500.0),
+            self.row("a million elements by state, open", open("")?, 500.0),
+            self.row("a million elements, zoom", self.median("return zoom()")?, 16.0),
+        ])
+    }
+
+    fn graph(&self) -> Result<Vec<Row>> {
+        let task = |at: usize| {
+            let needs =
+                [50, 73].into_iter().filter_map(|back| Some(format!("t{}", at.checked_sub(back)?)));
+            json!({ "name": format!("t{at}"), "command": ["true"], "runner": "noop", "needs": needs.collect::<Vec<_>>() })
+        };
+        self.run(&json!({ "tasks": (0..2_000).map(task).collect::<Vec<_>>() }))?;
+        Ok(vec![self.row(
+            "a graph of 2,000 tasks",
+            self.median("return show('#/runs/last', '.graph a')")?,
+            500.0,
+        )])
+    }
+
+    fn log(&self) -> Result<Vec<Row>> {
+        let lines = self.harness.scaled(1_000_000).to_string();
+        self.run(&json!({ "tasks": [{ "command": ["seq", "-f", "this is the line with the number %.0f", lines] }] }))?;
+        let read = self.median("return show('#/runs/last/log', '.toolbar', 'complete')")?;
+        Ok(vec![
+            Row::new("dashboard: a million lines, all read", format!("{read:.0} ms")),
+            self.row("a million lines, jump", self.median("return jump()")?, 16.0),
+            self.row(
+                "a million lines, search",
+                self.median("return search('number 98765')")?,
+                1000.0,
+            ),
+        ])
+    }
+
+    /// An idle dashboard is its stream of changes.
+    fn idle(&self) -> Result<Vec<Row>> {
+        let token = self.browser.run("return JSON.parse(sessionStorage.login).token", &[])?;
+        let (host, token) =
+            (self.url.split('/').nth(2).unwrap_or_default(), token.as_str().unwrap_or_default());
+        let pids = self.node.pids();
+        let before = proc::resident_mib(&pids)?;
+        let open = |_| {
+            let mut stream = TcpStream::connect(host)?;
+            write!(
+                stream,
+                "GET /v1/changes HTTP/1.1\r\nHost: {host}\r\nAuthorization: Bearer {token}\r\n\r\n"
+            )?;
+            stream.peek(&mut [0]).map(|_| stream)
+        };
+        let _streams = (1..DASHBOARDS).map(open).collect::<std::io::Result<Vec<_>>>()?;
+        let seconds = proc::cpu_seconds(&pids)?;
+        std::thread::sleep(WATCH);
+        let percent = (proc::cpu_seconds(&pids)? - seconds) / WATCH.as_secs_f64() * 100.0;
+        let mib = proc::resident_mib(&pids)?;
+        let shown = format!("{percent:.2} % of a core, {mib:.0} MiB");
+        let row = Row::new(format!("a node with {DASHBOARDS} idle dashboards"), shown);
+        let row = row.beside(format!("{before:.0} MiB (with one)"));
+        Ok(vec![row.target("at most 2 %, 50 MiB", Some(percent <= 2.0 && mib <= 50.0))])
+    }
+}
