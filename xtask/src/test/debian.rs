@@ -5,9 +5,11 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, Result, bail};
 
 /// Programs and their packages: `curl` for the REST examples, `ip` and `nft` for simulated networks, `faketime` for
-/// wrong clocks, btrfs for the journal, QEMU with busybox for cgroup v2, Docker with a registry for containers, and
-/// Chromium and npm for the dashboard.
-const PROGRAMS: [(&str, &str); 11] = [
+/// wrong clocks, btrfs for the journal, QEMU with busybox for cgroup v2, Docker with a registry and
+/// Podman with its init for containers, and Chromium and npm for the dashboard.
+const PROGRAMS: [(&str, &str); 13] = [
+    ("podman", "podman"),
+    ("catatonit", "catatonit"),
     ("chromedriver", "chromium-driver"),
     ("npm", "npm"),
     ("dockerd", "docker.io"),

@@ -3,6 +3,7 @@
 mod client;
 mod enter;
 mod images;
+mod kernel_log;
 mod pull;
 mod request;
 mod rights;

@@ -11,6 +11,7 @@ use rustix::process::{Pid, Signal};
 use serde_json::{Value, json};
 
 use super::client::{Body, Engine, Error, escape};
+use super::kernel_log::KernelLog;
 use super::streams::Streams;
 use super::usage::Samples;
 use super::{request, rights};
@@ -31,6 +32,7 @@ struct Session<'a> {
     signals: Signals,
     pid: Option<Pid>,
     samples: Samples,
+    kernel_log: Option<KernelLog>,
     /// Output may have been written while the engine was away.
     has_gap: bool,
 }
@@ -48,8 +50,9 @@ pub(crate) fn run(task: &Task, end: &EndNote) -> Result<Ending, NotStarted> {
     let engine = Engine::new(&task.launch.engine);
     let id = create(task, &engine)?;
     let signals = Signals::block().map_err(cannot("watch for signals"))?;
-    let samples = Samples::default();
-    let mut session = Session { task, engine, id, signals, pid: None, samples, has_gap: false };
+    let (samples, kernel_log) = (Samples::default(), KernelLog::open());
+    let mut session =
+        Session { task, engine, id, signals, pid: None, samples, kernel_log, has_gap: false };
     let attached = session.attach(task.launch.has_stdin).map_err(not_started)?;
     let outcome = match session.call("POST", "start") {
         // The program may have run.
@@ -135,7 +138,7 @@ impl Session<'_> {
             let state = self.until_exit(attached.streams).and_then(|()| self.call("GET", "json"));
             if let Ok(found) = state
                 && found["State"]["Running"] == false
-                && is_open(&mut attached.events)
+                && (is_open(&mut attached.events) || self.is_podman())
             {
                 return self.outcome(&found["State"]);
             }
@@ -145,6 +148,12 @@ impl Session<'_> {
                 None => return Outcome::from_ending(Ending::Gone),
             }
         }
+    }
+
+    /// Its containers do not end with it, and without a store for events it closes their stream at once.
+    fn is_podman(&self) -> bool {
+        let version = self.engine.call("GET /version", &Value::Null);
+        version.is_ok_and(|version| version["Components"][0]["Name"] == "Podman Engine")
     }
 
     /// Returns when the output has ended and the engine has answered a wait, or has gone.
@@ -212,7 +221,8 @@ impl Session<'_> {
     fn outcome(&self, state: &Value) -> Outcome {
         let limits = self.task.launch.limits.clone().unwrap_or_default();
         let cause = if limits.memory_bytes > 0 { Oom::Limit } else { Oom::Machine };
-        let oom = (state["OOMKilled"] == true).then_some(cause);
+        let is_logged = || self.kernel_log.as_ref().is_some_and(|log| log.has_kill(&self.id));
+        let oom = (state["OOMKilled"] == true || is_logged()).then_some(cause);
         let reached = if oom.is_some() { limits.memory_bytes } else { 0 };
         let usage = Usage {
             memory_peak_bytes: self.samples.memory_peak_bytes.max(reached),

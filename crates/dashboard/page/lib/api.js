@@ -6,6 +6,8 @@ import { Value } from "./value.js";
 
 /** Requests for one list, whose pages may be short or empty. */
 const PAGES_MAX = 20;
+/** A connection may have died unnoticed while the machine slept. */
+const TIMEOUT_MS = 60_000;
 
 /** Counts the changes of the cluster that this tab knows of. */
 export const changes = new Value(0);
@@ -32,7 +34,8 @@ export async function request(parts, query, { token = login.value?.token, header
   throw new Problem(response.status, await response.json().catch(() => ({})));
 }
 
-export const get = async (parts, query) => (await request(parts, query)).json();
+export const get = async (parts, query) =>
+  (await request(parts, query, { signal: AbortSignal.timeout(TIMEOUT_MS) })).json();
 
 /** Sends an object as JSON, or a text as a job file. With the same `key`, it is done only once. */
 export async function post(parts, body = {}, { query, key } = {}) {

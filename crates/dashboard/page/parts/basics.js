@@ -36,7 +36,7 @@ export const Message = ({ text }) =>
 
 export function Failure({ error }) {
   if (!error) return null;
-  const isSilence = error instanceof TypeError && !(error instanceof Problem);
+  const isSilence = error instanceof TypeError || error.name === "TimeoutError";
   const faults = error.errors?.map(({ field, problem }) => `${field}: ${problem}`);
   const lines = faults?.length ? faults : [isSilence ? "The node does not answer." : error.message];
   return html`<div class="failure" role="alert">

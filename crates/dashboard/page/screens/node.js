@@ -32,7 +32,7 @@ function Actions({ node: { name, drain }, elements }) {
       .join(", ") + (elements.length > 5 ? ", …" : "");
   return html`<${Action} label="Drain" title=${`Drain ${name}?`} send=${send} isHarmful>
     <p>It takes no new tasks. ${elements.length ? `In the way: ${count(elements.length, "element")} (${ids}).` : "Nothing is in the way."}</p>
-    <${Field} label="Wait for them" name="wait" defaultValue="1h" wide
+    <${Field} label="Wait for its tasks" name="wait" defaultValue="1h" wide
       hint="What still runs then is stopped, and runs again elsewhere. Leave it empty to wait without a limit." />
   <//>`;
 }

@@ -25,7 +25,7 @@ function Actions({ run, task }) {
     return html`<${Action} label=${label} title=${`${label}?`} send=${send} hasReason=${false}><p>${text}</p><//>`;
   };
   if (run.ended_at) {
-    const hasFailed = run.elements > 1 && UNSUCCESSFUL.some((state) => run.counts[state]);
+    const hasFailed = run.elements > 1 && [...UNSUCCESSFUL, "canceled"].some((state) => run.counts[state]);
     return html`
       ${task && rerun("Rerun from here", `A new run repeats ${task} and all that depends on it.`, { select: task })}
       ${hasFailed && rerun("Rerun failed", "A new run repeats what has not succeeded.", { failed: true })}

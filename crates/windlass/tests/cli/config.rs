@@ -19,7 +19,8 @@ impl Configured {
     }
 
     fn windlass(&self, args: &[&str]) -> CommandOutput {
-        self.0.windlass(args)
+        let mut command = self.0.command(args);
+        CommandOutput(command.env_remove("WINDLASS_UP_CONTAINER_ENGINE").output().unwrap())
     }
 
     fn filters(&self) -> insta::Settings {

@@ -22,7 +22,19 @@ const LEFT_OUT: [(&str, &str); 5] = [
 const USUAL: &str = "127.0.0.1:7400";
 
 /// Blocks of other languages with lines that look like commands, and why they are not run.
-const NOT_RUN: [(&str, &str); 2] = [
+const NOT_RUN: [(&str, &str); 5] = [
+    (
+        "docs/concepts/containers.md",
+        "it takes an engine and a registry; `containers` gives the same commands",
+    ),
+    (
+        "docs/guides/operations.md",
+        "it takes a terminal and a task that runs; `exec` gives the same commands",
+    ),
+    (
+        "docs/reference/processor.md",
+        "it takes another machine; `processors` gives the same commands",
+    ),
     ("CONTRIBUTING.md", "it builds and tests Windlass itself, and these tests are a part of that"),
     ("docs/guides/cluster.md", "it takes three machines; `tests/cluster` gives the same commands"),
 ];

@@ -9,7 +9,10 @@ import { html, useLayoutEffect, useMemo, useRef, useState } from "../../vendor/p
 import { useRunLive } from "./elements.js";
 
 const CELLS = [1, 2, 4, 8, 16, 32];
-const HEIGHT_MAX = 520;
+/** A million elements fit into it on a wide screen. */
+const HEIGHT_MAX = 800;
+/** Cells are as large as they can be within this height. */
+const HEIGHT_WANTED = 400;
 const PART = 1_000_000;
 const BY = [
   ["", "state"],
@@ -99,7 +102,7 @@ function Cells({ map, by, chosen, open }) {
   const { colors, kinds, names, totals, least, most } = useMemo(() => paint(map), [map]);
   const [[zoomed, setZoomed], [top, setTop], [pointed, setPointed]] = [useState(), useState(0), useState()];
   const cell =
-    zoomed ?? CELLS.findLast((size) => Math.ceil(map.count / Math.floor(width / size)) * size <= HEIGHT_MAX) ?? 1;
+    zoomed ?? CELLS.findLast((size) => Math.ceil(map.count / Math.floor(width / size)) * size <= HEIGHT_WANTED) ?? 1;
   const columns = Math.max(1, Math.floor(width / cell));
   const allRows = Math.ceil(map.count / columns);
   const rows = Math.min(allRows, Math.floor(HEIGHT_MAX / cell));
@@ -120,25 +123,37 @@ function Cells({ map, by, chosen, open }) {
   };
   const under = ({ offsetX, offsetY }) =>
     within((first + Math.floor(offsetY / cell)) * columns + Math.floor(offsetX / cell));
+  const point = (at) => {
+    const row = Math.floor(at / columns);
+    setPointed(at);
+    show(Math.min(row, Math.max(first, row - rows + 1)));
+  };
+  const pointToNext = (kind) => {
+    const later = kinds.indexOf(kind, (marked ?? -1) + 1);
+    point(later >= 0 ? later : kinds.indexOf(kind));
+    frame.current.focus({ preventScroll: true });
+  };
+  const legend = (state, kind) => html`<button type="button" class="small" title="Go to the next"
+    onClick=${() => pointToNext(kind)}><${State} state=${state} text=${`${number(totals[kind])} ${words(state)}`} /></button>`;
+  const inView = `, of which ${number(rows * columns)} are in view`;
   const onKeyDown = (event) => {
     const step = { ArrowLeft: -1, ArrowRight: 1, ArrowUp: -columns, ArrowDown: columns }[event.key];
     if (event.key === "Enter" && marked !== undefined) open(indexOf(marked));
     if (!step) return;
     event.preventDefault();
-    const next = marked === undefined ? first * columns : (within(marked + step) ?? marked);
-    const row = Math.floor(next / columns);
-    setPointed(next);
-    show(Math.min(row, Math.max(first, row - rows + 1)));
+    point(marked === undefined ? first * columns : (within(marked + step) ?? marked));
   };
   const value = map.values?.[marked];
   return html`<div class="toolbar">
       ${
         map.values && most
           ? html`<span class="legend">${SHOW[by](least)}<i class="scale" />${SHOW[by](most)}</span>`
-          : names.map((state, at) => html`<${State} state=${state} text=${`${number(totals[at])} ${words(state)}`} />`)
+          : names.map(legend)
       }
-      <button type="button" class="small" aria-label="Zoom out" onClick=${() => zoom(-1)}>−</button>
-      <button type="button" class="small" aria-label="Zoom in" onClick=${() => zoom(1)}>+</button>
+      <span class="zoom">
+        <button type="button" class="small" aria-label="Zoom out" onClick=${() => zoom(-1)}>−</button>
+        <button type="button" class="small" aria-label="Zoom in" onClick=${() => zoom(1)}>+</button>
+      </span>
     </div>
     <div class="heat-map" ref=${frame} style=${{ height: `${rows * cell}px` }} tabindex="0" role="application"
       aria-label="Elements. Arrows choose one, and Enter opens it." onKeyDown=${onKeyDown}
@@ -152,7 +167,7 @@ function Cells({ map, by, chosen, open }) {
     <p class="muted" role="status">
       ${
         marked === undefined
-          ? `${number(map.count)} elements. Click one to open it.`
+          ? `${number(map.count)} elements${rows < allRows ? inView : ""}. Click one to open it.`
           : `Element ${indexOf(marked)}: ${words(names[kinds[marked]])}${value ? `, ${SHOW[by](value)}` : ""}`
       }
     </p>`;

@@ -3,6 +3,7 @@
 mod engine;
 mod image;
 mod kills;
+mod podman;
 mod registry;
 mod rootfs;
 
