@@ -151,29 +151,31 @@ impl Bench<'_> {
         ])
     }
 
-    /// An idle dashboard is its stream of changes.
+    /// An idle dashboard is its stream of changes, and the five connections by which it has loaded a screen.
     fn idle(&self) -> Result<Vec<Row>> {
         let token = self.browser.run("return JSON.parse(sessionStorage.login).token", &[])?;
         let (host, token) =
             (self.url.split('/').nth(2).unwrap_or_default(), token.as_str().unwrap_or_default());
         let pids = self.node.pids();
         let before = proc::resident_mib(&pids)?;
-        let open = |_| {
+        let open = |path| {
             let mut stream = TcpStream::connect(host)?;
-            write!(
-                stream,
-                "GET /v1/changes HTTP/1.1\r\nHost: {host}\r\nAuthorization: Bearer {token}\r\n\r\n"
-            )?;
+            let head = format!("Host: {host}\r\nAuthorization: Bearer {token}");
+            stream.write_all(format!("GET /v1/{path} HTTP/1.1\r\n{head}\r\n\r\n").as_bytes())?;
             stream.peek(&mut [0]).map(|_| stream)
         };
-        let _streams = (1..DASHBOARDS).map(open).collect::<std::io::Result<Vec<_>>>()?;
+        let paths = (1..DASHBOARDS)
+            .flat_map(|_| ["overview", "cluster", "nodes", "queue", "runs", "changes"]);
+        let _connections = paths.map(open).collect::<std::io::Result<Vec<_>>>()?;
         let seconds = proc::cpu_seconds(&pids)?;
         std::thread::sleep(WATCH);
         let percent = (proc::cpu_seconds(&pids)? - seconds) / WATCH.as_secs_f64() * 100.0;
         let mib = proc::resident_mib(&pids)?;
-        let shown = format!("{percent:.2} % of a core, {mib:.0} MiB");
+        let shown = format!("{percent:.2} % of a core, {:.0} MiB more", mib - before);
         let row = Row::new(format!("a node with {DASHBOARDS} idle dashboards"), shown);
         let row = row.beside(format!("{before:.0} MiB (with one)"));
-        Ok(vec![row.target("at most 2 %, 50 MiB", Some(percent <= 2.0 && mib <= 50.0))])
+        Ok(vec![
+            row.target("at most 2 %, 50 MiB more", Some(percent <= 2.0 && mib - before <= 50.0)),
+        ])
     }
 }

@@ -65,6 +65,15 @@ pub(crate) fn run(task: &Task, end: &EndNote) -> Result<Ending, NotStarted> {
 }
 
 fn create(task: &Task, engine: &Engine) -> Result<String, NotStarted> {
+    // Podman would create it.
+    let mut paths = task.container.volumes.iter().filter(|volume| volume.is_path());
+    if let Some(volume) = paths.find(|one| Path::new(&one.source).try_exists().is_ok_and(|is| !is))
+    {
+        return Err(NotStarted::Refused(format!(
+            "cannot mount `{}`: it does not exist",
+            volume.source
+        )));
+    }
     let home = task.dir.make_home(rustix::process::geteuid().as_raw());
     let results = home.and_then(|home| state::make_results_dir(&home.join(&task.dir.name)));
     let results = results.map_err(cannot("make a directory for its results"))?;

@@ -9,7 +9,8 @@ const [BURST, BURST_PAUSE_MS, PAUSE_MS, RETRY_MS] = [10, 30, 500, 2000];
 
 /**
  * Calls `load` now and after each change, and returns `{ data, error }`.
- * `keys` say what is loaded. `isFinal` tells data that cannot change; `everyMs` is for data that changes unannounced.
+ * `keys` say what is loaded. `isFinal` tells data that cannot change; `everyMs`, which may be a function of the
+ * data, is for data that changes unannounced.
  */
 export function useLive(load, keys, { isFinal, everyMs } = {}) {
   const key = JSON.stringify(keys);
@@ -36,7 +37,7 @@ export function useLive(load, keys, { isFinal, everyMs } = {}) {
       if (isOver) return;
       setState({ key, data, error });
       isOver = !error && Boolean(isFinal?.(data));
-      later(error ? mayPass(error) && RETRY_MS : everyMs);
+      later(error ? mayPass(error) && RETRY_MS : typeof everyMs === "function" ? everyMs(data) : everyMs);
       // What is expensive for the node is asked for less often.
       const rest = streak < BURST ? BURST_PAUSE_MS : Math.max(PAUSE_MS, 3 * (performance.now() - begun));
       await new Promise((resolve) => setTimeout(resolve, rest));

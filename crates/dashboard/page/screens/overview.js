@@ -11,17 +11,18 @@ import { html } from "../vendor/preact.js";
 const HOUR_MS = 3_600_000;
 /** The last day moves on even if nothing happens. */
 const EVERY_MS = 600_000;
+/** A voter that falls silent changes nothing in the journal. */
+const VOTERS_EVERY_MS = 10_000;
 
 async function load() {
-  const [day, cluster, members, { nodes }, queue, { runs }] = await Promise.all([
+  const [day, cluster, { nodes }, queue, { runs }] = await Promise.all([
     get(["overview"]),
     get(["cluster"]),
-    get(["cluster", "members"]),
     get(["nodes"]),
     get(["queue"]),
     get(["runs"], { all: true, limit: 8 }),
   ]);
-  return { day, cluster, members, nodes, queue, runs };
+  return { day, cluster, nodes, queue, runs };
 }
 
 const Tile = ({ label, value, href, isBad, children }) => html`<a class=${`tile ${isBad ? "bad" : ""}`} href=${href}>
@@ -83,13 +84,18 @@ function Hours({ hours }) {
   };
   return html`<div class="hours">${hours.map(column)}</div>
     <div class="axis">
-      <span>${time(hours[0].at).slice(5, 16)}</span><span>up to ${count(Math.max(...totals), "run")} an hour</span><span>now</span>
+      <span>${time(hours[0].at).slice(5, 16)}</span><span>${sum(totals) ? `up to ${count(most, "run")} an hour` : "none"}</span><span>now</span>
     </div>`;
 }
 
 export default function Overview() {
+  const rest = useLive(load, [], { everyMs: EVERY_MS });
+  const members = useLive(() => get(["cluster", "members"]), [], {
+    everyMs: (data) => data.members.length > 1 && VOTERS_EVERY_MS,
+  });
+  const data = rest.data && members.data && { ...rest.data, members: members.data };
   return html`<${Heading} title="Overview" />
-    <${Loaded} live=${useLive(load, [], { everyMs: EVERY_MS })}>
+    <${Loaded} live=${{ data, error: rest.error ?? members.error }}>
       ${(data) => html`<${Tiles} ...${data} />
         <${Section} title="Runs that ended in the last day"><${Hours} hours=${data.day.hours} /><//>
         <${Section} title="Latest runs">

@@ -15,7 +15,7 @@ const NIGHTLY: &str = "name: nightly
 params: {region: {choices: [eu, us], default: eu}}
 schedule: {cron: '30 2 29 2 *', zone: Europe/Berlin}
 tasks:
-- {name: fetch, script: 'echo fetching; echo 42 > $WINDLASS_RESULT; test $WINDLASS_ATTEMPT = 2', retries: {attempts: 2, backoff: {base: 1s}}}
+- {name: fetch, script: 'echo fetching; echo 42 > $WINDLASS_RESULT; test $WINDLASS_ATTEMPT = 2', retries: {attempts: 2, backoff: {base: 3s}}}
 - {name: crunch, script: 'echo piece; test $WINDLASS_INDEX != 17 || { echo no such piece >&2; exit 3; }', array: 1-40, needs: [fetch]}
 - {name: index, script: 'sleep 0.1', needs: [fetch]}
 - {name: deploy, script: 'true', needs: [crunch, index], rule: all_done, approval: true}
@@ -68,7 +68,7 @@ const SCREENS: [(&str, &[&str]); 21] = [
 fn busy_node() -> Node {
     let node = Home::new().up();
     node.windlass(&["run", "--name", "backup", "--", "sh", "-c", "exit 2"]);
-    apply(&node, &NIGHTLY.replace(", approval: true", "").replace("1s", "10ms"));
+    apply(&node, &NIGHTLY.replace(", approval: true", "").replace("3s", "10ms"));
     windlass(&node, "schedule run nightly", "");
     node.windlass(&["wait", "2"]);
     apply(&node, NIGHTLY);
