@@ -23,6 +23,8 @@ pub(super) struct ContainerTask {
     state: StateDir,
     /// Whether its processes are outside of the attempt's cgroup.
     has_engine: bool,
+    /// Whether the end of its command is always noted: by the shim for an engine, or by an init.
+    notes_its_end: bool,
     has_items: bool,
 }
 
@@ -59,6 +61,8 @@ impl ContainerTask {
         let task = ContainerTask {
             state: state.clone(),
             has_engine: !staged.engine.is_empty(),
+            notes_its_end: !staged.engine.is_empty()
+                || spec.container.as_ref().is_some_and(|own| !own.no_init),
             has_items,
         };
         let launch = Launch {
@@ -139,7 +143,10 @@ impl Contained {
                 outcome.output_truncated |= end.output_truncated;
             }
             // Something has killed the shim, which is not the fault of the task.
-            None if self.task.has_engine && outcome.stopped.is_none() => {
+            None if self.task.notes_its_end
+                && outcome.stopped.is_none()
+                && outcome.usage.oom.is_none() =>
+            {
                 if matches!(outcome.ending, Ending::Signaled { .. }) {
                     outcome.ending = Ending::Gone;
                 }

@@ -62,7 +62,7 @@ fn run(sizes: [usize; 3], between: usize) {
 }
 
 /// Kills the processes that have `word` within an argument, and a name that starts with `name`.
-fn kill_all(word: &str, name: &str) {
+pub(super) fn kill_all(word: &str, name: &str) {
     for pid in processes_with(word) {
         if fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|own| own.starts_with(name)) {
             kill(pid.into());

@@ -42,8 +42,10 @@ fn a_rootfs_keeps_the_promises_of_a_process() {
     );
 
     let mark = start_stubborn(&node, "--rootfs root --grace 0s");
+    super::kills::kill_all(&mark, "task-shim");
+    until_printed(&node, "ready 2");
     let node = node.crash().up();
-    assert!(!processes_with(&mark).is_empty() && attempts(&node).len() == 1);
+    assert!(!processes_with(&mark).is_empty() && attempts(&node).len() == 2);
     done(node.windlass(&["down"]));
 }
 
