@@ -77,8 +77,7 @@ impl Faults {
             self.known_references(&format!("labels.{key}"), pieces(value), params);
         }
         for (at, task) in job.tasks.iter().enumerate() {
-            let texts = task.command.iter().chain(task.env.iter().map(|(_, value)| value));
-            if texts.chain([&task.cwd]).any(|text| text.contains("${")) {
+            if task.may_have_references() {
                 self.task_references(&job.task_field(at), task, params);
             }
         }
@@ -202,11 +201,12 @@ impl Faults {
     /// schedule.
     fn instances(&mut self, definition: &JobDefinition) {
         let samples: Vec<_> = definition.params.iter().map(sample).collect();
-        let of_sample = match definition.instantiate(&samples, SAMPLE) {
-            Ok(job) => job.faults(),
-            Err(faults) if self.is_empty() => faults,
+        let instance = definition.has_blanks().then(|| definition.instantiate(&samples, SAMPLE));
+        let of_sample = match instance {
+            Some(Ok(job)) => job.faults(),
+            Some(Err(faults)) if self.is_empty() => faults,
             // The faults of the parameters are known, and must not hide those of the job.
-            Err(_) => definition.job.faults(),
+            Some(Err(_)) | None => definition.job.faults(),
         };
         of_sample.iter().for_each(|fault| self.check(false, &fault.field, &fault.problem));
         if definition.params.is_empty() && definition.schedules.iter().all(|s| s.params.is_empty())

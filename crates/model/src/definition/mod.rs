@@ -19,7 +19,7 @@ pub use schedule::{
     CatchUp, CatchUpPolicy, Deadline, DstGap, DstOverlap, Overlap, ScheduleSpec, Timing,
 };
 
-use crate::job::{Fault, JobSpec, SecretRef};
+use crate::job::{Fault, JobSpec, SecretRef, TaskSpec};
 use references::Values;
 
 /// A job with its parameters and schedules.
@@ -64,11 +64,31 @@ impl JobDefinition {
     ) -> Result<JobSpec, Vec<Fault>> {
         let params = params::resolve(&self.params, given, moment)?;
         let mut job = self.job.clone();
-        if !self.has_references() {
-            return Ok(job);
+        if self.has_blanks() {
+            references::fill_job(&mut job, &Values { params: &params, moment })?;
         }
-        references::fill_job(&mut job, &Values { params: &params, moment })?;
         Ok(job)
+    }
+
+    /// The same as [`JobDefinition::instantiate`], without a copy of the tasks.
+    pub fn into_instance(
+        mut self,
+        given: &[(String, String)],
+        moment: Moment,
+    ) -> Result<JobSpec, Vec<Fault>> {
+        let params = params::resolve(&self.params, given, moment)?;
+        if self.has_blanks() {
+            references::fill_job(&mut self.job, &Values { params: &params, moment })?;
+        }
+        Ok(self.job)
+    }
+
+    /// Whether there may be anything to fill in. Otherwise each instance equals the job.
+    fn has_blanks(&self) -> bool {
+        self.has_references()
+            && (!self.params.is_empty()
+                || self.job.labels.iter().any(|(_, value)| value.contains("${"))
+                || self.job.tasks.iter().any(TaskSpec::may_have_references))
     }
 
     /// The job for a tick of one of its schedules, whose parameters may refer to the tick.

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 pub(crate) use process::script_position;
 
-use super::graph::reference;
+use super::graph::{Names, reference};
 use super::{By, JobSpec, MaxFailed, Placement, Policy, Runner, TaskSpec};
 
 /// A fault in a job.
@@ -93,12 +93,13 @@ impl JobSpec {
             faults.check(false, "tasks", "more than 200,000 tasks");
             return faults.0;
         }
-        let (mut names, main) = (BTreeSet::new(), self.main_tasks());
+        let repeated: BTreeSet<_> = Names::new(&self.tasks).repeated(&self.tasks).collect();
+        let main = self.main_tasks();
         for (at, task) in self.tasks.iter().enumerate() {
             // Paths are only made for what is faulty, because there may be many tasks.
             let known = faults.0.len();
             faults.task(task);
-            if !names.insert(super::graph::name_key(&task.name)) {
+            if repeated.contains(&(at as u32)) {
                 let problem = format!("`{}` is the name of an earlier task", task.name);
                 faults.check(false, "name", &problem);
             }

@@ -33,9 +33,10 @@ impl Faults {
         self.check(is_sorted, "tasks", "those with `finally` must come last");
         let has_main = job.tasks.first().is_none_or(|task| !task.graph.is_finally);
         self.check(has_main, "tasks", "a job needs at least one task besides `finally`");
-        let fan_outs = job.tasks.iter().filter(|task| task.graph.each.is_some()).count();
+        let (fan_outs, edges) = job.tasks.iter().fold((0, 0), |(fan_outs, edges), task| {
+            (fan_outs + usize::from(task.graph.each.is_some()), edges + task.graph.needs.len())
+        });
         self.check(fan_outs <= limits::FAN_OUTS_MAX, "tasks", "more than 1,000 have `each`");
-        let edges: usize = job.tasks.iter().map(|task| task.graph.needs.len()).sum();
         self.check(
             edges <= limits::EDGES_MAX,
             "tasks",
@@ -43,8 +44,9 @@ impl Faults {
         );
         match Topology::new(job) {
             Ok(topology) => {
+                let mut last_child = vec![None; job.tasks.len()];
                 for (task, position) in job.tasks.iter().zip(0..) {
-                    self.node(&Node { job, topology: &topology, position, task });
+                    self.node(&Node { job, topology: &topology, position, task }, &mut last_child);
                 }
             }
             Err(error) => self.topology(job, error),
@@ -75,7 +77,8 @@ impl Faults {
         self.check(false, &format!("{at}.{field}"), problem);
     }
 
-    fn node(&mut self, node: &Node<'_>) {
+    /// `last_child` has, for each task, the last one that has named it in `needs`.
+    fn node(&mut self, node: &Node<'_>, last_child: &mut [Option<TaskPosition>]) {
         let Some(graph) = node.task.graph.get() else { return };
         if graph.needs.is_empty() && graph.rule != Rule::default() {
             self.add_to(node, "rule", "is about the tasks in `needs`, and there are none");
@@ -83,12 +86,11 @@ impl Faults {
         if graph.approval.as_ref().is_some_and(|asked| asked.len() > limits::REASON_BYTES_MAX) {
             self.add_to(node, "approval", "must be at most 1,000 bytes");
         }
-        let mut seen = BTreeSet::new();
         for parent in node.topology.parents(node.position) {
             let name = &node.job.tasks[parent.task as usize].name;
-            let problem = match seen.insert(parent.task) {
-                true => node.edge_fault(parent),
-                false => Some("is named twice"),
+            let problem = match last_child[parent.task as usize].replace(node.position) {
+                Some(child) if child == node.position => Some("is named twice"),
+                _ => node.edge_fault(parent),
             };
             problem
                 .into_iter()
@@ -96,6 +98,9 @@ impl Faults {
         }
         if let Some(problem) = node.each_fault() {
             self.add_to(node, "each", &problem);
+        }
+        if !node.task.may_have_references() {
+            return;
         }
         if let Err(problem) = node.check_condition() {
             self.add_to(node, "if", &problem);

@@ -1,12 +1,13 @@
 //! How the tasks of a job depend on each other, and a run on other runs.
 
 pub mod condition;
+mod names;
 pub mod reference;
 mod rule;
 mod topology;
 
+pub(crate) use names::Names;
 pub use rule::{Decision, ParentEnd, Rule, Tally};
-pub(crate) use topology::name_key;
 pub use topology::{Edge, Topology, TopologyError};
 
 use crate::ids::{Attempt, RunId};

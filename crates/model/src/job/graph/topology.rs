@@ -1,7 +1,7 @@
 //! The edges of a job by position, in both directions, and an order in which parents come first.
 
 use super::reference::{self, Part};
-use super::{TaskGraph, condition};
+use super::{Names, TaskGraph, condition};
 use crate::ids::TaskPosition;
 use crate::job::{JobSpec, TaskSpec};
 
@@ -17,8 +17,7 @@ pub struct Edge {
 /// The graph of a job.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Topology {
-    /// All tasks in the order of [`name_key`].
-    by_name: Vec<TaskPosition>,
+    names: Names,
     parents: Edges,
     children: Edges,
     /// The place of each task in an order in which parents come first.
@@ -63,39 +62,31 @@ impl Edges {
     }
 }
 
-/// Orders names by their last bytes first, so that most comparisons are of two numbers. Names of tasks
-/// tend to differ at the end.
-pub(crate) fn name_key(name: &str) -> (u64, &str) {
-    let last = &name.as_bytes()[name.len().saturating_sub(8)..];
-    (last.iter().fold(0, |key, byte| key << 8 | u64::from(*byte)), name)
-}
-
 impl Topology {
     /// The graph of a job.
     pub fn new(job: &JobSpec) -> Result<Topology, TopologyError> {
-        let mut named: Vec<_> =
-            job.tasks.iter().map(|task| name_key(&task.name)).zip(0..).collect();
-        named.sort_unstable();
+        let names = Names::new(&job.tasks);
         let mut parents = Edges { starts: vec![0], all: Vec::new() };
-        let mut unknown = Vec::new();
+        let (mut unknown, mut readers) = (Vec::new(), Vec::new());
         for (task, position) in job.tasks.iter().zip(0..) {
             for (name, is_element_wise) in task.graph.parents() {
-                match named.binary_search_by_key(&name_key(name), |(key, _)| *key) {
-                    Ok(at) => parents.all.push(Edge { task: named[at].1, is_element_wise }),
-                    Err(_) => unknown.push((position, name.to_owned())),
+                match names.position(&job.tasks, name) {
+                    Some(task) => parents.all.push(Edge { task, is_element_wise }),
+                    None => unknown.push((position, name.to_owned())),
                 }
             }
             parents.starts.push(parents.all.len() as u32);
+            readers.extend(task.may_have_references().then_some(task));
         }
         if !unknown.is_empty() {
             return Err(TopologyError::Unknown(unknown));
         }
+        parents.all.shrink_to_fit();
         let children = parents.reversed();
         let ranks = ranks(&parents, &children)?;
-        let by_name = named.into_iter().map(|(_, position)| position).collect();
-        let mut topology = Topology { by_name, parents, children, ranks, is_read: Vec::new() };
+        let mut topology = Topology { names, parents, children, ranks, is_read: Vec::new() };
         let mut is_read = vec![false; job.tasks.len()];
-        for reference in job.tasks.iter().flat_map(TaskSpec::references) {
+        for reference in readers.into_iter().flat_map(TaskSpec::references) {
             if let Some((task, Part::Result(_))) = topology.resolve(job, &reference) {
                 is_read[task as usize] = true;
             }
@@ -106,8 +97,7 @@ impl Topology {
 
     /// The task with this name.
     pub fn position(&self, job: &JobSpec, name: &str) -> Option<TaskPosition> {
-        let key_of = |task: &TaskPosition| name_key(&job.tasks[*task as usize].name);
-        self.by_name.binary_search_by_key(&name_key(name), key_of).ok().map(|at| self.by_name[at])
+        self.names.position(&job.tasks, name)
     }
 
     /// The task and the part that a reference such as `fetch.result.path` names.
@@ -161,6 +151,15 @@ impl Topology {
 }
 
 impl TaskSpec {
+    /// Whether it has a condition, or a `${` in a text in which references are filled in. Most tasks
+    /// have neither.
+    pub fn may_have_references(&self) -> bool {
+        let texts = self.command.iter().chain(self.env.iter().map(|(_, value)| value));
+        // Looking for one byte is several times faster than looking for two.
+        let has_opening = |text: &String| text.contains('$') && text.contains("${");
+        !self.graph.condition.is_empty() || texts.chain([&self.cwd]).any(has_opening)
+    }
+
     /// The texts in which references to other tasks are filled in.
     pub fn texts(&self) -> impl Iterator<Item = &String> {
         let all = self.command.iter().chain(self.env.iter().map(|(_, value)| value));

@@ -1,0 +1,76 @@
+//! Finds the tasks of a job by name.
+//!
+//! This is a hash table whose buckets are sorted, so that names that were chosen to collide cost a
+//! logarithm, not a walk through all of them.
+
+use crate::ids::TaskPosition;
+use crate::job::TaskSpec;
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Names {
+    /// All tasks, ordered by the hash of their name, then by name, then by position.
+    all: Vec<(u32, TaskPosition)>,
+    /// Where each bucket begins in `all`, and where the last one ends. There is one for each task.
+    starts: Vec<u32>,
+}
+
+impl Names {
+    pub(crate) fn new(tasks: &[TaskSpec]) -> Names {
+        let mut all: Vec<_> = tasks.iter().map(|task| hash(&task.name)).zip(0..).collect();
+        all.sort_unstable();
+        for same_hash in all.chunk_by_mut(|a, b| a.0 == b.0) {
+            same_hash.sort_by_key(|(_, position)| &tasks[*position as usize].name);
+        }
+        let mut starts = vec![0; all.len() + 1];
+        all.iter().for_each(|(hash, _)| starts[bucket(*hash, all.len()) + 1] += 1);
+        (1..starts.len()).for_each(|at| starts[at] += starts[at - 1]);
+        Names { all, starts }
+    }
+
+    /// The position of a task among those that this was made from.
+    pub(crate) fn position(&self, tasks: &[TaskSpec], name: &str) -> Option<TaskPosition> {
+        let wanted = hash(name);
+        let at = bucket(wanted, self.all.len());
+        let bucket = &self.all[self.starts[at] as usize..*self.starts.get(at + 1)? as usize];
+        let found = bucket.binary_search_by(|(hash, position)| {
+            hash.cmp(&wanted).then_with(|| tasks[*position as usize].name.as_str().cmp(name))
+        });
+        found.ok().map(|at| bucket[at].1)
+    }
+
+    /// The tasks that have the name of an earlier one.
+    pub(crate) fn repeated(&self, tasks: &[TaskSpec]) -> impl Iterator<Item = TaskPosition> {
+        let name = |position: TaskPosition| &tasks[position as usize].name;
+        let pairs = self.all.iter().zip(self.all.iter().skip(1));
+        pairs.filter(move |(a, b)| a.0 == b.0 && name(a.1) == name(b.1)).map(|(_, b)| b.1)
+    }
+}
+
+/// Which of `count` buckets a hash is in. A larger hash is never in an earlier one.
+fn bucket(hash: u32, count: usize) -> usize {
+    ((u64::from(hash) * count as u64) >> 32) as usize
+}
+
+/// FNV-1a, and a multiplication that carries the last byte into the high bits.
+fn hash(name: &str) -> u32 {
+    let step = |hash: u32, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
+    name.bytes().fold(0x811c_9dc5, step).wrapping_mul(0x9e37_79b1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_with_the_same_hash_are_told_apart() {
+        assert_eq!(hash("costarring"), hash("liquid"));
+        let task = |name: &str| TaskSpec { name: name.to_owned(), ..TaskSpec::new(Vec::new()) };
+        let tasks = ["liquid", "a", "costarring", "b", "a"].map(task);
+        let names = Names::new(&tasks);
+        let found = ["liquid", "costarring", "b", "c"].map(|name| names.position(&tasks, name));
+        assert_eq!(found, [Some(0), Some(2), Some(3), None]);
+        assert_eq!(names.repeated(&tasks).collect::<Vec<_>>(), [4]);
+        assert_eq!(Names::new(&tasks[..2]).position(&tasks, "costarring"), None);
+        assert_eq!(Names::new(&[]).position(&[], "a"), None);
+    }
+}
