@@ -2,6 +2,9 @@
 
 use std::path::PathBuf;
 
+use prost_types::FileDescriptorSet;
+use prost_types::field_descriptor_proto::Type;
+
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let files = [
         "windlass/job/v1/job.proto",
@@ -26,17 +29,20 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     // The protocol between nodes is served on another listener, so it is not part of the
     // descriptors for reflection.
     let with_peers = files.into_iter().chain(["windlass/peer/v1/peer.proto"]);
-    let descriptors = protox::compile(with_peers, ["proto"])?;
+    let mut descriptors = protox::compile(with_peers, ["proto"])?;
+    leave_submitted_job_encoded(&mut descriptors).ok_or("`SubmitRequest.job` is missing")?;
     // These messages may contain secrets in plain text; their `Debug` is implemented by hand.
     let redacted = [
         "windlass.job.v1.Secret",
         "windlass.v1.SetSecretRequest",
+        "windlass.v1.SubmitRequest",
         "windlass.supervisor.v1.Start",
         "windlass.peer.v1.JoinRequest",
         "windlass.session.v1.OutputChunk",
     ];
     tonic_prost_build::configure()
         .skip_debug(redacted)
+        .bytes(".windlass.v1.SubmitRequest.job")
         .bytes(".windlass.record.v1.SubmitJob.job")
         .bytes(".windlass.record.v1.StageTasks.part")
         .boxed(".windlass.job.v1.Task.limits")
@@ -54,4 +60,15 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let traces = protox::compile(["opentelemetry/trace.proto"], ["proto"])?;
     tonic_prost_build::configure().compile_fds(traces)?;
     Ok(())
+}
+
+/// In Rust, `SubmitRequest.job` has the bytes of its message, which are the same on the wire. As a
+/// message, 100,000 tasks would take 100 MiB on both sides, and as much for each copy.
+fn leave_submitted_job_encoded(descriptors: &mut FileDescriptorSet) -> Option<()> {
+    let mut messages = descriptors.file.iter_mut().flat_map(|file| &mut file.message_type);
+    let request = messages.find(|message| message.name() == "SubmitRequest")?;
+    let job = request.field.iter_mut().find(|field| field.name() == "job")?;
+    job.set_type(Type::Bytes);
+    (job.type_name, job.proto3_optional) = (None, Some(true));
+    Some(())
 }

@@ -40,7 +40,7 @@ impl Service {
             return Ok(submit_response(started));
         }
         let job = request.job.ok_or_else(|| invalid("job: is missing"))?;
-        self.submit_spec(caller, convert::job(job).map_err(invalid)?, &request.idempotency_key)
+        self.submit_spec(caller, convert::job(&job).map_err(invalid)?, &request.idempotency_key)
             .await
     }
 

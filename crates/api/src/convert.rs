@@ -10,30 +10,28 @@ use crate::caller::Caller;
 use crate::refusal::invalid;
 
 /// A submitted job, completed with the defaults for what the caller left out.
-pub(crate) fn job(mut job: job::Job) -> Result<JobSpec, proto::InvalidField> {
-    complete(&mut job)?;
-    JobSpec::try_from(job)
+pub(crate) fn job(encoded: &[u8]) -> Result<JobSpec, proto::InvalidField> {
+    proto::decode_job_with(encoded, complete)
 }
 
 /// A definition that is to be applied, completed in the same way.
 pub(crate) fn definition(
     mut definition: job::Definition,
 ) -> Result<JobDefinition, proto::InvalidField> {
-    definition.job.iter_mut().try_for_each(complete)?;
+    definition.job.iter_mut().flat_map(|job| &mut job.tasks).try_for_each(complete)?;
     JobDefinition::try_from(definition)
 }
 
-fn complete(job: &mut job::Job) -> Result<(), proto::InvalidField> {
-    let usual = TaskSpec::new(Vec::new());
-    for task in &mut job.tasks {
-        let limits = task.limits.as_deref().map(model::Limits::from).unwrap_or_default();
-        task.resources.get_or_insert_with(|| limits.default_resources().into());
-        task.priority.get_or_insert(usual.priority);
-        task.grace_ms.get_or_insert(usual.grace_ms);
-        // Only standard input can be a file.
-        if task.items.as_ref().is_some_and(|items| items.kind() == job::items::Kind::File) {
-            return Err(proto::InvalidField("items.kind"));
-        }
+fn complete(task: &mut job::Task) -> Result<(), proto::InvalidField> {
+    task.resources.get_or_insert_with(|| {
+        let limits = task.limits.as_deref().map(model::Limits::from);
+        limits.unwrap_or_default().default_resources().into()
+    });
+    task.priority.get_or_insert(TaskSpec::PRIORITY_DEFAULT);
+    task.grace_ms.get_or_insert(TaskSpec::GRACE_MS_DEFAULT);
+    // Only standard input can be a file.
+    if task.items.as_ref().is_some_and(|items| items.kind() == job::items::Kind::File) {
+        return Err(proto::InvalidField("items.kind"));
     }
     Ok(())
 }
@@ -227,6 +225,8 @@ pub(crate) fn server(handle: &node::Handle, view: &node::View) -> api::GetServer
 
 #[cfg(test)]
 mod tests {
+    use prost::Message;
+
     use super::*;
 
     #[test]
@@ -235,7 +235,8 @@ mod tests {
         let task = job::Task { command: vec!["true".into()], array, ..Default::default() };
         let none = job::Task { priority: Some(0), grace_ms: Some(0), ..task.clone() };
         let spec = |task| {
-            let mut spec = job(job::Job { tasks: vec![task], ..Default::default() }).unwrap();
+            let mut spec =
+                job(&job::Job { tasks: vec![task], ..Default::default() }.encode_to_vec()).unwrap();
             fill_defaults(&mut spec);
             spec
         };
@@ -252,7 +253,7 @@ mod tests {
         let of_kind = |kind: job::items::Kind| {
             let items = Some(job::Items { blob: vec![7; 32], kind: kind as i32 });
             let task = job::Task { items, ..Default::default() };
-            job(job::Job { tasks: vec![task], ..Default::default() })
+            job(&job::Job { tasks: vec![task], ..Default::default() }.encode_to_vec())
         };
         assert!(of_kind(job::items::Kind::NulSeparated).is_ok());
         let invalid = proto::InvalidField("items.kind");

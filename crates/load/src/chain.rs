@@ -5,7 +5,6 @@ use std::time::Instant;
 use anyhow::{Context as _, Result, bail};
 use model::TaskSpec;
 use proto::api::{SubmitRequest, run_event::Kind};
-use proto::job;
 use serde_json::Value;
 use tonic::Status;
 
@@ -41,7 +40,7 @@ async fn run(client: &mut Client, priority: u32) -> Result<Option<i32>, Status> 
     let mut task = TaskSpec::new(vec!["/bin/true".to_owned()]);
     task.cwd = "/".to_owned();
     task.priority = priority;
-    let job = Some(job::Job::from(&job_spec::with_task(task)));
+    let job = Some(proto::encode_job(&job_spec::with_task(task)));
     let request = SubmitRequest { job, ..SubmitRequest::default() };
     let mut events = client.run(request).await?.into_inner();
     let mut code = None;

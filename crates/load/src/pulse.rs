@@ -7,7 +7,6 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use anyhow::{Context as _, Result};
 use model::{TaskSpec, text};
 use proto::api::{CancelRequest, SubmitRequest};
-use proto::job;
 use serde_json::{Value, json};
 use tonic::Status;
 
@@ -64,7 +63,7 @@ async fn beat(client: &mut Client, payload: String) -> Result<[(u64, Duration); 
     task.cwd = "/".to_owned();
     task.priority = 0;
     task.env = vec![("PAYLOAD".to_owned(), payload)];
-    let job = Some(job::Job::from(&job_spec::with_task(task)));
+    let job = Some(proto::encode_job(&job_spec::with_task(task)));
     let (at_ms, start) = (now_ms(), Instant::now());
     let answer = client.submit(SubmitRequest { job, ..SubmitRequest::default() }).await?;
     let submit = (at_ms, start.elapsed());

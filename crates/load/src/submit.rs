@@ -6,7 +6,6 @@ use anyhow::Result;
 use model::job::{ArraySpec, Runner};
 use model::{JobSpec, TaskSpec, text};
 use proto::api::SubmitRequest;
-use proto::job;
 use serde_json::Value;
 use tonic::Status;
 
@@ -78,7 +77,7 @@ impl Call for Submit {
     async fn make(&self, client: &mut Client, number: u64) -> Result<(), Status> {
         let key = self.keys.as_ref().map(|start| format!("{start}-{number}"));
         let request = SubmitRequest {
-            job: Some(job::Job::from(&self.job(number))),
+            job: Some(proto::encode_job(&self.job(number))),
             idempotency_key: key.unwrap_or_default(),
             registered: None,
         };

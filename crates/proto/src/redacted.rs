@@ -16,6 +16,15 @@ impl Debug for api::SetSecretRequest {
     }
 }
 
+impl Debug for api::SubmitRequest {
+    fn fmt(&self, f: &mut Formatter<'_>) -> Result {
+        let job = self.job.as_deref().map(<job::Job as prost::Message>::decode);
+        let mut request = f.debug_struct("SubmitRequest");
+        request.field("job", &job).field("idempotency_key", &self.idempotency_key);
+        request.field("registered", &self.registered).finish()
+    }
+}
+
 impl Debug for supervisor::Start {
     fn fmt(&self, f: &mut Formatter<'_>) -> Result {
         let mut start = f.debug_struct("Start");
@@ -55,6 +64,9 @@ mod tests {
         let start = supervisor::Start { env, ..Default::default() };
         let spec = job::Task { secrets: vec![secret], ..Default::default() };
         let text = format!("{spec:?} {start:?}");
+        let job = job::Job { tasks: vec![spec], ..Default::default() };
+        let job = Some(prost::Message::encode_to_vec(&job).into());
+        let text = format!("{text} {:?}", api::SubmitRequest { job, ..Default::default() });
         let join = peer::JoinRequest { secret: b"hidden".into(), ..Default::default() };
         let chunk = session::OutputChunk { data: b"hidden".into(), ..Default::default() };
         let text = format!("{text} {join:?} {chunk:?}");

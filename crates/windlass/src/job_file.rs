@@ -82,6 +82,11 @@ impl JobFile {
         &self.file.definition
     }
 
+    /// Takes the definition out; its faults can still be shown.
+    pub(crate) fn take_definition(&mut self) -> JobDefinition {
+        std::mem::take(&mut self.file.definition)
+    }
+
     /// Shows a fault of the job at its place in the file.
     pub(crate) fn show(&self, fault: &Fault) -> String {
         self.file.locate(fault).show(&self.name, &self.text)

@@ -50,8 +50,9 @@ fn is_name_of(named: &Path, real: &Path) -> bool {
 /// Replaces links by their targets; returns whether this has changed the job. Earlier versions submitted resolved
 /// paths, and their idempotency keys are only accepted with the same job.
 pub(crate) fn resolve_links(request: &mut SubmitRequest) -> bool {
+    let Some(Ok(mut job)) = request.job.as_deref().map(proto::decode_job) else { return false };
     let mut changed = false;
-    for task in request.job.iter_mut().flat_map(|job| &mut job.tasks) {
+    for task in &mut job.tasks {
         let real = fs::canonicalize(&task.cwd)
             .ok()
             .and_then(|real| real.into_os_string().into_string().ok());
@@ -60,12 +61,13 @@ pub(crate) fn resolve_links(request: &mut SubmitRequest) -> bool {
             changed = true;
         }
     }
+    request.job = Some(proto::encode_job(&job));
     changed
 }
 
 #[cfg(test)]
 mod tests {
-    use proto::job::{Job, Task};
+    use model::{JobSpec, TaskSpec};
 
     use super::*;
 
@@ -86,10 +88,13 @@ mod tests {
         ] {
             assert!(!is_name_of(other, &real), "{}", other.display());
         }
-        let task = Task { cwd: link.display().to_string(), ..Default::default() };
-        let job = Some(Job { tasks: vec![task], ..Default::default() });
+        let task = TaskSpec { cwd: link.display().to_string(), ..TaskSpec::new(Vec::new()) };
+        let job = Some(proto::encode_job(&JobSpec { tasks: vec![task], ..Default::default() }));
         let mut request = SubmitRequest { job, ..Default::default() };
         assert!(resolve_links(&mut request) && !resolve_links(&mut request));
-        assert_eq!(request.job.unwrap().tasks[0].cwd, real.display().to_string());
+        assert_eq!(
+            proto::decode_job(&request.job.unwrap()).unwrap().tasks[0].cwd,
+            real.display().to_string()
+        );
     }
 }

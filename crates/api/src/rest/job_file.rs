@@ -28,8 +28,9 @@ pub(super) fn read(caller: &Caller, text: &str, needs_name: bool) -> Result<JobF
 
 /// The job of a file, with the defaults of its parameters and without its schedules.
 pub(super) fn job(caller: &Caller, text: &str) -> Result<JobSpec, Problem> {
-    let file = read(caller, text, false)?;
-    let job = file.definition.instantiate(&[], timetable::moment(&file.definition, now_ms()));
+    let mut file = read(caller, text, false)?;
+    let moment = timetable::moment(&file.definition, now_ms());
+    let job = std::mem::take(&mut file.definition).into_instance(&[], moment);
     let job =
         job.map_err(|faults| problem(faults.iter().map(|fault| file.locate(fault)).collect()))?;
     Ok(JobSpec { origin: "rest".to_owned(), ..job })

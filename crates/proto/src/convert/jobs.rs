@@ -6,59 +6,9 @@ use model::{
     OnLost, Placement, ProcessOptions, Retention, Retries, Runner, Secret, TaskGraph, TaskSpec,
     Warn,
 };
-use prost::Message;
-use prost::bytes::Bytes;
 
 use super::{InvalidField, required, resources};
 use crate::job;
-
-/// The number of the field `tasks` of a job.
-const TASKS_TAG: u32 = 7;
-/// Jobs of the first release have at most this many tasks. Their encoding must not change, because
-/// it is hashed for idempotency keys.
-const TASKS_AT_ONCE_MAX: usize = 1_000;
-
-/// A job as it is stored in the journal and in history.
-pub fn encode_job(spec: &JobSpec) -> Bytes {
-    if spec.tasks.len() <= TASKS_AT_ONCE_MAX {
-        return job::Job::from(spec).encode_to_vec().into();
-    }
-    [encode_head(spec), encode_tasks(spec)].concat().into()
-}
-
-/// A job without its tasks. Followed by [`encode_tasks`], it is the whole job.
-pub fn encode_head(spec: &JobSpec) -> Vec<u8> {
-    head(spec).encode_to_vec()
-}
-
-/// A job that has only tasks. They are converted one by one, which saves the memory for all.
-pub fn encode_tasks(spec: &JobSpec) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    for task in &spec.tasks {
-        prost::encoding::message::encode(TASKS_TAG, &job::Task::from(task), &mut bytes);
-    }
-    bytes
-}
-
-/// The length of [`encode_job`].
-pub fn encoded_job_len(spec: &JobSpec) -> usize {
-    let length = |task| prost::encoding::message::encoded_len(TASKS_TAG, &job::Task::from(task));
-    head(spec).encoded_len() + spec.tasks.iter().map(length).sum::<usize>()
-}
-
-/// The reverse of [`encode_job`].
-pub fn decode_job(bytes: &[u8]) -> Result<JobSpec, InvalidField> {
-    let invalid = |_| InvalidField("job");
-    let (mut rest, mut head, mut tasks) = (bytes, job::Job::default(), Vec::new());
-    // Tasks are converted one by one, which saves the memory for all.
-    while !rest.is_empty() {
-        let (tag, wire_type) = prost::encoding::decode_key(&mut rest).map_err(invalid)?;
-        head.merge_field(tag, wire_type, &mut rest, Default::default()).map_err(invalid)?;
-        tasks.extend(head.tasks.pop().map(TaskSpec::try_from).transpose()?);
-    }
-    tasks.shrink_to_fit();
-    Ok(JobSpec { tasks, ..head.try_into()? })
-}
 
 /// A job as clients see it: without the values of its secrets, sealed or not.
 pub fn public_job(spec: &JobSpec) -> job::Job {
@@ -69,7 +19,7 @@ pub fn public_job(spec: &JobSpec) -> job::Job {
     job
 }
 
-fn head(spec: &JobSpec) -> job::Job {
+pub(super) fn head(spec: &JobSpec) -> job::Job {
     job::Job {
         namespace: spec.namespace.clone(),
         owner: spec.owner.clone(),

@@ -5,6 +5,7 @@ mod container;
 mod definition;
 mod files;
 mod graph;
+mod job_bytes;
 mod jobs;
 mod placement;
 mod process;
@@ -14,7 +15,8 @@ pub(crate) mod resources;
 use std::ops::RangeInclusive;
 
 pub use definition::{decode_definition, encode_definition, public_definition};
-pub use jobs::{decode_job, encode_head, encode_job, encode_tasks, encoded_job_len, public_job};
+pub use job_bytes::{decode_job, decode_job_with, encode_head, encode_job, encoded_job_len};
+pub use jobs::public_job;
 use model::{Cause, Element, Ending, NotStarted, Outcome, OutputRef, RangeSet, RunId, StopCause};
 
 use crate::{job, record};

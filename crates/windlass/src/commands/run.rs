@@ -118,13 +118,18 @@ fn param(text: &str) -> Result<(String, String), String> {
     Ok((name.to_owned(), value.to_owned()))
 }
 
+/// What is submitted.
+enum Work {
+    Job(JobSpec),
+    Registered(RegisteredRun),
+}
+
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     if let Some(path) = &args.file {
         let (mut job, directory) = file::job(path, &args.params, &args.job)?;
         let mut client = Client::connect(&target).await?;
         transfer::upload(&mut client, &mut job, &directory, false).await?;
-        let request = SubmitRequest { job: Some((&job).into()), ..SubmitRequest::default() };
-        return start(&args, client, request, &target).await;
+        return start(&args, client, Work::Job(job), &target).await;
     }
     match args.job.registered() {
         Some(name) => registered(&args, name, &target).await,
@@ -143,8 +148,7 @@ async fn registered(args: &Args, name: &str, target: &Target) -> Result<u8, Fail
         origin: "cli".to_owned(),
         after: Vec::new(),
     };
-    let request = SubmitRequest { registered: Some(run), ..SubmitRequest::default() };
-    let started = start(args, Client::connect(target).await?, request, target).await;
+    let started = start(args, Client::connect(target).await?, Work::Registered(run), target).await;
     started.map_err(|failure| match failure.message.starts_with("cannot submit: there is no job") {
         true => words::no_job(&[], &[name]),
         false => Failure { message: failure.message.replace("params.", "--param "), ..failure },
@@ -169,46 +173,48 @@ async fn command(args: &Args, target: &Target) -> Result<u8, Failure> {
         job = args.job.job_with(&uploaded)?;
     }
     transfer::upload(&mut client, &mut job, Path::new("."), false).await?;
-    let (definition, job) = (scheduled(&job)?, proto::job::Job::from(&job));
-    let path_warning = job.tasks.first().and_then(|task| program::path_warning(task, &client.addr));
+    let definition = scheduled(&job)?;
+    let path_warning =
+        job.tasks.first().and_then(|task| program::path_warning(&task.into(), &client.addr));
     path_warning.iter().for_each(out::note);
     args.job.memory_warning().iter().for_each(out::note);
     match definition {
         Some(definition) => schedule::register(&client, definition, args.json).await,
-        None => {
-            start(
-                args,
-                client,
-                SubmitRequest { job: Some(job), ..SubmitRequest::default() },
-                target,
-            )
-            .await
-        }
+        None => start(args, client, Work::Job(job), target).await,
     }
 }
 
-/// Submits the request, and follows its run unless the flags say otherwise.
+/// Submits the work, and follows its run unless the flags say otherwise.
 async fn start(
     args: &Args,
     mut client: Client,
-    mut request: SubmitRequest,
+    work: Work,
     target: &Target,
 ) -> Result<u8, Failure> {
-    request.idempotency_key =
+    let idempotency_key =
         args.idempotency_key.clone().unwrap_or_else(|| format!("cli-{}", Uuid::new_v4()));
+    let mut request = SubmitRequest { idempotency_key, ..SubmitRequest::default() };
     let after = after::resolve(&mut client, &args.after).await?;
-    match (&mut request.job, &mut request.registered) {
-        (Some(job), _) if !after.is_empty() => {
-            job.graph.get_or_insert_default().after.extend(after)
+    let mut bar_wanted = false;
+    match work {
+        Work::Job(mut job) => {
+            job.graph.after.extend(after);
+            request.job = Some(proto::encode_job(&job));
+            let tasks = &job.tasks;
+            bar_wanted =
+                !args.raw && (tasks.len() > 1 || tasks.iter().any(|task| task.array.is_some()));
+            // The process is about to end, and freeing many tasks takes longer than encoding them.
+            if args.detach {
+                std::mem::forget(job);
+            }
         }
-        (_, Some(run)) => run.after = after,
-        _ => {}
+        Work::Registered(run) => {
+            let after = after.iter().map(Into::into).collect();
+            request.registered = Some(RegisteredRun { after, ..run });
+        }
     }
     let reads_stdin = args.job.reads_stdin() || args.file.as_deref().is_some_and(items::is_stdin);
     let mut stdin_warning = StdinWarning::new(reads_stdin);
-    let tasks = request.job.as_ref().map_or(&[][..], |job| &job.tasks);
-    let bar_wanted =
-        !args.raw && (tasks.len() > 1 || tasks.iter().any(|task| task.array.is_some()));
     if args.detach {
         let submitted = submit(&mut client, request, args.json).await;
         stdin_warning.check();

@@ -5,6 +5,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
+use prost::Message;
 use proto::api::windlass_client::WindlassClient;
 use proto::api::{
     AuditRequest, EventsRequest, GetRunRequest, ListElementsRequest, ListRunsRequest, LogsRequest,
@@ -106,7 +107,8 @@ async fn submit_runs(node: &VerboseNode, grpc: &mut Client) {
     let job = json!({ "tasks": [{ "command": ["true"], "secrets": { "KEY": SECRET } }] });
     let queued = http(node, "POST /v1/runs", &job.to_string());
     assert!(queued.contains("\"run\":3"), "{queued}");
-    let job = Some(Job { tasks: vec![task_with_secret()], ..Default::default() });
+    let job =
+        Some(Job { tasks: vec![task_with_secret()], ..Default::default() }.encode_to_vec().into());
     let submitted = grpc.submit(SubmitRequest { job, ..Default::default() }).await.unwrap();
     assert_eq!(submitted.into_inner().run, 4);
     std::fs::remove_file(node.file("from-file")).unwrap();
@@ -126,7 +128,7 @@ async fn submit_invalid_jobs(node: &VerboseNode, grpc: &mut Client) {
         assert!(refused.starts_with("HTTP/1.1 422"), "{task}: {refused}");
     }
     let invalid = Task { command: Vec::new(), ..task_with_secret() };
-    let job = Some(Job { tasks: vec![invalid], ..Default::default() });
+    let job = Some(Job { tasks: vec![invalid], ..Default::default() }.encode_to_vec().into());
     let refused = grpc.submit(SubmitRequest { job, ..Default::default() }).await.unwrap_err();
     check_debug("a refusal of gRPC", &refused);
 }

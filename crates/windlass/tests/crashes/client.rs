@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::time::Duration;
 
+use prost::Message;
 use proto::api::windlass_client::WindlassClient;
 use proto::api::*;
 use proto::job::Job;
@@ -78,7 +79,7 @@ impl RetryingClient {
     /// Submits until the job is acknowledged.
     pub(crate) fn submit(&self, job: &Job, key: &str) -> u64 {
         let request = SubmitRequest {
-            job: Some(job.clone()),
+            job: Some(job.encode_to_vec().into()),
             idempotency_key: key.to_owned(),
             registered: None,
         };

@@ -4,6 +4,7 @@
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use prost::Message;
 use proto::api::ListRunsRequest;
 use tonic::Status;
 
@@ -31,8 +32,10 @@ fn a_full_disk_rejects_submissions_but_accepted_runs_continue() {
 
     let submit = || {
         client.once(|mut rpc: Rpc| {
-            let request =
-                proto::api::SubmitRequest { job: Some(job_without_room()), ..Default::default() };
+            let request = proto::api::SubmitRequest {
+                job: Some(job_without_room().encode_to_vec().into()),
+                ..Default::default()
+            };
             async move { rpc.submit(request).await }
         })
     };
@@ -92,7 +95,10 @@ fn a_write_error_stops_the_node_without_losing_runs() {
         }
         let queued = job_without_room();
         Ok(client.once(|mut rpc: Rpc| {
-            let request = proto::api::SubmitRequest { job: Some(queued), ..Default::default() };
+            let request = proto::api::SubmitRequest {
+                job: Some(queued.encode_to_vec().into()),
+                ..Default::default()
+            };
             async move { rpc.submit(request).await }
         })?)
     });

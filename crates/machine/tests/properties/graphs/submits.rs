@@ -60,7 +60,7 @@ fn only_the_current_attempt_submits_a_child_which_borrows_its_processor() {
 fn the_parts_of_a_job_survive_a_snapshot_and_are_used_once() {
     let mut state = crate::new_cluster().state;
     let (job, mut staged) = (job(), record::StagedTasks { id: 7, parts: 0 });
-    for part in proto::encode_tasks(&job).chunks(10) {
+    for part in proto::encode_job(&job).chunks(10) {
         let stage = record::StageTasks { before: Some(staged), part: part.to_vec().into() };
         assert_eq!(answer(&mut state, Kind::StageTasks(stage)), Answer::Done);
         (staged.parts, state) = (staged.parts + 1, restored(&state, 64));

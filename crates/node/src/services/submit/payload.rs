@@ -13,11 +13,10 @@ use crate::secrets::Secrets;
 /// Hashes an encoded job, or a partial rerun of one. If the job has secrets in plain text, the hash has to
 /// depend on `keys`: a plain one would let an attacker verify guesses.
 pub(super) fn hash(job: &[u8], rerun: Option<&Rerun>, keys: Option<&Secrets>) -> Vec<u8> {
-    let mut payload = job.to_vec();
-    payload.extend(rerun.into_iter().flat_map(prost::Message::encode_to_vec));
+    let rerun = rerun.map(prost::Message::encode_to_vec).unwrap_or_default();
     match keys {
-        Some(keys) => keys.hash(&payload),
-        None => Sha256::digest(payload).to_vec(),
+        Some(keys) => keys.hash(&[job, &rerun].concat()),
+        None => Sha256::new_with_prefix(job).chain_update(rerun).finalize().to_vec(),
     }
 }
 

@@ -33,13 +33,13 @@ impl After {
 pub(super) async fn resolve(
     client: &mut Client,
     given: &[After],
-) -> Result<Vec<proto::job::After>, Failure> {
+) -> Result<Vec<model::After>, Failure> {
     let mut resolved = Vec::new();
     for After { id, rule } in given {
         let RunSelector::Id(run) = client::check_id(&client.resolve_id(id).await?)?.run else {
             unreachable!("a resolved id has the number of its run")
         };
-        resolved.push(proto::job::After { run: run.0, rule: rule.to_string() });
+        resolved.push(model::After { run, rule: *rule });
     }
     Ok(resolved)
 }

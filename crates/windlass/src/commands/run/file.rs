@@ -19,10 +19,11 @@ pub(super) fn job(
     params: &[(String, String)],
     flags: &JobArgs,
 ) -> Result<(JobSpec, PathBuf), Failure> {
-    let file = JobFile::read(path, false, flags.secrets()?)?;
-    let definition = file.definition();
-    let job = definition.instantiate(params, timetable::moment(definition, time::now_ms()));
-    let mut job = job.map_err(|faults| {
+    let mut file = JobFile::read(path, false, flags.secrets()?)?;
+    let definition = file.take_definition();
+    let has_schedules = !definition.schedules.is_empty();
+    let moment = timetable::moment(&definition, time::now_ms());
+    let mut job = definition.into_instance(params, moment).map_err(|faults| {
         let by_flag =
             |fault: &model::job::Fault| fault.to_string().replacen("params.", "--param ", 1);
         job_file::failure(faults.iter().map(by_flag))
@@ -33,7 +34,7 @@ pub(super) fn job(
     if !faults.is_empty() {
         return Err(job_file::failure(faults.iter().map(|fault| file.show(fault))));
     }
-    if !definition.schedules.is_empty() {
+    if has_schedules {
         out::note("the job runs once; `windlass apply` registers it with its schedule");
     }
     Ok((job, file.directory))

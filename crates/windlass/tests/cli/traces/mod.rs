@@ -4,6 +4,7 @@ mod collector;
 
 use std::net::TcpListener;
 
+use prost::Message;
 use proto::api::SubmitRequest;
 use proto::api::windlass_client::WindlassClient;
 use serde_json::json;
@@ -158,7 +159,9 @@ fn submissions_are_linked_to_the_span_of_the_caller() {
         let mut client = WindlassClient::connect(api).await.unwrap();
         let command = vec!["true".to_owned()];
         let task = proto::job::Task { name: "main".into(), command, ..Default::default() };
-        let job = Some(proto::job::Job { tasks: vec![task], ..Default::default() });
+        let job = Some(
+            proto::job::Job { tasks: vec![task], ..Default::default() }.encode_to_vec().into(),
+        );
         let mut request = Request::new(SubmitRequest { job, ..Default::default() });
         let bearer = format!("Bearer {}", node.token().trim());
         request.metadata_mut().insert("authorization", bearer.parse().unwrap());
