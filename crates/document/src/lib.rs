@@ -12,7 +12,8 @@ mod simple;
 mod syntax;
 #[cfg(test)]
 mod tests;
+mod tokens;
 
 pub use fault::{Fault, Position, closest};
 pub use node::Node;
-pub use read::read;
+pub use read::{read, read_streamed};

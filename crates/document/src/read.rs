@@ -1,5 +1,6 @@
 //! Parses a document into a tree of values with their positions.
 
+use std::borrow::Cow;
 use std::fmt;
 
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
@@ -14,13 +15,7 @@ const LARGE_BYTES: usize = 32 << 10;
 
 /// Parses a document of at most `bytes_max` bytes.
 pub fn read(text: &str, bytes_max: usize) -> Result<Node, Fault> {
-    if text.len() > bytes_max {
-        let problem = format!("the file has {} bytes, at most {bytes_max} are read", text.len());
-        return Err(Fault::at(Position::default(), problem));
-    }
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    syntax::check_text(text)?;
-    let text = &*syntax::escape_json(text);
+    let text = &*prepare(text, bytes_max)?;
     if let Some(root) = (text.len() >= LARGE_BYTES).then(|| crate::simple::read(text)).flatten() {
         return Ok(root);
     }
@@ -28,6 +23,33 @@ pub fn read(text: &str, bytes_max: usize) -> Result<Node, Fault> {
         Ok(root) => node(root, text),
         Err(error) => Err(syntax::fault(&error, text)),
     }
+}
+
+/// Parses a large document that is a map, and passes each item of its list `key` to `take` instead
+/// of keeping it. Returns the rest of the document, in which that list is empty.
+///
+/// This saves the memory for all items, and `take` runs while the next ones are parsed. It gives up
+/// with `None` if `take` does, and for a document that is small, faulty or more than basic YAML;
+/// [`read`] then tells what it means.
+pub fn read_streamed(
+    text: &str,
+    bytes_max: usize,
+    key: &str,
+    take: &mut dyn FnMut(Node) -> Option<()>,
+) -> Option<Node> {
+    (text.len() >= LARGE_BYTES).then_some(())?;
+    crate::simple::read_streamed(&prepare(text, bytes_max).ok()?, key, take)
+}
+
+/// The text as the parser needs it.
+fn prepare(text: &str, bytes_max: usize) -> Result<Cow<'_, str>, Fault> {
+    if text.len() > bytes_max {
+        let problem = format!("the file has {} bytes, at most {bytes_max} are read", text.len());
+        return Err(Fault::at(Position::default(), problem));
+    }
+    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    syntax::check_text(text)?;
+    Ok(syntax::escape_json(text))
 }
 
 fn options(bytes_max: usize) -> Options {

@@ -5,59 +5,64 @@
 
 use std::collections::BTreeSet;
 
-use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle, ScanError, Span};
-
 use crate::fault::Position;
 use crate::node::Node;
 use crate::syntax;
+use crate::tokens::{Token, parse_ahead, tokens};
 
 const DEPTH_MAX: usize = 16;
 /// Up to this many keys are compared one by one.
 const KEYS_FEW_MAX: usize = 16;
 
+type Take<'a> = &'a mut dyn FnMut(Node) -> Option<()>;
+
 pub(crate) fn read(text: &str) -> Option<Node> {
-    let mut reader = Reader { text, events: Parser::new_from_str(text) };
-    let (Event::StreamStart, Event::DocumentStart(_, None)) = (reader.next()?.0, reader.next()?.0)
-    else {
-        return None;
-    };
-    let first = reader.next()?;
-    let root = reader.node(first, 0)?;
-    matches!((reader.next()?.0, reader.next()?.0), (Event::DocumentEnd, Event::StreamEnd))
-        .then_some(root)
+    Reader { tokens: &mut tokens(text), streamed: None }.document()
 }
 
-struct Reader<'a, E> {
-    text: &'a str,
-    events: E,
+pub(crate) fn read_streamed(text: &str, key: &str, take: Take<'_>) -> Option<Node> {
+    parse_ahead(text, |tokens| Reader { tokens, streamed: Some((key, take)) }.document())
 }
 
-impl<'a, E: Iterator<Item = Result<(Event<'a>, Span), ScanError>>> Reader<'a, E> {
-    fn next(&mut self) -> Option<(Event<'a>, Span)> {
-        self.events.next()?.ok()
+struct Reader<'a, 'b, 'c> {
+    tokens: &'b mut dyn Iterator<Item = (Position, Token<'a>)>,
+    /// A key at the top, and what takes the items of its list.
+    streamed: Option<(&'c str, Take<'c>)>,
+}
+
+impl<'a> Reader<'a, '_, '_> {
+    fn document(&mut self) -> Option<Node> {
+        let first = self.tokens.next()?;
+        let root = self.node(first, 0)?;
+        // A second document would have a value before that, if only an empty one.
+        matches!(self.tokens.next()?.1, Token::EndOfFile).then_some(root)
     }
 
-    fn node(&mut self, (event, span): (Event<'a>, Span), depth: usize) -> Option<Node> {
-        match event {
-            Event::Scalar(text, ScalarStyle::Plain, 0, None) if is_null(&text) => {
+    fn node(&mut self, (position, token): (Position, Token<'a>), depth: usize) -> Option<Node> {
+        match token {
+            Token::Scalar { text, is_plain: true, .. } if is_null(&text) => {
                 (text == "null").then_some(Node::Empty)
             }
-            Event::Scalar(text, _, 0, None) => {
-                syntax::check_scalar(span.slice(self.text)?, position(span)).ok()?;
+            Token::Scalar { text, source, .. } => {
+                syntax::check_scalar(source, position).ok()?;
                 Some(Node::Value(text.into_owned()))
             }
-            Event::SequenceStart(_, 0, None) if depth < DEPTH_MAX => self.list(depth + 1),
-            Event::MappingStart(_, 0, None) if depth < DEPTH_MAX => self.map(depth + 1),
+            Token::ListStart if depth < DEPTH_MAX => self.list(depth + 1, false),
+            Token::MapStart if depth < DEPTH_MAX => self.map(depth + 1),
             _ => None,
         }
     }
 
-    fn list(&mut self, depth: usize) -> Option<Node> {
+    fn list(&mut self, depth: usize, is_streamed: bool) -> Option<Node> {
         let mut items = Vec::new();
         loop {
-            match self.next()? {
-                (Event::SequenceEnd, _) => return Some(Node::List(items)),
-                item => items.push((position(item.1), self.node(item, depth)?)),
+            let (position, item) = match self.tokens.next()? {
+                (_, Token::End) => return Some(Node::List(items)),
+                item => (item.0, self.node(item, depth)?),
+            };
+            match &mut self.streamed {
+                Some((_, take)) if is_streamed => take(item)?,
+                _ => items.push((position, item)),
             }
         }
     }
@@ -65,18 +70,17 @@ impl<'a, E: Iterator<Item = Result<(Event<'a>, Span), ScanError>>> Reader<'a, E>
     fn map(&mut self, depth: usize) -> Option<Node> {
         let mut entries: Vec<(Position, String, Position, Node)> = Vec::new();
         loop {
-            let (key, span) = match self.next()? {
-                (Event::MappingEnd, _) => break,
-                (Event::Scalar(key, _, 0, None), span) if is_word(&key) => (key, span),
+            let (position, key) = match self.tokens.next()? {
+                (_, Token::End) => break,
+                (position, Token::Scalar { text, .. }) if is_word(&text) => (position, text),
                 _ => return None,
             };
-            let value = self.next()?;
-            entries.push((
-                position(span),
-                key.into_owned(),
-                position(value.1),
-                self.node(value, depth)?,
-            ));
+            let is_streamed = depth == 1 && self.streamed.as_ref().is_some_and(|of| of.0 == key);
+            let (value_position, value) = match self.tokens.next()? {
+                (at, Token::ListStart) if is_streamed => (at, self.list(depth + 1, true)?),
+                value => (value.0, self.node(value, depth)?),
+            };
+            entries.push((position, key.into_owned(), value_position, value));
         }
         let keys = || entries.iter().map(|entry| &entry.1);
         let are_unique = match entries.len() {
@@ -100,19 +104,12 @@ fn is_word(key: &str) -> bool {
         && !is_null(key)
 }
 
-fn position(span: Span) -> Position {
-    let small = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
-    Position {
-        line: small(span.start.line()),
-        column: small(span.start.col() + 1),
-        width: small(span.len()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use crate::Node;
+
     /// Short texts are left to the complete reader.
-    fn complete(text: &str) -> Option<crate::Node> {
+    fn complete(text: &str) -> Option<Node> {
         crate::read(text, 1 << 20).ok()
     }
 
@@ -125,6 +122,24 @@ mod tests {
         ] {
             assert_eq!(super::read(text), Some(complete(text).unwrap()), "{text}");
         }
+    }
+
+    #[test]
+    fn only_the_items_of_the_list_at_the_top_are_streamed() {
+        let items: String = (0..3_000).map(|at| format!("- {{tasks: [{at}]}}\n")).collect();
+        let text = format!("before: [a]\ntasks:\n{items}after: {{tasks: [b]}}\n");
+        let mut taken = Vec::new();
+        let rest = super::read_streamed(&text, "tasks", &mut |item| {
+            taken.push(item);
+            Some(())
+        });
+        let Some(Node::Map(mut expected)) = super::read(&text) else { panic!("not a map") };
+        let Node::List(items) = &mut expected[1].3 else { panic!("not a list") };
+        assert!(taken.into_iter().eq(std::mem::take(items).into_iter().map(|(_, item)| item)));
+        assert_eq!(rest, Some(Node::Map(expected)));
+
+        assert_eq!(super::read_streamed(&text.repeat(20), "tasks", &mut |_| None), None);
+        assert_eq!(super::read_streamed(&(text + "a: ["), "tasks", &mut |_| Some(())), None);
     }
 
     #[test]
@@ -144,6 +159,8 @@ mod tests {
             &deep,
             "a: [",
             "a: 1\n---\nb: 2",
+            "a: 1\n---\n",
+            "a: 1\n--- &x\n",
             "a: “b”",
             "[a]: b",
         ] {

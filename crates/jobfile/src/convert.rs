@@ -25,19 +25,27 @@ pub(crate) fn job(document: &Node, faults: &mut Faults) -> Option<Value> {
         faults.add_with_hint("", problem, Some(hint.to_owned()));
         return None;
     }
-    Converter { path: String::new(), faults, resolved: BTreeMap::new() }
-        .value(document, schema::root())
+    Converter::new(faults).value(document, schema::root())
 }
 
-struct Converter<'a, 'b> {
+pub(crate) struct Converter<'a, 'b> {
     /// The path of the current value.
     path: String,
-    faults: &'a mut Faults<'b>,
+    pub(crate) faults: &'a mut Faults<'b>,
     /// The alternatives of each schema that was used, by its address.
     resolved: BTreeMap<*const Value, Rc<[Alternative]>>,
 }
 
-impl Converter<'_, '_> {
+impl<'a, 'b> Converter<'a, 'b> {
+    pub(crate) fn new(faults: &'a mut Faults<'b>) -> Converter<'a, 'b> {
+        Converter { path: String::new(), faults, resolved: BTreeMap::new() }
+    }
+
+    /// A single task. Its faults lack the path to it.
+    pub(crate) fn task(&mut self, task: &Node) -> Option<Value> {
+        self.value(task, schema::task())
+    }
+
     fn value(&mut self, node: &Node, schema: &'static Value) -> Option<Value> {
         let all =
             self.resolved.entry(schema).or_insert_with(|| alternatives(schema).into()).clone();
@@ -54,7 +62,7 @@ impl Converter<'_, '_> {
                     with(scalars).or_else(|| with(&["string", "integer", "number", "boolean"]));
                 found.map(|one| self.scalar(text, *one))
             }
-            Node::List(items) => with(&["array"]).map(|one| self.list(items, &one.schema["items"])),
+            Node::List(items) => with(&["array"]).map(|one| self.list(items, one.items)),
             Node::Map(entries) => with(&["object"]).map(|one| self.object(entries, *one)),
         };
         converted.unwrap_or_else(|| {
@@ -96,7 +104,7 @@ impl Converter<'_, '_> {
     }
 
     fn scalar(&mut self, text: &str, wanted: Alternative) -> Option<Value> {
-        let names = wanted.schema["enum"].as_array();
+        let names = wanted.names;
         let value = if wanted.allows("string") {
             names.is_none_or(|names| names.iter().any(|name| name == text)).then(|| text.into())
         } else if wanted.allows("boolean") {
@@ -151,9 +159,7 @@ impl Converter<'_, '_> {
         spelling::expand(object.name, &mut fields, &mut |key, problem| {
             faults.add(&field(key), problem)
         });
-        // `oneOf` lists the short and the long spelling of a required field.
-        let either = |at: usize| object.schema["oneOf"][at]["required"][0].as_str();
-        let required = object.required().map(|key| (key, key)).chain(either(0).zip(either(1)));
+        let required = object.required().map(|key| (key, key)).chain(object.either);
         let missing: Vec<_> = required.filter(|(_, long)| !fields.contains_key(*long)).collect();
         missing.iter().for_each(|(key, _)| faults.add(&field(key), "is missing"));
         missing.is_empty().then(|| fields.into())
@@ -168,7 +174,7 @@ impl Converter<'_, '_> {
             return None;
         };
         // Other values may refer to the names in a map, so those stay.
-        let is_name = object.schema.get("properties").is_none();
+        let is_name = object.properties.is_none();
         self.value(node, schema).or_else(|| placeholder(schema).filter(|_| is_name))
     }
 
@@ -244,7 +250,7 @@ fn number(text: &str, wanted: Alternative) -> Option<Number> {
 
 /// A type in words; `None` for `null`.
 fn expected(wanted: &Alternative) -> Option<String> {
-    if let Some(names) = wanted.schema["enum"].as_array() {
+    if let Some(names) = wanted.names {
         let names: Vec<&str> = names.iter().filter_map(Value::as_str).collect();
         return Some(format!("one of `{}`", names.join("`, `")));
     }

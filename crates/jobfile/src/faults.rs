@@ -25,6 +25,10 @@ impl<'a> Faults<'a> {
         Faults { document, found: Vec::new(), left_out: Vec::new() }
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.found.is_empty()
+    }
+
     pub(crate) fn is_full(&self) -> bool {
         self.found.len() >= FAULTS_MAX
     }

@@ -4,6 +4,7 @@
 //! a wrong time zone.
 
 use std::fmt;
+use std::sync::OnceLock;
 
 use document::Node;
 use model::JobDefinition;
@@ -11,39 +12,60 @@ use model::job::limits::JOB_BYTES_MAX;
 use serde_json::Value;
 use timetable::Zones;
 
+use crate::convert::Converter;
 use crate::faults::Faults;
 use crate::options::Options;
-use crate::{convert, locate, params, schedules, tasks};
+use crate::tasks::Tasks;
+use crate::{convert, locate, params, schedules};
 
 /// A valid job file.
 #[derive(Clone)]
 pub struct JobFile {
     /// What it defines.
     pub definition: JobDefinition,
-    document: Node,
+    text: String,
+    /// Parsed again if a fault has to be located.
+    document: OnceLock<Node>,
 }
 
 /// Reads a job file, or returns its faults: at most 100, in the order of their positions.
 pub fn read(text: &str, options: &Options) -> Result<JobFile, Vec<document::Fault>> {
-    let document = document::read(text, JOB_BYTES_MAX).map_err(|fault| vec![fault])?;
-    let mut faults = Faults::new(&document);
-    let definition = definition(&document, options, &mut faults);
-    let faults = faults.into_sorted();
-    match definition {
-        Some(definition) if faults.is_empty() => Ok(JobFile { definition, document }),
-        _ => Err(faults),
-    }
+    let definition = match read_streamed(text, options) {
+        Some(definition) => definition,
+        None => read_whole(text, options)?,
+    };
+    Ok(JobFile { definition, text: text.to_owned(), document: OnceLock::new() })
 }
 
-fn definition(document: &Node, options: &Options, faults: &mut Faults) -> Option<JobDefinition> {
+fn read_whole(text: &str, options: &Options) -> Result<JobDefinition, Vec<document::Fault>> {
+    let document = document::read(text, JOB_BYTES_MAX).map_err(|fault| vec![fault])?;
+    let mut faults = Faults::new(&document);
+    let definition = definition(&document, Tasks::new(options), options, &mut faults);
+    definition.filter(|_| faults.is_empty()).ok_or_else(|| faults.into_sorted())
+}
+
+/// Reads a large file task by task. It gives up at the first fault, which it cannot locate.
+fn read_streamed(text: &str, options: &Options) -> Option<JobDefinition> {
+    let (mut faults, mut tasks) = (Faults::new(&Node::Empty), Tasks::new(options));
+    let mut converter = Converter::new(&mut faults);
+    let rest = document::read_streamed(text, JOB_BYTES_MAX, "tasks", &mut |task| {
+        tasks.add(converter.task(&task)?, converter.faults);
+        converter.faults.is_empty().then_some(())
+    })?;
+    definition(&rest, tasks, options, &mut faults).filter(|_| faults.is_empty())
+}
+
+/// The definition in a document. `tasks` has those that were taken out of it.
+fn definition(
+    document: &Node,
+    tasks: Tasks<'_>,
+    options: &Options,
+    faults: &mut Faults,
+) -> Option<JobDefinition> {
     let Value::Object(mut job) = convert::job(document, faults)? else { return None };
     let params = params::read(&job.remove("params").unwrap_or_default());
     let schedules = schedules::read(&mut job, faults);
-    let tasks = |key: &str| job.get(key).and_then(Value::as_array).into_iter().flatten();
-    let reads_results = tasks("finally").next().is_some()
-        || tasks("tasks").any(|task| task["needs"].get(0).is_some());
-    let has_references = !params.is_empty() || !schedules.is_empty() || reads_results;
-    let job = tasks::read(job, options, has_references, faults)?;
+    let job = tasks.into_job(job, !params.is_empty() || !schedules.is_empty(), faults)?;
     if options.needs_name && job.name.is_empty() {
         faults.add("name", "is missing; a job needs one to be registered");
     }
@@ -56,11 +78,12 @@ impl JobFile {
     /// Places a fault of the definition at the closest position in the file. Its path is changed
     /// to the spelling that the file uses.
     pub fn locate(&self, fault: &model::job::Fault) -> document::Fault {
-        locate::find(&self.document, &fault.field).fault(&fault.problem)
+        let parse = || document::read(&self.text, JOB_BYTES_MAX).unwrap_or(Node::Empty);
+        locate::find(self.document.get_or_init(parse), &fault.field).fault(&fault.problem)
     }
 }
 
-/// Omits the document, which may contain the values of secrets.
+/// Omits the text, which may contain the values of secrets.
 impl fmt::Debug for JobFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("JobFile").field("definition", &self.definition).finish_non_exhaustive()

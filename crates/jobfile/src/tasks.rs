@@ -1,9 +1,13 @@
-//! Completes the tasks of a converted job with their directory, files, secrets and locks, and turns the
-//! job into a specification.
+//! Turns converted tasks into specifications one by one, and completes them with what the job has
+//! for all of them: its directory, files, secrets and locks.
+
+use std::collections::BTreeMap;
 
 use model::definition::escape;
-use model::{JobSpec, TaskSpec};
-use serde::Deserialize;
+use model::job::Fault;
+use model::{Counted, JobSpec, TaskSpec};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
 use crate::faults::Faults;
@@ -12,56 +16,103 @@ use crate::options::Options;
 /// The keys of a job that have tasks.
 pub(crate) const LISTS: [&str; 2] = ["tasks", "finally"];
 
-/// The specification of a job without its parameters and schedules, as far as it is not faulty.
-pub(crate) fn read(
-    mut job: Map<String, Value>,
+/// The tasks of a job that have been read so far.
+pub(crate) struct Tasks<'a> {
+    options: &'a Options,
+    specs: Vec<TaskSpec>,
+    /// For each, the `cwd` that it was given, and whether it has a container.
+    directories: Vec<(Option<Value>, bool)>,
+    /// Whether one could not be read at all.
+    lacks_one: bool,
+}
+
+impl<'a> Tasks<'a> {
+    pub(crate) fn new(options: &'a Options) -> Tasks<'a> {
+        Tasks { options, specs: Vec::new(), directories: Vec::new(), lacks_one: false }
+    }
+
+    /// Adds the next task of the list `tasks`.
+    pub(crate) fn add(&mut self, task: Value, faults: &mut Faults) {
+        self.add_at(&format!("tasks[{}]", self.specs.len()), task, faults);
+    }
+
+    fn add_at(&mut self, at: &str, mut task: Value, faults: &mut Faults) -> &mut TaskSpec {
+        let cwd = task.as_object_mut().and_then(|task| task.remove("cwd"));
+        self.directories.push((cwd, !task["container"].is_null()));
+        remove_secrets_without_value(&mut task, at, self.options, faults);
+        let spec = spec(task, at, faults);
+        self.lacks_one |= spec.is_none();
+        self.specs.push_mut(spec.unwrap_or_else(|| TaskSpec::new(Vec::new())))
+    }
+
+    /// The specification of a job without its parameters and schedules, as far as it is not faulty.
+    /// Its tasks follow those that were added.
+    pub(crate) fn into_job(
+        mut self,
+        mut job: Map<String, Value>,
+        has_references: bool,
+        faults: &mut Faults,
+    ) -> Option<JobSpec> {
+        job.retain(|key, _| !["$schema", "actor", "origin"].contains(&key.as_str()));
+        let [main, finally] = LISTS.map(|list| match job.remove(list) {
+            Some(Value::Array(tasks)) => tasks,
+            _ => Vec::new(),
+        });
+        main.into_iter().for_each(|task| self.add(task, faults));
+        for (at, task) in finally.into_iter().enumerate() {
+            self.add_at(&format!("finally[{at}]"), task, faults).graph.is_finally = true;
+        }
+        let shared = ["files", "locks"].into_iter().filter_map(|key| job.remove_entry(key));
+        let shared = spec(shared.collect::<Map<_, _>>().into(), "", faults)?;
+        let head = deserialize::<json::Job>(&job.into(), "", faults)?.into_spec().ok()?;
+        let mut job = JobSpec { tasks: self.specs, ..head };
+        job.tasks.iter_mut().for_each(|task| complete(task, &shared, self.options));
+        job.give_directories();
+        set_directories(&mut job, &self.directories, self.options, has_references, faults);
+        (!self.lacks_one).then_some(job)
+    }
+}
+
+/// Adds what the job and the options have for every task.
+fn complete(task: &mut TaskSpec, shared: &TaskSpec, options: &Options) {
+    if !shared.files.uploads.is_empty() {
+        task.files.uploads.splice(..0, shared.files.uploads.iter().cloned());
+    }
+    if !shared.locks.is_empty() {
+        task.locks = larger_amounts(&task.locks, &shared.locks);
+    }
+    add_secrets(task, options);
+    if let (Some(_), Some(directory)) = (task.container.get(), &options.directory) {
+        task.container.make_absolute(directory);
+    }
+}
+
+fn larger_amounts(one: &Counted, other: &Counted) -> Counted {
+    let larger = |(name, _): (&str, u64)| (name.to_owned(), one.get(name).max(other.get(name)));
+    let all: BTreeMap<_, _> = one.iter().chain(other.iter()).map(larger).collect();
+    all.into_iter().collect()
+}
+
+fn set_directories(
+    job: &mut JobSpec,
+    given: &[(Option<Value>, bool)],
     options: &Options,
     has_references: bool,
     faults: &mut Faults,
-) -> Option<JobSpec> {
-    job.retain(|key, _| !["$schema", "actor", "origin"].contains(&key.as_str()));
-    let locks = job.remove("locks").unwrap_or_default();
-    let files = job.remove("files").unwrap_or_default();
-    let has_any = |list: &Value| list.as_array().is_some_and(|list| !list.is_empty());
-    let mut all = LISTS.iter().filter_map(|list| job.get(*list)?.as_array()).flatten();
-    let has_directory =
-        has_any(&files) || all.any(|task| has_any(&task["files"]) || has_any(&task["artifacts"]));
-    let directory = options.directory.as_deref().filter(|_| !has_directory);
+) {
+    let has_references = has_references || job.tasks.iter().any(|task| task.graph.reads_results());
+    let has_own = job.tasks.iter().any(|task| task.files.has_directory);
+    let directory = options.directory.as_deref().filter(|_| !has_own);
     let directory =
         directory.map(|path| if has_references { escape(path) } else { path.to_owned() });
-    for list in LISTS {
-        let tasks = job.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten();
-        for (at, task) in tasks.enumerate() {
-            // The directory of the file is not that of a container.
-            let directory = directory.as_deref().filter(|_| task["container"].is_null());
-            match cwd(task.get("cwd"), directory, has_references) {
-                Ok(cwd) => task["cwd"] = cwd,
-                Err(problem) => faults.add(&format!("{list}[{at}].cwd"), problem),
-            }
-            if has_directory {
-                task["files"] = uploads(&files, &task["files"]);
-            }
-            remove_secrets_without_value(task, (list, at), options, faults);
-            for (name, amount) in locks.as_object().into_iter().flatten() {
-                let own = &mut task["locks"][name];
-                *own = own.as_u64().max(amount.as_u64()).into();
-            }
+    for (at, (given, has_container)) in given.iter().enumerate() {
+        // The directory of the file is not that of a container.
+        let directory = directory.as_deref().filter(|_| !has_container);
+        match cwd(given.as_ref(), directory, has_references) {
+            Ok(cwd) => job.tasks[at].cwd = cwd,
+            Err(problem) => faults.add(&format!("{}.cwd", job.task_field(at)), problem),
         }
     }
-    let mut spec = spec(job.into(), faults)?;
-    for task in &mut spec.tasks {
-        add_secrets(task, options);
-        if let (Some(_), Some(directory)) = (task.container.get(), &options.directory) {
-            task.container.make_absolute(directory);
-        }
-    }
-    Some(spec)
-}
-
-/// The files of the job and of a task. A text is short for its `path`.
-fn uploads(of_job: &Value, own: &Value) -> Value {
-    let all = [of_job, own].into_iter().filter_map(Value::as_array).flatten();
-    all.map(|file| if file.is_string() { json!({ "path": file }) } else { file.clone() }).collect()
 }
 
 /// The working directory of a task. What is still relative is refused by the model.
@@ -69,9 +120,9 @@ fn cwd(
     given: Option<&Value>,
     directory: Option<&str>,
     has_references: bool,
-) -> Result<Value, &'static str> {
-    let Some(given) = given else { return Ok(directory.into()) };
-    let Some(path) = given.as_str() else { return Ok(Value::Null) };
+) -> Result<String, &'static str> {
+    let Some(given) = given else { return Ok(directory.unwrap_or_default().to_owned()) };
+    let Some(path) = given.as_str() else { return Ok(String::new()) };
     if path == "~" || path.starts_with("~/") {
         return Err("`~` is not expanded; write the whole path");
     }
@@ -81,13 +132,13 @@ fn cwd(
     // `..` stays, because its meaning depends on the symbolic links of the node.
     let parts =
         directory.split('/').chain(path.split('/')).filter(|part| !["", "."].contains(part));
-    Ok(format!("/{}", parts.collect::<Vec<_>>().join("/")).into())
+    Ok(format!("/{}", parts.collect::<Vec<_>>().join("/")))
 }
 
 /// Their values come from the options, which may have bytes that JSON cannot hold.
 fn remove_secrets_without_value(
     task: &mut Value,
-    (list, at): (&str, usize),
+    at: &str,
     options: &Options,
     faults: &mut Faults,
 ) {
@@ -97,11 +148,7 @@ fn remove_secrets_without_value(
             let hint = format!(
                 "give the value again, or refer to a named secret with `secrets: [{name}]`"
             );
-            faults.add_with_hint(
-                &format!("{list}[{at}].secrets.{name}"),
-                "has no value",
-                Some(hint),
-            );
+            faults.add_with_hint(&format!("{at}.secrets.{name}"), "has no value", Some(hint));
         }
         !value.is_null()
     });
@@ -117,33 +164,48 @@ fn add_secrets(task: &mut TaskSpec, options: &Options) {
     task.secrets.sort_by(|a, b| a.name.cmp(&b.name));
 }
 
-fn spec(mut job: Value, faults: &mut Faults) -> Option<JobSpec> {
-    let found = match deserialize(&job, faults)?.into_spec() {
-        Ok(spec) => return Some(spec),
-        Err(found) => found,
-    };
-    faults.add_from_model(&found);
-    // Without the faulty fields of its tasks, the rest of the job can be validated.
-    for fault in found {
-        let (list, rest) = fault.field.split_once('[')?;
-        let (at, field) = rest.split_once("].")?;
-        let task = job[list].get_mut(at.parse::<usize>().ok()?)?.as_object_mut()?;
-        task.remove(field.split(['.', '[']).next()?);
+/// The task at a path, without its faulty fields, so that the rest of the job can be validated.
+fn spec(mut task: Value, at: &str, faults: &mut Faults) -> Option<TaskSpec> {
+    // A text is short for the `path` of a file.
+    let files = task.get_mut("files").and_then(Value::as_array_mut).into_iter().flatten();
+    files.filter(|file| file.is_string()).for_each(|file| *file = json!({ "path": file.take() }));
+    let mut found = Vec::new();
+    let spec = deserialize::<json::Task>(&task, at, faults)?.into_spec("", &mut found);
+    if found.is_empty() {
+        return Some(spec);
     }
-    deserialize(&job, faults)?.into_spec().ok()
+    for fault in &found {
+        task.as_object_mut()?.remove(fault.field.split(['.', '[']).nth(1)?);
+    }
+    add_below(at, std::mem::take(&mut found), faults);
+    let spec = deserialize::<json::Task>(&task, at, faults)?.into_spec("", &mut found);
+    found.is_empty().then_some(spec)
 }
 
-fn deserialize(job: &Value, faults: &mut Faults) -> Option<json::Job> {
-    let error = match json::Job::deserialize(job) {
-        Ok(job) => return Some(job),
+fn deserialize<T: DeserializeOwned + Serialize>(
+    value: &Value,
+    at: &str,
+    faults: &mut Faults,
+) -> Option<T> {
+    let error = match T::deserialize(value) {
+        Ok(read) => return Some(read),
         Err(error) => error,
     };
     // A type is stricter than its schema. This reader is slower, but names the fields.
-    match json::read::<json::Job>(job.to_string().as_bytes()) {
+    match json::read::<T>(value.to_string().as_bytes()) {
         Ok(json::Parsed { faults: found, .. }) | Err(json::ParseError::Faults(found)) => {
-            faults.add_from_model(&found);
+            add_below(at, found, faults);
         }
-        Err(json::ParseError::NotJson(_)) => faults.add("", &error.to_string()),
+        Err(json::ParseError::NotJson(_)) => faults.add(at, &error.to_string()),
     }
     None
+}
+
+/// Adds faults whose paths begin at `at`.
+fn add_below(at: &str, mut found: Vec<Fault>, faults: &mut Faults) {
+    for fault in &mut found {
+        let path = format!("{at}.{}", fault.field.trim_start_matches('.'));
+        fault.field = path.trim_start_matches('.').to_owned();
+    }
+    faults.add_from_model(&found);
 }

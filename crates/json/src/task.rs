@@ -233,7 +233,7 @@ impl From<&TaskSpec> for Task {
 
 impl Task {
     /// The task specification; what cannot be converted is added to `faults`.
-    pub(crate) fn into_spec(mut self, at: &str, faults: &mut Vec<Fault>) -> TaskSpec {
+    pub fn into_spec(mut self, at: &str, faults: &mut Vec<Fault>) -> TaskSpec {
         let mut fault = |field: &str, problem: &str| {
             faults.push(Fault { field: format!("{at}.{field}"), problem: problem.to_owned() });
         };
@@ -272,13 +272,13 @@ impl Task {
             }),
             runner: self.runner.into(),
             container: self.container.map(|container| container.into_spec(&mut fault)).into(),
-            process: self.process.unwrap_or_default().into_spec(&mut fault).into(),
+            process: self.process.map(|process| process.into_spec(&mut fault)).into(),
             resources,
             counted,
             files: files.into(),
             limits: limits.into(),
             priority: self.priority,
-            nodes: self.nodes.unwrap_or_default().into_spec(&mut fault).into(),
+            nodes: self.nodes.map(|nodes| nodes.into_spec(&mut fault)).into(),
             placement: self.placement.into(),
             pending_timeout_ms: self.pending_timeout_ms.unwrap_or_default(),
             start_timeout_ms: self.start_timeout_ms.unwrap_or_default(),

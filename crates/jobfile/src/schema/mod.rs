@@ -25,13 +25,27 @@ pub(crate) fn root() -> &'static Value {
     &SCHEMA
 }
 
-/// One of the types that a value may have.
+/// The schema of a task.
+pub(crate) fn task() -> &'static Value {
+    &root()["$defs"]["Job"]["properties"]["tasks"]["items"]
+}
+
+/// One of the types that a value may have. Its keywords are looked up once, since a large file asks
+/// for them millions of times.
 #[derive(Clone, Copy)]
 pub(crate) struct Alternative {
     /// Its name in `$defs`; empty if it has none.
     pub(crate) name: &'static str,
     pub(crate) schema: &'static Value,
-    /// Its JSON types, which a large file asks for millions of times.
+    /// The schema of the items of a list.
+    pub(crate) items: &'static Value,
+    /// The only values that are allowed.
+    pub(crate) names: Option<&'static [Value]>,
+    /// The fields of an object, unless its keys are free.
+    pub(crate) properties: Option<&'static Map<String, Value>>,
+    /// The short and the long spelling of a field of which one is required.
+    pub(crate) either: Option<(&'static str, &'static str)>,
+    required: &'static [Value],
     types: &'static [Value],
 }
 
@@ -41,17 +55,26 @@ pub(crate) fn alternatives(schema: &'static Value) -> Vec<Alternative> {
     let schema = name.map_or(schema, |name| &root()["$defs"][name]);
     match schema["anyOf"].as_array() {
         Some(all) => all.iter().flat_map(alternatives).collect(),
-        None => {
-            let types = match &schema["type"] {
-                Value::Array(types) => types,
-                one => std::slice::from_ref(one),
-            };
-            vec![Alternative { name: name.unwrap_or_default(), schema, types }]
-        }
+        None => vec![Alternative::new(name.unwrap_or_default(), schema)],
     }
 }
 
 impl Alternative {
+    fn new(name: &'static str, schema: &'static Value) -> Alternative {
+        let list = |keyword: &str| schema[keyword].as_array().map(Vec::as_slice);
+        let either = |at: usize| schema["oneOf"][at]["required"][0].as_str();
+        Alternative {
+            name,
+            schema,
+            items: &schema["items"],
+            names: list("enum"),
+            properties: schema["properties"].as_object(),
+            either: either(0).zip(either(1)),
+            required: list("required").unwrap_or_default(),
+            types: list("type").unwrap_or(std::slice::from_ref(&schema["type"])),
+        }
+    }
+
     /// Whether it has this JSON type, such as `string`.
     pub(crate) fn allows(&self, wanted: &str) -> bool {
         self.types.iter().any(|one| one == wanted)
@@ -59,13 +82,13 @@ impl Alternative {
 
     /// The keys that an object must have.
     pub(crate) fn required(&self) -> impl Iterator<Item = &'static str> + use<> {
-        self.schema["required"].as_array().into_iter().flatten().filter_map(Value::as_str)
+        self.required.iter().filter_map(Value::as_str)
     }
 
     /// The schema of the value for a key of an object.
     pub(crate) fn property(&self, key: &str) -> Option<&'static Value> {
         let any = || Some(&self.schema["additionalProperties"]).filter(|any| any.is_object());
-        self.schema["properties"].get(key).or_else(any)
+        self.properties.and_then(|all| all.get(key)).or_else(any)
     }
 }
 

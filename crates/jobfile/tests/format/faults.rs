@@ -3,7 +3,7 @@
 use jobfile::Options;
 use model::job::Fault;
 
-use crate::helpers::{NIGHTLY, VALIDATOR, job, task};
+use crate::helpers::{NIGHTLY, VALIDATOR, enlarged, job, task};
 
 fn line(fault: &document::Fault) -> String {
     let document::Position { line, column, .. } = fault.position;
@@ -21,6 +21,12 @@ fn check(text: &str, expected: &[&str]) {
     };
     let good = found.len() == expected.len() && found.iter().zip(expected).all(matches);
     assert!(good, "{text}\nfound {found:#?}\nexpected {expected:#?}");
+    if !expected.is_empty() {
+        assert!(
+            jobfile::read(&enlarged(text), &Options::default()).is_err(),
+            "as a large file: {text}"
+        );
+    }
 }
 
 #[test]
@@ -154,7 +160,7 @@ fn faults_of_all_steps_are_reported_at_once_and_in_order() {
 
 #[test]
 fn faults_of_a_node_are_placed_in_the_file() {
-    let file = jobfile::read(NIGHTLY, &Options::default()).unwrap();
+    let file = jobfile::read(&enlarged(NIGHTLY), &Options::default()).unwrap();
     for (field, problem, expected) in [
         ("name", "x", "1:7 name: x"),
         ("tasks[1].resources", "x", "45:5 tasks[1].resources: x"),

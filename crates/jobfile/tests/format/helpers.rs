@@ -62,5 +62,12 @@ fn read_valid(text: &str, options: &Options) -> JobDefinition {
     if let Err(error) = VALIDATOR.validate(&value) {
         panic!("{}: {error}\n{text}", error.instance_path());
     }
+    let large = jobfile::read(&enlarged(text), options).expect("it is valid when it is small");
+    assert_eq!(large.definition, file.definition, "as a large file: {text}");
     file.definition
+}
+
+/// The same file, of a size from which on it is read task by task.
+pub(crate) fn enlarged(text: &str) -> String {
+    format!("{text}\n{}", "#\n".repeat(16 << 10))
 }

@@ -85,6 +85,18 @@ fn every_task_holds_the_locks_of_the_job() {
 }
 
 #[test]
+fn every_task_gets_the_files_of_the_job_before_its_own() {
+    let text =
+        "tasks: [{name: a, command: [x], files: [own]}, {name: b, command: [x]}]\nfiles: [all]";
+    let tasks = read_with(text, &within("/srv")).job.tasks;
+    let paths =
+        |at: usize| tasks[at].files.uploads.iter().map(|file| &file.path).collect::<Vec<_>>();
+    assert_eq!(paths(0), ["all", "own"]);
+    assert_eq!(paths(1), ["all"]);
+    assert!(tasks.iter().all(|task| task.files.has_directory && task.cwd.is_empty()));
+}
+
+#[test]
 fn the_directory_is_the_default_and_the_base_of_cwd() {
     let cwd = |text: &str, directory| read_with(text, &within(directory)).job.tasks.remove(0).cwd;
     for (field, expected) in [
