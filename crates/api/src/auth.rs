@@ -37,7 +37,7 @@ use crate::traces;
 const SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
 /// How often the token of a running call is checked again.
-const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+const CHECK_INTERVAL_MS: u64 = 500;
 
 /// Checks the callers of one listener.
 pub(crate) struct Authenticator {
@@ -208,9 +208,10 @@ async fn while_valid(
 ) -> Response {
     let headers = request.headers().clone();
     let revoked = |auth: Arc<Authenticator>, caller: Caller| async move {
-        let mut interval = tokio::time::interval(CHECK_INTERVAL);
         loop {
-            interval.tick().await;
+            // At the same moments for all calls, so that the node wakes once for them.
+            let since_check_ms = logins::now_ms() % CHECK_INTERVAL_MS;
+            tokio::time::sleep(Duration::from_millis(CHECK_INTERVAL_MS - since_check_ms)).await;
             if !auth.still_accepts(&caller) {
                 return;
             }
