@@ -104,6 +104,22 @@ impl History {
         }
     }
 
+    /// Passes the latest `most` runs to `each`, which is cheaper than keeping them in pages. Returns
+    /// whether those were all, and none was damaged.
+    pub fn visit_runs(&self, most: usize, mut each: impl FnMut(&RunHead)) -> bool {
+        let (memory, parts, deleted) = self.heads(0, u64::MAX);
+        let all = ScanFilter::all(Key::MIN, Key::of_run(u64::MAX), deleted);
+        let mut scan = Scan::<Heads>::begin(ScanFilter { backward: true, ..all }, &parts, memory);
+        let mut is_whole = true;
+        for item in scan.by_ref().take(most) {
+            match item {
+                ScanItem::Row(head) => each(&head),
+                ScanItem::Damaged(_) => is_whole = false,
+            }
+        }
+        is_whole && scan.next().is_none()
+    }
+
     fn list_all(&self, filter: &RunFilter, to: u64, limit: usize) -> Page {
         let (memory, parts, deleted) = self.heads(0, to);
         let of_states =

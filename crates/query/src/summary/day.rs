@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use history::{History, RunFilter};
+use history::History;
 use machine::Schedule;
-use model::{RunId, ScheduleId, TaskState, TickOutcome};
+use model::{ScheduleId, TaskState, TickOutcome};
 use proto::api;
 use timetable::Zones;
 
@@ -14,8 +14,8 @@ use crate::view::View;
 /// An hour in milliseconds.
 pub const HOUR_MS: u64 = 3_600_000;
 const HOURS: usize = 24;
-/// Pages of runs that are read; history examines 20,000 runs for each.
-const RUN_PAGES_MAX: usize = 25;
+/// The latest runs that are examined.
+const RUNS_MAX: usize = 500_000;
 const TICK_PAGES_MAX: usize = 4;
 const PAGE: usize = 20_000;
 /// Ticks and schedules that are named.
@@ -50,19 +50,12 @@ pub fn day(view: &View, history: &History, now_ms: u64) -> Day {
 impl Day {
     /// Returns whether it has seen all runs.
     fn count_runs(&mut self, history: &History) -> bool {
-        let filter = RunFilter { since_ms: Some(self.since_ms), ..RunFilter::default() };
-        let (mut before, mut damaged) = (RunId(u64::MAX), 0);
-        for _ in 0..RUN_PAGES_MAX {
-            let page = history.list(&filter, before, PAGE);
-            for head in &page.heads {
-                let hour = ((head.ended_ms - self.since_ms) / HOUR_MS) as usize;
+        history.visit_runs(RUNS_MAX, |head| {
+            if let Some(after_ms) = head.ended_ms.checked_sub(self.since_ms) {
+                let hour = (after_ms / HOUR_MS) as usize;
                 *self.hours[hour.min(HOURS - 1)].entry(head.profile.state).or_default() += 1;
             }
-            damaged += page.damaged;
-            let Some(next) = page.next else { return damaged == 0 };
-            before = next;
-        }
-        false
+        })
     }
 
     /// Returns whether it has seen all ticks.
