@@ -5,7 +5,7 @@ const two = (number) => String(number).padStart(2, "0");
 
 export const UNSUCCESSFUL = ["failed", "timed_out", "lost", "dead"];
 
-export const number = (value) => value.toLocaleString("en");
+export const number = new Intl.NumberFormat("en").format;
 export const count = (value, noun) => `${number(value)} ${noun}${value === 1 ? "" : "s"}`;
 export const words = (name) => name.replaceAll("_", " ");
 export const sum = (numbers) => numbers.reduce((total, one) => total + one, 0);

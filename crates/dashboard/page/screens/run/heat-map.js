@@ -14,6 +14,7 @@ const HEIGHT_MAX = 800;
 /** Cells are as large as they can be within this height. */
 const HEIGHT_WANTED = 400;
 const PART = 1_000_000;
+const COLUMNS_MAX = 8192;
 const BY = [
   ["", "state"],
   ["time", "time"],
@@ -47,9 +48,9 @@ function shade(share) {
   return pixel(RAMP[at].map((channel, of) => Math.round(channel + rest * (RAMP[at + 1][of] - channel))));
 }
 
-/** The color and the state of each element. */
+/** The color and the state of each element. The colors have room for a last row that is not full. */
 function paint({ count, from, states, values }) {
-  const [colors, kinds, names] = [new Uint32Array(count), new Uint8Array(count), Object.keys(states)];
+  const [colors, kinds, names] = [new Uint32Array(count + COLUMNS_MAX), new Uint8Array(count), Object.keys(states)];
   const totals = names.map((state, kind) => {
     let [total, color] = [0, colorOf(state)];
     for (const range of states[state].split(",")) {
@@ -62,7 +63,10 @@ function paint({ count, from, states, values }) {
   });
   let [least, most] = [Infinity, 0];
   if (values) {
-    for (const value of values) if (value) [least, most] = [Math.min(least, value), Math.max(most, value)];
+    for (let at = 0; at < count; at++) {
+      if (values[at] && values[at] < least) least = values[at];
+      if (values[at] > most) most = values[at];
+    }
     const [shades, none] = [Array.from({ length: 256 }, (_, at) => shade(at / 255)), colorOf("waiting")];
     const factor = 255 / (Math.log(most / least) || 1);
     for (let at = 0; at < count; at++) {
@@ -72,28 +76,11 @@ function paint({ count, from, states, values }) {
   return { colors, kinds, names, totals, least, most };
 }
 
-function drawCells(canvas, colors, { columns, cell, top, rows, marked }) {
-  const image = new ImageData(columns, rows);
-  new Uint32Array(image.data.buffer).set(colors.subarray(top * columns, (top + rows) * columns));
-  const context = canvas.getContext("2d");
-  context.clearRect(0, 0, canvas.width, canvas.height);
-  const source = new OffscreenCanvas(columns, rows);
-  source.getContext("2d").putImageData(image, 0, 0);
-  context.imageSmoothingEnabled = false;
-  context.drawImage(source, 0, 0, columns * cell, rows * cell);
-  if (cell >= 8) {
-    for (let column = 1; column <= columns; column++) context.clearRect(column * cell - 1, 0, 1, canvas.height);
-    for (let row = 1; row <= rows; row++) context.clearRect(0, row * cell - 1, canvas.width, 1);
-  }
-  if (marked === undefined) return;
-  context.strokeStyle = getComputedStyle(canvas).color;
-  context.lineWidth = 2;
-  context.strokeRect(
-    (marked % columns) * cell - 1,
-    (Math.floor(marked / columns) - top) * cell - 1,
-    cell + 1,
-    cell + 1,
-  );
+/** One pixel for each cell; the style sheet enlarges them. */
+function drawCells(canvas, colors, top) {
+  const { width, height } = canvas;
+  const inView = new Uint8ClampedArray(colors.buffer, 4 * top * width, 4 * height * width);
+  canvas.getContext("2d", { willReadFrequently: true }).putImageData(new ImageData(inView, width), 0, 0);
 }
 
 function Cells({ map, by, chosen, open }) {
@@ -103,14 +90,14 @@ function Cells({ map, by, chosen, open }) {
   const [[zoomed, setZoomed], [top, setTop], [pointed, setPointed]] = [useState(), useState(0), useState()];
   const cell =
     zoomed ?? CELLS.findLast((size) => Math.ceil(map.count / Math.floor(width / size)) * size <= HEIGHT_WANTED) ?? 1;
-  const columns = Math.max(1, Math.floor(width / cell));
+  const columns = Math.max(1, Math.min(COLUMNS_MAX, Math.floor(width / cell)));
   const allRows = Math.ceil(map.count / columns);
   const rows = Math.min(allRows, Math.floor(HEIGHT_MAX / cell));
   const indexOf = (at) => map.first + (map.from + at) * map.step;
   const within = (at) => (Number.isInteger(at) && at >= 0 && at < map.count ? at : undefined);
   const marked = within(pointed) ?? within((chosen - map.first) / map.step - map.from);
   const first = Math.min(top, allRows - rows);
-  useLayoutEffect(() => drawCells(canvas.current, colors, { columns, cell, top: first, rows, marked }));
+  useLayoutEffect(() => drawCells(canvas.current, colors, first), [colors, columns, rows, first]);
   const show = (row) => {
     frame.current.scrollTop = row * cell;
     setTop(Math.round(frame.current.scrollTop / cell));
@@ -144,6 +131,8 @@ function Cells({ map, by, chosen, open }) {
     point(marked === undefined ? first * columns : (within(marked + step) ?? marked));
   };
   const value = map.values?.[marked];
+  const markedRow = Math.floor(marked / columns) - first;
+  const mark = { left: `${(marked % columns) * cell}px`, top: `${markedRow * cell}px` };
   return html`<div class="toolbar">
       ${
         map.values && most
@@ -159,9 +148,13 @@ function Cells({ map, by, chosen, open }) {
       aria-label="Elements. Arrows choose one, and Enter opens it." onKeyDown=${onKeyDown}
       onScroll=${({ target }) => setTop(Math.round(target.scrollTop / cell))}>
       <div style=${{ height: `${allRows * cell}px` }}>
-        <canvas ref=${canvas} width=${columns * cell} height=${rows * cell}
-          onPointerMove=${(event) => setPointed(under(event))} onPointerLeave=${() => setPointed()}
-          onClick=${(event) => under(event) !== undefined && open(indexOf(under(event)))} />
+        <div class=${cell >= 8 ? "cells apart" : "cells"}
+          style=${{ width: `${columns * cell}px`, height: `${rows * cell}px`, "--cell": `${cell}px` }}>
+          <canvas ref=${canvas} width=${columns} height=${rows}
+            onPointerMove=${(event) => setPointed(under(event))} onPointerLeave=${() => setPointed()}
+            onClick=${(event) => under(event) !== undefined && open(indexOf(under(event)))} />
+          ${markedRow >= 0 && markedRow < rows && html`<i style=${mark} />`}
+        </div>
       </div>
     </div>
     <p class="muted" role="status">

@@ -145,3 +145,20 @@ fn an_array_and_a_long_log_are_read_with_the_keyboard() -> Result<()> {
     assert_eq!(browser.errors()?, NO_ERRORS);
     Ok(())
 }
+
+#[test]
+fn a_large_graph_has_boxes_for_the_tasks_in_view() -> Result<()> {
+    let node = Home::new().up();
+    let task = |at| format!("- {{name: t{at}, needs: [first], runner: noop}}\n");
+    let tasks: String = (1..=500).map(task).collect();
+    write(&node, "wide.yaml", &format!("tasks:\n- {{name: first, runner: noop}}\n{tasks}"));
+    windlass(&node, "run --file wide.yaml", "");
+    let browser = logged_in(&node)?;
+    browser.go(&at(&node, "runs/1"))?;
+    let has_box = |task| format!("document.querySelector('.graph a[href$=\"/{task}\"]')");
+    browser.until(&format!("{} && !{}", has_box("t1"), has_box("t500")))?;
+    browser.run("document.querySelector('.graph').scrollTop = 1e9", &[])?;
+    browser.until(&format!("!{} && {}", has_box("t1"), has_box("t500")))?;
+    assert_eq!(browser.errors()?, NO_ERRORS);
+    Ok(())
+}
