@@ -76,11 +76,10 @@ function paint({ count, from, states, values }) {
   return { colors, kinds, names, totals, least, most };
 }
 
-/** One pixel for each cell; the style sheet enlarges them. */
-function drawCells(canvas, colors, top) {
-  const { width, height } = canvas;
-  const inView = new Uint8ClampedArray(colors.buffer, 4 * top * width, 4 * height * width);
-  canvas.getContext("2d", { willReadFrequently: true }).putImageData(new ImageData(inView, width), 0, 0);
+/** One pixel for each cell; the style sheet enlarges them. A canvas of a new size would cost more than the drawing. */
+function drawCells(canvas, colors, { columns, rows, top }) {
+  const inView = new Uint8ClampedArray(colors.buffer, 4 * top * columns, 4 * rows * columns);
+  canvas.getContext("2d").putImageData(new ImageData(inView, columns), 0, 0);
 }
 
 function Cells({ map, by, chosen, open }) {
@@ -97,7 +96,10 @@ function Cells({ map, by, chosen, open }) {
   const within = (at) => (Number.isInteger(at) && at >= 0 && at < map.count ? at : undefined);
   const marked = within(pointed) ?? within((chosen - map.first) / map.step - map.from);
   const first = Math.min(top, allRows - rows);
-  useLayoutEffect(() => drawCells(canvas.current, colors, first), [colors, columns, rows, first]);
+  useLayoutEffect(
+    () => drawCells(canvas.current, colors, { columns, rows, top: first }),
+    [colors, width, columns, rows, first],
+  );
   const show = (row) => {
     frame.current.scrollTop = row * cell;
     setTop(Math.round(frame.current.scrollTop / cell));
@@ -150,7 +152,7 @@ function Cells({ map, by, chosen, open }) {
       <div style=${{ height: `${allRows * cell}px` }}>
         <div class=${cell >= 8 ? "cells apart" : "cells"}
           style=${{ width: `${columns * cell}px`, height: `${rows * cell}px`, "--cell": `${cell}px` }}>
-          <canvas ref=${canvas} width=${columns} height=${rows}
+          <canvas ref=${canvas} style=${{ width: `${width * cell}px` }} width=${width} height=${HEIGHT_MAX}
             onPointerMove=${(event) => setPointed(under(event))} onPointerLeave=${() => setPointed()}
             onClick=${(event) => under(event) !== undefined && open(indexOf(under(event)))} />
           ${markedRow >= 0 && markedRow < rows && html`<i style=${mark} />`}
