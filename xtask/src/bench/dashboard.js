@@ -33,10 +33,18 @@ async function frameWork(act) {
 
 const isLoaded = () => find("h1") && !find("[aria-busy=true]");
 
+const firstPaint = new Promise((resolve) => {
+  const look = (entries) => {
+    for (const { startTime } of entries.getEntriesByName("first-contentful-paint")) resolve(startTime);
+  };
+  new PerformanceObserver(look).observe({ type: "paint", buffered: true });
+});
+
 window.firstLoad = until(isLoaded)
   .then(drawn)
-  .then(() => ({
+  .then(async () => ({
     ms: performance.now(),
+    paintMs: await firstPaint,
     bytes: performance.getEntries().reduce((sum, entry) => sum + (entry.transferSize ?? 0), 0),
   }));
 

@@ -81,18 +81,20 @@ impl Bench<'_> {
 
     /// Each without a cache.
     fn screens(&self) -> Result<Vec<Row>> {
-        let (mut slowest, mut largest) = ((0.0, ""), 0.0_f64);
+        let (mut slowest, mut latest_paint, mut largest) = ((0.0, ""), 0.0_f64, 0.0_f64);
         for screen in SCREENS {
-            let mut times = Vec::new();
+            let (mut times, mut paints) = (Vec::new(), Vec::new());
             for _ in 0..self.harness.pairs {
                 self.browser.go(&format!("{}icon.svg", self.url))?;
                 self.browser.devtools("Network.clearBrowserCache", &json!({}))?;
                 self.browser.go(&format!("{}#/{screen}", self.url))?;
                 let loaded = self.browser.run("return await firstLoad", &[])?;
                 times.extend(loaded["ms"].as_f64());
+                paints.push(loaded["paintMs"].as_f64().context("the page was not painted")?);
                 largest = largest.max(loaded["bytes"].as_f64().unwrap_or(f64::NAN));
             }
             let median = pairs::median(&times);
+            latest_paint = latest_paint.max(pairs::median(&paints));
             eprintln!("  {screen}: {median:.0} ms");
             slowest = if median > slowest.0 { (median, screen) } else { slowest };
         }
@@ -101,6 +103,7 @@ impl Bench<'_> {
             format!("{:.0} KB", largest / 1e3),
         );
         Ok(vec![
+            self.row("the latest first paint of a screen", latest_paint, 300.0),
             self.row(&format!("the slowest screen with its data, {}", slowest.1), slowest.0, 300.0),
             size.target("at most 150 KB", Some(largest <= 150e3)),
             self.row(
