@@ -3,9 +3,7 @@
 //! The schema decides whether a scalar is a number or a text. Deserializing with `serde` instead
 //! would stop at the first fault, and could not suggest a key.
 
-use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::rc::Rc;
 
 use document::{Node, Position, closest};
 use serde_json::{Map, Number, Value, json};
@@ -32,13 +30,11 @@ pub(crate) struct Converter<'a, 'b> {
     /// The path of the current value.
     path: String,
     pub(crate) faults: &'a mut Faults<'b>,
-    /// The alternatives of each schema that was used, by its address.
-    resolved: BTreeMap<*const Value, Rc<[Alternative]>>,
 }
 
 impl<'a, 'b> Converter<'a, 'b> {
     pub(crate) fn new(faults: &'a mut Faults<'b>) -> Converter<'a, 'b> {
-        Converter { path: String::new(), faults, resolved: BTreeMap::new() }
+        Converter { path: String::new(), faults }
     }
 
     /// A single task. Its faults lack the path to it.
@@ -47,8 +43,7 @@ impl<'a, 'b> Converter<'a, 'b> {
     }
 
     fn value(&mut self, node: &Node, schema: &'static Value) -> Option<Value> {
-        let all =
-            self.resolved.entry(schema).or_insert_with(|| alternatives(schema).into()).clone();
+        let all = alternatives(schema);
         let with =
             |types: &[&str]| all.iter().find(|one| types.iter().any(|name| one.allows(name)));
         let converted = match node {
@@ -66,7 +61,7 @@ impl<'a, 'b> Converter<'a, 'b> {
             Node::Map(entries) => with(&["object"]).map(|one| self.object(entries, *one)),
         };
         converted.unwrap_or_else(|| {
-            self.wrong_type(node, &all);
+            self.wrong_type(node, all);
             None
         })
     }
@@ -217,7 +212,7 @@ impl<'a, 'b> Converter<'a, 'b> {
 
 /// An empty object in place of a faulty value, if the schema allows one.
 fn placeholder(schema: &'static Value) -> Option<Value> {
-    let mut all = alternatives(schema).into_iter();
+    let mut all = alternatives(schema).iter();
     all.any(|one| one.allows("object") && one.required().next().is_none()).then(|| json!({}))
 }
 

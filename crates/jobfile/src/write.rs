@@ -32,7 +32,7 @@ pub fn to_value(definition: &JobDefinition) -> Value {
 
 /// The tasks of a large job differ in few fields, so the many others are simplified only where they change.
 fn write_tasks(tasks: Vec<json::Task>) -> Vec<Value> {
-    let schema = &schema::root()["$defs"]["Job"]["properties"]["tasks"]["items"];
+    let schema = schema::task();
     let mut last: Option<(json::Task, Value)> = None;
     let write = |mut task: json::Task| {
         let mut own = json!({
@@ -89,17 +89,17 @@ pub fn diff(before: Option<&JobDefinition>, after: &JobDefinition) -> String {
 
 /// Removes defaults, and shortens spellings.
 fn simplify(value: &mut Value, schema: &'static Value) {
-    let with = |name: &str| alternatives(schema).into_iter().find(|one| one.allows(name));
+    let with = |name: &str| alternatives(schema).iter().find(|one| one.allows(name));
     match value {
         Value::Array(items) => {
             let Some(list) = with("array") else { return };
-            items.iter_mut().for_each(|item| simplify(item, &list.schema["items"]));
+            items.iter_mut().for_each(|item| simplify(item, list.items));
         }
         Value::Object(fields) => {
             let Some(object) = with("object") else { return };
             // A field without a default is left out if it is `null`.
             fields.retain(|key, value| {
-                let property = object.schema["properties"].get(key);
+                let property = object.properties.and_then(|all| all.get(key));
                 let is_default = property.is_some_and(|property| property["default"] == *value);
                 !is_default || object.required().any(|required| required == key)
             });

@@ -4,6 +4,7 @@
 
 mod additions;
 
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use serde_json::{Map, Value, json};
@@ -50,11 +51,26 @@ pub(crate) struct Alternative {
 }
 
 /// The types that a schema allows, with references resolved.
-pub(crate) fn alternatives(schema: &'static Value) -> Vec<Alternative> {
+pub(crate) fn alternatives(schema: &'static Value) -> &'static [Alternative] {
+    /// Those of each part of the schema, by its address.
+    static ALL: LazyLock<BTreeMap<usize, Vec<Alternative>>> = LazyLock::new(|| {
+        let (mut all, mut parts) = (BTreeMap::new(), vec![root()]);
+        while let Some(part) = parts.pop() {
+            let Value::Object(fields) = part else { continue };
+            all.insert(std::ptr::from_ref(part).addr(), resolve(part));
+            parts.extend(fields.values());
+            parts.extend(part["anyOf"].as_array().into_iter().flatten());
+        }
+        all
+    });
+    ALL.get(&std::ptr::from_ref(schema).addr()).map_or(&[], Vec::as_slice)
+}
+
+fn resolve(schema: &'static Value) -> Vec<Alternative> {
     let name = schema["$ref"].as_str().and_then(|target| target.rsplit('/').next());
     let schema = name.map_or(schema, |name| &root()["$defs"][name]);
     match schema["anyOf"].as_array() {
-        Some(all) => all.iter().flat_map(alternatives).collect(),
+        Some(all) => all.iter().flat_map(resolve).collect(),
         None => vec![Alternative::new(name.unwrap_or_default(), schema)],
     }
 }
