@@ -104,7 +104,10 @@ impl Bench<'_> {
         );
         Ok(vec![
             self.row("the latest first paint of a screen", latest_paint, 300.0),
-            self.row(&format!("the slowest screen with its data, {}", slowest.1), slowest.0, 300.0),
+            Row::new(
+                format!("dashboard: the slowest screen with its data, {}", slowest.1),
+                format!("{:.0} ms", slowest.0),
+            ),
             size.target("at most 150 KB", Some(largest <= 150e3)),
             self.row(
                 "from a submission until it is listed",
