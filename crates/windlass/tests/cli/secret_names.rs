@@ -209,9 +209,9 @@ fn search_files(node: VerboseNode) {
     let home = node.crash();
     let home = VerboseNode::up(home, "log-2").down();
     for form in forms() {
-        assert_eq!(holding(&home.path(), form.as_bytes()), Vec::<String>::new());
+        assert_eq!(holding(&home.path(), &form), Vec::<String>::new());
     }
-    let named = holding(&home.path().join("data"), b"FILE_KEY");
+    let named = holding(&home.path().join("data"), "FILE_KEY");
     assert!(!named.is_empty(), "the search finds what is there");
     let log = std::fs::read_to_string(home.path().join("log")).unwrap();
     assert!(log.contains("TRACE"), "it logs everything");

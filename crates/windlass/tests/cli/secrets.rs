@@ -153,7 +153,7 @@ fn only_the_task_sees_its_secret() {
         assert!(!node.windlass(args).to_string().contains(SECRET), "{args:?}");
     }
     let home = node.down();
-    assert_eq!(holding(&home.path(), SECRET.as_bytes()), Vec::<String>::new());
+    assert_eq!(holding(&home.path(), SECRET), Vec::<String>::new());
     // The token must not be in the log either.
     let token = fs::read_to_string(home.path().join("data/token")).unwrap();
     for log in ["log-1", "log-2"] {
@@ -163,7 +163,7 @@ fn only_the_task_sees_its_secret() {
         assert!(!log.contains(token.trim()), "the token is in the log");
     }
     // Make sure that the search works: the name of the variable is in the journal and the history.
-    let named = holding(&home.path().join("data"), b"KEY");
+    let named = holding(&home.path().join("data"), "KEY");
     assert!(named.iter().any(|path| path.contains("journal")), "{named:?}");
 }
 

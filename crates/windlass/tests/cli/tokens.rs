@@ -173,26 +173,17 @@ fn tokens_survive_a_crash_and_expire_on_an_idle_node() {
     for text in [&viewer, &brief] {
         let secret = text.rsplit('_').next().unwrap();
         assert_eq!(secret.len(), 64);
-        assert_eq!(holding(&node.home().path(), secret.as_bytes()), Vec::<String>::new());
+        assert_eq!(holding(&node.home().path(), secret), Vec::<String>::new());
     }
 }
 
-/// The files below `dir` that contain these bytes.
-pub(crate) fn holding(dir: &Path, bytes: &[u8]) -> Vec<String> {
-    let mut found = Vec::new();
-    for entry in std::fs::read_dir(dir).unwrap() {
-        let path = entry.unwrap().path();
-        match std::fs::symlink_metadata(&path) {
-            Ok(meta) if meta.is_dir() => found.extend(holding(&path, bytes)),
-            // Files may disappear during the search.
-            Ok(meta) if meta.is_file() => {
-                let content = std::fs::read(&path).unwrap_or_default();
-                if content.windows(bytes.len()).any(|window| window == bytes) {
-                    found.push(path.display().to_string());
-                }
-            }
-            _ => {}
-        }
-    }
-    found
+/// The files below `dir` that contain a text. Unoptimized code would search a journal for seconds.
+pub(crate) fn holding(dir: &Path, text: &str) -> Vec<String> {
+    let mut grep = std::process::Command::new("grep");
+    grep.env("LC_ALL", "C").args(["--recursive", "--files-with-matches", "--fixed-strings", "--"]);
+    let output = grep.arg(text).arg(dir).output().unwrap();
+    // Files may disappear during the search.
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(errors.lines().all(|line| line.ends_with("No such file or directory")), "{errors}");
+    String::from_utf8_lossy(&output.stdout).lines().map(str::to_owned).collect()
 }
