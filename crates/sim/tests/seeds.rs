@@ -1,6 +1,6 @@
 //! Runs a few hundred fixed worlds and some new ones.
 //!
-//! The fixed worlds are split in two tests, so that they can run in parallel.
+//! The second half of the fixed ones runs only with `cargo xtask test --all`, or if it is asked for.
 
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Write as _};

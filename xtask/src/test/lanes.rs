@@ -36,7 +36,8 @@ const PURE_PACKAGES: [&str; 15] = [
 
 /// Tests that take minutes: their source file and the start of their names. Faster tests check the same promises one
 /// by one.
-pub(super) const LONG: [(&str, &str); 4] = [
+pub(super) const LONG: [(&str, &str); 5] = [
+    ("tests/seeds.rs", "invariants_hold_in_the_second_half"),
     ("tests/chaos/main.rs", "storm::"),
     ("tests/cluster/main.rs", "schedules::for_two_minutes"),
     ("tests/cli/main.rs", "containers::kills::for_five_thousand"),
@@ -226,12 +227,12 @@ mod tests {
     #[test]
     fn long_tests_exist_and_are_left_out_by_name() {
         for (source, _) in LONG {
-            let places =
-                ["crates/windlass", "xtask"].map(|dir| workspace::root().join(dir).join(source));
+            let places = ["crates/windlass", "crates/sim", "xtask"]
+                .map(|dir| workspace::root().join(dir).join(source));
             assert!(places.iter().any(|path| path.exists()), "{source}");
         }
         let mut chaos = binary(&message("windlass", true)).unwrap();
-        chaos.source = LONG[0].0.to_owned();
+        chaos.source = "tests/chaos/main.rs".to_owned();
         let args = |long| {
             chaos.command(&[], long).get_args().map(|arg| arg.to_owned()).collect::<Vec<_>>()
         };
