@@ -24,9 +24,11 @@ fn nothing_is_lost_in_two_hundred_daemon_kills() {
     let mut victim = Victim::new();
     let supervisor = victim.supervisor();
     let load = Load::new(&task_log, Kinds::All);
-    let commands = load.during(&mut victim, SUBMITTERS, &mut rng, |victim, rng| {
-        for _ in 0..KILLS {
+    load.during(&mut victim, SUBMITTERS, &mut rng, |victim, rng| {
+        for kills in 1..=KILLS {
             live_for_a_random_time(victim, rng);
+            // The kills keep pace with the clients, so that they prove as much on a slow machine.
+            load.until_done(kills / 2, kills / 40);
             victim.kill();
             victim.start();
         }
@@ -53,9 +55,7 @@ fn nothing_is_lost_in_two_hundred_daemon_kills() {
     }
     assert!(entries.is_empty(), "tasks ran that were not submitted: {entries:?}");
     let elements: usize = accepted.iter().map(|run| run.indices.len()).sum();
-    println!("{} runs with {elements} elements, {commands} commands", accepted.len());
-    assert!(commands >= 5, "{commands} commands of the user have finished");
-    assert!(accepted.len() >= KILLS / 2, "too few runs to prove anything");
+    println!("{} runs with {elements} elements", accepted.len());
     victim.down();
 }
 

@@ -127,8 +127,8 @@ fn submit_until_it_fails(
     std::thread::scope(|scope| {
         let reader = victim.client();
         let (last, over) = (&last, &over);
+        let (answered, first_answer) = std::sync::mpsc::channel();
         let read = scope.spawn(move || {
-            let mut answers = 0;
             loop {
                 let ending = over.load(Ordering::SeqCst);
                 let known = last.load(Ordering::SeqCst);
@@ -138,7 +138,7 @@ fn submit_until_it_fails(
                             shown >= known,
                             "run {known} was acknowledged, but the latest shown is {shown}"
                         );
-                        answers += 1;
+                        let _ = answered.send(());
                     }
                     Err(status) => {
                         // The process may need a moment to exit, but must not respond anymore.
@@ -146,12 +146,13 @@ fn submit_until_it_fails(
                             let again = latest(&reader);
                             assert!(again.is_err(), "answered {again:?} after {status:?}");
                         }
-                        return answers;
+                        return;
                     }
                 }
                 assert!(!ending, "a node with a failed journal responds");
             }
         });
+        first_answer.recv().expect("a read succeeds before the first write");
         let mut acknowledged = Vec::new();
         let failed = loop {
             match submit(client) {
@@ -169,7 +170,7 @@ fn submit_until_it_fails(
             "a node with a failed journal responds, though a submit had {failed:?}"
         );
         over.store(true, Ordering::SeqCst);
-        assert!(read.join().unwrap() > 0, "no read has succeeded");
+        read.join().unwrap();
         acknowledged
     })
 }

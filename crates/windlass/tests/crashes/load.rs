@@ -1,7 +1,7 @@
 //! Random jobs with their expected results, and the clients that submit them.
 
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use model::TaskState;
 use proto::job::{Array, Job};
@@ -64,6 +64,8 @@ impl End {
 pub(crate) struct Load<'a> {
     pub(crate) task_log: &'a TaskLog,
     pub(crate) accepted: Mutex<Vec<Accepted>>,
+    /// The number of commands of the user that have finished.
+    commands: AtomicUsize,
     keys: AtomicU64,
     stopped: AtomicBool,
     kinds: Kinds,
@@ -80,18 +82,26 @@ pub(crate) enum Kinds {
 impl<'a> Load<'a> {
     pub(crate) fn new(task_log: &'a TaskLog, kinds: Kinds) -> Load<'a> {
         let (keys, stopped) = (AtomicU64::new(0), AtomicBool::new(false));
-        Load { task_log, accepted: Mutex::default(), keys, stopped, kinds }
+        let commands = AtomicUsize::new(0);
+        Load { task_log, accepted: Mutex::default(), commands, keys, stopped, kinds }
     }
 
-    /// Submits from all clients while `storm` runs, and runs commands of a user next to them; returns the number of
-    /// commands.
+    /// Waits until so many runs were acknowledged and so many commands of the user have finished.
+    pub(crate) fn until_done(&self, runs: usize, commands: usize) {
+        until("the clients make progress", || {
+            self.accepted.lock().unwrap().len() >= runs
+                && self.commands.load(Ordering::Relaxed) >= commands
+        });
+    }
+
+    /// Submits from all clients while `storm` runs, and runs commands of a user next to them.
     pub(crate) fn during(
         &self,
         victim: &mut Victim,
         callers: usize,
         rng: &mut Rng,
         storm: impl FnOnce(&mut Victim, &mut Rng),
-    ) -> usize {
+    ) {
         std::thread::scope(|scope| {
             // Set even if the storm panics, so that the test ends.
             let stopped = StopOnDrop(&self.stopped);
@@ -100,19 +110,16 @@ impl<'a> Load<'a> {
                 scope.spawn(move || self.submit(&client, rng));
             }
             let (user, mut luck) = (User::at(victim), rng.fork());
-            let commands = scope.spawn(move || {
-                let mut commands = 0;
+            scope.spawn(move || {
                 // If attempts are lost, a command prints output twice.
                 while self.kinds == Kinds::All && !self.stopped.load(Ordering::Relaxed) {
                     user.run_random_command(&mut luck);
-                    commands += 1;
+                    self.commands.fetch_add(1, Ordering::Relaxed);
                 }
-                commands
             });
             storm(victim, rng);
             drop(stopped);
-            commands.join().unwrap()
-        })
+        });
     }
 
     /// Submits jobs until it is stopped.
