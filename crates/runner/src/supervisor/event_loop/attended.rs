@@ -18,7 +18,7 @@ use crate::supervisor::running::MainExit;
 use crate::supervisor::threads::THREADS;
 
 /// How long a thread waits for its process.
-const WAIT: Timespec = Timespec { tv_sec: 0, tv_nsec: 2_000_000 };
+const WAIT: Timespec = Timespec { tv_sec: 0, tv_nsec: 4_000_000 };
 /// After how many such ends other children are reaped too: orphans whose signals were not watched.
 const REAP_EVERY: u32 = 256;
 
@@ -76,8 +76,9 @@ impl EventLoop {
     }
 
     /// Whether the ends of children have to be watched, because not every running attempt is
-    /// attended by a thread.
+    /// attended by a thread. Between two short tasks they are not: the signal of the one that has
+    /// just been reaped would wake another thread for nothing.
     pub(super) fn must_watch_children(&self) -> bool {
-        self.attended == 0 || self.running.len() > self.attended
+        self.running.len() > self.attended || self.attended + self.pending_starts.len() == 0
     }
 }

@@ -23,7 +23,7 @@ use crate::supervisor::start_errors::{classify, start_error};
 /// How long after its start an attempt's pipes are first watched, and its start is reported. Until
 /// then the pipes buffer the output. Most short tasks end earlier, which saves five system calls
 /// and three wake-ups each.
-const PIPE_WATCH_DELAY_US: u64 = 2_000;
+const PIPE_WATCH_DELAY_US: u64 = 4_000;
 /// How long a start may still take once the attempt is to be stopped. Nearly all are through by
 /// then, and are stopped with the grace period of their task.
 const STOPPED_START_US: u64 = 1_000_000;
