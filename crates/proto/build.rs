@@ -30,7 +30,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     // descriptors for reflection.
     let with_peers = files.into_iter().chain(["windlass/peer/v1/peer.proto"]);
     let mut descriptors = protox::compile(with_peers, ["proto"])?;
-    leave_submitted_job_encoded(&mut descriptors).ok_or("`SubmitRequest.job` is missing")?;
+    for message in ["SubmitRequest", "TouchedRun"] {
+        leave_job_encoded(&mut descriptors, message).ok_or("a message lacks its `job`")?;
+    }
     // These messages may contain secrets in plain text; their `Debug` is implemented by hand.
     let redacted = [
         "windlass.job.v1.Secret",
@@ -44,6 +46,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .skip_debug(redacted)
         .bytes(".windlass.v1.SubmitRequest.job")
         .bytes(".windlass.record.v1.SubmitJob.job")
+        .bytes(".windlass.record.v1.TouchedRun.job")
         .bytes(".windlass.record.v1.StageTasks.part")
         .boxed(".windlass.job.v1.Task.limits")
         .boxed(".windlass.job.v1.Task.files")
@@ -62,12 +65,12 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-/// In Rust, `SubmitRequest.job` has the bytes of its message, which are the same on the wire. As a
-/// message, 100,000 tasks would take 100 MiB on both sides, and as much for each copy.
-fn leave_submitted_job_encoded(descriptors: &mut FileDescriptorSet) -> Option<()> {
+/// In Rust, the field `job` of this message has the bytes of the job, which are the same on the wire.
+/// As a message, 100,000 tasks would take 100 MiB, and as much for each copy.
+fn leave_job_encoded(descriptors: &mut FileDescriptorSet, name: &str) -> Option<()> {
     let mut messages = descriptors.file.iter_mut().flat_map(|file| &mut file.message_type);
-    let request = messages.find(|message| message.name() == "SubmitRequest")?;
-    let job = request.field.iter_mut().find(|field| field.name() == "job")?;
+    let message = messages.find(|message| message.name() == name)?;
+    let job = message.field.iter_mut().find(|field| field.name() == "job")?;
     job.set_type(Type::Bytes);
     (job.type_name, job.proto3_optional) = (None, Some(true));
     Some(())

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::{ClusterId, Counted, NodeId, RunId, SupervisorId, TaskPosition};
-use prost::Message;
 use proto::record::{
     FreshRun, RunTask, SnapshotHeader, SnapshotKey, SnapshotNode, SnapshotTimer, TaskPlaced,
     TouchedRun, UnsuccessfulElements, snapshot_item::Kind,
@@ -172,9 +171,7 @@ impl StateBuilder {
 
     fn fresh(&mut self, fresh: &FreshRun) -> ItemResult {
         let id = self.new_run(fresh.run)?;
-        let job =
-            proto::job::Job::decode(&*fresh.job).map_err(|error| format!("run {id}: {error}"))?;
-        let run = fields::run(id, job, fresh.submitted_ms)?;
+        let run = fields::run(id, &fresh.job, fresh.submitted_ms)?;
         if run.graph.is_some() {
             return Err(format!("run {id} is a graph, but has no state"));
         }

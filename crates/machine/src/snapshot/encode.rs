@@ -204,7 +204,7 @@ fn touched_run(id: RunId, run: &Run) -> Kind {
     Kind::Run(TouchedRun {
         run: id.0,
         submitted_ms: run.submitted_ms,
-        job: Some((&*run.spec).into()),
+        job: Some(proto::encode_job(&run.spec)),
         canceled: run.canceled.as_deref().cloned().map(Into::into),
         held: run.held.as_deref().cloned().map(Into::into),
         started_us: run.started_us,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{JobSpec, NodeId, RunId};
+use model::{NodeId, RunId};
 
 use crate::run::Run;
 
@@ -10,8 +10,8 @@ use crate::run::Run;
 pub(super) type ItemResult = Result<(), String>;
 
 /// A new run of a job, if that has the properties that the state machine relies on.
-pub(super) fn run(id: RunId, job: proto::job::Job, submitted_ms: u64) -> Result<Run, String> {
-    let spec = JobSpec::try_from(job).map_err(|error| format!("run {id}: {error}"))?;
+pub(super) fn run(id: RunId, job: &[u8], submitted_ms: u64) -> Result<Run, String> {
+    let spec = proto::decode_job(job).map_err(|error| format!("run {id}: {error}"))?;
     Run::new(Arc::new(spec), submitted_ms)
         .ok_or_else(|| format!("run {id} has no tasks, one without elements, or an invalid graph"))
 }

@@ -22,7 +22,7 @@ type Assignment = ((NodeId, u64), Assigned);
 
 impl RunBuilder {
     pub(super) fn new(id: RunId, item: TouchedRun) -> Result<RunBuilder, String> {
-        let mut run = fields::run(id, item.job.ok_or("a run has no job")?, item.submitted_ms)?;
+        let mut run = fields::run(id, &item.job.ok_or("a run has no job")?, item.submitted_ms)?;
         run.results_bytes = item.results_bytes.min(model::Results::RUN_BYTES_MAX);
         if let (Some(graph), Some(item)) = (&mut run.graph, item.graph) {
             for EndedRun { run, end } in item.after {
