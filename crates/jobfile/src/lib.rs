@@ -12,6 +12,7 @@ mod write;
 mod schema;
 mod spelling;
 
+mod alike;
 mod convert;
 mod faults;
 mod locate;

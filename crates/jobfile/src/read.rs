@@ -16,7 +16,7 @@ use crate::convert::Converter;
 use crate::faults::Faults;
 use crate::options::Options;
 use crate::tasks::Tasks;
-use crate::{convert, locate, params, schedules};
+use crate::{alike, convert, locate, params, schedules};
 
 /// A valid job file.
 #[derive(Clone)]
@@ -48,8 +48,14 @@ fn read_whole(text: &str, options: &Options) -> Result<JobDefinition, Vec<docume
 fn read_streamed(text: &str, options: &Options) -> Option<JobDefinition> {
     let (mut faults, mut tasks) = (Faults::new(&Node::Empty), Tasks::new(options));
     let mut converter = Converter::new(&mut faults);
+    let mut converted = Node::Empty;
     let rest = document::read_streamed(text, JOB_BYTES_MAX, "tasks", &mut |task| {
+        if alike::are_alike(&task, &converted) {
+            alike::set_own(tasks.repeat_last()?, task);
+            return Some(());
+        }
         tasks.add(converter.task(&task)?, converter.faults);
+        converted = task;
         converter.faults.is_empty().then_some(())
     })?;
     definition(&rest, tasks, options, &mut faults).filter(|_| faults.is_empty())

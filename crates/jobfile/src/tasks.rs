@@ -36,6 +36,12 @@ impl<'a> Tasks<'a> {
         self.add_at(&format!("tasks[{}]", self.specs.len()), task, faults);
     }
 
+    /// Adds a copy of the last task, if there is one.
+    pub(crate) fn repeat_last(&mut self) -> Option<&mut TaskSpec> {
+        self.directories.push(self.directories.last()?.clone());
+        Some(self.specs.push_mut(self.specs.last()?.clone()))
+    }
+
     fn add_at(&mut self, at: &str, mut task: Value, faults: &mut Faults) -> &mut TaskSpec {
         let cwd = task.as_object_mut().and_then(|task| task.remove("cwd"));
         self.directories.push((cwd, !task["container"].is_null()));

@@ -148,3 +148,25 @@ fn tasks_can_share_fields() {
 fn line_endings_and_a_byte_order_mark_do_not_matter() {
     assert_eq!(read(&format!("\u{feff}{}", NIGHTLY.replace('\n', "\r\n"))), read(NIGHTLY));
 }
+
+/// `read` compares a small file with the same file in large, whose tasks are read from each other.
+#[test]
+fn a_task_inherits_nothing_from_the_one_before() {
+    let tasks = [
+        "{name: a, command: [x, 1], needs: [], env: {A: one}}",
+        "{name: b, command: [true], needs: [a], env: {A: one}}",
+        "{name: c, command: [z], needs: [], env: {A: one}}",
+        "{name: d, command: [z], needs: [a, b], env: {A: two}}",
+        "{name: e, command: [z], needs: [d], env: {B: two}}",
+        "{name: f, command: [z], needs: [d], cwd: below}",
+        "{name: g, command: [z], needs: [f], cwd: below}",
+        "{name: h, command: [z], needs: [f], success_codes: [1]}",
+        "{name: i, command: [z], needs: [f], success_codes: [1, 2]}",
+        "{name: j, command: [z], needs: [f]}",
+        "{name: k, command: [z]}",
+        "{name: l, script: one}",
+        "{name: m, script: two}",
+    ];
+    let job = read_with(&format!("tasks: [{}]", tasks.join(", ")), &within("/here")).job;
+    assert_eq!(job.tasks.len(), tasks.len());
+}
