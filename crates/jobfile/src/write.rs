@@ -35,12 +35,12 @@ fn write_tasks(tasks: Vec<json::Task>) -> Vec<Value> {
     let schema = schema::task();
     let mut last: Option<(json::Task, Value)> = None;
     let write = |mut task: json::Task| {
-        let mut own = json!({
-            "name": take(&mut task.name),
-            "command": take(&mut task.command),
-            "env": take(&mut task.env),
-            "needs": take(&mut task.needs),
-        });
+        let mut own = Value::from_iter([
+            ("name", Value::from(take(&mut task.name))),
+            ("command", take(&mut task.command).into()),
+            ("env", Value::from_iter(take(&mut task.env))),
+            ("needs", take(&mut task.needs).into()),
+        ]);
         last.take_if(|(other, _)| *other != task);
         let (_, rest) = last.get_or_insert_with(|| {
             let mut rest = json!(task);

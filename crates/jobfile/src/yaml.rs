@@ -2,7 +2,10 @@
 //!
 //! A serializer would sort the keys, or need a second set of types that fixes their order.
 
+use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::fmt::Write;
+use std::sync::LazyLock;
 
 use serde_json::{Map, Value};
 
@@ -28,14 +31,15 @@ pub(crate) fn write(job: &Value) -> String {
 
 /// Writes a map whose first line is already indented.
 fn map(text: &mut String, fields: &Map<String, Value>, indent: usize, is_ordered: bool) {
-    let rank = |key: &str| ORDER.split(' ').position(|known| known == key);
+    static RANKS: LazyLock<BTreeMap<&str, u8>> =
+        LazyLock::new(|| ORDER.split(' ').zip(0..).collect());
     let mut entries: Vec<_> = fields.iter().collect();
     if is_ordered {
-        entries.sort_by_cached_key(|(key, _)| rank(key).or_else(|| rank("*")));
+        entries.sort_by_cached_key(|(key, _)| RANKS.get(key.as_str()).or_else(|| RANKS.get("*")));
     }
     for (at, (key, inner)) in entries.into_iter().enumerate() {
-        text.push_str(&" ".repeat(if at == 0 { 0 } else { indent }));
-        let _ = match if key == "on" { key.clone() } else { string(key) } {
+        text.extend(std::iter::repeat_n(' ', if at == 0 { 0 } else { indent }));
+        let _ = match if key == "on" { key.into() } else { string(key) } {
             long if long.len() > KEY_BYTES_MAX => write!(text, "? {long}\n{:indent$}:", ""),
             key => write!(text, "{key}:"),
         };
@@ -84,17 +88,17 @@ fn list(text: &mut String, items: &[Value], indent: usize) {
     }
 }
 
-fn scalar(value: &Value) -> String {
-    value.as_str().map_or_else(|| value.to_string(), string)
+fn scalar(value: &Value) -> Cow<'_, str> {
+    value.as_str().map_or_else(|| value.to_string().into(), string)
 }
 
 /// A text on one line, in quotes unless every parser of YAML reads it as the same text.
-fn string(text: &str) -> String {
+fn string(text: &str) -> Cow<'_, str> {
     if is_plain(text) {
-        return text.to_owned();
+        return text.into();
     }
     if text.contains(['"', '\\']) && !text.contains('\'') && text.chars().all(is_printable) {
-        return format!("'{text}'");
+        return format!("'{text}'").into();
     }
     let mut quoted = String::new();
     for c in Value::from(text).to_string().chars() {
@@ -104,7 +108,7 @@ fn string(text: &str) -> String {
             write!(quoted, "\\u{:04x}", u32::from(c))
         };
     }
-    quoted
+    quoted.into()
 }
 
 fn is_plain(text: &str) -> bool {

@@ -24,7 +24,15 @@ pub fn decode_definition(bytes: &[u8]) -> Result<JobDefinition, InvalidField> {
 
 /// A definition as clients see it: without the values of its secrets.
 pub fn public_definition(definition: &JobDefinition) -> job::Definition {
-    job::Definition { job: Some(public_job(&definition.job)), ..definition.into() }
+    with_job(definition, public_job(&definition.job))
+}
+
+fn with_job(definition: &JobDefinition, job: job::Job) -> job::Definition {
+    job::Definition {
+        job: Some(job),
+        params: definition.params.iter().map(job::Param::from).collect(),
+        schedules: definition.schedules.iter().map(job::Schedule::from).collect(),
+    }
 }
 
 /// Parses a name, or returns `None` for an empty one.
@@ -38,11 +46,7 @@ fn text_or_empty(value: Option<impl ToString>) -> String {
 
 impl From<&JobDefinition> for job::Definition {
     fn from(definition: &JobDefinition) -> Self {
-        job::Definition {
-            job: Some((&definition.job).into()),
-            params: definition.params.iter().map(job::Param::from).collect(),
-            schedules: definition.schedules.iter().map(job::Schedule::from).collect(),
-        }
+        with_job(definition, (&definition.job).into())
     }
 }
 

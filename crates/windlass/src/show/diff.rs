@@ -4,7 +4,8 @@ use super::color::{self, Tone};
 
 /// A unified diff, with colors if they are enabled.
 pub(crate) fn colored(diff: &str) -> String {
-    let line = |line: &str| match line.as_bytes().first().filter(|_| color::on_stdout()) {
+    let is_colored = color::on_stdout();
+    let line = |line: &str| match line.as_bytes().first().filter(|_| is_colored) {
         Some(b'+') => color::paint(line, Tone::Good) + "\n",
         Some(b'-') => color::paint(line, Tone::Bad) + "\n",
         _ => format!("{line}\n"),
