@@ -35,6 +35,8 @@ use crate::info::StopReason;
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long shutdown waits for the cluster to acknowledge how the tasks ended.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
+/// After so many messages from the control part, those of the supervisor have their turn.
+const EVENTS_AT_ONCE_MAX: usize = 16;
 
 /// The task of the worker part.
 pub(crate) struct Task<C> {
@@ -233,6 +235,16 @@ impl<C: Connector> Task<C> {
                 }
             };
             self.step(next, &mut out);
+            self.handle_waiting(&mut out);
+        }
+    }
+
+    /// Handles what else the control part has sent, so that the supervisor is woken once for all of it:
+    /// the acknowledgement of an end usually comes with the next start.
+    fn handle_waiting(&mut self, out: &mut Vec<ToSupervisor>) {
+        for _ in 0..EVENTS_AT_ONCE_MAX {
+            let Some(event) = self.session.try_next() else { return };
+            self.step(event, out);
         }
     }
 

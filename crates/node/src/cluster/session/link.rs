@@ -67,6 +67,12 @@ impl WorkerSession {
         })
     }
 
+    /// A message that the control part in this process has already sent.
+    pub(crate) fn try_next(&mut self) -> Option<Event> {
+        let Some(Link::Direct(link)) = &mut self.link else { return None };
+        link.from_control.try_recv().ok().map(Event::FromControl)
+    }
+
     /// Sends a message. If the session is closed, the message is dropped and an event says so.
     pub(crate) fn send(&self, message: ToControl) {
         match &self.link {
