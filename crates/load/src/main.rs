@@ -8,6 +8,7 @@ mod chain;
 mod client;
 mod client_pool;
 mod drain;
+mod graph;
 mod http;
 mod job_spec;
 mod ping;
@@ -34,6 +35,8 @@ struct Args {
 enum Work {
     /// Submit jobs, each acknowledged before its client submits the next
     Submit(submit::Args),
+    /// Submit the job of a file
+    Graph(graph::Args),
     /// Make a call that does nothing
     Ping(ping::Args),
     /// Make requests by plain HTTP at a constant rate
@@ -57,6 +60,7 @@ fn main() -> Result<()> {
 async fn generate(work: &Work, target: &Target) -> Result<Value> {
     match work {
         Work::Submit(args) => submit::work(args, target).await,
+        Work::Graph(args) => graph::work(args, target).await,
         Work::Ping(args) => ping::work(args, target).await,
         Work::Http(args) => http::work(args, target).await,
         Work::Chain(args) => chain::work(args, target).await,

@@ -77,8 +77,11 @@ fn random(harness: &Harness) -> Result<Vec<Row>> {
 fn large(harness: &Harness) -> Result<Vec<Row>> {
     let tasks = harness.scaled(HELD);
     let file = write_job(harness, tasks, DEPTH)?;
-    let (mut submits, mut memory, mut cancels) = (Vec::new(), Vec::new(), Vec::new());
+    let [mut calls, mut submits, mut memory, mut cancels] = [const { Vec::new() }; 4];
     for _ in 0..harness.pairs {
+        let node = harness.held_node("graph-large", &[])?;
+        calls.push(harness::number(&node.load(&["graph", &file])?, "max_ms")? / 1e3);
+        harness.end(node)?;
         let node = harness.held_node("graph-large", &[])?;
         let idle = harness::stable_memory_mib(&node)?;
         let timed = |args: &[&str]| {
@@ -93,9 +96,14 @@ fn large(harness: &Harness) -> Result<Vec<Row>> {
         }
         harness.end(node)?;
     }
-    let [submit, memory, cancel] = [submits, memory, cancels].map(|all| pairs::median(&all));
+    let [call, submit, memory, cancel] =
+        [calls, submits, memory, cancels].map(|all| pairs::median(&all));
     let work = format!("{tasks} tasks with {PARENTS} parents each");
     Ok(vec![
+        Row::new(format!("{work}: a submit through the API"), pairs::show(call)).target(
+            format!("at most {SUBMIT_SECONDS_MAX} s"),
+            harness.verdict(call <= SUBMIT_SECONDS_MAX),
+        ),
         Row::new(format!("{work}: `run --detach --file`"), pairs::show(submit)).target(
             format!("at most {SUBMIT_SECONDS_MAX} s"),
             harness.verdict(submit <= SUBMIT_SECONDS_MAX),

@@ -116,7 +116,7 @@ const CRATES: &[CrateRule] = &[
         may_use: &["node", "peer", "reactor", "machine", "journal", "model"],
     },
     // Calls nodes as any other client does.
-    CrateRule { name: "load", may_use: &["model", "proto"] },
+    CrateRule { name: "load", may_use: &["jobfile", "model", "proto"] },
     // Fuzzes the parsers of each of these crates.
     CrateRule {
         name: "fuzz",
