@@ -29,8 +29,8 @@ pub(crate) fn set_own(spec: &mut TaskSpec, task: Node) {
             spec.name = text(&mut value);
             continue;
         };
-        let texts = items.iter_mut().map(|(_, item)| text(item)).collect();
-        if key == "command" { spec.command = texts } else { spec.graph.needs = texts }
+        let texts: Vec<_> = items.iter_mut().map(|(_, item)| text(item)).collect();
+        if key == "command" { spec.command = texts } else { spec.graph.needs = texts.into() }
     }
 }
 

@@ -215,7 +215,7 @@ impl From<&TaskSpec> for Task {
             losses_max: task.losses_max,
             on_lost: task.on_lost.into(),
             at_most_once: task.at_most_once,
-            needs: graph.needs.clone(),
+            needs: graph.needs.to_vec(),
             rule: (graph.rule != model::Rule::default()).then(|| graph.rule.into()),
             condition: text(&graph.condition),
             allow_failure: graph.allow_failure,
@@ -318,7 +318,7 @@ impl Task {
             fault("if", "is empty");
         }
         TaskGraph {
-            needs: std::mem::take(&mut self.needs),
+            needs: std::mem::take(&mut self.needs).into(),
             rule: self.rule.unwrap_or_default().into(),
             condition: self.condition.take().unwrap_or_default(),
             allow_failure: self.allow_failure,

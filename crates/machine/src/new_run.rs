@@ -15,33 +15,22 @@ use crate::timers;
 pub(crate) fn create(state: &mut State, context: &mut Context, spec: JobSpec) -> RunId {
     let encoded = proto::encode_job(&spec);
     let run = Run::new(Arc::new(spec), context.now_ms);
-    insert(
-        state,
-        context,
-        run.expect("its definition was checked when it was applied"),
-        Some(&encoded),
-    )
+    insert(state, context, run.expect("its definition was checked when it was applied"), &encoded)
 }
 
 /// Gives a run the next number. `encoded` is its job, which is all that a plain new run needs.
-pub(crate) fn insert(
-    state: &mut State,
-    context: &mut Context,
-    run: Run,
-    encoded: Option<&[u8]>,
-) -> RunId {
+pub(crate) fn insert(state: &mut State, context: &mut Context, run: Run, encoded: &[u8]) -> RunId {
     let id = RunId(state.last_run.0 + 1);
     state.last_run = id;
     timers::of_run(id, &run).for_each(|timer| state.timers.set(timer));
     context.events.push(Event::RunCreated { run: id });
     context.unsettled.extend(run.graph.as_ref().map(|_| id));
     let index_entry = RunIndexEntry::new(&run);
-    match encoded.filter(|_| run.graph.is_none() && run.rerun_of.is_none()) {
-        Some(encoded) => {
-            state.insert_run(id, StoredRun::fresh(context.now_ms, encoded), &index_entry);
-            state.runs.set_latest(id, run);
-        }
-        None => state.insert_run(id, StoredRun::touched(run), &index_entry),
+    if run.graph.is_none() && run.rerun_of.is_none() {
+        state.insert_run(id, StoredRun::fresh(context.now_ms, encoded), &index_entry);
+        state.runs.set_latest(id, run);
+    } else {
+        state.insert_run(id, StoredRun::touched_from(run, encoded), &index_entry);
     }
     id
 }

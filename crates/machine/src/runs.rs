@@ -48,6 +48,11 @@ impl StoredRun {
         StoredRun::Touched(Arc::new(run), bytes)
     }
 
+    /// The same, if the encoded job is at hand.
+    pub(crate) fn touched_from(run: Run, job: &[u8]) -> StoredRun {
+        StoredRun::Touched(Arc::new(run), 8 + job.len() as u64)
+    }
+
     fn bytes(&self) -> u64 {
         match self {
             StoredRun::Fresh(bytes) => bytes.len() as u64,

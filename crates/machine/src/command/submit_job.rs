@@ -42,15 +42,16 @@ pub(crate) fn apply(
             return Err(Refusal::KeysFull);
         }
     }
-    if let Some(tasks) = staged {
-        spec.tasks = proto::decode_job(&tasks.ok_or(proto::InvalidField("staged"))?)?.tasks;
+    let staged = staged.map(|job| job.ok_or(proto::InvalidField("staged"))).transpose()?;
+    if let Some(job) = &staged {
+        spec = proto::decode_job(job)?;
     }
     let spec = Arc::new(spec);
     let mut new = Run::new(spec.clone(), now_ms).ok_or(proto::InvalidField("tasks"))?;
     submit.rerun.iter().try_for_each(|rerun| carry_over(&mut new, rerun))?;
     admission::note_after(state, &mut new, &submit.after)?;
     let found = admission::find_child(state, &mut new, &submit.digest)?;
-    let encoded = submit.staged.is_none().then_some(&submit.job[..]);
+    let encoded = staged.as_deref().unwrap_or(&submit.job);
     let run = found.unwrap_or_else(|| new_run::insert(state, context, new, encoded));
     if let Some(key) = key {
         state.keys.insert(key, KeyAnswer { payload_hash, run, at_ms: now_ms });

@@ -93,7 +93,8 @@ impl JobSpec {
             faults.check(false, "tasks", "more than 200,000 tasks");
             return faults.0;
         }
-        let repeated: BTreeSet<_> = Names::new(&self.tasks).repeated(&self.tasks).collect();
+        let names = Names::new(&self.tasks);
+        let repeated: BTreeSet<_> = names.repeated(&self.tasks).collect();
         let main = self.main_tasks();
         for (at, task) in self.tasks.iter().enumerate() {
             // Paths are only made for what is faulty, because there may be many tasks.
@@ -108,7 +109,7 @@ impl JobSpec {
             }
         }
         if self.is_graph() {
-            faults.graph(self);
+            faults.graph(self, names);
         }
         faults.0
     }

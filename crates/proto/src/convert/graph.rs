@@ -22,7 +22,7 @@ impl From<&TaskGraph> for job::TaskGraph {
     fn from(graph: &TaskGraph) -> Self {
         let Each { task: each, parallel_max } = graph.each.as_deref().cloned().unwrap_or_default();
         job::TaskGraph {
-            needs: graph.needs.clone(),
+            needs: graph.needs.to_vec(),
             rule: rule_name(graph.rule),
             condition: graph.condition.clone(),
             allow_failure: graph.allow_failure,
@@ -42,7 +42,7 @@ impl TryFrom<job::TaskGraph> for TaskGraph {
     fn try_from(graph: job::TaskGraph) -> Result<Self, InvalidField> {
         let each = Each { task: graph.each, parallel_max: graph.parallel_max };
         Ok(TaskGraph {
-            needs: graph.needs.into_boxed_slice().into_vec(),
+            needs: graph.needs.into(),
             rule: rule(&graph.rule)?,
             condition: graph.condition,
             allow_failure: graph.allow_failure,

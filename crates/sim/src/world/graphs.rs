@@ -25,18 +25,15 @@ pub(super) fn draw(rng: &mut Rng, profile: &Profile) -> JobSpec {
         let mut task = task::draw_task(rng, profile, at);
         // The other invariants count deadlines from the submission.
         (task.pending_timeout_ms, task.total_timeout_ms) = (0, 0);
+        let mut needs = Vec::new();
         for parent in &job.tasks {
             if rng.chance(400) {
-                let is_paired =
-                    parent.array.is_some() && task.graph.needs.is_empty() && rng.chance(500);
+                let is_paired = parent.array.is_some() && needs.is_empty() && rng.chance(500);
                 task.array = if is_paired { parent.array } else { task.array };
-                task.graph.needs.push(format!(
-                    "{}{}",
-                    parent.name,
-                    if is_paired { "[*]" } else { "" }
-                ));
+                needs.push(format!("{}{}", parent.name, if is_paired { "[*]" } else { "" }));
             }
         }
+        task.graph.needs = needs.into();
         if !task.graph.needs.is_empty() && rng.chance(600) {
             task.graph.rule = *rng.pick(Rule::ALL).expect("there are rules");
         }

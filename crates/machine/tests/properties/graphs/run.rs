@@ -50,7 +50,7 @@ fn spec(at: usize, task: &Task) -> TaskSpec {
         format!("t{parent}{}", if *is_element_wise { "[*]" } else { "" })
     };
     let graph = &mut *spec.graph;
-    graph.needs = task.parents.iter().map(need).collect();
+    graph.needs = task.parents.iter().map(need).collect::<Vec<_>>().into();
     (graph.rule, graph.allow_failure, graph.is_finally) =
         (task.rule, task.allow_failure, task.is_finally);
     graph.approval = task.needs_approval.then(Box::default);

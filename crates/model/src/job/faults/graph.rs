@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{Faults, limits, script_position};
 use crate::ids::TaskPosition;
 use crate::job::graph::reference::{self, Part};
-use crate::job::graph::{Edge, Rule, Topology, TopologyError, condition};
+use crate::job::graph::{Edge, Names, Rule, Topology, TopologyError, condition};
 use crate::job::{JobSpec, TaskSpec};
 
 /// How many tasks of a cycle are named.
@@ -20,7 +20,7 @@ struct Node<'a> {
 }
 
 impl Faults {
-    pub(super) fn graph(&mut self, job: &JobSpec) {
+    pub(super) fn graph(&mut self, job: &JobSpec, names: Names) {
         for (field, ms) in
             [("timeout", job.graph.timeout_ms), ("finally_timeout", job.graph.finally_timeout_ms)]
         {
@@ -42,7 +42,7 @@ impl Faults {
             "tasks",
             "have more than 2,000,000 `needs` together",
         );
-        match Topology::new(job) {
+        match Topology::with_names(job, names) {
             Ok(topology) => {
                 let mut last_child = vec![None; job.tasks.len()];
                 for (task, position) in job.tasks.iter().zip(0..) {
@@ -227,7 +227,7 @@ mod tests {
         let task =
             |name: &str| TaskSpec { name: name.into(), ..TaskSpec::new(vec!["true".into()]) };
         let mut tasks = ["a", "b", "c"].map(task).to_vec();
-        tasks[1].graph.needs = vec!["a".into()];
+        tasks[1].graph.needs = vec!["a"].into();
         tasks[2].graph.is_finally = true;
         change(&mut tasks);
         let faults = JobSpec { namespace: "default".into(), tasks, ..JobSpec::default() }.faults();
@@ -243,7 +243,7 @@ mod tests {
     #[test]
     fn edges_must_lead_to_tasks_and_form_no_cycle() {
         let needs = |at: usize, names: &[&str], expected| {
-            check(|tasks| tasks[at].graph.needs = words(names), expected);
+            check(|tasks| tasks[at].graph.needs = names.to_vec().into(), expected);
         };
         needs(2, &["a", "b"], "");
         needs(2, &["x"], "finally[0].needs: `x` is not a task");

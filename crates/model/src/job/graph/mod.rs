@@ -2,11 +2,13 @@
 
 pub mod condition;
 mod names;
+mod needs;
 pub mod reference;
 mod rule;
 mod topology;
 
 pub(crate) use names::Names;
+pub use needs::Needs;
 pub use rule::{Decision, ParentEnd, Rule, Tally};
 pub use topology::{Edge, Topology, TopologyError};
 
@@ -18,7 +20,7 @@ use crate::rare::shared_default;
 pub struct TaskGraph {
     /// The names of its parents. With `[*]` after a name, each element depends on the element of
     /// that array with the same ordinal.
-    pub needs: Vec<String>,
+    pub needs: Needs,
     /// How its parents must have ended for it to run.
     pub rule: Rule,
     /// A [`condition`] without which it is skipped; empty for none.
@@ -54,7 +56,7 @@ impl TaskGraph {
     pub fn parents(&self) -> impl Iterator<Item = (&str, bool)> {
         self.needs.iter().map(|need| match need.strip_suffix(Self::ELEMENT_WISE) {
             Some(name) => (name, true),
-            None => (need.as_str(), false),
+            None => (need, false),
         })
     }
 

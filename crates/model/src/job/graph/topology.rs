@@ -65,7 +65,11 @@ impl Edges {
 impl Topology {
     /// The graph of a job.
     pub fn new(job: &JobSpec) -> Result<Topology, TopologyError> {
-        let names = Names::new(&job.tasks);
+        Topology::with_names(job, Names::new(&job.tasks))
+    }
+
+    /// The same, for a caller that has already made the table of its names.
+    pub(crate) fn with_names(job: &JobSpec, names: Names) -> Result<Topology, TopologyError> {
         let mut parents = Edges { starts: vec![0], all: Vec::new() };
         let (mut unknown, mut readers) = (Vec::new(), Vec::new());
         for (task, position) in job.tasks.iter().zip(0..) {

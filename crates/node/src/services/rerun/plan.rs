@@ -113,7 +113,7 @@ mod tests {
     fn downstream(task: usize, chosen: RangeSet) -> Vec<String> {
         let task_of = |name: &str, needs: &[&str]| {
             let mut task = TaskSpec { name: name.into(), ..TaskSpec::new(Vec::new()) };
-            task.graph.needs = needs.iter().map(|need| (*need).to_owned()).collect();
+            task.graph.needs = needs.to_vec().into();
             if needs.contains(&"list") {
                 task.graph.each = Some(Box::new(Each { task: "list".into(), parallel_max: 0 }));
                 task.array = ArraySpec::parse("1-5").ok();

@@ -161,7 +161,6 @@ impl Submissions<'_> {
         submit: record::SubmitJob,
         mut traced: Option<Box<traces::Submitted>>,
     ) -> Result<Answer, Refused> {
-        // The machine takes only the tasks from what is staged.
         let tasks = (submit.encoded_len() > RECORD_BYTES_MAX).then(|| submit.job.clone());
         // The machine makes its own copy, which would otherwise be scattered among the holes of this one.
         spec.tasks = Vec::new();

@@ -31,7 +31,7 @@ pub(super) fn facts(job: &Job, task: Option<&str>) -> Facts {
             );
         }
         tell("container", task.container.get().map(container).unwrap_or_default());
-        tell("needs", task.graph.needs.clone());
+        tell("needs", task.graph.needs.to_vec());
         let named = task
             .named_secrets
             .iter()
