@@ -76,10 +76,12 @@ impl Processors<'_> {
             from,
         };
         self.committer.commit_done(Kind::AddProcessor(add)).await?;
-        let is_registered =
-            |view: &Arc<query::View>| view.state.node(node).is_some_and(|node| node.hello > 0);
+        // Its session is published a moment after its registration.
+        let is_connected = |view: &Arc<query::View>| {
+            query::nodes(view).iter().any(|shown| shown.id == node && shown.state != "disconnected")
+        };
         let _ =
-            tokio::time::timeout(READY_TIMEOUT, self.state.views().wait_for(is_registered)).await;
+            tokio::time::timeout(READY_TIMEOUT, self.state.views().wait_for(is_connected)).await;
         Ok(node)
     }
 }
