@@ -149,7 +149,7 @@ fn line_endings_and_a_byte_order_mark_do_not_matter() {
     assert_eq!(read(&format!("\u{feff}{}", NIGHTLY.replace('\n', "\r\n"))), read(NIGHTLY));
 }
 
-/// `read` compares a small file with the same file in large, whose tasks are read from each other.
+/// `read_with` also reads the text as a large file, in which similar tasks are copied, and compares.
 #[test]
 fn a_task_inherits_nothing_from_the_one_before() {
     let tasks = [

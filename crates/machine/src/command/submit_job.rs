@@ -42,9 +42,13 @@ pub(crate) fn apply(
             return Err(Refusal::KeysFull);
         }
     }
-    let staged = staged.map(|job| job.ok_or(proto::InvalidField("staged"))).transpose()?;
-    if let Some(job) = &staged {
-        spec = proto::decode_job(job)?;
+    let mut staged = staged.map(|job| job.ok_or(proto::InvalidField("staged"))).transpose()?;
+    if let Some(job) = &mut staged {
+        spec.tasks = proto::decode_job(job)?.tasks;
+        // A large job is staged as its head followed by its tasks, and need not be encoded again.
+        if !job.starts_with(&submit.job) {
+            *job = proto::encode_job(&spec).into();
+        }
     }
     let spec = Arc::new(spec);
     let mut new = Run::new(spec.clone(), now_ms).ok_or(proto::InvalidField("tasks"))?;

@@ -75,3 +75,17 @@ fn the_parts_of_a_job_survive_a_snapshot_and_are_used_once() {
     assert_eq!(state.run(RunId(1)).unwrap().spec.tasks, job.tasks);
     assert!(matches!(answer(&mut state, submit), Answer::Refused(_)));
 }
+
+#[test]
+fn only_the_tasks_are_taken_from_what_is_staged() {
+    let mut state = crate::new_cluster().state;
+    let job = model::JobSpec { name: "large".to_owned(), ..job() };
+    let tasks = model::JobSpec { tasks: job.tasks.clone(), ..Default::default() };
+    let staged = |parts| Some(record::StagedTasks { id: 7, parts });
+    let stage = record::StageTasks { before: staged(0), part: proto::encode_job(&tasks) };
+    answer(&mut state, Kind::StageTasks(stage));
+    let head = proto::encode_head(&job).into();
+    let submit = record::SubmitJob { job: head, staged: staged(1), ..Default::default() };
+    answer(&mut state, Kind::SubmitJob(submit));
+    assert_eq!(*restored(&state, 64).run(RunId(1)).unwrap().spec, job);
+}

@@ -31,8 +31,7 @@ impl Needs {
     }
 }
 
-/// No task has a NUL in its name. It is replaced by another such character, so the name stays one
-/// that is refused.
+/// A NUL in a name becomes U+FFFD. Neither is valid in a name, so the job is still refused.
 impl<T: AsRef<str>> From<Vec<T>> for Needs {
     fn from(names: Vec<T>) -> Needs {
         let mut all = String::with_capacity(names.iter().map(|name| name.as_ref().len() + 1).sum());
