@@ -18,10 +18,11 @@ pub(crate) fn path(addr: &str) -> Option<PathBuf> {
     published_path(addr).map(|path| path.with_extension("crt"))
 }
 
-/// The certificates published for `addr`; empty if there are none or they cannot be read.
-pub(crate) fn read(addr: &str) -> Vec<CertificateDer<'static>> {
-    let read = path(addr).and_then(|path| CertificateDer::pem_file_iter(path).ok());
-    read.into_iter().flatten().filter_map(Result::ok).collect()
+/// Whether this file lists the certificate. Ask only after the node has presented it: before, the node may not have
+/// issued it yet.
+pub(crate) fn is_published(path: &Path, certificate: &CertificateDer<'_>) -> bool {
+    let mut published = CertificateDer::pem_file_iter(path).into_iter().flatten();
+    published.any(|published| published.is_ok_and(|published| published == *certificate))
 }
 
 /// Inside of a task, the certificate of its node or of that node's authority. The variable holds either the PEM text
@@ -43,7 +44,7 @@ pub(crate) struct Pins {
     certificates: Vec<CertificateDer<'static>>,
 }
 
-/// The current certificate and its predecessor, since a client may have read the file just before a renewal.
+/// The current certificate and its predecessor, which a client may have received just before a renewal.
 const PINS_MAX: usize = 2;
 
 impl Pins {

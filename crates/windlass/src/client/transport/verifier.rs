@@ -5,7 +5,7 @@
 //! and so is the one that a node has named to its task.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -34,7 +34,8 @@ pub(super) fn config(addr: &str, ca: Option<&Path>) -> io::Result<Arc<ClientConf
     // Without any authority a published certificate may still match.
     let authorities = WebPkiServerVerifier::builder_with_provider(roots.into(), provider.clone());
     let verifier = NodeVerifier {
-        pinned: pin::read(addr).into_iter().chain(of_node).collect(),
+        published: pin::path(addr),
+        of_node,
         listed: if ca.is_some() { listed } else { Vec::new() },
         authorities: authorities.build().ok(),
         provider: provider.clone(),
@@ -68,8 +69,10 @@ fn read(path: &Path) -> io::Result<Vec<CertificateDer<'static>>> {
 /// Accepts certificates issued by these authorities, and pinned ones.
 #[derive(Debug)]
 struct NodeVerifier {
-    /// Published by a local node of this user; valid for any name.
-    pinned: Vec<CertificateDer<'static>>,
+    /// The file in which a local node of this user publishes its certificates; they are valid for any name.
+    published: Option<PathBuf>,
+    /// Named to a task by its node; valid for any name.
+    of_node: Vec<CertificateDer<'static>>,
     /// The content of the user's file. A self-signed server certificate listed there is accepted.
     listed: Vec<CertificateDer<'static>>,
     authorities: Option<Arc<WebPkiServerVerifier>>,
@@ -85,7 +88,9 @@ impl ServerCertVerifier for NodeVerifier {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        if self.pinned.iter().any(|pinned| pinned == certificate) {
+        let is_published = |path| pin::is_published(path, certificate);
+        if self.of_node.contains(certificate) || self.published.as_deref().is_some_and(is_published)
+        {
             return Ok(ServerCertVerified::assertion());
         }
         let Some(authorities) = &self.authorities else {
@@ -131,4 +136,31 @@ fn is_validity_error(error: &Error) -> bool {
     use CertificateError::*;
     let Error::InvalidCertificate(error) = error else { return false };
     matches!(error, Expired | ExpiredContext { .. } | NotValidYet | NotValidYetContext { .. })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_certificate_that_is_renewed_during_the_handshake_is_accepted() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("127.0.0.1_7400.crt");
+        let [first, second] = [1, 2].map(|byte| CertificateDer::from(vec![byte; 100]));
+        std::fs::write(&path, peer::files::certificate_pem(&first)).unwrap();
+        let verifier = NodeVerifier {
+            published: Some(path.clone()),
+            of_node: Vec::new(),
+            listed: Vec::new(),
+            authorities: None,
+            provider: Arc::new(rustls::crypto::ring::default_provider()),
+        };
+        let name = ServerName::try_from("localhost").unwrap();
+        let accepts = |certificate| {
+            verifier.verify_server_cert(certificate, &[], &name, &[], UnixTime::now()).is_ok()
+        };
+        assert!(accepts(&first) && !accepts(&second));
+        std::fs::write(&path, peer::files::certificate_pem(&second)).unwrap();
+        assert!(accepts(&second) && !accepts(&first));
+    }
 }
