@@ -17,9 +17,9 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The known services; the empty name is the whole server.
 const SERVICES: [&str; 3] = ["", "windlass.v1.Windlass", "windlass.v1.Jobs"];
 
-/// Whether the node sees everything that was acknowledged and can stream_response requests.
+/// Whether the node sees everything that was acknowledged and can answer requests.
 pub(crate) async fn ready(handle: &Handle) -> Result<(), Refused> {
-    let late = || Refused::Unavailable("the journal does not stream_response".to_owned());
+    let late = || Refused::Unavailable("the journal does not answer".to_owned());
     let view = tokio::time::timeout(READY_TIMEOUT, handle.state().view()).await;
     view.map_err(|_| late())?.map(drop)
 }
