@@ -26,8 +26,10 @@ impl Activity<'_> {
         filter: EventFilter,
         after: Option<u64>,
     ) -> Result<EventStream, Refused> {
-        // The ring must not be behind anything already acknowledged to the caller.
-        self.state.view().await?;
+        // The ring must not be behind anything already acknowledged to the caller. It is filled just
+        // after the view is published.
+        let applied = self.state.view().await?.state.applied();
+        self.events.reached(applied).await;
         EventStream::new(self.events.clone(), filter, after)
     }
 

@@ -129,6 +129,13 @@ impl Ring {
         self.latest.send_modify(|latest| latest.index = index);
     }
 
+    /// Waits until the events up to `index` have been added, or the ring is closed.
+    pub async fn reached(&self, index: u64) {
+        let mut latest = self.latest.subscribe();
+        // The sender is a part of the ring, so this cannot fail.
+        let _ = latest.wait_for(|latest| latest.index >= index || latest.is_closed).await;
+    }
+
     /// Closes the ring when the node stops.
     pub fn close(&self) {
         self.latest.send_modify(|latest| latest.is_closed = true);
