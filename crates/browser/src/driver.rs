@@ -2,6 +2,7 @@
 
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
@@ -29,23 +30,30 @@ pub(crate) struct Driver {
     _home: TempDir,
 }
 
+/// Starts `chromedriver` and returns its port. It picks a port that is free for IPv6, and exits if the same one is taken
+/// for IPv4.
+fn listen(home: &Path) -> Result<Option<(Child, u16)>> {
+    let mut command = Command::new("chromedriver");
+    command.arg("--port=0").env("HOME", home).env("TMPDIR", home);
+    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
+    let mut child =
+        command.spawn().context("starting `chromedriver`, which `cargo xtask test` installs")?;
+    let said = BufReader::new(child.stdout.as_mut().context("reading its port")?).lines();
+    let port = said.map_while(Result::ok).find_map(|line| {
+        line.split_once("started successfully on port ")?.1.trim_end_matches('.').parse().ok()
+    });
+    if port.is_none() {
+        child.wait()?;
+    }
+    Ok(port.map(|port| (child, port)))
+}
+
 impl Driver {
     pub(crate) fn start() -> Result<Driver> {
-        let (home, mut command) = (tempfile::tempdir()?, Command::new("chromedriver"));
-        command.arg("--port=0").env("HOME", home.path()).env("TMPDIR", home.path());
-        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
-        let mut child = command
-            .spawn()
-            .context("starting `chromedriver`, which `cargo xtask test` installs")?;
-        let said = BufReader::new(child.stdout.as_mut().context("reading its port")?).lines();
-        let port = said.map_while(Result::ok).find_map(|line| {
-            line.split_once("started successfully on port ")?
-                .1
-                .trim_end_matches('.')
-                .parse::<u16>()
-                .ok()
-        });
-        let url = format!("http://127.0.0.1:{}", port.context("`chromedriver` has named no port")?);
+        let home = tempfile::tempdir()?;
+        let listening = (0..3).find_map(|_| listen(home.path()).transpose());
+        let (child, port) = listening.context("`chromedriver` has named no port")??;
+        let url = format!("http://127.0.0.1:{port}");
         let agent =
             ureq::Agent::config_builder().http_status_as_error(false).proxy(None).build().into();
         let mut driver = Driver { child, agent, url, _home: home };

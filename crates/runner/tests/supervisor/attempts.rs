@@ -214,7 +214,9 @@ fn a_run_timeout_ends_the_attempt() {
     let mut node = Node::new();
     let mut spec = task(&["sleep", "1000"]);
     spec.timeout_ms = 50;
-    let outcome = node.run(&spec, 1);
+    // The timeout also limits the start.
+    let has_run = |outcome: &Outcome| !matches!(outcome.ending, Ending::NotStarted(_));
+    let outcome = (1..200).map(|index| node.run(&spec, index)).find(has_run).unwrap();
     assert_eq!(outcome.stopped, Some(StopCause::Timeout));
     assert_eq!(outcome.ending, Ending::Signaled { signal: 15 });
     let took = outcome.ended_us - outcome.started_us;

@@ -38,16 +38,24 @@ fn failed_elements_are_retried() {
     assert_eq!(attempts("3").0, 1, "75 is not one of them");
     assert_eq!(run(&["--no-retry-on", "75"], &until(9)).0.status.code(), Some(75));
     assert_eq!(attempts("4").0, 1);
-    let late = ["run", "--retries", "5", "--retry-backoff", "1h", "--total-timeout", "100ms"];
-    let late = node.windlass(&[&late[..], &["--", "sh", "-c", "exit 3"]].concat());
-    assert_eq!(late.0.status.code(), Some(124), "{late}");
-    check!(node, ["wait", "5/main"], @r"
-    exit code: 124
-    --- stdout ---
-    5/main: timed_out: before its next attempt
-    ");
     let status = node.windlass(&["status", "--json", "1"]).json();
     assert_eq!(status["elements"][0]["attempts"][0]["state"], "failed");
+}
+
+#[test]
+fn the_total_timeout_ends_the_wait_for_a_retry() {
+    let node = Home::new().up();
+    // The limit may also expire during the first attempt. Then a longer one is tried.
+    let expired_while_waiting = (1..=8).any(|run| {
+        let (limit, id) = (format!("{}ms", 50 << run), format!("{run}/main"));
+        let late = ["run", "--retries", "5", "--retry-backoff", "1h", "--total-timeout", &limit];
+        let late = node.windlass(&[&late[..], &["--", "sh", "-c", "exit 3"]].concat());
+        let waited = node.windlass(&["wait", &id]);
+        assert_eq!(late.0.status.code(), waited.0.status.code(), "{late}{waited}");
+        waited.stdout() == format!("{id}: timed_out: before its next attempt\n")
+            && waited.0.status.code() == Some(124)
+    });
+    assert!(expired_while_waiting);
 }
 
 #[test]

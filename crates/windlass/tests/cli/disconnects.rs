@@ -10,7 +10,7 @@ use std::time::Duration;
 use proto::api::*;
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::node::unique_addr;
+use crate::node::{unique_addr, without_retry_notice};
 use crate::scripted::{RecordedCalls, Script, ScriptedServer};
 
 /// A client and the scripted server it calls.
@@ -110,7 +110,7 @@ impl ClientTest {
         self.stdout.read_to_string(&mut text).unwrap();
         let mut noted = String::new();
         self.stderr.read_to_string(&mut noted).unwrap();
-        assert_eq!((text.as_str(), noted.as_str()), (stdout, stderr));
+        assert_eq!((text.as_str(), without_retry_notice(&noted).as_str()), (stdout, stderr));
         assert_eq!(self.child.wait().unwrap().code(), Some(code));
         self.recorded
     }

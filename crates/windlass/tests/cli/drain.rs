@@ -1,21 +1,36 @@
 //! Draining, resuming and removing a node.
 
-use crate::node::Home;
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
+
+use crate::node::{CommandOutput, Home, Node, until};
 
 /// Prints a line on SIGTERM and exits.
 const TOLD: &str =
     "trap 'echo told; exit 0' TERM; echo attempt $WINDLASS_ATTEMPT; while :; do sleep 0.1; done";
 
+/// Waits until this attempt of [`TOLD`] is reported as running and has set its trap.
+fn until_trapped(node: &Node, attempt: u32) {
+    let line = format!("attempt {attempt}\n");
+    until(|| node.windlass(&["logs", "1"]).stdout().contains(&line).then_some(()));
+    node.until(&["status", "1", "--json"], |run| run["elements"][0]["state"] == "running");
+}
+
 #[test]
 fn tasks_stop_at_the_drain_deadline_and_restart_after_resume() {
     let node = Home::new().up();
     node.windlass(&["run", "-d", "--", "sh", "-c", TOLD]);
-    node.until(&["status", "1", "--json"], |run| run["elements"][0]["state"] == "running");
-    let shown = node.windlass(&["node", "drain", "alpha", "--deadline", "1s", "--reason", "disk"]);
-    let text = shown.to_string();
+    until_trapped(&node, 1);
+    let mut drain = node.command(&["node", "drain", "alpha", "--deadline", "1h"]);
+    let mut drain = drain.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut notes = BufReader::new(drain.stderr.take().unwrap()).lines().map(Result::unwrap);
+    for expected in ["alpha takes no new work; its tasks may continue", "left: 1/main running"] {
+        let note = notes.next().unwrap();
+        assert!(note.contains(expected), "{note}");
+    }
+    node.windlass(&["node", "drain", "alpha", "--deadline", "1s", "--reason", "disk"]);
+    let shown = CommandOutput(drain.wait_with_output().unwrap());
     assert_eq!((shown.0.status.code(), shown.stdout().as_str()), (Some(0), "alpha is drained\n"));
-    assert!(text.contains("node alpha takes no new work; its tasks may continue"), "{text}");
-    assert!(text.contains("left: 1/main running"), "{text}");
 
     // A drain does not count as a failure: the task has no retries, but is queued again.
     let run = node.windlass(&["status", "1", "--json"]).json();
@@ -41,10 +56,7 @@ fn tasks_stop_at_the_drain_deadline_and_restart_after_resume() {
     --- stdout ---
     alpha takes work again
     ");
-    node.until(&["status", "1", "--json"], |run| {
-        let element = &run["elements"][0];
-        element["attempts"][1]["number"] == 2 && element["state"] == "running"
-    });
+    until_trapped(&node, 2);
     node.windlass(&["wait", "2"]);
     node.windlass(&["cancel", "1"]);
     node.windlass(&["wait", "1"]);

@@ -1,6 +1,6 @@
 //! Runs that have ended: searching, repeating and purging them.
 
-use crate::node::Home;
+use crate::node::{Home, until};
 
 #[test]
 fn a_part_of_an_ended_run_is_repeated() {
@@ -188,13 +188,17 @@ fn a_key_repeats_a_run_only_once() {
 #[test]
 fn only_elements_in_the_given_states_are_repeated() {
     let node = Home::new().up();
-    let script =
-        "echo $WINDLASS_INDEX >> ran; case $WINDLASS_INDEX in 2) exit 4;; 3) sleep 60;; esac";
-    let array = ["run", "--array", "1-3%1", "--timeout", "200ms", "--", "sh", "-c", script];
-    node.windlass(&array);
-    assert_eq!(node.windlass(&["rerun", "--state", "timed_out", "1"]).stdout(), "2\n");
+    let script = "echo $WINDLASS_INDEX >> ran
+        case $WINDLASS_INDEX in 2) exit 4;; 3) test -e again || exec sleep 600;; esac";
+    let ran = || std::fs::read_to_string(node.home().path().join("ran")).unwrap_or_default();
+    node.windlass(&["run", "-d", "--array", "1-3%1", "--", "sh", "-c", script]);
+    until(|| (ran() == "1\n2\n3\n").then_some(()));
+    node.windlass(&["cancel", "1[3]"]);
+    node.windlass(&["wait", "1"]);
+    std::fs::write(node.home().path().join("again"), "").unwrap();
+    assert_eq!(node.windlass(&["rerun", "--state", "canceled,timed_out", "1"]).stdout(), "2\n");
     node.windlass(&["wait", "2"]);
-    assert_eq!(std::fs::read_to_string(node.home().path().join("ran")).unwrap(), "1\n2\n3\n3\n");
+    assert_eq!(ran(), "1\n2\n3\n3\n");
     check!(node, ["rerun", "--state", "lost,dead", "1"], @r"
     exit code: 1
     --- stderr ---

@@ -292,6 +292,11 @@ pub(crate) fn until<T>(mut look: impl FnMut() -> Option<T>) -> T {
     }
 }
 
+/// The stderr of a command, without the notice that appears if a restart of the node takes long.
+pub(crate) fn without_retry_notice(stderr: &str) -> String {
+    stderr.split_inclusive('\n').filter(|line| !line.ends_with("; trying for 30 s\n")).collect()
+}
+
 /// Whether a file exists.
 pub(crate) fn exists(path: impl AsRef<Path>) -> bool {
     path.as_ref().exists()

@@ -232,6 +232,7 @@ fn wait_exits_as_the_run_did() {
 fn cancel_stops_selected_elements() {
     let node = Home::new().up();
     node.windlass(&["run", "-d", "--array", "1-3%1", "--", "sleep", "600"]);
+    node.until(&["status", "--json", "1"], |status| status["run"]["counts"]["running"] == 1);
     check!(node, ["cancel", "1[3]", "--reason", "not that one"], @r"
     exit code: 0
     --- stdout ---

@@ -8,7 +8,7 @@ use std::path::Path;
 use proto::api::SnapshotPiece;
 use rustix::process::Signal;
 
-use crate::node::{CommandOutput, Home, Node, exists, runs, unique_addr};
+use crate::node::{CommandOutput, Home, Node, exists, runs, unique_addr, until};
 use crate::rest::client::Call;
 use crate::scripted::{Script, ScriptedServer};
 
@@ -176,7 +176,8 @@ fn recovery_stops_old_tasks_before_repeating_them() {
         let words = text.split_whitespace().map(|word| word.parse().unwrap());
         words.collect::<Vec<u64>>()
     };
-    let [_, task] = read()[..] else { panic!("{:?}", read()) };
+    let written = |words| until(|| Some(read()).filter(|read| read.len() >= words));
+    let [_, task] = written(2)[..] else { panic!("{:?}", read()) };
     assert!(runs(task), "it keeps running without a daemon");
 
     let recovered = home.windlass(&recover);
@@ -188,7 +189,7 @@ fn recovery_stops_old_tasks_before_repeating_them() {
     assert!(!runs(task), "no task of the old incarnation is running");
     let node = home.up_with(&LEASE);
     node.until(&["status", "--json", "2"], |run| run["run"]["counts"]["running"] == 1);
-    let [before, _, after, _] = read()[..] else { panic!("{:?}", read()) };
+    let [before, _, after, _] = written(4)[..] else { panic!("{:?}", read()) };
     assert!(before >> 48 == 1 && after >> 48 == 2, "{before} {after}");
     assert_eq!(done(node.windlass(&["logs", "1"])), "over\n", "ended runs are kept");
     assert_eq!(done(node.windlass(&["run", "-d", "--", "true"])), "1001\n");

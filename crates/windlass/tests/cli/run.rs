@@ -6,7 +6,7 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::node::{CommandOutput, Home, Node, unique_addr, until};
+use crate::node::{CommandOutput, Home, Node, unique_addr, until, without_retry_notice};
 
 #[test]
 fn output_and_exit_code_pass_through() {
@@ -29,11 +29,10 @@ fn output_and_exit_code_pass_through() {
     --- stderr ---
     windlass: run 4 failed: signal 9 (SIGKILL)
     ");
-    check!(node, ["run", "--timeout", "500ms", "--", "sleep", "60"], @r"
-    exit code: 124
-    --- stderr ---
-    windlass: run 5 timed_out: signal 15 (SIGTERM)
-    ");
+    let late = node.windlass(&["run", "--timeout", "500ms", "--", "sleep", "60"]).to_string();
+    assert!(late.starts_with("exit code: 124\n") && late.contains("run 5 timed_out: "), "{late}");
+    // The timeout also limits the start.
+    assert!(late.contains("signal 15 (SIGTERM)") || late.contains("not executed within"), "{late}");
     check!(node, ["run", "--", "./is-not-there"], @r"
     exit code: 127
     --- stderr ---
@@ -218,7 +217,7 @@ impl Running {
         let (mut stdout, mut stderr) = (String::new(), String::new());
         self.stdout.read_to_string(&mut stdout).unwrap();
         self.child.stderr.take().unwrap().read_to_string(&mut stderr).unwrap();
-        (stdout, stderr, self.child.wait().unwrap().code())
+        (stdout, without_retry_notice(&stderr), self.child.wait().unwrap().code())
     }
 }
 

@@ -158,9 +158,12 @@ fn revoking_a_token_also_ends_its_streams() {
 fn tokens_survive_a_crash_and_expire_on_an_idle_node() {
     let addr = unique_addr();
     let node = Home::new().up_at(addr);
+    let asked = Instant::now();
     let [viewer, brief] = [("viewer", &[][..]), ("submitter", &["--expires", "3s"])]
         .map(|(role, more)| token(&node, role, more));
-    may(&node, &brief, &["ps"]);
+    let accepted = with(&node, &brief, &["ps"]);
+    let has_expired = asked.elapsed() >= Duration::from_secs(2);
+    assert!(accepted.0.status.success() || has_expired, "{accepted}");
     let addr = node.api().parse().unwrap();
     let node = node.crash().up_at(addr);
     may(&node, &viewer, &["ps"]);

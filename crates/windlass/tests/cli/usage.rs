@@ -11,7 +11,7 @@ struct NoNode {
 impl NoNode {
     fn new() -> NoNode {
         // Bind a port and release it, so that nothing listens there.
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let listener = std::net::TcpListener::bind(crate::node::unique_addr()).unwrap();
         NoNode { home: Home::new(), api: listener.local_addr().unwrap().to_string() }
     }
 

@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::node::{Home, Node};
+use crate::node::{Home, Node, until};
+use crate::rest::client::Call;
 use crate::terminal::Terminal;
 
 /// Longer than any command here takes.
@@ -209,9 +210,15 @@ fn all_unfinished_runs_are_waited_for() {
     let node = Home::new().up();
     assert_eq!(node.windlass(&["wait", "--all"]).stdout(), "");
     node.windlass(&["run", "--", "true"]);
-    for seconds in ["0.3", "0.1"] {
-        node.windlass(&["run", "-d", "--", "sleep", seconds]);
+    for _ in 0..2 {
+        node.windlass(&["run", "-d", "--", "sh", "-c", "until test -e go; do sleep 0.05; done"]);
     }
-    let all = node.windlass(&["wait", "--all"]);
-    assert_eq!(all.stdout(), "2: succeeded\n3: succeeded\n");
+    let all = WaitingCommand::start(&mut node.command(&["wait", "--all"]));
+    // It calls `Wait` only after it has listed the runs.
+    until(|| {
+        let metrics = String::from_utf8(Call::get(&node, "/metrics").answer().body).unwrap();
+        metrics.contains(r#"/Wait",method="gRPC""#).then_some(())
+    });
+    std::fs::write(node.home().path().join("go"), "").unwrap();
+    assert_eq!(all.ended().1, "2: succeeded\n3: succeeded\n");
 }

@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
-use crate::node::{Home, Node};
+use crate::node::{Home, Node, until};
 
 /// The reason codes of the first group.
 fn codes(node: &Node, id: &str) -> Vec<String> {
@@ -165,8 +165,11 @@ fn a_failure_shows_the_end_of_its_stderr() {
     node.windlass(&["run", "--array", "1-3", "--", "sh", "-c", script]);
     node.windlass(&["run", "--", "sh", "-c", "echo 'no such key' >&2; exit 1"]);
     let note_of = |args: &[&str]| {
-        let shown = node.windlass(&[&["status"], args].concat());
-        String::from_utf8(shown.0.stderr).unwrap()
+        // If the output does not arrive at once, `status` only says how to get it.
+        until(|| {
+            let shown = node.windlass(&[&["status"], args].concat());
+            String::from_utf8(shown.0.stderr).ok().filter(|note| !note.contains("` shows what "))
+        })
     };
     insta::assert_snapshot!(note_of(&["2"]), @r"
     windlass: the end of what 2/main wrote to stderr; `windlass logs --stderr 2/main` shows all

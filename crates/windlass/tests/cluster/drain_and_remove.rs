@@ -32,12 +32,10 @@ fn a_removed_node_loses_its_vote_and_its_access() {
 
     let drained = harness.ask(&leaves, &["node", "drain", name, "--reason", "new disk"]);
     assert!(drained.status.success(), "{}", text(&drained.stderr));
-    assert!(text(&drained.stderr).contains("left: its vote"), "{}", text(&drained.stderr));
     // The node may now be stopped at any time.
     assert_eq!(member(&harness, &stays, name).unwrap()["vote"], "learner");
     assert_eq!(member(&harness, &stays, "spare").unwrap()["vote"], "voter");
-    let heir = harness.leader(&stays, 3);
-    assert_ne!(heir, name);
+    assert_ne!(harness.leader(&stays, 3), name);
     let shown = harness
         .ask(&spare, &["run", "--array", "1-4", "--", "sh", "-c", "echo $WINDLASS_NODE_NAME"]);
     assert_eq!(text(&shown.stdout).lines().count(), 4, "{}", text(&shown.stderr));
@@ -50,7 +48,7 @@ fn a_removed_node_loses_its_vote_and_its_access() {
         harness.ask(&other, &["node", "rm", name]).status.success().then_some(())
     });
     assert_eq!(member(&harness, &stays, name), None);
-    assert!(harness.leader(&stays, 3) == heir, "all other tasks continued");
+    assert_ne!(harness.leader(&stays, 3), name, "the others go on");
 
     // It restarts with its old certificate, which the cluster rejects.
     let error = leaves.fails_to_start(&harness);

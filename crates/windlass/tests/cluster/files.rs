@@ -10,7 +10,7 @@ fn files_and_artifacts_survive_the_node_that_took_them() {
     let content: Vec<u8> = (0..5u32 << 18).flat_map(u32::to_le_bytes).collect();
     std::fs::write(harness.path("in"), &content).unwrap();
     let job = "tasks:
-- {name: first, nodes: {names: [a]}, script: 'seq 1000000 > made', artifacts: [made]}
+- {name: first, nodes: {names: [LEADER]}, script: 'seq 1000000 > made', artifacts: [made]}
 - name: second
   needs: [first]
   approval: Go on?
@@ -18,7 +18,7 @@ fn files_and_artifacts_survive_the_node_that_took_them() {
   files: [in]
   script: cat in needs/first/made > out
   artifacts: [out]";
-    std::fs::write(harness.path("job.yaml"), job).unwrap();
+    std::fs::write(harness.path("job.yaml"), job.replace("LEADER", a.name)).unwrap();
     let succeed = |node, words: &[&str]| {
         let ran = harness.ask(node, words);
         assert!(ran.status.success(), "{words:?}: {}", text(&ran.stderr));
@@ -30,7 +30,7 @@ fn files_and_artifacts_survive_the_node_that_took_them() {
             .then_some(())
     });
     a.kill();
-    until("another one leads", || (harness.leader(&b, 3) != "a").then_some(()));
+    until("another one leads", || (harness.leader(&b, 3) != a.name).then_some(()));
     succeed(&b, &["approve", "1/second"]);
     succeed(&c, &["wait", "1"]);
 

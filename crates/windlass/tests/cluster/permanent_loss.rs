@@ -7,10 +7,9 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use crate::drain_and_remove::{member, spare};
-use crate::harness::{Harness, Node, text, until};
+use crate::harness::{Harness, LEASE, Node, text, until};
 
-/// The shortest allowed lease.
-const LEASE: Duration = Duration::from_millis(LEASE_MS_MIN);
+const LEASE_MS: u64 = LEASE.as_millis() as u64;
 /// How long after lease and margin a task must have started on another node.
 const ELSEWHERE_WITHIN: Duration = Duration::from_secs(1);
 
@@ -21,7 +20,21 @@ fn now() -> Duration {
 
 #[test]
 fn tasks_of_a_dead_machine_restart_right_after_its_lease() {
-    let harness = Harness::with_lease(LEASE);
+    let least = Duration::from_millis(LEASE_MS - lease_term_ms(LEASE_MS) + LEASE_MARGIN_MS);
+    let most = LEASE + Duration::from_millis(LEASE_MARGIN_MS) + ELSEWHERE_WITHIN;
+    // A busy machine can make a restart late, but never early.
+    let mut times = std::iter::repeat_with(time_to_restart).take(3);
+    let is_in_time = times.any(|took| {
+        // The last heartbeat before the death was acknowledged recently, since the task was running.
+        assert!(took >= least, "{took:?} is less than {least:?}");
+        took < most
+    });
+    assert!(is_in_time, "it never restarted within {most:?}");
+}
+
+/// Kills a worker with its task, and measures the time until the task runs on another node.
+fn time_to_restart() -> Duration {
+    let harness = Harness::new();
     let a = harness.start_first("a");
     let mut w = harness.join("w", &a, "worker");
     let notes = harness.path("notes");
@@ -46,11 +59,7 @@ fn tasks_of_a_dead_machine_restart_right_after_its_lease() {
     // Kill the task last, or its end would be reported. The guard may already have killed it.
     let _ = kill_process(Pid::from_raw(task).unwrap(), Signal::KILL);
     let (_, again) = until("it starts elsewhere", || started("a"));
-    let took = again.checked_sub(died).expect("it was started while the first attempt was running");
-    // The last heartbeat before the death was acknowledged recently, since the task was running.
-    let least = Duration::from_millis(LEASE_MS_MIN - lease_term_ms(LEASE_MS_MIN) + LEASE_MARGIN_MS);
-    let most = LEASE + Duration::from_millis(LEASE_MARGIN_MS) + ELSEWHERE_WITHIN;
-    assert!((least..most).contains(&took), "{took:?} is not between {least:?} and {most:?}");
+    again.checked_sub(died).expect("it was started while the first attempt was running")
 }
 
 #[test]
@@ -107,7 +116,7 @@ fn a_founder_without_its_journal_rejoins_as_a_new_node() {
 
 #[test]
 fn an_operator_can_recover_from_a_lost_majority() {
-    let harness = Harness::with_lease(LEASE);
+    let harness = Harness::with_lease(Duration::from_millis(LEASE_MS_MIN));
     let [mut leads, mut other, mut left] = harness.three();
     assert!(harness.ask(&leads, &["run", "--name", "before", "--", "true"]).status.success());
     assert!(

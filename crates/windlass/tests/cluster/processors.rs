@@ -47,7 +47,7 @@ fn the_next_leader_takes_over_the_jobs_of_a_processor() {
     let starts = || std::fs::read_to_string(dir.join("starts")).unwrap_or_default();
     until("all slots are taken", || (starts().lines().count() == 7).then_some(()));
     let leader = harness.leader(&nodes[0], 3);
-    nodes.remove(["a", "b", "c"].iter().position(|name| *name == leader).unwrap()).kill();
+    nodes.remove(nodes.iter().position(|node| node.name == leader).unwrap()).kill();
     std::fs::write(dir.join("go"), "").unwrap();
     until("another one leads", || (harness.leader(&nodes[0], 3) != leader).then_some(()));
     assert!(harness.ask(&nodes[0], &["wait", "1"]).status.success());

@@ -46,11 +46,9 @@ fn an_isolated_node_serves_stale_reads_with_their_age() {
     a.rest("POST", "/v1/node/down", Some(serde_json::json!({})));
     assert!(a.exits_cleanly());
     a.restart(&harness);
+    let alone = left_alone.elapsed();
     let (age, _) = a.stale_runs();
-    assert!(
-        age >= left_alone.elapsed() - Duration::from_secs(1),
-        "{age:?}: a start makes nothing new"
-    );
+    assert!(age + Duration::from_secs(1) >= alone, "{age:?}: a start makes nothing new");
     let listed = harness.ask(&a, &["ps", "--all", "--stale"]);
     assert!(listed.status.success(), "the first node of a cluster can start alone: {listed:?}");
 }

@@ -73,9 +73,12 @@ fn a_node_killed_during_down_resumes_at_the_next_start() {
     let mut victim = Victim::new();
     let supervisor = victim.supervisor();
     let client = victim.client();
-    let script = "trap '' TERM; echo here; [ $WINDLASS_ATTEMPT = 2 ] || sleep 600";
-    let mut stubborn = job(&["sh", "-c", script]);
-    task(&mut stubborn).grace_ms = Some(700);
+    // It keeps the node from ending until the test lets it go.
+    let gate = victim.home.path().join("gate");
+    let script =
+        format!("trap '' TERM; echo here; until [ -e {} ]; do sleep 0.02; done", gate.display());
+    let mut stubborn = job(&["sh", "-c", &script]);
+    task(&mut stubborn).grace_ms = Some(600_000);
     let stubborn = client.submit(&stubborn, "");
     let gentle = client.submit(&task_log.job(3, 600.0, "first"), "");
     until("both have started", || {
@@ -89,6 +92,7 @@ fn a_node_killed_during_down_resumes_at_the_next_start() {
 
     victim.start();
     victim.ready();
+    std::fs::write(gate, "").unwrap();
     let fresh = client.submit(&task_log.job(0, 0.0, "5"), "");
     assert_eq!(client.end(fresh).exit_code, 5);
     assert_eq!(client.end(stubborn).exit_code, 0);

@@ -74,7 +74,11 @@ fn detached_processes_are_killed() {
 fn tasks_that_ignore_sigterm_are_killed() {
     let scene = TaskTest::new();
     let script = "trap '' TERM; echo here; sleep 600; echo never";
-    let shown = scene.run(&["--timeout", "300ms", "--grace", "300ms"], script);
+    // The timeout may expire before the shell has set its trap.
+    let shown = crate::polling::find(|| {
+        let shown = scene.run(&["--timeout", "300ms", "--grace", "300ms"], script);
+        if shown.stdout().is_empty() { Err(format!("no trap was set: {shown}")) } else { Ok(shown) }
+    });
     assert_eq!(shown.0.status.code(), Some(124), "{shown}");
     assert_eq!(shown.stdout(), "here\n");
     let status = scene.status();

@@ -124,9 +124,12 @@ fn a_result_recorded_by_a_dead_supervisor_counts() {
     let mut job = task_log.job(7, 0.3, "7");
     // A lost result would fail the run, which is what this test must detect.
     task(&mut job).on_lost = OnLost::Fail as i32;
+    let gate = r#"until [ -e "$GROUND/gate" ]; do sleep 0.02; done; exec "$@""#;
+    task(&mut job).command.splice(0..0, ["sh", "-c", gate, "gate"].map(str::to_owned));
     let run = client.submit(&job, "");
     client.until_state(run, "running");
     victim.pause();
+    task_log.open_gate();
     let element = Element { run: RunId(run), task: 0, index: 0 };
     let wanted = BTreeSet::from([Attempt { element, number: 1 }]);
     let output = Store::open(victim.home.path().join("data/output"));
@@ -160,12 +163,17 @@ fn elements_are_lost_at_once_or_after_their_limit() {
     let [fail, once, requeue] = [fail, once, requeue].map(|job| client.submit(&job, ""));
     for run in [fail, once] {
         client.until_state(run, "running");
+        started(&task_log, run);
     }
     let tries = TaskSpec::LOSSES_MAX_DEFAULT + 1;
     for number in 1..=tries {
         client.until(requeue, |shown| {
             let last = shown.elements[0].attempts.last();
             last.is_some_and(|last| (last.number, last.state.as_str()) == (number, "running"))
+        });
+        until("it has logged its start", || {
+            let lines = task_log.entries().remove(&(requeue, 0)).unwrap_or_default();
+            lines.iter().any(|line| line.attempt == number)
         });
         victim.kill_supervisor();
     }

@@ -143,11 +143,17 @@ fn a_stop_ends_all_of_it(node: &Node, kind: &str) {
     done(node.windlass(&["cancel", "last"]));
     assert_eq!(node.windlass(&["wait", "last"]).0.status.code(), Some(143));
 
-    let mark = start_stubborn(node, &format!("{kind} --grace 3s"));
+    let polite = "trap 'echo asked; exit 9' TERM; echo ready; while :; do sleep 0.1; done";
+    done(sh(node, &format!("-d {kind}"), polite));
+    until_printed(node, "ready");
+    done(node.windlass(&["cancel", "last"]));
+    assert_eq!(node.windlass(&["wait", "last"]).0.status.code(), Some(9));
+    assert!(node.windlass(&["logs", "last"]).stdout().contains("asked"));
+
+    let mark = start_stubborn(node, &format!("{kind} --grace 1s"));
     done(node.windlass(&["cancel", "last"]));
     assert_eq!(node.windlass(&["wait", "last"]).0.status.code(), Some(137));
     assert_eq!(processes_with(&mark), [0; 0], "it has ended only once its container is gone");
-    assert!(node.windlass(&["logs", "last"]).stdout().contains("asked"));
     assert!(!attempts(node)[0]["summary"].to_string().contains("memory"));
     let notes = node.home().path().join("data/containers/attempts");
     until(|| (fs::read_dir(&notes).unwrap().count() == 0).then_some(()));

@@ -36,7 +36,8 @@ fn a_rootfs_keeps_the_promises_of_a_process() {
         )),
         "1\n"
     );
-    assert_eq!(done(sh(&node, kind, "(sleep 0.2; echo late) & echo early")), "early\nlate\n");
+    let outlives = "echo early; (while kill -0 $$ 2>/dev/null; do :; done; echo late) &";
+    assert_eq!(done(sh(&node, kind, outlives)), "early\nlate\n");
     assert!(
         !fs::read_to_string("/proc/mounts").unwrap().contains(node.home().path().to_str().unwrap())
     );

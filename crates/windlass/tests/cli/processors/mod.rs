@@ -37,6 +37,8 @@ impl Script {
     }
 
     fn start(&mut self) {
+        // A child of the last server may still have its socket.
+        until(|| TcpStream::connect(self.address).err());
         let mut httpd = Command::new("busybox");
         httpd
             .args(["httpd", "-f", "-h", "www", "-p", &self.address.to_string()])
@@ -201,10 +203,9 @@ fn a_job_outlives_its_cluster_and_nothing_replaces_it_while_its_processor_is_sil
     until_state(&node, "running");
     script.stop();
     until_state(&node, "unknown");
-    assert!(
-        done(line(&node, "why last"))
-            .contains("it may be running on the processor n1, but it cannot be reached")
-    );
+    // The reason depends on whether a request was under way.
+    let why = done(line(&node, "why last"));
+    assert!(why.contains("it may be running on the processor n1, but "), "{why}");
     refused(line(&node, "node rm n1"), "tasks are placed there");
     // Longer than a lease.
     done(line(&node, "run --on alpha -- sleep 4"));
