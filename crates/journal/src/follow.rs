@@ -28,7 +28,7 @@ pub(crate) struct CommitState {
 pub enum Delivery {
     /// The state after all entries up to `index`. It replaces everything delivered before.
     ///
-    /// Delivery first if the log does not reach back far enough. Later it is delivered only to a reader that
+    /// Delivered first if the log does not reach back far enough. Later it is delivered only to a reader that
     /// fell behind the trimmed log: because two more checkpoints were made meanwhile, or because the leader
     /// sent this node a snapshot.
     Snapshot {
