@@ -61,8 +61,12 @@ impl World {
     pub(super) fn snapshot_written(&mut self, life: u64) {
         let taken = self.snapshots.writing.take_if(|(by, _)| *by == life);
         let Some((_, mut snapshot)) = taken else { return };
-        // Entries of the journal itself can be skipped without applying a batch.
-        while self.journal.is_own(snapshot.index + 1) && self.rng.chance(500) {
+        // Entries of the journal itself can be skipped without applying a batch, once they are delivered.
+        let delivered = self.host(life).map_or(0, |host| self.hosts[host].delivered);
+        while self.journal.is_own(snapshot.index + 1)
+            && self.rng.chance(500)
+            && snapshot.index < delivered
+        {
             snapshot.index += 1;
             snapshot.leader = self.journal.written_by(snapshot.index);
         }
