@@ -152,6 +152,12 @@ impl Second {
         while !metrics().contains(&answered) {
             assert!(Instant::now() < deadline, "{call} was not called");
         }
+        // A call is counted before it is answered, so the thread that has counted it must finish its work.
+        for thread in std::fs::read_dir(format!("/proc/{}/task", self.child.id())).unwrap() {
+            let stat = thread.unwrap().path().join("stat");
+            let runs = || std::fs::read_to_string(&stat).is_ok_and(|stat| stat.contains(") R "));
+            until(|| (!runs()).then_some(()));
+        }
     }
 }
 
@@ -169,10 +175,14 @@ fn a_run_continues_at_another_node_of_the_cluster() {
     let beyond = ["--peer", "127.0.0.1:0", "--api-name", "localhost"];
     let first = Home::new().up_listening_at("0.0.0.0:0", &beyond);
     let second = Second::join(&first);
-    let args = ["run", "-N", &second.api, "--cpus", "2", "--", "sh", "-c", UNTIL_GO];
+    let script = format!("until test -e asked; do sleep 0.05; done; echo later >&2; {UNTIL_GO}");
+    let args = ["run", "-N", &second.api, "--cpus", "2", "--", "sh", "-c", &script];
     let mut run = WaitingCommand::start(&mut first.command(&args));
     first.until(&["ps", "--json"], |ps| ps["runs"][0]["state"] == "running");
     second.until_asked_for("GetCluster");
+    // Later output follows the answer on the same connection.
+    std::fs::write(first.home().path().join("asked"), "").unwrap();
+    run.until_printed("later");
     kill_process(Pid::from_child(&second.child), Signal::STOP).unwrap();
     run.until_printed(&format!("the node at {} does not answer", second.api));
     run.until_printed("continuing at 127.0.0.1:");
