@@ -3,6 +3,7 @@
 
 use model::{Ending, StopCause};
 use runner::containment::Kind;
+use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::support::*;
@@ -17,7 +18,9 @@ fn check(state: &str, stopped: Option<StopCause>) {
         let tasks = [node.started(&polite, 1), node.started(&task(&["sleep", "1000"]), 2)];
         wait_until("it is ready", || ready.exists());
         for pid in [node.supervisor.id()].into_iter().chain(tasks) {
-            kill_process(Pid::from_raw(pid as i32).unwrap(), Signal::TERM).unwrap();
+            // The supervisor may have stopped the task by now.
+            let sent = kill_process(Pid::from_raw(pid as i32).unwrap(), Signal::TERM);
+            assert!(matches!(sent, Ok(()) | Err(Errno::SRCH)), "{sent:?}");
         }
         for (index, ending) in
             [(1, Ending::Exited { code: 0 }), (2, Ending::Signaled { signal: 15 })]
