@@ -60,6 +60,8 @@ fn what_was_told_to_stop_stops_although_the_shutdown_is_cancelled() {
         node.received.iter().any(|event| matches!(event, Event::Output(_)))
     });
     node.send(Request::Shutdown(proto::supervisor::Shutdown {}));
+    // A new connection replaces the old one with whatever has not been read from it.
+    wait_until("it has read the request", || node.log().contains("shuts down"));
     node.reconnect(2000);
     assert_eq!(node.end(1).stopped, Some(StopCause::Down));
 }
