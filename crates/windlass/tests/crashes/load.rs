@@ -2,6 +2,7 @@
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::time::Instant;
 
 use model::TaskState;
 use proto::job::{Array, Job};
@@ -66,6 +67,8 @@ pub(crate) struct Load<'a> {
     pub(crate) accepted: Mutex<Vec<Accepted>>,
     /// The number of commands of the user that have finished.
     commands: AtomicUsize,
+    /// When the current one began.
+    command_begun: Mutex<Option<Instant>>,
     keys: AtomicU64,
     stopped: AtomicBool,
     kinds: Kinds,
@@ -82,15 +85,18 @@ pub(crate) enum Kinds {
 impl<'a> Load<'a> {
     pub(crate) fn new(task_log: &'a TaskLog, kinds: Kinds) -> Load<'a> {
         let (keys, stopped) = (AtomicU64::new(0), AtomicBool::new(false));
-        let commands = AtomicUsize::new(0);
-        Load { task_log, accepted: Mutex::default(), commands, keys, stopped, kinds }
+        let (commands, command_begun) = (AtomicUsize::new(0), Mutex::default());
+        Load { task_log, accepted: Mutex::default(), commands, command_begun, keys, stopped, kinds }
     }
 
     /// Waits until so many runs were acknowledged and so many commands of the user have finished.
+    ///
+    /// It also waits for a command that takes long. That one gives up if it misses each short life of the node for 30 s.
     pub(crate) fn until_done(&self, runs: usize, commands: usize) {
         until("the clients make progress", || {
             self.accepted.lock().unwrap().len() >= runs
                 && self.commands.load(Ordering::Relaxed) >= commands
+                && self.command_begun.lock().unwrap().is_none_or(|at| at.elapsed().as_secs() < 10)
         });
     }
 
@@ -113,6 +119,7 @@ impl<'a> Load<'a> {
             scope.spawn(move || {
                 // If attempts are lost, a command prints output twice.
                 while self.kinds == Kinds::All && !self.stopped.load(Ordering::Relaxed) {
+                    *self.command_begun.lock().unwrap() = Some(Instant::now());
                     user.run_random_command(&mut luck);
                     self.commands.fetch_add(1, Ordering::Relaxed);
                 }
