@@ -196,9 +196,11 @@ fn only_elements_in_the_given_states_are_repeated() {
     node.windlass(&["cancel", "1[3]"]);
     node.windlass(&["wait", "1"]);
     std::fs::write(node.home().path().join("again"), "").unwrap();
-    assert_eq!(node.windlass(&["rerun", "--state", "canceled,timed_out", "1"]).stdout(), "2\n");
+    assert_eq!(node.windlass(&["rerun", "--state", "canceled", "1"]).stdout(), "2\n");
     node.windlass(&["wait", "2"]);
     assert_eq!(ran(), "1\n2\n3\n3\n");
+    node.windlass(&["run", "--timeout", "100ms", "--", "sleep", "600"]);
+    assert_eq!(node.windlass(&["rerun", "--state", "timed_out", "3"]).stdout(), "4\n");
     check!(node, ["rerun", "--state", "lost,dead", "1"], @r"
     exit code: 1
     --- stderr ---
