@@ -22,22 +22,38 @@ const DELAY_MAX: Duration = Duration::from_secs(1);
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(10);
 /// Most restarts finish before anyone notices, so the user is notified only from this delay on.
 const DELAY_NOTICE: Duration = Duration::from_millis(800);
+/// A stream that stays open this long shows that the node was back, even without a message.
+const STREAM_STEADY: Duration = Duration::from_secs(2);
 
 /// How long the node has been failing, and the delay before the next attempt.
 pub(crate) struct Backoff {
     failing_since: Option<Instant>,
+    stream_since: Option<Instant>,
     delay: Duration,
     notified: bool,
 }
 
 impl Backoff {
     pub(crate) fn new() -> Backoff {
-        Backoff { failing_since: None, delay: DELAY_FIRST, notified: false }
+        Backoff { failing_since: None, stream_since: None, delay: DELAY_FIRST, notified: false }
     }
 
     /// Call this when the node has responded.
     pub(crate) fn reset(&mut self) {
         *self = Backoff::new();
+    }
+
+    /// Call this when the node has opened a stream that may stay silent.
+    pub(crate) fn stream_opened(&mut self) {
+        self.stream_since = Some(Instant::now());
+    }
+
+    /// Counts a failure, and returns how long they have been going on.
+    fn fail(&mut self, now: Instant) -> Duration {
+        if self.stream_since.take().is_some_and(|since| now - since >= STREAM_STEADY) {
+            self.reset();
+        }
+        now - *self.failing_since.get_or_insert(now)
     }
 
     /// Waits before the next attempt, or returns the failure if there should be none. `what` names the action for
@@ -50,8 +66,7 @@ impl Backoff {
     ) -> Result<(), Failure> {
         let overloaded = status.code() == Code::ResourceExhausted && retry_after(status).is_some();
         let transient = status.code() == Code::Unavailable || is_disconnected(status) || overloaded;
-        let since = *self.failing_since.get_or_insert_with(Instant::now);
-        if !transient || is_permanent(status) || since.elapsed() > GIVE_UP_AFTER {
+        if !transient || is_permanent(status) || self.fail(Instant::now()) > GIVE_UP_AFTER {
             return Err(client.failure(what, status));
         }
         if overloaded {
@@ -91,4 +106,22 @@ impl Backoff {
 fn retry_after(status: &Status) -> Option<Duration> {
     let seconds = status.metadata().get("retry-after")?.to_str().ok()?.parse().ok()?;
     Some(Duration::from_secs(seconds))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn patience_begins_anew_after_a_silent_stream_that_has_lasted() {
+        let begun = Instant::now();
+        let at = |seconds| begun + Duration::from_secs(seconds);
+        let mut backoff = Backoff::new();
+        backoff.fail(at(0));
+        backoff.stream_since = Some(at(3));
+        assert_eq!(backoff.fail(at(4)).as_secs(), 4, "this one broke at once");
+        backoff.stream_since = Some(at(5));
+        assert_eq!(backoff.fail(at(100)).as_secs(), 0);
+        assert_eq!(backoff.fail(at(110)).as_secs(), 10);
+    }
 }

@@ -196,6 +196,7 @@ async fn show(
     queue_reporter: &mut QueueReporter,
 ) -> Result<std::io::Result<()>, Status> {
     let mut chunks = client.rpc.logs(request.clone()).await?.into_inner();
+    backoff.stream_opened();
     while let Some(chunk) = queue_reporter.notify_during(chunks.message()).await? {
         backoff.reset();
         if let Err(error) = output.show(chunk) {
