@@ -1,6 +1,6 @@
 //! Reads a large document several times faster, if it uses only the basic features of YAML.
 //!
-//! The tree is built from the events of the parser, without `serde`. With an anchor, a tag, an unusual
+//! The tree is built from tokens, without `serde`. With an anchor, a tag, an unusual
 //! key or any fault, this gives up, and the complete reader decides what the document means.
 
 use std::collections::BTreeSet;
@@ -8,16 +8,15 @@ use std::collections::BTreeSet;
 use crate::fault::Position;
 use crate::node::Node;
 use crate::syntax;
-use crate::tokens::{Token, parse_ahead, tokens};
+use crate::tokens::{Token, parse_ahead};
 
-const DEPTH_MAX: usize = 16;
 /// Up to this many keys are compared one by one.
 const KEYS_FEW_MAX: usize = 16;
 
 type Take<'a> = &'a mut dyn FnMut(Node) -> Option<()>;
 
 pub(crate) fn read(text: &str) -> Option<Node> {
-    Reader { tokens: &mut tokens(text), streamed: None }.document()
+    parse_ahead(text, |tokens| Reader { tokens, streamed: None }.document())
 }
 
 pub(crate) fn read_streamed(text: &str, key: &str, take: Take<'_>) -> Option<Node> {
@@ -34,7 +33,6 @@ impl<'a> Reader<'a, '_, '_> {
     fn document(&mut self) -> Option<Node> {
         let first = self.tokens.next()?;
         let root = self.node(first, 0)?;
-        // A second document would have a value before that, if only an empty one.
         matches!(self.tokens.next()?.1, Token::EndOfFile).then_some(root)
     }
 
@@ -47,8 +45,8 @@ impl<'a> Reader<'a, '_, '_> {
                 syntax::check_scalar(source, position).ok()?;
                 Some(Node::Value(text.into_owned()))
             }
-            Token::ListStart if depth < DEPTH_MAX => self.list(depth + 1, false),
-            Token::MapStart if depth < DEPTH_MAX => self.map(depth + 1),
+            Token::ListStart => self.list(depth + 1, false),
+            Token::MapStart => self.map(depth + 1),
             _ => None,
         }
     }
@@ -106,6 +104,8 @@ fn is_word(key: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use crate::Node;
 
     /// Short texts are left to the complete reader.
@@ -113,14 +113,41 @@ mod tests {
         crate::read(text, 1 << 20).ok()
     }
 
+    const BASIC: [&str; 5] = [
+        "# ä\nname: x # note\ntasks:\n  - name: \"t\\n1\"\n    needs: []\n    env: {A: 007, B: 'null', C: null}\n",
+        "---\na: |\n  one\n  “two”\nb: >-\n  folded\n  text\nc: plain\n  again\nd:\n- [ü, 1.10, True, '']\r\n",
+        "{\"$schema\": \"x\", \"tasks\": [{\"command\": [\"a\", 1e3, null], \"env\": {}}]}",
+        "a:\n- b:\n  - c\n  d: [e, {f: g,},]\n- - h\n  - i\nj: k\n...\n",
+        "- a: [\n    b, # note\n    c\n  ]\n\n-\n  ? d\n  : e\n",
+    ];
+
     #[test]
     fn values_and_positions_are_those_of_the_complete_reader() {
-        for text in [
-            "# ä\nname: x # note\ntasks:\n  - name: \"t\\n1\"\n    needs: []\n    env: {A: 007, B: 'null', C: null}\n",
-            "---\na: |\n  one\n  “two”\nb: >-\n  folded\n  text\nc: plain\n  again\nd:\n- [ü, 1.10, True, '']\r\n",
-            "{\"$schema\": \"x\", \"tasks\": [{\"command\": [\"a\", 1e3, null], \"env\": {}}]}",
-        ] {
+        for text in BASIC {
             assert_eq!(super::read(text), Some(complete(text).unwrap()), "{text}");
+        }
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(2_000))]
+
+        #[test]
+        fn a_mistyped_text_is_read_in_the_same_way_or_not_at_all(
+            text in proptest::sample::select(&BASIC[..]),
+            typos in proptest::collection::vec(
+                (any::<prop::sample::Index>(), 0..3_usize, "[-:,?#&*!|>'\"\\[\\]{}a. \n\t]{0,2}"),
+                1..3,
+            ),
+        ) {
+            let mut text: Vec<char> = text.chars().collect();
+            for (at, removed, inserted) in typos {
+                let at = at.index(text.len());
+                text.splice(at..text.len().min(at + removed), inserted.chars());
+            }
+            let text: String = text.into_iter().collect();
+            if let Some(read) = super::read(&text) {
+                prop_assert_eq!(Some(read), complete(&text), "{}", text);
+            }
         }
     }
 
