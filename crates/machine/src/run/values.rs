@@ -71,7 +71,7 @@ impl Run {
         let (Some(graph), spec) = (&self.graph, &self.spec.tasks[task as usize]) else {
             return false;
         };
-        let source = |reference: String| Some(graph.topology.resolve(&self.spec, &reference)?.0);
+        let source = |reference: String| Some(graph.topology.resolve(&reference)?.0);
         let mut sources = spec.references().filter_map(source);
         spec.array.is_some() && sources.any(|source| self.is_paired(task, source))
     }
@@ -84,7 +84,7 @@ impl Run {
     /// The task that writes the list of a task with `each`.
     pub fn source_of(&self, task: TaskPosition) -> Option<TaskPosition> {
         let each = self.spec.tasks[task as usize].graph.each.as_ref()?;
-        self.graph.as_ref()?.topology.position(&self.spec, &each.task)
+        self.graph.as_ref()?.topology.position(&each.task)
     }
 
     /// Whether each element of a task has an element of this parent. A parent that has ended before
@@ -101,8 +101,7 @@ impl Run {
     fn value(&self, task: TaskPosition, ordinal: u32, reference: &str) -> Result<String, NoValue> {
         let never =
             |why: &str| NoValue::Never(format!("`${{tasks.{reference}}}` has no value: {why}"));
-        let found =
-            self.graph.as_ref().and_then(|graph| graph.topology.resolve(&self.spec, reference));
+        let found = self.graph.as_ref().and_then(|graph| graph.topology.resolve(reference));
         let (source, part) = found.ok_or_else(|| never("there is no such task"))?;
         let (of, spec) = (&self.tasks[source as usize], &self.spec.tasks[source as usize]);
         let result = |ordinal| Some(&**of.results.as_ref()?.results.get(&ordinal)?);

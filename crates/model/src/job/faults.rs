@@ -94,7 +94,7 @@ impl JobSpec {
             return faults.0;
         }
         let names = Names::new(&self.tasks);
-        let repeated: BTreeSet<_> = names.repeated(&self.tasks).collect();
+        let repeated: BTreeSet<_> = names.repeated().collect();
         let main = self.main_tasks();
         for (at, task) in self.tasks.iter().enumerate() {
             // Paths are only made for what is faulty, because there may be many tasks.

@@ -15,6 +15,7 @@ const CYCLE_SHOWN_MAX: usize = 10;
 struct Node<'a> {
     job: &'a JobSpec,
     topology: &'a Topology,
+    first_finally: Option<TaskPosition>,
     position: TaskPosition,
     task: &'a TaskSpec,
 }
@@ -29,13 +30,16 @@ impl Faults {
         let after: BTreeSet<_> = job.graph.after.iter().map(|after| after.run).collect();
         self.check(after.len() == job.graph.after.len(), "after", "names a run twice");
         self.check(after.len() <= limits::AFTER_MAX, "after", "names more than 1,000 runs");
-        let is_sorted = job.tasks.is_sorted_by_key(|task| task.graph.is_finally);
-        self.check(is_sorted, "tasks", "those with `finally` must come last");
         let has_main = job.tasks.first().is_none_or(|task| !task.graph.is_finally);
         self.check(has_main, "tasks", "a job needs at least one task besides `finally`");
-        let (fan_outs, edges) = job.tasks.iter().fold((0, 0), |(fan_outs, edges), task| {
-            (fan_outs + usize::from(task.graph.each.is_some()), edges + task.graph.needs.len())
-        });
+        let (mut fan_outs, mut edges, mut first_finally, mut is_sorted) = (0, 0, None, true);
+        for (task, position) in job.tasks.iter().zip(0..) {
+            fan_outs += usize::from(task.graph.each.is_some());
+            edges += task.graph.needs.len();
+            first_finally = first_finally.or(task.graph.is_finally.then_some(position));
+            is_sorted &= task.graph.is_finally || first_finally.is_none();
+        }
+        self.check(is_sorted, "tasks", "those with `finally` must come last");
         self.check(fan_outs <= limits::FAN_OUTS_MAX, "tasks", "more than 1,000 have `each`");
         self.check(
             edges <= limits::EDGES_MAX,
@@ -46,7 +50,8 @@ impl Faults {
             Ok(topology) => {
                 let mut last_child = vec![None; job.tasks.len()];
                 for (task, position) in job.tasks.iter().zip(0..) {
-                    self.node(&Node { job, topology: &topology, position, task }, &mut last_child);
+                    let node = Node { job, topology: &topology, first_finally, position, task };
+                    self.node(&node, &mut last_child);
                 }
             }
             Err(error) => self.topology(job, error),
@@ -87,14 +92,14 @@ impl Faults {
             self.add_to(node, "approval", "must be at most 1,000 bytes");
         }
         for parent in node.topology.parents(node.position) {
-            let name = &node.job.tasks[parent.task as usize].name;
             let problem = match last_child[parent.task as usize].replace(node.position) {
                 Some(child) if child == node.position => Some("is named twice"),
                 _ => node.edge_fault(parent),
             };
-            problem
-                .into_iter()
-                .for_each(|problem| self.add_to(node, "needs", &format!("`{name}` {problem}")));
+            if let Some(problem) = problem {
+                let name = &node.job.tasks[parent.task as usize].name;
+                self.add_to(node, "needs", &format!("`{name}` {problem}"));
+            }
         }
         if let Some(problem) = node.each_fault() {
             self.add_to(node, "each", &problem);
@@ -148,6 +153,10 @@ impl Node<'_> {
     }
 
     fn edge_fault(&self, edge: &Edge) -> Option<&'static str> {
+        // Among many tasks, fetching the parent from memory is what takes time.
+        if !edge.is_element_wise && self.first_finally.is_none_or(|first| edge.task < first) {
+            return None;
+        }
         let (task, parent) = (self.task, &self.job.tasks[edge.task as usize]);
         if parent.graph.is_finally && !task.graph.is_finally {
             return Some("is a task of `finally`, which runs after this one");
@@ -165,7 +174,7 @@ impl Node<'_> {
 
     fn each_fault(&self) -> Option<String> {
         let name = &self.task.graph.each.as_ref()?.task;
-        let Some(position) = self.topology.position(self.job, name) else {
+        let Some(position) = self.topology.position(name) else {
             return Some(format!("`{name}` is not a task of this job"));
         };
         let source = &self.job.tasks[position as usize];
@@ -195,7 +204,7 @@ impl Node<'_> {
         if reference.starts_with(reference::OPENING) {
             return Err("a reference lacks its `}`".to_owned());
         }
-        let Some((position, part)) = self.topology.resolve(self.job, reference) else {
+        let Some((position, part)) = self.topology.resolve(reference) else {
             return Err(match reference::readings(reference).next() {
                 Some((name, _)) => format!("`{name}` is not a task of this job"),
                 None => format!(

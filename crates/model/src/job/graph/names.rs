@@ -12,37 +12,52 @@ pub(crate) struct Names {
     all: Vec<(u32, TaskPosition)>,
     /// Where each bucket begins in `all`, and where the last one ends. There is one for each task.
     starts: Vec<u32>,
+    /// The names by position, without gaps. In the tasks, each would be two cache misses away.
+    text: Vec<u8>,
+    /// Where each name begins in `text`, and where the last one ends.
+    offsets: Vec<usize>,
 }
 
 impl Names {
     pub(crate) fn new(tasks: &[TaskSpec]) -> Names {
-        let mut all: Vec<_> = tasks.iter().map(|task| hash(&task.name)).zip(0..).collect();
-        all.sort_unstable();
+        let (mut text, mut offsets) = (Vec::new(), Vec::with_capacity(tasks.len() + 1));
+        let mut all = Vec::with_capacity(tasks.len());
+        for (task, position) in tasks.iter().zip(0..) {
+            offsets.push(text.len());
+            text.extend_from_slice(task.name.as_bytes());
+            all.push((hash(&task.name), position));
+        }
+        offsets.push(text.len());
+        text.shrink_to_fit();
+        all.sort_unstable_by_key(|(hash, position)| u64::from(*hash) << 32 | u64::from(*position));
         for same_hash in all.chunk_by_mut(|a, b| a.0 == b.0) {
             same_hash.sort_by_key(|(_, position)| &tasks[*position as usize].name);
         }
         let mut starts = vec![0; all.len() + 1];
         all.iter().for_each(|(hash, _)| starts[bucket(*hash, all.len()) + 1] += 1);
         (1..starts.len()).for_each(|at| starts[at] += starts[at - 1]);
-        Names { all, starts }
+        Names { all, starts, text, offsets }
     }
 
-    /// The position of a task among those that this was made from.
-    pub(crate) fn position(&self, tasks: &[TaskSpec], name: &str) -> Option<TaskPosition> {
+    /// The position of the task with this name.
+    pub(crate) fn position(&self, name: &str) -> Option<TaskPosition> {
         let wanted = hash(name);
         let at = bucket(wanted, self.all.len());
         let bucket = &self.all[self.starts[at] as usize..*self.starts.get(at + 1)? as usize];
         let found = bucket.binary_search_by(|(hash, position)| {
-            hash.cmp(&wanted).then_with(|| tasks[*position as usize].name.as_str().cmp(name))
+            hash.cmp(&wanted).then_with(|| self.name(*position).cmp(name.as_bytes()))
         });
         found.ok().map(|at| bucket[at].1)
     }
 
     /// The tasks that have the name of an earlier one.
-    pub(crate) fn repeated(&self, tasks: &[TaskSpec]) -> impl Iterator<Item = TaskPosition> {
-        let name = |position: TaskPosition| &tasks[position as usize].name;
+    pub(crate) fn repeated(&self) -> impl Iterator<Item = TaskPosition> {
         let pairs = self.all.iter().zip(self.all.iter().skip(1));
-        pairs.filter(move |(a, b)| a.0 == b.0 && name(a.1) == name(b.1)).map(|(_, b)| b.1)
+        pairs.filter(|(a, b)| a.0 == b.0 && self.name(a.1) == self.name(b.1)).map(|(_, b)| b.1)
+    }
+
+    fn name(&self, position: TaskPosition) -> &[u8] {
+        &self.text[self.offsets[position as usize]..self.offsets[position as usize + 1]]
     }
 }
 
@@ -67,10 +82,10 @@ mod tests {
         let task = |name: &str| TaskSpec { name: name.to_owned(), ..TaskSpec::new(Vec::new()) };
         let tasks = ["liquid", "a", "costarring", "b", "a"].map(task);
         let names = Names::new(&tasks);
-        let found = ["liquid", "costarring", "b", "c"].map(|name| names.position(&tasks, name));
+        let found = ["liquid", "costarring", "b", "c"].map(|name| names.position(name));
         assert_eq!(found, [Some(0), Some(2), Some(3), None]);
-        assert_eq!(names.repeated(&tasks).collect::<Vec<_>>(), [4]);
-        assert_eq!(Names::new(&tasks[..2]).position(&tasks, "costarring"), None);
-        assert_eq!(Names::new(&[]).position(&[], "a"), None);
+        assert_eq!(names.repeated().collect::<Vec<_>>(), [4]);
+        assert_eq!(Names::new(&tasks[..2]).position("costarring"), None);
+        assert_eq!(Names::new(&[]).position("a"), None);
     }
 }

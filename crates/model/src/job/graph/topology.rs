@@ -74,7 +74,7 @@ impl Topology {
         let (mut unknown, mut readers) = (Vec::new(), Vec::new());
         for (task, position) in job.tasks.iter().zip(0..) {
             for (name, is_element_wise) in task.graph.parents() {
-                match names.position(&job.tasks, name) {
+                match names.position(name) {
                     Some(task) => parents.all.push(Edge { task, is_element_wise }),
                     None => unknown.push((position, name.to_owned())),
                 }
@@ -91,7 +91,7 @@ impl Topology {
         let mut topology = Topology { names, parents, children, ranks, is_read: Vec::new() };
         let mut is_read = vec![false; job.tasks.len()];
         for reference in readers.into_iter().flat_map(TaskSpec::references) {
-            if let Some((task, Part::Result(_))) = topology.resolve(job, &reference) {
+            if let Some((task, Part::Result(_))) = topology.resolve(&reference) {
                 is_read[task as usize] = true;
             }
         }
@@ -100,18 +100,13 @@ impl Topology {
     }
 
     /// The task with this name.
-    pub fn position(&self, job: &JobSpec, name: &str) -> Option<TaskPosition> {
-        self.names.position(&job.tasks, name)
+    pub fn position(&self, name: &str) -> Option<TaskPosition> {
+        self.names.position(name)
     }
 
     /// The task and the part that a reference such as `fetch.result.path` names.
-    pub fn resolve<'a>(
-        &self,
-        job: &JobSpec,
-        reference: &'a str,
-    ) -> Option<(TaskPosition, Part<'a>)> {
-        reference::readings(reference)
-            .find_map(|(name, part)| Some((self.position(job, name)?, part)))
+    pub fn resolve<'a>(&self, reference: &'a str) -> Option<(TaskPosition, Part<'a>)> {
+        reference::readings(reference).find_map(|(name, part)| Some((self.position(name)?, part)))
     }
 
     /// The tasks that a task needs.

@@ -51,7 +51,7 @@ pub(super) fn plan(
 fn add_downstream(spec: &mut JobSpec, topology: &Topology, repeated: &mut [RangeSet]) {
     for task in topology.in_order() {
         let of = &spec.tasks[task as usize];
-        let source = of.graph.each.as_ref().and_then(|each| topology.position(spec, &each.task));
+        let source = of.graph.each.as_ref().and_then(|each| topology.position(&each.task));
         if source.is_some_and(|source| !repeated[source as usize].is_empty()) {
             spec.tasks[task as usize].array = None;
             repeated[task as usize] = RangeSet::new();
