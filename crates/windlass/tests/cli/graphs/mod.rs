@@ -91,3 +91,18 @@ fn a_job_larger_than_a_journal_entry_survives_a_restart() {
         states(&node, "g").starts_with("t0=succeeded t1=succeeded t2=canceled t3=upstream_failed")
     );
 }
+
+#[test]
+fn a_fault_in_a_large_file_is_shown_at_its_line_with_or_without_a_node() {
+    let node = Home::new().up();
+    let task = |at| format!("- {{name: t{at}, command: [echo]}}\n");
+    let tasks: String = (0..=jobfile::TASKS_CHECKED_MAX).map(task).collect();
+    write(&node, "g.yaml", &format!("tasks:\n- {{name: a, needs: [b], command: [echo]}}\n{tasks}"));
+    for flags in [&[][..], &["--detach"], &["--node", "no address"]] {
+        let shown = node.windlass(&[&["run", "--file", "g.yaml"], flags].concat());
+        assert_eq!(shown.0.status.code(), Some(2), "{shown}");
+        let fault = "g.yaml:2:20: tasks[0].needs: `b` is not a task of this job";
+        assert!(shown.to_string().contains(fault), "{shown}");
+    }
+    assert_eq!(node.windlass(&["ps", "--all", "--json"]).json()["runs"], serde_json::json!([]));
+}
