@@ -13,6 +13,7 @@ mod clock;
 mod connection;
 mod contained;
 mod daemon;
+mod end_batch;
 mod error;
 mod event_loop;
 mod guard;

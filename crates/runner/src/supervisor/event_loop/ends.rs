@@ -10,11 +10,6 @@ use super::EventLoop;
 use crate::supervisor::clock;
 use crate::supervisor::held::State;
 
-/// Ends are batched when at least this many attempts wait.
-const BATCHING_MIN: usize = 16;
-/// How long an end waits for others at most, in microseconds.
-const BATCH_DELAY_US: u64 = 50_000;
-
 impl EventLoop {
     /// Passes an end to the output writer. It is reported once it is written.
     pub(super) fn report_end(&mut self, attempt: Attempt, outcome: Outcome) {
@@ -23,24 +18,17 @@ impl EventLoop {
         let urgent =
             self.slots.waiting_priority_max().is_some_and(|waiting| priority > Some(waiting));
         self.held.insert(attempt, State::Ending { urgent });
-        if urgent || self.slots.waiting() < BATCHING_MIN {
+        if urgent || self.end_batch.add(clock::boot_us(), self.slots.waiting() as u64) {
             self.writer.end(attempt, outcome);
             return;
         }
         self.writer.end_deferred(attempt, outcome);
-        self.batched_ends += 1;
-        let now = clock::boot_us();
-        let flush_at = self.flush_ends_at.get_or_insert(now + BATCH_DELAY_US);
-        // Reported ends bring new attempts, which have to arrive before the node runs out of work.
-        if self.batched_ends >= self.slots.waiting() {
-            *flush_at = now;
-        }
     }
 
     /// Writes the batched ends, if their delay is over.
     pub(super) fn flush_ends(&mut self, now: u64) {
-        if self.flush_ends_at.take_if(|at| *at <= now).is_some() {
-            self.batched_ends = 0;
+        if self.end_batch.due_at().is_some_and(|at| at <= now) {
+            self.end_batch.written(now);
             self.writer.flush_ends();
         }
     }

@@ -22,6 +22,7 @@ use proto::supervisor::{Condition, from_supervisor::Kind as Event};
 use rustix::event::epoll::EventFlags;
 
 use super::daemon::Daemon;
+use super::end_batch::EndBatch;
 use super::held::{HeldAttempts, LastAssignment, State};
 use super::host_state::HostState;
 use super::lease::LeaseTimer;
@@ -102,10 +103,7 @@ pub(super) struct EventLoop {
     /// When to look for orphans next; used only without cgroups, where reaping any child could reap
     /// a main process.
     reap_orphans_at: Option<u64>,
-    /// When the batched ends are written at the latest.
-    flush_ends_at: Option<u64>,
-    /// How many ends wait for that.
-    batched_ends: usize,
+    end_batch: EndBatch,
 }
 
 impl EventLoop {
@@ -150,8 +148,7 @@ impl EventLoop {
             exiting: false,
             exit_at: None,
             reap_orphans_at: None,
-            flush_ends_at: None,
-            batched_ends: 0,
+            end_batch: EndBatch::default(),
         }
     }
 
@@ -270,7 +267,7 @@ impl EventLoop {
         let own = [
             self.exit_at,
             self.reap_orphans_at,
-            self.flush_ends_at,
+            self.end_batch.due_at(),
             unwatched,
             pending_starts,
             lease,
