@@ -20,10 +20,10 @@ use crate::placement::{self, PlacementInput, Plan};
 
 /// Batches with more commands than this are left to the planner.
 const COMMANDS_MAX: usize = 8;
-/// So are larger jobs, in bytes, and reports with more ends.
+/// So are larger jobs, in bytes, and batches that report more ends.
 const JOB_BYTES_MAX: usize = 256 << 10;
-const ENDS_MAX: usize = 8;
-/// The most elements placed this way.
+const ENDS_MAX: usize = 128;
+/// The most elements placed this way, besides two for each end that the batch reports.
 const ELEMENTS_MAX: u64 = 16;
 /// With more nodes than this, placement is left to the planner.
 const NODES_MAX: usize = 32;
@@ -39,20 +39,24 @@ pub(super) fn plan(
         let run = end.attempt.and_then(|attempt| state.run(RunId(attempt.run)));
         run.is_some_and(|run| run.graph.is_some())
     };
+    let ends = batch.commands.iter().map(|command| match &command.kind {
+        Some(Kind::Report(report)) => report.ends.len(),
+        _ => 0,
+    });
+    let ends: usize = ends.sum();
+    if batch.commands.len() > COMMANDS_MAX || ends > ENDS_MAX {
+        return None;
+    }
     let mut commands = batch.commands.iter();
     let may_queue = commands.any(|command| match &command.kind {
         Some(Kind::SubmitJob(submit)) => {
             submit.job.len() <= JOB_BYTES_MAX && submit.staged.is_none()
         }
-        Some(Kind::Report(report)) => {
-            state.has_graphs()
-                && report.ends.len() <= ENDS_MAX
-                && report.ends.iter().any(frees_others)
-        }
+        Some(Kind::Report(report)) => state.has_graphs() && report.ends.iter().any(frees_others),
         Some(Kind::RecordTicks(due)) => due.schedules.len() as u64 <= ELEMENTS_MAX,
         _ => false,
     });
-    if !may_queue || batch.commands.len() > COMMANDS_MAX || !state.queue().is_empty() {
+    if !may_queue || !state.queue().is_empty() {
         return None;
     }
     let placement_input = placement_input();
@@ -61,7 +65,8 @@ pub(super) fn plan(
     }
     let mut after_batch = state.clone();
     after_batch.apply(state.applied() + 1, leader, batch);
-    if after_batch.is_recovering() || !(1..=ELEMENTS_MAX).contains(&after_batch.waiting()) {
+    let elements_max = ELEMENTS_MAX + 2 * ends as u64;
+    if after_batch.is_recovering() || !(1..=elements_max).contains(&after_batch.waiting()) {
         return None;
     }
     let plan = placement::plan(&after_batch, &placement_input);
