@@ -9,9 +9,19 @@ use proto::{api, job};
 use crate::caller::Caller;
 use crate::refusal::invalid;
 
+/// From this size on, a job is decoded on two threads.
+const HALVED_BYTES_MIN: usize = 256 << 10;
+
 /// A submitted job, completed with the defaults for what the caller left out.
 pub(crate) fn job(encoded: &[u8]) -> Result<JobSpec, proto::InvalidField> {
-    proto::decode_job_with(encoded, complete)
+    let decode = |encoded| proto::decode_job_with(encoded, complete);
+    let halves = (encoded.len() >= HALVED_BYTES_MIN).then(|| proto::halve_job(encoded));
+    let Some((first, second)) = halves.flatten() else { return decode(encoded) };
+    let (first, second) = query::blocking::side_by_side(|| decode(first), || decode(second));
+    let (mut job, mut more) = (first?, second?.tasks);
+    job.tasks.reserve_exact(more.len());
+    job.tasks.append(&mut more);
+    Ok(job)
 }
 
 /// A definition that is to be applied, completed in the same way.

@@ -27,7 +27,7 @@ use crate::cluster::health::HealthReport;
 use crate::control_input::{Input, SendToWorker};
 use crate::journal_snapshot::read_state;
 use crate::metrics::{Metrics, Placement};
-use crate::publish::Publish;
+use crate::publish::{Publish, PublishSender};
 use crate::traces::{self, CommitTracker, Traces};
 
 /// How long to wait before a proposal is retried, in milliseconds.
@@ -53,7 +53,7 @@ pub(crate) struct Task<J> {
     local_sessions: mpsc::UnboundedReceiver<Input>,
     /// For results of the task's own proposals and confirmations.
     own_inputs: mpsc::Sender<Input>,
-    publish: mpsc::Sender<Publish>,
+    publish: PublishSender,
     planner: mpsc::Sender<PlanRequest>,
     replies: HashMap<RequestId, oneshot::Sender<Result<Answer, Unavailable>>>,
     last_request: RequestId,
@@ -75,7 +75,7 @@ pub(crate) struct Channels {
     pub(crate) local_sessions: mpsc::UnboundedReceiver<Input>,
     /// For results of the task's own proposals and confirmations.
     pub(crate) own_inputs: mpsc::Sender<Input>,
-    pub(crate) publish: mpsc::Sender<Publish>,
+    pub(crate) publish: PublishSender,
     pub(crate) planner: mpsc::Sender<PlanRequest>,
     pub(crate) health: watch::Receiver<HealthReport>,
 }
@@ -190,8 +190,7 @@ impl<J: Journal> Task<J> {
     async fn handle(&mut self, event: Event) -> Result<(), String> {
         self.commit_tracker.delivered(&event);
         if let Event::Restored { index, .. } = &event {
-            let restored = Publish::Restored(*index);
-            self.publish.send(restored).await.map_err(|_| publisher_gone())?;
+            self.publish.send(Publish::Restored(*index)).await?;
         }
         let checks_oldest =
             matches!(event, Event::Timer | Event::Confirmed { .. } | Event::Leadership(_));
@@ -247,6 +246,7 @@ impl<J: Journal> Task<J> {
                 self.replies.insert(self.last_request, reply);
                 Event::Request { id: self.last_request, command }
             }
+            Input::Prepared(job) => Event::Prepared(job),
             Input::SessionOpened { session, send } => {
                 self.sessions.insert(session, send);
                 return None;
@@ -287,12 +287,10 @@ impl<J: Journal> Task<J> {
             }
             Effect::Applied { events, state, .. } => {
                 let commit = self.commit_tracker.commit();
-                let happened = Publish::Applied { events, state, commit };
-                self.publish.send(happened).await.map_err(|_| publisher_gone())?;
+                self.publish.send(Publish::Applied { events, state, commit }).await?;
             }
             Effect::Connections(connections) => {
-                let connections = Publish::Connections(connections);
-                self.publish.send(connections).await.map_err(|_| publisher_gone())?;
+                self.publish.send(Publish::Connections(connections)).await?;
             }
             Effect::Plan { state, placement_input } => {
                 let _ = self.planner.send(PlanRequest { state, placement_input }).await; // There is at most one request at a time.
@@ -346,10 +344,6 @@ impl<J: Journal> Task<J> {
             let _ = own_inputs.send(Input::ProposeFailed { number, retry }).await;
         });
     }
-}
-
-fn publisher_gone() -> String {
-    "history cannot be written".to_owned()
 }
 
 fn pair(leader: LeaderId) -> (u64, u64) {

@@ -29,6 +29,7 @@ pub mod metrics;
 mod parts;
 mod processors;
 mod publish;
+mod publish_pace;
 mod random;
 mod run_filter;
 mod secrets;

@@ -19,10 +19,12 @@ use query::facts::facts;
 use query::{View, Watchers};
 use reactor::control::Connections;
 use tokio::sync::{mpsc, watch};
+use tokio::time::Instant;
 
 use crate::cluster::copies::{HistoryCopier, PendingFacts};
 use crate::history_writer::HistoryWriter;
 use crate::metrics::Metrics;
+use crate::publish_pace::Pace;
 use crate::run_filter;
 use crate::traces::{Commit, Traces, trace_entry};
 
@@ -38,6 +40,36 @@ pub(crate) enum Publish {
     Connections(Connections),
 }
 
+impl Publish {
+    /// Whether it only says that a few attempts of runs that go on have begun or ended.
+    fn can_wait(&self) -> bool {
+        let Publish::Applied { events, .. } = self else { return false };
+        let is_progress = |event: &Event| {
+            matches!(event, Event::Assigned { .. } | Event::Started { .. } | Event::AttemptEnded(_))
+        };
+        (1..=EVENTS_FEW_MAX).contains(&events.len()) && events.iter().all(is_progress)
+    }
+}
+
+/// Passes messages to the publisher.
+pub(crate) struct PublishSender {
+    pub(crate) sender: mpsc::Sender<Publish>,
+    pub(crate) pace: Arc<Pace>,
+}
+
+impl PublishSender {
+    /// Fails if the publisher has ended.
+    pub(crate) async fn send(&self, publish: Publish) -> Result<(), String> {
+        let is_filling_up = self.sender.capacity() < self.sender.max_capacity() / 2;
+        let can_wait = publish.can_wait() && !is_filling_up;
+        self.sender.send(publish).await.map_err(|_| "history cannot be written")?;
+        if !can_wait {
+            self.pace.hurry();
+        }
+        Ok(())
+    }
+}
+
 /// A fatal error of the publisher.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Failed {
@@ -51,12 +83,15 @@ pub(crate) enum Failed {
 
 /// Maximum number of messages processed at once.
 const ENTRIES_MAX: usize = 1024;
+/// With more events than this, a view costs little compared with its entry.
+const EVENTS_FEW_MAX: usize = 16;
 
 /// The publisher.
 pub(crate) struct Publisher {
     pub(crate) history: Arc<History>,
     pub(crate) history_writer: HistoryWriter,
     pub(crate) views: watch::Sender<Arc<View>>,
+    pub(crate) pace: Arc<Pace>,
     pub(crate) watchers: Arc<Watchers>,
     pub(crate) live: Arc<LiveOutput>,
     pub(crate) metrics: Arc<Metrics>,
@@ -96,7 +131,11 @@ impl Publisher {
         let mut view = View { connections_version, ..View::default() };
         let mut pending_facts: Option<PendingFacts> = None;
         let mut purges = Vec::new();
+        let mut published_at = Instant::now();
         while let Some(first) = inbox.recv().await {
+            if first.can_wait() && inbox.is_empty() {
+                self.pace.pause(published_at).await;
+            }
             let mut batch = PublishBatch::default();
             self.collect(first, &mut view, &mut batch);
             for _ in 1..ENTRIES_MAX {
@@ -129,6 +168,7 @@ impl Publisher {
             // view.
             batch.events.into_iter().for_each(|(index, events)| self.events.add(index, events));
             batch.runs.iter().for_each(|run| self.watchers.notify(*run));
+            published_at = Instant::now();
         }
         self.events.close();
         Ok(())
@@ -289,5 +329,24 @@ fn log(index: u64, event: &Event) {
             tracing::debug!(run = run.0, index, reason, "what a plan picked is refused");
         }
         _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::Element;
+
+    use super::*;
+
+    #[test]
+    fn only_a_little_progress_can_wait() {
+        let can_wait =
+            |events| Publish::Applied { events, state: State::new(), commit: None }.can_wait();
+        let attempt = Attempt { element: Element { run: RunId(1), task: 0, index: 0 }, number: 1 };
+        let started = Event::Started { attempt };
+        assert!(can_wait(vec![started.clone()]));
+        assert!(!can_wait(vec![started.clone(), Event::RunCreated { run: RunId(2) }]));
+        assert!(!can_wait(vec![started; EVENTS_FEW_MAX + 1]));
+        assert!(!can_wait(Vec::new()), "such as the entry of a new leader");
     }
 }

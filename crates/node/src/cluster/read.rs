@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use super::connections::LeaderConnections;
 use crate::cluster::leader::{AskError, LEADER_TIMEOUT, LeaderClient, LeaderLocation, no_leader};
 use crate::cluster::wire;
+use crate::publish_pace::Pace;
 use crate::traces;
 
 /// How long a read waits for this node's state to catch up.
@@ -48,14 +49,19 @@ impl ViewMark {
 pub struct StateReader {
     leader: LeaderClient,
     views: watch::Receiver<Arc<View>>,
+    pace: Arc<Pace>,
     /// The connected workers, as the leader last reported them.
     connections: Arc<LeaderConnections>,
     is_stale: bool,
 }
 
 impl StateReader {
-    pub(crate) fn new(leader: LeaderClient, views: watch::Receiver<Arc<View>>) -> StateReader {
-        StateReader { leader, views, connections: Arc::default(), is_stale: false }
+    pub(crate) fn new(
+        leader: LeaderClient,
+        views: watch::Receiver<Arc<View>>,
+        pace: Arc<Pace>,
+    ) -> StateReader {
+        StateReader { leader, views, pace, connections: Arc::default(), is_stale: false }
     }
 
     /// A reader that answers from this node's state without asking the leader.
@@ -176,7 +182,13 @@ impl StateReader {
     /// Waits until this node's state satisfies the condition.
     async fn wait_for_view(&self, condition: impl Fn(&View) -> bool) -> Result<Arc<View>, Refused> {
         let mut views = self.views.clone();
-        let satisfied = views.wait_for(|view| condition(view));
+        let satisfied = views.wait_for(|view| {
+            let is_satisfied = condition(view);
+            if !is_satisfied {
+                self.pace.hurry();
+            }
+            is_satisfied
+        });
         match tokio::time::timeout(APPLY_TIMEOUT, satisfied).await {
             Ok(Ok(view)) => Ok(view.clone()),
             Ok(Err(_)) => Err(Refused::stopping()),

@@ -78,7 +78,8 @@ fn task(unconfirmed: u32) -> (Task<UnconfirmedJournal>, Harness) {
     let journal =
         UnconfirmedJournal { journal: MemoryJournal::new(1), unconfirmed: unconfirmed.into() };
     let (inputs, inbox) = mpsc::channel(100);
-    let (publish, published) = mpsc::channel(1_000);
+    let (sender, published) = mpsc::channel(1_000);
+    let publish = PublishSender { sender, pace: Arc::default() };
     let (planner, plans) = mpsc::channel(1);
     let (health, seen) = watch::channel(HealthReport::of(Clock::default().now()));
     let own_inputs = inputs.clone();

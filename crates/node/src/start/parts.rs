@@ -35,7 +35,8 @@ use crate::history_writer::{HistoryWriter, WriterThread};
 use crate::info::{Config, StopReason};
 use crate::metrics::Metrics;
 use crate::parts::{Parts, Stores};
-use crate::publish::{Publish, Publisher};
+use crate::publish::{Publish, PublishSender, Publisher};
+use crate::publish_pace::Pace;
 use crate::secrets::Secrets;
 use crate::stopping::stop;
 use crate::traces::{self, Traces};
@@ -75,7 +76,9 @@ pub(super) fn build_parts(
     let (inputs, inbox) = mpsc::channel(INPUTS_MAX);
     let health = spawn_health_monitor(&this_node, &leader, &clock, &stores.disk);
     let (sessions, local_sessions) = session_server(&leader, &inputs, &stores);
-    let peers = peer_service(config, data_dir, &this_node, sessions, &stores, &views, &clock);
+    let pace = Arc::new(Pace::default());
+    let state = StateReader::new(leader.clone(), views.clone(), pace.clone());
+    let peers = peer_service(config, data_dir, &this_node, sessions, &stores, state, &clock);
     let parts = Parts {
         this_node,
         journal,
@@ -94,9 +97,10 @@ pub(super) fn build_parts(
         down: watch::Sender::new(false),
         stopped: watch::Sender::new(None),
     };
-    let (publish, publish_inbox) = mpsc::channel(PUBLISH_MAX);
+    let (sender, publish_inbox) = mpsc::channel(PUBLISH_MAX);
+    let publish = PublishSender { sender, pace };
     let (planner, plans) = mpsc::channel(1);
-    let publisher = publisher(&parts, publish.downgrade(), views_tx);
+    let publisher = publisher(&parts, &publish, views_tx);
     let background = BackgroundTasks { publisher, inbox: publish_inbox, history_thread, plans };
     let channels = control::Channels {
         inputs: inbox,
@@ -167,15 +171,15 @@ fn peer_service(
     this_node: &Arc<NodeIdentity>,
     sessions: SessionServer,
     stores: &Stores,
-    views: &watch::Receiver<Arc<View>>,
+    state: StateReader,
     clock: &Clock,
 ) -> PeerService {
     let (leader, credentials) = (sessions.leader.clone(), this_node.credentials.clone());
     let peer_listener = PeerListener::new(data_dir, config.cluster_config.clone(), credentials);
     PeerService {
         this_node: this_node.clone(),
-        state: StateReader::new(leader.clone(), views.clone()),
-        committer: Committer::new(leader.clone(), sessions.control.clone(), views.clone()),
+        committer: Committer::new(leader.clone(), sessions.control.clone(), state.views()),
+        state,
         leader,
         sessions: Arc::new(sessions),
         copies: CopyServer {
@@ -222,11 +226,7 @@ fn spawn_health_monitor(
     health
 }
 
-fn publisher(
-    parts: &Parts,
-    publish_sender: mpsc::WeakSender<Publish>,
-    views: watch::Sender<Arc<View>>,
-) -> Publisher {
+fn publisher(parts: &Parts, publish: &PublishSender, views: watch::Sender<Arc<View>>) -> Publisher {
     let history_copier = HistoryCopier {
         history: parts.stores.history.unlimited(),
         dialer: parts.this_node.dialer.clone(),
@@ -235,7 +235,8 @@ fn publisher(
     };
     Publisher {
         history_copier,
-        publish_sender,
+        publish_sender: publish.sender.downgrade(),
+        pace: publish.pace.clone(),
         history: parts.stores.history.unlimited(),
         history_writer: parts.stores.history_writer.clone(),
         views,

@@ -93,10 +93,11 @@ impl Submitted {
     pub(crate) fn new(
         from_us: u64,
         link: Option<SpanRef>,
-        spec: JobSpec,
+        spec: &JobSpec,
         submit: &SubmitJob,
     ) -> Submitted {
-        let JobSpec { name, owner, namespace, .. } = spec;
+        let [name, owner, namespace] =
+            [&spec.name, &spec.owner, &spec.namespace].map(String::clone);
         let at = TimeRange { from_us, to_us: from_us };
         let keyed = !submit.idempotency_key.is_empty();
         let rerun_of = submit.rerun.as_ref().map(|rerun| RunId(rerun.of));

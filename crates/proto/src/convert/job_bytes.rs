@@ -71,6 +71,24 @@ pub fn decode_job_with(
     Ok(JobSpec { tasks, ..head.try_into()? })
 }
 
+/// Splits the encoding of a job with many tasks, but not too many, into a job with the first half of
+/// them and one that has nothing but the others.
+pub fn halve_job(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (mut rest, mut starts, mut head_end) = (bytes, Vec::new(), 0);
+    while !rest.is_empty() && starts.len() <= limits::TASKS_MAX {
+        let start = bytes.len() - rest.len();
+        let (tag, wire_type) = prost::encoding::decode_key(&mut rest).ok()?;
+        prost::encoding::skip_field(wire_type, tag, &mut rest, Default::default()).ok()?;
+        match tag {
+            TASKS_TAG => starts.push(start),
+            _ => head_end = start,
+        }
+    }
+    let is_many = (TASKS_AT_ONCE_MAX + 1..=limits::TASKS_MAX).contains(&starts.len());
+    let middle = *starts.get(starts.len() / 2)?;
+    (is_many && head_end < middle).then(|| bytes.split_at(middle))
+}
+
 #[cfg(test)]
 mod tests {
     use model::TaskSpec;
@@ -83,5 +101,22 @@ mod tests {
         let one = job::Job { tasks: vec![one], ..Default::default() }.encode_to_vec();
         let job = decode_job(&one.repeat(limits::TASKS_MAX + 10)).unwrap();
         assert_eq!(job.tasks.len(), limits::TASKS_MAX + 1);
+    }
+
+    #[test]
+    fn the_halves_of_a_job_have_all_of_it() {
+        let task = |at| TaskSpec { name: format!("t{at}"), ..TaskSpec::new(Vec::new()) };
+        let tasks = (0..=TASKS_AT_ONCE_MAX).map(task).collect();
+        let job = JobSpec { name: "large".to_owned(), tasks, ..JobSpec::default() };
+        let encoded = encode_job(&job);
+        let (first, second) = halve_job(&encoded).unwrap();
+        let mut joined = decode_job(first).unwrap();
+        assert_eq!(joined.tasks.len(), TASKS_AT_ONCE_MAX / 2);
+        joined.tasks.extend(decode_job(second).unwrap().tasks);
+        assert_eq!(joined, job);
+
+        let renamed = [&encoded[..], &encode_head(&job)].concat();
+        assert_eq!(halve_job(&renamed), None, "the second half would have more than tasks");
+        assert_eq!(halve_job(&encoded[..encoded.len() - 1]), None);
     }
 }

@@ -1,12 +1,14 @@
 //! Submitting a job: it is validated, admitted, and committed with its secrets sealed.
 
 mod admission;
+mod encoding;
 mod feasibility;
 mod links;
 mod payload;
 
 pub(crate) use admission::Admission;
 use bytes::Bytes;
+use encoding::Encoded;
 use machine::{Answer, LEVEL_GRAPHS};
 use std::sync::Arc;
 
@@ -28,9 +30,10 @@ use crate::secrets;
 use crate::secrets::Secrets;
 use crate::traces::{self, SpanRef};
 
-/// A larger submit is committed in parts of the second size. A record of the journal has 8 MiB.
+/// A larger submit is committed in parts of the second size. A record of the journal has 8 MiB,
+/// but small ones stay in its cache, and reuse the memory of those before them.
 const RECORD_BYTES_MAX: usize = 7 << 20;
-const PART_BYTES_MAX: usize = 2 << 20;
+const PART_BYTES_MAX: usize = 512 << 10;
 /// After a job with this many tasks, the memory of its copies is returned to the system.
 const TASKS_MANY_MIN: usize = 20_000;
 
@@ -98,12 +101,13 @@ impl Submissions<'_> {
 
     pub(crate) async fn submit_with(
         &self,
-        mut spec: JobSpec,
+        spec: JobSpec,
         key: &str,
         origin: Origin<'_>,
     ) -> Result<Submitted, Refused> {
         let begun_us = self.is_traced.then(traces::now_us);
-        let mut faults = spec.faults();
+        let mut spec = Arc::new(spec);
+        let (mut faults, mut job) = encoding::check_and_encode(&spec);
         if faults.is_empty() {
             faults = self.cluster_faults(&spec).await?;
         }
@@ -116,23 +120,24 @@ impl Submissions<'_> {
         }
         self.committer.require_level(spec.level()).await?;
         FileService(self.files.clone()).keep_uploads(&spec, "").await?;
-        let mut job = proto::encode_job(&spec);
         let has_secrets = secrets::has_unsealed(&spec);
         let (payload, rerun) = match origin {
-            Origin::Job => (&job[..], None),
+            Origin::Job => (&job.bytes[..], None),
             Origin::Registered(request) => (request, None),
-            Origin::Rerun(rerun) => (&job[..], Some(rerun)),
+            Origin::Rerun(rerun) => (&job.bytes[..], Some(rerun)),
         };
         let payload_hash = match key {
             "" => Vec::new(),
             _ => payload::hash(payload, rerun.as_ref(), has_secrets.then_some(self.secrets)),
         };
         if has_secrets {
-            self.secrets.seal(&mut spec)?;
-            job = proto::encode_job(&spec);
+            drop(job);
+            self.secrets.seal(Arc::make_mut(&mut spec))?;
+            job = Encoded::new(&spec);
         }
+        debug_assert_eq!(proto::decode_job(&job.bytes).ok().as_ref(), Some(&*spec));
         let submit = record::SubmitJob {
-            job,
+            job: job.bytes,
             idempotency_key: key.to_owned(),
             payload_hash,
             rerun,
@@ -141,10 +146,14 @@ impl Submissions<'_> {
             ..record::SubmitJob::default()
         };
         self.admission.check(&self.state.applied_view(), &spec, &submit)?;
-        let traced = begun_us
-            .map(|from_us| traces::Submitted::new(from_us, self.span, spec.clone(), &submit));
+        let traced =
+            begun_us.map(|from_us| traces::Submitted::new(from_us, self.span, &spec, &submit));
         let is_large = spec.tasks.len() >= TASKS_MANY_MIN;
-        let answer = self.commit(spec, submit, traced.map(Box::new)).await;
+        if let Some(prepared) = &job.prepared {
+            self.committer.announce(prepared).await;
+        }
+        let answer = self.commit(&spec, submit, traced.map(Box::new)).await;
+        drop((spec, job.prepared));
         if is_large {
             tokio::task::spawn_blocking(memory::trim);
         }
@@ -157,23 +166,21 @@ impl Submissions<'_> {
     /// Commits a submit, and again if a run that it waits for has ended since that was looked up.
     async fn commit(
         &self,
-        mut spec: JobSpec,
+        spec: &JobSpec,
         submit: record::SubmitJob,
         mut traced: Option<Box<traces::Submitted>>,
     ) -> Result<Answer, Refused> {
         let tasks = (submit.encoded_len() > RECORD_BYTES_MAX).then(|| submit.job.clone());
-        // The machine makes its own copy, which would otherwise be scattered among the holes of this one.
-        spec.tasks = Vec::new();
         let mut lookups_left = spec.graph.after.len();
         loop {
             let mut submit = submit.clone();
             if !spec.graph.after.is_empty() {
                 submit.after =
-                    links::ended_runs(&*self.state.view().await?, self.history, &spec).await?;
+                    links::ended_runs(&*self.state.view().await?, self.history, spec).await?;
             }
             if let Some(tasks) = &tasks {
                 submit.staged = Some(self.stage(tasks).await?);
-                submit.job = proto::encode_head(&spec).into();
+                submit.job = proto::encode_head(spec).into();
             }
             match self.committer.commit_traced(Kind::SubmitJob(submit), traced.take()).await {
                 Err(Refused::NotFound(_)) if lookups_left > 0 => lookups_left -= 1,
