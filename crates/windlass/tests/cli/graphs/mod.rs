@@ -101,7 +101,7 @@ fn a_fault_in_a_large_file_is_shown_at_its_line_with_or_without_a_node() {
     for flags in [&[][..], &["--detach"], &["--node", "no address"]] {
         let shown = node.windlass(&[&["run", "--file", "g.yaml"], flags].concat());
         assert_eq!(shown.0.status.code(), Some(2), "{shown}");
-        let fault = "g.yaml:2:20: tasks[0].needs: `b` is not a task of this job";
+        let fault = "g.yaml:2:21: tasks[0].needs: `b` is not a task of this job";
         assert!(shown.to_string().contains(fault), "{shown}");
     }
     assert_eq!(node.windlass(&["ps", "--all", "--json"]).json()["runs"], serde_json::json!([]));
