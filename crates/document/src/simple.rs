@@ -129,7 +129,10 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig::with_cases(2_000))]
+        #![proptest_config(ProptestConfig {
+            rng_seed: proptest::test_runner::RngSeed::Fixed(1),
+            ..ProptestConfig::with_cases(2_000)
+        })]
 
         #[test]
         fn a_mistyped_text_is_read_in_the_same_way_or_not_at_all(
