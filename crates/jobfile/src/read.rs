@@ -18,16 +18,11 @@ use crate::options::Options;
 use crate::tasks::Tasks;
 use crate::{alike, convert, locate, params, schedules};
 
-/// With more tasks, [`read_to_submit`] leaves it to the node to check a job.
-pub const TASKS_CHECKED_MAX: usize = 5_000;
-
-/// A job file that has been read.
+/// A valid job file.
 #[derive(Clone)]
 pub struct JobFile {
     /// What it defines.
     pub definition: JobDefinition,
-    /// Whether it is a large job that only a node has yet to check. It has nothing to fill in.
-    pub is_unchecked: bool,
     text: String,
     /// Parsed again if a fault has to be located.
     document: OnceLock<Node>,
@@ -35,40 +30,18 @@ pub struct JobFile {
 
 /// Reads a job file, or returns its faults: at most 100, in the order of their positions.
 pub fn read(text: &str, options: &Options) -> Result<JobFile, Vec<document::Fault>> {
-    read_trusting(text, options, |_| false)
-}
-
-/// Like [`read`], but a large job may still have the faults that a node finds when it is submitted.
-/// If the node refuses it, [`read`] tells where they are.
-pub fn read_to_submit(text: &str, options: &Options) -> Result<JobFile, Vec<document::Fault>> {
-    read_trusting(text, options, |definition| {
-        definition.job.tasks.len() > TASKS_CHECKED_MAX && definition.is_only_job()
-    })
-}
-
-fn read_trusting(
-    text: &str,
-    options: &Options,
-    is_trusted: impl Fn(&JobDefinition) -> bool,
-) -> Result<JobFile, Vec<document::Fault>> {
-    let (definition, is_unchecked) = match read_streamed(text, options) {
-        Some(read) if is_trusted(&read) => (read, true),
-        Some(read) if model_faults(&read).is_empty() => (read, false),
-        _ => (read_whole(text, options)?, false),
+    let definition = match read_streamed(text, options) {
+        Some(definition) => definition,
+        None => read_whole(text, options)?,
     };
-    Ok(JobFile { definition, is_unchecked, text: text.to_owned(), document: OnceLock::new() })
+    Ok(JobFile { definition, text: text.to_owned(), document: OnceLock::new() })
 }
 
 fn read_whole(text: &str, options: &Options) -> Result<JobDefinition, Vec<document::Fault>> {
     let document = document::read(text, JOB_BYTES_MAX).map_err(|fault| vec![fault])?;
     let mut faults = Faults::new(&document);
     let definition = definition(&document, Tasks::new(options), options, &mut faults);
-    definition.iter().for_each(|definition| faults.add_from_model(&model_faults(definition)));
     definition.filter(|_| faults.is_empty()).ok_or_else(|| faults.into_sorted())
-}
-
-fn model_faults(definition: &JobDefinition) -> Vec<model::job::Fault> {
-    timetable::faults(definition, &mut Zones::default())
 }
 
 /// Reads a large file task by task. It gives up at the first fault, which it cannot locate.
@@ -102,7 +75,9 @@ fn definition(
     if options.needs_name && job.name.is_empty() {
         faults.add("name", "is missing; a job needs one to be registered");
     }
-    Some(JobDefinition { job, params, schedules })
+    let definition = JobDefinition { job, params, schedules };
+    faults.add_from_model(&timetable::faults(&definition, &mut Zones::default()));
+    Some(definition)
 }
 
 impl JobFile {

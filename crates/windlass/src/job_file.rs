@@ -13,12 +13,11 @@ use tonic_types::StatusExt;
 use crate::failure::Failure;
 use crate::{input, working_dir};
 
-/// A job file that has been read.
+/// A job file without faults.
 pub(crate) struct JobFile {
     name: String,
     text: String,
     file: jobfile::JobFile,
-    options: jobfile::Options,
     /// Where the relative paths of its `files` start.
     pub(crate) directory: PathBuf,
 }
@@ -48,14 +47,8 @@ pub(crate) fn read_text(path: &Path, bytes_max: usize) -> Result<(String, String
 }
 
 impl JobFile {
-    /// Reads a file whose job is submitted next. A large one may still have [`JobFile::faults`].
-    pub(crate) fn read_to_submit(path: &Path, secrets: Vec<Secret>) -> Result<JobFile, Failure> {
-        JobFile::read_with(jobfile::read_to_submit, path, false, secrets)
-    }
-
     /// Reads a file. Its tasks run in its directory unless they name another.
-    fn read_with(
-        read: fn(&str, &jobfile::Options) -> Result<jobfile::JobFile, Vec<document::Fault>>,
+    pub(crate) fn read(
         path: &Path,
         needs_name: bool,
         secrets: Vec<Secret>,
@@ -67,27 +60,17 @@ impl JobFile {
         });
         let directory = without_dots(&working_dir::directory(parent)?);
         let options = jobfile::Options { directory: Some(directory.clone()), secrets, needs_name };
-        let file = read(&text, &options).map_err(|faults| shown(&faults, &name, &text))?;
-        Ok(JobFile { name, text, file, options, directory: directory.into() })
-    }
-
-    /// Whether it is a large job with nothing to fill in, which only the node checks at first.
-    pub(crate) fn is_unchecked(&self) -> bool {
-        self.file.is_unchecked
-    }
-
-    /// The faults of a file that was left unchecked.
-    pub(crate) fn faults(&self) -> Option<Failure> {
-        self.is_unchecked().then_some(())?;
-        let faults = jobfile::read(&self.text, &self.options).err()?;
-        Some(shown(&faults, &self.name, &self.text))
+        match jobfile::read(&text, &options) {
+            Ok(file) => Ok(JobFile { name, text, file, directory: directory.into() }),
+            Err(faults) => Err(failure(faults.iter().map(|fault| fault.show(&name, &text)))),
+        }
     }
 
     /// Reads files to register, and reports the faults of all of them at once.
     pub(crate) fn read_all(paths: &[PathBuf]) -> Result<Vec<JobFile>, Failure> {
         let (mut files, mut failures) = (Vec::new(), Vec::new());
         for path in paths {
-            match JobFile::read_with(jobfile::read, path, true, Vec::new()) {
+            match JobFile::read(path, true, Vec::new()) {
                 Ok(file) => files.push(file),
                 Err(failure) => failures.push(failure.to_string().replacen("error: ", "", 1)),
             }
@@ -108,10 +91,6 @@ impl JobFile {
     pub(crate) fn show(&self, fault: &Fault) -> String {
         self.file.locate(fault).show(&self.name, &self.text)
     }
-}
-
-fn shown(faults: &[document::Fault], name: &str, text: &str) -> Failure {
-    failure(faults.iter().map(|fault| fault.show(name, text)))
 }
 
 /// One error with all these messages.

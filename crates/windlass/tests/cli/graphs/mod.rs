@@ -93,15 +93,20 @@ fn a_job_larger_than_a_journal_entry_survives_a_restart() {
 }
 
 #[test]
-fn a_fault_in_a_large_file_is_shown_at_its_line_with_or_without_a_node() {
+fn a_large_file_is_checked_like_a_small_one() {
     let node = Home::new().up();
-    let task = |at| format!("- {{name: t{at}, command: [echo]}}\n");
-    let tasks: String = (0..=jobfile::TASKS_CHECKED_MAX).map(task).collect();
-    write(&node, "g.yaml", &format!("tasks:\n- {{name: a, needs: [b], command: [echo]}}\n{tasks}"));
-    for flags in [&[][..], &["--detach"], &["--node", "no address"]] {
-        let shown = node.windlass(&[&["run", "--file", "g.yaml"], flags].concat());
+    let tasks: String =
+        (0..6_000).map(|at| format!("- {{name: t{at}, command: [echo]}}\n")).collect();
+    let unknown = "tasks:\n- {name: a, needs: [b], command: [echo]}";
+    // No node would find the last two: it fills in the namespace, and the flag replaces the name.
+    for (head, fault) in [
+        (unknown, "g.yaml:2:21: tasks[0].needs: `b` is not a task of this job"),
+        ("namespace: ''\ntasks:", "g.yaml:1:12: namespace: `` is not a name"),
+        ("name: a b\ntasks:", "g.yaml:1:7: name: `a b` is not a name"),
+    ] {
+        write(&node, "g.yaml", &format!("{head}\n{tasks}"));
+        let shown = node.windlass(&["run", "-d", "--file", "g.yaml", "--name", "g"]);
         assert_eq!(shown.0.status.code(), Some(2), "{shown}");
-        let fault = "g.yaml:2:21: tasks[0].needs: `b` is not a task of this job";
         assert!(shown.to_string().contains(fault), "{shown}");
     }
     assert_eq!(node.windlass(&["ps", "--all", "--json"]).json()["runs"], serde_json::json!([]));
