@@ -95,7 +95,7 @@ impl Committer {
     }
 
     /// Lets this node's state use a job that is submitted next, for as long as the caller keeps it.
-    pub(crate) async fn announce(&self, job: &Arc<machine::PreparedJob>) {
+    pub(crate) async fn share_prepared(&self, job: &Arc<machine::PreparedJob>) {
         // If the node stops, the submit says so.
         let _ = self.requests.send(Input::Prepared(Arc::downgrade(job))).await;
     }

@@ -1,6 +1,6 @@
 //! Decides how long the ends of attempts wait for each other on a busy node.
 //!
-//! Each report costs two commits, however many ends it has. But reported ends bring new attempts,
+//! Each report costs up to two commits, however many ends it has. But reported ends bring new attempts,
 //! which have to arrive before the node runs out of work. Times are in microseconds.
 
 /// Ends are batched while at least this many attempts wait,

@@ -148,13 +148,13 @@ impl Submissions<'_> {
         self.admission.check(&self.state.applied_view(), &spec, &submit)?;
         let traced =
             begun_us.map(|from_us| traces::Submitted::new(from_us, self.span, &spec, &submit));
-        let is_large = spec.tasks.len() >= TASKS_MANY_MIN;
+        let has_many_tasks = spec.tasks.len() >= TASKS_MANY_MIN;
         if let Some(prepared) = &job.prepared {
-            self.committer.announce(prepared).await;
+            self.committer.share_prepared(prepared).await;
         }
         let answer = self.commit(&spec, submit, traced.map(Box::new)).await;
         drop((spec, job.prepared));
-        if is_large {
+        if has_many_tasks {
             tokio::task::spawn_blocking(memory::trim);
         }
         match answer? {
