@@ -11,6 +11,7 @@ use reactor::Now;
 use reactor::control::{Config, Control, Effect, Event, LeaderId, SessionId, Unavailable};
 use reactor::placement::Plan;
 
+mod graphs;
 mod ticks;
 
 const LEADER: LeaderId = (1, 1);
