@@ -9,6 +9,7 @@ mod fault;
 mod node;
 mod read;
 mod simple;
+mod streamed;
 mod syntax;
 #[cfg(test)]
 mod tests;
@@ -17,3 +18,4 @@ mod tokens;
 pub use fault::{Fault, Position, closest};
 pub use node::Node;
 pub use read::{read, read_streamed};
+pub use streamed::Items;

@@ -8,6 +8,7 @@ use serde_saphyr::{Budget, Location, NonFiniteFloatPolicy, Options, Spanned};
 
 use crate::fault::{Fault, Position};
 use crate::node::Node;
+use crate::streamed::{self, Items};
 use crate::syntax::{self, position};
 
 /// From this size on, the faster reader is tried first.
@@ -25,20 +26,21 @@ pub fn read(text: &str, bytes_max: usize) -> Result<Node, Fault> {
     }
 }
 
-/// Parses a large document that is a map, and passes each item of its list `key` to `take` instead
-/// of keeping it. Returns the rest of the document, in which that list is empty.
+/// Parses a large document that is a map, and passes the items of its list `key` to `take` instead
+/// of keeping them. Returns the rest of the document, in which that list is empty, and what `take`
+/// has made of each part of the list.
 ///
-/// This saves the memory for all items, and `take` runs while the next ones are parsed. It gives up
-/// with `None` if `take` does, and for a document that is small, faulty or more than basic YAML;
-/// [`read`] then tells what it means.
-pub fn read_streamed(
+/// This saves the memory for all items, and the parts are read at the same time. Positions are not
+/// those in the text. It gives up with `None` if `take` does, and for a document that is small,
+/// faulty or more than basic YAML; [`read`] then tells what it means.
+pub fn read_streamed<T: Send>(
     text: &str,
     bytes_max: usize,
     key: &str,
-    take: &mut dyn FnMut(Node) -> Option<()>,
-) -> Option<Node> {
+    take: impl Fn(Items<'_>) -> Option<T> + Sync,
+) -> Option<(Node, Vec<T>)> {
     (text.len() >= LARGE_BYTES).then_some(())?;
-    crate::simple::read_streamed(&prepare(text, bytes_max).ok()?, key, take)
+    streamed::read(&prepare(text, bytes_max).ok()?, key, take)
 }
 
 /// The text as the parser needs it.

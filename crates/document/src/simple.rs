@@ -8,87 +8,68 @@ use std::collections::BTreeSet;
 use crate::fault::Position;
 use crate::node::Node;
 use crate::syntax;
-use crate::tokens::{Token, parse_ahead};
+use crate::tokens::{Collection, Scalar, Tokens};
 
+/// How many lists and maps may be within each other.
+const DEPTH_MAX: usize = 16;
 /// Up to this many keys are compared one by one.
 const KEYS_FEW_MAX: usize = 16;
 
-type Take<'a> = &'a mut dyn FnMut(Node) -> Option<()>;
-
 pub(crate) fn read(text: &str) -> Option<Node> {
-    parse_ahead(text, |tokens| Reader { tokens, streamed: None }.document())
+    let mut tokens = Tokens::new(text)?;
+    let root = value(&mut tokens, None, 0)?;
+    tokens.end().map(|()| root)
 }
 
-pub(crate) fn read_streamed(text: &str, key: &str, take: Take<'_>) -> Option<Node> {
-    parse_ahead(text, |tokens| Reader { tokens, streamed: Some((key, take)) }.document())
+/// The next value, which is within `depth` lists and maps.
+pub(crate) fn value(
+    tokens: &mut Tokens<'_>,
+    outer: Option<Collection>,
+    depth: usize,
+) -> Option<Node> {
+    if tokens.is_scalar() {
+        return scalar(tokens.position(), tokens.scalar()?);
+    }
+    let collection = tokens.enter(outer).filter(|_| depth < DEPTH_MAX)?;
+    let inner = |tokens: &mut Tokens<'_>| value(tokens, Some(collection), depth + 1);
+    if collection.is_map() {
+        return map(tokens, collection, |tokens, _| inner(tokens));
+    }
+    let mut items = Vec::new();
+    while tokens.has_more(collection, items.is_empty())? {
+        items.push((tokens.position(), inner(tokens)?));
+    }
+    Some(Node::List(items))
 }
 
-struct Reader<'a, 'b, 'c> {
-    tokens: &'b mut dyn Iterator<Item = (Position, Token<'a>)>,
-    /// A key at the top, and what takes the items of its list.
-    streamed: Option<(&'c str, Take<'c>)>,
+/// The entries of a map that has been entered. `value` reads the value of a key.
+pub(crate) fn map<'a>(
+    tokens: &mut Tokens<'a>,
+    collection: Collection,
+    mut value: impl FnMut(&mut Tokens<'a>, &str) -> Option<Node>,
+) -> Option<Node> {
+    let mut entries: Vec<(Position, String, Position, Node)> = Vec::new();
+    while tokens.has_more(collection, entries.is_empty())? {
+        let (position, key) = tokens.key().filter(|(_, key)| is_word(key))?;
+        let (value_position, value) = (tokens.position(), value(tokens, &key)?);
+        entries.push((position, key.into_owned(), value_position, value));
+    }
+    let keys = || entries.iter().map(|entry| &entry.1);
+    let are_unique = match entries.len() {
+        ..=KEYS_FEW_MAX => {
+            keys().enumerate().all(|(at, key)| keys().take(at).all(|other| other != key))
+        }
+        count => keys().collect::<BTreeSet<_>>().len() == count,
+    };
+    are_unique.then_some(Node::Map(entries))
 }
 
-impl<'a> Reader<'a, '_, '_> {
-    fn document(&mut self) -> Option<Node> {
-        let first = self.tokens.next()?;
-        let root = self.node(first, 0)?;
-        matches!(self.tokens.next()?.1, Token::EndOfFile).then_some(root)
+fn scalar(position: Position, Scalar { text, source, is_plain }: Scalar<'_>) -> Option<Node> {
+    if is_plain && is_null(&text) {
+        return (text == "null").then_some(Node::Empty);
     }
-
-    fn node(&mut self, (position, token): (Position, Token<'a>), depth: usize) -> Option<Node> {
-        match token {
-            Token::Scalar { text, is_plain: true, .. } if is_null(&text) => {
-                (text == "null").then_some(Node::Empty)
-            }
-            Token::Scalar { text, source, .. } => {
-                syntax::check_scalar(source, position).ok()?;
-                Some(Node::Value(text.into_owned()))
-            }
-            Token::ListStart => self.list(depth + 1, false),
-            Token::MapStart => self.map(depth + 1),
-            _ => None,
-        }
-    }
-
-    fn list(&mut self, depth: usize, is_streamed: bool) -> Option<Node> {
-        let mut items = Vec::new();
-        loop {
-            let (position, item) = match self.tokens.next()? {
-                (_, Token::End) => return Some(Node::List(items)),
-                item => (item.0, self.node(item, depth)?),
-            };
-            match &mut self.streamed {
-                Some((_, take)) if is_streamed => take(item)?,
-                _ => items.push((position, item)),
-            }
-        }
-    }
-
-    fn map(&mut self, depth: usize) -> Option<Node> {
-        let mut entries: Vec<(Position, String, Position, Node)> = Vec::new();
-        loop {
-            let (position, key) = match self.tokens.next()? {
-                (_, Token::End) => break,
-                (position, Token::Scalar { text, .. }) if is_word(&text) => (position, text),
-                _ => return None,
-            };
-            let is_streamed = depth == 1 && self.streamed.as_ref().is_some_and(|of| of.0 == key);
-            let (value_position, value) = match self.tokens.next()? {
-                (at, Token::ListStart) if is_streamed => (at, self.list(depth + 1, true)?),
-                value => (value.0, self.node(value, depth)?),
-            };
-            entries.push((position, key.into_owned(), value_position, value));
-        }
-        let keys = || entries.iter().map(|entry| &entry.1);
-        let are_unique = match entries.len() {
-            ..=KEYS_FEW_MAX => {
-                keys().enumerate().all(|(at, key)| keys().take(at).all(|other| other != key))
-            }
-            count => keys().collect::<BTreeSet<_>>().len() == count,
-        };
-        are_unique.then_some(Node::Map(entries))
-    }
+    syntax::check_scalar(source, position).ok()?;
+    Some(Node::Value(text.into_owned()))
 }
 
 fn is_null(text: &str) -> bool {
@@ -107,6 +88,7 @@ mod tests {
     use proptest::prelude::*;
 
     use crate::Node;
+    use crate::tests::{mistyped, same_seed};
 
     /// Short texts are left to the complete reader.
     fn complete(text: &str) -> Option<Node> {
@@ -129,47 +111,14 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig {
-            rng_seed: proptest::test_runner::RngSeed::Fixed(1),
-            ..ProptestConfig::with_cases(2_000)
-        })]
+        #![proptest_config(same_seed())]
 
         #[test]
-        fn a_mistyped_text_is_read_in_the_same_way_or_not_at_all(
-            text in proptest::sample::select(&BASIC[..]),
-            typos in proptest::collection::vec(
-                (any::<prop::sample::Index>(), 0..3_usize, "[-:,?#&*!|>'\"\\[\\]{}a. \n\t]{0,2}"),
-                1..3,
-            ),
-        ) {
-            let mut text: Vec<char> = text.chars().collect();
-            for (at, removed, inserted) in typos {
-                let at = at.index(text.len());
-                text.splice(at..text.len().min(at + removed), inserted.chars());
-            }
-            let text: String = text.into_iter().collect();
+        fn a_mistyped_text_is_read_in_the_same_way_or_not_at_all(text in mistyped(&BASIC)) {
             if let Some(read) = super::read(&text) {
                 prop_assert_eq!(Some(read), complete(&text), "{}", text);
             }
         }
-    }
-
-    #[test]
-    fn only_the_items_of_the_list_at_the_top_are_streamed() {
-        let items: String = (0..3_000).map(|at| format!("- {{tasks: [{at}]}}\n")).collect();
-        let text = format!("before: [a]\ntasks:\n{items}after: {{tasks: [b]}}\n");
-        let mut taken = Vec::new();
-        let rest = super::read_streamed(&text, "tasks", &mut |item| {
-            taken.push(item);
-            Some(())
-        });
-        let Some(Node::Map(mut expected)) = super::read(&text) else { panic!("not a map") };
-        let Node::List(items) = &mut expected[1].3 else { panic!("not a list") };
-        assert!(taken.into_iter().eq(std::mem::take(items).into_iter().map(|(_, item)| item)));
-        assert_eq!(rest, Some(Node::Map(expected)));
-
-        assert_eq!(super::read_streamed(&text.repeat(20), "tasks", &mut |_| None), None);
-        assert_eq!(super::read_streamed(&(text + "a: ["), "tasks", &mut |_| Some(())), None);
     }
 
     #[test]

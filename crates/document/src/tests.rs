@@ -1,8 +1,28 @@
 //! Tests of what is read, and of the faults for what is not.
 
+use proptest::prelude::*;
+
 use crate::{Node, read};
 
 const BYTES_MAX: usize = 4 << 20;
+
+pub(crate) fn same_seed() -> ProptestConfig {
+    let rng_seed = proptest::test_runner::RngSeed::Fixed(1);
+    ProptestConfig { rng_seed, ..ProptestConfig::with_cases(2_000) }
+}
+
+/// One of these texts with one or two typos.
+pub(crate) fn mistyped(texts: &'static [&'static str]) -> impl Strategy<Value = String> {
+    let typo = (any::<prop::sample::Index>(), 0..3_usize, "[-:,?#&*!|>'\"\\[\\]{}a. \n\t]{0,2}");
+    (prop::sample::select(texts), prop::collection::vec(typo, 1..3)).prop_map(|(text, typos)| {
+        let mut text: Vec<char> = text.chars().collect();
+        for (at, removed, inserted) in typos {
+            let at = at.index(text.len());
+            text.splice(at..text.len().min(at + removed), inserted.chars());
+        }
+        text.into_iter().collect()
+    })
+}
 
 fn flat(node: &Node) -> String {
     let join = |parts: Vec<String>| parts.join(" ");

@@ -1,164 +1,133 @@
-//! The values of a document that uses only the basic features of YAML, in a form that is cheap to
-//! pass on.
+//! Follows the tokens of a document that uses only the basic features of YAML.
 //!
 //! The library's scanner finds scalars, indentation and brackets. Its parser would take as long again
 //! to check their order, which takes few rules without anchors, tags and omitted values.
 
 use std::borrow::Cow;
 use std::mem::replace;
-use std::sync::mpsc::{SyncSender, sync_channel};
-use std::thread;
 
 use serde_saphyr::granit_parser::{ScalarStyle, Scanner, Span, StrInput, TokenType};
 
 use crate::fault::Position;
 
-/// Tokens go from one thread to the other in batches of this size.
-const BATCH_TOKENS: usize = 2_048;
-/// How many batches the parser may be ahead.
-const BATCHES_MAX: usize = 16;
-/// How many lists and maps may be within each other.
-const DEPTH_MAX: usize = 16;
-
-pub(crate) enum Token<'a> {
-    /// A scalar: its value, its source with any quotes, and whether it is without them.
-    Scalar {
-        text: Cow<'a, str>,
-        source: &'a str,
-        is_plain: bool,
-    },
-    ListStart,
-    MapStart,
-    /// The end of a list or a map.
-    End,
-    /// The end of the file.
-    EndOfFile,
+/// The ways to write a list or a map.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Collection {
+    FlowList,
+    FlowMap,
+    BlockList,
+    BlockMap,
+    /// A list whose dashes are right below its key. The scanner marks neither of its ends.
+    UnindentedList,
 }
 
-/// Lets `read` have the tokens of a text, up to a fault or anything that is not basic, while a thread
-/// parses the next ones. That thread ends with the text or with `read`. `None` if it cannot be started.
-pub(crate) fn parse_ahead<'a, T>(
-    text: &'a str,
-    read: impl FnOnce(&mut dyn Iterator<Item = (Position, Token<'a>)>) -> Option<T>,
-) -> Option<T> {
-    thread::scope(|scope| {
-        let (sender, batches) = sync_channel(BATCHES_MAX);
-        let parse = move || {
-            let scanner = Scanner::new(StrInput::new(text));
-            let (next, position) = (TokenType::StreamEnd, Position::default());
-            Parser { text, scanner, next, position, source: "", batch: Vec::new(), sender }
-                .document()
-        };
-        thread::Builder::new().name("yaml".to_owned()).spawn_scoped(scope, parse).ok()?;
-        read(&mut batches.into_iter().flatten())
-    })
+impl Collection {
+    pub(crate) fn is_map(self) -> bool {
+        matches!(self, Collection::FlowMap | Collection::BlockMap)
+    }
 }
 
-/// Each method gives up with `None`.
-struct Parser<'a> {
+pub(crate) struct Scalar<'a> {
+    pub(crate) text: Cow<'a, str>,
+    /// As it is written, with any quotes.
+    pub(crate) source: &'a str,
+    pub(crate) is_plain: bool,
+}
+
+/// Each method gives up with `None` at a fault, and at anything that is not basic.
+pub(crate) struct Tokens<'a> {
     text: &'a str,
     scanner: Scanner<'a, StrInput<'a>>,
-    /// What the scanner has found last, where it is, and its source if it is a scalar.
     next: TokenType<'a>,
-    position: Position,
-    source: &'a str,
-    batch: Vec<(Position, Token<'a>)>,
-    sender: SyncSender<Vec<(Position, Token<'a>)>>,
+    span: Span,
 }
 
-impl<'a> Parser<'a> {
-    fn document(mut self) -> Option<()> {
-        self.advance()?;
-        self.expect(&TokenType::StreamStart)?;
-        self.skip(&TokenType::DocumentStart)?;
-        self.value(0, true)?;
+impl<'a> Tokens<'a> {
+    /// Goes to the value of a document.
+    pub(crate) fn new(text: &'a str) -> Option<Tokens<'a>> {
+        let mut scanner = Scanner::new(StrInput::new(text));
+        let (span, next) = scanner.next()?.ok()?.into_parts();
+        let mut tokens = Tokens { text, scanner, next, span };
+        tokens.expect(&TokenType::StreamStart)?;
+        tokens.skip(&TokenType::DocumentStart)?;
+        Some(tokens)
+    }
+
+    /// Checks that nothing follows the value of the document.
+    pub(crate) fn end(mut self) -> Option<()> {
         self.skip(&TokenType::DocumentEnd)?;
-        (self.next == TokenType::StreamEnd).then_some(())?;
-        self.push(self.position, Token::EndOfFile)?;
-        self.sender.send(self.batch).ok()
+        (self.next == TokenType::StreamEnd).then_some(())
     }
 
-    /// Within brackets, nothing `may_be_block`.
-    fn value(&mut self, depth: usize, may_be_block: bool) -> Option<()> {
-        let (start, items): (_, fn(&mut Self, usize) -> Option<()>) = match self.next {
-            TokenType::Scalar(..) => return self.scalar(),
-            TokenType::FlowSequenceStart => (Token::ListStart, Self::flow_list),
-            TokenType::FlowMappingStart => (Token::MapStart, Self::flow_map),
-            TokenType::BlockSequenceStart if may_be_block => (Token::ListStart, Self::block_list),
-            TokenType::BlockMappingStart if may_be_block => (Token::MapStart, Self::block_map),
-            _ => return None,
-        };
-        (depth < DEPTH_MAX).then_some(())?;
-        self.push(self.position, start)?;
-        self.advance()?;
-        items(self, depth + 1)?;
-        self.push(self.position, Token::End)
+    /// Where the next token is.
+    pub(crate) fn position(&self) -> Position {
+        let small = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
+        Position {
+            line: small(self.span.start.line()),
+            column: small(self.span.start.col() + 1),
+            width: small(self.span.len()),
+        }
     }
 
-    fn scalar(&mut self) -> Option<()> {
-        let (position, source) = (self.position, self.source);
+    /// The byte at which a map begins, if one is next.
+    pub(crate) fn map_offset(&self) -> Option<usize> {
+        let is_map =
+            matches!(self.next, TokenType::FlowMappingStart | TokenType::BlockMappingStart);
+        self.span.start.byte_offset().filter(|_| is_map)
+    }
+
+    pub(crate) fn is_scalar(&self) -> bool {
+        matches!(self.next, TokenType::Scalar(..))
+    }
+
+    pub(crate) fn scalar(&mut self) -> Option<Scalar<'a>> {
+        let source = self.span.slice(self.text)?;
         let TokenType::Scalar(style, text) = self.advance()? else { return None };
-        self.push(position, Token::Scalar { text, source, is_plain: style == ScalarStyle::Plain })
-    }
-
-    fn flow_list(&mut self, depth: usize) -> Option<()> {
-        self.separated(&TokenType::FlowSequenceEnd, |parser| parser.value(depth, false))
-    }
-
-    fn flow_map(&mut self, depth: usize) -> Option<()> {
-        self.separated(&TokenType::FlowMappingEnd, |parser| {
-            parser.key()?;
-            parser.value(depth, false)
-        })
-    }
-
-    /// Items with commas between them, and perhaps after the last.
-    fn separated(
-        &mut self,
-        end: &TokenType<'a>,
-        item: impl Fn(&mut Self) -> Option<()>,
-    ) -> Option<()> {
-        while !self.skip(end)? {
-            item(self)?;
-            if !self.skip(&TokenType::FlowEntry)? {
-                return self.expect(end);
-            }
-        }
-        Some(())
-    }
-
-    fn block_list(&mut self, depth: usize) -> Option<()> {
-        self.dashed_items(depth)?;
-        self.expect(&TokenType::BlockEnd)
-    }
-
-    fn dashed_items(&mut self, depth: usize) -> Option<()> {
-        while self.skip(&TokenType::BlockEntry)? {
-            self.value(depth, true)?;
-        }
-        Some(())
-    }
-
-    fn block_map(&mut self, depth: usize) -> Option<()> {
-        while !self.skip(&TokenType::BlockEnd)? {
-            self.key()?;
-            if self.next != TokenType::BlockEntry || depth == DEPTH_MAX {
-                self.value(depth, true)?;
-                continue;
-            }
-            // The scanner marks neither end of a list whose dashes are right below its key.
-            self.push(self.position, Token::ListStart)?;
-            self.dashed_items(depth + 1)?;
-            self.push(self.position, Token::End)?;
-        }
-        Some(())
+        Some(Scalar { text, source, is_plain: style == ScalarStyle::Plain })
     }
 
     /// A key with its colon.
-    fn key(&mut self) -> Option<()> {
+    pub(crate) fn key(&mut self) -> Option<(Position, Cow<'a, str>)> {
         self.expect(&TokenType::Key)?;
-        self.scalar()?;
-        self.expect(&TokenType::Value)
+        let key = (self.position(), self.scalar()?.text);
+        self.expect(&TokenType::Value).map(|()| key)
+    }
+
+    /// Enters a list or a map, which is a value of `outer` or of the document.
+    pub(crate) fn enter(&mut self, outer: Option<Collection>) -> Option<Collection> {
+        let may_be_block = !matches!(outer, Some(Collection::FlowList | Collection::FlowMap));
+        let collection = match self.next {
+            TokenType::FlowSequenceStart => Collection::FlowList,
+            TokenType::FlowMappingStart => Collection::FlowMap,
+            TokenType::BlockSequenceStart if may_be_block => Collection::BlockList,
+            TokenType::BlockMappingStart if may_be_block => Collection::BlockMap,
+            TokenType::BlockEntry if outer == Some(Collection::BlockMap) => {
+                return Some(Collection::UnindentedList);
+            }
+            _ => return None,
+        };
+        self.advance().map(|_| collection)
+    }
+
+    /// Goes to the next item or entry, or leaves the collection if there is none.
+    pub(crate) fn has_more(&mut self, collection: Collection, is_first: bool) -> Option<bool> {
+        match collection {
+            Collection::FlowList => self.has_more_until(&TokenType::FlowSequenceEnd, is_first),
+            Collection::FlowMap => self.has_more_until(&TokenType::FlowMappingEnd, is_first),
+            Collection::BlockList if self.next != TokenType::BlockEntry => {
+                self.expect(&TokenType::BlockEnd).map(|()| false)
+            }
+            Collection::BlockList | Collection::UnindentedList => self.skip(&TokenType::BlockEntry),
+            Collection::BlockMap => Some(!self.skip(&TokenType::BlockEnd)?),
+        }
+    }
+
+    /// Within brackets there are commas between items, and perhaps after the last.
+    fn has_more_until(&mut self, end: &TokenType<'a>, is_first: bool) -> Option<bool> {
+        match is_first || self.skip(&TokenType::FlowEntry)? {
+            true => Some(!self.skip(end)?),
+            false => self.expect(end).map(|()| false),
+        }
     }
 
     fn expect(&mut self, wanted: &TokenType<'a>) -> Option<()> {
@@ -176,27 +145,7 @@ impl<'a> Parser<'a> {
     /// Scans on, and returns what was next.
     fn advance(&mut self) -> Option<TokenType<'a>> {
         let (span, next) = self.scanner.next()?.ok()?.into_parts();
-        self.position = position(&span);
-        if let TokenType::Scalar(..) = next {
-            self.source = span.slice(self.text)?;
-        }
+        self.span = span;
         Some(replace(&mut self.next, next))
-    }
-
-    fn push(&mut self, position: Position, token: Token<'a>) -> Option<()> {
-        if self.batch.len() == BATCH_TOKENS {
-            self.sender.send(replace(&mut self.batch, Vec::with_capacity(BATCH_TOKENS))).ok()?;
-        }
-        self.batch.push((position, token));
-        Some(())
-    }
-}
-
-fn position(span: &Span) -> Position {
-    let small = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
-    Position {
-        line: small(span.start.line()),
-        column: small(span.start.col() + 1),
-        width: small(span.len()),
     }
 }

@@ -6,7 +6,7 @@
 use std::fmt;
 use std::sync::OnceLock;
 
-use document::Node;
+use document::{Items, Node};
 use model::JobDefinition;
 use model::job::limits::JOB_BYTES_MAX;
 use serde_json::Value;
@@ -46,19 +46,27 @@ fn read_whole(text: &str, options: &Options) -> Result<JobDefinition, Vec<docume
 
 /// Reads a large file task by task. It gives up at the first fault, which it cannot locate.
 fn read_streamed(text: &str, options: &Options) -> Option<JobDefinition> {
+    let take = |items: Items<'_>| read_tasks(items, options);
+    let (rest, parts) = document::read_streamed(text, JOB_BYTES_MAX, "tasks", take)?;
+    let tasks = parts.into_iter().reduce(Tasks::followed_by)?;
+    let mut faults = Faults::new(&Node::Empty);
+    definition(&rest, tasks, options, &mut faults).filter(|_| faults.is_empty())
+}
+
+fn read_tasks<'a>(items: Items<'_>, options: &'a Options) -> Option<Tasks<'a>> {
     let (mut faults, mut tasks) = (Faults::new(&Node::Empty), Tasks::new(options));
     let mut converter = Converter::new(&mut faults);
     let mut converted = Node::Empty;
-    let rest = document::read_streamed(text, JOB_BYTES_MAX, "tasks", &mut |task| {
+    for task in items {
         if alike::are_alike(&task, &converted) {
             alike::set_own(tasks.repeat_last()?, task);
-            return Some(());
+            continue;
         }
         tasks.add(converter.task(&task)?, converter.faults);
+        converter.faults.is_empty().then_some(())?;
         converted = task;
-        converter.faults.is_empty().then_some(())
-    })?;
-    definition(&rest, tasks, options, &mut faults).filter(|_| faults.is_empty())
+    }
+    Some(tasks)
 }
 
 /// The definition in a document. `tasks` has those that were taken out of it.

@@ -42,6 +42,14 @@ impl<'a> Tasks<'a> {
         Some(self.specs.push_mut(self.specs.last()?.clone()))
     }
 
+    /// These tasks, and then those of `later`.
+    pub(crate) fn followed_by(mut self, later: Tasks<'a>) -> Tasks<'a> {
+        self.specs.extend(later.specs);
+        self.directories.extend(later.directories);
+        self.lacks_one |= later.lacks_one;
+        self
+    }
+
     fn add_at(&mut self, at: &str, mut task: Value, faults: &mut Faults) -> &mut TaskSpec {
         let cwd = task.as_object_mut().and_then(|task| task.remove("cwd"));
         self.directories.push((cwd, !task["container"].is_null()));
