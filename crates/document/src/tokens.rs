@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::mem::replace;
 
-use serde_saphyr::granit_parser::{ScalarStyle, Scanner, Span, StrInput, TokenType};
+use serde_saphyr::granit_parser::{Marker, ScalarStyle, Scanner, Span, StrInput, TokenType};
 
 use crate::fault::Position;
 
@@ -39,15 +39,16 @@ pub(crate) struct Tokens<'a> {
     text: &'a str,
     scanner: Scanner<'a, StrInput<'a>>,
     next: TokenType<'a>,
-    span: Span,
+    /// Where it begins and ends.
+    marks: [Marker; 2],
 }
 
 impl<'a> Tokens<'a> {
     /// Goes to the value of a document.
     pub(crate) fn new(text: &'a str) -> Option<Tokens<'a>> {
-        let mut scanner = Scanner::new(StrInput::new(text));
-        let (span, next) = scanner.next()?.ok()?.into_parts();
-        let mut tokens = Tokens { text, scanner, next, span };
+        let (scanner, next) = (Scanner::new(StrInput::new(text)), TokenType::StreamEnd);
+        let mut tokens = Tokens { text, scanner, next, marks: Default::default() };
+        tokens.advance()?;
         tokens.expect(&TokenType::StreamStart)?;
         tokens.skip(&TokenType::DocumentStart)?;
         Some(tokens)
@@ -63,9 +64,9 @@ impl<'a> Tokens<'a> {
     pub(crate) fn position(&self) -> Position {
         let small = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
         Position {
-            line: small(self.span.start.line()),
-            column: small(self.span.start.col() + 1),
-            width: small(self.span.len()),
+            line: small(self.marks[0].line()),
+            column: small(self.marks[0].col() + 1),
+            width: small(self.span().len()),
         }
     }
 
@@ -73,7 +74,7 @@ impl<'a> Tokens<'a> {
     pub(crate) fn map_offset(&self) -> Option<usize> {
         let is_map =
             matches!(self.next, TokenType::FlowMappingStart | TokenType::BlockMappingStart);
-        self.span.start.byte_offset().filter(|_| is_map)
+        self.marks[0].byte_offset().filter(|_| is_map)
     }
 
     pub(crate) fn is_scalar(&self) -> bool {
@@ -81,7 +82,7 @@ impl<'a> Tokens<'a> {
     }
 
     pub(crate) fn scalar(&mut self) -> Option<Scalar<'a>> {
-        let source = self.span.slice(self.text)?;
+        let source = self.span().slice(self.text)?;
         let TokenType::Scalar(style, text) = self.advance()? else { return None };
         Some(Scalar { text, source, is_plain: style == ScalarStyle::Plain })
     }
@@ -144,8 +145,13 @@ impl<'a> Tokens<'a> {
 
     /// Scans on, and returns what was next.
     fn advance(&mut self) -> Option<TokenType<'a>> {
-        let (span, next) = self.scanner.next()?.ok()?.into_parts();
-        self.span = span;
-        Some(replace(&mut self.next, next))
+        // A token is large. Moving it out of its `Result` would add a tenth to the time.
+        let Some(Ok(token)) = &self.scanner.next() else { return None };
+        self.marks = [token.span().start, token.span().end];
+        Some(replace(&mut self.next, token.token_type().clone()))
+    }
+
+    fn span(&self) -> Span {
+        Span::new(self.marks[0], self.marks[1])
     }
 }
