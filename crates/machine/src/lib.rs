@@ -52,7 +52,7 @@ pub use jobs::{JobVersion, Jobs, RegisteredJob, Schedule, Sparse};
 pub use locks::Locks;
 pub use members::{JoinToken, Member, Members};
 pub use node::{Assigned, Drain, Loan, Node};
-pub use prepared::PreparedJob;
+pub use prepared::{PreparedJob, PreparedRun};
 pub use queue::{Queue, Shape};
 pub use record::{
     DecodeError, FIRST_LEVEL, LEVEL, LEVEL_EXEC, LEVEL_GRAPHS, LEVEL_HOLD, LEVEL_JOBS,

@@ -26,8 +26,9 @@ impl JobDefinition {
             return faults.into();
         }
         faults.params(&self.params);
+        let has_blanks = self.has_blanks();
         if self.has_references() {
-            faults.references(self);
+            faults.references(self, has_blanks);
         }
         let mut names = BTreeSet::new();
         for (at, schedule) in self.schedules.iter().enumerate() {
@@ -36,7 +37,7 @@ impl JobDefinition {
             let problem = format!("`{}` is the name of an earlier schedule", schedule.name);
             faults.check(names.insert(&schedule.name), &field("name"), &problem);
         }
-        faults.instances(self);
+        faults.instances(self, has_blanks);
         faults.into()
     }
 }
@@ -68,7 +69,7 @@ impl Faults {
         }
     }
 
-    fn references(&mut self, definition: &JobDefinition) {
+    fn references(&mut self, definition: &JobDefinition, has_blanks: bool) {
         let JobDefinition { job, params, .. } = definition;
         self.no_reference("run_as", pieces(&job.run_as), |_| {
             "the user must be written out".to_owned()
@@ -76,7 +77,7 @@ impl Faults {
         for (key, value) in &job.labels {
             self.known_references(&format!("labels.{key}"), pieces(value), params);
         }
-        for (at, task) in job.tasks.iter().enumerate() {
+        for (at, task) in job.tasks.iter().enumerate().take_while(|_| has_blanks) {
             if task.may_have_references() {
                 self.task_references(&job.task_field(at), task, params);
             }
@@ -199,9 +200,9 @@ impl Faults {
 
     /// Checks the jobs that are made from the definition: one with sample values, and that of each
     /// schedule.
-    fn instances(&mut self, definition: &JobDefinition) {
+    fn instances(&mut self, definition: &JobDefinition, has_blanks: bool) {
         let samples: Vec<_> = definition.params.iter().map(sample).collect();
-        let instance = definition.has_blanks().then(|| definition.instantiate(&samples, SAMPLE));
+        let instance = has_blanks.then(|| definition.instantiate(&samples, SAMPLE));
         let of_sample = match instance {
             Some(Ok(job)) => job.faults(),
             Some(Err(faults)) if self.is_empty() => faults,

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 pub(crate) use process::script_position;
 
-use super::graph::{Names, reference};
+use super::graph::{Names, Topology, reference};
 use super::{By, JobSpec, MaxFailed, Placement, Policy, Runner, TaskSpec};
 
 /// A fault in a job.
@@ -75,6 +75,15 @@ pub mod limits {
 impl JobSpec {
     /// All faults of the job, at most [`limits::FAULTS_MAX`]; empty if it is valid.
     pub fn faults(&self) -> Vec<Fault> {
+        let mut faults = self.faults_of_values();
+        faults.extend(self.faults_between_tasks().0);
+        faults.truncate(limits::FAULTS_MAX);
+        faults
+    }
+
+    /// The first part of [`JobSpec::faults`]: what is wrong with the job's own values, or with a
+    /// task by itself.
+    pub fn faults_of_values(&self) -> Vec<Fault> {
         let mut faults = Faults::default();
         faults.name("name", &self.name, true);
         faults.name("namespace", &self.namespace, false);
@@ -93,25 +102,32 @@ impl JobSpec {
             faults.check(false, "tasks", "more than 200,000 tasks");
             return faults.0;
         }
-        let names = Names::new(&self.tasks);
-        let repeated: BTreeSet<_> = names.repeated().collect();
         let main = self.main_tasks();
         for (at, task) in self.tasks.iter().enumerate() {
             // Paths are only made for what is faulty, because there may be many tasks.
             let known = faults.0.len();
             faults.task(task);
-            if repeated.contains(&(at as u32)) {
-                let problem = format!("`{}` is the name of an earlier task", task.name);
-                faults.check(false, "name", &problem);
-            }
             for fault in &mut faults.0[known..] {
                 fault.field = format!("{}.{}", super::task_field(at, main), fault.field);
             }
         }
-        if self.is_graph() {
-            faults.graph(self, names);
-        }
         faults.0
+    }
+
+    /// The second part: repeated names and wrong dependencies. Also returns the edges of a graph,
+    /// which checking them has found.
+    pub fn faults_between_tasks(&self) -> (Vec<Fault>, Option<Topology>) {
+        if self.tasks.len() > limits::TASKS_MAX {
+            return (Vec::new(), None);
+        }
+        let (mut faults, names) = (Faults::default(), Names::new(&self.tasks));
+        let repeated: BTreeSet<_> = names.repeated().collect();
+        for at in repeated.into_iter().take(limits::FAULTS_MAX).map(|at| at as usize) {
+            let problem = format!("`{}` is the name of an earlier task", self.tasks[at].name);
+            faults.check(false, &format!("{}.name", self.task_field(at)), &problem);
+        }
+        let topology = self.is_graph().then(|| faults.graph(self, names)).flatten();
+        (faults.0, topology)
     }
 }
 

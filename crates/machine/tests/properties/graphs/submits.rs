@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use machine::{Answer, PreparedJob, Refusal, State};
-use model::{JobSpec, Parent, RunId, TaskSpec};
+use machine::{Answer, PreparedJob, PreparedRun, Refusal, State};
+use model::{JobSpec, Parent, RunId, TaskSpec, Topology};
 use proto::record::{self, command::Kind};
 
 use super::run::{execute, execute_prepared};
@@ -95,7 +95,8 @@ fn only_the_tasks_are_taken_from_what_is_staged() {
 #[test]
 fn a_prepared_job_changes_no_result_and_is_used_for_its_own_submit() {
     let own = Arc::new(job());
-    let prepared = Arc::new(PreparedJob::new(&own));
+    let run = PreparedRun::new(&own, Topology::new(&own).unwrap()).unwrap();
+    let prepared = Arc::new(PreparedJob::new(run, proto::encode_job(&own)));
     let renamed = JobSpec { name: "other".to_owned(), ..job() };
     let mut changed = job();
     changed.tasks[0].command = vec!["false".to_owned()];

@@ -21,7 +21,7 @@ struct Node<'a> {
 }
 
 impl Faults {
-    pub(super) fn graph(&mut self, job: &JobSpec, names: Names) {
+    pub(super) fn graph(&mut self, job: &JobSpec, names: Names) -> Option<Topology> {
         for (field, ms) in
             [("timeout", job.graph.timeout_ms), ("finally_timeout", job.graph.finally_timeout_ms)]
         {
@@ -41,21 +41,18 @@ impl Faults {
         }
         self.check(is_sorted, "tasks", "those with `finally` must come last");
         self.check(fan_outs <= limits::FAN_OUTS_MAX, "tasks", "more than 1,000 have `each`");
-        self.check(
-            edges <= limits::EDGES_MAX,
-            "tasks",
-            "have more than 2,000,000 `needs` together",
-        );
-        match Topology::with_names(job, names) {
-            Ok(topology) => {
-                let mut last_child = vec![None; job.tasks.len()];
-                for (task, position) in job.tasks.iter().zip(0..) {
-                    let node = Node { job, topology: &topology, first_finally, position, task };
-                    self.node(&node, &mut last_child);
-                }
-            }
-            Err(error) => self.topology(job, error),
+        if edges > limits::EDGES_MAX {
+            self.check(false, "tasks", "have more than 2,000,000 `needs` together");
+            return None;
         }
+        let topology =
+            Topology::with_names(job, names).map_err(|error| self.topology(job, error)).ok()?;
+        let mut last_child = vec![None; job.tasks.len()];
+        for (task, position) in job.tasks.iter().zip(0..) {
+            let node = Node { job, topology: &topology, first_finally, position, task };
+            self.node(&node, &mut last_child);
+        }
+        Some(topology)
     }
 
     fn topology(&mut self, job: &JobSpec, error: TopologyError) {
@@ -262,6 +259,13 @@ mod tests {
         needs(1, &["c"], "tasks[1].needs: `c` is a task of `finally`");
         needs(1, &["a[*]"], "tasks[1].needs: `a` is needed element by element");
         check(|tasks| tasks[0].graph.rule = Rule::AllDone, "tasks[0].rule");
+    }
+
+    #[test]
+    fn names_are_unique_and_edges_are_limited() {
+        check(|tasks| tasks[2].name = "a".into(), "finally[0].name: `a` is the name of an earlier");
+        let unknown = vec!["x"; limits::EDGES_MAX + 1];
+        check(|tasks| tasks[1].graph.needs = unknown.into(), "tasks: have more than 2,000,000");
     }
 
     #[test]
