@@ -30,14 +30,16 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     // descriptors for reflection.
     let with_peers = files.into_iter().chain(["windlass/peer/v1/peer.proto"]);
     let mut descriptors = protox::compile(with_peers, ["proto"])?;
-    for message in ["SubmitRequest", "TouchedRun"] {
-        leave_job_encoded(&mut descriptors, message).ok_or("a message lacks its `job`")?;
+    let jobs = [("SubmitRequest", "job"), ("TouchedRun", "job"), ("JobToRegister", "definition")];
+    for (message, field) in jobs {
+        leave_encoded(&mut descriptors, message, field).ok_or("a message lacks its job")?;
     }
     // These messages may contain secrets in plain text; their `Debug` is implemented by hand.
     let redacted = [
         "windlass.job.v1.Secret",
         "windlass.v1.SetSecretRequest",
         "windlass.v1.SubmitRequest",
+        "windlass.v1.JobToRegister",
         "windlass.supervisor.v1.Start",
         "windlass.peer.v1.JoinRequest",
         "windlass.session.v1.OutputChunk",
@@ -65,12 +67,12 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-/// In Rust, the field `job` of this message has the bytes of the job, which are the same on the wire.
-/// As a message, 100,000 tasks would take 100 MiB, and as much for each copy.
-fn leave_job_encoded(descriptors: &mut FileDescriptorSet, name: &str) -> Option<()> {
+/// In Rust, this field has the bytes of its message, which are the same on the wire. As a message, a
+/// job of 100,000 tasks would take 100 MiB, and as much for each copy.
+fn leave_encoded(descriptors: &mut FileDescriptorSet, name: &str, field: &str) -> Option<()> {
     let mut messages = descriptors.file.iter_mut().flat_map(|file| &mut file.message_type);
     let message = messages.find(|message| message.name() == name)?;
-    let job = message.field.iter_mut().find(|field| field.name() == "job")?;
+    let job = message.field.iter_mut().find(|known| known.name() == field)?;
     job.set_type(Type::Bytes);
     (job.type_name, job.proto3_optional) = (None, Some(true));
     Some(())

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use model::{JobDefinition, JobGraph, JobSpec, TaskSpec, TaskState};
 use node::{Refused, query};
+use prost::Message;
 use proto::{api, job};
 
 use crate::caller::Caller;
@@ -25,9 +26,9 @@ pub(crate) fn job(encoded: &[u8]) -> Result<JobSpec, proto::InvalidField> {
 }
 
 /// A definition that is to be applied, completed in the same way.
-pub(crate) fn definition(
-    mut definition: job::Definition,
-) -> Result<JobDefinition, proto::InvalidField> {
+pub(crate) fn definition(encoded: &[u8]) -> Result<JobDefinition, proto::InvalidField> {
+    let mut definition =
+        job::Definition::decode(encoded).map_err(|_| proto::InvalidField("definition"))?;
     definition.job.iter_mut().flat_map(|job| &mut job.tasks).try_for_each(complete)?;
     JobDefinition::try_from(definition)
 }

@@ -12,7 +12,7 @@ mod redacted;
 
 pub use convert::resources::message as resources;
 pub use convert::{
-    InvalidField, decode_definition, decode_job, decode_job_with, element_ranges,
+    InvalidField, count_tasks, decode_definition, decode_job, decode_job_with, element_ranges,
     encode_definition, encode_head, encode_job, encoded_job_len, halve_job, public_definition,
     public_job, ranges, required,
 };

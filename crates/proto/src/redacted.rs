@@ -25,6 +25,13 @@ impl Debug for api::SubmitRequest {
     }
 }
 
+impl Debug for api::JobToRegister {
+    fn fmt(&self, f: &mut Formatter<'_>) -> Result {
+        let mut job = f.debug_struct("JobToRegister");
+        job.field("if_version", &self.if_version).finish_non_exhaustive()
+    }
+}
+
 impl Debug for supervisor::Start {
     fn fmt(&self, f: &mut Formatter<'_>) -> Result {
         let mut start = f.debug_struct("Start");
@@ -69,7 +76,8 @@ mod tests {
         let text = format!("{text} {:?}", api::SubmitRequest { job, ..Default::default() });
         let join = peer::JoinRequest { secret: b"hidden".into(), ..Default::default() };
         let chunk = session::OutputChunk { data: b"hidden".into(), ..Default::default() };
-        let text = format!("{text} {join:?} {chunk:?}");
+        let applied = api::JobToRegister { definition: Some(b"hidden".into()), if_version: None };
+        let text = format!("{text} {join:?} {chunk:?} {applied:?}");
         assert!(text.contains("KEY") && !text.contains("hidden"), "{text}");
         // Byte strings would be printed as numbers.
         assert!(!text.contains("104, 105"), "{text}");

@@ -37,7 +37,7 @@ impl Registration {
 
     pub(crate) async fn send(&self, client: &Client) -> Result<Vec<AppliedJob>, Status> {
         let job = |definition: &JobDefinition| JobToRegister {
-            definition: Some(definition.into()),
+            definition: Some(proto::encode_definition(definition)),
             if_version: self.if_version,
         };
         let request = ApplyJobsRequest {

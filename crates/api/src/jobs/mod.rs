@@ -1,5 +1,6 @@
 //! The calls for registered jobs, their schedules, named secrets and locks.
 
+mod decode;
 mod grpc;
 mod locks;
 mod rights;
@@ -10,18 +11,14 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use model::{JobGraph, JobId, Role, ScheduleSpec, Source};
 use node::query::jobs::{self, FoundJob};
-use node::{Author, JobToApply, Refused};
+use node::{Author, Refused};
 use prost::Message;
 use proto::api::*;
 use timetable::Zones;
 
 use crate::caller::Caller;
 use crate::calls::{Service, page_limit};
-use crate::convert;
 use crate::refusal::invalid;
-
-/// The maximum number of jobs in one request.
-const JOBS_MAX: usize = 1_000;
 
 impl Service {
     pub(crate) async fn apply_jobs(
@@ -32,18 +29,7 @@ impl Service {
         let ApplyJobsRequest { jobs: sent, dry_run, reason, actor } = request;
         caller.require_role(Role::Submitter, "apply a job")?;
         let because = caller.cause(&actor, reason)?;
-        if !(1..=JOBS_MAX).contains(&sent.len()) {
-            return Err(invalid(format!(
-                "jobs: {} given, 1 to {JOBS_MAX} are allowed",
-                sent.len()
-            )));
-        }
-        let mut jobs = Vec::new();
-        for JobToRegister { definition, if_version } in sent {
-            let definition =
-                convert::definition(definition.unwrap_or_default()).map_err(invalid)?;
-            jobs.push(JobToApply { definition, if_version });
-        }
+        let mut jobs = decode::jobs(sent)?;
         let view = self.handle.state().view().await?;
         rights::authorize_jobs(caller, &view, &because.actor, &mut jobs)?;
         let author = (!dry_run).then(|| Author { because, is_operator: caller.may_change_all() });

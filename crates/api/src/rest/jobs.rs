@@ -79,7 +79,7 @@ pub(super) async fn apply(
 ) -> Result<Json<AppliedJobs>, Problem> {
     let file = job_file::read(&caller, &text, true)?;
     let job = api::JobToRegister {
-        definition: Some((&file.definition).into()),
+        definition: Some(proto::encode_definition(&file.definition)),
         if_version: params.if_version,
     };
     let request = api::ApplyJobsRequest {

@@ -22,6 +22,22 @@ pub fn decode_definition(bytes: &[u8]) -> Result<JobDefinition, InvalidField> {
     job::Definition::decode(bytes).map_err(|_| InvalidField("definition"))?.try_into()
 }
 
+/// How many tasks an encoded definition has. Unlike decoding them, this takes no memory.
+pub fn count_tasks(definition: &[u8]) -> Result<usize, InvalidField> {
+    #[derive(Message)]
+    struct Definition {
+        #[prost(message, required, tag = "1")]
+        job: Job,
+    }
+    #[derive(Message)]
+    struct Job {
+        #[prost(message, repeated, tag = "7")]
+        tasks: Vec<()>,
+    }
+    let definition = Definition::decode(definition).map_err(|_| InvalidField("definition"))?;
+    Ok(definition.job.tasks.len())
+}
+
 /// A definition as clients see it: without the values of its secrets.
 pub fn public_definition(definition: &JobDefinition) -> job::Definition {
     with_job(definition, public_job(&definition.job))

@@ -14,7 +14,7 @@ pub(crate) mod resources;
 
 use std::ops::RangeInclusive;
 
-pub use definition::{decode_definition, encode_definition, public_definition};
+pub use definition::{count_tasks, decode_definition, encode_definition, public_definition};
 pub use job_bytes::{
     decode_job, decode_job_with, encode_head, encode_job, encoded_job_len, halve_job,
 };
