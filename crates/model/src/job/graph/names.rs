@@ -6,10 +6,13 @@
 use crate::ids::TaskPosition;
 use crate::job::TaskSpec;
 
+/// The hash of a name, and its task.
+type Entry = (u32, TaskPosition);
+
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Names {
     /// All tasks, ordered by the hash of their name, then by name, then by position.
-    all: Vec<(u32, TaskPosition)>,
+    all: Vec<Entry>,
     /// Where each bucket begins in `all`, and where the last one ends. There is one for each task.
     starts: Vec<u32>,
     /// The names by position, without gaps. In the tasks, each would be two cache misses away.
@@ -39,15 +42,41 @@ impl Names {
         Names { all, starts, text, offsets }
     }
 
-    /// The position of the task with this name.
+    /// The position of the first task with this name.
     pub(crate) fn position(&self, name: &str) -> Option<TaskPosition> {
         let wanted = hash(name);
-        let at = bucket(wanted, self.all.len());
-        let bucket = &self.all[self.starts[at] as usize..*self.starts.get(at + 1)? as usize];
-        let found = bucket.binary_search_by(|(hash, position)| {
+        self.search(self.bucket(wanted), wanted, name)
+    }
+
+    /// [`Names::position`] for each of a few hundred names.
+    ///
+    /// Each step is done for all names before the next, so that the processor waits for their
+    /// cache misses at the same time.
+    pub(crate) fn positions(&self, names: &[&str]) -> Vec<Option<TaskPosition>> {
+        let hashes: Vec<_> = names.iter().map(|name| hash(name)).collect();
+        let buckets: Vec<_> = hashes.iter().map(|hash| self.bucket(*hash)).collect();
+        let firsts: Vec<_> = buckets.iter().map(|bucket| bucket.first().copied()).collect();
+        let position = |at: usize| match firsts[at]? {
+            (hash, first) if hash == hashes[at] && self.name(first) == names[at].as_bytes() => {
+                Some(first)
+            }
+            _ => self.search(buckets[at], hashes[at], names[at]),
+        };
+        (0..names.len()).map(position).collect()
+    }
+
+    fn bucket(&self, hash: u32) -> &[Entry] {
+        let at = bucket(hash, self.all.len());
+        let end = self.starts.get(at + 1).copied().unwrap_or_default();
+        &self.all[self.starts[at] as usize..end as usize]
+    }
+
+    fn search(&self, bucket: &[Entry], wanted: u32, name: &str) -> Option<TaskPosition> {
+        let order = |(hash, position): &Entry| {
             hash.cmp(&wanted).then_with(|| self.name(*position).cmp(name.as_bytes()))
-        });
-        found.ok().map(|at| bucket[at].1)
+        };
+        let first = bucket.get(bucket.partition_point(|task| order(task).is_lt()))?;
+        order(first).is_eq().then_some(first.1)
     }
 
     /// The tasks that have the name of an earlier one.
@@ -82,8 +111,10 @@ mod tests {
         let task = |name: &str| TaskSpec { name: name.to_owned(), ..TaskSpec::new(Vec::new()) };
         let tasks = ["liquid", "a", "costarring", "b", "a"].map(task);
         let names = Names::new(&tasks);
-        let found = ["liquid", "costarring", "b", "c"].map(|name| names.position(name));
-        assert_eq!(found, [Some(0), Some(2), Some(3), None]);
+        let wanted = ["liquid", "a", "costarring", "b", "c"];
+        let found = wanted.map(|name| names.position(name));
+        assert_eq!(names.positions(&wanted), found);
+        assert_eq!(found, [Some(0), Some(1), Some(2), Some(3), None]);
         assert_eq!(names.repeated().collect::<Vec<_>>(), [4]);
         assert_eq!(Names::new(&tasks[..2]).position("costarring"), None);
         assert_eq!(Names::new(&[]).position("a"), None);

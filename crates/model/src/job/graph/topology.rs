@@ -5,6 +5,9 @@ use super::{Names, TaskGraph, condition};
 use crate::ids::TaskPosition;
 use crate::job::{JobSpec, TaskSpec};
 
+/// The parents of this many tasks are looked up together.
+const TASKS_AT_ONCE: usize = 64;
+
 /// One end of a dependency.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Edge {
@@ -47,6 +50,11 @@ impl Edges {
         &self.all[self.starts[task as usize] as usize..self.starts[task as usize + 1] as usize]
     }
 
+    /// The task that has the edge at this index of `all`.
+    fn owner(&self, edge: usize) -> TaskPosition {
+        self.starts.partition_point(|start| *start as usize <= edge) as u32 - 1
+    }
+
     fn reversed(&self) -> Edges {
         let mut starts = vec![0; self.starts.len()];
         self.all.iter().for_each(|edge| starts[edge.task as usize + 1] += 1);
@@ -72,15 +80,24 @@ impl Topology {
     pub(crate) fn with_names(job: &JobSpec, names: Names) -> Result<Topology, TopologyError> {
         let mut parents = Edges { starts: vec![0], all: Vec::new() };
         let (mut unknown, mut readers) = (Vec::new(), Vec::new());
-        for (task, position) in job.tasks.iter().zip(0..) {
-            for (name, is_element_wise) in task.graph.parents() {
-                match names.position(name) {
-                    Some(task) => parents.all.push(Edge { task, is_element_wise }),
-                    None => unknown.push((position, name.to_owned())),
+        for tasks in job.tasks.chunks(TASKS_AT_ONCE) {
+            let (known, mut wanted) = (parents.all.len(), Vec::new());
+            for task in tasks {
+                for (name, is_element_wise) in task.graph.parents() {
+                    parents.all.push(Edge { task: 0, is_element_wise });
+                    wanted.push(name);
+                }
+                parents.starts.push(parents.all.len() as u32);
+                readers.extend(task.may_have_references().then_some(task));
+            }
+            for ((found, name), edge) in
+                names.positions(&wanted).into_iter().zip(wanted).zip(known..)
+            {
+                match found {
+                    Some(task) => parents.all[edge].task = task,
+                    None => unknown.push((parents.owner(edge), name.to_owned())),
                 }
             }
-            parents.starts.push(parents.all.len() as u32);
-            readers.extend(task.may_have_references().then_some(task));
         }
         if !unknown.is_empty() {
             return Err(TopologyError::Unknown(unknown));
