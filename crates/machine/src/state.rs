@@ -431,11 +431,13 @@ pub(crate) struct RunIndexEntry {
 
 impl RunIndexEntry {
     pub(crate) fn new(run: &Run) -> RunIndexEntry {
-        let queued = run.spec.tasks.iter().zip(0..).filter(|(_, task)| run.can_place_more(*task));
+        let tasks = run.tasks.iter().zip(0..).filter(|(task, _)| !task.queued.is_empty());
+        let queued = tasks.map(|(_, task)| task).filter(|task| run.can_place_more(*task));
+        let shape = |task| Shape::of(&run.spec, &run.spec.tasks[task as usize]);
         RunIndexEntry {
             name: run.spec.name.clone(),
             owner: run.spec.owner.clone(),
-            queued: queued.map(|(spec, task)| (Shape::of(&run.spec, spec), task)).collect(),
+            queued: queued.map(|task| (shape(task), task)).collect(),
             waiting: run.tasks.iter().map(|task| task.waiting()).sum(),
         }
     }

@@ -53,8 +53,12 @@ impl<T: Clone> Tasks<T> {
     }
 
     /// All tasks, in order.
-    pub fn iter(&self) -> impl ExactSizeIterator<Item = &T> + Clone {
-        (0..self.len()).map(|position| &self[position])
+    pub fn iter(&self) -> impl Iterator<Item = &T> + Clone {
+        let (few, many) = match &self.0 {
+            Store::Few(tasks) => (&tasks[..], None),
+            Store::Many(tasks) => (&[][..], Some(tasks.iter())),
+        };
+        few.iter().chain(many.into_iter().flatten().map(Arc::as_ref))
     }
 }
 
