@@ -71,17 +71,17 @@ fn full() -> job::Job {
         env: vec![job::Variable { name: "MODE".into(), value: "1".into() }],
         cwd: "/tmp".into(),
         array: Some(job::Array { first: 1, last: 9, step: 2, parallel_max: 3 }),
-        process: Some((&process).into()),
+        process: Some(Box::new((&process).into())),
         resources: Some(job::Resources { cpu_milli: 1, memory_bytes: 2, counted: vec![license] }),
-        nodes: Some((&nodes).into()),
+        nodes: Some(Box::new((&nodes).into())),
         items: Some(job::Items { blob: vec![7; 32], ..Default::default() }),
         max_failed: Some(model::MaxFailed::Count(1).into()),
         warn: Some(job::Warn { signal: 10, before_ms: 1 }),
-        retries: Some(job::Retries {
+        retries: Some(Box::new(job::Retries {
             backoff: Some(job::Backoff { factor_milli: 1_500, ..Default::default() }),
             on: Some(job::Conditions { codes: vec![7], reasons: vec![3], ..Default::default() }),
             ..Default::default()
-        }),
+        })),
         placement: Some(model::Placement::parse("spread,headroom=25%").unwrap().into()),
         timeout_ms: 5,
         ..Default::default()

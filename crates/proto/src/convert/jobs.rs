@@ -89,7 +89,7 @@ impl From<&TaskSpec> for job::Task {
             start_timeout_ms: task.start_timeout_ms,
             total_timeout_ms: task.total_timeout_ms,
             warn: task.warn.map(job::Warn::from),
-            retries: task.retries.get().map(Into::into),
+            retries: task.retries.get().map(|retries| Box::new(retries.into())),
             losses_max: (task.losses_max != TaskSpec::LOSSES_MAX_DEFAULT)
                 .then_some(task.losses_max),
             max_failed: task.max_failed.map(job::MaxFailed::from),
@@ -101,8 +101,8 @@ impl From<&TaskSpec> for job::Task {
             secrets: task.secrets.iter().map(job::Secret::from).collect(),
             named_secrets: task.named_secrets.iter().map(job::SecretVariable::from).collect(),
             locks: resources::amounts(&task.locks),
-            process: task.process.get().map(Into::into),
-            nodes: task.nodes.get().map(Into::into),
+            process: task.process.get().map(|process| Box::new(process.into())),
+            nodes: task.nodes.get().map(|nodes| Box::new(nodes.into())),
             files: task.files.get().map(|files| Box::new(files.into())),
             container: task.container.get().map(|container| Box::new(container.into())),
             limits: task.limits.get().map(|limits| Box::new(limits.into())),
@@ -157,7 +157,7 @@ impl TryFrom<job::Task> for TaskSpec {
             start_timeout_ms: task.start_timeout_ms,
             total_timeout_ms: task.total_timeout_ms,
             warn: task.warn.map(Warn::try_from).transpose()?,
-            retries: task.retries.map(Retries::try_from).transpose()?.into(),
+            retries: task.retries.map(|retries| Retries::try_from(*retries)).transpose()?.into(),
             losses_max: task.losses_max.unwrap_or(TaskSpec::LOSSES_MAX_DEFAULT),
             max_failed: task.max_failed.map(MaxFailed::try_from).transpose()?,
             items: task.items.map(Items::try_from).transpose()?,
@@ -169,8 +169,12 @@ impl TryFrom<job::Task> for TaskSpec {
             secrets: task.secrets.into_iter().map(Secret::from).collect(),
             named_secrets: task.named_secrets.into_iter().map(Into::into).collect(),
             locks: task.locks.into_iter().map(|lock| (lock.name, lock.amount)).collect(),
-            process: task.process.map(ProcessOptions::try_from).transpose()?.into(),
-            nodes: task.nodes.map(NodeSelection::try_from).transpose()?.into(),
+            process: task
+                .process
+                .map(|process| ProcessOptions::try_from(*process))
+                .transpose()?
+                .into(),
+            nodes: task.nodes.map(|nodes| NodeSelection::try_from(*nodes)).transpose()?.into(),
             files: task.files.map(|files| model::TaskFiles::try_from(*files)).transpose()?.into(),
             container: task.container.map(|container| model::Container::from(*container)).into(),
             limits: task.limits.as_deref().map(model::Limits::from).into(),

@@ -64,7 +64,8 @@ impl PreparedTask {
         check_secrets(&spec)?;
         let noop = spec.runner() == Runner::Noop;
         let (user, changes) = User::resolve(&start.run_as, &host.user).map_err(refused)?;
-        let options = spec.process.take().map(ProcessOptions::try_from).transpose();
+        let options =
+            spec.process.take().map(|process| ProcessOptions::try_from(*process)).transpose();
         let options = options.map_err(refused)?.unwrap_or_default();
         let limits = spec.limits.as_deref().map(Limits::from).unwrap_or_default();
         let reserved = spec.resources.as_ref().map_or(0, |resources| resources.cpu_milli);

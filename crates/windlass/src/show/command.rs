@@ -56,7 +56,7 @@ mod tests {
         assert_eq!(readable(OsStr::new("größe")), "größe");
         let words = ["ls", "a b", r"it's\xe417"].map(str::to_owned);
         let raw_words = vec![RawWord { position: 2, word: raw.to_vec() }];
-        let process = Some(Process { raw_words, ..Default::default() });
+        let process = Some(Box::new(Process { raw_words, ..Default::default() }));
         let task = Task { command: words.to_vec(), process, ..Default::default() };
         assert_eq!(line(&task), r"ls 'a b' $'it\'s\34417'");
         assert_eq!(line(&Task { process: None, ..task }), r"ls 'a b' 'it'\''s\xe417'");
