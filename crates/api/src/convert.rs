@@ -1,6 +1,7 @@
 //! Converts the node's types to the messages of the public API.
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::OnceLock;
 
 use model::{JobDefinition, JobGraph, JobSpec, TaskSpec, TaskState};
 use node::{Refused, query};
@@ -10,19 +11,30 @@ use proto::{api, job};
 use crate::caller::Caller;
 use crate::refusal::invalid;
 
-/// From this size on, a job is decoded on two threads.
-const HALVED_BYTES_MIN: usize = 256 << 10;
+/// From this many tasks on, a job is decoded on two threads.
+const TASKS_HALVED_MIN: usize = 5_000;
 
 /// A submitted job, completed with the defaults for what the caller left out.
 pub(crate) fn job(encoded: &[u8]) -> Result<JobSpec, proto::InvalidField> {
-    let decode = |encoded| proto::decode_job_with(encoded, complete);
-    let halves = (encoded.len() >= HALVED_BYTES_MIN).then(|| proto::halve_job(encoded));
-    let Some((first, second)) = halves.flatten() else { return decode(encoded) };
-    let (first, second) = query::blocking::side_by_side(|| decode(first), || decode(second));
-    let (mut job, mut more) = (first?, second?.tasks);
-    job.tasks.reserve_exact(more.len());
-    job.tasks.append(&mut more);
-    Ok(job)
+    let (head, tasks) = proto::split_job(encoded)?;
+    let invalid = OnceLock::new();
+    let decode = |encoded: &&[u8]| {
+        submitted_task(encoded).unwrap_or_else(|field| {
+            invalid.get_or_init(|| field);
+            TaskSpec::new(Vec::new())
+        })
+    };
+    let tasks = match tasks.len() >= TASKS_HALVED_MIN {
+        true => query::blocking::map_halves(&tasks, decode),
+        false => tasks.iter().map(decode).collect(),
+    };
+    invalid.into_inner().map_or(Ok(JobSpec { tasks, ..head }), Err)
+}
+
+fn submitted_task(encoded: &[u8]) -> Result<TaskSpec, proto::InvalidField> {
+    let mut task = proto::decode_task(encoded)?;
+    complete(&mut task)?;
+    task.try_into()
 }
 
 /// A definition that is to be applied, completed in the same way.
@@ -52,17 +64,25 @@ pub(crate) fn accept_job(caller: &Caller, job: &mut JobSpec) -> Result<(), Refus
     job.run_as = caller.resolve_run_as(&job.run_as)?;
     job.source = None;
     job.graph = JobGraph { parent: caller.task, ..JobGraph::clone(&job.graph) }.into();
-    // Its list gives a task with `each` its size.
-    job.tasks
-        .iter_mut()
-        .filter(|task| task.graph.each.is_some())
-        .for_each(|task| task.array = None);
+    job.tasks.iter_mut().try_for_each(accept_task)?;
+    fill_defaults(job);
+    Ok(())
+}
+
+fn accept_task(task: &mut TaskSpec) -> Result<(), Refused> {
     // Only nodes encrypt secrets. An encrypted value may have been copied from another job, so it
     // must not be decrypted for this one.
-    if job.tasks.iter().flat_map(|task| &task.secrets).any(|secret| secret.key != 0) {
+    if task.secrets.iter().any(|secret| secret.key != 0) {
         return Err(invalid("secrets: send the plain value; the node encrypts it"));
     }
-    fill_defaults(job);
+    if let Some(array) = &mut task.array {
+        array.step = array.step.max(1);
+        // Its list gives a task with `each` its size.
+        if task.graph.each.is_some() {
+            task.array = None;
+        }
+    }
+    task.counted = std::mem::take(&mut task.counted).with_gpus_in_milli();
     Ok(())
 }
 
@@ -80,13 +100,7 @@ fn fill_defaults(job: &mut JobSpec) {
     if let [task] = &mut job.tasks[..] {
         default(&mut task.name, TaskSpec::new(Vec::new()).name);
     }
-    for task in &mut job.tasks {
-        task.counted = std::mem::take(&mut task.counted).with_gpus_in_milli();
-    }
     job.give_directories();
-    for array in job.tasks.iter_mut().filter_map(|task| task.array.as_mut()) {
-        array.step = array.step.max(1);
-    }
 }
 
 pub(crate) fn run(run: &query::RunSummary) -> api::RunSummary {

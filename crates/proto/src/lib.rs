@@ -12,9 +12,9 @@ mod redacted;
 
 pub use convert::resources::message as resources;
 pub use convert::{
-    InvalidField, count_tasks, decode_definition, decode_job, decode_job_with, element_ranges,
-    encode_definition, encode_head, encode_job, encoded_job_len, halve_job, public_definition,
-    public_job, ranges, required,
+    InvalidField, append_tasks, count_tasks, decode_definition, decode_job, decode_task,
+    element_ranges, encode_definition, encode_head, encode_job, encoded_job_len, public_definition,
+    public_job, ranges, required, split_job,
 };
 
 #[allow(missing_docs, clippy::all, clippy::too_many_lines, unreachable_pub)]

@@ -148,7 +148,7 @@ pub fn is_plain_name(name: &str) -> bool {
 
 fn has_plain_characters(name: &str) -> bool {
     name.len() <= limits::NAME_BYTES_MAX
-        && name.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c))
+        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
 }
 
 /// Collects faults, up to [`limits::FAULTS_MAX`].
@@ -170,8 +170,16 @@ impl Faults {
         self.check(is_plain_name(name), field, &format!("`{name}` is not the name of a secret"));
     }
 
+    #[inline]
     pub(crate) fn check(&mut self, good: bool, field: &str, problem: &str) {
-        if !good && self.0.len() < limits::FAULTS_MAX {
+        if !good {
+            self.add(field, problem);
+        }
+    }
+
+    #[cold]
+    fn add(&mut self, field: &str, problem: &str) {
+        if self.0.len() < limits::FAULTS_MAX {
             self.0.push(Fault { field: field.to_owned(), problem: problem.to_owned() });
         }
     }
@@ -239,9 +247,9 @@ impl Faults {
         let Placement { policy, headroom_percent, .. } = placement;
         let some_left = headroom_percent <= Placement::HEADROOM_PERCENT_MAX;
         self.check(some_left, field, "must be at most 99 %: nothing would be left to run in");
-        let kept = headroom_percent == 0 || policy == Policy::Spread;
-        let problem = format!("is for `spread`; `{}` keeps nothing free", policy.name());
-        self.check(kept, field, &problem);
+        if headroom_percent > 0 && policy != Policy::Spread {
+            self.add(field, &format!("is for `spread`; `{}` keeps nothing free", policy.name()));
+        }
         let is_spread = placement.by == By::Reserved || policy == Policy::Spread;
         self.check(is_spread, "placement.by", "`measured` is for `spread`");
     }

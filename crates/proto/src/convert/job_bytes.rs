@@ -1,9 +1,10 @@
 //! Jobs as bytes, without a message for all of their tasks at once.
 
-use model::JobSpec;
 use model::job::limits;
+use model::{JobSpec, TaskSpec};
 use prost::Message;
 use prost::bytes::Bytes;
+use prost::encoding::WireType;
 
 use super::InvalidField;
 use super::jobs::head;
@@ -20,12 +21,15 @@ pub fn encode_job(spec: &JobSpec) -> Bytes {
     if spec.tasks.len() <= TASKS_AT_ONCE_MAX {
         return job::Job::from(spec).encode_to_vec().into();
     }
-    // Tasks are converted one by one, which saves the memory for all.
-    let mut bytes = encode_head(spec);
-    for task in &spec.tasks {
+    append_tasks(encode_head(spec), &spec.tasks).into()
+}
+
+/// Adds tasks to the encoding of a job. They are converted one by one, which saves the memory for all.
+pub fn append_tasks(mut bytes: Vec<u8>, tasks: &[TaskSpec]) -> Vec<u8> {
+    for task in tasks {
         prost::encoding::message::encode(TASKS_TAG, &job::Task::from(task), &mut bytes);
     }
-    bytes.into()
+    bytes
 }
 
 /// A job without its tasks.
@@ -41,58 +45,39 @@ pub fn encoded_job_len(spec: &JobSpec) -> usize {
 
 /// The reverse of [`encode_job`].
 pub fn decode_job(bytes: &[u8]) -> Result<JobSpec, InvalidField> {
-    decode_job_with(bytes, |_| Ok(()))
+    let (mut job, tasks) = split_job(bytes)?;
+    job.tasks.reserve_exact(tasks.len());
+    for task in tasks {
+        job.tasks.push(decode_task(task)?.try_into()?);
+    }
+    Ok(job)
 }
 
-/// Decodes a job whose tasks `complete` may change or refuse before they are converted. Those after
-/// the first one that is too many are left out.
-pub fn decode_job_with(
-    bytes: &[u8],
-    complete: impl Fn(&mut job::Task) -> Result<(), InvalidField>,
-) -> Result<JobSpec, InvalidField> {
+/// A job without its tasks, and the encoding of each of them: converting them one by one saves the
+/// memory for all. Those after the first one that is too many are left out.
+pub fn split_job(bytes: &[u8]) -> Result<(JobSpec, Vec<&[u8]>), InvalidField> {
     let invalid = |_| InvalidField("job");
     let (mut rest, mut head, mut tasks) = (bytes, job::Job::default(), Vec::new());
-    // Tasks are converted one by one, which saves the memory for all.
     while !rest.is_empty() {
         let (tag, wire_type) = prost::encoding::decode_key(&mut rest).map_err(invalid)?;
-        if tag != TASKS_TAG {
+        if (tag, wire_type) != (TASKS_TAG, WireType::LengthDelimited) {
             head.merge_field(tag, wire_type, &mut rest, Default::default()).map_err(invalid)?;
             continue;
         }
-        let mut task = job::Task::default();
-        prost::encoding::message::merge(wire_type, &mut task, &mut rest, Default::default())
-            .map_err(invalid)?;
-        if tasks.len() <= limits::TASKS_MAX {
-            complete(&mut task)?;
-            tasks.push(task.try_into()?);
-        }
+        let length = prost::decode_length_delimiter(&mut rest).map_err(invalid)?;
+        let task = rest.split_off(..length).ok_or(InvalidField("job"))?;
+        tasks.extend((tasks.len() <= limits::TASKS_MAX).then_some(task));
     }
-    tasks.shrink_to_fit();
-    Ok(JobSpec { tasks, ..head.try_into()? })
+    Ok((head.try_into()?, tasks))
 }
 
-/// Splits the encoding of a job with many tasks, but not too many, into a job with the first half of
-/// them and one that has nothing but the others.
-pub fn halve_job(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
-    let (mut rest, mut starts, mut head_end) = (bytes, Vec::new(), 0);
-    while !rest.is_empty() && starts.len() <= limits::TASKS_MAX {
-        let start = bytes.len() - rest.len();
-        let (tag, wire_type) = prost::encoding::decode_key(&mut rest).ok()?;
-        prost::encoding::skip_field(wire_type, tag, &mut rest, Default::default()).ok()?;
-        match tag {
-            TASKS_TAG => starts.push(start),
-            _ => head_end = start,
-        }
-    }
-    let is_many = (TASKS_AT_ONCE_MAX + 1..=limits::TASKS_MAX).contains(&starts.len());
-    let middle = *starts.get(starts.len() / 2)?;
-    (is_many && head_end < middle).then(|| bytes.split_at(middle))
+/// Decodes a task from [`split_job`].
+pub fn decode_task(bytes: &[u8]) -> Result<job::Task, InvalidField> {
+    job::Task::decode(bytes).map_err(|_| InvalidField("job"))
 }
 
 #[cfg(test)]
 mod tests {
-    use model::TaskSpec;
-
     use super::*;
 
     #[test]
@@ -104,19 +89,19 @@ mod tests {
     }
 
     #[test]
-    fn the_halves_of_a_job_have_all_of_it() {
+    fn a_job_is_split_into_its_head_and_its_tasks() {
         let task = |at| TaskSpec { name: format!("t{at}"), ..TaskSpec::new(Vec::new()) };
         let tasks = (0..=TASKS_AT_ONCE_MAX).map(task).collect();
         let job = JobSpec { name: "large".to_owned(), tasks, ..JobSpec::default() };
         let encoded = encode_job(&job);
-        let (first, second) = halve_job(&encoded).unwrap();
-        let mut joined = decode_job(first).unwrap();
-        assert_eq!(joined.tasks.len(), TASKS_AT_ONCE_MAX / 2);
-        joined.tasks.extend(decode_job(second).unwrap().tasks);
-        assert_eq!(joined, job);
+        assert_eq!(decode_job(&encoded).unwrap(), job);
 
-        let renamed = [&encoded[..], &encode_head(&job)].concat();
-        assert_eq!(halve_job(&renamed), None, "the second half would have more than tasks");
-        assert_eq!(halve_job(&encoded[..encoded.len() - 1]), None);
+        let head = JobSpec { name: "renamed".to_owned(), ..JobSpec::default() };
+        let renamed = [&encoded[..], &encode_head(&head)].concat();
+        let (found, tasks) = split_job(&renamed).unwrap();
+        assert_eq!((found, tasks.len()), (head, job.tasks.len()));
+
+        assert!(split_job(&encoded[..encoded.len() - 1]).is_err());
+        assert!(split_job(&[(TASKS_TAG << 3) as u8, 0]).is_err(), "a number is no task");
     }
 }

@@ -16,7 +16,7 @@ use std::ops::RangeInclusive;
 
 pub use definition::{count_tasks, decode_definition, encode_definition, public_definition};
 pub use job_bytes::{
-    decode_job, decode_job_with, encode_head, encode_job, encoded_job_len, halve_job,
+    append_tasks, decode_job, decode_task, encode_head, encode_job, encoded_job_len, split_job,
 };
 pub use jobs::public_job;
 use model::{Cause, Element, Ending, NotStarted, Outcome, OutputRef, RangeSet, RunId, StopCause};

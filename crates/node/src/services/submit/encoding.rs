@@ -31,18 +31,19 @@ impl Encoded {
     }
 }
 
-/// The faults of a job, and its encoding.
-pub(super) fn check_and_encode(spec: &Arc<JobSpec>) -> (Vec<Fault>, Encoded) {
+/// The faults of a job, the record level that it needs, and its encoding.
+pub(super) fn check_and_encode(spec: &Arc<JobSpec>) -> (Vec<Fault>, u32, Encoded) {
     if !is_large(spec) {
-        return (spec.faults(), Encoded::new(spec));
+        return (spec.faults(), spec.level(), Encoded::new(spec));
     }
-    let values = || (spec.faults_of_values(), proto::encode_job(spec));
+    let values = || (spec.faults_of_values(), spec.level(), proto::encode_job(spec));
     let graph = || {
         let (faults, topology) = spec.faults_between_tasks();
         (faults, topology.and_then(|topology| PreparedRun::new(spec, topology)))
     };
-    let ((faults, bytes), (more, run)) = side_by_side(values, graph);
-    (faults.into_iter().chain(more).take(FAULTS_MAX).collect(), Encoded::with_run(bytes, run))
+    let ((faults, level, bytes), (more, run)) = side_by_side(values, graph);
+    let faults = faults.into_iter().chain(more).take(FAULTS_MAX).collect();
+    (faults, level, Encoded::with_run(bytes, run))
 }
 
 fn is_large(spec: &JobSpec) -> bool {
@@ -61,7 +62,8 @@ mod tests {
         let tasks = (0..TASKS_LARGE_MIN).map(task).collect();
         let mut spec =
             Arc::new(JobSpec { namespace: "default".into(), tasks, ..JobSpec::default() });
-        let (faults, encoded) = check_and_encode(&spec);
+        let (faults, level, encoded) = check_and_encode(&spec);
+        assert_eq!(level, spec.level());
         assert_eq!((faults, encoded.bytes), (Vec::new(), proto::encode_job(&spec)));
         assert!(encoded.prepared.is_some());
 

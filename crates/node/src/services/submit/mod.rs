@@ -107,7 +107,7 @@ impl Submissions<'_> {
     ) -> Result<Submitted, Refused> {
         let begun_us = self.is_traced.then(traces::now_us);
         let mut spec = Arc::new(spec);
-        let (mut faults, mut job) = encoding::check_and_encode(&spec);
+        let (mut faults, level, mut job) = encoding::check_and_encode(&spec);
         if faults.is_empty() {
             faults = self.cluster_faults(&spec).await?;
         }
@@ -118,7 +118,7 @@ impl Submissions<'_> {
         if !faults.is_empty() {
             return Err(Refused::InvalidJob(faults));
         }
-        self.committer.require_level(spec.level()).await?;
+        self.committer.require_level(level).await?;
         FileService(self.files.clone()).keep_uploads(&spec, "").await?;
         let has_secrets = secrets::has_unsealed(&spec);
         let (payload, rerun) = match origin {
