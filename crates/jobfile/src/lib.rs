@@ -24,6 +24,6 @@ mod yaml;
 mod options;
 
 pub use options::Options;
-pub use read::{JobFile, read};
+pub use read::{JobFile, TASKS_CHECKED_MAX, read, read_to_submit};
 pub use schema::schema;
 pub use write::{diff, to_value, to_yaml};

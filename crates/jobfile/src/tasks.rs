@@ -21,7 +21,7 @@ pub(crate) struct Tasks<'a> {
     options: &'a Options,
     specs: Vec<TaskSpec>,
     /// For each, the `cwd` that it was given, and whether it has a container.
-    directories: Vec<(Option<Value>, bool)>,
+    directories: Vec<(Option<Box<Value>>, bool)>,
     /// Whether one could not be read at all.
     lacks_one: bool,
 }
@@ -52,11 +52,13 @@ impl<'a> Tasks<'a> {
 
     fn add_at(&mut self, at: &str, mut task: Value, faults: &mut Faults) -> &mut TaskSpec {
         let cwd = task.as_object_mut().and_then(|task| task.remove("cwd"));
-        self.directories.push((cwd, !task["container"].is_null()));
+        self.directories.push((cwd.map(Box::new), !task["container"].is_null()));
         remove_secrets_without_value(&mut task, at, self.options, faults);
         let spec = spec(task, at, faults);
         self.lacks_one |= spec.is_none();
-        self.specs.push_mut(spec.unwrap_or_else(|| TaskSpec::new(Vec::new())))
+        let spec = self.specs.push_mut(spec.unwrap_or_else(|| TaskSpec::new(Vec::new())));
+        add_options(spec, self.options);
+        spec
     }
 
     /// The specification of a job without its parameters and schedules, as far as it is not faulty.
@@ -80,24 +82,30 @@ impl<'a> Tasks<'a> {
         let shared = spec(shared.collect::<Map<_, _>>().into(), "", faults)?;
         let head = deserialize::<json::Job>(&job.into(), "", faults)?.into_spec().ok()?;
         let mut job = JobSpec { tasks: self.specs, ..head };
-        job.tasks.iter_mut().for_each(|task| complete(task, &shared, self.options));
+        add_shared(&mut job.tasks, &shared);
         job.give_directories();
         set_directories(&mut job, &self.directories, self.options, has_references, faults);
         (!self.lacks_one).then_some(job)
     }
 }
 
-/// Adds what the job and the options have for every task.
-fn complete(task: &mut TaskSpec, shared: &TaskSpec, options: &Options) {
-    if !shared.files.uploads.is_empty() {
-        task.files.uploads.splice(..0, shared.files.uploads.iter().cloned());
-    }
-    if !shared.locks.is_empty() {
-        task.locks = larger_amounts(&task.locks, &shared.locks);
-    }
+/// Adds what the options have for every task.
+fn add_options(task: &mut TaskSpec, options: &Options) {
     add_secrets(task, options);
     if let (Some(_), Some(directory)) = (task.container.get(), &options.directory) {
         task.container.make_absolute(directory);
+    }
+}
+
+/// Adds what the job has for every task.
+fn add_shared(tasks: &mut [TaskSpec], shared: &TaskSpec) {
+    if !shared.files.uploads.is_empty() {
+        for task in &mut *tasks {
+            task.files.uploads.splice(..0, shared.files.uploads.iter().cloned());
+        }
+    }
+    if !shared.locks.is_empty() {
+        tasks.iter_mut().for_each(|task| task.locks = larger_amounts(&task.locks, &shared.locks));
     }
 }
 
@@ -107,22 +115,23 @@ fn larger_amounts(one: &Counted, other: &Counted) -> Counted {
     all.into_iter().collect()
 }
 
+/// Either all tasks of `job` have a directory of their own, or none.
 fn set_directories(
     job: &mut JobSpec,
-    given: &[(Option<Value>, bool)],
+    given: &[(Option<Box<Value>>, bool)],
     options: &Options,
     has_references: bool,
     faults: &mut Faults,
 ) {
     let has_references = has_references || job.tasks.iter().any(|task| task.graph.reads_results());
-    let has_own = job.tasks.iter().any(|task| task.files.has_directory);
+    let has_own = job.tasks.first().is_some_and(|task| task.files.has_directory);
     let directory = options.directory.as_deref().filter(|_| !has_own);
     let directory =
         directory.map(|path| if has_references { escape(path) } else { path.to_owned() });
     for (at, (given, has_container)) in given.iter().enumerate() {
         // The directory of the file is not that of a container.
         let directory = directory.as_deref().filter(|_| !has_container);
-        match cwd(given.as_ref(), directory, has_references) {
+        match cwd(given.as_deref(), directory, has_references) {
             Ok(cwd) => job.tasks[at].cwd = cwd,
             Err(problem) => faults.add(&format!("{}.cwd", job.task_field(at)), problem),
         }

@@ -13,11 +13,12 @@ use tonic_types::StatusExt;
 use crate::failure::Failure;
 use crate::{input, working_dir};
 
-/// A job file without faults.
+/// A job file that has been read.
 pub(crate) struct JobFile {
     name: String,
     text: String,
     file: jobfile::JobFile,
+    options: jobfile::Options,
     /// Where the relative paths of its `files` start.
     pub(crate) directory: PathBuf,
 }
@@ -47,8 +48,14 @@ pub(crate) fn read_text(path: &Path, bytes_max: usize) -> Result<(String, String
 }
 
 impl JobFile {
+    /// Reads a file whose job is submitted next. A large one may still have [`JobFile::faults`].
+    pub(crate) fn read_to_submit(path: &Path, secrets: Vec<Secret>) -> Result<JobFile, Failure> {
+        JobFile::read_with(jobfile::read_to_submit, path, false, secrets)
+    }
+
     /// Reads a file. Its tasks run in its directory unless they name another.
-    pub(crate) fn read(
+    fn read_with(
+        read: fn(&str, &jobfile::Options) -> Result<jobfile::JobFile, Vec<document::Fault>>,
         path: &Path,
         needs_name: bool,
         secrets: Vec<Secret>,
@@ -60,17 +67,27 @@ impl JobFile {
         });
         let directory = without_dots(&working_dir::directory(parent)?);
         let options = jobfile::Options { directory: Some(directory.clone()), secrets, needs_name };
-        match jobfile::read(&text, &options) {
-            Ok(file) => Ok(JobFile { name, text, file, directory: directory.into() }),
-            Err(faults) => Err(failure(faults.iter().map(|fault| fault.show(&name, &text)))),
-        }
+        let file = read(&text, &options).map_err(|faults| shown(&faults, &name, &text))?;
+        Ok(JobFile { name, text, file, options, directory: directory.into() })
+    }
+
+    /// Whether its edges are left for the node to check. Such a job has nothing to fill in.
+    pub(crate) fn has_unchecked_edges(&self) -> bool {
+        self.file.has_unchecked_edges
+    }
+
+    /// The faults of a file whose edges were left unchecked.
+    pub(crate) fn faults(&self) -> Option<Failure> {
+        self.has_unchecked_edges().then_some(())?;
+        let faults = jobfile::read(&self.text, &self.options).err()?;
+        Some(shown(&faults, &self.name, &self.text))
     }
 
     /// Reads files to register, and reports the faults of all of them at once.
     pub(crate) fn read_all(paths: &[PathBuf]) -> Result<Vec<JobFile>, Failure> {
         let (mut files, mut failures) = (Vec::new(), Vec::new());
         for path in paths {
-            match JobFile::read(path, true, Vec::new()) {
+            match JobFile::read_with(jobfile::read, path, true, Vec::new()) {
                 Ok(file) => files.push(file),
                 Err(failure) => failures.push(failure.to_string().replacen("error: ", "", 1)),
             }
@@ -89,8 +106,12 @@ impl JobFile {
 
     /// Shows a fault of the job at its place in the file.
     pub(crate) fn show(&self, fault: &Fault) -> String {
-        self.file.locate(fault).show(&self.name, &self.text)
+        self.file.locate(&self.text, fault).show(&self.name, &self.text)
     }
+}
+
+fn shown(faults: &[document::Fault], name: &str, text: &str) -> Failure {
+    failure(faults.iter().map(|fault| fault.show(name, text)))
 }
 
 /// One error with all these messages.

@@ -31,8 +31,8 @@ pub(super) fn job(caller: &Caller, text: &str) -> Result<JobSpec, Problem> {
     let mut file = read(caller, text, false)?;
     let moment = timetable::moment(&file.definition, now_ms());
     let job = std::mem::take(&mut file.definition).into_instance(&[], moment);
-    let job =
-        job.map_err(|faults| problem(faults.iter().map(|fault| file.locate(fault)).collect()))?;
+    let job = job
+        .map_err(|faults| problem(faults.iter().map(|fault| file.locate(text, fault)).collect()))?;
     Ok(JobSpec { origin: "rest".to_owned(), ..job })
 }
 

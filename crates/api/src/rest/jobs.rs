@@ -93,7 +93,7 @@ pub(super) async fn apply(
         Err(Refused::InvalidJob(faults)) => {
             let in_file = |Fault { field, problem }| {
                 let field = field.strip_prefix("jobs[0].").unwrap_or(&field).to_owned();
-                file.locate(&Fault { field, problem })
+                file.locate(&text, &Fault { field, problem })
             };
             Err(job_file::problem(faults.into_iter().map(in_file).collect()))
         }

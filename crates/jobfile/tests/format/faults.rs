@@ -160,7 +160,8 @@ fn faults_of_all_steps_are_reported_at_once_and_in_order() {
 
 #[test]
 fn faults_of_a_node_are_placed_in_the_file() {
-    let file = jobfile::read(&enlarged(NIGHTLY), &Options::default()).unwrap();
+    let text = enlarged(NIGHTLY);
+    let file = jobfile::read(&text, &Options::default()).unwrap();
     for (field, problem, expected) in [
         ("name", "x", "1:7 name: x"),
         ("tasks[1].resources", "x", "45:5 tasks[1].resources: x"),
@@ -171,7 +172,8 @@ fn faults_of_a_node_are_placed_in_the_file() {
         ("tasks[7].name", "x", "27:1 tasks[7].name: x"),
         ("", "x", "1:1 job: x"),
     ] {
-        let found = line(&file.locate(&Fault { field: field.into(), problem: problem.into() }));
+        let fault = Fault { field: field.into(), problem: problem.into() };
+        let found = line(&file.locate(&text, &fault));
         assert!(found.starts_with(expected), "{field}: {found}");
     }
 }

@@ -2,6 +2,7 @@
 
 mod after;
 mod container;
+mod encode;
 mod env;
 mod file;
 mod files;
@@ -126,10 +127,13 @@ enum Work {
 
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     if let Some(path) = &args.file {
-        let (mut job, directory) = file::job(path, &args.params, &args.job)?;
-        let mut client = Client::connect(&target).await?;
-        transfer::upload(&mut client, &mut job, &directory, false).await?;
-        return start(&args, client, Work::Job(job), &target).await;
+        let (mut job, file) = file::job(path, &args.params, &args.job)?;
+        let started = async {
+            let mut client = Client::connect(&target).await?;
+            transfer::upload(&mut client, &mut job, &file.directory, false).await?;
+            start(&args, client, Work::Job(job), &target).await
+        };
+        return started.await.map_err(|failure| file.faults().unwrap_or(failure));
     }
     match args.job.registered() {
         Some(name) => registered(&args, name, &target).await,
@@ -199,7 +203,7 @@ async fn start(
     match work {
         Work::Job(mut job) => {
             job.graph.after.extend(after);
-            request.job = Some(proto::encode_job(&job));
+            request.job = Some(encode::job(&job));
             let tasks = &job.tasks;
             bar_wanted =
                 !args.raw && (tasks.len() > 1 || tasks.iter().any(|task| task.array.is_some()));

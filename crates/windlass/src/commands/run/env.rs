@@ -52,6 +52,11 @@ pub(super) struct EnvArgs {
 }
 
 impl EnvArgs {
+    /// Whether no variable is asked for.
+    pub(super) fn is_empty(&self) -> bool {
+        self.env.is_empty() && !self.env_all
+    }
+
     /// The variables, each name once. `secrets` are the names of those that are passed in secret.
     pub(super) fn variables(&self, secrets: &[&str]) -> Result<Vec<(String, String)>, Failure> {
         let given: Vec<_> = self.env.iter().map(|text| variable(text)).collect::<Result<_, _>>()?;

@@ -1,7 +1,8 @@
 //! `run --file`: runs the job of a job file without registering it.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
+use jobfile::TASKS_CHECKED_MAX;
 use model::JobSpec;
 
 use super::job::JobArgs;
@@ -10,20 +11,21 @@ use crate::failure::Failure;
 use crate::job_file::{self, JobFile};
 use crate::show::{out, time};
 
-/// With more tasks, only the node checks what the flags have added to the file.
-const TASKS_CHECKED_MAX: usize = 5_000;
-
-/// The job of the file, with these parameters and with what the flags add, and the file's directory.
+/// The job of the file, with these parameters and with what the flags add, and the file.
 pub(super) fn job(
     path: &Path,
     params: &[(String, String)],
     flags: &JobArgs,
-) -> Result<(JobSpec, PathBuf), Failure> {
-    let mut file = JobFile::read(path, false, flags.secrets()?)?;
+) -> Result<(JobSpec, JobFile), Failure> {
+    let mut file = JobFile::read_to_submit(path, flags.secrets()?)?;
     let definition = file.take_definition();
     let has_schedules = !definition.schedules.is_empty();
     let moment = timetable::moment(&definition, time::now_ms());
-    let mut job = definition.into_instance(params, moment).map_err(|faults| {
+    let job = match file.has_unchecked_edges() && params.is_empty() {
+        true => Ok(definition.job),
+        false => definition.into_instance(params, moment),
+    };
+    let mut job = job.map_err(|faults| {
         let by_flag =
             |fault: &model::job::Fault| fault.to_string().replacen("params.", "--param ", 1);
         job_file::failure(faults.iter().map(by_flag))
@@ -37,5 +39,5 @@ pub(super) fn job(
     if has_schedules {
         out::note("the job runs once; `windlass apply` registers it with its schedule");
     }
-    Ok((job, file.directory))
+    Ok((job, file))
 }

@@ -145,13 +145,17 @@ impl JobArgs {
             job.name = self.name.clone();
         }
         replace(&mut job.labels, &self.labels);
+        let named = self.secrets.named();
+        if self.env.is_empty() && named.is_empty() {
+            return Ok(());
+        }
         let secrets = job.tasks.iter().flat_map(|task| &task.secrets);
         let variables =
             self.env.variables(&secrets.map(|secret| secret.name.as_str()).collect::<Vec<_>>())?;
         for task in &mut job.tasks {
             task.env.retain(|(name, _)| variables.iter().all(|(other, _)| other != name));
             variables.iter().for_each(|(name, value)| task.add_variable(name, value));
-            replace(&mut task.named_secrets, &self.secrets.named());
+            replace(&mut task.named_secrets, &named);
         }
         Ok(())
     }
