@@ -262,6 +262,7 @@ mod tests {
         let spec = |task| {
             let mut spec =
                 job(&job::Job { tasks: vec![task], ..Default::default() }.encode_to_vec()).unwrap();
+            accept_task(&mut spec.tasks[0]).unwrap();
             fill_defaults(&mut spec);
             spec
         };
