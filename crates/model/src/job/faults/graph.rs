@@ -262,6 +262,19 @@ mod tests {
     }
 
     #[test]
+    fn an_unknown_parent_is_reported_at_its_task_in_a_long_chain() {
+        let task = |at: usize| {
+            let mut task = TaskSpec { name: format!("t{at}"), ..TaskSpec::new(words(&["true"])) };
+            task.graph.needs = vec![format!("t{}", at + 1)].into();
+            task
+        };
+        let tasks = (0..200).map(task).collect();
+        let faults = JobSpec { namespace: "default".into(), tasks, ..JobSpec::default() }.faults();
+        let faults: Vec<String> = faults.iter().map(ToString::to_string).collect();
+        assert_eq!(faults, ["tasks[199].needs: `t200` is not a task of this job"]);
+    }
+
+    #[test]
     fn names_are_unique_and_edges_are_limited() {
         check(|tasks| tasks[2].name = "a".into(), "finally[0].name: `a` is the name of an earlier");
         let unknown = vec!["x"; limits::EDGES_MAX + 1];

@@ -117,6 +117,7 @@ mod tests {
         assert_eq!(found, [Some(0), Some(1), Some(2), Some(3), None]);
         assert_eq!(names.repeated().collect::<Vec<_>>(), [4]);
         assert_eq!(Names::new(&tasks[..2]).position("costarring"), None);
+        assert_eq!(Names::new(&tasks[..1]).positions(&["costarring"]), [None]);
         assert_eq!(Names::new(&[]).position("a"), None);
     }
 }
