@@ -5,15 +5,14 @@
 //!
 //! This crate must never know what a document means, or read a file.
 
+mod basic;
 mod fault;
 mod node;
 mod read;
-mod simple;
 mod streamed;
 mod syntax;
 #[cfg(test)]
 mod tests;
-mod tokens;
 
 pub use fault::{Fault, Position, closest};
 pub use node::Node;

@@ -17,7 +17,7 @@ const LARGE_BYTES: usize = 32 << 10;
 /// Parses a document of at most `bytes_max` bytes.
 pub fn read(text: &str, bytes_max: usize) -> Result<Node, Fault> {
     let text = &*prepare(text, bytes_max)?;
-    if let Some(root) = (text.len() >= LARGE_BYTES).then(|| crate::simple::read(text)).flatten() {
+    if let Some(root) = (text.len() >= LARGE_BYTES).then(|| crate::basic::read(text)).flatten() {
         return Ok(root);
     }
     match serde_saphyr::from_str_with_options::<Spanned<Parsed>>(text, options(bytes_max)) {

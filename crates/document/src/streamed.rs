@@ -7,9 +7,8 @@
 use std::panic::resume_unwind;
 use std::thread;
 
+use crate::basic::{self, Collection, Cursor};
 use crate::node::Node;
-use crate::simple;
-use crate::tokens::{Collection, Tokens};
 
 /// How many bytes of its first key tell an item from what is within one.
 const KEY_BYTES_MAX: usize = 64;
@@ -22,6 +21,7 @@ pub(crate) fn read<T: Send>(
     key: &str,
     take: impl Fn(Items<'_>) -> Option<T> + Sync,
 ) -> Option<(Node, Vec<T>)> {
+    basic::has_ordinary_characters(text).then_some(())?;
     let read = |text: &str, until: Option<Start>| {
         let mut taken = None;
         let rest = document(text, key, until, |list| {
@@ -46,12 +46,12 @@ pub(crate) fn read<T: Send>(
     })
 }
 
-/// Where an item that is a map begins.
+/// Where an item begins.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Start {
     offset: usize,
     /// The column, unless the list has brackets.
-    indentation: Option<u32>,
+    indentation: Option<usize>,
 }
 
 /// The offset of the first item, and a place after the middle of the text that could replace it.
@@ -80,18 +80,18 @@ fn document(
     until: Option<Start>,
     read_list: impl FnOnce(&mut List<'_, '_>) -> Option<()>,
 ) -> Option<Node> {
-    let (mut tokens, mut read_list) = (Tokens::new(text)?, Some(read_list));
-    let root = tokens.enter(None).filter(|root| root.is_map())?;
-    let rest = simple::map(&mut tokens, root, |tokens, name| {
+    let (mut cursor, mut read_list) = (Cursor::new(text), Some(read_list));
+    let (_, root) = Collection::DOCUMENT.enter(&mut cursor).filter(|(_, root)| root.is_map())?;
+    let rest = basic::map(&mut cursor, root, |cursor, name| {
         if name != key {
-            return simple::value(tokens, Some(root), 1);
+            return basic::value(cursor, root, 1);
         }
-        let collection = tokens.enter(Some(root)).filter(|list| !list.is_map())?;
+        let (position, collection) = root.enter(cursor).filter(|(_, list)| !list.is_map())?;
         let (state, is_first, last_start) = (State::Open, true, None);
-        read_list.take()?(&mut List { tokens, collection, until, state, is_first, last_start })?;
-        Some(Node::List(Vec::new()))
+        read_list.take()?(&mut List { cursor, collection, until, state, is_first, last_start })?;
+        Some((position, Node::List(Vec::new())))
     })?;
-    tokens.end().map(|()| rest)
+    cursor.end().map(|()| rest)
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -105,7 +105,7 @@ enum State {
 
 /// A list that is being read.
 struct List<'a, 'b> {
-    tokens: &'b mut Tokens<'a>,
+    cursor: &'b mut Cursor<'a>,
     collection: Collection,
     until: Option<Start>,
     state: State,
@@ -116,16 +116,16 @@ struct List<'a, 'b> {
 impl List<'_, '_> {
     fn item(&mut self) -> Result<Node, State> {
         let is_first = std::mem::take(&mut self.is_first);
-        if !self.tokens.has_more(self.collection, is_first).ok_or(State::Faulty)? {
+        if !self.collection.has_more(self.cursor, is_first).ok_or(State::Faulty)? {
             return Err(State::Ended);
         }
-        let is_block = self.collection != Collection::FlowList;
-        let indentation = is_block.then(|| self.tokens.position().column);
-        self.last_start = self.tokens.map_offset().map(|offset| Start { offset, indentation });
-        if self.until.is_some() && self.last_start == self.until {
+        let indentation = (!self.collection.has_brackets()).then(|| self.cursor.column());
+        self.last_start = Some(Start { offset: self.cursor.offset(), indentation });
+        if self.last_start == self.until {
             return Err(State::Interrupted);
         }
-        simple::value(self.tokens, Some(self.collection), 2).ok_or(State::Faulty)
+        let (_, item) = basic::value(self.cursor, self.collection, 2).ok_or(State::Faulty)?;
+        Ok(item)
     }
 }
 
