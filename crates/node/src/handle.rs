@@ -48,6 +48,16 @@ pub struct Handle {
     span: Option<SpanRef>,
 }
 
+// The compiler would find these itself, but by a walk through all types of the node for each future
+// that holds a handle. That takes most of the time for compiling `api`.
+// SAFETY: each field is `Send`, which the function below checks.
+unsafe impl Send for Handle {}
+// SAFETY: each field is `Sync`, which the function below checks.
+unsafe impl Sync for Handle {}
+const _: fn(Handle) = |Handle { parts, info, state, committer, span }| {
+    let _: &(dyn Send + Sync) = &(parts, info, state, committer, span);
+};
+
 impl Handle {
     /// Opens a node that has its state for the requests of clients and peers.
     pub(crate) fn start(parts: Arc<Parts>, info: Info) -> Handle {
