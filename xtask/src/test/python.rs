@@ -44,7 +44,9 @@ fn make(directory: &Path, list: &Path) -> Result<()> {
     }
     venv(directory)?;
     let mut pip = Command::new(directory.join("bin/pip"));
-    pip.args(["install", "--quiet", "--disable-pip-version-check", "--requirement"]).arg(list);
+    // The tests import few of the modules, and Python compiles those when they do.
+    pip.args(["install", "--quiet", "--disable-pip-version-check", "--no-compile"]);
+    pip.arg("--requirement").arg(list);
     debian::run(&mut pip)
         .with_context(|| format!("installing the packages of `{}`", list.display()))?;
     fs::write(&installed, wanted).with_context(|| format!("writing `{}`", installed.display()))
