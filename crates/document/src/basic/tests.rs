@@ -88,6 +88,8 @@ fn everything_else_is_left_to_the_complete_reader() {
         &indented,
         "a: [#\n b]",
         "[:\n a]",
+        "[a,\n--- b]",
+        "[a, -]",
         "a:\n- \tb",
         "a: [",
         "a: 1\n---\nb: 2",

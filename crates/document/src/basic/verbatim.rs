@@ -61,8 +61,6 @@ fn plain_length(bytes: &[u8], is_in_brackets: bool) -> Option<usize> {
             b'\n' | b'\r' => break,
             b':' if ends_word(at + 1) => break,
             b'#' if length < at => break,
-            // The library refuses a dash there, although YAML does not.
-            b'-' if length < at && bytes.get(at + 1).is_some_and(is_separator) => return None,
             _ if is_separator(byte) => break,
             _ => length = at + 1,
         }
