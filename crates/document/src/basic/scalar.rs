@@ -52,7 +52,8 @@ fn scanned(cursor: &mut Cursor<'_>, outer: Collection) -> Option<(Position, Node
         None => "--- ".to_owned(),
     };
     if outer.has_brackets() {
-        before.push_str("{k: ");
+        // After a key without quotes, the scanner would allow one column less of indentation.
+        before.push_str("{'k': ");
     }
     let scanner = Scanner::new(BufferedInput::new(before.chars().chain(cursor.rest().chars())));
     let token =

@@ -90,6 +90,7 @@ fn everything_else_is_left_to_the_complete_reader() {
         "[:\n a]",
         "[a,\n--- b]",
         "[a, -]",
+        "a: ['b\n\t']",
         "a:\n- \tb",
         "a: [",
         "a: 1\n---\nb: 2",
