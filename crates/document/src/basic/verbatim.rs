@@ -1,4 +1,4 @@
-//! Finds the end of a scalar that is written as it is meant.
+//! Finds the end of a scalar that has one line and no escapes.
 
 use super::cursor::is_space;
 
