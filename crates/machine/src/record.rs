@@ -7,7 +7,7 @@ use proto::record::Batch;
 ///
 /// During a rolling upgrade, batches and snapshots use the highest level that all control nodes
 /// support, so new features are written and applied only once that level is reached.
-pub const LEVEL: u32 = 10;
+pub const LEVEL: u32 = 11;
 /// The level of control nodes that do not report one: that of the first release.
 pub const FIRST_LEVEL: u32 = model::job::level::FIRST;
 /// From this level on, prefetched attempts are allocated free resources immediately, not only when
