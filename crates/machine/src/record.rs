@@ -26,6 +26,8 @@ pub const LEVEL_LIMITS: u32 = model::job::level::LIMITS_AND_FILES;
 pub const LEVEL_PROCESSORS: u32 = 10;
 /// From this level on, commands can be run inside of tasks.
 pub const LEVEL_EXEC: u32 = 10;
+/// From this level on, a condition that orders a number and a text ends its element as `dead`.
+pub(crate) const LEVEL_STRICT_ORDER: u32 = 11;
 
 /// Why a record cannot be applied by this binary.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

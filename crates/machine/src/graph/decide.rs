@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use model::job::graph::{Decision, Edge, Tally};
 use model::{Cause, ParentEnd, RangeSet, Rule, TaskPosition, TaskState};
 
+use crate::record::LEVEL_STRICT_ORDER;
 use crate::run::{GraphRun, NoValue, Run};
 
 /// The actor of what rules and conditions decide.
@@ -40,6 +41,7 @@ pub(super) fn outcomes(
     graph: &GraphRun,
     task: TaskPosition,
     ordinals: RangeSet,
+    level: u32,
 ) -> BTreeMap<Outcome, RangeSet> {
     let rule = run.spec.tasks[task as usize].graph.rule;
     let parents = graph.topology.parents(task);
@@ -55,10 +57,13 @@ pub(super) fn outcomes(
             Decision::Wait => {}
             Decision::Run if run.reads_element_wise(task) => {
                 for ordinal in ordinals.iter() {
-                    add(once_rule_holds(run, task, ordinal), &RangeSet::from_iter([ordinal]));
+                    add(
+                        once_rule_holds(run, task, ordinal, level),
+                        &RangeSet::from_iter([ordinal]),
+                    );
                 }
             }
-            Decision::Run => add(once_rule_holds(run, task, first), &ordinals),
+            Decision::Run => add(once_rule_holds(run, task, first, level), &ordinals),
             decision => add(blame(run, (task, first), parents, decision), &ordinals),
         }
     }
@@ -149,9 +154,14 @@ pub(super) fn give_up(decision: Decision, rule: Rule, parent: &str, end: ParentE
 }
 
 /// `None` while the element refers to a task that has not ended, as it may with `any_success`.
-fn once_rule_holds(run: &Run, task: TaskPosition, ordinal: u32) -> Option<Outcome> {
+fn once_rule_holds(run: &Run, task: TaskPosition, ordinal: u32, level: u32) -> Option<Outcome> {
     let spec = &run.spec.tasks[task as usize];
-    if !run.condition_holds(task, ordinal)? {
+    let condition = run.condition(task, ordinal)?;
+    if let Some(doubt) = condition.doubt.filter(|_| level >= LEVEL_STRICT_ORDER) {
+        let why = format!("its condition cannot be decided: {doubt}");
+        return Some(Outcome::end(TaskState::Dead, why));
+    }
+    if !condition.holds {
         return Some(Outcome::end(TaskState::Skipped, "its condition is false"));
     }
     if let (Some(source), None) = (run.source_of(task), spec.array) {

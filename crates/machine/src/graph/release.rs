@@ -31,7 +31,7 @@ pub(super) fn consider(
     ordinals
         .ranges()
         .for_each(|range| blocked.extend_from(&run.tasks[task as usize].blocked, range));
-    for (outcome, ordinals) in decide::outcomes(run, graph, task, blocked) {
+    for (outcome, ordinals) in decide::outcomes(run, graph, task, blocked, context.level) {
         match outcome {
             Outcome::Ready => make_ready(state, context, (id, task), &ordinals),
             Outcome::End(..) => end_blocked(state, context, (id, task), Some(&ordinals), &outcome),

@@ -2,7 +2,7 @@
 //!
 //! A value is only taken from what has ended, so it is the same whenever the task is sent to a node.
 
-use model::job::graph::condition;
+use model::job::graph::condition::{self, Truth};
 use model::job::graph::reference::{self, Part};
 use model::job::limits::COMMAND_BYTES_MAX;
 use model::{ItemList, TaskPosition, TaskSpec, TaskState, results};
@@ -51,19 +51,19 @@ impl Run {
 
     /// Whether the condition of a task holds for one element; `None` while it refers to something
     /// that has not ended. What is missing counts as an empty text.
-    pub(crate) fn condition_holds(&self, task: TaskPosition, ordinal: u32) -> Option<bool> {
+    pub(crate) fn condition(&self, task: TaskPosition, ordinal: u32) -> Option<Truth> {
         let text = &self.spec.tasks[task as usize].graph.condition;
         if text.is_empty() {
-            return Some(true);
+            return Some(Truth { holds: true, doubt: None });
         }
         let mut is_pending = false;
-        let holds = condition::evaluate(text, |reference| {
+        let truth = condition::evaluate(text, |reference| {
             let value =
                 self.value(task, ordinal, reference.strip_prefix("tasks.").unwrap_or(reference));
             is_pending |= value == Err(NoValue::Pending);
             Ok(value.unwrap_or_default())
         });
-        (!is_pending).then_some(holds == Ok(true))
+        (!is_pending).then(|| truth.unwrap_or(Truth { holds: false, doubt: None }))
     }
 
     /// Whether the references of a task differ between its elements.

@@ -15,6 +15,8 @@ use std::ops::Range;
 
 /// How deeply parentheses and negations may be nested.
 const DEPTH_MAX: usize = 32;
+/// How many characters of a value a message shows.
+const SHOWN_CHARS_MAX: usize = 100;
 /// Longer operators come before their prefixes.
 const OPERATORS: [&str; 11] = ["==", "!=", "<=", ">=", "&&", "||", "<", ">", "!", "(", ")"];
 
@@ -29,12 +31,32 @@ enum Token<'a> {
     Reference(&'a str),
 }
 
+/// The result of a condition, or of a part of one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Truth {
+    /// Whether it holds, if a number and a text are ordered as two texts.
+    pub holds: bool,
+    /// Describes an order between a number and a text on which the result depends.
+    pub doubt: Option<String>,
+}
+
+impl Truth {
+    /// Joins two sides, of which either decides alone if it certainly is `decisive`: true for `||`,
+    /// and false for `&&`. So one side can guard the other.
+    fn join(self, other: Truth, decisive: bool) -> Truth {
+        let sides = [&self, &other];
+        let is_decided = sides.iter().any(|side| side.holds == decisive && side.doubt.is_none());
+        let holds = if decisive { self.holds || other.holds } else { self.holds && other.holds };
+        Truth { holds, doubt: self.doubt.or(other.doubt).filter(|_| !is_decided) }
+    }
+}
+
 /// Evaluates a condition. `value` gets references such as `tasks.count.result`; it is asked for all
 /// of them, whatever the result.
 pub fn evaluate(
     text: &str,
     mut value: impl FnMut(&str) -> Result<String, String>,
-) -> Result<bool, String> {
+) -> Result<Truth, String> {
     let mut tokens = Vec::new();
     for (_, token) in tokenize(text)? {
         tokens.push(match token {
@@ -43,9 +65,9 @@ pub fn evaluate(
         });
     }
     let mut parser = Parser { tokens: &tokens };
-    let holds = parser.or(0)?;
+    let truth = parser.or(0)?;
     match parser.tokens.first() {
-        None => Ok(holds),
+        None => Ok(truth),
         Some(Token::Operator(operator)) => Err(format!("`{operator}` is not expected here")),
         Some(_) => Err("lacks an operator such as `==` or `&&` between two values".to_owned()),
     }
@@ -144,32 +166,32 @@ impl<'a> Parser<'a> {
         is_next
     }
 
-    fn or(&mut self, depth: usize) -> Result<bool, String> {
-        let mut holds = self.and(depth)?;
+    fn or(&mut self, depth: usize) -> Result<Truth, String> {
+        let mut truth = self.and(depth)?;
         while self.take("||") {
-            holds |= self.and(depth)?;
+            truth = truth.join(self.and(depth)?, true);
         }
-        Ok(holds)
+        Ok(truth)
     }
 
-    fn and(&mut self, depth: usize) -> Result<bool, String> {
-        let mut holds = self.not(depth)?;
+    fn and(&mut self, depth: usize) -> Result<Truth, String> {
+        let mut truth = self.not(depth)?;
         while self.take("&&") {
-            holds &= self.not(depth)?;
+            truth = truth.join(self.not(depth)?, false);
         }
-        Ok(holds)
+        Ok(truth)
     }
 
-    fn not(&mut self, depth: usize) -> Result<bool, String> {
+    fn not(&mut self, depth: usize) -> Result<Truth, String> {
         if depth > DEPTH_MAX {
             return Err(format!("is nested more than {DEPTH_MAX} deep"));
         }
         if self.take("!") {
-            return Ok(!self.not(depth + 1)?);
+            return self.not(depth + 1).map(|truth| Truth { holds: !truth.holds, ..truth });
         }
         if self.take("(") {
-            let holds = self.or(depth + 1)?;
-            return if self.take(")") { Ok(holds) } else { Err("lacks a `)`".to_owned()) };
+            let truth = self.or(depth + 1)?;
+            return if self.take(")") { Ok(truth) } else { Err("lacks a `)`".to_owned()) };
         }
         let left = self.value()?;
         let comparisons: [Comparison; 6] = [
@@ -180,10 +202,13 @@ impl<'a> Parser<'a> {
             (">", Ordering::is_gt),
             (">=", Ordering::is_ge),
         ];
-        match comparisons.into_iter().find(|(operator, _)| self.take(operator)) {
-            Some((_, holds)) => Ok(holds(compare(left, self.value()?))),
-            None => Ok(!["", "false", "null", "0"].contains(&left.trim())),
-        }
+        let found = comparisons.into_iter().find(|(operator, _)| self.take(operator));
+        let Some((operator, holds)) = found else {
+            let holds = !["", "false", "null", "0"].contains(&left.trim());
+            return Ok(Truth { holds, doubt: None });
+        };
+        let right = self.value()?;
+        Ok(Truth { holds: holds(compare(left, right)), doubt: doubt(left, operator, right) })
     }
 
     fn value(&mut self) -> Result<&'a str, String> {
@@ -199,10 +224,38 @@ impl<'a> Parser<'a> {
 /// they may be long ids.
 fn compare(left: &str, right: &str) -> Ordering {
     let whole = |text: &str| text.trim().parse::<i128>().ok();
-    let number = |text: &str| text.trim().parse::<f64>().ok().filter(|number| number.is_finite());
     let as_whole = whole(left).zip(whole(right)).map(|(left, right)| left.cmp(&right));
     let as_numbers = || number(left)?.partial_cmp(&number(right)?);
     as_whole.or_else(as_numbers).unwrap_or_else(|| left.cmp(right))
+}
+
+fn number(text: &str) -> Option<f64> {
+    text.trim().parse::<f64>().ok().filter(|number| number.is_finite())
+}
+
+/// Describes a comparison that asks for the order of a number and a text.
+fn doubt(left: &str, operator: &str, right: &str) -> Option<String> {
+    let text = match (number(left), number(right)) {
+        _ if matches!(operator, "==" | "!=") => return None,
+        (None, Some(_)) => left,
+        (Some(_), None) => right,
+        _ => return None,
+    };
+    let what = match text {
+        "" => "the value is empty or missing".to_owned(),
+        text => format!("{} is not a number", shown(text)),
+    };
+    Some(format!("in `{} {operator} {}`, {what}", shown(left), shown(right)))
+}
+
+/// A value for a message, which is stored: short, and without control characters.
+fn shown(value: &str) -> String {
+    let mut short: String = value.chars().take(SHOWN_CHARS_MAX).collect();
+    short.extend((short.len() < value.len()).then_some('…'));
+    match number(value) {
+        Some(_) => short.trim().to_owned(),
+        None => format!("\"{}\"", short.replace('\n', r"\n").replace(char::is_control, "?")),
+    }
 }
 
 #[cfg(test)]
@@ -212,7 +265,36 @@ mod tests {
     use super::*;
 
     fn with(value: &str, text: &str) -> Result<bool, String> {
-        evaluate(text, |_| Ok(value.to_owned()))
+        let truth = evaluate(text, |_| Ok(value.to_owned()))?;
+        truth.doubt.map_or(Ok(truth.holds), Err)
+    }
+
+    #[test]
+    fn a_number_and_a_text_have_no_order() {
+        for (value, text, doubt) in [
+            ("n/a", "${a} > 0", r#"in `"n/a" > 0`, "n/a" is not a number"#),
+            ("0 file.txt", "!(0 >= ${a})", r#"in `0 >= "0 file.txt"`, "0 file.txt" is not"#),
+            ("", "${a} < 5", r#"in `"" < 5`, the value is empty or missing"#),
+            ("NaN", "true && ${a} <= 1", r#""NaN" is not a number"#),
+            ("1\n2\x1b", "${a} > 1 || false", r#""1\n2?" is not a number"#),
+            (&"é".repeat(999), "${a} > 1", r#"é…" is not a number"#),
+        ] {
+            let found = with(value, text).unwrap_err();
+            assert!(found.contains(doubt) && found.len() < 500, "{found}");
+        }
+    }
+
+    #[test]
+    fn an_order_that_does_not_matter_is_no_fault() {
+        for (text, holds) in [
+            ("${a} != n/a && ${a} > 0", false),
+            ("${a} > 0 && false", false),
+            ("${a} == n/a || ${a} < 0", true),
+            ("${a} == 0", false),
+            ("${a} != 0", true),
+        ] {
+            assert_eq!(with("n/a", text), Ok(holds), "{text}");
+        }
     }
 
     #[test]

@@ -46,6 +46,17 @@ tasks:
 }
 
 #[test]
+fn a_text_is_neither_more_nor_less_than_a_number() {
+    let job = "tasks:
+- {name: count, script: echo n/a > $WINDLASS_RESULT}
+- {name: act, needs: [count], if: '${tasks.count.result} > 0', script: exit 0}
+- {name: guarded, needs: [count], if: '${tasks.count.result} != n/a && ${tasks.count.result} > 0', script: exit 0}";
+    let node = check(job, 125, "count=succeeded act=dead guarded=skipped");
+    let why = done(node.windlass(&["why", "g/act"]));
+    assert!(why.contains(r#"in `"n/a" > 0`"#), "{why}");
+}
+
+#[test]
 fn a_list_fans_out_and_an_empty_one_has_succeeded() {
     let job = |list: &str| {
         format!(
