@@ -11,9 +11,10 @@ use crate::event::Event;
 use crate::fire;
 use crate::graph;
 use crate::prepared::PreparedJob;
-use crate::record::{LEVEL_GRAPHS, LEVEL_JOBS, LEVEL_PROCESSORS};
+use crate::record::{LEVEL_APPROVAL_LIMITS, LEVEL_GRAPHS, LEVEL_JOBS, LEVEL_PROCESSORS};
 use crate::scheduling;
 use crate::state::State;
+use crate::timers;
 
 /// The result of applying a batch.
 #[derive(Clone, Debug, Default)]
@@ -61,7 +62,7 @@ impl State {
         if incarnation.is_some_and(|current| current != header.incarnation) {
             return refuse(BatchRefusal::Incarnation);
         }
-        self.level = self.level.max(header.level);
+        self.raise_level(header.level);
         self.time_ms = self.time_ms.max(header.time_ms);
         let (level, now_ms) = (header.level, self.time_ms);
         let mut context = Context { index, level, now_ms, prepared, ..Context::default() };
@@ -84,6 +85,16 @@ impl State {
     pub fn skip_entry(&mut self, index: u64) {
         debug_assert!(index > self.applied, "every entry is skipped once, in order");
         self.applied = index;
+    }
+
+    /// Tasks that already wait for an approval get their time limit with the level that has one.
+    fn raise_level(&mut self, level: u32) {
+        if self.level < LEVEL_APPROVAL_LIMITS && level >= LEVEL_APPROVAL_LIMITS {
+            for (id, run) in self.runs.graphs() {
+                timers::approvals(level, id, run).for_each(|timer| self.timers.set(timer));
+            }
+        }
+        self.level = self.level.max(level);
     }
 
     fn apply_command(&mut self, context: &mut Context, kind: Option<&Kind>) -> Answer {

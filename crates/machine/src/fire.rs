@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{Cause, RangeSet, RunId, StopCause, TaskPosition, TaskState};
+use model::{Cause, RangeSet, RunId, StopCause, TaskPosition, TaskState, text};
 
 use crate::command;
 use crate::context::Context;
@@ -25,6 +25,7 @@ pub(crate) fn due(state: &mut State, context: &mut Context) {
             Timer::Drain { node, .. } => drain::stop(state, context, node),
             Timer::Task { run, task, purpose, .. } => match purpose {
                 TaskTimer::Retry => retry(state, run, task, &ordinals),
+                TaskTimer::Approval => approval(state, context, run, task),
                 TaskTimer::Pending => pending(state, context, run, task),
                 TaskTimer::Total => total(state, context, run, task),
                 TaskTimer::Run => run_limit(state, context, run),
@@ -46,6 +47,24 @@ fn retry(state: &mut State, run: RunId, position: TaskPosition, ordinals: &Range
         }
     }
     state.update_queue(run, position);
+}
+
+/// Ends the elements of a task that nobody has approved.
+fn approval(state: &mut State, context: &mut Context, run: RunId, position: TaskPosition) {
+    let Some(of) = state.run(run).filter(|of| of.awaits_approval(position)) else { return };
+    let Some((limit_ms, end)) = of.spec.tasks[position as usize].approval_limit() else { return };
+    let why = format!("nobody approved it within {}", text::exact_duration_ms(limit_ms));
+    let termination = Termination {
+        run,
+        task: position,
+        wanted: &of.tasks[position as usize].blocked,
+        state: end,
+        stop: None,
+        because: &Arc::new(Cause::new("timeout", &why)),
+        failure: (if end == TaskState::Dead { 125 } else { 124 }, &format!("{end}: {why}")),
+    };
+    termination::terminate_elements(state, context, &termination);
+    end::remove_run_if_ended(state, context, run);
 }
 
 /// Ends elements that have never been placed.

@@ -22,7 +22,7 @@ pub(crate) fn create(state: &mut State, context: &mut Context, spec: JobSpec) ->
 pub(crate) fn insert(state: &mut State, context: &mut Context, run: Run, encoded: &[u8]) -> RunId {
     let id = RunId(state.last_run.0 + 1);
     state.last_run = id;
-    timers::of_run(id, &run).for_each(|timer| state.timers.set(timer));
+    timers::of_run(state.level, id, &run).for_each(|timer| state.timers.set(timer));
     context.events.push(Event::RunCreated { run: id });
     context.unsettled.extend(run.graph.as_ref().map(|_| id));
     let index_entry = RunIndexEntry::new(&run);

@@ -28,6 +28,8 @@ pub const LEVEL_PROCESSORS: u32 = 10;
 pub const LEVEL_EXEC: u32 = 10;
 /// From this level on, a condition that orders a number and a text ends its element as `dead`.
 pub(crate) const LEVEL_STRICT_ORDER: u32 = 11;
+/// From this level on, the time limits of a task also end its wait for an approval.
+pub(crate) const LEVEL_APPROVAL_LIMITS: u32 = 11;
 
 /// Why a record cannot be applied by this binary.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -138,6 +138,14 @@ impl Runs {
         self.by_id.iter().map(|(id, stored)| (*id, stored.to_run()))
     }
 
+    /// The runs that are graphs, in order. No other run is decoded.
+    pub fn graphs(&self) -> impl Iterator<Item = (RunId, &Run)> {
+        self.by_id.iter().filter_map(|(id, stored)| match stored {
+            StoredRun::Touched(run, _) if run.graph.is_some() => Some((*id, &**run)),
+            _ => None,
+        })
+    }
+
     /// The runs with ids below `before`, latest first.
     pub fn before(&self, before: RunId) -> impl Iterator<Item = (RunId, Arc<Run>)> + '_ {
         self.by_id.range(..before).rev().map(|(id, stored)| (*id, stored.to_run()))

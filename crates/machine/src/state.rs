@@ -382,7 +382,7 @@ impl State {
                 self.owners.remove(spec.owner.as_str());
             }
         }
-        timers::of_run(id, &run).for_each(|timer| self.timers.clear(&timer));
+        timers::of_run(self.level, id, &run).for_each(|timer| self.timers.clear(&timer));
         self.graphs.count -= u64::from(run.graph.is_some());
         spec.graph
             .after

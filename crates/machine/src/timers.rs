@@ -11,7 +11,8 @@ use imbl::OrdMap;
 use model::{NodeId, RangeSet, RunId, TaskPosition, TaskSpec};
 
 use crate::members::JoinTokenId;
-use crate::run::Run;
+use crate::record::LEVEL_APPROVAL_LIMITS;
+use crate::run::{Run, TaskRun};
 
 /// A timer. Of those that are due, all timers of an earlier kind fire first, in the order of their
 /// times. This order is part of how batches are applied: a new kind must come last.
@@ -56,6 +57,8 @@ pub enum Timer {
 pub enum TaskTimer {
     /// The retry delay of some elements is over.
     Retry,
+    /// The task has waited too long for its approval.
+    Approval,
     /// The pending timeout: elements have waited too long for their first node.
     Pending,
     /// The total timeout of the task.
@@ -168,6 +171,26 @@ pub(crate) fn deadlines(
         })
 }
 
+/// The time limit of a task that has asked for its approval and not got it, in a state of this level.
+pub(crate) fn approval(
+    level: u32,
+    (run, task): (RunId, TaskPosition),
+    of: &TaskRun,
+    spec: &TaskSpec,
+) -> Option<Timer> {
+    let (after_ms, _) = spec.approval_limit().filter(|_| level >= LEVEL_APPROVAL_LIMITS)?;
+    let at_ms = of.ready_ms.filter(|_| of.approved.is_none())?.saturating_add(after_ms);
+    Some(Timer::Task { at_ms, run, task, purpose: TaskTimer::Approval })
+}
+
+/// The same for all tasks of a run.
+pub(crate) fn approvals(level: u32, id: RunId, run: &Run) -> impl Iterator<Item = Timer> {
+    let tasks = run.spec.tasks.iter().zip(0..).filter(|(spec, _)| spec.graph.approval.is_some());
+    tasks.filter_map(move |(spec, task)| {
+        approval(level, (id, task), &run.tasks[task as usize], spec)
+    })
+}
+
 /// The time limit that applies to a graph now.
 pub(crate) fn run_limit(id: RunId, run: &Run) -> Option<Timer> {
     let (graph, limits) = (run.graph.as_ref()?, &run.spec.graph);
@@ -179,11 +202,11 @@ pub(crate) fn run_limit(id: RunId, run: &Run) -> Option<Timer> {
 }
 
 /// The timeouts of a run and its tasks, including those that have passed.
-pub(crate) fn of_run(id: RunId, run: &Run) -> impl Iterator<Item = Timer> {
+pub(crate) fn of_run(level: u32, id: RunId, run: &Run) -> impl Iterator<Item = Timer> {
     let tasks = run.spec.tasks.iter().zip(0..);
     let limited =
         tasks.filter(|(spec, _)| spec.pending_timeout_ms > 0 || spec.total_timeout_ms > 0);
     let of_tasks = limited
         .filter_map(move |(spec, task)| Some(deadlines(spec, run.ready_ms(task)?, id, task)));
-    of_tasks.flatten().chain(run_limit(id, run))
+    of_tasks.flatten().chain(approvals(level, id, run)).chain(run_limit(id, run))
 }

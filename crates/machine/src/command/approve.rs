@@ -31,6 +31,9 @@ pub(crate) fn apply(
     }
     let because = approve.because.clone().unwrap_or_default();
     let of = &mut run.tasks[task as usize];
+    if let Some(timer) = timers::approval(state.level, (id, task), of, spec) {
+        state.timers.clear(&timer);
+    }
     of.approved = Some(Arc::new(Cause::from(because.clone())));
     // Its timeouts begin anew.
     for timer in of.ready_ms.take().into_iter().flat_map(|ms| timers::deadlines(spec, ms, id, task))

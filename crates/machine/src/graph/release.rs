@@ -66,7 +66,9 @@ fn make_ready(
     let (of, spec) = (&mut run.tasks[task as usize], &run.spec.tasks[task as usize]);
     if of.ready_ms.is_none() {
         of.ready_ms = Some(context.now_ms);
-        timers::deadlines(spec, context.now_ms, id, task).for_each(|timer| state.timers.set(timer));
+        let deadlines = timers::deadlines(spec, context.now_ms, id, task);
+        let approval = timers::approval(state.level, (id, task), of, spec);
+        deadlines.chain(approval).for_each(|timer| state.timers.set(timer));
     }
     match &of.approved {
         None if spec.graph.approval.is_some() => {}

@@ -287,6 +287,7 @@ impl StateBuilder {
     fn timer(&mut self, timer: SnapshotTimer) -> ItemResult {
         let purpose = match timer {
             SnapshotTimer { of_run: true, .. } => TaskTimer::Run,
+            SnapshotTimer { of_approval: true, .. } => TaskTimer::Approval,
             SnapshotTimer { total: true, .. } => TaskTimer::Total,
             _ => TaskTimer::Pending,
         };
@@ -301,8 +302,8 @@ impl StateBuilder {
 
     /// Sets the timers of a run that are not due yet.
     fn timers(&mut self, id: RunId, run: &Run) {
-        let State { timers, time_ms, .. } = &mut self.state;
-        timers::of_run(id, run)
+        let State { timers, time_ms, level, .. } = &mut self.state;
+        timers::of_run(*level, id, run)
             .filter(|timer| timer.at_ms() > *time_ms)
             .for_each(|timer| timers.set(timer));
     }

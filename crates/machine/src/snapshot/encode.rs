@@ -301,7 +301,9 @@ fn overdue(state: &State) -> impl Iterator<Item = Kind> + '_ {
     due.filter_map(|(timer, _)| {
         let Timer::Task { at_ms, run, task, purpose } = timer else { return None };
         let (total, of_run) = (*purpose == TaskTimer::Total, *purpose == TaskTimer::Run);
-        let timer = SnapshotTimer { at_ms: *at_ms, run: run.0, task: *task, total, of_run };
+        let of_approval = *purpose == TaskTimer::Approval;
+        let (at_ms, run, task) = (*at_ms, run.0, *task);
+        let timer = SnapshotTimer { at_ms, run, task, total, of_run, of_approval };
         (*purpose != TaskTimer::Retry).then_some(Kind::Timer(timer))
     })
 }

@@ -432,6 +432,20 @@ impl TaskSpec {
             && self.container.get().is_none()
     }
 
+    /// How long it may wait for its approval, in milliseconds, and the state in which it then ends.
+    /// The limits of an attempt only count for a gate, which has nothing else that they could limit.
+    pub fn approval_limit(&self) -> Option<(u64, TaskState)> {
+        self.graph.approval.as_ref()?;
+        let of_gate = |ms| if self.is_gate() { ms } else { 0 };
+        let limits = [
+            (of_gate(self.timeout_ms), TaskState::TimedOut),
+            (of_gate(self.start_timeout_ms), TaskState::TimedOut),
+            (self.total_timeout_ms, TaskState::TimedOut),
+            (self.pending_timeout_ms, TaskState::Dead),
+        ];
+        limits.into_iter().filter(|(ms, _)| *ms > 0).min_by_key(|(ms, _)| *ms)
+    }
+
     /// Its indices; only index 0 if the task is not an array.
     pub fn indices(&self) -> ArraySpec {
         self.array.unwrap_or(ArraySpec::SINGLE)

@@ -50,10 +50,16 @@ fn reason(context: &Context<'_>, run: &Run, graph: &GraphRun, task: TaskPosition
             asked.map(|asked| format!(": {asked}")).unwrap_or_default()
         );
         let name = &spec.name;
-        let change = format!(
+        let mut change = format!(
             "`windlass approve {id}/{name}` lets it start; `windlass cancel {id}/{name}` turns it down"
         );
-        return Reason::new(ReasonCode::Approval, text, change);
+        let mut until_ms = 0;
+        if let Some(((limit_ms, end), since_ms)) = spec.approval_limit().zip(run.ready_ms(task)) {
+            until_ms = since_ms.saturating_add(limit_ms);
+            let left = model::text::duration_ms(until_ms.saturating_sub(context.conditions.now_ms));
+            change.push_str(&format!("; otherwise it ends as `{end}` in {left}"));
+        }
+        return Reason { until_ms, ..Reason::new(ReasonCode::Approval, text, change) };
     }
     if spec.graph.is_finally && graph.finally_ms.is_none() {
         let text = "it runs when all other tasks and their children have ended, however they did";

@@ -1,6 +1,7 @@
 //! Random graphs under failures, retries, losses, cancels, snapshots and reruns: after every command the
 //! machine agrees with a plain reference about each element.
 
+mod limits;
 mod reference;
 mod run;
 mod submits;

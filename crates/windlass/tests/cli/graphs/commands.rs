@@ -75,6 +75,20 @@ fn a_task_starts_only_after_its_approval_which_is_audited() {
 }
 
 #[test]
+fn an_approval_that_nobody_gives_ends_at_its_time_limit() {
+    let job = |limit| {
+        format!(
+            "tasks:\n- {{name: ask, approval: true, timeout: {limit}}}\n- {{name: next, needs: [ask], script: exit 0}}"
+        )
+    };
+    let node = super::check(&job("100ms"), 124, "ask=timed_out next=upstream_failed");
+    assert!(done(node.windlass(&["why", "g/ask"])).contains("nobody approved it within 100ms"));
+    submit(&node, &job("2h"));
+    let why = done(node.windlass(&["why", "g/ask"]));
+    assert!(why.contains("otherwise it ends as `timed_out` in "), "{why}");
+}
+
+#[test]
 fn a_registered_graph_is_started_shown_and_approved_over_rest() {
     let node = Home::new().up();
     apply(&node, &format!("name: g\n{RELEASE}"));
