@@ -8,8 +8,9 @@ use bytes::Bytes;
 use files::{Error, Hash, Sink, Source, StoredTree, Tree};
 use model::job::Fault;
 use model::job::limits::FAULTS_MAX;
-use model::{JobSpec, Refused, TaskFiles};
+use model::{Refused, TaskFiles};
 
+use super::tasks_to_run::TasksToRun;
 use crate::cluster::files::{Files, on_thread, to_hashes};
 
 /// When to retry after space has to be freed.
@@ -82,15 +83,20 @@ impl FileService {
 
     /// Validates the uploads of a job, and returns once a majority of the voters has them. `at` is the
     /// start of the job's fields in faults.
-    pub(crate) async fn keep_uploads(&self, spec: &JobSpec, at: &str) -> Result<(), Refused> {
-        let mut faults = self.faults(spec).await?;
+    pub(crate) async fn keep_uploads(
+        &self,
+        tasks: TasksToRun<'_>,
+        at: &str,
+    ) -> Result<(), Refused> {
+        let mut faults = self.faults(tasks).await?;
         faults.iter_mut().for_each(|fault| fault.field.insert_str(0, at));
         if faults.is_empty() { Ok(()) } else { Err(Refused::InvalidJob(faults)) }
     }
 
-    async fn faults(&self, spec: &JobSpec) -> Result<Vec<Fault>, Refused> {
+    async fn faults(&self, to_run: TasksToRun<'_>) -> Result<Vec<Fault>, Refused> {
+        let spec = to_run.spec;
         let (mut seen, mut tasks, mut faults) = (BTreeSet::new(), Vec::new(), Vec::new());
-        for (at, task) in spec.tasks.iter().enumerate() {
+        for (at, task) in to_run.iter() {
             let Some(TaskFiles { uploads, artifacts, .. }) = task.files.get() else { continue };
             if !uploads.is_empty() && seen.insert(uploads) {
                 tasks.push((format!("{}.files", spec.task_field(at)), uploads.clone()));

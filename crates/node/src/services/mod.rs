@@ -20,6 +20,7 @@ pub(crate) mod run_control;
 pub(crate) mod runs;
 pub(crate) mod snapshots;
 pub(crate) mod submit;
+mod tasks_to_run;
 pub(crate) mod token_uses;
 pub(crate) mod tokens;
 pub(crate) mod uploads;

@@ -5,8 +5,9 @@ use std::time::{Duration, SystemTime};
 
 use blobs::{Fault, StoredList, Upload, hex};
 use model::job::Fault as JobFault;
-use model::{Items, ItemsKind, JobSpec, Refused, TaskSpec};
+use model::{Items, ItemsKind, Refused, TaskSpec};
 
+use super::tasks_to_run::TasksToRun;
 use crate::cluster::copies::ItemLists;
 use crate::cluster::read::StateReader;
 
@@ -54,9 +55,9 @@ impl Uploads<'_> {
 
     /// Validates the lists and files that a job refers to. Valid ones are retained for a while, and
     /// a majority of the voters has them.
-    pub(crate) async fn faults(&self, spec: &JobSpec) -> Result<Vec<JobFault>, Refused> {
-        let mut faults = Vec::new();
-        for (i, task) in spec.tasks.iter().enumerate() {
+    pub(crate) async fn faults(&self, tasks: TasksToRun<'_>) -> Result<Vec<JobFault>, Refused> {
+        let (spec, mut faults) = (tasks.spec, Vec::new());
+        for (i, task) in tasks.iter() {
             for items in task.uploads() {
                 if let Some((field, problem)) = self.upload_fault(task, items).await? {
                     faults.push(JobFault {

@@ -20,6 +20,7 @@ use timetable::{Timetable, Zones};
 pub(crate) use schedules::Schedules;
 
 use super::submit::Submissions;
+use super::tasks_to_run::TasksToRun;
 use crate::cluster::commit::unexpected;
 use crate::secrets;
 use crate::traces::now_us;
@@ -82,7 +83,9 @@ impl Jobs<'_> {
                 admission.check_space(&view)?;
                 let files = super::files::FileService(self.submissions.files.clone());
                 for (at, job) in jobs.iter().enumerate() {
-                    files.keep_uploads(&job.definition.job, &format!("jobs[{at}].")).await?;
+                    files
+                        .keep_uploads(TasksToRun::all(&job.definition.job), &format!("jobs[{at}]."))
+                        .await?;
                 }
                 let (because, from) = (Some(because.into()), committer.source());
                 let apply = record::ApplyJobs {
@@ -129,7 +132,7 @@ impl Jobs<'_> {
                 fault("name", "is the name of an earlier job of the same request");
             }
             if faults.is_empty() {
-                faults = self.submissions.cluster_faults(&definition.job).await?;
+                faults = self.submissions.cluster_faults(TasksToRun::all(&definition.job)).await?;
                 faults.extend(past_times(view, definition));
             }
             all.extend(

@@ -7,8 +7,14 @@ use model::job::Fault;
 use model::job::limits::FAULTS_MAX;
 use model::{JobSpec, Resources, TaskSpec, counted};
 
+use crate::services::tasks_to_run::TasksToRun;
+
 /// A fault for each task that no node could ever hold. None if there are no nodes yet.
-pub(crate) fn faults<'a>(nodes: impl Iterator<Item = &'a Arc<Node>>, spec: &JobSpec) -> Vec<Fault> {
+pub(crate) fn faults<'a>(
+    nodes: impl Iterator<Item = &'a Arc<Node>>,
+    tasks: TasksToRun<'_>,
+) -> Vec<Fault> {
+    let spec = tasks.spec;
     let nodes: Vec<&Node> = nodes.map(|node| &**node).collect();
     let fault = |(at, task): (usize, &TaskSpec)| {
         let Fault { field, problem } = fault(&nodes, spec, task).filter(|_| !task.is_gate())?;
@@ -16,14 +22,14 @@ pub(crate) fn faults<'a>(nodes: impl Iterator<Item = &'a Arc<Node>>, spec: &JobS
     };
     match nodes.is_empty() {
         true => Vec::new(),
-        false => spec.tasks.iter().enumerate().filter_map(fault).take(FAULTS_MAX).collect(),
+        false => tasks.iter().filter_map(fault).take(FAULTS_MAX).collect(),
     }
 }
 
 /// A fault for each lock of which a task wants more than its size.
-pub(crate) fn lock_faults(locks: &Locks, spec: &JobSpec) -> Vec<Fault> {
-    let mut faults = Vec::new();
-    for (at, task) in spec.tasks.iter().enumerate() {
+pub(crate) fn lock_faults(locks: &Locks, tasks: TasksToRun<'_>) -> Vec<Fault> {
+    let (spec, mut faults) = (tasks.spec, Vec::new());
+    for (at, task) in tasks.iter() {
         for (name, amount) in task.locks.iter().filter(|(name, amount)| *amount > locks.size(name))
         {
             let size = locks.size(name);
@@ -113,10 +119,11 @@ mod tests {
         let mut task = TaskSpec::new(vec!["true".into()]);
         change(&mut task);
         let spec = JobSpec { tasks: vec![task], ..JobSpec::default() };
-        let faults = faults([node("a", 4_000, 10), node("b", 2_000, 20)].iter(), &spec);
+        let faults =
+            faults([node("a", 4_000, 10), node("b", 2_000, 20)].iter(), TasksToRun::all(&spec));
         let fields: Vec<_> = faults.iter().map(|fault| fault.field.as_str()).collect();
         assert_eq!(fields, expected, "{spec:?}");
-        assert!(super::faults([].iter(), &spec).is_empty());
+        assert!(super::faults([].iter(), TasksToRun::all(&spec)).is_empty());
     }
 
     fn check_size(cpu_milli: u64, memory_bytes: u64, placement: &str, expected: &[&str]) {

@@ -20,6 +20,7 @@ use proto::record::command::Kind;
 use query::HistoryReader;
 
 use super::files::FileService;
+use super::tasks_to_run::TasksToRun;
 use super::uploads::Uploads;
 use crate::cluster::commit::{Committer, unexpected};
 use crate::cluster::files::Files;
@@ -89,13 +90,16 @@ impl Submissions<'_> {
     }
 
     /// What keeps a valid job from running in this cluster.
-    pub(crate) async fn cluster_faults(&self, spec: &JobSpec) -> Result<Vec<Fault>, Refused> {
+    pub(crate) async fn cluster_faults(
+        &self,
+        tasks: TasksToRun<'_>,
+    ) -> Result<Vec<Fault>, Refused> {
         let view = self.state.applied_view();
-        let mut faults = feasibility::faults(view.state.nodes().values(), spec);
-        if spec.tasks.iter().any(|task| !task.locks.is_empty()) {
-            faults.extend(feasibility::lock_faults(self.state.view().await?.state.locks(), spec));
+        let mut faults = feasibility::faults(view.state.nodes().values(), tasks);
+        if tasks.iter().any(|(_, task)| !task.locks.is_empty()) {
+            faults.extend(feasibility::lock_faults(self.state.view().await?.state.locks(), tasks));
         }
-        faults.extend(self.uploads.faults(spec).await?);
+        faults.extend(self.uploads.faults(tasks).await?);
         Ok(faults)
     }
 
@@ -108,8 +112,10 @@ impl Submissions<'_> {
         let begun_us = self.is_traced.then(traces::now_us);
         let mut spec = Arc::new(spec);
         let (mut faults, level, mut job) = encoding::check_and_encode(&spec);
+        let rerun = if let Origin::Rerun(rerun) = &origin { Some(rerun) } else { None };
+        let tasks = TasksToRun { spec: &spec, rerun };
         if faults.is_empty() {
-            faults = self.cluster_faults(&spec).await?;
+            faults = self.cluster_faults(tasks).await?;
         }
         if key.len() > 255 {
             let problem = "must be at most 255 bytes".to_owned();
@@ -119,7 +125,7 @@ impl Submissions<'_> {
             return Err(Refused::InvalidJob(faults));
         }
         self.committer.require_level(level).await?;
-        FileService(self.files.clone()).keep_uploads(&spec, "").await?;
+        FileService(self.files.clone()).keep_uploads(tasks, "").await?;
         let has_secrets = secrets::has_unsealed(&spec);
         let (payload, rerun) = match origin {
             Origin::Job => (&job.bytes[..], None),
