@@ -120,8 +120,8 @@ impl Service {
         let cause = (!dry_run).then_some(cause);
         let purged =
             self.handle_for(caller).purges().purge(filter::runs(filter)?, what, cause).await?;
-        let Purged { runs, elements, bytes } = purged;
-        Ok(PurgeResponse { runs, elements, bytes })
+        let Purged { runs, elements, bytes, kept } = purged;
+        Ok(PurgeResponse { runs, elements, bytes, kept })
     }
 
     pub(crate) async fn list_runs(

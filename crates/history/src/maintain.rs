@@ -12,6 +12,7 @@ use crate::catalog::Catalog;
 use crate::deleted::DeletedRuns;
 use crate::fact::RunHead;
 use crate::merge::{Merge, MergeProgress};
+use crate::needed::Needed;
 use crate::part::Part;
 use crate::ranges::Ranges;
 use crate::retention::{RetentionCounts, Settings};
@@ -67,7 +68,12 @@ impl Maintenance {
     }
 
     /// Does some of the outstanding work, for a few milliseconds; returns whether there is more.
-    pub(crate) fn step(&mut self, catalog: &Catalog, now_ms: u64) -> io::Result<bool> {
+    pub(crate) fn step(
+        &mut self,
+        catalog: &Catalog,
+        needed: &Needed,
+        now_ms: u64,
+    ) -> io::Result<bool> {
         let now = Instant::now();
         if let Some(merge) = self.merge.take() {
             return match self.merge_step(catalog, merge, now + STEP) {
@@ -92,7 +98,7 @@ impl Maintenance {
         if self.over_limit(catalog) {
             return self.delete_oldest(catalog);
         }
-        self.retention_step(catalog, now_ms)
+        self.retention_step(catalog, needed, now_ms)
     }
 
     fn merge_step(&mut self, catalog: &Catalog, merge: Merge, until: Instant) -> io::Result<bool> {
@@ -176,7 +182,12 @@ impl Maintenance {
         Ok(true)
     }
 
-    fn retention_step(&mut self, catalog: &Catalog, now_ms: u64) -> io::Result<bool> {
+    fn retention_step(
+        &mut self,
+        catalog: &Catalog,
+        needed: &Needed,
+        now_ms: u64,
+    ) -> io::Result<bool> {
         let now = Instant::now();
         if self.pass.is_none() {
             if self.pass_after.is_some_and(|after| now < after) {
@@ -213,6 +224,7 @@ impl Maintenance {
         if !more {
             self.pass = None;
         }
+        needed.remove_from(&mut expired);
         self.delete_runs(catalog, &expired)?;
         Ok(more || !expired.is_empty())
     }

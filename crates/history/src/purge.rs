@@ -17,6 +17,8 @@ pub struct Purged {
     pub elements: u64,
     /// Approximate bytes on disk, which are reclaimed later.
     pub bytes: u64,
+    /// Matching runs that stay, because they are still needed: see [`History::spare`].
+    pub kept: u64,
 }
 
 /// A purge in progress.
@@ -64,6 +66,9 @@ impl History {
                 }
             }
         }
+        let matching = heads.len();
+        self.needed.remove_from(&mut heads);
+        purge.purged.kept += (matching - heads.len()) as u64;
         purge.purged.bytes += match purge.dry {
             true => parts.iter().flat_map(|part| heads.iter().map(|h| part.bytes_of_run(h))).sum(),
             false => {

@@ -18,6 +18,7 @@ use crate::ledger::TickFilter;
 use crate::log::{Log, LogPage, Position, Record, RecordsAfter};
 use crate::maintain::Maintenance;
 use crate::memory;
+use crate::needed::{Needed, NeededRuns};
 use crate::part::Writer;
 use crate::retention::Settings;
 use crate::{Error, OpenError};
@@ -36,6 +37,7 @@ pub struct History {
     pub(crate) ledger: Log<TickRecord>,
     /// Files from another node are still expected.
     pub(crate) copy_pending: AtomicBool,
+    pub(crate) needed: Needed,
 }
 
 /// How much is waiting to be written.
@@ -64,7 +66,13 @@ impl History {
             audit: audit.map_err(open_failed("open the audit in", dir))?,
             ledger: ledger.map_err(open_failed("open the ledger in", dir))?,
             copy_pending: AtomicBool::new(false),
+            needed: Needed::default(),
         })
+    }
+
+    /// From now on, purges and retention leave the runs that `needed` names. The disk limit does not.
+    pub fn spare(&self, needed: Arc<dyn NeededRuns>) {
+        self.needed.set(needed);
     }
 
     /// The journal entry up to which all facts survive a crash; 0 if there are none. Everything
@@ -194,7 +202,7 @@ impl History {
     /// parts are merged, old runs deleted, and their space is reclaimed. `now_ms` is the current
     /// time in Unix milliseconds.
     pub fn maintain(&self, now_ms: u64) -> Result<bool, Error> {
-        let more = self.maintenance().step(&self.catalog, now_ms);
+        let more = self.maintenance().step(&self.catalog, &self.needed, now_ms);
         more.map_err(failed(&self.catalog.dir))
     }
 

@@ -67,6 +67,9 @@ pub struct Purged {
     pub elements: u64,
     /// Their approximate size on disk, in bytes.
     pub bytes: u64,
+    /// The number of matching runs that stay, because a retry of their parent would find them again.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kept: Option<u64>,
     /// Whether this was a dry run, which deletes nothing.
     pub dry_run: bool,
 }
@@ -74,8 +77,8 @@ pub struct Purged {
 impl Purged {
     /// What was deleted, or would be with `dry_run`.
     pub fn new(purged: &api::PurgeResponse, dry_run: bool) -> Purged {
-        let api::PurgeResponse { runs, elements, bytes } = *purged;
-        Purged { runs, elements, bytes, dry_run }
+        let api::PurgeResponse { runs, elements, bytes, kept } = *purged;
+        Purged { runs, elements, bytes, kept: (kept > 0).then_some(kept), dry_run }
     }
 }
 

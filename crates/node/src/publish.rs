@@ -155,6 +155,8 @@ impl Publisher {
                 pending_facts = Some(PendingFacts::default());
             }
             self.store_facts(batch.entries, batch.copied, &mut pending_facts)?;
+            let published = Arc::new(view.clone());
+            self.history.spare(published.clone());
             purges.append(&mut batch.purges);
             if pending_facts.is_none() {
                 purges
@@ -162,7 +164,7 @@ impl Publisher {
                     .filter_map(run_filter::from_record)
                     .for_each(|runs| self.history_writer.forget(runs));
             }
-            self.views.send_replace(Arc::new(view.clone()));
+            self.views.send_replace(published);
             self.live.forget(&batch.ended);
             // Published after the view, so that a client which receives an event finds it in the
             // view.

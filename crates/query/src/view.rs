@@ -38,3 +38,11 @@ impl View {
         self.state.node_name(node).map_or_else(|| node.to_string(), str::to_owned)
     }
 }
+
+impl history::NeededRuns for View {
+    /// The children that a retry of their parent would find again.
+    fn needed_runs(&self) -> std::collections::BTreeSet<model::RunId> {
+        let children = self.state.runs().graphs().flat_map(|(_, run)| run.findable_children());
+        children.map(|((.., child), _)| child).collect()
+    }
+}

@@ -151,3 +151,22 @@ fn a_purge_deletes_the_matching_runs_and_counts_them() {
     assert_eq!(all(&history), left);
     assert_eq!((ordinals(&history, 7).len(), ordinals(&history, 8).len()), (1, 0));
 }
+
+#[test]
+fn a_run_that_is_still_needed_neither_expires_nor_is_purged() {
+    struct Third;
+    impl history::NeededRuns for Third {
+        fn needed_runs(&self) -> std::collections::BTreeSet<RunId> {
+            [RunId(3)].into()
+        }
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let history = with(dir.path(), |settings| settings.retention = keep(2, 0));
+    history.spare(std::sync::Arc::new(Third));
+    daily(&history, 6);
+    maintain(&history, NOW_MS + 1000);
+    assert_eq!(all(&history), [3, 5, 6]);
+    let mut purge = Purge::new(RunFilter::default(), false);
+    while history.purge_step(&mut purge).unwrap() {}
+    assert_eq!((purge.purged.runs, purge.purged.kept, all(&history)), (2, 1, vec![3]));
+}

@@ -22,6 +22,13 @@ pub struct Child {
     pub state: Option<TaskState>,
 }
 
+impl Child {
+    /// One that has failed is not found again, or the retry could only fail as well.
+    pub(super) fn is_findable(&self) -> bool {
+        !self.name.is_empty() && matches!(self.state, None | Some(TaskState::Succeeded))
+    }
+}
+
 /// The children of a run, including those that have ended.
 #[derive(Clone, Debug, Default)]
 pub struct Children {
@@ -45,6 +52,11 @@ impl Children {
         &self.live
     }
 
+    /// Those of one element.
+    pub fn of(&self, task: TaskPosition, ordinal: u32) -> impl Iterator<Item = (RunId, &Child)> {
+        self.all.range(keys(task, ordinal..=ordinal)).map(|(key, child)| (key.2, child))
+    }
+
     /// Those of some elements of a task that have not ended.
     pub fn live_of(
         &self,
@@ -62,8 +74,7 @@ impl Children {
         self.all.insert(key, child);
     }
 
-    /// Gives a named child of an earlier attempt to the attempt that submits it again. One that has
-    /// failed is not found, or the retry could only fail as well.
+    /// Gives a named child of an earlier attempt to the attempt that submits it again.
     pub(crate) fn find_again(
         &mut self,
         task: TaskPosition,
@@ -76,7 +87,7 @@ impl Children {
         let (key, child) = self.all.range(keys(task, ordinal..=ordinal)).find(|(_, child)| {
             child.attempt < again.attempt
                 && (&child.name, &child.digest) == (&again.name, &again.digest)
-                && matches!(child.state, None | Some(TaskState::Succeeded))
+                && child.is_findable()
         })?;
         let (key, child) = (*key, Child { attempt: again.attempt, ..child.clone() });
         self.set(key, child);

@@ -9,7 +9,7 @@ use model::job::graph::Tally;
 use model::{ParentEnd, RangeSet, RunId, TaskPosition, TaskState, Topology};
 
 use super::Run;
-use super::children::Children;
+use super::children::{Child, ChildKey, Children};
 
 /// The part of a run that only graphs have.
 #[derive(Clone, Debug)]
@@ -175,6 +175,18 @@ impl Run {
         let main = self.spec.main_tasks() as u32;
         let live = graph.children.live().iter().filter(|(task, ..)| force || *task < main);
         graph.unsettled.abandoned.extend(live.map(|(.., run)| (*run, why, force)));
+    }
+
+    /// The children that a retry would find again: those that have a name and have not failed, of
+    /// elements that have not ended.
+    pub fn findable_children(&self) -> impl Iterator<Item = (ChildKey, &Child)> {
+        let all = self.graph.iter().flat_map(|graph| graph.children.all());
+        all.map(|(key, child)| (*key, child)).filter(|((task, ordinal, _), child)| {
+            let goes_on = self.tasks.get(*task as usize).is_some_and(|of| {
+                of.live.contains_key(ordinal) || of.retry_state.contains_key(ordinal)
+            });
+            goes_on && child.is_findable()
+        })
     }
 
     /// How many more of its elements may be placed under the limit of the run.

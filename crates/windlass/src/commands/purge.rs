@@ -15,7 +15,8 @@ Examples:
 
 Only finished runs are deleted. Their output can no longer be shown; its files
 are deleted when they are the oldest, see `up --output-disk`. Runs are deleted
-in small steps, which continue even if you interrupt this command.";
+in small steps, which continue even if you interrupt this command. A named child
+stays until the task that submitted it has ended.";
 
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = EXAMPLES)]
@@ -83,6 +84,13 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         let went = if args.dry_run { "would go" } else { "went" };
         out::line(format!("{} {went}", words(&purged)))?;
     }
+    match purged.kept {
+        0 => {}
+        1 => out::note("1 run stays: it is a named child of a task that has not ended"),
+        kept => out::note(format!(
+            "{kept} runs stay: they are named children of tasks that have not ended"
+        )),
+    }
     Ok(0)
 }
 
@@ -104,7 +112,7 @@ fn is_confirmed(preview: &PurgeResponse) -> Result<bool, Failure> {
 }
 
 fn words(purged: &PurgeResponse) -> String {
-    let PurgeResponse { runs, elements, bytes } = purged;
+    let PurgeResponse { runs, elements, bytes, .. } = purged;
     let s = |count: &u64| if *count == 1 { "" } else { "s" };
     let size = model::text::size(*bytes);
     format!("{runs} run{} with {elements} element{}, about {size}", s(runs), s(elements))

@@ -148,7 +148,7 @@ impl Submissions<'_> {
             payload_hash,
             rerun,
             from: self.committer.source(),
-            digest: links::digest(&spec),
+            digest: links::findable_digest(self.state, self.history, &spec).await?,
             ..record::SubmitJob::default()
         };
         self.admission.check(&self.state.applied_view(), &spec, &submit)?;
