@@ -56,7 +56,8 @@ pub use prepared::{PreparedJob, PreparedRun};
 pub use queue::{Queue, Shape};
 pub use record::{
     DecodeError, FIRST_LEVEL, LEVEL, LEVEL_EXEC, LEVEL_GRAPHS, LEVEL_HOLD, LEVEL_JOBS,
-    LEVEL_LIMITS, LEVEL_PROCESSORS, decode, decode_up_to, encode,
+    LEVEL_LIMITS, LEVEL_PROCESSORS, LEVEL_RERUN_RESULTS, decode,
+    decode_up_to, encode,
 };
 pub use run::{ActiveAttempt, Children, GraphRun, RetryState, Run, TaskResults, TaskRun, Verdict};
 pub use runs::Runs;

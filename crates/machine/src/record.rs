@@ -30,6 +30,8 @@ pub const LEVEL_EXEC: u32 = 10;
 pub(crate) const LEVEL_STRICT_ORDER: u32 = 11;
 /// From this level on, the time limits of a task also end its wait for an approval.
 pub(crate) const LEVEL_APPROVAL_LIMITS: u32 = 11;
+/// From this level on, history keeps with a rerun the results that it has carried over.
+pub const LEVEL_RERUN_RESULTS: u32 = 11;
 
 /// Why a record cannot be applied by this binary.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -239,7 +239,7 @@ impl Publisher {
                 let index = state.applied();
                 // The facts of replayed entries are already on disk, unless they were damaged.
                 let facts = match self.history.is_missing(index) {
-                    true => facts(&events, state.time_ms()),
+                    true => facts(&events, state.time_ms(), state.level()),
                     false => Vec::new(),
                 };
                 batch.entries.push((index, facts));

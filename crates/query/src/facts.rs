@@ -4,10 +4,10 @@
 use std::sync::Arc;
 
 use history::{AttemptFact, ElementsEnd, Fact, Profile, RunFact, RunHead};
-use machine::{AttemptEnded, Event, Run, Verdict};
+use machine::{AttemptEnded, Event, LEVEL_RERUN_RESULTS, Run, TaskRun, Verdict};
 use model::{JobSpec, RunId, StopCause, TaskState};
 use prost::Message;
-use proto::record::EndedChildren;
+use proto::record::{EndedChildren, EndedResults};
 
 /// The actor shown for elements that finished before a restore when the snapshot has no details
 /// about them.
@@ -15,8 +15,8 @@ pub(crate) const RESTORED: &str = "restore";
 /// Maximum length of the command in a summary, in characters.
 const COMMAND_CHARS_MAX: usize = 200;
 
-/// The facts that the events of one journal entry produce.
-pub fn facts(events: &[Event], time_ms: u64) -> Vec<Fact> {
+/// The facts that the events of one journal entry produce, in a state of this level.
+pub fn facts(events: &[Event], time_ms: u64, level: u32) -> Vec<Fact> {
     let fact = |event: &Event| match event {
         Event::AttemptEnded(ended) => Some(Fact::Attempt(attempt(ended))),
         Event::ElementsEnded { run, task, ordinals, state, because } => {
@@ -28,6 +28,9 @@ pub fn facts(events: &[Event], time_ms: u64) -> Vec<Fact> {
             let mut job: Vec<u8> = proto::encode_job(&last.spec).into();
             let children = last.graph.as_ref().map(|graph| graph.children.to_messages());
             job.extend(EndedChildren { children: children.unwrap_or_default() }.encode_to_vec());
+            if last.rerun_of.is_some() && level >= LEVEL_RERUN_RESULTS {
+                job.extend(results(last).encode_to_vec());
+            }
             let head = head(*run, last, *ended_ms);
             Some(Fact::Run(Box::new(RunFact { head, job })))
         }
@@ -36,6 +39,11 @@ pub fn facts(events: &[Event], time_ms: u64) -> Vec<Fact> {
         _ => None,
     };
     events.iter().filter_map(fact).collect()
+}
+
+fn results(run: &Run) -> EndedResults {
+    let kept = |(task, at): (&TaskRun, u32)| Some((at, task.results.as_ref()?.to_message()));
+    EndedResults { tasks: run.tasks.iter().zip(0..).filter_map(kept).collect(), is_kept: true }
 }
 
 fn change(change: &machine::Change, time_ms: u64) -> history::Change {
@@ -60,11 +68,30 @@ fn attempt(ended: &AttemptEnded) -> AttemptFact {
 }
 
 fn head(id: RunId, run: &Run, ended_ms: u64) -> RunHead {
-    let spec = &run.spec;
     let counts: Vec<Vec<(TaskState, u64)>> =
         run.tasks.iter().map(|task| task.ended.iter().map(|(s, c)| (*s, *c)).collect()).collect();
-    let Verdict { state, exit_code, summary } = run.verdict();
     let profile = Profile {
+        canceled: run.canceled.as_deref().cloned(),
+        rerun_of: run.rerun_of.map_or(0, |of| of.0),
+        ..profile(&run.spec, run.verdict(), counts)
+    };
+    RunHead {
+        run: id,
+        submitted_ms: run.submitted_ms,
+        started_us: run.started_us,
+        ended_ms,
+        profile: Arc::new(profile),
+    }
+}
+
+/// The profile of a run that was not canceled and is no rerun.
+pub(crate) fn profile(
+    spec: &JobSpec,
+    verdict: Verdict,
+    counts: Vec<Vec<(TaskState, u64)>>,
+) -> Profile {
+    let Verdict { state, exit_code, summary } = verdict;
+    Profile {
         namespace: spec.namespace.clone(),
         owner: spec.owner.clone(),
         name: spec.name.clone(),
@@ -73,18 +100,11 @@ fn head(id: RunId, run: &Run, ended_ms: u64) -> RunHead {
         state,
         exit_code,
         summary,
-        canceled: run.canceled.as_deref().cloned(),
+        canceled: None,
         elements: elements(spec),
         counts,
-        rerun_of: run.rerun_of.map_or(0, |of| of.0),
+        rerun_of: 0,
         retention: spec.retention,
-    };
-    RunHead {
-        run: id,
-        submitted_ms: run.submitted_ms,
-        started_us: run.started_us,
-        ended_ms,
-        profile: Arc::new(profile),
     }
 }
 

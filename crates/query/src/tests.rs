@@ -54,7 +54,7 @@ impl World {
             "{:?}",
             applied.answers
         );
-        let facts = crate::facts::facts(&applied.events, 1_000);
+        let facts = crate::facts::facts(&applied.events, 1_000, machine::LEVEL);
         self.history.add([(self.state.applied(), facts)]);
     }
 

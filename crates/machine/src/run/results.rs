@@ -58,9 +58,7 @@ impl TaskResults {
     }
 
     /// The reverse of [`TaskResults::to_message`].
-    pub(crate) fn from_message(
-        message: &proto::record::TaskResults,
-    ) -> Result<TaskResults, String> {
+    pub fn from_message(message: &proto::record::TaskResults) -> Result<TaskResults, String> {
         let list = message.items.as_deref().map(|written| ItemList::parse(written.into()));
         let results = message.results.iter();
         let tree =

@@ -70,7 +70,7 @@ impl World {
         let applied = self.state.apply(self.state.applied() + 1, (0, 0), &batch);
         let refused = matches!(applied.answers[..], [machine::Answer::Refused(_)]);
         assert!(!refused, "{:?}", applied.answers);
-        let facts = query::facts::facts(&applied.events, 1_000);
+        let facts = query::facts::facts(&applied.events, 1_000, machine::LEVEL);
         self.history.add([(self.state.applied(), facts)]);
         self.views.send_replace(Arc::new(View { state: self.state.clone(), ..View::default() }));
         self.watchers.notify(RUN);

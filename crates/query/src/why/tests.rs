@@ -86,7 +86,7 @@ impl World {
         let applied = state.apply(state.applied() + 1, (0, 0), &batch);
         let refused = matches!(applied.answers[..], [machine::Answer::Refused(_)]);
         assert!(!refused, "{:?}", applied.answers);
-        let facts = crate::facts::facts(&applied.events, time_ms);
+        let facts = crate::facts::facts(&applied.events, time_ms, machine::LEVEL);
         self.history.add([(self.view.state.applied(), facts)]);
     }
 

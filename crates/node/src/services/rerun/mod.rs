@@ -50,7 +50,7 @@ impl Reruns<'_> {
                 "run {run} has not ended: wait for it with `windlass wait {run}`, or end it with `windlass cancel {run}`"
             )));
         }
-        let (past, chosen) = (Past(self.history.unlimited()), states.to_vec());
+        let (past, chosen) = (Past::new(self.history.unlimited()), states.to_vec());
         let read = tokio::task::spawn_blocking(move || plan::plan(&past, &resolved, &chosen));
         let Some((spec, rerun)) =
             read.await.map_err(|error| Refused::Failed(error.to_string()))??

@@ -1,10 +1,13 @@
 //! Reads from history how the elements of a run have ended, also those that it carried over.
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use history::{AttemptFact, ElementRecord, History, StateSet};
+use history::{AttemptFact, ElementRecord, History, Lookup, StateSet};
+use machine::TaskResults;
 use model::{Outcome, RangeSet, Refused, RunId, TaskPosition, TaskState};
+use prost::Message;
 use proto::record;
 use query::Resolved;
 
@@ -16,9 +19,33 @@ const RERUN_CHAIN_MAX: usize = 1_000;
 pub(super) struct FinalStates(BTreeMap<TaskState, RangeSet>);
 
 /// The results of earlier runs. Reading them may take long.
-pub(super) struct Past(pub(super) Arc<History>);
+pub(super) struct Past {
+    history: Arc<History>,
+    kept: OnceCell<record::EndedResults>,
+}
+
+/// Elements whose records were in a run that history no longer has.
+pub(super) struct Gone {
+    run: RunId,
+    ordinals: RangeSet,
+}
+
+impl Gone {
+    /// The refusal of a rerun of `run` that cannot do without them.
+    pub(super) fn refusal(&self, run: RunId) -> Refused {
+        Refused::NotFound(format!(
+            "run {run} carried over results of run {}, which is no longer in history, so it is unknown what is left to repeat; submit the job again with `windlass run`",
+            self.run
+        ))
+    }
+}
 
 impl Past {
+    /// The past of a single run.
+    pub(super) fn new(history: Arc<History>) -> Past {
+        Past { history, kept: OnceCell::new() }
+    }
+
     /// The final states of all elements of a task.
     pub(super) fn final_states(
         &self,
@@ -32,11 +59,35 @@ impl Past {
         if let Some([(state, _)]) = counts.map(Vec::as_slice) {
             return Ok(FinalStates([(*state, all)].into()));
         }
-        self.visit_ends(resolved, task, all, false, |found, state, _| {
+        let gone = self.visit_ends(resolved, task, all, false, |found, state, _| {
             let of_state = final_states.0.entry(state).or_default();
             found.ranges().for_each(|range| of_state.insert_range(range));
         })?;
+        let Some(gone) = gone else { return Ok(final_states) };
+        // The counts of the run tell how the others have ended, if they have all ended alike.
+        let found = |state| final_states.0.get(state).map_or(0, RangeSet::len);
+        let open = counts.into_iter().flatten().filter(|(state, count)| found(state) < *count);
+        let [(state, _)] = open.copied().collect::<Vec<_>>()[..] else {
+            return Err(gone.refusal(resolved.run));
+        };
+        let of_state = final_states.0.entry(state).or_default();
+        gone.ordinals.ranges().for_each(|range| of_state.insert_range(range));
         Ok(final_states)
+    }
+
+    /// What other tasks needed of a task of a rerun, as it was kept when the rerun ended; `None` if
+    /// an older version has ended it.
+    pub(super) fn kept_results(
+        &self,
+        resolved: &Resolved,
+        task: TaskPosition,
+    ) -> Option<TaskResults> {
+        let kept = self.kept.get_or_init(|| match self.history.job(resolved.run) {
+            Lookup::Found(bytes) => record::EndedResults::decode(&*bytes).unwrap_or_default(),
+            Lookup::NotFound | Lookup::Damaged => record::EndedResults::default(),
+        });
+        let of_task = || kept.tasks.get(&task).cloned().unwrap_or_default();
+        TaskResults::from_message(&kept.is_kept.then(of_task)?).ok()
     }
 
     /// The failure of one element that did not succeed.
@@ -52,18 +103,24 @@ impl Past {
             summary: String::new(),
         };
         let ordinals = RangeSet::from_iter([ordinal..=ordinal]);
-        self.visit_ends(resolved, task, ordinals, false, |_, state, entry| match entry {
-            Some(ElementRecord::Attempt(attempt)) => {
-                failure.exit_code = attempt.outcome.failure_code(state);
-                failure.summary = format!("{state}: {}", attempt.outcome.describe());
-            }
-            Some(ElementRecord::Ended(_, end)) => {
-                let summary = format!("{state}: {}", end.because.reason);
-                failure.exit_code = query::code_without_attempt(state);
-                failure.summary = summary.trim_end_matches([':', ' ']).to_owned();
-            }
-            Some(ElementRecord::Damaged(_)) | None => {}
-        })?;
+        let gone =
+            self.visit_ends(resolved, task, ordinals, false, |_, state, entry| match entry {
+                Some(ElementRecord::Attempt(attempt)) => {
+                    failure.exit_code = attempt.outcome.failure_code(state);
+                    failure.summary = format!("{state}: {}", attempt.outcome.describe());
+                }
+                Some(ElementRecord::Ended(_, end)) => {
+                    let summary = format!("{state}: {}", end.because.reason);
+                    failure.exit_code = query::code_without_attempt(state);
+                    failure.summary = summary.trim_end_matches([':', ' ']).to_owned();
+                }
+                Some(ElementRecord::Damaged(_)) | None => {}
+            })?;
+        if let Some(Gone { run, .. }) = gone {
+            failure.exit_code = 1;
+            failure.summary =
+                format!("did not succeed in run {run}, which is no longer in history");
+        }
         Ok(failure)
     }
 
@@ -74,7 +131,7 @@ impl Past {
         task: TaskPosition,
         elements: &FinalStates,
         mut visit: impl FnMut(&AttemptFact),
-    ) -> Result<(), Refused> {
+    ) -> Result<Option<Gone>, Refused> {
         let ordinals = elements.0.values().flat_map(RangeSet::ranges).collect();
         self.visit_ends(resolved, task, ordinals, true, |_, _, entry| {
             if let Some(ElementRecord::Attempt(attempt)) = entry {
@@ -93,7 +150,7 @@ impl Past {
         mut remaining: RangeSet,
         with_successes: bool,
         mut visit: impl FnMut(RangeSet, TaskState, Option<&ElementRecord>),
-    ) -> Result<(), Refused> {
+    ) -> Result<Option<Gone>, Refused> {
         let mut run = resolved.run;
         let mut older = resolved.ended.as_ref().and_then(query::rerun_of);
         for _ in 0..RERUN_CHAIN_MAX {
@@ -104,12 +161,10 @@ impl Past {
                 older.is_none() && !with_successes,
                 &mut visit,
             )?;
-            let Some(next) = older.filter(|_| !remaining.is_empty()) else { return Ok(()) };
-            let head = query::ended_run(&self.0, next)?.ok_or_else(|| {
-                Refused::NotFound(format!(
-                    "run {run} carried over results of run {next}, which is no longer in history, so it is unknown what is left to repeat; submit the job again with `windlass run`"
-                ))
-            })?;
+            let Some(next) = older.filter(|_| !remaining.is_empty()) else { return Ok(None) };
+            let Some(head) = query::ended_run(&self.history, next)? else {
+                return Ok(Some(Gone { run: next, ordinals: remaining }));
+            };
             older = query::rerun_of(&head);
             run = next;
         }
@@ -131,7 +186,7 @@ impl Past {
     ) -> Result<(), Refused> {
         let requested = remaining.clone();
         let states = if all { StateSet::NOT_SUCCEEDED } else { StateSet::FINAL };
-        for entry in self.0.elements(run, task, &requested, states) {
+        for entry in self.history.elements(run, task, &requested, states) {
             let (range, state) = match &entry {
                 ElementRecord::Attempt(AttemptFact { ordinal, state: Some(state), .. }) => {
                     (*ordinal..=*ordinal, *state)
@@ -184,6 +239,10 @@ impl FinalStates {
             !ordinals.is_empty()
         });
         self
+    }
+
+    pub(super) fn contains(&self, ordinal: u32) -> bool {
+        self.0.values().any(|ordinals| ordinals.contains(ordinal))
     }
 
     /// The lowest ordinal of an element that has failed in any way.

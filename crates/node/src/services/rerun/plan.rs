@@ -87,7 +87,7 @@ fn results(
     let passes_files = !resolved.spec.tasks[task as usize].files.artifacts.is_empty()
         && !topology.children(task).is_empty();
     if is_read || passes_files || topology.writes_items(&resolved.spec, task) {
-        past.visit_last_attempts(resolved, task, carried, |attempt| {
+        let gone = past.visit_last_attempts(resolved, task, carried, |attempt| {
             let written = &attempt.outcome.results;
             results.results.extend(
                 written.result.clone().filter(|_| is_read).map(|text| (attempt.ordinal, text)),
@@ -98,6 +98,15 @@ fn results(
                 written.items.clone().filter(|_| attempt.state == Some(TaskState::Succeeded));
             results.list = items.and_then(|items| ItemList::parse(items).ok()).map(Into::into);
         })?;
+        if let Some(gone) = gone {
+            let kept =
+                past.kept_results(resolved, task).ok_or_else(|| gone.refusal(resolved.run))?;
+            let is_carried = |ordinal: &u32| carried.contains(*ordinal);
+            results.results = kept.results.into_iter().filter(|(at, _)| is_carried(at)).collect();
+            results.artifacts =
+                kept.artifacts.into_iter().filter(|(at, _)| is_carried(at)).collect();
+            results.list = kept.list;
+        }
     }
     Ok((results != TaskResults::default()).then(|| results.to_message()))
 }
