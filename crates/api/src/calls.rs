@@ -158,9 +158,13 @@ impl Service {
     }
 
     /// Starts a snapshot of the cluster and returns its stream.
-    pub(crate) async fn take_snapshot(&self, caller: &Caller) -> Result<SnapshotStream, Refused> {
+    pub(crate) async fn take_snapshot(
+        &self,
+        caller: &Caller,
+        request: TakeSnapshotRequest,
+    ) -> Result<SnapshotStream, Refused> {
         caller.require_role(Role::Admin, "take a snapshot of the cluster")?;
-        self.handle_for(caller).snapshots().take().await
+        self.handle_for(caller).snapshots().take(request.files).await
     }
 
     /// Tells the node to shut down; returns how many tasks are still running.

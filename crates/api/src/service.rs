@@ -298,12 +298,13 @@ impl Windlass for Service {
         &self,
         request: Request<TakeSnapshotRequest>,
     ) -> Result<Response<Self::TakeSnapshotStream>, Status> {
-        let (caller, _) = unpack(request)?;
-        let taking = Service::take_snapshot(self, &caller).await;
+        let (caller, request) = unpack(request)?;
+        let taking = Service::take_snapshot(self, &caller, request).await;
         let mut taking = taking.map_err(|refused| status(&refused))?;
         Ok(stream_response(|responses| async move {
             while let Some(data) = taking.next().await {
-                responses.send(SnapshotPiece { data }).await?;
+                let warning = taking.warning.take().unwrap_or_default();
+                responses.send(SnapshotPiece { data, warning }).await?;
             }
             Ok(())
         }))

@@ -32,6 +32,15 @@ pub struct ClusterSnapshot {
     pub lists: u64,
     /// The hashes of item lists that its runs need, but that the node did not have.
     pub lists_missing: Vec<String>,
+    /// The size of its uploads and artifacts in bytes; omitted if it has none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub file_bytes: Option<u64>,
+    /// The registered jobs that need files which it does not have.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub jobs_without_files: Vec<String>,
+    /// The unfinished runs that need files which it does not have.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub runs_without_files: Vec<u64>,
     /// Its size in bytes.
     pub bytes: u64,
 }

@@ -32,6 +32,8 @@ pub(crate) const LEVEL_STRICT_ORDER: u32 = 11;
 pub(crate) const LEVEL_APPROVAL_LIMITS: u32 = 11;
 /// From this level on, history keeps with a rerun the results that it has carried over.
 pub const LEVEL_RERUN_RESULTS: u32 = 11;
+/// From this level on, a snapshot of the cluster has files and the results of elements.
+pub const LEVEL_SNAPSHOT_FILES: u32 = 11;
 
 /// Why a record cannot be applied by this binary.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

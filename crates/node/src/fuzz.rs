@@ -4,7 +4,7 @@
 use blobs::Fault;
 use machine::State;
 
-use crate::cluster::snapshot::{Head, check, write};
+use crate::cluster::snapshot::{Head, Sources, check, write};
 
 /// Decodes the bytes as a cluster snapshot.
 pub fn cluster_snapshot(bytes: &[u8]) {
@@ -24,7 +24,13 @@ pub fn cluster_snapshot_of(state: &State) -> Vec<u8> {
         level: machine::LEVEL,
     };
     let mut bytes = Vec::new();
-    let written = write(&head, state, &|_, _| None, &|_| Err(Fault::Missing), &mut |piece| {
+    let sources = Sources {
+        unsuccessful: &|_, _| None,
+        history: &mut std::iter::empty(),
+        lists: &|_| Err(Fault::Missing),
+        chunks: None,
+    };
+    let written = write(&head, state, sources, &mut |piece| {
         bytes.extend(piece);
         Ok(())
     });

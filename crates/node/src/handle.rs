@@ -254,6 +254,7 @@ impl Handle {
             state: &self.state,
             history: &self.parts.stores.history,
             lists: &self.parts.stores.lists,
+            files: &self.parts.stores.files,
             version: &self.info.version,
         }
     }

@@ -21,11 +21,11 @@ mod page;
 mod resolve;
 mod runs;
 mod select;
+pub mod snapshot;
 mod status;
 pub mod summary;
 #[cfg(test)]
 mod tests;
-pub mod unsuccessful;
 mod view;
 mod watchers;
 mod why;

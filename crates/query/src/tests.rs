@@ -115,7 +115,7 @@ impl World {
     /// (`tells` is false) contain only the state.
     fn restored(&self, tells: bool) -> World {
         let ended = |run, task| {
-            tells.then(|| unsuccessful::of_task(&self.history, &self.state, run, task))?
+            tells.then(|| snapshot::unsuccessful(&self.history, &self.state, run, task))?
         };
         let mut reader = machine::snapshot::Reader::new();
         machine::snapshot::encode_with_unsuccessful(&self.state, &ended)
@@ -123,7 +123,12 @@ impl World {
         let (state, ended) = reader.finish_with_unsuccessful().unwrap();
         let dir = tempfile::tempdir().unwrap();
         let history = History::open(dir.path(), Settings::default()).unwrap();
-        history.add([(state.applied(), unsuccessful::facts(&state, ended))]);
+        let mut rest = record::SnapshotHistory::default();
+        for piece in snapshot::history(&self.history, &self.state).filter(|_| tells) {
+            rest.attempts.extend(piece.attempts);
+            rest.children.extend(piece.children);
+        }
+        history.add([(state.applied(), snapshot::facts(&state, ended, rest))]);
         World { state, history, _dir: dir, index: 0 }
     }
 

@@ -7,17 +7,20 @@ use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use futures::stream::unfold;
 use http::header::CONTENT_TYPE;
-use http::{HeaderMap, StatusCode};
+use http::{Extensions, HeaderMap, StatusCode};
 use json::{
     Cluster, ClusterAuthority, Down, Drain, GoingDown, Node, NodeDetail, Nodes, Remove, Removed,
     Resume, Resumed, Version,
 };
 use proto::api::{self, GetNodeRequest};
+use serde::Deserialize;
+use utoipa::IntoParams;
 
 use super::negotiate::{BYTES, choose};
 use super::problem::Problem;
-use super::request::Body;
+use super::request::{Body, Params};
 use super::state::Rest;
+use super::warnings::warn;
 use crate::caller::Caller;
 use crate::health;
 
@@ -163,20 +166,36 @@ pub(super) async fn cluster(
     Ok(Json(Cluster::from(&rest.service.get_server(&caller).await?)))
 }
 
+/// What a snapshot includes.
+#[derive(Debug, Default, Deserialize, IntoParams)]
+#[serde(default)]
+#[into_params(parameter_in = Query)]
+pub(super) struct TakeSnapshot {
+    /// Whether to include the uploads and artifacts that registered jobs and unfinished runs need.
+    /// Without them, a header `windlass-warning` names those jobs and runs.
+    #[param(default = false)]
+    files: Option<bool>,
+}
+
 /// Take a snapshot of the cluster
 ///
 /// A single file with everything that is needed to continue the cluster elsewhere, except for the
 /// keys, history and output. `windlass cluster snapshot check FILE` verifies that it is complete.
 #[utoipa::path(get, path = "/v1/cluster/snapshot", tag = "nodes", operation_id = "take_snapshot",
+    params(TakeSnapshot),
     responses((status = 200, description = "The snapshot", body = String, content_type = "application/octet-stream")))]
 pub(super) async fn snapshot(
     State(rest): State<Rest>,
     caller: Caller,
     headers: HeaderMap,
+    extensions: Extensions,
+    Params(TakeSnapshot { files }): Params<TakeSnapshot>,
 ) -> Result<Response, Problem> {
     let form = choose(&headers, &[BYTES])?;
     let permit = rest.streams.acquire()?;
-    let taking = rest.service.take_snapshot(&caller).await?;
+    let request = api::TakeSnapshotRequest { files: files.unwrap_or(false) };
+    let mut taking = rest.service.take_snapshot(&caller, request).await?;
+    warn(&extensions, taking.warning.take());
     let pieces = unfold((taking, permit), async |(mut taking, permit)| {
         Some((Ok::<_, Infallible>(taking.next().await?), (taking, permit)))
     });

@@ -33,7 +33,7 @@ impl Run {
     }
 
     /// The trees that its tasks may still need.
-    pub(crate) fn kept_artifacts(&self) -> impl Iterator<Item = [u8; 32]> {
+    pub fn kept_artifacts(&self) -> impl Iterator<Item = [u8; 32]> {
         let kept = self.tasks.iter().filter_map(|task| task.results.as_ref());
         kept.flat_map(|kept| kept.artifacts.values().copied())
     }

@@ -3,15 +3,22 @@
 //! It includes everything that was acknowledged before the request. Other work continues: a view of
 //! the state costs nothing, and a separate thread writes it.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use bytes::Bytes;
+use files::{Hash, Source};
+use machine::LEVEL_SNAPSHOT_FILES;
 use model::Refused;
+use proto::record::SnapshotHistory;
 use query::HistoryReader;
 use tokio::sync::{Semaphore, mpsc};
 
 use crate::cluster::copies::ItemLists;
+use crate::cluster::files::Files;
 use crate::cluster::read::StateReader;
-use crate::cluster::snapshot::{Aborted, Head, write};
+use crate::cluster::snapshot::{Aborted, Head, Incomplete, Sources, write};
 
 /// Snapshots that may be taken at the same time.
 static PERMITS: Semaphore = Semaphore::const_new(2);
@@ -24,6 +31,8 @@ const WAITING_MAX: usize = 4;
 pub struct SnapshotStream {
     /// The snapshot's description.
     pub head: Head,
+    /// Names the jobs and runs whose files are left out, if there are any.
+    pub warning: Option<String>,
     pieces: mpsc::Receiver<Vec<u8>>,
 }
 
@@ -41,12 +50,13 @@ pub struct Snapshots<'a> {
     pub(crate) state: &'a StateReader,
     pub(crate) history: &'a HistoryReader,
     pub(crate) lists: &'a ItemLists,
+    pub(crate) files: &'a Arc<Files>,
     pub(crate) version: &'a str,
 }
 
 impl Snapshots<'_> {
-    /// Takes a snapshot of the cluster.
-    pub async fn take(&self) -> Result<SnapshotStream, Refused> {
+    /// Takes a snapshot of the cluster, with or without uploads and artifacts.
+    pub async fn take(&self, with_files: bool) -> Result<SnapshotStream, Refused> {
         let Ok(permit) = PERMITS.try_acquire() else {
             return Err(Refused::Overloaded {
                 why: "too many snapshots are being taken".to_owned(),
@@ -70,18 +80,49 @@ impl Snapshots<'_> {
             version: self.version.to_owned(),
             level: view.state.level(),
         };
+        let with_files = with_files && head.level >= LEVEL_SNAPSHOT_FILES;
+        let left_out =
+            || Incomplete::new(&view.state, &SnapshotHistory::default(), &view.state.trees());
+        let incomplete = (!with_files).then(|| query::blocking::in_place(left_out));
+        let warning = incomplete.filter(|of| !of.is_empty()).map(|of| of.to_string());
+        let chunks =
+            with_files.then(|| Chunks { files: self.files.clone(), is_alone: false.into() });
         let (sender, pieces) = mpsc::channel(WAITING_MAX);
         let (blobs, written_head) = (self.lists.blobs.clone(), head.clone());
         let (state, history) = (view.state.clone(), self.history.unlimited());
         tokio::task::spawn_blocking(move || {
             let _permit = permit;
             let mut sink = |piece| sender.blocking_send(piece).map_err(|_| Aborted);
-            let lists = |items| blobs.open_verified(items);
-            let ended = |run, task| query::unsuccessful::of_task(&history, &state, run, task);
-            if write(&written_head, &state, &ended, &lists, &mut sink).is_err() {
+            let sources = Sources {
+                unsuccessful: &|run, task| {
+                    query::snapshot::unsuccessful(&history, &state, run, task)
+                },
+                history: &mut query::snapshot::history(&history, &state),
+                lists: &|items| blobs.open_verified(items),
+                chunks: chunks.as_ref().map(|chunks| chunks as &dyn Source),
+            };
+            if write(&written_head, &state, sources, &mut sink).is_err() {
                 tracing::debug!("a snapshot was broken off");
             }
         });
-        Ok(SnapshotStream { head, pieces })
+        Ok(SnapshotStream { head, warning, pieces })
+    }
+}
+
+/// The chunks of this node, and those of the others until they could not be had for lack of an
+/// answer. Each further request would wait for the same node.
+struct Chunks {
+    files: Arc<Files>,
+    is_alone: AtomicBool,
+}
+
+impl Source for Chunks {
+    fn get(&self, hashes: &[Hash]) -> Result<Vec<Bytes>, files::Error> {
+        if self.is_alone.load(Relaxed) {
+            return self.files.store.get(hashes);
+        }
+        let got = self.files.get(hashes);
+        self.is_alone.store(matches!(got, Err(files::Error::Unavailable(_))), Relaxed);
+        got
     }
 }

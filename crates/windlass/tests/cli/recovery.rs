@@ -212,7 +212,7 @@ fn an_interrupted_snapshot_keeps_the_previous_one() {
     done(node.windlass(&["cluster", "snapshot", "save", "c.snap"]));
     let whole = std::fs::read(node.home().path().join("c.snap")).unwrap();
     let data = whole[..whole.len() / 2].to_vec();
-    let snapshot = vec![SnapshotPiece { data }];
+    let snapshot = vec![SnapshotPiece { data, warning: String::new() }];
     let script = Script { snapshot, close: true, ..Script::default() };
     let server = ScriptedServer::begin(unique_addr(), script, &Default::default());
     let mut save = node.command(&["cluster", "snapshot", "save", "c.snap"]);

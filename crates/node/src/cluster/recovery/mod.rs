@@ -9,6 +9,7 @@
 //! the next one is higher, whatever became of it.
 
 mod error;
+mod import;
 mod incarnation;
 mod notes;
 mod recover;

@@ -11,20 +11,19 @@
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::{fs, io};
 
-use blobs::{Blobs, Upload};
 use history::{Fact, History, Settings};
 use journal::raft;
 use machine::State;
-use model::{ClusterId, ItemsKind, NodeId};
+use model::{ClusterId, NodeId};
 
 use super::error::{Error, failed};
+use super::import::import;
 use super::notes::{Incarnations, Pending, check_finished, sync};
 use super::single_voter::SingleVoterJournal;
 use super::steps::{RequestedBy, StepHook, commit_recovery, set_aside};
-use crate::cluster::snapshot::{self, ListSink, SnapshotContents, SnapshotSummary};
+use crate::cluster::snapshot::{self, SnapshotContents, SnapshotSummary};
 use crate::data_dir::{DataDir, Identity};
 use crate::executor;
 
@@ -104,12 +103,12 @@ pub(super) async fn restore_in(restore: Restore, before: StepHook<'_>) -> Result
     before("end the supervisor")?;
     executor::stop_former_supervisor(&dir).await?;
 
-    before("take the lists in")?;
+    before("take the files in")?;
     let (into, source) = (dir.clone(), file);
-    let whole = blocking(move || import_lists(&source, &into)).await?;
-    let SnapshotContents { checked: snapshot, state, ended } = whole;
+    let whole = blocking(move || import(open(&source)?, &into)).await?;
+    let SnapshotContents { checked: snapshot, state, ended, history } = whole;
     before("make the journal")?;
-    let facts = query::unsuccessful::facts(&state, ended);
+    let facts = query::snapshot::facts(&state, ended, history);
     let (last_run, upto) = make_journal(&dir, &identity, incarnation, state, &by).await?;
     before("make the history")?;
     let history = dir.join(RESTORING).join("history");
@@ -137,14 +136,6 @@ pub(super) async fn restore_in(restore: Restore, before: StepHook<'_>) -> Result
         has_secrets_key: dir.join("secrets.key").exists(),
         snapshot,
     })
-}
-
-/// Reads the snapshot and stores its item lists.
-fn import_lists(file: &Path, dir: &Path) -> Result<SnapshotContents, Error> {
-    let path = dir.join("blobs");
-    let blobs = Blobs::open(&path).map_err(failed("open", &path))?;
-    let mut lists = ListImporter { blobs: Arc::new(blobs), upload: None };
-    Ok(snapshot::read(open(file)?, &mut lists)?)
 }
 
 /// Creates a history with the facts of the snapshot, which covers all journal entries up to `upto`.
@@ -195,34 +186,6 @@ async fn make_journal(
     let last_run = journal.state.last_run().0;
     journal.close().await;
     committed.map(|()| (last_run, upto))
-}
-
-/// Stores the item lists of a snapshot.
-struct ListImporter {
-    blobs: Arc<Blobs>,
-    upload: Option<Upload>,
-}
-
-impl ListImporter {
-    fn upload(&mut self) -> io::Result<&mut Upload> {
-        self.upload.as_mut().ok_or_else(|| io::Error::other("no list has begun"))
-    }
-}
-
-impl ListSink for ListImporter {
-    fn begin(&mut self, kind: ItemsKind) -> io::Result<()> {
-        self.upload = Upload::begin(self.blobs.clone(), kind).map_err(io::Error::other)?;
-        Ok(())
-    }
-
-    fn take(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.upload()?.write(bytes).map_err(io::Error::other)
-    }
-
-    fn end(&mut self) -> io::Result<()> {
-        let upload = self.upload.take().ok_or_else(|| io::Error::other("no list has begun"))?;
-        upload.finish().map(drop).map_err(io::Error::other)
-    }
 }
 
 fn open(file: &Path) -> Result<io::BufReader<File>, Error> {

@@ -41,6 +41,11 @@ pub enum Fault {
         /// The record format level that it needs.
         level: u32,
     },
+    /// Its lists or files cannot be written to the data directory.
+    #[error(
+        "cannot store the files of the snapshot: {0}\nhint: make room, or use another directory, and restore it again"
+    )]
+    Unstored(io::Error),
     /// The file cannot be read.
     #[error("cannot read the snapshot")]
     Io(#[from] io::Error),

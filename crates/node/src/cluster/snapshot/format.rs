@@ -7,7 +7,7 @@ use uuid::Uuid;
 pub(super) const MAGIC: &[u8; 8] = b"WLCLUS01";
 /// Size of a part's header.
 pub(super) const PART_HEAD: usize = 20;
-/// The largest body of a part.
+/// The largest body of a part that is not a chunk.
 pub(super) const PART_MAX: usize = 1 << 20;
 
 /// The kind of a part.
@@ -20,6 +20,12 @@ pub(super) enum Kind {
     List = 3,
     Bytes = 4,
     End = 5,
+    /// A piece of what runs need from history. This and the next two exist from level 11 on.
+    History = 6,
+    /// The hash of a tree. The chunks of its root and list follow, and then those of its files that
+    /// no earlier tree has.
+    Tree = 7,
+    Chunk = 8,
 }
 
 /// The header of a part.
@@ -32,9 +38,18 @@ pub(super) struct PartHead {
 
 impl Kind {
     fn of(number: u32) -> Option<Kind> {
-        [Kind::Head, Kind::State, Kind::List, Kind::Bytes, Kind::End]
-            .into_iter()
-            .find(|kind| *kind as u32 == number)
+        [
+            Kind::Head,
+            Kind::State,
+            Kind::List,
+            Kind::Bytes,
+            Kind::End,
+            Kind::History,
+            Kind::Tree,
+            Kind::Chunk,
+        ]
+        .into_iter()
+        .find(|kind| *kind as u32 == number)
     }
 }
 
@@ -58,13 +73,13 @@ impl PartHead {
             |at: usize| u32::from_le_bytes([head[at], head[at + 1], head[at + 2], head[at + 3]]);
         let told = u64::from(word(8)) | u64::from(word(12)) << 32;
         let length = word(4) as usize;
-        if length > PART_MAX {
+        let kind = Kind::of(word(16)).ok_or("a part of an unknown kind")?;
+        if length > if kind == Kind::Chunk { files::CHUNK_BYTES } else { PART_MAX } {
             return Err("a part that is too long");
         }
         if told != number {
             return Err("a part with an unexpected number");
         }
-        let kind = Kind::of(word(16)).ok_or("a part of an unknown kind")?;
         Ok(PartHead { crc: word(0), length, kind })
     }
 

@@ -2,12 +2,16 @@
 //!
 //! ```text
 //! magic    8 bytes, which name the format and its version
-//! part     crc, length, number, kind, bytes       the head, the state, the lists, the end
+//! part     crc, length, number, kind, bytes       head, state, history, lists, trees, end
 //! ```
 //!
 //! The head is JSON and describes the snapshot. The state has the format of [`machine::snapshot`],
-//! with the failures in live runs from history. It is followed by the item lists that live runs
-//! need, each with its hash. Parts are numbered, and all checksums but the first are seeded with
+//! with the failures in live runs from history. It is followed by what else those runs need from
+//! history, by the item lists, each with its hash, and on request by the trees of uploads and
+//! artifacts. The reader finds out by itself which files are missing, so it also does for a snapshot
+//! of an older version.
+//!
+//! Parts are numbered, and all checksums but the first are seeded with
 //! that of the head, so a part from another snapshot or a missing part is detected. The end part
 //! shows that the file is complete.
 //!
@@ -16,6 +20,8 @@
 
 mod fault;
 mod format;
+mod incomplete;
+mod parts;
 mod read;
 mod write;
 
@@ -24,6 +30,8 @@ pub(crate) mod tests;
 
 pub use fault::Fault;
 pub use format::Head;
-pub(crate) use read::{ListSink, SnapshotContents, read};
+pub use incomplete::Incomplete;
+pub use machine::LEVEL_SNAPSHOT_FILES as FILES_LEVEL;
+pub(crate) use read::{ContentSink, SnapshotContents, read};
 pub use read::{SnapshotSummary, check};
-pub(crate) use write::{Aborted, write};
+pub(crate) use write::{Aborted, Sources, write};

@@ -1,15 +1,22 @@
 //! Reads and verifies snapshots.
 
+use std::collections::{BTreeMap, HashSet};
 use std::io::{self, Read};
 
 use blobs::hex;
+use bytes::Bytes;
+use files::{Hash, StoredTree};
 use machine::State;
-use machine::snapshot::{SnapshotError, UnsuccessfulByTask};
+use machine::snapshot::UnsuccessfulByTask;
 use model::ItemsKind;
+use prost::Message;
+use proto::record::SnapshotHistory;
 use sha2::{Digest, Sha256};
 
 use super::fault::Fault;
-use super::format::{End, Head, Kind, MAGIC, PART_HEAD, PartHead};
+use super::format::{End, Head, Kind};
+use super::incomplete::{Incomplete, needed_trees};
+use super::parts::Parts;
 use super::write::referenced_lists;
 
 /// The content of a snapshot, in numbers.
@@ -27,24 +34,30 @@ pub struct SnapshotSummary {
     pub lists: u64,
     /// The hashes of lists that runs need but that are missing.
     pub lists_missing: Vec<String>,
+    /// The size of its uploads and artifacts, in bytes. Equal content counts once.
+    pub file_bytes: u64,
+    /// The jobs and runs whose files or lists are missing.
+    pub incomplete: Incomplete,
     /// Size in bytes.
     pub bytes: u64,
 }
 
-/// Receives the lists of a snapshot, one after the other.
-pub(crate) trait ListSink {
+/// Receives the lists and the chunks of a snapshot, one after the other.
+pub(crate) trait ContentSink {
     /// Starts a list of this kind.
     fn begin(&mut self, kind: ItemsKind) -> io::Result<()>;
     /// Receives the list's next bytes.
     fn take(&mut self, bytes: &[u8]) -> io::Result<()>;
     /// Completes the list. Its hash has been verified.
     fn end(&mut self) -> io::Result<()>;
+    /// Receives a chunk of uploads or artifacts.
+    fn chunk(&mut self, chunk: Bytes) -> io::Result<()>;
 }
 
 /// Reads and verifies a whole snapshot. Blocks.
 pub fn check(source: impl Read) -> Result<SnapshotSummary, Fault> {
     struct Nowhere;
-    impl ListSink for Nowhere {
+    impl ContentSink for Nowhere {
         fn begin(&mut self, _: ItemsKind) -> io::Result<()> {
             Ok(())
         }
@@ -54,65 +67,46 @@ pub fn check(source: impl Read) -> Result<SnapshotSummary, Fault> {
         fn end(&mut self) -> io::Result<()> {
             Ok(())
         }
+        fn chunk(&mut self, _: Bytes) -> io::Result<()> {
+            Ok(())
+        }
     }
     Ok(read(source, &mut Nowhere)?.checked)
 }
 
-/// The content of a snapshot, without its lists.
+/// The content of a snapshot, without its lists and files.
 #[derive(Debug)]
 pub(crate) struct SnapshotContents {
     pub(crate) checked: SnapshotSummary,
     pub(crate) state: State,
     /// Elements that did not succeed, from history.
     pub(crate) ended: UnsuccessfulByTask,
+    /// What else the runs need from history.
+    pub(crate) history: SnapshotHistory,
 }
 
-/// Reads a whole snapshot. Blocks. After an error, what `lists` has received must be discarded.
-pub(crate) fn read(source: impl Read, lists: &mut dyn ListSink) -> Result<SnapshotContents, Fault> {
+/// Reads a whole snapshot. Blocks. After an error, what `sink` has received must be discarded.
+pub(crate) fn read(
+    source: impl Read,
+    sink: &mut dyn ContentSink,
+) -> Result<SnapshotContents, Fault> {
     let mut parts = Parts::open(source)?;
-    let head = head(&mut parts)?;
-    let mut reader = machine::snapshot::Reader::new();
-    let mut next = parts.next()?;
-    while let (Kind::State, body) = &next {
-        reader.push(body).map_err(|error| parts.fault(&head, error))?;
-        next = parts.next()?;
-    }
-    let (state, ended) =
-        reader.finish_with_unsuccessful().map_err(|error| parts.fault(&head, error))?;
-    let cluster = state.cluster();
-    let same = cluster.is_some_and(|cluster| {
-        (cluster.id.0, cluster.incarnation) == (head.cluster_id, head.incarnation)
-    });
-    if !same || state.applied() != head.index {
-        return Err(parts.damaged("its head is that of another state"));
-    }
-    let mut referenced_lists = referenced_lists(&state);
-    let mut count = 0;
-    while next.0 == Kind::List {
-        let blob: [u8; 32] = next.1[..].try_into().map_err(|_| parts.damaged("no hash"))?;
-        let kind = referenced_lists
-            .remove(&blob)
-            .ok_or_else(|| parts.damaged("a list that no run needs"))?;
-        lists.begin(kind)?;
-        let mut hash = Sha256::new();
-        next = parts.next()?;
-        while let (Kind::Bytes, body) = &next {
-            hash.update(body);
-            lists.take(body)?;
-            next = parts.next()?;
-        }
-        if <[u8; 32]>::from(hash.finalize()) != blob {
-            return Err(parts.damaged("a list that does not match its hash"));
-        }
-        lists.end()?;
-        count += 1;
-    }
+    let head = parts.head()?;
+    let mut reader = Reader { next: parts.next()?, parts, sink };
+    let (state, ended) = reader.state(&head)?;
+    let history = reader.history()?;
+    let mut lists_missing = referenced_lists(&state);
+    let lists = reader.lists(&mut lists_missing)?;
+    let mut missing = needed_trees(&state, &history);
+    let file_bytes = reader.trees(|tree| _ = missing.remove(&tree))?;
+    let Reader { mut parts, next, .. } = reader;
     let (Kind::End, body) = next else { return Err(parts.damaged("a part in the wrong place")) };
     let end: End =
         serde_json::from_slice(&body).map_err(|error| parts.damaged(&error.to_string()))?;
     parts.expect_end()?;
-    let missing: Vec<String> = referenced_lists.keys().map(|blob| hex(blob)).collect();
-    if end.lists != count || end.missing != missing {
+    missing.extend(lists_missing.keys());
+    let lists_missing: Vec<String> = lists_missing.keys().map(|blob| hex(blob)).collect();
+    if end.lists != lists || end.missing != lists_missing {
         return Err(parts.damaged("lists are missing"));
     }
     let checked = SnapshotSummary {
@@ -120,105 +114,112 @@ pub(crate) fn read(source: impl Read, lists: &mut dyn ListSink) -> Result<Snapsh
         runs: state.runs().len() as u64,
         nodes: state.nodes().len() as u64,
         tokens: state.tokens().len() as u64,
-        lists: count,
-        lists_missing: missing,
+        lists,
+        lists_missing,
+        file_bytes,
+        incomplete: Incomplete::new(&state, &history, &missing),
         bytes: parts.at,
     };
-    Ok(SnapshotContents { checked, state, ended })
+    Ok(SnapshotContents { checked, state, ended, history })
 }
 
-fn head(parts: &mut Parts<impl Read>) -> Result<Head, Fault> {
-    let (Kind::Head, body) = parts.next()? else {
-        return Err(parts.damaged("its first part is not a head"));
-    };
-    let head: Head = serde_json::from_slice(&body).map_err(|error| Fault::Other {
-        found: format!("its head does not say what it is: {error}"),
-    })?;
-    if head.level > machine::LEVEL {
-        return Err(Fault::TooNew { version: head.version, level: head.level });
-    }
-    parts.seed = parts.last_crc;
-    Ok(head)
+/// Reads the sections of a snapshot, in their order.
+struct Reader<'a, R> {
+    parts: Parts<R>,
+    next: (Kind, Vec<u8>),
+    sink: &'a mut dyn ContentSink,
 }
 
-struct Parts<R> {
-    source: R,
-    /// Position and number of the next part.
-    at: u64,
-    number: u64,
-    seed: u32,
-    last_crc: u32,
-}
-
-impl<R: Read> Parts<R> {
-    fn open(mut source: R) -> Result<Parts<R>, Fault> {
-        let mut magic = [0; MAGIC.len()];
-        let got = fill(&mut source, &mut magic)?;
-        if &magic == MAGIC {
-            return Ok(Parts { source, at: magic.len() as u64, number: 0, seed: 0, last_crc: 0 });
+impl<R: Read> Reader<'_, R> {
+    /// The body of the next part, if that is of this kind.
+    fn take(&mut self, kind: Kind) -> Result<Option<Vec<u8>>, Fault> {
+        if self.next.0 != kind {
+            return Ok(None);
         }
-        let found = match (got, magic[..6] == MAGIC[..6]) {
-            (0, _) => "it is empty".to_owned(),
-            (8, true) => "it has the format of another version".to_owned(),
-            _ => "it begins with other bytes".to_owned(),
-        };
-        Err(Fault::Other { found })
+        Ok(Some(std::mem::replace(&mut self.next, self.parts.next()?).1))
     }
 
-    /// Reads and verifies the next part.
-    fn next(&mut self) -> Result<(Kind, Vec<u8>), Fault> {
-        let mut fixed = [0; PART_HEAD];
-        let got = fill(&mut self.source, &mut fixed)?;
-        if got < PART_HEAD {
-            return Err(Fault::Truncated { at: self.at + got as u64 });
+    fn take_hash(&mut self, kind: Kind) -> Result<Option<Hash>, Fault> {
+        let hash = self.take(kind)?.map(Hash::try_from);
+        hash.transpose().map_err(|_| self.parts.damaged("no hash"))
+    }
+
+    fn state(&mut self, head: &Head) -> Result<(State, UnsuccessfulByTask), Fault> {
+        let mut reader = machine::snapshot::Reader::new();
+        while let Some(body) = self.take(Kind::State)? {
+            reader.push(&body).map_err(|error| self.parts.fault(head, error))?;
         }
-        let head = PartHead::decode(&fixed, self.number).map_err(|found| self.damaged(found))?;
-        let mut body = vec![0; head.length];
-        let got = fill(&mut self.source, &mut body)?;
-        let crc = match head.verify(&fixed, &body, self.seed) {
-            Some(crc) if got == head.length => crc,
-            _ if got < head.length => {
-                return Err(Fault::Truncated { at: self.at + (PART_HEAD + got) as u64 });
+        let (state, ended) =
+            reader.finish_with_unsuccessful().map_err(|error| self.parts.fault(head, error))?;
+        let same = state.cluster().is_some_and(|cluster| {
+            (cluster.id.0, cluster.incarnation) == (head.cluster_id, head.incarnation)
+        });
+        if !same || state.applied() != head.index {
+            return Err(self.parts.damaged("its head is that of another state"));
+        }
+        Ok((state, ended))
+    }
+
+    fn history(&mut self) -> Result<SnapshotHistory, Fault> {
+        let mut bytes = Vec::new();
+        while let Some(body) = self.take(Kind::History)? {
+            bytes.extend(body);
+        }
+        SnapshotHistory::decode(&bytes[..]).map_err(|error| self.parts.damaged(&error.to_string()))
+    }
+
+    /// Removes the lists that it finds from those that are `needed`, and returns their number.
+    fn lists(&mut self, needed: &mut BTreeMap<Hash, ItemsKind>) -> Result<u64, Fault> {
+        let mut count = 0;
+        while let Some(blob) = self.take_hash(Kind::List)? {
+            let kind = needed.remove(&blob);
+            let kind = kind.ok_or_else(|| self.parts.damaged("a list that no run needs"))?;
+            self.sink.begin(kind).map_err(Fault::Unstored)?;
+            let mut hash = Sha256::new();
+            while let Some(body) = self.take(Kind::Bytes)? {
+                hash.update(&body);
+                self.sink.take(&body).map_err(Fault::Unstored)?;
             }
-            _ => return Err(self.damaged("a part with a wrong checksum")),
-        };
-        self.at += (PART_HEAD + head.length) as u64;
-        self.number += 1;
-        self.last_crc = crc;
-        Ok((head.kind, body))
-    }
-
-    fn expect_end(&mut self) -> Result<(), Fault> {
-        match fill(&mut self.source, &mut [0])? {
-            0 => Ok(()),
-            _ => Err(self.damaged("more bytes behind its end")),
-        }
-    }
-
-    fn damaged(&self, found: &str) -> Fault {
-        Fault::Damaged { at: self.at, found: found.to_owned() }
-    }
-
-    fn fault(&self, head: &Head, error: SnapshotError) -> Fault {
-        match error {
-            SnapshotError::TooNew { level } => {
-                Fault::TooNew { version: head.version.clone(), level }
+            if Hash::from(hash.finalize()) != blob {
+                return Err(self.parts.damaged("a list that does not match its hash"));
             }
-            other => self.damaged(&other.to_string()),
+            self.sink.end().map_err(Fault::Unstored)?;
+            count += 1;
         }
+        Ok(count)
     }
-}
 
-/// Reads until `out` is full or the source ends. Returns the number of bytes.
-fn fill(source: &mut impl Read, out: &mut [u8]) -> io::Result<usize> {
-    let mut got = 0;
-    while got < out.len() {
-        match source.read(&mut out[got..]) {
-            Ok(0) => break,
-            Ok(count) => got += count,
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            Err(error) => return Err(error),
+    /// Calls `found` with each tree that is complete. Returns the size of the chunks of files.
+    fn trees(&mut self, mut found: impl FnMut(Hash)) -> Result<u64, Fault> {
+        let (mut chunks, mut bytes) = (HashSet::new(), 0);
+        while let Some(id) = self.take_hash(Kind::Tree)? {
+            let stored = self.tree(id)?;
+            while let Some((hash, chunk)) = self.chunk()? {
+                chunks.insert(hash);
+                bytes += chunk.len() as u64;
+            }
+            if stored.tree.chunks().all(|(hash, _)| chunks.contains(&hash)) {
+                found(id);
+            }
         }
+        Ok(bytes)
     }
-    Ok(got)
+
+    /// Reads the root and the list of a tree.
+    fn tree(&mut self, id: Hash) -> Result<StoredTree, Fault> {
+        let mut fault = None;
+        let loaded = StoredTree::load(id, |wanted| {
+            let chunk = self.chunk().map_err(|found| fault = Some(found)).ok().flatten();
+            let chunk = chunk.filter(|(hash, _)| hash == wanted);
+            chunk.map(|(_, chunk)| chunk).ok_or(files::Error::Missing)
+        });
+        let damaged = || self.parts.damaged("a list of files that does not match its hash");
+        loaded.map_err(|_| fault.unwrap_or_else(damaged))
+    }
+
+    fn chunk(&mut self) -> Result<Option<(Hash, Bytes)>, Fault> {
+        let Some(chunk) = self.take(Kind::Chunk)?.map(Bytes::from) else { return Ok(None) };
+        self.sink.chunk(chunk.clone()).map_err(Fault::Unstored)?;
+        Ok(Some((files::hash(&chunk), chunk)))
+    }
 }

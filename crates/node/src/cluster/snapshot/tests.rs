@@ -4,15 +4,26 @@ use std::io;
 use std::sync::Arc;
 
 use blobs::{Blobs, Upload};
+use bytes::Bytes;
 use model::{ArraySpec, Items, ItemsKind, JobSpec, TaskSpec};
 use proto::record::command::Kind;
 use proto::record::{self, Batch, Command, Header};
 
-use super::write::write;
 use super::*;
+
+mod files;
 
 /// A cluster with two runs, one of which has an item list.
 pub(crate) fn state(items: Items) -> machine::State {
+    let task = |items| {
+        let array = Some(ArraySpec { first: 1, last: 3, step: 1, parallel_max: 0 });
+        TaskSpec { array, items, ..TaskSpec::new(vec!["true".into()]) }
+    };
+    state_with([task(None), task(Some(items))])
+}
+
+/// A cluster with a run for each task.
+fn state_with(tasks: impl IntoIterator<Item = TaskSpec>) -> machine::State {
     let mut state = machine::State::new();
     let mut apply = |kind| {
         let incarnation = state.cluster().map_or(0, |cluster| cluster.incarnation.into());
@@ -22,10 +33,7 @@ pub(crate) fn state(items: Items) -> machine::State {
         state.apply(state.applied() + 1, (0, 0), &batch);
     };
     apply(Kind::CreateCluster(record::CreateCluster { cluster_id: vec![1; 16], incarnation: 3 }));
-    for items in [None, Some(items)] {
-        let mut task = TaskSpec::new(vec!["true".into()]);
-        task.array = Some(ArraySpec { first: 1, last: 3, step: 1, parallel_max: 0 });
-        task.items = items;
+    for task in tasks {
         let job = proto::encode_job(&JobSpec { tasks: vec![task], ..JobSpec::default() });
         apply(Kind::SubmitJob(record::SubmitJob { job, ..Default::default() }));
     }
@@ -54,8 +62,18 @@ pub(crate) fn blobs() -> (tempfile::TempDir, Arc<Blobs>, Items) {
 }
 
 pub(crate) fn bytes(head: &Head, state: &machine::State, blobs: &Blobs) -> Vec<u8> {
+    let sources = Sources {
+        unsuccessful: &|_, _| None,
+        history: &mut std::iter::empty(),
+        lists: &|items| blobs.open_verified(items),
+        chunks: None,
+    };
+    written(head, state, sources)
+}
+
+fn written(head: &Head, state: &machine::State, sources: Sources<'_>) -> Vec<u8> {
     let mut bytes = Vec::new();
-    write(head, state, &|_, _| None, &|items| blobs.open_verified(items), &mut |piece| {
+    write(head, state, sources, &mut |piece| {
         bytes.extend(piece);
         Ok(())
     })
@@ -67,7 +85,7 @@ pub(crate) fn bytes(head: &Head, state: &machine::State, blobs: &Blobs) -> Vec<u
 #[derive(Default)]
 struct Texts(Vec<String>);
 
-impl ListSink for Texts {
+impl ContentSink for Texts {
     fn begin(&mut self, kind: ItemsKind) -> io::Result<()> {
         self.0.push(format!("{kind:?}: "));
         Ok(())
@@ -80,6 +98,10 @@ impl ListSink for Texts {
 
     fn end(&mut self) -> io::Result<()> {
         self.0.last_mut().unwrap().push('.');
+        Ok(())
+    }
+
+    fn chunk(&mut self, _: Bytes) -> io::Result<()> {
         Ok(())
     }
 }
@@ -183,6 +205,7 @@ fn missing_and_damaged_lists_are_reported() {
     for checked in [damaged, gone] {
         assert_eq!((checked.runs, checked.lists), (2, 0));
         assert_eq!(checked.lists_missing, std::slice::from_ref(&name));
+        assert_eq!(checked.incomplete.to_string(), "the snapshot lacks the files of run 2");
     }
 }
 

@@ -1,14 +1,18 @@
-//! Writes a snapshot from a view of the state and the item lists.
+//! Writes a snapshot from a view of the state, from history and from the stored files.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::io::Read;
 
 use blobs::{Fault, hex};
-use machine::State;
+use files::{ChunkReader, Hash, Source, StoredTree};
 use machine::snapshot::UnsuccessfulLookup;
+use machine::{LEVEL_SNAPSHOT_FILES, State};
 use model::{Items, ItemsKind};
+use prost::Message;
+use proto::record::SnapshotHistory;
 
 use super::format::{self, End, Head, Kind, MAGIC, PART_MAX};
+use super::incomplete::trees_of_attempts;
 
 /// Writing has stopped because the receiver is gone or a list could not be read to its end.
 #[derive(Debug, PartialEq, Eq)]
@@ -20,14 +24,24 @@ pub(crate) type Sink<'a> = &'a mut dyn FnMut(Vec<u8>) -> Result<(), Aborted>;
 /// Opens a list after verifying its hash.
 pub(crate) type OpenList<'a> = &'a dyn Fn(Items) -> Result<Box<dyn Read>, Fault>;
 
-/// Writes a snapshot. Blocks.
+/// Where a snapshot gets what is not in the state.
+pub(crate) struct Sources<'a> {
+    pub(crate) unsuccessful: UnsuccessfulLookup<'a>,
+    pub(crate) history: &'a mut dyn Iterator<Item = SnapshotHistory>,
+    pub(crate) lists: OpenList<'a>,
+    /// `None` leaves uploads and artifacts out.
+    pub(crate) chunks: Option<&'a dyn Source>,
+}
+
+/// Writes a snapshot that every version of its level can read. Blocks.
 pub(crate) fn write(
     head: &Head,
     state: &State,
-    unsuccessful: UnsuccessfulLookup<'_>,
-    lists: OpenList<'_>,
+    sources: Sources<'_>,
     sink: Sink<'_>,
 ) -> Result<(), Aborted> {
+    let Sources { unsuccessful, history, lists, chunks } = sources;
+    let has_new_parts = head.level >= LEVEL_SNAPSHOT_FILES;
     sink(MAGIC.to_vec())?;
     let mut parts = Parts { sink, number: 0, seed: 0 };
     parts.seed =
@@ -37,6 +51,10 @@ pub(crate) fn write(
             parts.put(Kind::State, piece)?;
         }
     }
+    let mut trees = state.trees();
+    if has_new_parts {
+        parts.history(history.inspect(|of| trees.extend(trees_of_attempts(of).map(|of| of.1))))?;
+    }
     let mut end = End::default();
     for (blob, kind) in referenced_lists(state) {
         match parts.list(lists, Items { blob_sha256: blob, kind })? {
@@ -45,6 +63,15 @@ pub(crate) fn write(
                 let list = hex(&blob);
                 tracing::error!(%list, %fault, "a list of items that a run names is not in the snapshot");
                 end.missing.push(list);
+            }
+        }
+    }
+    if let Some(chunks) = chunks.filter(|_| has_new_parts) {
+        let mut written = HashSet::new();
+        for tree in trees {
+            if let Err(error) = parts.tree(chunks, tree, &mut written)? {
+                let tree = hex(&tree);
+                tracing::error!(%tree, %error, "files that a job needs are not in the snapshot");
             }
         }
     }
@@ -70,6 +97,49 @@ impl Parts<'_> {
         self.number += 1;
         (self.sink)(bytes)?;
         Ok(crc)
+    }
+
+    fn history(&mut self, pieces: impl Iterator<Item = SnapshotHistory>) -> Result<(), Aborted> {
+        let (mut pieces, mut bytes) = (pieces.peekable(), Vec::new());
+        while let Some(piece) = pieces.next() {
+            bytes.extend(piece.encode_to_vec());
+            if bytes.len() >= PART_MAX || pieces.peek().is_none() {
+                bytes
+                    .chunks(PART_MAX)
+                    .try_for_each(|part| self.put(Kind::History, part).map(drop))?;
+                bytes.clear();
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes a tree as far as it can be read, without the chunks of files that are `written`.
+    fn tree(
+        &mut self,
+        source: &dyn Source,
+        id: Hash,
+        written: &mut HashSet<Hash>,
+    ) -> Result<Result<(), files::Error>, Aborted> {
+        let mut own = Vec::new();
+        let read = |hash: &Hash| ChunkReader::one(source, hash);
+        let loaded =
+            StoredTree::load(id, |hash| read(hash).inspect(|chunk| own.push(chunk.clone())));
+        let stored = match loaded {
+            Ok(stored) => stored,
+            Err(error) => return Ok(Err(error)),
+        };
+        self.put(Kind::Tree, &id)?;
+        own.iter().try_for_each(|chunk| self.put(Kind::Chunk, chunk).map(drop))?;
+        for (hash, _) in stored.tree.chunks() {
+            if !written.contains(&hash) {
+                match read(&hash) {
+                    Ok(chunk) => self.put(Kind::Chunk, &chunk)?,
+                    Err(error) => return Ok(Err(error)),
+                };
+                written.insert(hash);
+            }
+        }
+        Ok(Ok(()))
     }
 
     fn list(&mut self, lists: OpenList<'_>, items: Items) -> Result<Result<(), Fault>, Aborted> {

@@ -9,7 +9,7 @@ use std::io::BufReader;
 use std::path::{Path, PathBuf};
 
 use node::cluster_snapshot::{Fault, check};
-use summary::{warn_missing_lists, words};
+use summary::{warn_of_missing_files, words};
 
 use crate::client::Target;
 use crate::failure::{Failure, chain};
@@ -64,7 +64,7 @@ fn execute_check(args: &CheckArgs) -> Result<u8, Failure> {
         true => out::json(&summary::as_json(&checked))?,
         false => out::data(words(&checked))?,
     }
-    warn_missing_lists(&checked);
+    warn_of_missing_files(&checked);
     Ok(0)
 }
 

@@ -2,6 +2,8 @@
 
 mod children;
 mod commands;
+mod reruns;
+mod restores;
 mod results;
 mod rules;
 #[path = "../../cluster/workflows.rs"]

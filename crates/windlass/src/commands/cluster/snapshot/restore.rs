@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use node::recovery::{RequestedBy, Restore, Restored, restore};
 
-use super::summary::warn_missing_lists;
+use super::summary::warn_of_missing_files;
 use crate::client;
 use crate::commands::up::dirs;
 use crate::failure::{Failure, chain};
@@ -49,7 +49,7 @@ pub(super) async fn execute(args: Args) -> Result<u8, Failure> {
     let wanted = Restore { file, data_dir: data_dir.clone(), replace, incarnation, by };
     let restored = restore(wanted).await.map_err(|error| Failure::new(chain(&error)))?;
     out::data(words(&restored, &data_dir))?;
-    warn_missing_lists(&restored.snapshot);
+    warn_of_missing_files(&restored.snapshot);
     if !restored.has_secrets_key {
         out::note(format!(
             "there is no secrets.key in `{}`: without the cluster's own, tasks with secrets are not started",

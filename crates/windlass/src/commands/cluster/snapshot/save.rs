@@ -6,10 +6,10 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
-use node::cluster_snapshot::{Fault, SnapshotSummary, check};
+use node::cluster_snapshot::{FILES_LEVEL, Fault, SnapshotSummary, check};
 use proto::api::{SnapshotPiece, TakeSnapshotRequest};
 
-use super::summary::warn_missing_lists;
+use super::summary::warn_of_missing_files;
 use crate::client::{Client, Target};
 use crate::failure::{Failure, chain};
 use crate::show::out;
@@ -20,16 +20,21 @@ Examples:
   windlass cluster snapshot save - | ssh backup 'cat > cluster.snap'
 
 The snapshot includes everything that was acknowledged before, and does not
-interrupt work. It contains unfinished runs, their lists of items, idempotency
-keys, tokens (as hashes) and nodes, but no history, output or encryption keys:
-keep DATA_DIR/secrets.key with it, or the secrets of its jobs are lost. FILE
-appears only when it is complete.";
+interrupt work. It contains registered jobs and unfinished runs with their files,
+idempotency keys, tokens (as hashes) and nodes, but no history, output or
+encryption keys: keep DATA_DIR/secrets.key with it, or the secrets of its jobs
+are lost. FILE appears only when it is complete.";
 
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = EXAMPLES)]
 pub(super) struct Args {
     /// File to write (`-`: stdout)
     file: PathBuf,
+    /// Leave out uploads and artifacts
+    ///
+    /// A warning names the jobs and runs that need them. Lists of items and files for standard input are always included.
+    #[arg(long)]
+    no_files: bool,
 }
 
 /// Pieces that may be queued for verification.
@@ -38,9 +43,15 @@ const WAITING_MAX: usize = 4;
 pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let mut destination = Destination::open(&args.file)?;
     let mut client = Client::connect(&target).await?;
-    let checked = take(&mut client, &mut destination).await?;
+    let checked = take(&mut client, &mut destination, !args.no_files).await?;
     destination.finish()?;
-    warn_missing_lists(&checked);
+    warn_of_missing_files(&checked);
+    if !checked.incomplete.is_empty() && !args.no_files {
+        out::note(match checked.head.level < FILES_LEVEL {
+            true => "snapshots have files once every control node has been upgraded",
+            false => "no node that answered has those files; see `windlass cluster status`",
+        });
+    }
     let (head, runs) = (&checked.head, checked.runs);
     let s = if runs == 1 { "" } else { "s" };
     out::note(format!(
@@ -56,9 +67,10 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 async fn take(
     client: &mut Client,
     destination: &mut Destination,
+    files: bool,
 ) -> Result<SnapshotSummary, Failure> {
     let what = "take a snapshot of the cluster";
-    let answer = client.rpc.take_snapshot(TakeSnapshotRequest {}).await;
+    let answer = client.rpc.take_snapshot(TakeSnapshotRequest { files }).await;
     let mut pieces = answer.map_err(|status| client.failure(what, &status))?.into_inner();
     let (sender, receiver) = sync_channel(WAITING_MAX);
     let checking = tokio::task::spawn_blocking(move || check(Pieces::new(receiver)));
@@ -82,7 +94,7 @@ async fn forward(
     loop {
         let piece = pieces.message().await;
         let piece = piece.map_err(|status| client.failure("take the whole snapshot", &status))?;
-        let Some(SnapshotPiece { data }) = piece else { return Ok(()) };
+        let Some(SnapshotPiece { data, .. }) = piece else { return Ok(()) };
         destination.write(&data)?;
         // The verifier stops at the first fault, which it reports itself.
         if checked.send(data).is_err() {
