@@ -4,22 +4,32 @@
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use crate::jobs::done;
 use crate::node::{Home, Node};
 
 /// Disables all retention limits for the old data.
 const FOR_EVER: [&str; 4] =
     ["--history-keep", "100000,1000000", "--history-keep-failed", "100000,1000000"];
 
+/// No setting keeps output for more than 30 days, so that of an older archive cannot be compared.
+const OUTPUT_AGE_MAX: Duration = Duration::from_secs(29 * 86_400);
+
 fn unpack(archive: &str) -> (Home, Value) {
     let home = Home::new();
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/cli/released").join(archive);
     let tar = Command::new("tar").arg("xzf").arg(archive).current_dir(home.path()).status();
     assert!(tar.unwrap().success());
-    let expected = std::fs::read(home.path().join("expected.json")).unwrap();
-    (home, serde_json::from_slice(&expected).unwrap())
+    let path = home.path().join("expected.json");
+    let mut expected: Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
+    if path.metadata().unwrap().modified().unwrap().elapsed().is_ok_and(|age| age > OUTPUT_AGE_MAX)
+    {
+        expected.as_object_mut().unwrap().remove("logs");
+    }
+    (home, expected)
 }
 
 /// Everything a node reports about its runs and tokens, in the format of the archives.
@@ -120,6 +130,58 @@ fn a_snapshot_of_0_1_0_can_be_restored() {
     assert!(why.contains("before the cluster was restored; failed: exit code 7"), "{why}");
     assert!(why.contains("node beta has not joined") && !why.contains("held by"), "{why}");
     assert_eq!(node.windlass(&["status", "--json", "last"]).json()["run"]["run"], 6);
+}
+
+/// Starts the node of `08c88e83-directory.tar.gz`, or one in its place.
+fn up_as_sample(home: Home) -> Node {
+    let flags = ["--resource", "license=2", "--label", "site=lab", "--files-keep", "36500d"];
+    home.up_as("sample", "2", &[&FOR_EVER[..], &flags].concat())
+}
+
+#[test]
+fn a_data_directory_of_08c88e83_can_be_opened() {
+    let (home, expected) = unpack("08c88e83-directory.tar.gz");
+    let node = up_as_sample(home);
+    let mut now = reported(&node);
+    for (key, args) in [
+        ("jobs", &["job", "ls"][..]),
+        ("report", &["job", "show", "report"]),
+        ("secrets", &["secret", "ls"]),
+        ("locks", &["lock", "ls"]),
+        ("ledger", &["schedule", "history", "ticks", "-n", "1000"]),
+        ("artifacts", &["artifact", "ls", "graph"]),
+    ] {
+        now[key] = node.windlass(&[args, &["--json"]].concat()).json();
+    }
+    // The schedule has been paused since.
+    let ticks = now["ledger"]["ticks"].as_array().unwrap().iter();
+    now["ledger"] = ticks.filter(|tick| tick["outcome"] == "ran").cloned().collect();
+    check(&expected, &now);
+    done(node.windlass(&["approve", "gated"]));
+    done(node.windlass(&["wait", "after"]));
+    assert_eq!(done(node.windlass(&["logs", "--raw", "gated/sum"])), "[2,4,6] made\n");
+    let report = done(node.windlass(&["run", "report"]));
+    assert_eq!(report, "from an uploaded script, 2026-12-24, 92841016\n");
+}
+
+#[test]
+fn a_snapshot_of_08c88e83_can_be_restored() {
+    let (home, _) = unpack("08c88e83-directory.tar.gz");
+    let (old, new) = (home.path().join("old"), home.path().join("data"));
+    std::fs::rename(&new, &old).unwrap();
+    let restore = ["cluster", "snapshot", "restore", "cluster.snap", "--data-dir", "data"];
+    let restored = home.windlass(&restore);
+    let warning = "the snapshot lacks the files of job `report`, run 3 (`gated`);";
+    assert!(restored.0.status.success() && restored.to_string().contains(warning), "{restored}");
+    // The files are copied by hand. The results are only in the state of the snapshot.
+    std::fs::rename(old.join("files"), new.join("files")).unwrap();
+    let node = up_as_sample(home);
+    done(node.windlass(&["cancel", "gated/gate"]));
+    node.windlass(&["wait", "gated"]);
+    done(node.windlass(&["rerun", "--failed", "gated"]));
+    done(node.windlass(&["approve", "gated"]));
+    done(node.windlass(&["wait", "gated"]));
+    assert_eq!(done(node.windlass(&["logs", "--raw", "gated/sum"])), "[2,4,6] made\n");
 }
 
 /// Behaves like an idle supervisor of 0.1.0, which exits when requested.
