@@ -1,4 +1,5 @@
-//! Directories that travel with jobs: what a client uploads, and the artifacts of attempts.
+//! Content that travels with jobs beside the journal: uploads, artifacts and [`lists`] of items. All
+//! of it is in a [`Store`], under its hash.
 //!
 //! Each file is cut into chunks, and a [`Tree`] lists the files with the hashes of their chunks. The
 //! tree is stored in chunks too, so a single hash names a directory, and a node that has a chunk
@@ -10,6 +11,7 @@
 mod beneath;
 mod chunk;
 mod error;
+pub mod lists;
 mod parallel;
 mod scan;
 mod store;
@@ -17,10 +19,10 @@ mod transfer;
 mod tree;
 mod unpack;
 
-pub use chunk::{BATCH_BYTES, BATCH_CHUNKS_MAX, CHUNK_BYTES, Hash, Sink, Source, hash};
+pub use chunk::{BATCH_BYTES, BATCH_CHUNKS_MAX, CHUNK_BYTES, Hash, Sink, Source, hash, hex};
 pub use error::Error;
 pub use scan::{Scan, pattern};
-pub use store::{Store, StoreLimits};
+pub use store::{Held, Incoming, Store, StoreLimits, Written};
 pub use transfer::{ChunkReader, pull, push};
 pub use tree::{Entry, StoredTree, Tree};
 pub use unpack::unpack;

@@ -11,8 +11,8 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use files::{
-    CHUNK_BYTES, ChunkReader, Entry, Error, Hash, Scan, Sink, Store, StoreLimits, StoredTree, Tree,
-    pull, push, unpack,
+    CHUNK_BYTES, ChunkReader, Entry, Error, Hash, Held, Scan, Sink, Store, StoreLimits, StoredTree,
+    Tree, pull, push, unpack,
 };
 use tempfile::TempDir;
 
@@ -269,4 +269,50 @@ fn an_interrupted_download_leaves_the_old_file_whole() {
     assert!(
         fs::read(to.path().join("model")).unwrap() == fs::read(from.path().join("model")).unwrap()
     );
+}
+
+#[test]
+fn a_store_lists_everything_or_what_is_new() {
+    let stored = dir(&[]);
+    let listed = |store: &Store, position| {
+        let mut sizes: Vec<u64> = store.list(position).unwrap().map(|held| held.bytes).collect();
+        sizes.sort_unstable();
+        sizes
+    };
+    store(&stored, u64::MAX).put(vec!["a".into()]).unwrap();
+    let store = store(&stored, u64::MAX);
+    let first = store.position();
+    store.put(vec!["a".into(), "bb".into()]).unwrap();
+    let _unfinished = store.begin().unwrap();
+    assert_eq!(listed(&store, 0), [1, 2]);
+    assert_eq!(listed(&store, first), [2]);
+    assert!(listed(&store, store.position()).is_empty());
+    assert_eq!(listed(&store, store.position() + 1), [1, 2], "a position of an earlier start");
+}
+
+#[test]
+fn a_copy_expires_with_its_original_and_what_had_to_go_is_not_wanted_back() {
+    let (stored, now) = (dir(&[]), SystemTime::now());
+    let store = store(&stored, 2 * 4096);
+    let held =
+        |text: &str, days| Held { hash: files::hash(text.as_bytes()), bytes: 1, age: DAY * days };
+    let copy = |text: &str, days| {
+        let mut incoming = store.begin().unwrap();
+        store.append(&mut incoming, text.as_bytes()).unwrap();
+        let mut written = incoming.end();
+        written.needed = Some(now - DAY * days);
+        store.commit(vec![written]).unwrap();
+    };
+    store.sweep(now).unwrap();
+    assert!(store.wants(&held("a", 5), now) && !store.wants(&held("a", 8), now));
+    copy("a", 5);
+    copy("b", 3);
+    assert!(!store.wants(&held("a", 5), now), "it is there");
+    store.sweep(now + 3 * DAY).unwrap();
+    assert!(!store.has(&held("a", 5).hash) && store.has(&held("b", 3).hash));
+    copy("c", 2);
+    copy("d", 0);
+    assert!(!store.has(&held("b", 3).hash), "it made room");
+    assert!(!store.wants(&held("b", 3), now));
+    assert!(store.wants(&held("b", 1), now), "it was needed there since");
 }

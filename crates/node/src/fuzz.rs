@@ -1,7 +1,7 @@
 //! Fuzzing entry points: decoding arbitrary bytes as a cluster snapshot must neither panic nor
 //! allocate without bound. Also produces valid snapshots as seeds.
 
-use blobs::Fault;
+use files::lists::Fault;
 use machine::State;
 
 use crate::cluster::snapshot::{Head, Sources, check, write};

@@ -161,7 +161,7 @@ impl Handle {
 
     /// Stores the lists and files that jobs refer to.
     pub fn uploads(&self) -> Uploads<'_> {
-        Uploads { state: &self.state, lists: &self.parts.stores.lists }
+        Uploads { lists: &self.parts.stores.lists }
     }
 
     /// Stores the files that travel with jobs, and reads artifacts.

@@ -42,13 +42,13 @@ mod upkeep;
 mod webhooks;
 mod worker;
 
-pub use blobs::StoredList;
 pub use cluster::peers::{AuthorityCertificate, ClusterStatus, MemberStatus, NewJoinToken, Vote};
 pub use cluster::{
     ClusterConfig, Join, api_proxy, reachable_address, recovery, snapshot as cluster_snapshot,
 };
 pub use error::StartError;
 pub use exec::ExecStreams;
+pub use files::lists::StoredList;
 pub use handle::Handle;
 pub use history::{Change, ChangeFilter, Position, TickFilter};
 #[cfg(feature = "noop-workers")]

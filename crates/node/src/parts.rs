@@ -10,8 +10,7 @@ use query::events::Ring;
 use query::{HistoryReader, View, Watchers};
 use tokio::sync::{mpsc, watch};
 
-use crate::cluster::copies::ItemLists;
-use crate::cluster::files::Files;
+use crate::cluster::files::{Files, ItemLists};
 use crate::cluster::health::HealthReport;
 use crate::cluster::identity::NodeIdentity;
 use crate::cluster::leader::LeaderClient;

@@ -3,7 +3,7 @@
 //! It is stored nowhere. It says which attempt it belongs to, under a MAC with the cluster's key, and
 //! is valid as long as that attempt is the current one.
 
-use blobs::hex;
+use files::hex;
 use machine::State;
 use model::{Fence, Parent};
 use prost::Message;

@@ -16,8 +16,7 @@ use super::{Long, run_streamed};
 use crate::{package, workspace};
 
 /// Packages whose tests only compute, so that their run time does not matter.
-const PURE_PACKAGES: [&str; 15] = [
-    "blobs",
+const PURE_PACKAGES: [&str; 14] = [
     "calendar",
     "document",
     "history",

@@ -30,7 +30,6 @@ const CRATES: &[CrateRule] = &[
     CrateRule { name: "reactor", may_use: &["model", "timetable", "proto", "machine"] },
     // Transports messages between nodes without interpreting them; of the journal it only handles bytes.
     CrateRule { name: "peer", may_use: &["model", "proto", "journal"] },
-    CrateRule { name: "blobs", may_use: &["model"] },
     CrateRule { name: "files", may_use: &["model"] },
     CrateRule { name: "processor", may_use: &[] },
     CrateRule { name: "webhook", may_use: &[] },
@@ -49,7 +48,6 @@ const CRATES: &[CrateRule] = &[
         name: "node",
         may_use: &[
             "timetable",
-            "blobs",
             "container",
             "files",
             "processor",

@@ -56,7 +56,7 @@ impl PartialSchema for Form {
 /// are named `file`, or `executable` if they may be executed. A form has at most 1 GiB. A job names the result in `files`.
 #[utoipa::path(post, path = "/v1/files", tag = "files", operation_id = "upload_files",
     request_body(content = inline(Form), content_type = "multipart/form-data", description = "The files"),
-    responses((status = 201, description = "A majority of the voters has the files on disk", body = json::Tree),
+    responses((status = 201, description = "Enough control nodes have the files on disk", body = json::Tree),
         (status = 408, description = "The body took too long", body = super::Problem, content_type = "application/problem+json"),
         (status = 422, description = "A part is not a file with a valid path", body = super::Problem, content_type = "application/problem+json"),
         (status = 507, description = "There is not enough disk space", body = super::Problem, content_type = "application/problem+json")))]
@@ -107,7 +107,7 @@ impl FormFiles {
             .map_err(|error| Refused::Invalid(error.to_string()))?)
     }
 
-    /// Returns when a majority of the voters has them.
+    /// Returns when enough control nodes have them.
     pub(super) async fn keep(mut self) -> Result<model::Artifacts, Refused> {
         self.batch.store().await?;
         let (files, bytes) = self.tree.size();

@@ -12,8 +12,10 @@
 //!  peers          what a control node does for other nodes, and for those that join
 //!  session        the connection between a worker and the leader
 //!  api_proxy      forwards API requests from a worker-only node
-//!  copies         lists, history and tails of output, shared between control nodes
-//!  files          the files that travel with jobs, and artifacts
+//!  holders        who holds copies of what is kept outside the journal, and how many must
+//!  pieces         how such data is sent
+//!  files          uploads, artifacts and lists of items
+//!  copies         sends lists, history and tails of output to other control nodes
 //!  snapshot       the whole cluster in one file
 //!  recovery       continues a cluster from a snapshot, or without its majority
 //! ```
@@ -29,10 +31,12 @@ pub(crate) mod contacts;
 pub(crate) mod copies;
 pub(crate) mod files;
 pub(crate) mod health;
+pub(crate) mod holders;
 pub(crate) mod identity;
 pub(crate) mod leader;
 pub(crate) mod peer_listener;
 pub(crate) mod peers;
+mod pieces;
 pub(crate) mod read;
 pub mod recovery;
 mod required_level;

@@ -48,7 +48,7 @@ impl FileService {
         self.with(move |files| files.store.put(chunks)).await
     }
 
-    /// Stores a tree whose files this node has, and returns once a majority has all of it.
+    /// Stores a tree whose files this node has, and returns once enough control nodes have all of it.
     pub async fn keep(&self, tree: Tree) -> Result<Hash, Refused> {
         self.with(move |files| {
             let StoredTree { id, own_chunks, .. } = tree.store()?;
@@ -81,7 +81,7 @@ impl FileService {
         self.with(move |files| files::ChunkReader::one(&**files, &hash)).await
     }
 
-    /// Validates the uploads of a job, and returns once a majority of the voters has them. `at` is the
+    /// Validates the uploads of a job, and returns once enough control nodes have them. `at` is the
     /// start of the job's fields in faults.
     pub(crate) async fn keep_uploads(
         &self,

@@ -15,8 +15,7 @@ use proto::record::SnapshotHistory;
 use query::HistoryReader;
 use tokio::sync::{Semaphore, mpsc};
 
-use crate::cluster::copies::ItemLists;
-use crate::cluster::files::Files;
+use crate::cluster::files::{Files, ItemLists};
 use crate::cluster::read::StateReader;
 use crate::cluster::snapshot::{Aborted, Head, Incomplete, Sources, write};
 
@@ -88,7 +87,7 @@ impl Snapshots<'_> {
         let chunks =
             with_files.then(|| Chunks { files: self.files.clone(), is_alone: false.into() });
         let (sender, pieces) = mpsc::channel(WAITING_MAX);
-        let (blobs, written_head) = (self.lists.blobs.clone(), head.clone());
+        let (stored_lists, written_head) = (self.lists.local.clone(), head.clone());
         let (state, history) = (view.state.clone(), self.history.unlimited());
         tokio::task::spawn_blocking(move || {
             let _permit = permit;
@@ -98,7 +97,7 @@ impl Snapshots<'_> {
                     query::snapshot::unsuccessful(&history, &state, run, task)
                 },
                 history: &mut query::snapshot::history(&history, &state),
-                lists: &|items| blobs.open_verified(items),
+                lists: &|items| stored_lists.open_verified(items),
                 chunks: chunks.as_ref().map(|chunks| chunks as &dyn Source),
             };
             if write(&written_head, &state, sources, &mut sink).is_err() {

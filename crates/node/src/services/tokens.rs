@@ -6,7 +6,7 @@
 use std::hint::black_box;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use blobs::hex;
+use files::hex;
 use machine::{Answer, Token};
 use model::job::limits::NAME_BYTES_MAX;
 use model::{Cause, Refused, Role};

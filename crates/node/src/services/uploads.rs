@@ -1,15 +1,14 @@
 //! Uploads of item lists, and validation of jobs that refer to them.
 
-use std::collections::BTreeSet;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use blobs::{Fault, StoredList, Upload, hex};
+use files::hex;
+use files::lists::{Fault, StoredList, Upload};
 use model::job::Fault as JobFault;
 use model::{Items, ItemsKind, Refused, TaskSpec};
 
 use super::tasks_to_run::TasksToRun;
-use crate::cluster::copies::ItemLists;
-use crate::cluster::read::StateReader;
+use crate::cluster::files::ItemLists;
 
 /// When to retry after space has to be freed.
 const RETRY_AFTER_NO_SPACE: Duration = Duration::from_secs(60);
@@ -25,25 +24,14 @@ pub struct ListUpload {
 /// Stores the lists and files that jobs refer to.
 #[derive(Clone, Copy)]
 pub struct Uploads<'a> {
-    pub(crate) state: &'a StateReader,
     pub(crate) lists: &'a ItemLists,
 }
 
 impl Uploads<'_> {
     /// Starts an upload.
     pub async fn begin(&self, kind: ItemsKind) -> Result<ListUpload, Refused> {
-        let view = self.state.view().await?;
-        let blobs = self.lists.blobs.clone();
-        let begun = blocking(move || {
-            let now = SystemTime::now();
-            if blobs.has_expired(now).map_err(|error| Fault::io("look through", error))? {
-                let live = view.state.uploads();
-                let live: BTreeSet<_> = live.into_iter().map(|items| items.blob_sha256).collect();
-                let swept = blobs.sweep(now, &|blob| live.contains(blob));
-                swept.map_err(|error| Fault::io("remove", error))?;
-            }
-            Upload::begin(blobs, kind)
-        });
+        let lists = self.lists.local.clone();
+        let begun = blocking(move || Upload::begin(lists, kind));
         match begun.await? {
             Some(upload) => Ok(ListUpload { upload: Some(upload) }),
             None => Err(Refused::Overloaded {
@@ -54,7 +42,7 @@ impl Uploads<'_> {
     }
 
     /// Validates the lists and files that a job refers to. Valid ones are retained for a while, and
-    /// a majority of the voters has them.
+    /// enough control nodes have them.
     pub(crate) async fn faults(&self, tasks: TasksToRun<'_>) -> Result<Vec<JobFault>, Refused> {
         let (spec, mut faults) = (tasks.spec, Vec::new());
         for (i, task) in tasks.iter() {

@@ -20,6 +20,7 @@ use super::parts::{build_parts, open_journal};
 use super::shutdown::{spawn_removal_watch, spawn_shutdown};
 use super::worker_part::{self, Links, WorkerPart, wait_registered};
 use crate::clock::Clock;
+use crate::cluster::files::Needs;
 use crate::cluster::identity::NodeIdentity;
 use crate::cluster::leader::{LeaderLocation, ask_node};
 use crate::cluster::peers::announce::Announcement;
@@ -233,11 +234,19 @@ pub(super) fn spawn_upkeep(config: &Config, parts: &Parts, node: NodeId) {
 }
 
 fn spawn_files_upkeep(parts: &Parts) {
-    let upkeep = parts.stores.files.clone().upkeep(Some(parts.peers.state.clone()));
+    let needs = Needs {
+        state: parts.peers.state.clone(),
+        history: parts.stores.history.unlimited(),
+        lists: parts.stores.lists.clone(),
+    };
+    spawn_until_stopped(parts, parts.stores.files.clone().upkeep(Some(needs)));
+}
+
+fn spawn_until_stopped(parts: &Parts, task: impl Future<Output = ()> + Send + 'static) {
     let mut stopped = parts.stopped.subscribe();
     tokio::spawn(async move {
         tokio::select! {
-            () = upkeep => {}
+            () = task => {}
             _ = stopped.wait_for(Option::is_some) => {}
         }
     });
@@ -253,7 +262,6 @@ fn spawn_cluster(config: &Config, data_dir: &DataDir, parts: &Parts, this_node: 
         has_others: this_node.identity.joined,
     };
     tokio::spawn(follower.run());
-    tokio::spawn(parts.stores.lists.clone().follow(parts.views.clone()));
     let (committer, secrets) = (parts.peers.committer.clone(), parts.stores.secrets.clone());
     let webhooks = Webhooks::new(parts.views.clone(), committer, secrets, parts.metrics.clone());
     tokio::spawn(webhooks.run(parts.journal.leadership()));

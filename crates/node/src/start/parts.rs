@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use blobs::Blobs;
+use files::lists::Lists;
 use history::{History, Settings};
 use journal::raft::Raft;
 use journal::{Journal, Subscription, SyncObserver, raft};
@@ -17,9 +17,10 @@ use tokio::sync::{mpsc, watch};
 use crate::clock::Clock;
 use crate::cluster::commit::Committer;
 use crate::cluster::contacts::Contacts;
-use crate::cluster::copies::{CopyServer, HistoryCopier, ItemLists};
-use crate::cluster::files::Files;
+use crate::cluster::copies::{CopyServer, HistoryCopier};
+use crate::cluster::files::{Files, ItemLists};
 use crate::cluster::health::{HealthMonitor, HealthReport};
+use crate::cluster::holders::Holders;
 use crate::cluster::identity::NodeIdentity;
 use crate::cluster::leader::{LeaderClient, LeaderLocation};
 use crate::cluster::peer_listener::PeerListener;
@@ -123,19 +124,15 @@ fn open_stores(
 ) -> Result<(Stores, WriterThread), StartError> {
     let history = Arc::new(open_history(config, data_dir)?);
     let (history_writer, history_thread) = HistoryWriter::new(history.clone(), metrics.clone());
-    let (dialer, contacts) = (this_node.dialer.clone(), this_node.contacts.clone());
-    let lists = ItemLists::new(open_blobs(data_dir)?, leader.journal.clone(), dialer, contacts);
+    let journal = leader.journal.clone();
+    let holders = Holders::new(this_node.contacts.clone(), move || copies_needed(&journal));
+    let lists = ItemLists::new(open_lists(data_dir)?, holders.clone(), this_node.dialer.clone());
     let stores = Stores {
         disk: Arc::new(Disk::new(data_dir.to_owned())),
         history: HistoryReader::new(history),
         history_writer,
         lists: Arc::new(lists),
-        files: Files::open(
-            data_dir,
-            config.storage.for_files(),
-            this_node.clone(),
-            Some(leader.journal.clone()),
-        )?,
+        files: Files::open(data_dir, config.storage.for_files(), this_node.clone(), Some(holders))?,
         outputs: outputs(data_dir, this_node, leader),
         secrets: Arc::new(Secrets::open(data_dir)?),
     };
@@ -331,11 +328,18 @@ fn follow(history: &History, journal: &Raft) -> Subscription {
     }
 }
 
-fn open_blobs(data_dir: &Path) -> Result<Arc<Blobs>, StartError> {
+/// On how many machines data has to be, so that it survives whatever the journal survives.
+fn copies_needed(journal: &Raft) -> usize {
+    let voters = journal.membership().borrow().sets.iter().map(|set| set.len()).max();
+    // A cluster survives the loss of any node but its only voter.
+    if journal.is_only_voter() { 1 } else { 2.max(voters.unwrap_or_default() / 2 + 1) }
+}
+
+fn open_lists(data_dir: &Path) -> Result<Arc<Lists>, StartError> {
     let path = data_dir.join("blobs");
     let what = "cannot use it for lists of items";
-    let blobs = Blobs::open(&path).map_err(|source| StartError::DataDir { path, what, source })?;
-    Ok(Arc::new(blobs))
+    let lists = Lists::open(&path).map_err(|source| StartError::DataDir { path, what, source })?;
+    Ok(Arc::new(lists))
 }
 
 pub(super) async fn open_journal(

@@ -44,7 +44,7 @@ fn an_item_list_survives_the_node_that_received_it() {
 }
 
 #[test]
-fn a_list_must_be_stored_by_a_majority() {
+fn a_list_must_be_on_two_of_three_control_nodes() {
     let harness = Harness::new();
     let [takes, b, c] = harness.three();
     let list = harness.path("list");
@@ -59,10 +59,7 @@ fn a_list_must_be_stored_by_a_majority() {
     }
     let refused = harness.ask(&takes, &run);
     let stderr = text(&refused.stderr);
-    assert!(
-        stderr.contains("on 1 of the 3 nodes that vote, and has to be on a majority"),
-        "{stderr}"
-    );
+    assert!(stderr.contains("on 1 of 3 control nodes, and 2 copies are needed"), "{stderr}");
     assert_eq!(
         harness.json(&takes, &["ps", "--all"]).unwrap()["runs"].as_array().unwrap().len(),
         0

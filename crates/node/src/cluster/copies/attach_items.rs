@@ -8,14 +8,15 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use blobs::{Blobs, Fault, hex};
+use files::hex;
+use files::lists::{Fault, Lists};
 use model::{Items, ItemsKind};
 use proto::job::AssignedElement;
 use proto::session::to_worker::Kind;
 use proto::session::{Assign, Assignment, ToWorker};
 use tokio::sync::mpsc;
 
-use super::lists::ItemLists;
+use crate::cluster::files::ItemLists;
 
 /// How long a worker waits for lists from other nodes. Until then it gets no further messages
 /// except acknowledgements of heartbeats.
@@ -68,12 +69,12 @@ async fn attach(
         let Some((message, _in_queue)) = queued else { return };
         let complete = match message {
             ToWorker { kind: Some(Kind::Assign(assign)) } if assign.wants_items() => {
-                let blobs = lists.blobs.clone();
-                let missing_lists = assign.missing_lists(&blobs);
+                let stored = lists.local.clone();
+                let missing_lists = assign.missing_lists(&stored);
                 if !missing_lists.is_empty() {
                     fetch(&lists, missing_lists, &mut messages, &worker, &mut postponed).await;
                 }
-                let fill = tokio::task::spawn_blocking(move || fill(&blobs, assign));
+                let fill = tokio::task::spawn_blocking(move || fill(&stored, assign));
                 fill.await.unwrap_or_default()
             }
             message => vec![message],
@@ -115,7 +116,7 @@ async fn fetch(
 trait WantsItems {
     fn wants_items(&self) -> bool;
     /// The lists that the assignments need and that are not stored here.
-    fn missing_lists(&self, blobs: &Blobs) -> BTreeSet<Items>;
+    fn missing_lists(&self, stored: &Lists) -> BTreeSet<Items>;
 }
 
 impl WantsItems for Assign {
@@ -123,10 +124,10 @@ impl WantsItems for Assign {
         self.assignments.iter().any(|assignment| uploads_of(assignment).next().is_some())
     }
 
-    fn missing_lists(&self, blobs: &Blobs) -> BTreeSet<Items> {
+    fn missing_lists(&self, stored: &Lists) -> BTreeSet<Items> {
         let wanted = self.assignments.iter().flat_map(uploads_of);
         let mut wanted: BTreeSet<Items> = wanted.collect();
-        wanted.retain(|items| !blobs.exists(*items));
+        wanted.retain(|items| !stored.exists(*items));
         wanted
     }
 }
@@ -145,7 +146,7 @@ fn uploads_of(assignment: &Assignment) -> impl Iterator<Item = Items> + use<> {
 }
 
 /// Returns the assignments with their items, split into messages of limited size.
-fn fill(blobs: &Blobs, assign: Assign) -> Vec<ToWorker> {
+fn fill(stored: &Lists, assign: Assign) -> Vec<ToWorker> {
     let epoch = assign.epoch;
     let mut messages = vec![Vec::new()];
     let mut size = 0;
@@ -153,12 +154,12 @@ fn fill(blobs: &Blobs, assign: Assign) -> Vec<ToWorker> {
     let mut faults = BTreeMap::new();
     for mut assignment in assign.assignments {
         if let Some(items) = items_of(&assignment)
-            && let Err(fault) = fill_in(blobs, items, &mut assignment.items)
+            && let Err(fault) = fill_in(stored, items, &mut assignment.items)
         {
             faults.entry(items.blob_sha256).or_insert((assignment.run, fault));
         }
         if let Some(blob) = stdin_of(&assignment) {
-            match blobs.file(blob) {
+            match stored.file(blob) {
                 Ok(content) => assignment.stdin = Some(content),
                 Err(fault) => _ = faults.entry(blob).or_insert((assignment.run, fault)),
             }
@@ -188,9 +189,9 @@ fn fill(blobs: &Blobs, assign: Assign) -> Vec<ToWorker> {
     messages.into_iter().map(message).collect()
 }
 
-fn fill_in(blobs: &Blobs, items: Items, elements: &mut [AssignedElement]) -> Result<(), Fault> {
+fn fill_in(stored: &Lists, items: Items, elements: &mut [AssignedElement]) -> Result<(), Fault> {
     let numbers: Vec<u32> = elements.iter().map(|element| element.index).collect();
-    let items = blobs.list(items)?.items(&numbers)?;
+    let items = stored.list(items)?.items(&numbers)?;
     for (element, item) in elements.iter_mut().zip(items) {
         element.item = Some(item);
     }

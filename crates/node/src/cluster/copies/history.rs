@@ -17,8 +17,8 @@ use proto::peer::copy_request::{History as Wanted, Wanted as Kind};
 use query::blocking::in_place;
 use tokio::sync::mpsc;
 
-use super::pieces::{PIECE_BYTES, next_piece};
 use crate::cluster::contacts::Contacts;
+use crate::cluster::pieces::{PIECE_BYTES, next_piece};
 
 /// How often all control nodes are asked, and the pause between rounds.
 const ROUNDS: usize = 20;

@@ -11,7 +11,7 @@ use proto::peer::copy_request::Wanted;
 use tokio::sync::mpsc;
 
 use super::history;
-use super::lists::ItemLists;
+use crate::cluster::files::ItemLists;
 
 /// Serves lists, history and tails to other control nodes.
 pub(crate) struct CopyServer {

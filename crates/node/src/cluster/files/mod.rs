@@ -1,30 +1,32 @@
-//! The files that travel with jobs, as far as this node has them, and its way to the others.
+//! The files and lists that travel with jobs, as far as this node has them, and its way to the others.
 //!
 //! ```text
 //!  upload    client ──> a control node         only the chunks that it lacks
-//!  submit    that node ──> the other voters    a majority has a tree before its job is committed
+//!  submit    that node ──> the other holders   enough of them have it before its job is committed
 //!  start     a worker <── any control node     into its own store, and from there into the directory
-//!  end       a worker ──> a control node       and on to a majority, before the end is reported
+//!  end       a worker ──> a control node       and on to enough holders, before the end is reported
 //! ```
 //!
 //! Workers only call, so they may be behind NAT. Everything here blocks; see [`on_thread`].
 
+mod lists;
 mod remote;
 mod upkeep;
 
-use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::time::Duration;
 
 use bytes::Bytes;
 use files::{Error, Hash, Scan, Sink, Source, Store, StoreLimits, StoredTree};
-use journal::raft::Raft;
-use peer::journal_number;
+pub(crate) use lists::ItemLists;
+use model::NodeId;
 use remote::Remote;
 pub(crate) use remote::to_hashes;
 use runner::output::DiskSpace;
+pub(crate) use upkeep::Needs;
 
+use crate::cluster::holders::{Holders, TooFew};
 use crate::cluster::identity::NodeIdentity;
 use crate::error::StartError;
 
@@ -33,7 +35,7 @@ pub(crate) struct Files {
     pub(crate) store: Store,
     this_node: Arc<NodeIdentity>,
     /// `None` on a node that only works. Its store is a cache.
-    journal: Option<Arc<Raft>>,
+    holders: Option<Holders>,
     runtime: tokio::runtime::Handle,
     /// The elements of an array all want the same tree at once; the first fetches it.
     fetching: Mutex<()>,
@@ -52,19 +54,29 @@ pub(crate) async fn on_thread<T: Send + 'static>(
         .unwrap_or_else(|_| Err(Error::Failed("the thread for the files has failed".to_owned())))
 }
 
+/// Blocks until the runtime has completed a future.
+fn wait<T: Send + 'static>(
+    runtime: &tokio::runtime::Handle,
+    future: impl Future<Output = T> + Send + 'static,
+) -> Result<T, Error> {
+    let (done, result) = mpsc::channel();
+    runtime.spawn(async move { _ = done.send(future.await) });
+    result.recv().map_err(|_| Error::Unavailable("the node stops".to_owned()))
+}
+
 impl Files {
     pub(crate) fn open(
         data_dir: &Path,
         (bytes_max, keep): (u64, Duration),
         this_node: Arc<NodeIdentity>,
-        journal: Option<Arc<Raft>>,
+        holders: Option<Holders>,
     ) -> Result<Arc<Files>, StartError> {
         let limits = StoreLimits {
             bytes_max,
             // At its reserve, the node would refuse all jobs.
             reserve_bytes: DiskSpace::of(data_dir).map_or(0, |space| 2 * space.reserve()),
             keep,
-            is_durable: journal.is_some(),
+            is_durable: holders.is_some(),
         };
         let (path, what) = (data_dir.join("files"), "cannot use it for the files of jobs");
         let store = Store::open(&path, limits).map_err(|source| StartError::DataDir {
@@ -73,17 +85,11 @@ impl Files {
             source,
         })?;
         let runtime = tokio::runtime::Handle::current();
-        Ok(Arc::new(Files { store, this_node, journal, runtime, fetching: Mutex::default() }))
+        Ok(Arc::new(Files { store, this_node, holders, runtime, fetching: Mutex::default() }))
     }
 
-    /// The other control nodes.
-    fn others(&self) -> Vec<Remote> {
-        let remote = |(node, _)| Remote {
-            node,
-            dialer: self.this_node.dialer.clone(),
-            runtime: self.runtime.clone(),
-        };
-        self.this_node.contacts.all().into_iter().map(remote).collect()
+    fn remote(&self, node: NodeId) -> Remote {
+        Remote { node, dialer: self.this_node.dialer.clone(), runtime: self.runtime.clone() }
     }
 
     /// Reads a tree, without the content of its files.
@@ -99,49 +105,30 @@ impl Files {
         })
     }
 
-    /// Returns a tree once a majority of the voters has it on disk. The others get it as well.
+    /// Returns a tree once enough control nodes have it on disk. The others get it as well.
     pub(crate) fn keep(self: &Arc<Self>, id: Hash) -> Result<Arc<StoredTree>, Error> {
-        let journal = self
-            .journal
-            .as_ref()
-            .ok_or_else(|| Error::Unavailable("it is not a control node".to_owned()))?;
+        let not_one = || Error::Unavailable("it is not a control node".to_owned());
+        let holders = self.holders.clone().ok_or_else(not_one)?;
         let stored = Arc::new(self.fetch(id)?);
-        let membership = journal.membership().borrow().clone();
-        let voters: BTreeSet<u64> = membership.voters().map(|role| role.member.node).collect();
-        let (done, results) = mpsc::channel();
-        for voter in
-            self.others().into_iter().filter(|other| voters.contains(&journal_number(other.node)))
-        {
-            let (files, stored, done) = (self.clone(), stored.clone(), done.clone());
-            // If it cannot be started, that voter does not count.
-            let _ = std::thread::Builder::new().name("files".to_owned()).spawn(move || {
-                let pushed = files::push(&stored, |hash, _| files.store.read(hash), &voter);
-                let _ = done.send(pushed.map(|_| journal_number(voter.node)));
-            });
+        let (files, tree) = (self.clone(), stored.clone());
+        let copy = move |node| {
+            let (files, tree) = (files.clone(), tree.clone());
+            on_thread(move || {
+                files::push(&tree, |hash, _| files.store.read(hash), &files.remote(node)).map(drop)
+            })
+        };
+        match wait(&self.runtime, async move { holders.replicate(copy).await })? {
+            Ok(()) => Ok(stored),
+            Err(TooFew { failure: Some(full @ Error::NoSpace(_)), .. }) => Err(full),
+            Err(too_few) => Err(Error::Unavailable(format!("the files are {too_few}"))),
         }
-        drop(done);
-        let (mut kept, mut failure) = (BTreeSet::from([journal.member().node]), None);
-        while !membership.is_majority(|member| kept.contains(&member.node)) {
-            match (results.recv(), &failure) {
-                (Ok(Ok(node)), _) => _ = kept.insert(node),
-                (Ok(Err(error)), _) => failure = Some(error),
-                (Err(_), Some(full @ Error::NoSpace(_))) => return Err(full.clone()),
-                (Err(_), _) => {
-                    let why = failure.map(|error| format!(": {error}")).unwrap_or_default();
-                    return Err(Error::Unavailable(format!(
-                        "the files have not reached a majority of the voters{why}"
-                    )));
-                }
-            }
-        }
-        Ok(stored)
     }
 
-    /// Brings files from this node's disk to a majority of the voters.
+    /// Brings files from this node's disk to enough control nodes.
     pub(crate) fn deliver(self: &Arc<Self>, scan: &Scan) -> Result<(), Error> {
         let push =
             |sink: &dyn Sink| files::push(&scan.stored, |hash, size| scan.read(hash, size), sink);
-        if self.journal.is_some() {
+        if self.holders.is_some() {
             return push(&self.store).and_then(|_| self.keep(scan.stored.id)).map(drop);
         }
         self.at_any_other(|other| push(other).and_then(|_| other.keep(scan.stored.id)))
@@ -150,8 +137,8 @@ impl Files {
     /// Tries one control node after the other. While one does not answer, the outcome is open.
     fn at_any_other<T>(&self, ask: impl Fn(&Remote) -> Result<T, Error>) -> Result<T, Error> {
         let mut failure = Error::Missing;
-        for other in self.others() {
-            match ask(&other) {
+        for (node, _) in self.this_node.contacts.all() {
+            match ask(&self.remote(node)) {
                 Ok(answer) => return Ok(answer),
                 Err(_) if matches!(failure, Error::Unavailable(_)) => {}
                 Err(error) => failure = error,
@@ -165,7 +152,14 @@ impl Files {
 impl Source for Files {
     fn get(&self, hashes: &[Hash]) -> Result<Vec<Bytes>, Error> {
         match self.store.get(hashes) {
-            Err(Error::Missing) => self.at_any_other(|other| other.get(hashes)),
+            Err(Error::Missing) => {
+                self.at_any_other(|other| other.get(hashes)).map_err(|error| match error {
+                    Error::Unavailable(why) => Error::Unavailable(format!(
+                        "the files are on no control node that answers: {why}"
+                    )),
+                    other => other,
+                })
+            }
             got => got,
         }
     }

@@ -1,6 +1,6 @@
 //! The requests about files that nodes make of control nodes, and their answers.
 
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use files::{BATCH_CHUNKS_MAX, Error, Hash, Sink, Source};
@@ -10,7 +10,7 @@ use proto::peer::files_reply::Refusal;
 use proto::peer::files_request::Kind;
 use proto::peer::{FilesReply, FilesRequest};
 
-use super::{Files, on_thread};
+use super::{Files, on_thread, wait};
 
 /// Another control node.
 pub(super) struct Remote {
@@ -20,16 +20,15 @@ pub(super) struct Remote {
 }
 
 impl Remote {
-    /// Has the node bring a tree that it has to a majority.
+    /// Has the node bring a tree that it has to enough control nodes.
     pub(super) fn keep(&self, tree: Hash) -> Result<(), Error> {
         self.ask(Kind::Keep, to_bytes(&[tree])).map(drop)
     }
 
     fn ask(&self, kind: Kind, values: Vec<Bytes>) -> Result<Vec<Bytes>, Error> {
-        let (dialer, node, (done, answer)) = (self.dialer.clone(), self.node, mpsc::channel());
+        let (dialer, node) = (self.dialer.clone(), self.node);
         let request = FilesRequest { kind: kind.into(), values };
-        self.runtime.spawn(async move { _ = done.send(dialer.files(node, request).await) });
-        let answer = answer.recv().map_err(|_| Error::Unavailable("the node stops".to_owned()))?;
+        let answer = wait(&self.runtime, async move { dialer.files(node, request).await })?;
         let reply = answer.map_err(|error| Error::Unavailable(error.to_string()))?;
         Err(match reply.refusal() {
             Refusal::None => return Ok(reply.values),

@@ -5,8 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use blobs::{Blobs, Upload};
 use bytes::Bytes;
+use files::lists::{Lists, Upload};
 use files::{BATCH_BYTES, BATCH_CHUNKS_MAX, Sink, Store, StoreLimits};
 use model::ItemsKind;
 
@@ -19,9 +19,9 @@ const LIMITS: StoreLimits =
 
 /// Reads a snapshot, and returns once its lists and files are on disk.
 pub(super) fn import(source: impl Read, dir: &Path) -> Result<SnapshotContents, Error> {
-    let (blobs, files) = (dir.join("blobs"), dir.join("files"));
+    let (stored_lists, files) = (dir.join("blobs"), dir.join("files"));
     let mut importer = Importer {
-        blobs: Arc::new(Blobs::open(&blobs).map_err(failed("open", &blobs))?),
+        stored_lists: Arc::new(Lists::open(&stored_lists).map_err(failed("open", &stored_lists))?),
         upload: None,
         store: Store::open(&files, LIMITS).map_err(failed("open", &files))?,
         chunks: Vec::new(),
@@ -34,7 +34,7 @@ pub(super) fn import(source: impl Read, dir: &Path) -> Result<SnapshotContents, 
 }
 
 struct Importer {
-    blobs: Arc<Blobs>,
+    stored_lists: Arc<Lists>,
     upload: Option<Upload>,
     store: Store,
     /// Chunks are stored in batches, because each batch is synced.
@@ -55,7 +55,7 @@ impl Importer {
 
 impl ContentSink for Importer {
     fn begin(&mut self, kind: ItemsKind) -> io::Result<()> {
-        self.upload = Upload::begin(self.blobs.clone(), kind).map_err(io::Error::other)?;
+        self.upload = Upload::begin(self.stored_lists.clone(), kind).map_err(io::Error::other)?;
         Ok(())
     }
 

@@ -87,9 +87,9 @@ impl Fixture {
             let answer = single_voter.commit(command).await.unwrap();
             assert!(!matches!(answer, Answer::Refused(_)), "{answer:?}");
         }
-        let (_blobs, blobs, _) = snapshot::tests::blobs();
+        let (_stored_lists, stored_lists, _) = snapshot::tests::stored_lists();
         let head = snapshot::tests::head(&single_voter.state);
-        let bytes = snapshot::tests::bytes(&head, &single_voter.state, &blobs);
+        let bytes = snapshot::tests::bytes(&head, &single_voter.state, &stored_lists);
         single_voter.close().await;
         let file = dir.path().join("cluster.snap");
         fs::write(&file, bytes).unwrap();

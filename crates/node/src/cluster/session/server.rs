@@ -17,7 +17,8 @@ use tokio_stream::wrappers::ReceiverStream;
 
 use super::link::DirectLink;
 use super::output_mux::OutputMux;
-use crate::cluster::copies::{ItemAttacher, ItemLists};
+use crate::cluster::copies::ItemAttacher;
+use crate::cluster::files::ItemLists;
 use crate::cluster::leader::{LeaderClient, LeaderLocation};
 use crate::control_input::Input;
 use crate::exec::Tickets;

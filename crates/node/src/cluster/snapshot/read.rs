@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, HashSet};
 use std::io::{self, Read};
 
-use blobs::hex;
 use bytes::Bytes;
-use files::{Hash, StoredTree};
+use files::{Hash, StoredTree, hex};
 use machine::State;
 use machine::snapshot::UnsuccessfulByTask;
 use model::ItemsKind;

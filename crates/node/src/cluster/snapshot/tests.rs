@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
-use blobs::{Blobs, Upload};
+use ::files::lists::{Lists, Upload};
 use bytes::Bytes;
 use model::{ArraySpec, Items, ItemsKind, JobSpec, TaskSpec};
 use proto::record::command::Kind;
@@ -52,20 +52,20 @@ pub(crate) fn head(state: &machine::State) -> Head {
     }
 }
 
-pub(crate) fn blobs() -> (tempfile::TempDir, Arc<Blobs>, Items) {
+pub(crate) fn stored_lists() -> (tempfile::TempDir, Arc<Lists>, Items) {
     let dir = tempfile::tempdir().unwrap();
-    let blobs = Arc::new(Blobs::open(dir.path()).unwrap());
-    let mut upload = Upload::begin(blobs.clone(), ItemsKind::Lines).unwrap().unwrap();
+    let stored_lists = Arc::new(Lists::open(dir.path()).unwrap());
+    let mut upload = Upload::begin(stored_lists.clone(), ItemsKind::Lines).unwrap().unwrap();
     upload.write(b"one\ntwo\nthree\n").unwrap();
     let items = upload.finish().unwrap().items;
-    (dir, blobs, items)
+    (dir, stored_lists, items)
 }
 
-pub(crate) fn bytes(head: &Head, state: &machine::State, blobs: &Blobs) -> Vec<u8> {
+pub(crate) fn bytes(head: &Head, state: &machine::State, stored_lists: &Lists) -> Vec<u8> {
     let sources = Sources {
         unsuccessful: &|_, _| None,
         history: &mut std::iter::empty(),
-        lists: &|items| blobs.open_verified(items),
+        lists: &|items| stored_lists.open_verified(items),
         chunks: None,
     };
     written(head, state, sources)
@@ -108,9 +108,9 @@ impl ContentSink for Texts {
 
 #[test]
 fn a_snapshot_survives_a_round_trip() {
-    let (_dir, blobs, items) = blobs();
+    let (_dir, stored_lists, items) = stored_lists();
     let state = state(items);
-    let bytes = bytes(&head(&state), &state, &blobs);
+    let bytes = bytes(&head(&state), &state, &stored_lists);
     let mut lists = Texts::default();
     let SnapshotContents { checked, state: read, .. } = read(&bytes[..], &mut lists).unwrap();
     assert_eq!(checked.head, head(&state));
@@ -122,9 +122,9 @@ fn a_snapshot_survives_a_round_trip() {
 
 #[test]
 fn truncation_and_trailing_bytes_are_detected() {
-    let (_dir, blobs, items) = blobs();
+    let (_dir, stored_lists, items) = stored_lists();
     let state = state(items);
-    let bytes = bytes(&head(&state), &state, &blobs);
+    let bytes = bytes(&head(&state), &state, &stored_lists);
     for length in 0..bytes.len() {
         match check(&bytes[..length]) {
             Err(Fault::Truncated { at }) => assert_eq!(at, length as u64),
@@ -140,9 +140,9 @@ fn truncation_and_trailing_bytes_are_detected() {
 
 #[test]
 fn every_flipped_bit_is_detected() {
-    let (_dir, blobs, items) = blobs();
+    let (_dir, stored_lists, items) = stored_lists();
     let state = state(items);
-    let bytes = bytes(&head(&state), &state, &blobs);
+    let bytes = bytes(&head(&state), &state, &stored_lists);
     for at in 0..bytes.len() {
         for bit in 0..8 {
             let mut flipped = bytes.clone();
@@ -156,11 +156,11 @@ fn every_flipped_bit_is_detected() {
 
 #[test]
 fn a_part_of_another_snapshot_is_detected() {
-    let (_dir, blobs, items) = blobs();
+    let (_dir, stored_lists, items) = stored_lists();
     let state = state(items);
-    let one = bytes(&head(&state), &state, &blobs);
+    let one = bytes(&head(&state), &state, &stored_lists);
     let later = Head { taken_ms: 8, ..head(&state) };
-    let other = bytes(&later, &state, &blobs);
+    let other = bytes(&later, &state, &stored_lists);
     assert_eq!(one.len(), other.len());
     let middle = one.len() / 2;
     let mixed = [&one[..middle], &other[middle..]].concat();
@@ -169,7 +169,7 @@ fn a_part_of_another_snapshot_is_detected() {
 
 #[test]
 fn a_head_that_does_not_match_the_state_is_detected() {
-    let (_dir, blobs, items) = blobs();
+    let (_dir, stored_lists, items) = stored_lists();
     let state = state(items);
     let sound = head(&state);
     for head in [
@@ -177,31 +177,31 @@ fn a_head_that_does_not_match_the_state_is_detected() {
         Head { incarnation: sound.incarnation + 1, ..sound.clone() },
         Head { cluster_id: uuid::Uuid::new_v4(), ..sound.clone() },
     ] {
-        let error = check(&bytes(&head, &state, &blobs)[..]).unwrap_err().to_string();
+        let error = check(&bytes(&head, &state, &stored_lists)[..]).unwrap_err().to_string();
         assert!(error.contains("another state"), "{error}");
     }
 }
 
 #[test]
 fn the_error_names_a_newer_version() {
-    let (_dir, blobs, items) = blobs();
+    let (_dir, stored_lists, items) = stored_lists();
     let state = state(items);
     let version = "9.8.7".to_owned();
     let head = Head { level: machine::LEVEL + 1, version, ..head(&state) };
-    let error = check(&bytes(&head, &state, &blobs)[..]).unwrap_err().to_string();
+    let error = check(&bytes(&head, &state, &stored_lists)[..]).unwrap_err().to_string();
     assert!(error.contains("9.8.7") && error.contains("hint: use that version"), "{error}");
 }
 
 #[test]
 fn missing_and_damaged_lists_are_reported() {
-    let (dir, blobs, items) = blobs();
+    let (dir, stored_lists, items) = stored_lists();
     let state = state(items);
-    let name = blobs::hex(&items.blob_sha256);
+    let name = ::files::hex(&items.blob_sha256);
     let path = dir.path().join(&name);
     std::fs::write(&path, "one\nTWO\nthree\n").unwrap();
-    let damaged = check(&bytes(&head(&state), &state, &blobs)[..]).unwrap();
+    let damaged = check(&bytes(&head(&state), &state, &stored_lists)[..]).unwrap();
     std::fs::remove_file(&path).unwrap();
-    let gone = check(&bytes(&head(&state), &state, &blobs)[..]).unwrap();
+    let gone = check(&bytes(&head(&state), &state, &stored_lists)[..]).unwrap();
     for checked in [damaged, gone] {
         assert_eq!((checked.runs, checked.lists), (2, 0));
         assert_eq!(checked.lists_missing, std::slice::from_ref(&name));

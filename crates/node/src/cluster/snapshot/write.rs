@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, HashSet};
 use std::io::Read;
 
-use blobs::{Fault, hex};
-use files::{ChunkReader, Hash, Source, StoredTree};
+use files::lists::Fault;
+use files::{ChunkReader, Hash, Source, StoredTree, hex};
 use machine::snapshot::UnsuccessfulLookup;
 use machine::{LEVEL_SNAPSHOT_FILES, State};
 use model::{Items, ItemsKind};

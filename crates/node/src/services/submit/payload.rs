@@ -22,7 +22,7 @@ pub(super) fn hash(job: &[u8], rerun: Option<&Rerun>, keys: Option<&Secrets>) ->
 
 #[cfg(test)]
 mod tests {
-    use blobs::hex;
+    use files::hex;
     use model::job::{
         ArraySpec, Conditions, FailureClass, Items, ItemsKind, Keep, MaxFailed, OnLost, Placement,
         Policy, Retention, Retries, Runner, Warn, WhenFull,

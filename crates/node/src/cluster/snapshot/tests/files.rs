@@ -44,7 +44,7 @@ fn snapshot(tasks: &[TaskSpec], chunks: Option<&Chunks>, level: u32) -> Vec<u8> 
     let sources = Sources {
         unsuccessful: &|_, _| None,
         history: &mut std::iter::empty(),
-        lists: &|_| Err(blobs::Fault::Missing),
+        lists: &|_| Err(::files::lists::Fault::Missing),
         chunks: chunks.map(|chunks| chunks as &dyn Source),
     };
     written(&Head { level, ..head(&state) }, &state, sources)

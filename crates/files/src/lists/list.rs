@@ -4,22 +4,21 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::os::unix::fs::FileExt;
 
-use model::ItemsKind;
 use model::job::limits::{ELEMENTS_MAX, STDIN_BYTES_MAX};
+use model::{Items, ItemsKind};
 use sha2::{Digest, Sha256};
 
-use crate::fault::Fault;
-use crate::split::{SplitError, Splitter};
+use super::fault::Fault;
+use super::split::{SplitError, Splitter};
 
 /// The index has the position of every 64th item: 1.2 MiB for 10 million items.
 const STRIDE: u32 = 64;
 /// Bytes that are read at once.
 const PIECE_BYTES: usize = 64 << 10;
 
-/// Builds the index and the hash of a list while its bytes arrive.
+/// Builds the index of a list while its bytes arrive.
 pub(crate) struct Indexer {
     kind: ItemsKind,
-    hash: Sha256,
     splitter: Splitter,
     starts: Vec<u64>,
     count: u32,
@@ -28,7 +27,6 @@ pub(crate) struct Indexer {
 
 /// The index of a list.
 pub(crate) struct Index {
-    pub(crate) hash: [u8; 32],
     kind: ItemsKind,
     starts: Vec<u64>,
     pub(crate) count: u32,
@@ -37,14 +35,7 @@ pub(crate) struct Index {
 
 impl Indexer {
     pub(crate) fn new(kind: ItemsKind) -> Indexer {
-        Indexer {
-            kind,
-            hash: Sha256::new(),
-            splitter: Splitter::new(kind),
-            starts: Vec::new(),
-            count: 0,
-            bytes: 0,
-        }
+        Indexer { kind, splitter: Splitter::new(kind), starts: Vec::new(), count: 0, bytes: 0 }
     }
 
     /// The number of bytes so far.
@@ -53,7 +44,6 @@ impl Indexer {
     }
 
     pub(crate) fn take(&mut self, mut bytes: &[u8]) -> Result<(), Fault> {
-        self.hash.update(bytes);
         self.bytes += bytes.len() as u64;
         if self.kind == ItemsKind::File && self.bytes > STDIN_BYTES_MAX {
             let most = model::text::size(STDIN_BYTES_MAX);
@@ -69,8 +59,8 @@ impl Indexer {
         if self.splitter.finish().map_err(|problem| self.fault(problem))? {
             self.item()?;
         }
-        let Indexer { kind, hash, starts, count, bytes, .. } = self;
-        Ok(Index { hash: hash.finalize().into(), kind, starts, count, bytes })
+        let Indexer { kind, starts, count, bytes, .. } = self;
+        Ok(Index { kind, starts, count, bytes })
     }
 
     fn item(&mut self) -> Result<(), Fault> {
@@ -100,27 +90,30 @@ pub struct List {
 }
 
 impl List {
-    /// Reads the whole list once to build its index.
-    pub(crate) fn open(mut file: File, kind: ItemsKind) -> Result<List, Fault> {
-        let mut indexer = Indexer::new(kind);
+    /// Reads the whole list once to build its index and check its hash.
+    pub(crate) fn open(mut file: File, items: Items) -> Result<List, Fault> {
+        let (mut indexer, mut hash) = (Indexer::new(items.kind), Sha256::new());
         let mut piece = vec![0; PIECE_BYTES];
         loop {
             match file.read(&mut piece) {
                 Ok(0) => break,
-                Ok(length) => indexer.take(&piece[..length])?,
+                Ok(length) => {
+                    hash.update(&piece[..length]);
+                    indexer.take(&piece[..length])?;
+                }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(Fault::io("read", error)),
             }
         }
-        Ok(List::new(file, indexer.finish()?))
+        let index = indexer.finish()?;
+        match hash.finalize()[..] == items.blob_sha256 {
+            true => Ok(List::new(file, index)),
+            false => Err(Fault::Changed),
+        }
     }
 
     pub(crate) fn new(file: File, index: Index) -> List {
         List { file, index }
-    }
-
-    pub(crate) fn hash(&self) -> &[u8; 32] {
-        &self.index.hash
     }
 
     /// The number of items.

@@ -2,6 +2,8 @@
 
 use std::io;
 
+use crate::error::Error;
+
 /// Why a list cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum Fault {
@@ -28,6 +30,15 @@ pub enum Fault {
         /// The error.
         error: io::Error,
     },
+}
+
+impl From<Error> for Fault {
+    fn from(error: Error) -> Fault {
+        match error {
+            Error::NoSpace(why) => Fault::NoSpace(why),
+            other => Fault::Io { what: "store", error: io::Error::other(other) },
+        }
+    }
 }
 
 impl Fault {

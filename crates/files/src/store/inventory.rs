@@ -1,0 +1,83 @@
+//! Lists what a store has, so that another one can copy what it lacks.
+//!
+//! A store may have millions of files. Whoever has seen them all asks only for those that have
+//! arrived since, which costs nothing while none do.
+
+use std::collections::VecDeque;
+use std::sync::{MutexGuard, PoisonError};
+use std::time::{Duration, SystemTime};
+use std::{fs, io};
+
+use super::Store;
+use crate::chunk::{Hash, from_hex};
+
+/// How many arrivals are remembered. Whoever is further behind gets everything listed.
+const ARRIVALS_MAX: usize = 16_384;
+
+/// Content that a store has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Held {
+    /// Its hash.
+    pub hash: Hash,
+    /// Its size.
+    pub bytes: u64,
+    /// How long ago it was last needed.
+    pub age: Duration,
+}
+
+/// The content that was added last.
+#[derive(Debug, Default)]
+pub(super) struct Arrivals {
+    /// How much was added since the store was opened.
+    count: u64,
+    last: VecDeque<Hash>,
+}
+
+impl Arrivals {
+    pub(super) fn add(&mut self, hash: Hash) {
+        if self.last.len() == ARRIVALS_MAX {
+            self.last.pop_front();
+        }
+        self.last.push_back(hash);
+        self.count += 1;
+    }
+
+    fn after(&self, position: u64) -> Option<Vec<Hash>> {
+        let new = self.count.checked_sub(position.checked_sub(1)?)?;
+        let seen = self.last.len().checked_sub(usize::try_from(new).ok()?)?;
+        Some(self.last.range(seen..).copied().collect())
+    }
+}
+
+impl Store {
+    /// The position after all that it has now. It is valid until the store is opened again.
+    pub fn position(&self) -> u64 {
+        self.arrivals().count + 1
+    }
+
+    /// Lists at least what was added after `position`; everything for 0.
+    pub fn list(&self, position: u64) -> io::Result<impl Iterator<Item = Held>> {
+        let new = self.arrivals().after(position);
+        let hashes: Box<dyn Iterator<Item = Hash>> = match new {
+            Some(new) => Box::new(new.into_iter()),
+            None => Box::new(
+                fs::read_dir(&self.path)?
+                    .filter_map(|entry| from_hex(entry.ok()?.file_name().to_str()?)),
+            ),
+        };
+        Ok(hashes.filter_map(|hash| {
+            let meta = fs::metadata(self.path_of(&hash)).ok()?;
+            let age = meta.modified().ok()?.elapsed().unwrap_or_default();
+            Some(Held { hash, bytes: meta.len(), age })
+        }))
+    }
+
+    /// Whether it lacks what another store has, and would not remove it again at once.
+    pub fn wants(&self, held: &Held, now: SystemTime) -> bool {
+        !self.has(&held.hash) && self.would_keep(held.age, now)
+    }
+
+    pub(super) fn arrivals(&self) -> MutexGuard<'_, Arrivals> {
+        self.arrivals.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,181 @@
+//! The content that a node has, each piece in a file that is named by its hash.
+//!
+//! The time of a file says when it was last needed, and those that were not needed for longest are
+//! removed first. What must stay is touched again and again by the node.
+
+mod incoming;
+mod inventory;
+mod removal;
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+pub use incoming::{Incoming, Written};
+use inventory::Arrivals;
+pub use inventory::Held;
+use removal::Removal;
+use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, UTIME_NOW, utimensat};
+
+use crate::chunk::{self, BATCH_BYTES, CHUNK_BYTES, Hash, Sink, Source, hex};
+use crate::error::Error;
+
+/// How much a store keeps.
+#[derive(Clone, Copy, Debug)]
+pub struct StoreLimits {
+    /// The most bytes of all content.
+    pub bytes_max: u64,
+    /// How many bytes have to stay free on the disk.
+    pub reserve_bytes: u64,
+    /// How long content is kept after it was last needed.
+    pub keep: Duration,
+    /// Whether content has to survive a loss of power. That of a cache need not.
+    pub is_durable: bool,
+}
+
+/// A directory of content: the chunks of trees, or lists.
+#[derive(Debug)]
+pub struct Store {
+    path: PathBuf,
+    limits: StoreLimits,
+    /// The refusal when what is in use has reached the limit.
+    pub(crate) when_full: String,
+    bytes: AtomicU64,
+    /// The size of the files that are being written.
+    arriving: Arc<AtomicU64>,
+    /// Names the files that are being written.
+    written: AtomicU64,
+    arrivals: Mutex<Arrivals>,
+    removal: Removal,
+}
+
+impl Store {
+    /// Content that was needed within this time is never removed to make room.
+    pub const IN_USE: Duration = Duration::from_secs(15 * 60);
+
+    /// Opens the directory, and removes what was not written completely.
+    pub fn open(path: &Path, limits: StoreLimits) -> io::Result<Store> {
+        fs::create_dir_all(path)?;
+        fs::set_permissions(path, fs::Permissions::from_mode(0o700))?;
+        let mut bytes = 0;
+        for entry in fs::read_dir(path)? {
+            let entry = entry?;
+            match entry.path().extension() {
+                Some(_) => fs::remove_file(entry.path())?,
+                None => bytes += on_disk(entry.metadata()?.len()),
+            }
+        }
+        let most = model::text::size(limits.bytes_max);
+        Ok(Store {
+            path: path.to_owned(),
+            limits,
+            when_full: format!(
+                "files that are in use take the {most} that `up --files-disk` allows"
+            ),
+            bytes: bytes.into(),
+            arriving: Arc::default(),
+            written: 0.into(),
+            arrivals: Mutex::default(),
+            removal: Removal::default(),
+        })
+    }
+
+    /// How many bytes its content takes.
+    pub fn bytes(&self) -> u64 {
+        self.bytes.load(Relaxed)
+    }
+
+    /// Whether it has a file for this hash.
+    pub fn has(&self, hash: &Hash) -> bool {
+        self.path_of(hash).exists()
+    }
+
+    /// Marks content as needed. Returns whether it is there.
+    pub fn touch(&self, hash: &Hash) -> bool {
+        let now = Timespec { tv_sec: 0, tv_nsec: UTIME_NOW };
+        let times = Timestamps { last_access: now, last_modification: now };
+        utimensat(CWD, self.path_of(hash), &times, AtFlags::empty()).is_ok()
+    }
+
+    /// Reads a chunk. One that is damaged is removed, so that it can be fetched again.
+    pub fn read(&self, hash: &Hash) -> Result<Bytes, Error> {
+        let path = self.path_of(hash);
+        match fs::read(&path) {
+            Ok(chunk) if chunk::hash(&chunk) == *hash => Ok(chunk.into()),
+            Ok(chunk) => {
+                self.remove(&path, chunk.len() as u64);
+                Err(Error::Missing)
+            }
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Err(Error::Missing),
+            Err(error) => Err(self.failed("read in", error)),
+        }
+    }
+
+    /// Opens content of any size. Whoever uses it has to check its hash.
+    pub fn open_unchecked(&self, hash: &Hash) -> io::Result<File> {
+        File::open(self.path_of(hash))
+    }
+
+    /// Makes the names of its files durable.
+    pub fn sync(&self) -> Result<(), Error> {
+        if !self.limits.is_durable {
+            return Ok(());
+        }
+        let synced = File::open(&self.path).and_then(|dir| dir.sync_all());
+        synced.map_err(|error| self.failed("write in", error))
+    }
+
+    pub(crate) fn path_of(&self, hash: &Hash) -> PathBuf {
+        self.path.join(hex(hash))
+    }
+
+    fn failed(&self, what: &str, error: io::Error) -> Error {
+        Error::io(what, self.path.as_os_str().as_bytes(), error)
+    }
+}
+
+impl Sink for Store {
+    fn missing(&self, hashes: &[Hash]) -> Result<Vec<Hash>, Error> {
+        let missing = hashes.iter().filter(|hash| !self.touch(hash)).copied().collect();
+        self.sync().map(|()| missing)
+    }
+
+    fn put(&self, chunks: Vec<Bytes>) -> Result<(), Error> {
+        if chunks.iter().any(|chunk| chunk.len() > CHUNK_BYTES) {
+            return Err(Error::Invalid("a chunk has more than 2 MiB".to_owned()));
+        }
+        let write = |chunk: &Bytes| {
+            let mut incoming = self.begin()?;
+            self.append(&mut incoming, chunk)?;
+            Ok(incoming.end())
+        };
+        self.commit(chunks.iter().map(write).collect::<Result<_, Error>>()?)
+    }
+}
+
+impl Source for Store {
+    fn get(&self, hashes: &[Hash]) -> Result<Vec<Bytes>, Error> {
+        let (mut chunks, mut bytes) = (Vec::new(), 0);
+        for hash in hashes {
+            let chunk = self.read(hash)?;
+            bytes += chunk.len();
+            if bytes > BATCH_BYTES {
+                return Err(Error::Invalid("more than 4 MiB were asked for at once".to_owned()));
+            }
+            self.touch(hash);
+            chunks.push(chunk);
+        }
+        Ok(chunks)
+    }
+}
+
+/// A file takes whole blocks.
+fn on_disk(bytes: u64) -> u64 {
+    bytes.next_multiple_of(4096)
+}

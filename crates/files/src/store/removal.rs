@@ -1,0 +1,96 @@
+//! Removes content that has expired, and the least recently needed when room is short.
+
+use std::fs;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, SystemTime};
+
+use super::{Store, StoreLimits, on_disk};
+use crate::error::Error;
+
+/// What a store remembers of removing.
+#[derive(Debug, Default)]
+pub(super) struct Removal {
+    /// Nothing is removed before the node has touched what it needs.
+    was_swept: AtomicBool,
+    /// When the newest content that had to go was last needed. Locked while content is removed.
+    newest: Mutex<Option<SystemTime>>,
+}
+
+impl Store {
+    /// Removes what was not needed for too long, and more if the store is too large.
+    pub fn sweep(&self, now: SystemTime) -> Result<(), Error> {
+        self.removal.was_swept.store(true, Relaxed);
+        self.remove_oldest(now, self.bytes().saturating_sub(self.limits.bytes_max))
+    }
+
+    /// Whether content that was last needed so long ago would stay here.
+    pub(super) fn would_keep(&self, age: Duration, now: SystemTime) -> bool {
+        let newest = *self.removal.newest.lock().unwrap_or_else(PoisonError::into_inner);
+        let removed_age = newest.and_then(|newest| now.duration_since(newest).ok());
+        age <= Store::IN_USE || (age <= self.limits.keep && removed_age.is_none_or(|old| age < old))
+    }
+
+    /// Makes room for `arriving` bytes, of which `unwritten` are not on the disk yet.
+    pub(super) fn make_room(&self, arriving: u64, unwritten: u64) -> Result<(), Error> {
+        let StoreLimits { bytes_max, reserve_bytes, .. } = self.limits;
+        let lacking = || {
+            let free = rustix::fs::statvfs(&self.path)
+                .map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+            (
+                (self.bytes() + arriving).saturating_sub(bytes_max),
+                (reserve_bytes + unwritten).saturating_sub(free),
+            )
+        };
+        let (of_limit, of_disk) = lacking();
+        if of_limit + of_disk == 0 {
+            return Ok(());
+        }
+        if self.removal.was_swept.load(Relaxed) {
+            // More than is needed now, because each time all files are listed.
+            self.remove_oldest(SystemTime::now(), of_limit.max(of_disk) + bytes_max / 20)?;
+        }
+        match lacking() {
+            (0, 0) => Ok(()),
+            (0, _) => Err(Error::NoSpace(
+                "the disk of the node is nearly full; free some space".to_owned(),
+            )),
+            _ => Err(Error::NoSpace(self.when_full.clone())),
+        }
+    }
+
+    /// Removes what has expired, and the oldest content until `bytes` are gone.
+    fn remove_oldest(&self, now: SystemTime, bytes: u64) -> Result<(), Error> {
+        let mut newest = self.removal.newest.lock().unwrap_or_else(PoisonError::into_inner);
+        let unused = |path: &Path| {
+            let meta = fs::metadata(path).ok()?;
+            let age = now.duration_since(meta.modified().ok()?).ok()?;
+            (age > Store::IN_USE).then_some((age, meta.len()))
+        };
+        let all = fs::read_dir(&self.path).map_err(|error| self.failed("read", error))?;
+        let paths =
+            all.flatten().map(|entry| entry.path()).filter(|path| path.extension().is_none());
+        let mut by_age: Vec<_> = paths.filter_map(|path| Some((unused(&path)?.0, path))).collect();
+        by_age.sort_unstable();
+        let target = self.bytes().saturating_sub(bytes);
+        for (listed, path) in by_age.iter().rev() {
+            if *listed <= self.limits.keep && self.bytes() <= target {
+                break;
+            }
+            // It may have been needed since it was listed.
+            if let Some((age, bytes)) = unused(path) {
+                self.remove(path, bytes);
+                *newest = (*newest).max(now.checked_sub(age));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn remove(&self, path: &Path, bytes: u64) {
+        if fs::remove_file(path).is_ok() {
+            let less = |all: u64| Some(all.saturating_sub(on_disk(bytes)));
+            let _ = self.bytes.fetch_update(Relaxed, Relaxed, less);
+        }
+    }
+}
