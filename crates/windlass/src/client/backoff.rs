@@ -13,6 +13,7 @@ use tonic::{Code, Status};
 use super::{Client, is_disconnected, is_permanent, is_unresponsive};
 use crate::failure::Failure;
 use crate::show::out;
+use crate::show::table::printable;
 
 /// Counted from the first failed attempt.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(30);
@@ -84,7 +85,14 @@ impl Backoff {
         }
         if self.delay == DELAY_NOTICE {
             let seconds = GIVE_UP_AFTER.as_secs();
-            out::note(format!("no node answers at {}; trying for {seconds} s", client.addr));
+            let why = match is_disconnected(status) {
+                true => format!("no node answers at {}", client.addr),
+                false => {
+                    let why = status.message().lines().next().unwrap_or_default();
+                    format!("cannot {what} yet: {}", printable(why))
+                }
+            };
+            out::note(format!("{why}; trying for {seconds} s"));
         }
         tokio::time::sleep(self.delay).await;
         self.delay = (self.delay * 2).min(DELAY_MAX);
