@@ -26,10 +26,12 @@ use crate::chunk::{Chunk, PositionedChunk, TAIL_BYTES};
 use crate::messages::{ends, may_overtake};
 use crate::wire;
 
-/// How long a report waits for its tails. It is then sent without the remaining ones.
+/// How long a report waits for its tails. The remaining ones then follow it.
 const HOLD_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of messages held back behind a report. Beyond that, the reactor has to wait.
 const HELD_MAX: usize = 64;
+/// Maximum number of reports whose tails are still to follow. Those of further ones are dropped.
+const LATE_MAX: usize = 16;
 /// Size at which a message with tails is complete. The last tail may exceed it.
 const MESSAGE_BYTES: usize = 512 << 10;
 /// Maximum encoded size of a tail, even if it consists of many small chunks.
@@ -43,6 +45,8 @@ pub struct Outbound {
     /// Messages held back, in order. The first one waits for its tails.
     held: VecDeque<ToControl>,
     tails: Option<PendingTails>,
+    /// Tails that were too late for their reports.
+    late: VecDeque<mpsc::Receiver<Tails>>,
     /// The reactor sends nothing more.
     is_closed: bool,
 }
@@ -57,6 +61,8 @@ struct PendingTails {
 enum Next {
     Message(Option<ToControl>),
     Tails(Option<Tails>),
+    TailsAreLate,
+    LateTails(Option<Tails>),
     Output(ToControl),
 }
 
@@ -68,8 +74,8 @@ impl Outbound {
         output: mpsc::Receiver<ToControl>,
         store: Arc<Store>,
     ) -> Outbound {
-        let held = VecDeque::new();
-        Outbound { messages, output, store, held, tails: None, is_closed: false }
+        let (held, late) = (VecDeque::new(), VecDeque::new());
+        Outbound { messages, output, store, held, tails: None, late, is_closed: false }
     }
 
     /// The next message to send, or `None` when the reactor has finished. Cancel safe.
@@ -95,13 +101,19 @@ impl Outbound {
                 }
                 Next::Message(Some(message)) => self.held.push_back(message),
                 Next::Message(None) => self.is_closed = true,
-                Next::Tails(Some(tails)) => {
+                Next::Tails(Some(tails)) | Next::LateTails(Some(tails)) => {
                     return Some(ToControl { kind: Some(to_control::Kind::Tails(tails)) });
                 }
                 Next::Tails(None) => {
                     self.tails = None;
                     return self.held.pop_front();
                 }
+                Next::TailsAreLate => {
+                    let late = self.tails.take().filter(|_| self.late.len() < LATE_MAX);
+                    self.late.extend(late.map(|late| late.tails));
+                    return self.held.pop_front();
+                }
+                Next::LateTails(None) => _ = self.late.pop_front(),
                 Next::Output(output) => return Some(output),
             }
         }
@@ -109,20 +121,26 @@ impl Outbound {
 
     async fn wait(&mut self) -> Next {
         let has_room = self.held.len() < HELD_MAX && !self.is_closed;
-        let has_pending = self.tails.is_some();
         let tails = async {
             match &mut self.tails {
                 Some(PendingTails { tails, deadline }) => {
                     let next = tokio::time::timeout_at(*deadline, tails.recv());
-                    next.await.unwrap_or_default()
+                    next.await.map_or(Next::TailsAreLate, Next::Tails)
                 }
+                None => std::future::pending().await,
+            }
+        };
+        let late = async {
+            match self.late.front_mut() {
+                Some(late) => late.recv().await,
                 None => std::future::pending().await,
             }
         };
         tokio::select! {
             biased;
             message = self.messages.recv(), if has_room => Next::Message(message),
-            tails = tails, if has_pending => Next::Tails(tails),
+            next = tails => next,
+            tails = late => Next::LateTails(tails),
             Some(output) = self.output.recv() => Next::Output(output),
         }
     }
@@ -164,11 +182,12 @@ fn read(store: &Store, outputs: Vec<(Attempt, OutputRef)>, sender: &mpsc::Sender
         }
     }
     if !message.tails.is_empty() {
-        let _ = sender.blocking_send(message); // Fails if the deadline has passed.
+        let _ = sender.blocking_send(message); // Fails if the session is over.
     }
 }
 
-fn tail(store: &Store, attempt: Attempt, at: OutputRef) -> Option<Tail> {
+/// The tail of an attempt that has ended; `None` if it has none that can be read.
+pub(crate) fn tail(store: &Store, attempt: Attempt, at: OutputRef) -> Option<Tail> {
     let runner::output::Tail { mut position, chunks } = store.tail(attempt, at, TAIL_BYTES).ok()?;
     let mut chunks: VecDeque<OutputChunk> = (chunks.into_iter())
         .map(|(chunk, position)| {

@@ -147,3 +147,21 @@ async fn heartbeats_do_not_overtake_a_hello() {
     assert!(matches!(order[0].kind, Some(to_control::Kind::Tails(_))));
     assert_eq!(order[2..], [hello, beat(3)], "a heartbeat is not of the supervisor before it");
 }
+
+#[test]
+fn tails_that_are_too_late_for_their_report_follow_it() {
+    let mut worker = Worker::new();
+    worker.write(attempt(1), 10, b"late\n");
+    let report = report(&[(attempt(1), &worker.end(attempt(1)))]);
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    runtime.enable_time().max_blocking_threads(1).build().unwrap().block_on(async {
+        // Like a slow disk, this keeps the tails from being read.
+        let (release, released) = std::sync::mpsc::channel::<()>();
+        tokio::task::spawn_blocking(move || released.recv());
+        let (say, _out, mut outbound) = outbound(&worker);
+        say.send(report.clone()).await.unwrap();
+        assert_eq!(next(&mut outbound).await, report);
+        drop(release);
+        assert!(matches!(next(&mut outbound).await.kind, Some(to_control::Kind::Tails(_))));
+    });
+}
