@@ -5,12 +5,13 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use machine::Members;
 use model::NodeId;
 use peer::Dialer;
 use proto::peer::ContactList;
+use tokio::sync::watch;
 
 use crate::data_dir::write_durably;
 
@@ -23,7 +24,7 @@ pub(crate) struct Contacts {
     dir: PathBuf,
     own: NodeId,
     dialer: Arc<Dialer>,
-    known: Mutex<BTreeMap<NodeId, String>>,
+    known: watch::Sender<BTreeMap<NodeId, String>>,
 }
 
 impl Contacts {
@@ -32,7 +33,7 @@ impl Contacts {
     pub(crate) fn open(data_dir: &Path, own: NodeId, dialer: Arc<Dialer>) -> Contacts {
         let dir = data_dir.join("peer");
         let text = fs::read_to_string(dir.join(FILE)).unwrap_or_default();
-        let contacts = Contacts { dir, own, dialer, known: Mutex::default() };
+        let contacts = Contacts { dir, own, dialer, known: watch::Sender::default() };
         contacts.replace(text.lines().take(CONTACTS_MAX).filter_map(line).collect());
         contacts
     }
@@ -73,26 +74,31 @@ impl Contacts {
 
     /// The other control nodes and their addresses.
     pub(crate) fn all(&self) -> Vec<(NodeId, String)> {
-        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        known.iter().map(|(node, address)| (*node, address.clone())).collect()
+        self.known.borrow().iter().map(|(node, address)| (*node, address.clone())).collect()
+    }
+
+    /// The same, with their changes.
+    pub(crate) fn watch(&self) -> watch::Receiver<BTreeMap<NodeId, String>> {
+        self.known.subscribe()
     }
 
     /// Updates the contacts and the dialer. Returns whether anything has changed.
     fn replace(&self, new: BTreeMap<NodeId, String>) -> bool {
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        if *known == new {
-            return false;
-        }
-        for gone in known.keys().filter(|node| !new.contains_key(node)) {
-            self.dialer.remove(*gone);
-        }
-        for (node, address) in &new {
-            if known.get(node) != Some(address) {
-                self.dialer.set_address(*node, address);
+        self.known.send_if_modified(|known| {
+            if *known == new {
+                return false;
             }
-        }
-        *known = new;
-        true
+            for gone in known.keys().filter(|node| !new.contains_key(node)) {
+                self.dialer.remove(*gone);
+            }
+            for (node, address) in &new {
+                if known.get(node) != Some(address) {
+                    self.dialer.set_address(*node, address);
+                }
+            }
+            *known = new;
+            true
+        })
     }
 }
 

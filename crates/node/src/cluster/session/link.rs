@@ -1,7 +1,7 @@
 //! The session as a worker sees it: events come in, messages go out.
 //!
-//! On the leader, the worker part is linked to the control part directly, with one queue in each
-//! direction. Elsewhere a task forwards the messages to a connection.
+//! On the only control node, the worker part is linked to the control part directly, with one queue
+//! in each direction. Elsewhere a task forwards the messages.
 
 use proto::session::{ToControl, ToWorker};
 use reactor::control::SessionId;

@@ -1,4 +1,4 @@
-//! Adds output to a worker's session with another machine: output that was requested, and the tails
+//! Adds output to a worker's session: output that was requested, and the tails
 //! that precede the reports of their attempts.
 
 use output::{LocalOutput, Outbound, OutputServer};

@@ -17,6 +17,7 @@ use tokio_stream::wrappers::ReceiverStream;
 
 use super::link::DirectLink;
 use super::output_mux::OutputMux;
+use crate::cluster::contacts::Contacts;
 use crate::cluster::copies::ItemAttacher;
 use crate::cluster::files::ItemLists;
 use crate::cluster::leader::{LeaderClient, LeaderLocation};
@@ -32,6 +33,7 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(15);
 /// Serves sessions on a control node.
 pub(crate) struct SessionServer {
     pub(crate) leader: LeaderClient,
+    pub(crate) contacts: Arc<Contacts>,
     pub(crate) control: mpsc::Sender<Input>,
     /// The control part's input for workers in this process.
     pub(crate) local_sessions: mpsc::UnboundedSender<Input>,
@@ -51,18 +53,27 @@ pub(crate) struct SessionServer {
 impl SessionServer {
     /// Opens a session for a worker in this process, if this node leads. The future completes when
     /// the session is over.
+    ///
+    /// Such a session sends no tails, so the node's own worker has one only while there is no other
+    /// control node to keep them.
     pub(super) fn link_directly(
         &self,
         node: NodeId,
     ) -> Option<(DirectLink, impl Future<Output = ()> + use<>)> {
         let deposed = self.deposed()?;
+        let (is_own, mut others) = (node == self.leader.node, self.contacts.watch());
+        if is_own && !others.borrow().is_empty() {
+            return None;
+        }
         let (messages, from_control) = mpsc::unbounded_channel();
         let (session, opened) = self.open(node, messages);
         self.local_sessions.send(opened).ok()?;
         let (_in_use, dropped) = oneshot::channel();
-        let ended = async {
+        let ended = async move {
+            let has_others = async { _ = others.wait_for(|others| !others.is_empty()).await };
             tokio::select! {
                 () = deposed => {}
+                () = has_others, if is_own => {}
                 _ = dropped => {}
             }
         };
@@ -118,7 +129,11 @@ impl SessionServer {
         to_worker: mpsc::Sender<ToWorker>,
     ) -> Result<(), ServiceRefusal> {
         match self.leader.now() {
-            Some(LeaderLocation::Local) => self.lead(node, from_worker, to_worker).await,
+            Some(LeaderLocation::Local) => {
+                // Only for its tails: this node's output is read directly.
+                let (from_worker, _output) = OutputMux::new(self.own_output(node), from_worker);
+                self.lead(node, from_worker, to_worker).await
+            }
             Some(LeaderLocation::Remote(leader)) => {
                 self.relay(leader, node, from_worker, to_worker).await
             }
@@ -138,15 +153,13 @@ impl SessionServer {
         let (session, opened) = self.open(node, messages.clone());
         let stops = || unavailable("the node stops");
         tracing::debug!(%node, session, "a worker's session begins");
-        // This node's own output and tails are read directly. If a node reconnects, its new session
-        // is used even if the old one has not ended yet.
-        let is_here = node == self.leader.node || self.outputs.remote.is_silent(node);
-        let elsewhere = (!is_here).then(|| self.outputs.remote.opened(node, messages));
+        // If a node reconnects, its new session is used even if the old one has not ended yet.
+        let has_output = !self.outputs.remote.is_silent(node);
+        let output = has_output.then(|| self.outputs.remote.opened(node, messages));
         self.control.send(opened).await.map_err(|_| stops())?;
         let _open = OpenSession { session, control: self.control.clone() };
         let up = async {
-            let mut inbound =
-                elsewhere.map(|connection| Inbound::new(connection, self.tails.clone()));
+            let mut inbound = output.map(|connection| Inbound::new(connection, self.tails.clone()));
             loop {
                 let message = match &mut inbound {
                     Some(inbound) => inbound.next(&mut from_worker).await,
@@ -175,6 +188,11 @@ impl SessionServer {
         }
     }
 
+    /// This node's output, if the session is that of its own worker.
+    fn own_output(&self, node: NodeId) -> Option<output::LocalOutput> {
+        (node == self.leader.node).then(|| self.outputs.local.clone())
+    }
+
     async fn relay(
         &self,
         leader: NodeId,
@@ -183,8 +201,7 @@ impl SessionServer {
         to_worker: mpsc::Sender<ToWorker>,
     ) -> Result<(), ServiceRefusal> {
         let mut leadership = self.leader.journal.leadership();
-        let own = (node == self.leader.node).then(|| self.outputs.local.clone());
-        let (outgoing, mut output_mux) = OutputMux::new(own, from_worker);
+        let (outgoing, mut output_mux) = OutputMux::new(self.own_output(node), from_worker);
         let answers = self.leader.dialer.session(leader, Some(node), ReceiverStream::new(outgoing));
         let gone = |why: String| {
             ServiceRefusal::Unavailable(format!("the leader cannot be reached: {why}"))
