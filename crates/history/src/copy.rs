@@ -5,7 +5,7 @@
 //! facts are in that node's files, which are copied as a whole: the files do not tell which entry a
 //! fact belongs to, so two partial histories cannot be combined.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 use std::sync::PoisonError;
@@ -15,6 +15,9 @@ use crate::error::failed;
 use crate::incoming::Incoming;
 use crate::store::History;
 use crate::{Error, OpenError, deleted, part};
+
+/// An empty file that is there while history lacks what another node may still have.
+const INCOMPLETE: &str = "incomplete";
 
 /// A file of history as it was when it was requested; later additions are not included.
 #[derive(Debug)]
@@ -33,7 +36,7 @@ impl History {
         self.flush()?;
         // The lock prevents others from removing files in the meantime.
         let _lock = self.maintenance();
-        if self.durable_index() < through {
+        if self.durable_index() < through || self.is_incomplete() {
             return Ok(None);
         }
         self.open_all().map(Some).map_err(failed(&self.catalog.dir))
@@ -69,6 +72,22 @@ impl History {
     /// Whether files from another node are still expected.
     pub fn is_copy_pending(&self) -> bool {
         self.copy_pending.load(Ordering::SeqCst)
+    }
+
+    /// Notes that this history goes on without the files of another node, or that none has more.
+    /// An incomplete history is not given to others. Adopting another one ends this.
+    pub fn set_incomplete(&self, is_incomplete: bool) -> Result<(), Error> {
+        let (dir, path) = (&self.catalog.dir, self.catalog.dir.join(INCOMPLETE));
+        let changed = match is_incomplete {
+            true => File::create(&path).map(drop),
+            false => fs::remove_file(&path),
+        };
+        changed.and_then(|()| File::open(dir)?.sync_all()).map_err(failed(&path))
+    }
+
+    /// Whether it lacks what another node may still have.
+    pub fn is_incomplete(&self) -> bool {
+        self.catalog.dir.join(INCOMPLETE).exists()
     }
 
     /// Starts receiving files from another node.

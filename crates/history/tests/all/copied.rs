@@ -108,3 +108,19 @@ fn an_incomplete_history_is_not_copied_and_foreign_file_names_are_rejected() {
         assert!(incoming.write(b"x").is_err(), "{name}");
     }
 }
+
+#[test]
+fn a_history_that_went_on_without_its_copy_says_so_until_it_gets_one() {
+    let [theirs, ours] = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+    let history = open(&ours.path().join("history"));
+    history.add([(300, vec![canceled(4, 0..=9), run(4)])]);
+    history.set_incomplete(true).unwrap();
+    assert!(history.files(300).unwrap().is_none(), "it would pass for the whole");
+    drop(history);
+    let history = open(&ours.path().join("history"));
+    assert!(history.is_incomplete());
+    copy(&donor(theirs.path()), &history, 300);
+    history.adopt().unwrap();
+    assert!(!history.is_incomplete());
+    assert_eq!(runs(&history, &RunFilter::default()), [4, 3, 1]);
+}
