@@ -24,6 +24,7 @@ impl Service {
             changing: status.changing,
             survives: status.survives(),
             members: status.members.iter().map(member).collect(),
+            missing: status.missing.clone(),
         })
     }
 

@@ -221,6 +221,8 @@ pub(crate) fn node(node: query::NodeStatus) -> api::NodeStatus {
             until_ms: drain.until_ms,
             stops: drain.stops,
             gives_vote: drain.gives_vote,
+            gives_data: drain.gives_data,
+            keeps_data: drain.keeps_data.unwrap_or_default(),
         }),
         elements: Vec::new(),
         load: node.connection.as_ref().and_then(|connection| connection.load).map(Into::into),

@@ -23,6 +23,9 @@ pub struct ClusterStatus {
     pub changing: bool,
     /// A description of the failures that an acknowledged job survives.
     pub survives: String,
+    /// Which control nodes lack copies of files, lists, history or ends of output, in a sentence
+    /// each. They copy these by themselves. Until then, `survives` may promise less.
+    pub missing: Vec<String>,
     /// The members, ordered by name.
     pub members: Vec<Member>,
 }
@@ -69,6 +72,7 @@ impl From<&api::GetClusterResponse> for ClusterStatus {
             applied: cluster.applied,
             changing: cluster.changing,
             survives: cluster.survives.clone(),
+            missing: cluster.missing.clone(),
             members: cluster.members.iter().map(Member::from).collect(),
         }
     }

@@ -84,6 +84,11 @@ pub struct Draining {
     pub stops: bool,
     /// Whether the node still votes or leads, and another control node is to take over.
     pub gives_vote: bool,
+    /// Whether another control node is still copying the files, history and ends of output that it
+    /// has.
+    pub gives_data: bool,
+    /// Why no other control node takes those; `null` if one does, or has done so.
+    pub keeps_data: Option<String>,
 }
 
 impl From<&api::Drain> for Draining {
@@ -94,6 +99,8 @@ impl From<&api::Drain> for Draining {
             until_at: drain.until_ms.and_then(at_ms),
             stops: drain.stops,
             gives_vote: drain.gives_vote,
+            gives_data: drain.gives_data,
+            keeps_data: text(&drain.keeps_data),
         }
     }
 }

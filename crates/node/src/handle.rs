@@ -12,6 +12,7 @@ use crate::cluster::commit::Committer;
 use crate::cluster::peers::admit::Joins;
 use crate::cluster::peers::status::Cluster;
 use crate::cluster::read::StateReader;
+use crate::cluster::repair::Repair;
 use crate::info::{Info, StopReason};
 use crate::metrics::Metrics;
 use crate::parts::Parts;
@@ -230,12 +231,17 @@ impl Handle {
 
     /// Answers questions about nodes.
     pub fn nodes(&self) -> Nodes<'_> {
-        Nodes { state: &self.state, leader: &self.parts.leader }
+        Nodes { state: &self.state, leader: &self.parts.leader, repair: self.repair() }
     }
 
     /// Takes nodes out of service, and back into it.
     pub fn maintenance(&self) -> Maintenance<'_> {
-        Maintenance { state: &self.state, committer: &self.committer, leader: &self.parts.leader }
+        Maintenance {
+            state: &self.state,
+            committer: &self.committer,
+            leader: &self.parts.leader,
+            repair: self.repair(),
+        }
     }
 
     /// Answers questions about the cluster as a whole.
@@ -245,7 +251,12 @@ impl Handle {
             leader: &self.parts.leader,
             this_node: &self.parts.this_node,
             health: &self.parts.health,
+            repair: self.repair(),
         }
+    }
+
+    fn repair(&self) -> &Arc<Repair> {
+        &self.parts.peers.copies.repair
     }
 
     /// Takes snapshots of the cluster.

@@ -20,6 +20,7 @@ use crate::disk::Disk;
 use crate::history_writer::HistoryWriter;
 use crate::info::StopReason;
 use crate::metrics::Metrics;
+use crate::publish::Publish;
 use crate::secrets::Secrets;
 use crate::services::token_uses::TokenUses;
 use crate::traces::Traces;
@@ -35,6 +36,8 @@ pub(crate) struct Parts {
     pub(crate) peers: Arc<PeerService>,
     /// The input of the control part.
     pub(crate) inputs: mpsc::Sender<Input>,
+    /// The input of the publisher, which this does not keep running.
+    pub(crate) publish: mpsc::WeakSender<Publish>,
     pub(crate) views: watch::Receiver<Arc<View>>,
     pub(crate) stores: Stores,
     pub(crate) watchers: Arc<Watchers>,

@@ -34,6 +34,8 @@ pub(crate) enum Publish {
     Applied { events: Vec<Event>, state: State, commit: Option<Commit> },
     /// A snapshot replaced all entries up to this index.
     Restored(u64),
+    /// Another node has the history that this one lacks.
+    CopyHistory,
     /// The history files of another node were fetched, or could not be.
     Copied(bool),
     /// The worker sessions changed.
@@ -115,6 +117,8 @@ struct PublishBatch {
     events: Vec<(u64, Vec<events::Event>)>,
     /// The last entry replaced by a snapshot, and the last entry before it in this batch.
     restored: Option<(u64, Option<u64>)>,
+    /// Whether to try again to fetch the history of another node.
+    copies_history: bool,
     /// Whether the history of another node was fetched.
     copied: Option<bool>,
     /// Runs to delete from history.
@@ -130,7 +134,7 @@ impl Publisher {
         let connections_version = started_at.as_micros() as u64;
         let mut view = View { connections_version, ..View::default() };
         let mut pending_facts: Option<PendingFacts> = None;
-        let mut purges = Vec::new();
+        let (mut purges, mut is_copying) = (Vec::new(), false);
         let mut published_at = Instant::now();
         while let Some(first) = inbox.recv().await {
             if first.can_wait() && inbox.is_empty() {
@@ -142,9 +146,12 @@ impl Publisher {
                 let Ok(next) = inbox.try_recv() else { break };
                 self.collect(next, &mut view, &mut batch);
             }
+            is_copying &= batch.copied.is_none();
+            let again = (batch.copies_history && !is_copying).then(|| view.state.applied());
             if pending_facts.is_none()
-                && let Some(index) = self.history_gap(&batch)
+                && let Some(index) = self.history_gap(&batch).or(again)
             {
+                is_copying = true;
                 self.history.set_copy_pending(true);
                 let publish_sender = self.publish_sender.clone();
                 self.history_copier.begin(index, async move |copied| {
@@ -201,9 +208,12 @@ impl Publisher {
                 return Ok(());
             }
             Some(true) => self.history.adopt()?,
-            None | Some(false) => tracing::error!(
-                "no other node has given the history of the entries before this node's snapshot: what ended before is not told here"
-            ),
+            None | Some(false) => {
+                tracing::error!(
+                    "no other node has given the history of the entries before this node's snapshot: what ended before is not told here until one does"
+                );
+                self.history.set_incomplete(true)?;
+            }
         }
         self.add(waiting.entries())?;
         self.history.set_copy_pending(false);
@@ -221,6 +231,7 @@ impl Publisher {
 
     fn collect(&self, publish: Publish, view: &mut View, batch: &mut PublishBatch) {
         match publish {
+            Publish::CopyHistory => batch.copies_history = true,
             Publish::Copied(copied) => batch.copied = Some(copied),
             Publish::Restored(index) => {
                 batch.restored = Some((index, batch.entries.last().map(|(last, _)| *last)));

@@ -105,7 +105,15 @@ fn status(view: &View, id: NodeId, node: &Node) -> NodeStatus {
 
 fn draining(drain: &Drain) -> Draining {
     let Drain { because, since_ms, until_ms, stops } = drain.clone();
-    Draining { because, since_ms, until_ms, stops, gives_vote: false }
+    Draining {
+        because,
+        since_ms,
+        until_ms,
+        stops,
+        gives_vote: false,
+        gives_data: false,
+        keeps_data: None,
+    }
 }
 
 /// Describes a drain, such as `drained by user:ann: new kernel`.

@@ -231,4 +231,8 @@ pub struct Draining {
     pub stops: bool,
     /// The node still has a vote or leadership that another control node will take over.
     pub gives_vote: bool,
+    /// Another control node is still copying what this one keeps beside the journal.
+    pub gives_data: bool,
+    /// Why no other control node takes that.
+    pub keeps_data: Option<String>,
 }

@@ -1,7 +1,7 @@
 // The members of the cluster, and what it survives.
 
 import { get } from "../lib/api.js";
-import { number } from "../lib/format.js";
+import { number, printable } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
 import { Ago, Facts, Heading, Loaded, Section, State, Table } from "../parts/basics.js";
 import { html } from "../vendor/preact.js";
@@ -23,6 +23,7 @@ const COLUMNS = [
 function Body({ cluster, status }) {
   const facts = {
     Survives: status.survives,
+    Missing: status.missing.length > 0 && status.missing.map((line) => html`<div>${printable(line)}</div>`),
     Voters: status.changing && "are being changed",
     "This page is from": `${cluster.node_name}, version ${cluster.version}`,
     Cluster: cluster.cluster_id,

@@ -44,6 +44,9 @@ function Body({ node, elements }) {
     "Drained by": drain && printable(cause(drain.because)),
     "Tasks are stopped": drain?.until_at && elements.length > 0 && html`<${Ago} at=${drain.until_at} />`,
     Vote: drain?.gives_vote && "is being handed over",
+    Data: drain?.gives_data
+      ? "is being handed over"
+      : drain?.keeps_data && printable(`stays here: ${drain.keeps_data}`),
     Capacity: resources(node.capacity),
     Version: node.version,
     Processor: node.url,

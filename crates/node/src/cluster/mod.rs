@@ -16,6 +16,7 @@
 //!  pieces         how such data is sent
 //!  files          uploads, artifacts and lists of items
 //!  copies         sends lists, history and tails of output to other control nodes
+//!  repair         copies what other control nodes have and this one lacks, and says what is missing
 //!  snapshot       the whole cluster in one file
 //!  recovery       continues a cluster from a snapshot, or without its majority
 //! ```
@@ -39,6 +40,7 @@ pub(crate) mod peers;
 mod pieces;
 pub(crate) mod read;
 pub mod recovery;
+pub(crate) mod repair;
 mod required_level;
 pub(crate) mod session;
 pub mod snapshot;

@@ -18,6 +18,7 @@ use super::nodes::{Nodes, find};
 use crate::cluster::commit::{Committer, check_lengths, unexpected};
 use crate::cluster::leader::LeaderClient;
 use crate::cluster::read::StateReader;
+use crate::cluster::repair::Repair;
 
 /// How long after its lease a node that was cut off may take to be marked lost. Its sessions have
 /// to end, and the leader may change.
@@ -35,6 +36,7 @@ pub struct Maintenance<'a> {
     pub(crate) state: &'a StateReader,
     pub(crate) committer: &'a Committer,
     pub(crate) leader: &'a LeaderClient,
+    pub(crate) repair: &'a Arc<Repair>,
 }
 
 impl Maintenance<'_> {
@@ -183,11 +185,16 @@ impl Maintenance<'_> {
         let lease_ms = view.state.node(node.id).map_or(0, |node| node.lease_ms);
         let lease = Duration::from_millis(lease_ms + LEASE_MARGIN_MS);
         let (state, committer) = (self.state.clone(), self.committer.clone());
-        let (leader, removed) = (self.leader.clone(), node.clone());
+        let (leader, repair, removed) = (self.leader.clone(), self.repair.clone(), node.clone());
         // Spawned so that the removal completes even if the caller disconnects before the lease
         // expires.
         let removal = tokio::spawn(async move {
-            let maintenance = Maintenance { state: &state, committer: &committer, leader: &leader };
+            let maintenance = Maintenance {
+                state: &state,
+                committer: &committer,
+                leader: &leader,
+                repair: &repair,
+            };
             maintenance.remove_once_lost(&removed, lease + LOSS_TIMEOUT, is_dead, because).await
         });
         let returned = removal.await.map_err(|error| Refused::Failed(error.to_string()))??;
@@ -221,7 +228,7 @@ impl Maintenance<'_> {
     }
 
     fn nodes(&self) -> Nodes<'_> {
-        Nodes { state: self.state, leader: self.leader }
+        Nodes { state: self.state, leader: self.leader, repair: self.repair }
     }
 
     fn removal_command(&self, node: NodeId, because: Cause) -> RemoveNode {

@@ -15,6 +15,7 @@ use reactor::voters::REACHABLE_MS;
 use crate::cluster::leader::{LeaderClient, LeaderLocation};
 use crate::cluster::peers::voters;
 use crate::cluster::read::StateReader;
+use crate::cluster::repair::{Handover, Repair};
 
 /// A node and the elements placed on it.
 #[derive(Clone, Debug)]
@@ -30,19 +31,20 @@ pub struct NodeDetail {
 pub struct Nodes<'a> {
     pub(crate) state: &'a StateReader,
     pub(crate) leader: &'a LeaderClient,
+    pub(crate) repair: &'a Repair,
 }
 
 impl Nodes<'_> {
     /// All nodes, sorted by id.
     pub async fn list(&self) -> Result<Vec<NodeStatus>, Refused> {
         let (view, progress) = self.state.view_and_progress(true).await?;
-        Ok(self.statuses(&view, &progress))
+        Ok(self.statuses(&view, &progress).await)
     }
 
     /// The node with this id or name, and up to `limit` of the elements placed on it.
     pub async fn get(&self, id: &str, limit: usize) -> Result<NodeDetail, Refused> {
         let (view, progress) = self.state.view_and_progress(true).await?;
-        let node = find(self.statuses(&view, &progress), id)?;
+        let node = find(self.statuses(&view, &progress).await, id)?;
         let elements = query::placed(&view, node.id, limit);
         Ok(NodeDetail { node, elements })
     }
@@ -52,20 +54,29 @@ impl Nodes<'_> {
         voters::handing_over(&self.leader.journal, &view.state, progress)
     }
 
-    fn statuses(&self, view: &View, progress: &[Progress]) -> Vec<NodeStatus> {
+    async fn statuses(&self, view: &View, progress: &[Progress]) -> Vec<NodeStatus> {
         let mut nodes = query::nodes(view);
         let only_control = nodes.iter_mut().filter(|node| view.state.node(node.id).is_none());
         for node in only_control.filter(|node| self.is_responding(node.id, progress)) {
             node.state = if node.drain.is_some() { "drained" } else { "ready" };
         }
-        if nodes.iter().any(|node| node.drain.is_some()) {
-            let handing_over = self.handing_over(view, progress);
-            for node in nodes.iter_mut().filter(|node| handing_over.contains(&node.id)) {
-                let Some(drain) = &mut node.drain else { continue };
-                drain.gives_vote = true;
-                if node.state == "drained" {
-                    node.state = "draining";
-                }
+        let is_control = |id| view.state.members().get(id).is_some_and(|one| one.roles.control);
+        if !nodes.iter().any(|node| node.drain.is_some() && is_control(node.id)) {
+            return nodes;
+        }
+        let handing_over = self.handing_over(view, progress);
+        let silent = voters::silent(&self.leader.journal, progress);
+        let coverage = self.repair.coverage(&view.state, &silent).await;
+        for node in nodes.iter_mut().filter(|node| is_control(node.id)) {
+            let Some(drain) = &mut node.drain else { continue };
+            drain.gives_vote = handing_over.contains(&node.id);
+            match coverage.handover(node.id) {
+                Handover::Done => {}
+                Handover::UnderWay => drain.gives_data = true,
+                Handover::Impossible(why) => drain.keeps_data = Some(why),
+            }
+            if node.state == "drained" && (drain.gives_vote || drain.gives_data) {
+                node.state = "draining";
             }
         }
         nodes

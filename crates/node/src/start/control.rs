@@ -36,6 +36,7 @@ use crate::info::{Config, Info, StopReason};
 use crate::metrics::{Gauges, Metrics};
 use crate::parts::Parts;
 use crate::processors;
+use crate::publish::Publish;
 use crate::secrets::Secrets;
 use crate::stopping::stop;
 use crate::webhooks::Webhooks;
@@ -126,6 +127,7 @@ pub(super) async fn start(
     spawn_shutdown(down_rx, Some((parts.inputs.clone(), parts.journal.clone())), closed);
     spawn_upkeep(&config, &parts, info.node);
     spawn_files_upkeep(&parts);
+    spawn_repair(&parts);
     spawn_cluster(&config, data_dir, &parts, this_node.clone());
     let (last_contact_ms, supervisor_pid) = match worker_part {
         Some(WorkerPart { last_contact_ms, supervisor_pid, registered, .. }) => {
@@ -240,6 +242,13 @@ fn spawn_files_upkeep(parts: &Parts) {
         lists: parts.stores.lists.clone(),
     };
     spawn_until_stopped(parts, parts.stores.files.clone().upkeep(Some(needs)));
+}
+
+fn spawn_repair(parts: &Parts) {
+    let publish = parts.publish.clone();
+    // If the publisher is busy, this is called again later.
+    let copy_history = move || _ = publish.upgrade().map(|to| to.try_send(Publish::CopyHistory));
+    spawn_until_stopped(parts, parts.peers.copies.repair.clone().run(copy_history));
 }
 
 fn spawn_until_stopped(parts: &Parts, task: impl Future<Output = ()> + Send + 'static) {

@@ -26,6 +26,7 @@ use crate::cluster::leader::{LeaderClient, LeaderLocation};
 use crate::cluster::peer_listener::PeerListener;
 use crate::cluster::peers::service::PeerService;
 use crate::cluster::read::StateReader;
+use crate::cluster::repair::{Kept, Repair};
 use crate::cluster::session::SessionServer;
 use crate::control;
 use crate::control_input::Input;
@@ -76,10 +77,11 @@ pub(super) fn build_parts(
     journal.track_applied(move || applied_views.borrow().state.applied());
     let (inputs, inbox) = mpsc::channel(INPUTS_MAX);
     let health = spawn_health_monitor(&this_node, &leader, &clock, &stores.disk);
-    let (sessions, local_sessions) = session_server(&leader, &inputs, &stores);
+    let (sessions, local_sessions) = session_server(&this_node, &leader, &inputs, &stores);
     let pace = Arc::new(Pace::default());
     let state = StateReader::new(leader.clone(), views.clone(), pace.clone());
     let peers = peer_service(config, data_dir, &this_node, sessions, &stores, state, &clock);
+    let (sender, publish_inbox) = mpsc::channel(PUBLISH_MAX);
     let parts = Parts {
         this_node,
         journal,
@@ -87,6 +89,7 @@ pub(super) fn build_parts(
         health: health.clone(),
         peers: Arc::new(peers),
         inputs: inputs.clone(),
+        publish: sender.downgrade(),
         views,
         stores,
         watchers: Arc::default(),
@@ -98,7 +101,6 @@ pub(super) fn build_parts(
         down: watch::Sender::new(false),
         stopped: watch::Sender::new(None),
     };
-    let (sender, publish_inbox) = mpsc::channel(PUBLISH_MAX);
     let publish = PublishSender { sender, pace };
     let (planner, plans) = mpsc::channel(1);
     let publisher = publisher(&parts, &publish, views_tx);
@@ -141,6 +143,7 @@ fn open_stores(
 
 /// The server, and what workers in this process send to the control part.
 fn session_server(
+    this_node: &NodeIdentity,
     leader: &LeaderClient,
     control: &mpsc::Sender<Input>,
     stores: &Stores,
@@ -149,6 +152,7 @@ fn session_server(
     let outputs = stores.outputs.clone();
     let server = SessionServer {
         leader: leader.clone(),
+        contacts: this_node.contacts.clone(),
         control: control.clone(),
         local_sessions,
         secrets: stores.secrets.clone(),
@@ -173,6 +177,13 @@ fn peer_service(
 ) -> PeerService {
     let (leader, credentials) = (sessions.leader.clone(), this_node.credentials.clone());
     let peer_listener = PeerListener::new(data_dir, config.cluster_config.clone(), credentials);
+    let kept = Kept {
+        files: stores.files.clone(),
+        lists: stores.lists.local.clone(),
+        outputs: stores.outputs.clone(),
+        history: stores.history.unlimited(),
+    };
+    let repair = Arc::new(Repair::new(this_node.clone(), state.views(), kept));
     PeerService {
         this_node: this_node.clone(),
         committer: Committer::new(leader.clone(), sessions.control.clone(), state.views()),
@@ -183,6 +194,7 @@ fn peer_service(
             lists: stores.lists.clone(),
             history: stores.history.unlimited(),
             tails: stores.outputs.tails.clone(),
+            repair,
         },
         files: stores.files.clone(),
         peer_listener: Arc::new(peer_listener),

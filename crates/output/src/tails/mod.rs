@@ -1,5 +1,5 @@
-//! Stores the tails of output written on other nodes, so that they remain available when those
-//! nodes are lost.
+//! Stores the tails of output, so that they remain available when the nodes that have written
+//! it are lost.
 //!
 //! Tails are appended to a few large files, since there may be millions of them. They are only
 //! needed after a node is lost, which is rare, so there is no index: the file name contains the
@@ -8,6 +8,8 @@
 
 mod fetching;
 mod format;
+mod inventory;
+mod own;
 mod replicator;
 mod segment;
 mod sending;

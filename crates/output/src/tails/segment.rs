@@ -8,6 +8,7 @@
 //! No process appends to the file of another one, so a partial record always stays at the end of
 //! its file.
 
+use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::ops::RangeInclusive;
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
@@ -48,6 +49,11 @@ impl SegmentName {
     pub(super) fn may_contain(&self, run: RunId) -> bool {
         self.runs.as_ref().is_none_or(|runs| runs.contains(&run.0))
     }
+
+    /// Whether the file may contain tails of any of these runs.
+    pub(super) fn may_contain_any(&self, wanted: &BTreeSet<u64>) -> bool {
+        self.runs.clone().is_none_or(|runs| runs.is_empty() || wanted.range(runs).next().is_some())
+    }
 }
 
 impl fmt::Display for SegmentName {
@@ -57,6 +63,11 @@ impl fmt::Display for SegmentName {
             Some(runs) => write!(f, "{:08}-{}-{}.tails", self.number, runs.start(), runs.end()),
         }
     }
+}
+
+/// Creates the directory, unless it exists.
+pub(super) fn create_dir(dir: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(PRIVATE_DIR).create(dir)
 }
 
 /// The files in a directory, which need not exist.
@@ -89,7 +100,7 @@ pub(super) struct Segment {
 impl Segment {
     /// Creates the next file, and seals those left by earlier processes.
     pub(super) fn begin(dir: &Path) -> io::Result<Segment> {
-        DirBuilder::new().recursive(true).mode(PRIVATE_DIR).create(dir)?;
+        create_dir(dir)?;
         let all: Vec<SegmentName> = names(dir).collect();
         for name in all.iter().filter(|name| name.runs.is_none()) {
             let bytes = fs::read(dir.join(name.to_string()))?;

@@ -11,7 +11,7 @@ use proto::session::Tail;
 use runner::output::{DiskSpace, SpaceShortage};
 
 use super::format::{self, Header, TAIL_BYTES_MAX};
-use super::segment::{self, Segment, SegmentName};
+use super::segment::{self, Segment};
 
 /// Size at which a file is complete. The last tail may exceed it.
 const FILE_BYTES: u64 = 8 << 20;
@@ -19,7 +19,7 @@ const FILE_BYTES: u64 = 8 << 20;
 /// The tails stored on this node.
 #[derive(Debug)]
 pub struct Tails {
-    dir: PathBuf,
+    pub(super) dir: PathBuf,
     writer: Mutex<Option<Segment>>,
 }
 
@@ -46,6 +46,13 @@ impl Tails {
             let payload = prost::Message::encode_to_vec(tail);
             (payload.len() <= TAIL_BYTES_MAX).then(|| Header::new(node, attempt, time_us, payload))
         });
+        self.append(records)
+    }
+
+    pub(super) fn append(
+        &self,
+        records: impl IntoIterator<Item = (Header, Vec<u8>)>,
+    ) -> io::Result<()> {
         let mut writer = self.writer();
         for (header, payload) in records {
             let segment = match &mut *writer {
@@ -74,9 +81,7 @@ impl Tails {
         attempts: &BTreeSet<Attempt>,
     ) -> BTreeMap<Attempt, TailLocation> {
         let mut found = BTreeMap::new();
-        let mut names: Vec<SegmentName> = segment::names(&self.dir).collect();
-        names.sort_unstable_by_key(|name| name.number);
-        for name in names.into_iter().filter(|name| name.may_contain(run)) {
+        for name in self.files().into_iter().filter(|name| name.may_contain(run)) {
             // A missing or unreadable file contributes nothing; the reader is told what is missing.
             let Ok(bytes) = std::fs::read(self.dir.join(name.to_string())) else { continue };
             for (offset, header) in format::headers(&bytes) {
@@ -126,10 +131,8 @@ impl Tails {
         let oldest = SystemTime::now().checked_sub(kept_for).unwrap_or(SystemTime::UNIX_EPOCH);
         // The lock prevents files from being created or sealed meanwhile.
         let mut writer = self.writer();
-        let mut names: Vec<SegmentName> = segment::names(&self.dir).collect();
-        names.sort_unstable_by_key(|name| name.number);
         let mut files = Vec::new();
-        for name in names {
+        for name in self.files() {
             let metadata = std::fs::metadata(self.dir.join(name.to_string()))?;
             files.push((name, metadata.len(), metadata.modified()?));
         }
@@ -149,7 +152,7 @@ impl Tails {
     }
 
     /// The state stays consistent if a thread panics, so a poisoned lock can be used.
-    fn writer(&self) -> MutexGuard<'_, Option<Segment>> {
+    pub(super) fn writer(&self) -> MutexGuard<'_, Option<Segment>> {
         self.writer.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

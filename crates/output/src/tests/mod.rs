@@ -1,5 +1,6 @@
 //! A worker and a control node in one process, connected by channels in place of a session.
 
+mod copies;
 mod order;
 mod peers;
 mod sessions;

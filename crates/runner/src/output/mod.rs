@@ -19,8 +19,8 @@ mod stream;
 mod write;
 
 pub use read::{
-    AttemptReader, Chunk, FileGroup, FileGroupKind, Limits, Merge, ReadError, ReadPosition,
-    Recovered, SaveError, Store, SweepResult, Tail,
+    AttemptReader, Chunk, FileGroup, FileGroupKind, FoundEnd, Limits, Merge, ReadError,
+    ReadPosition, Recovered, SaveError, Store, SweepResult, Tail,
 };
 pub use space::{DiskSpace, SpaceShortage};
 pub use stream::Stream;

@@ -19,6 +19,7 @@ mod mount;
 mod permanent_loss;
 mod processors;
 mod rejoin;
+mod repair;
 mod rolling_restart;
 mod schedules;
 mod secured;

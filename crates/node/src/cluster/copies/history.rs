@@ -22,6 +22,7 @@ use crate::cluster::pieces::{PIECE_BYTES, next_piece};
 
 /// How often all control nodes are asked, and the pause between rounds.
 const ROUNDS: usize = 20;
+const ROUNDS_AGAIN: usize = 2;
 const RETRY_INTERVAL: Duration = Duration::from_secs(3);
 /// Facts that are held back at most. With more, history continues without the files.
 const WAITING_MAX: usize = 1_000_000;
@@ -72,7 +73,8 @@ impl HistoryCopier {
 
 /// Returns whether a node has sent all of it.
 async fn fetch(history: &History, dialer: &Dialer, contacts: &Contacts, through: u64) -> bool {
-    for _ in 0..ROUNDS {
+    // A node that has given up before serves what it has, and must not stop that for long.
+    for _ in 0..if history.is_incomplete() { ROUNDS_AGAIN } else { ROUNDS } {
         let others = contacts.all();
         if others.is_empty() {
             return false;

@@ -12,12 +12,14 @@ use tokio::sync::mpsc;
 
 use super::history;
 use crate::cluster::files::ItemLists;
+use crate::cluster::repair::Repair;
 
 /// Serves lists, history and tails to other control nodes.
 pub(crate) struct CopyServer {
     pub(crate) lists: Arc<ItemLists>,
     pub(crate) history: Arc<History>,
     pub(crate) tails: Arc<Tails>,
+    pub(crate) repair: Arc<Repair>,
 }
 
 impl CopyServer {
@@ -40,6 +42,8 @@ impl CopyServer {
                 self.lists.send(list, pieces).await
             }
             Wanted::Tails(wanted) => output::send_tails(self.tails.clone(), wanted, pieces).await,
+            Wanted::Inventory(wanted) => self.repair.send_inventory(wanted, pieces).await,
+            Wanted::Content(wanted) => self.repair.send_content(wanted, pieces).await,
             Wanted::History(wanted) => {
                 history::send(self.history.clone(), wanted.through, pieces).await
             }

@@ -2,7 +2,7 @@
 //!
 //! It is stored on a majority of the voters, and survives as long as a majority remains. While the
 //! voters are being changed there are two sets of them, and a majority of each has to remain, so
-//! the weaker set determines the result.
+//! the weaker set determines the result. Its files, history and output have to remain as well.
 
 use std::collections::BTreeSet;
 
@@ -13,6 +13,8 @@ pub(super) struct Voting {
     pub(super) sets: Vec<BTreeSet<u64>>,
     /// Voters that do not answer or have lost acknowledged data.
     pub(super) gone: BTreeSet<u64>,
+    /// How many control nodes have all that is kept beside the journal, if some lack a part.
+    pub(super) copies: Option<usize>,
 }
 
 impl Voting {
@@ -20,10 +22,17 @@ impl Voting {
     pub(super) fn survives(&self) -> String {
         let voters: BTreeSet<u64> = self.sets.iter().flatten().copied().collect();
         let (count, gone) = (voters.len(), voters.intersection(&self.gone).count());
-        let said = match (&self.sets[..], gone, self.tolerated_losses()) {
+        let tolerated = self.tolerated_losses();
+        let said = match (&self.sets[..], gone, tolerated) {
             ([], ..) => return "unknown while nobody leads".to_owned(),
             ([one], ..) if one.len() == 1 => {
                 "any crash of the one voter, but not the loss of its disk"
+            }
+            (_, _, 1..) if self.copies.is_some_and(|copies| copies <= 1) => {
+                "any crash, but not the loss of a machine while copies are missing"
+            }
+            (_, _, 2..) if self.copies == Some(2) => {
+                "the loss of any one machine while copies are missing"
             }
             (_, 1.., 0) => "no other loss",
             (_, 0, 0) => "any crash, but not the loss of a machine: who votes is being changed",
@@ -53,11 +62,28 @@ mod tests {
     use super::*;
 
     #[test]
+    fn no_more_is_promised_than_the_copies_allow() {
+        let survives = |voters: u64, copies| {
+            Voting { sets: vec![(1..=voters).collect()], gone: BTreeSet::new(), copies }.survives()
+        };
+        let no_loss = "any crash, but not the loss of a machine while copies are missing";
+        assert_eq!(survives(3, Some(0)), no_loss);
+        assert_eq!(survives(5, Some(1)), no_loss);
+        assert_eq!(survives(5, Some(2)), "the loss of any one machine while copies are missing");
+        for (voters, copies) in [(1, 1), (3, 2), (5, 3)] {
+            assert_eq!(survives(voters, Some(copies)), survives(voters, None));
+        }
+    }
+
+    #[test]
     fn the_weakest_set_of_voters_determines_the_result() {
         let set = |numbers: &[u64]| numbers.iter().copied().collect::<BTreeSet<u64>>();
         let check = |sets: &[&[u64]], gone: &[u64], survives: &str| {
-            let voting =
-                Voting { sets: sets.iter().map(|one| set(one)).collect(), gone: set(gone) };
+            let voting = Voting {
+                sets: sets.iter().map(|one| set(one)).collect(),
+                gone: set(gone),
+                copies: None,
+            };
             assert_eq!(voting.survives(), survives, "{sets:?} without {gone:?}");
         };
         let (three, five) = (&[1, 2, 3][..], &[1, 2, 3, 4, 5][..]);

@@ -87,6 +87,9 @@ impl PeerService {
             let level = machine::LEVEL;
             return Ok(response::Kind::Health(Health { unix_ms, disk_is_low, level }));
         }
+        if let (true, request::Kind::Copies(_)) = (from.roles.control, &request) {
+            return Ok(response::Kind::Copies(self.copies.repair.report()));
+        }
         self.require_started().map_err(|refusal| Refused::Unavailable(refusal.to_string()))?;
         let control = from.roles.control;
         match request {
@@ -134,6 +137,7 @@ impl PeerService {
             request::Kind::Barrier(_)
             | request::Kind::Keys(_)
             | request::Kind::Health(_)
+            | request::Kind::Copies(_)
             | request::Kind::OpenExec(_) => Err(forbidden()),
         }
     }

@@ -8,6 +8,7 @@ use model::{ClusterId, NodeId, Refused, Roles};
 use peer::ca::fingerprint_text;
 use peer::files::certificate_pem;
 use peer::journal_number;
+use query::View;
 use reactor::voters::REACHABLE_MS;
 use tokio::sync::watch;
 
@@ -15,7 +16,9 @@ use crate::cluster::health::HealthReport;
 use crate::cluster::identity::NodeIdentity;
 use crate::cluster::leader::{LeaderClient, LeaderLocation};
 use crate::cluster::peers::fault_tolerance::Voting;
+use crate::cluster::peers::voters;
 use crate::cluster::read::StateReader;
+use crate::cluster::repair::Repair;
 
 /// The status of the cluster.
 #[derive(Clone, Debug)]
@@ -34,6 +37,8 @@ pub struct ClusterStatus {
     pub changing: bool,
     /// The members, sorted by name.
     pub members: Vec<MemberStatus>,
+    /// Which control nodes lack copies of what is kept beside the journal, in a sentence each.
+    pub missing: Vec<String>,
     /// The voters; empty if no leader has answered.
     voting: Voting,
 }
@@ -119,6 +124,7 @@ pub struct Cluster<'a> {
     pub(crate) leader: &'a LeaderClient,
     pub(crate) this_node: &'a NodeIdentity,
     pub(crate) health: &'a watch::Receiver<HealthReport>,
+    pub(crate) repair: &'a Repair,
 }
 
 impl Cluster<'_> {
@@ -195,6 +201,10 @@ impl Cluster<'_> {
         });
         let mut members: Vec<MemberStatus> = members.collect();
         members.sort_by(|a, b| a.name.cmp(&b.name).then(a.node.cmp(&b.node)));
+        let (voting, missing) = match leader.filter(|_| is_confirmed) {
+            Some(_) => self.voting(&view, &membership, &progress).await,
+            None => Default::default(),
+        };
         Ok(ClusterStatus {
             cluster: self.this_node.cluster(),
             incarnation: self.this_node.incarnation(),
@@ -203,17 +213,25 @@ impl Cluster<'_> {
             applied: view.state.applied(),
             changing: membership.changes_to().is_some(),
             members,
-            voting: match leader.filter(|_| is_confirmed) {
-                Some(_) => voting(&membership, &progress),
-                None => Voting::default(),
-            },
+            missing,
+            voting,
         })
     }
-}
 
-/// The voters, and those that the leader cannot reach.
-fn voting(membership: &Membership, progress: &[Progress]) -> Voting {
-    let is_gone = |one: &&Progress| one.lost || one.silent >= Duration::from_millis(REACHABLE_MS);
-    let gone = progress.iter().filter(is_gone).map(|one| one.number).collect();
-    Voting { sets: membership.sets.clone(), gone }
+    /// What the cluster survives, and which copies are missing.
+    async fn voting(
+        &self,
+        view: &View,
+        membership: &Membership,
+        progress: &[Progress],
+    ) -> (Voting, Vec<String>) {
+        let is_gone =
+            |one: &&Progress| one.lost || one.silent >= Duration::from_millis(REACHABLE_MS);
+        let gone = progress.iter().filter(is_gone).map(|one| one.number).collect();
+        let silent = voters::silent(&self.leader.journal, progress);
+        let coverage = self.repair.coverage(&view.state, &silent).await;
+        let missing = coverage.missing();
+        let copies = (!missing.is_empty()).then(|| coverage.complete());
+        (Voting { sets: membership.sets.clone(), gone, copies }, missing)
+    }
 }

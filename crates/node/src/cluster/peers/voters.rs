@@ -14,7 +14,8 @@ use model::NodeId;
 use peer::journal_number;
 use query::View;
 use reactor::voters::{
-    ControlNode, Group, REPLACE_VOTER_AFTER_MS, Step, hands_over_vote, is_only_voter, next_step,
+    ControlNode, Group, REACHABLE_MS, REPLACE_VOTER_AFTER_MS, Step, hands_over_vote, is_only_voter,
+    next_step,
 };
 use tokio::sync::{mpsc, watch};
 
@@ -158,6 +159,15 @@ fn group(
         learners: numbers(false),
         replace_after_ms: REPLACE_VOTER_AFTER_MS,
     }
+}
+
+/// The nodes that the leader has not heard from for so long that they may be down, by their numbers
+/// in the journal.
+pub(crate) fn silent(journal: &Raft, progress: &[Progress]) -> BTreeSet<u64> {
+    let membership = journal.membership().borrow().clone();
+    let silent = progress.iter().filter(|one| one.silent >= Duration::from_millis(REACHABLE_MS));
+    let member = |one: &Progress| membership.members.iter().find(|role| role.number == one.number);
+    silent.filter_map(member).map(|role| role.member.node).collect()
 }
 
 /// The drained nodes that still have to hand over their vote or the lead, and can do so. `progress`

@@ -4,6 +4,7 @@
 //! valid checksum, and must never show a byte that the attempt did not write at that place.
 
 mod blocks;
+mod ends;
 mod error;
 mod file_groups;
 pub(super) mod fuzz;
@@ -18,6 +19,7 @@ mod store;
 mod sweep;
 mod tail;
 
+pub use ends::FoundEnd;
 pub use error::{ReadError, SaveError};
 pub use file_groups::{FileGroup, FileGroupKind};
 pub use merge::Merge;

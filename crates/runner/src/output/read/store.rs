@@ -9,6 +9,7 @@ use model::{Attempt, Outcome, OutputRef};
 use proto::supervisor::Extent;
 
 use super::blocks::BlockCache;
+use super::ends::{self, FoundEnd};
 use super::error::{ReadError, SaveError};
 use super::file_groups::{self, FileGroup};
 use super::reader::AttemptReader;
@@ -105,6 +106,11 @@ impl Store {
         bytes_max: usize,
     ) -> Result<Tail, ReadError> {
         tail::read(&self.blocks, attempt, &self.ended(at)?, bytes_max)
+    }
+
+    /// At most `limit` attempts that have ended with output, from `next` on, which is moved past them.
+    pub fn ends(&self, next: &mut OutputRef, limit: usize) -> Vec<FoundEnd> {
+        ends::list(self.blocks.dir(), next, limit)
     }
 
     /// All files in the groups that are kept or removed together, the oldest first.

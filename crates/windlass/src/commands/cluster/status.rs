@@ -37,8 +37,10 @@ fn head(cluster: &GetClusterResponse) -> String {
         Some(leader) => format!("{} (term {})", leader.name, cluster.term),
         None => "unknown: a majority of the voters is needed".to_owned(),
     };
+    let missing = cluster.missing.iter().map(|line| format!("missing   {}\n", printable(line)));
+    let missing: String = missing.collect();
     format!(
-        "cluster   {}, incarnation {}\nleader    {leader}\nsurvives  {}\n\n",
+        "cluster   {}, incarnation {}\nleader    {leader}\nsurvives  {}\n{missing}\n",
         cluster.cluster, cluster.incarnation, cluster.survives
     )
 }

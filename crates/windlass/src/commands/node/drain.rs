@@ -1,5 +1,5 @@
 //! `windlass node drain`: takes a node out of service, and waits until it runs no tasks and, if possible, has handed
-//! over its vote.
+//! over its vote and its data.
 
 use std::time::{Duration, Instant};
 
@@ -34,8 +34,9 @@ ends as lost, and tasks submitted with `--on-lost fail` or `--at-most-once` do
 not run again.
 
 The node stays drained, even after a restart, until `windlass node resume`. This
-command waits until the node is empty, and lists what is left. If you interrupt
-it, the drain continues. A second drain replaces the deadline and the reason.";
+command waits until the node is empty and another control node has its files,
+history and the ends of its output, and lists what is left. If you interrupt it,
+the drain continues. A second drain replaces the deadline and the reason.";
 
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = EXAMPLES)]
@@ -76,9 +77,13 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     if !args.detach {
         node = wait(&mut client, &node.id).await?;
     }
+    if let Some(drain) = node.drain.as_ref().filter(|drain| !drain.keeps_data.is_empty()) {
+        let (name, why) = (printable(&node.name), printable(&drain.keeps_data));
+        out::note(format!("files, history and output that only {name} has stay there: {why}"));
+    }
     if args.json {
         out::json(&json::Node::from(&node))?;
-    } else if remaining(&node) == 0 {
+    } else if remaining(&node) == 0 && !node.drain.as_ref().is_some_and(|drain| drain.gives_data) {
         out::line(format!("{} is drained", printable(&node.name)))?;
     }
     Ok(0)
@@ -90,6 +95,7 @@ async fn wait(client: &mut Client, id: &str) -> Result<NodeStatus, Failure> {
     client.discover_other_nodes();
     let (mut backoff, mut progress) = (Backoff::new(), Progress::new());
     let (mut named, mut most, mut stops) = (RemainingTasks::default(), 0, false);
+    let mut gives_data = false;
     let mut handover_since: Option<Instant> = None;
     loop {
         let node = match client.rpc.get_node(GetNodeRequest { id: id.to_owned() }).await {
@@ -111,7 +117,11 @@ async fn wait(client: &mut Client, id: &str) -> Result<NodeStatus, Failure> {
         }
         let late = drain.gives_vote
             && handover_since.get_or_insert_with(Instant::now).elapsed() > HANDOVER_TIMEOUT;
-        if remaining == 0 && (late || !drain.gives_vote) {
+        if remaining == 0 && drain.gives_data && !std::mem::replace(&mut gives_data, true) {
+            progress.clear();
+            out::note("left: its files, history and output, until another control node has copies");
+        }
+        if remaining == 0 && !drain.gives_data && (late || !drain.gives_vote) {
             progress.clear();
             if late {
                 let (name, seconds) = (printable(&node.name), HANDOVER_TIMEOUT.as_secs());

@@ -96,8 +96,7 @@ fn facts(node: &NodeStatus, now_ms: u64) -> Vec<(&'static str, String)> {
         node.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
     labels.sort();
     let labels = if labels.is_empty() { "-".to_owned() } else { printable(&labels.join(", ")) };
-    let drain =
-        node.drain.as_ref().map(|drain| ("drain", drained(drain, has_worker(node), now_ms)));
+    let drain = node.drain.as_ref().map(|drain| ("drain", drained(drain, node, now_ms)));
     if !has_worker(node) {
         let is = vec![("node", printable(&node.name)), ("id", node.id.clone()), ("state", state)];
         return is.into_iter().chain(drain).collect();
@@ -155,10 +154,12 @@ fn counted(has: &Resources, taken: &Resources) -> Option<String> {
 }
 
 /// How long the node has been draining, and what happens to its tasks.
-fn drained(drain: &Drain, has_worker: bool, now_ms: u64) -> String {
+fn drained(drain: &Drain, node: &NodeStatus, now_ms: u64) -> String {
+    let is_empty = node.running + node.waiting == 0;
     let since = time::ago(now_ms, drain.since_ms);
     let until = match drain.until_ms {
-        None if !has_worker => return format!("for {since}"),
+        _ if drain.gives_data && is_empty => "hands over its files, history and output".to_owned(),
+        None if !has_worker(node) => return format!("for {since}"),
         None => "waits as long as it takes".to_owned(),
         Some(_) if drain.stops => "stops what is left".to_owned(),
         Some(until_ms) => format!("stops what is left in {}", time::ago(until_ms, now_ms)),

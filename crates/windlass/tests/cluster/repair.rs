@@ -1,0 +1,196 @@
+//! What is kept outside the journal is on as many machines as `cluster status` promises, also after the members
+//! have changed.
+
+use std::time::{Duration, SystemTime};
+
+use serde_json::json;
+
+use crate::harness::{Harness, Node, text, until};
+
+/// Runs a command that must succeed, and returns its output and its notes.
+fn succeed(harness: &Harness, node: &Node, words: &[&str]) -> (String, String) {
+    let ran = harness.ask(node, words);
+    assert!(ran.status.success(), "{words:?}: {}", text(&ran.stderr));
+    (text(&ran.stdout), text(&ran.stderr))
+}
+
+/// Leaves one of each kind: run 1 has a list, an upload, artifacts and output, and the job `nightly` an upload.
+fn leave_data(harness: &Harness, node: &Node) {
+    let file = |name: &str, content: &str| {
+        std::fs::write(harness.path(name), content).unwrap();
+        harness.path(name).display().to_string()
+    };
+    let (list, upload) = (file("list", "item\n"), file("upload", "uploaded\n"));
+    let get = format!("out={}", harness.path("first").display());
+    let script = "echo $WINDLASS_ITEM $(cat upload) | tee out";
+    let files = ["--each-line", &list, "--upload", &upload, "--get", &get];
+    succeed(harness, node, &[&["run"][..], &files, &["--", "sh", "-c", script]].concat());
+    let upload = file("nightly", "registered\n");
+    let job = ["run", "--name", "nightly", "--every", "1000h", "--upload", &upload];
+    succeed(harness, node, &[&job[..], &["--", "cat", "nightly"]].concat());
+}
+
+fn assert_data_is_there(harness: &Harness, node: &Node) {
+    assert_eq!(succeed(harness, node, &["logs", "--raw", "1"]).0, "item uploaded\n");
+    let to = harness.path("got");
+    succeed(harness, node, &["artifact", "get", "1", "--to", to.to_str().unwrap()]);
+    let got = ["out", "1/out"].iter().find_map(|path| std::fs::read_to_string(to.join(path)).ok());
+    assert_eq!(got.as_deref(), Some("item uploaded\n"));
+    assert_eq!(succeed(harness, node, &["run", "nightly"]).0, "registered\n");
+    let again = succeed(harness, node, &["rerun", "1"]).0;
+    succeed(harness, node, &["wait", again.trim()]);
+    assert_eq!(succeed(harness, node, &["logs", "--raw", again.trim()]).0, "item uploaded\n");
+}
+
+fn until_one_loss_is_survived(harness: &Harness, node: &Node) {
+    until("the loss of a machine is survived", || {
+        let status = harness.json(node, &["cluster", "status"])?;
+        (status["survives"] == "the loss of any one machine").then_some(())
+    });
+}
+
+fn remove(harness: &Harness, mut gone: Node, at: &Node) {
+    gone.end();
+    until("it is removed", || harness.json(at, &["node", "rm", gone.name, "--force", "-y"]));
+}
+
+#[test]
+fn a_drain_hands_over_what_only_that_node_has() {
+    let harness = Harness::new();
+    let a = harness.start_first("a");
+    leave_data(&harness, &a);
+    let (said, notes) = succeed(&harness, &a, &["node", "drain", "a"]);
+    assert_eq!(said, "a is drained\n");
+    assert!(
+        notes.contains("that only a has stay there: there is no other control node"),
+        "{notes}"
+    );
+    succeed(&harness, &a, &["node", "resume", "a"]);
+
+    let b = harness.join("b", &a, "control,worker");
+    let (said, notes) = succeed(&harness, &a, &["node", "drain", "a"]);
+    assert!(said == "a is drained\n" && !notes.contains("stay there"), "{said}{notes}");
+    remove(&harness, a, &b);
+    assert_data_is_there(&harness, &b);
+}
+
+#[test]
+fn new_nodes_have_everything_once_the_status_promises_it() {
+    let harness = Harness::new();
+    let a = harness.start_first("a");
+    leave_data(&harness, &a);
+    let [b, _c] = ["b", "c"].map(|name| harness.join(name, &a, "control,worker"));
+    until_one_loss_is_survived(&harness, &b);
+    remove(&harness, a, &b);
+    assert_data_is_there(&harness, &b);
+}
+
+#[test]
+fn a_returning_node_copies_what_it_has_missed() {
+    let harness = Harness::new();
+    let mut a = harness.start_first("a");
+    let [mut b, mut c] = ["b", "c"].map(|name| harness.join(name, &a, "control"));
+    harness.leader(&a, 3);
+    c.end();
+    leave_data(&harness, &a);
+    c.restart(&harness);
+    until("nothing is missing", || {
+        let status = harness.json(&c, &["cluster", "status"])?;
+        let is_whole = status["survives"] == "the loss of any one machine";
+        (is_whole && status["missing"] == json!([])).then_some(())
+    });
+    // The remaining voter keeps only its journal and its history.
+    b.end();
+    for name in ["files", "blobs", "tails"] {
+        std::fs::remove_dir_all(b.dir().join(name)).unwrap();
+    }
+    a.end();
+    b.restart(&harness);
+    remove(&harness, a, &c);
+    let _worker = harness.join("w", &c, "worker");
+    assert_data_is_there(&harness, &c);
+}
+
+#[test]
+fn the_end_of_output_outlives_the_leader_on_which_it_was_written() {
+    let harness = Harness::new();
+    let [mut leader, other, _third] = harness.three();
+    succeed(&harness, &other, &["run", "--on", leader.name, "--", "echo", "precious"]);
+    let has_tail = |node: &Node| node.dir().join("tails/00000001.tails").exists();
+    assert!(has_tail(&leader), "it is stored before the end is known");
+    until("the other one has a copy", || has_tail(&other).then_some(()));
+    leader.end();
+    assert_eq!(succeed(&harness, &other, &["logs", "1"]).0, "precious\n");
+}
+
+#[test]
+fn the_status_and_a_drain_say_what_has_no_room_elsewhere() {
+    let harness = Harness::new();
+    let mut a = harness.start_first("a");
+    let get = format!("out={}", harness.path("first").display());
+    succeed(&harness, &a, &["run", "--get", &get, "--", "sh", "-c", "seq 1000000 > out"]);
+    let [b, _c] = ["b", "c"].map(|name| {
+        let (token, peer) = (harness.token(&a, &[]), a.ready["peer"].as_str().unwrap());
+        let join = ["join", peer, "--token", &token, "--peer", "127.0.0.1:0"];
+        harness.start(name, &[&join[..], &["--files-disk", "1MiB"]].concat())
+    });
+    harness.leader(&b, 3);
+    let status = until("the cause is named", || {
+        let status = succeed(&harness, &b, &["cluster", "status"]).0;
+        (status.matches("`up --files-disk` allows").count() == 2).then_some(status)
+    });
+    let expected = "survives  any crash, but not the loss of a machine while copies are missing\nmissing   `b` lacks 6.";
+    assert!(status.contains(expected), "{status}");
+    let notes = succeed(&harness, &b, &["node", "drain", "a"]).1;
+    assert!(notes.contains("stay there: `b` cannot copy them: files that are in use"), "{notes}");
+
+    a.kill();
+    let to = harness.path("got").display().to_string();
+    let notes = text(&harness.ask(&b, &["artifact", "get", "1", "--to", &to]).stderr);
+    assert!(notes.contains("the files are on no control node that answers"), "{notes}");
+    assert!(!notes.contains("no node answers at"), "{notes}");
+}
+
+#[test]
+fn history_that_could_not_be_copied_at_first_is_copied_later() {
+    let harness = Harness::new();
+    let a = harness.start_first("a");
+    let mut b = harness.join("b", &a, "control");
+    succeed(&harness, &a, &["run", "--", "true"]);
+    b.stop();
+    std::fs::write(b.dir().join("history/incomplete"), "").unwrap();
+    b.restart(&harness);
+    until("nothing is missing", || {
+        (harness.json(&b, &["cluster", "status"])?["missing"] == json!([])).then_some(())
+    });
+    assert!(harness.log("b").contains("history was copied from another node"));
+    succeed(&harness, &b, &["status", "1"]);
+}
+
+#[test]
+fn only_the_artifacts_of_runs_that_have_ended_expire() {
+    let harness = Harness::new();
+    let mut a = harness.start_first("a");
+    let job = "tasks: [{name: build, script: echo built > bin, artifacts: [bin]}, {name: ok, approval: true}]";
+    std::fs::write(harness.path("job.yaml"), job).unwrap();
+    succeed(&harness, &a, &["run", "-d", "--file", harness.path("job.yaml").to_str().unwrap()]);
+    succeed(&harness, &a, &["wait", "1/build"]);
+    let get = format!("old={}", harness.path("first").display());
+    succeed(&harness, &a, &["run", "--get", &get, "--", "sh", "-c", "echo old > old"]);
+    a.stop();
+    let files = |node: &Node| std::fs::read_dir(node.dir().join("files")).unwrap();
+    for file in files(&a) {
+        let long_ago = SystemTime::now() - Duration::from_secs(8 * 86_400);
+        std::fs::File::open(file.unwrap().path()).unwrap().set_modified(long_ago).unwrap();
+    }
+    let before = files(&a).count();
+    a.restart(&harness);
+    until("those of the second run have expired", || {
+        (files(&a).count() <= before / 2).then_some(())
+    });
+    let to = harness.path("got");
+    succeed(&harness, &a, &["artifact", "get", "1", "--to", to.to_str().unwrap()]);
+    assert!(
+        !harness.ask(&a, &["artifact", "get", "2", "--to", to.to_str().unwrap()]).status.success()
+    );
+}
