@@ -44,7 +44,8 @@ pub(crate) struct Call<'a> {
     path: String,
     key: Option<&'a str>,
     accept: &'a str,
-    body: Option<&'a Value>,
+    /// With its media type.
+    body: Option<(&'a str, String)>,
 }
 
 impl<'a> Call<'a> {
@@ -52,8 +53,20 @@ impl<'a> Call<'a> {
         Call { method: "GET", path, accept: "application/json", ..Call::default() }
     }
 
-    pub(crate) fn post(path: String, body: &'a Value) -> Call<'a> {
-        Call { method: "POST", body: Some(body), ..Call::get(path) }
+    pub(crate) fn post(path: String, body: &Value) -> Call<'a> {
+        Call {
+            method: "POST",
+            body: Some(("application/json", body.to_string())),
+            ..Call::get(path)
+        }
+    }
+
+    /// Uploads one file.
+    pub(crate) fn upload(name: &str, content: &str) -> Call<'a> {
+        let head = format!("content-disposition: form-data; name=\"file\"; filename=\"{name}\"");
+        let form = format!("--part\r\n{head}\r\n\r\n{content}\r\n--part--\r\n");
+        let body = Some(("multipart/form-data; boundary=part", form));
+        Call { method: "POST", body, ..Call::get("/v1/files".to_owned()) }
     }
 
     pub(crate) fn accept(self, accept: &'a str) -> Call<'a> {
@@ -82,12 +95,10 @@ impl<'a> Call<'a> {
             Some(key) => request.header("idempotency-key", key),
             None => request,
         };
-        let mut answer = match self.body {
+        let mut answer = match &self.body {
             None => agent.run(request.body(()).unwrap())?,
-            Some(body) => {
-                let request = request.header("content-type", "application/json");
-                agent.run(request.body(body.to_string()).unwrap())?
-            }
+            Some((media_type, body)) => agent
+                .run(request.header("content-type", *media_type).body(body.clone()).unwrap())?,
         };
         let body = answer.body_mut().with_config().limit(64 << 20).read_to_vec()?;
         Ok(Answer { status: answer.status().as_u16(), body })

@@ -80,7 +80,9 @@ impl<'a> Clients<'a> {
 
     fn submit(&self, rng: &mut Rng) {
         let work = Work::any(rng);
-        let job = work.job(self.log_dir);
+        let upload = |content| self.answer(&Call::upload("in", content), &[201], rng).json();
+        let tree = work.upload.as_deref().map(upload).map(|uploaded| uploaded["tree"].clone());
+        let job = work.job(self.log_dir, tree);
         let key = format!("chaos-{}", self.keys.fetch_add(1, Ordering::Relaxed));
         let run = self.submit_until_acknowledged(&job, &key, rng);
         self.accepted.lock().unwrap().push(Accepted { run, work: work.clone() });

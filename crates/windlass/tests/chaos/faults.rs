@@ -1,11 +1,13 @@
 //! Injects faults into random machines for random times.
 //!
-//! Every fault ends, so everything recovers. Simultaneous faults affect different machines.
+//! Every fault ends, so everything recovers. Simultaneous faults affect different machines. In between, machines
+//! are lost for good and replaced by empty ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::time::{Duration, Instant};
 
+use crate::clients::any;
 use crate::fault::Fault;
 use crate::machine::{LEASE, Machine};
 use crate::network::{Network, Wire};
@@ -15,6 +17,8 @@ use crate::task_log::{Freeze, boot_s};
 
 /// The most simultaneous faults.
 const ACTIVE_MAX: usize = 2;
+/// How long other faults occur before the next machine is replaced.
+const REPLACE_INTERVAL: Duration = Duration::from_secs(15);
 
 /// A fault in progress.
 struct Active {
@@ -34,6 +38,8 @@ pub(crate) struct Faults<'a> {
     begun: Instant,
     counts: BTreeMap<Fault, usize>,
     pub(crate) freezes: Vec<Freeze>,
+    /// The names of the machines that were replaced, in order.
+    pub(crate) replaced: Vec<&'static str>,
     /// The number of daemon restarts.
     restarts: usize,
 }
@@ -47,17 +53,24 @@ impl<'a> Faults<'a> {
             begun: Instant::now(),
             counts: BTreeMap::new(),
             freezes: Vec::new(),
+            replaced: Vec::new(),
             restarts: 0,
         }
     }
 
     /// Injects faults for this long, then ends all of them and waits until every daemon serves.
     pub(crate) fn storm(&mut self, length: Duration, rng: &mut Rng) {
+        let mut replaced_at = Instant::now();
         while self.begun.elapsed() < length {
             pass(rng.ms(300, 3_000));
             self.end_expired(Instant::now());
-            if self.active.len() < ACTIVE_MAX {
-                self.inject(rng);
+            if replaced_at.elapsed() < REPLACE_INTERVAL {
+                if self.active.len() < ACTIVE_MAX {
+                    self.inject(rng);
+                }
+            } else if self.active.is_empty() {
+                self.replace(rng);
+                replaced_at = Instant::now();
             }
         }
         if let Some(last) = self.active.iter().map(|active| active.until).max() {
@@ -71,7 +84,27 @@ impl<'a> Faults<'a> {
         let counts = self.counts.iter().map(|(fault, count)| format!("{count} {fault:?}"));
         let counts = counts.collect::<Vec<String>>().join(", ");
         let all: usize = self.counts.values().sum();
-        format!("{all} faults ({counts}), {} restarts of daemons", self.restarts)
+        let (restarts, replaced) = (self.restarts, self.replaced.join(" "));
+        format!("{all} faults ({counts}), {restarts} restarts of daemons, replaced: {replaced}")
+    }
+
+    /// Replaces a machine as soon as the cluster promises to survive that: mostly the control nodes, in turn, so
+    /// that in the end none has the data that was sent to it.
+    fn replace(&mut self, rng: &mut Rng) {
+        self.machines.iter().for_each(|machine| _ = machine.ready());
+        let (controls, workers): (Vec<&Machine>, Vec<&Machine>) =
+            self.machines.iter().partition(|machine| machine.is_control());
+        let turn = self.replaced.iter().filter(|name| controls.iter().any(|c| c.name == **name));
+        let turn = turn.count();
+        let lost = match self.replaced.len() % 4 {
+            1 => any(&workers, rng),
+            _ => controls[turn % controls.len()],
+        };
+        let through = controls[(turn + 1) % controls.len()];
+        through.until_a_loss_is_survived();
+        println!("{:7.2} Replace {}", self.begun.elapsed().as_secs_f64(), lost.name);
+        lost.replace(through);
+        self.replaced.push(lost.name);
     }
 
     /// Injects a random fault, unless no machine is available for it.

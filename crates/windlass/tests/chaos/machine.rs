@@ -123,6 +123,16 @@ impl Machine {
         });
     }
 
+    /// Waits until the cluster promises to survive the loss of any machine.
+    pub(crate) fn until_a_loss_is_survived(&self) {
+        find(|| {
+            let status = self.windlass(&["cluster", "status", "--json"]).output().unwrap();
+            let status: Value = serde_json::from_slice(&status.stdout).unwrap_or_default();
+            let is_promised = status["survives"] == "the loss of any one machine";
+            is_promised.then_some(()).ok_or_else(|| format!("{status:#}"))
+        });
+    }
+
     /// Fails if the daemon has exited by itself.
     pub(crate) fn assert_alive(&self) {
         let mut daemon = self.daemon.lock().unwrap();
@@ -165,6 +175,30 @@ impl Machine {
                 Err(format!("{leftovers} processes on {}", self.name))
             }
         });
+    }
+
+    /// Replaces the machine by an empty one of the same name, which joins the cluster of another. Only the token
+    /// of its clients stays.
+    pub(crate) fn replace(&self, through: &Machine) {
+        self.power_off();
+        for entry in std::fs::read_dir(self.data_dir()).unwrap() {
+            let path = entry.unwrap().path();
+            if path.is_dir() {
+                std::fs::remove_dir_all(path).unwrap();
+            } else if !path.ends_with("token") {
+                std::fs::remove_file(path).unwrap();
+            }
+        }
+        let old = self.node().unwrap().to_string();
+        find(|| {
+            let removed =
+                through.windlass(&["node", "rm", &old, "--force", "-y"]).output().unwrap();
+            let said = String::from_utf8_lossy(&removed.stderr).into_owned();
+            // An answer may have been lost.
+            let is_gone = removed.status.success() || said.contains("there is no node");
+            is_gone.then_some(()).ok_or(said)
+        });
+        self.join(through);
     }
 
     /// Kills the supervisor; its guard ends the remaining processes.

@@ -1,5 +1,6 @@
 //! Three control nodes and three workers, one of them behind NAT, under random faults: acknowledged runs are never
-//! lost, attempts of an element never overlap, and everything reported is true.
+//! lost, attempts of an element never overlap, and everything reported is true. Artifacts and the ends of output
+//! outlive the machines that had them.
 //!
 //! The seed determines which faults occur where, when and for how long. The timing of the processes still varies, so a
 //! seed does not reproduce a run exactly.
@@ -39,7 +40,8 @@ fn acknowledged_runs_survive_and_attempts_never_overlap() {
     });
     let calm = Instant::now();
     println!("{}", faults.summary());
-    let verdict = Verdict::once_all_ended(&machines, task_log, &faults.freezes);
+    let verdict = Verdict::once_all_ended(&machines, task_log, &faults);
+    assert!(!faults.replaced.is_empty() || minutes < MINUTES, "no machine was replaced");
     println!("all has ended {:.1} s after the last fault", calm.elapsed().as_secs_f64());
     verdict.assert_no_node_lost();
     let unanswered = clients.unanswered.into_inner();

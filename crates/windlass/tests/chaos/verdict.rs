@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use crate::client::{Answer, Call};
 use crate::clients::{Accepted, any};
+use crate::faults::Faults;
 use crate::machine::{LEASE, Machine};
 use crate::output::Outputs;
 use crate::polling::{find, find_within};
@@ -16,6 +17,8 @@ use crate::task_log::{Element, Freeze, LogEntry, TaskLog, overlaps};
 
 /// How many runs are also checked with commands, each of which starts a process.
 const BY_COMMAND: usize = 40;
+/// How much of the output of an attempt outlives its machine.
+const TAIL_BYTES: usize = 64 << 10;
 /// Counted from the last fault: leases have to expire, and queued runs have to finish.
 const ENDED_WITHIN: Duration = LEASE.saturating_mul(30);
 
@@ -23,11 +26,13 @@ const ENDED_WITHIN: Duration = LEASE.saturating_mul(30);
 pub(crate) struct Verdict<'a> {
     controls: Vec<&'a Machine>,
     freezes: &'a [Freeze],
+    replaced: &'a [&'static str],
     task_log: BTreeMap<Element, Vec<LogEntry>>,
     /// The number of repeated attempts.
     repeated: usize,
     excused: usize,
     elements: usize,
+    artifacts: usize,
 }
 
 impl<'a> Verdict<'a> {
@@ -35,7 +40,7 @@ impl<'a> Verdict<'a> {
     pub(crate) fn once_all_ended(
         machines: &'a [Machine],
         task_log: &TaskLog,
-        freezes: &'a [Freeze],
+        faults: &'a Faults<'_>,
     ) -> Verdict<'a> {
         let controls: Vec<_> = machines.iter().filter(|machine| machine.is_control()).collect();
         for control in &controls {
@@ -50,7 +55,17 @@ impl<'a> Verdict<'a> {
             });
         }
         let task_log = task_log.read();
-        Verdict { controls, freezes, task_log, repeated: 0, excused: 0, elements: 0 }
+        let (freezes, replaced) = (&faults.freezes, &faults.replaced);
+        Verdict {
+            controls,
+            freezes,
+            replaced,
+            task_log,
+            repeated: 0,
+            excused: 0,
+            elements: 0,
+            artifacts: 0,
+        }
     }
 
     /// Fails if a node is still lost. When this returns, every node has been registered for longer than a lease and its
@@ -86,10 +101,11 @@ impl<'a> Verdict<'a> {
         );
         let commands = self.check_commands(accepted, rng);
         format!(
-            "{} runs with {} elements and {} repeated attempts are as they must be, {commands} of them \
+            "{} runs with {} elements, {} artifacts and {} repeated attempts are as they must be, {commands} of them \
              by commands; {} attempts lived beside one that had been frozen",
             accepted.len(),
             self.elements,
+            self.artifacts,
             self.repeated,
             self.excused
         )
@@ -117,9 +133,44 @@ impl<'a> Verdict<'a> {
         let control = any(&self.controls, rng);
         let lines = Call::get(format!("/v1/runs/{run}/output")).accept("application/x-ndjson");
         let mut output = Outputs::read(&answer(control, &lines).body);
-        assert!(output.gaps.is_empty(), "{accepted:?} {:?} {:?}", output.gaps, output.marks);
+        let has_lost_output = (self.task_log.range((*run, 0)..=(*run, u32::MAX)))
+            .any(|(_, lines)| lines.iter().any(|line| self.was_replaced(line)));
+        assert!(
+            output.gaps.is_empty() || (has_lost_output && !output.marks.is_empty()),
+            "{accepted:?} {:?} {:?}",
+            output.gaps,
+            output.marks
+        );
         for element in shown {
             self.check_element(accepted, element, &mut output);
+        }
+        let control = *any(&self.controls, rng);
+        self.check_artifacts(accepted, control);
+    }
+
+    /// Whether the machine on which an attempt ran was replaced at some time.
+    fn was_replaced(&self, line: &LogEntry) -> bool {
+        self.replaced.contains(&&*line.node)
+    }
+
+    fn check_artifacts(&mut self, Accepted { run, work }: &Accepted, control: &Machine) {
+        let Some(upload) = work.upload.as_ref().filter(|_| work.exit_code().is_some()) else {
+            return;
+        };
+        for index in &work.indices {
+            let select =
+                if *index == 0 { String::new() } else { format!("&select=main%5B{index}%5D") };
+            for (path, content) in
+                [("in", upload.clone()), ("out", format!("{upload}{run}.{index}\n"))]
+            {
+                let file = Call::get(format!("/v1/runs/{run}/artifacts/file?path={path}{select}"));
+                assert_eq!(
+                    answer(control, &file.accept("*/*")).text(),
+                    content,
+                    "{path} of {run}.{index}"
+                );
+                self.artifacts += 1;
+            }
         }
     }
 
@@ -141,7 +192,8 @@ impl<'a> Verdict<'a> {
             let attempt = attempts.iter().find(is_same);
             let attempt = attempt.unwrap_or_else(|| panic!("unknown attempt {line:?}: {details}"));
             assert_eq!(attempt["fence"], line.fence, "{details}");
-            assert_eq!(attempt["node"], *line.node, "{details}");
+            // A node that was removed has no name any more.
+            assert!(attempt["node"] == *line.node || self.was_replaced(line), "{details}");
         }
         let Some(last) = attempts.last() else {
             assert!(state == "canceled" && lines.is_empty(), "{details}");
@@ -152,8 +204,19 @@ impl<'a> Verdict<'a> {
             let whole = code.is_some() && number == last["number"];
             let expected = accepted.work.output(accepted.run, index);
             let written = output.take(index, number);
+            let is_tail =
+                lines.iter().any(|line| number == line.attempt && self.was_replaced(line))
+                    && written.iter().map(Vec::len).sum::<usize>() == TAIL_BYTES;
             for (written, expected) in written.iter().zip(&expected) {
-                let right = if whole { written == expected } else { expected.starts_with(written) };
+                let right = match (whole, is_tail) {
+                    (true, true) => expected.ends_with(written),
+                    (true, false) => written == expected,
+                    (false, true) => {
+                        written.is_empty()
+                            || expected.windows(written.len()).any(|part| part == written)
+                    }
+                    (false, false) => expected.starts_with(written),
+                };
                 let (has, of) = (written.len(), expected.len());
                 assert!(right, "#{number} has {has} of {of} bytes: {details}\n{:?}", output.marks);
             }

@@ -23,6 +23,7 @@ say() {
 }
 write() { seq -f "$WINDLASS_RUN.$WINDLASS_INDEX %.0f" "$1" "$2"; }
 say start
+[ -e in ] && { cat in; echo "$WINDLASS_RUN.$WINDLASS_INDEX"; } >out
 write 1 "$1"
 echo "$WINDLASS_RUN.$WINDLASS_INDEX half" >&2
 [ "$2" = 0 ] || sleep "$2"
@@ -48,6 +49,8 @@ pub(crate) struct Work {
     /// The reserved CPU time.
     cpu_milli: u32,
     pub(crate) end: End,
+    /// The content of the file `in`, from which each element makes the artifact `out`.
+    pub(crate) upload: Option<String>,
 }
 
 /// The expected result of each element.
@@ -73,6 +76,7 @@ impl Work {
             ignores_sigterm: false,
             cpu_milli: 500,
             end: End::Code(0),
+            upload: (rng.from(0, 3) == 0).then(|| format!("upload {}\n", rng.from(0, 1 << 40))),
         };
         match rng.from(0, 18) {
             0..=2 => {}
@@ -98,8 +102,8 @@ impl Work {
         work
     }
 
-    /// The request body for REST.
-    pub(crate) fn job(&self, log_dir: &Path) -> Value {
+    /// The request body for REST. `tree` has its upload.
+    pub(crate) fn job(&self, log_dir: &Path, tree: Option<Value>) -> Value {
         let how = match self.end {
             End::Code(code) | End::Widened(code) => code.to_string(),
             End::Killed => "KILL".to_owned(),
@@ -118,6 +122,10 @@ impl Work {
         }
         if let End::Widened(code) = self.end {
             task["success_codes"] = json!([code]);
+        }
+        if let Some(tree) = tree {
+            task["files"] = json!([{ "tree": tree }]);
+            task["artifacts"] = json!(["in", "out"]);
         }
         json!({ "tasks": [task] })
     }
