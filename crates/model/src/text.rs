@@ -1,14 +1,32 @@
 //! Parses and formats amounts: durations, sizes and processors.
 
+mod respell;
+
 /// The text is not a valid amount.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{text}` is not {expected}")]
+#[error("`{text}` is not {expected}{}", self.advice())]
 pub struct InvalidAmount {
     /// The text.
     pub text: String,
     /// What was expected, with an example.
     pub expected: &'static str,
 }
+
+impl InvalidAmount {
+    /// The spelling to use for an amount that is written as for another program.
+    fn advice(&self) -> String {
+        let advice = match self.expected {
+            DURATION => respell::duration(&self.text).map(|meant| format!("; write `{meant}`")),
+            SIZE => respell::size(&self.text)
+                .map(|meant| format!("; write `{meant}`, whose unit is a power of 1024")),
+            _ => None,
+        };
+        advice.unwrap_or_default()
+    }
+}
+
+/// Of a longer message, only this many bytes at the start and at the end are kept.
+const ABRIDGED_BYTES: usize = 1_000;
 
 const DURATION: &str = "a duration such as `90s`, `1h30m` or `250ms`";
 const DURATION_WITH_UNIT: &str =
@@ -103,6 +121,15 @@ pub fn parse_signal(text: &str) -> Option<u8> {
     SIGNALS.iter().find(|(known, _)| *known == name).map(|(_, number)| *number)
 }
 
+/// A message without its middle, if it quotes so much that nobody would read it.
+pub fn abridged(text: &str) -> String {
+    if text.len() <= 2 * ABRIDGED_BYTES {
+        return text.to_owned();
+    }
+    let start = &text[..text.floor_char_boundary(ABRIDGED_BYTES)];
+    format!("{start}…{}", &text[text.ceil_char_boundary(text.len() - ABRIDGED_BYTES)..])
+}
+
 /// Formats a size with a suitable unit: `512 MiB`.
 pub fn size(bytes: u64) -> String {
     let units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
@@ -179,6 +206,12 @@ mod tests {
         assert_eq!(parse_cpus("0.5"), Ok(500));
         assert_eq!(parse_cpus("64"), Ok(64_000));
         assert!(parse_cpus("0.0005").is_err() && parse_cpus("-1").is_err());
+    }
+
+    #[test]
+    fn a_long_message_loses_its_middle() {
+        let kept = "ä".repeat(499);
+        assert_eq!(abridged(&format!("`{}`", "ä".repeat(9_000))), format!("`{kept}…{kept}`"));
     }
 
     #[test]
