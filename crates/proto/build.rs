@@ -44,7 +44,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "windlass.peer.v1.JoinRequest",
         "windlass.session.v1.OutputChunk",
     ];
+    let mut config = tonic_prost_build::Config::new();
+    config.enable_type_names();
     tonic_prost_build::configure()
+        .codec_path("crate::codec::Codec")
         .skip_debug(redacted)
         .bytes(".windlass.v1.SubmitRequest.job")
         .bytes(".windlass.record.v1.SubmitJob.job")
@@ -63,7 +66,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".windlass.peer.v1.FilesReply.values")
         .btree_map(".windlass.record.v1.TaskResults.artifacts")
         .btree_map(".windlass.record.v1.TaskResults.results")
-        .compile_fds(descriptors)?;
+        .compile_fds_with_config(descriptors, config)?;
     // A foreign protocol, which is not part of the descriptors for reflection either.
     let traces = protox::compile(["opentelemetry/trace.proto"], ["proto"])?;
     tonic_prost_build::configure().compile_fds(traces)?;

@@ -5,7 +5,6 @@ use std::sync::OnceLock;
 
 use model::{JobDefinition, JobGraph, JobSpec, TaskSpec, TaskState};
 use node::{Refused, query};
-use prost::Message;
 use proto::{api, job};
 
 use crate::caller::Caller;
@@ -39,10 +38,8 @@ fn submitted_task(encoded: &[u8]) -> Result<TaskSpec, proto::InvalidField> {
 
 /// A definition that is to be applied, completed in the same way.
 pub(crate) fn definition(encoded: &[u8]) -> Result<JobDefinition, proto::InvalidField> {
-    let mut definition =
-        job::Definition::decode(encoded).map_err(|_| proto::InvalidField("definition"))?;
-    definition.job.iter_mut().flat_map(|job| &mut job.tasks).try_for_each(complete)?;
-    JobDefinition::try_from(definition)
+    let (rest, encoded_job) = proto::split_definition(encoded)?;
+    Ok(JobDefinition { job: job(&encoded_job)?, ..rest })
 }
 
 fn complete(task: &mut job::Task) -> Result<(), proto::InvalidField> {

@@ -6,7 +6,9 @@
 //! must never make decisions: it only rejects messages that cannot be understood, with
 //! [`InvalidField`].
 
+mod codec;
 mod convert;
+mod count;
 pub mod frame;
 mod redacted;
 
@@ -14,7 +16,7 @@ pub use convert::resources::message as resources;
 pub use convert::{
     InvalidField, append_tasks, count_tasks, decode_definition, decode_job, decode_task,
     element_ranges, encode_definition, encode_head, encode_job, encoded_job_len, public_definition,
-    public_job, ranges, required, split_job,
+    public_job, ranges, required, split_definition, split_job,
 };
 
 #[allow(missing_docs, clippy::all, clippy::too_many_lines, unreachable_pub)]

@@ -1,5 +1,7 @@
 //! Decodes the jobs of an `apply`, unless there are too many of them or of their tasks.
 
+use model::JobDefinition;
+use model::definition::limits::{BYTES_MAX, TOO_LARGE};
 use model::job::limits::TASKS_MAX;
 use node::{JobToApply, Refused};
 use proto::api::JobToRegister;
@@ -26,7 +28,16 @@ pub(super) fn jobs(sent: Vec<JobToRegister>) -> Result<Vec<JobToApply>, Refused>
         let definition = convert::definition(&definition.unwrap_or_default()).map_err(invalid)?;
         Ok(JobToApply { definition, if_version })
     };
-    sent.into_iter().map(decode).collect()
+    let jobs: Vec<_> = sent.into_iter().map(decode).collect::<Result<_, Refused>>()?;
+    check_size(jobs.iter().map(|job| &job.definition)).map(|()| jobs)
+}
+
+/// Refuses jobs that are too large to be registered, before they are copied.
+pub(crate) fn check_size<'a>(
+    definitions: impl IntoIterator<Item = &'a JobDefinition>,
+) -> Result<(), Refused> {
+    let sizes = definitions.into_iter().map(|definition| proto::encoded_job_len(&definition.job));
+    if sizes.sum::<usize>() > BYTES_MAX { Err(invalid(TOO_LARGE)) } else { Ok(()) }
 }
 
 #[cfg(test)]

@@ -20,6 +20,8 @@ use crate::caller::Caller;
 use crate::calls::{Service, page_limit};
 use crate::refusal::invalid;
 
+pub(crate) use decode::check_size;
+
 impl Service {
     pub(crate) async fn apply_jobs(
         &self,

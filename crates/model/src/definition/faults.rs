@@ -2,7 +2,7 @@
 //!
 //! Cron expressions and time zones are checked by the crate `timetable`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::alerts::{Alert, AlertTarget};
 use super::params::{self, ParamSpec, ParamType};
@@ -10,7 +10,7 @@ use super::references::{Piece, pieces};
 use super::schedule::{Deadline, Overlap, ScheduleSpec, Timing};
 use super::{JobDefinition, Moment, limits};
 use crate::job::limits::{DURATION_MS_MAX, NAME_BYTES_MAX, REASON_BYTES_MAX};
-use crate::job::{Fault, Faults, TaskSpec, script_position};
+use crate::job::{Fault, Faults, Tally, TaskSpec, script_position};
 
 /// Any tick will do for validation: its text always has the same form.
 const SAMPLE: Moment = Moment { at_ms: 1_800_000_000_000, offset_s: 0 };
@@ -22,10 +22,17 @@ impl JobDefinition {
         faults.check(self.params.len() <= limits::PARAMS_MAX, "params", "more than 100 parameters");
         let few = self.schedules.len() <= limits::SCHEDULES_MAX;
         faults.check(few, "schedule", "more than 100 schedules");
+        // Each parameter becomes a variable of each task.
+        let values = self.job.tasks.iter().map(|task| task.values() + 2 * self.params.len());
+        if !self.params.is_empty()
+            && let Err(limit) = Tally::default().add_values(values.sum())
+        {
+            faults.check(false, "params", &format!("as variables, they make {limit}"));
+        }
         if !faults.is_empty() {
             return faults.into();
         }
-        faults.params(&self.params);
+        let are_distinct = faults.params(&self.params);
         let has_blanks = self.has_blanks();
         if self.has_references() {
             faults.references(self, has_blanks);
@@ -37,24 +44,32 @@ impl JobDefinition {
             let problem = format!("`{}` is the name of an earlier schedule", schedule.name);
             faults.check(names.insert(&schedule.name), &field("name"), &problem);
         }
-        faults.instances(self, has_blanks);
+        // Otherwise every task would repeat that a variable is set twice.
+        if are_distinct {
+            faults.instances(self, has_blanks);
+        }
         faults.into()
     }
 }
 
 impl Faults {
-    fn params(&mut self, params: &[ParamSpec]) {
-        let mut variables = BTreeSet::new();
+    /// Returns whether each parameter has a variable of its own.
+    fn params(&mut self, params: &[ParamSpec]) -> bool {
+        let mut variables = BTreeMap::new();
         for param in params {
             let field = format!("params.{}", param.name);
             let is_name = param.name.starts_with(|c: char| c.is_ascii_alphabetic())
                 && param.name.len() <= 64
                 && param.name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-            let problem = "is not a name: letters, digits and `_`, a letter first, at most 64";
+            let problem = "is not a name: the letters a to z and A to Z, digits and `_`, a letter first, at most 64";
             self.check(is_name, &field, problem);
             let variable = params::variable(&param.name);
-            let problem = format!("would set `{variable}`, as an earlier parameter does");
-            self.check(variables.insert(variable), &field, &problem);
+            if let Some(other) = variables.insert(variable.clone(), &param.name) {
+                let name = &param.name;
+                let problem =
+                    format!("`{name}` and `{other}` would both set `{variable}`; rename one");
+                self.check(false, &field, &problem);
+            }
             let short = param.description.len() <= REASON_BYTES_MAX;
             self.check(short, &format!("{field}.description"), "must be at most 1,000 bytes");
             let few = param.choices.len() <= limits::CHOICES_MAX;
@@ -67,6 +82,7 @@ impl Faults {
                 }
             }
         }
+        variables.len() == params.len()
     }
 
     fn references(&mut self, definition: &JobDefinition, has_blanks: bool) {
@@ -158,7 +174,11 @@ impl Faults {
     fn schedule(&mut self, field: &dyn Fn(&str) -> String, schedule: &ScheduleSpec) {
         let is_name = (1..=NAME_BYTES_MAX).contains(&schedule.name.len())
             && schedule.name.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
-        self.check(is_name, &field("name"), "must be 1 to 200 letters, digits, `.`, `_` and `-`");
+        self.check(
+            is_name,
+            &field("name"),
+            "must be 1 to 200 letters from a to z and A to Z, digits, `.`, `_` and `-`",
+        );
         match schedule.timing {
             Timing::Every(ms) => {
                 let good = (1_000..=DURATION_MS_MAX).contains(&ms) && ms % 1_000 == 0;

@@ -8,10 +8,11 @@ mod process;
 
 use std::collections::BTreeSet;
 
-pub(crate) use process::script_position;
+pub use process::script_position;
 
 use super::graph::{Names, Topology, reference};
 use super::{By, JobSpec, MaxFailed, Placement, Policy, Runner, TaskSpec};
+use crate::text::abridged;
 
 /// A fault in a job.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -23,12 +24,23 @@ pub struct Fault {
     pub problem: String,
 }
 
+impl Fault {
+    /// A fault whose texts may quote input of any length.
+    pub fn new(field: &str, problem: &str) -> Fault {
+        Fault { field: abridged(field), problem: abridged(problem) }
+    }
+}
+
 /// Limits on the contents of a job.
 pub mod limits {
     /// The maximum number of tasks.
     pub const TASKS_MAX: usize = 200_000;
     /// The maximum number of dependencies between them.
     pub const EDGES_MAX: usize = 2_000_000;
+    /// The maximum number of values in the lists and maps of all tasks, apart from `needs`.
+    pub const JOB_VALUES_MAX: usize = 3_000_000;
+    /// The maximum number of values in one task, and in a request or a file apart from its tasks.
+    pub const PART_VALUES_MAX: usize = 250_000;
     /// The maximum number of tasks that take their items from another one.
     pub const FAN_OUTS_MAX: usize = 1_000;
     /// The maximum number of runs that a run waits for.
@@ -180,7 +192,7 @@ impl Faults {
     #[cold]
     fn add(&mut self, field: &str, problem: &str) {
         if self.0.len() < limits::FAULTS_MAX {
-            self.0.push(Fault { field: field.to_owned(), problem: problem.to_owned() });
+            self.0.push(Fault::new(field, problem));
         }
     }
 
@@ -189,7 +201,7 @@ impl Faults {
             return;
         }
         let problem = format!(
-            "`{name}` is not a name: letters, digits, `.`, `_` and `-`, at most 200, not `last`, and not like a number"
+            "`{name}` is not a name: the letters a to z and A to Z, digits, `.`, `_` and `-`, at most 200, not `last`, and not like a number"
         );
         self.check(false, field, &problem);
     }

@@ -19,6 +19,7 @@ mod retention;
 mod retry;
 mod secret;
 mod source;
+mod tally;
 
 use std::sync::Arc;
 
@@ -32,8 +33,8 @@ use crate::state::TaskState;
 pub use array::ArraySpec;
 pub use cgroup::{IoLimit, Limits, OnOom};
 pub use container::{Container, Pull, Rootfs, Volume};
-pub use faults::{Fault, is_name, is_plain_name, limits};
-pub(crate) use faults::{Faults, script_position};
+pub(crate) use faults::Faults;
+pub use faults::{Fault, is_name, is_plain_name, limits, script_position};
 pub use files::{TaskFiles, Upload, plain_path};
 use graph::{JobGraph, TaskGraph};
 pub use items::{Items, ItemsKind};
@@ -45,6 +46,7 @@ pub use retention::{Keep, Retention};
 pub use retry::{Conditions, FailureClass, Retries};
 pub use secret::{Secret, SecretRef};
 pub use source::Source;
+pub use tally::{Tally, TooLarge};
 
 /// A job: named tasks that form one run when it is started.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -30,7 +30,7 @@ impl NamedSecrets<'_> {
     ) -> Result<(), Refused> {
         let invalid = |why: String| Err(Refused::Invalid(why));
         if !is_plain_name(name) {
-            return invalid("the name of a secret has at most 200 letters, digits, `.`, `_` and `-`, and a letter first".to_owned());
+            return invalid("the name of a secret has at most 200 letters from a to z and A to Z, digits, `.`, `_` and `-`, and a letter first".to_owned());
         }
         if value.len() > NAMED_SECRET_BYTES_MAX
             || value.contains(&0)

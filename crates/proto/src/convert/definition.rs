@@ -22,6 +22,24 @@ pub fn decode_definition(bytes: &[u8]) -> Result<JobDefinition, InvalidField> {
     job::Definition::decode(bytes).map_err(|_| InvalidField("definition"))?.try_into()
 }
 
+/// A definition without its job, and the encoding of that, for [`super::split_job`].
+pub fn split_definition(bytes: &[u8]) -> Result<(JobDefinition, Vec<u8>), InvalidField> {
+    #[derive(Message)]
+    struct Definition {
+        /// A message may come in several parts, which are merged.
+        #[prost(bytes = "vec", repeated, tag = "1")]
+        job: Vec<Vec<u8>>,
+        #[prost(message, repeated, tag = "2")]
+        params: Vec<job::Param>,
+        #[prost(message, repeated, tag = "3")]
+        schedules: Vec<job::Schedule>,
+    }
+    let Definition { job, params, schedules } =
+        Definition::decode(bytes).map_err(|_| InvalidField("definition"))?;
+    let rest = job::Definition { job: job.first().map(|_| Default::default()), params, schedules };
+    Ok((rest.try_into()?, job.concat()))
+}
+
 /// How many tasks an encoded definition has. Unlike decoding them, this takes no memory.
 pub fn count_tasks(definition: &[u8]) -> Result<usize, InvalidField> {
     #[derive(Message)]

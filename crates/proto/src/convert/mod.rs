@@ -14,7 +14,9 @@ pub(crate) mod resources;
 
 use std::ops::RangeInclusive;
 
-pub use definition::{count_tasks, decode_definition, encode_definition, public_definition};
+pub use definition::{
+    count_tasks, decode_definition, encode_definition, public_definition, split_definition,
+};
 pub use job_bytes::{
     append_tasks, decode_job, decode_task, encode_head, encode_job, encoded_job_len, split_job,
 };

@@ -88,7 +88,7 @@ fn invalid_arguments_of_run_exit_with_2() {
     check!(no_node, ["run", "--name", "8x", "--env", "WINDLASS_X=1", "--array", "1-20000000", "--", "true"], @r"
     exit code: 2
     --- stderr ---
-    error: name: `8x` is not a name: letters, digits, `.`, `_` and `-`, at most 200, not `last`, and not like a number
+    error: name: `8x` is not a name: the letters a to z and A to Z, digits, `.`, `_` and `-`, at most 200, not `last`, and not like a number
     error: env: `WINDLASS_X`: names in WINDLASS_ are Windlass's own
     error: array: has 20000000 elements; 1 to 10000000 are allowed
     ");

@@ -84,7 +84,7 @@ impl Faults {
 }
 
 /// The position of the word that a shell in this command runs as a script.
-pub(crate) fn script_position(command: &[String]) -> Option<usize> {
+pub fn script_position(command: &[String]) -> Option<usize> {
     let is_shell = |word: &String| SHELLS.contains(&word.rsplit('/').next().unwrap_or(word));
     let shell = command.iter().position(is_shell)?;
     let takes_script = |word: &str| {

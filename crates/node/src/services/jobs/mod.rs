@@ -68,9 +68,7 @@ impl Jobs<'_> {
             .await?;
         let encoded = jobs.iter().map(|job| self.encode(job)).collect::<Result<Vec<_>, _>>()?;
         if encoded.iter().map(|job| job.definition.len()).sum::<usize>() > limits::BYTES_MAX {
-            return Err(Refused::Invalid(
-                "the jobs take more than 4 MiB together; apply fewer at once".to_owned(),
-            ));
+            return Err(Refused::Invalid(limits::TOO_LARGE.to_owned()));
         }
         let is_dry_run = author.is_none();
         let versions = match author {
