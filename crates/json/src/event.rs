@@ -30,6 +30,7 @@ pub struct Event {
     pub task: Option<String>,
     /// The elements, as ranges `[first, last]` of array indices; at most 256. If the array has a
     /// step, a range includes only indices that exist in the array.
+    #[schema(value_type = Vec<Vec<u32>>)]
     pub elements: Vec<(u32, u32)>,
     /// The number of elements, including those beyond the 256 ranges.
     pub count: u64,

@@ -206,7 +206,7 @@ pub(super) struct Wanted {
 /// Download an artifact
 #[utoipa::path(get, path = "/v1/runs/{id}/artifacts/file", tag = "files", operation_id = "get_artifact",
     params(("id" = String, Path, description = "A run's number, `last`, or a job's name"), Wanted),
-    responses((status = 200, description = "The content of the file", content_type = "application/octet-stream")))]
+    responses((status = 200, description = "The content of the file", body = inline(super::binary::Binary), content_type = "application/octet-stream")))]
 pub(super) async fn download(
     State(rest): State<Rest>,
     caller: Caller,

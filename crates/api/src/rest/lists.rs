@@ -12,6 +12,7 @@ use json::{ItemsKind, List, hex};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
+use super::binary::Binary;
 use super::problem::Problem;
 use super::request::{Params, timeout_problem};
 use super::state::Rest;
@@ -35,7 +36,7 @@ pub(super) struct Upload {
 /// refers to it, and for some time before the first one does. With the kind `file`, it is a file of
 /// at most 4 MiB that tasks read as standard input.
 #[utoipa::path(post, path = "/v1/lists", tag = "lists", operation_id = "upload_list", params(Upload),
-    request_body(content_type = "application/octet-stream", description = "The list"),
+    request_body(content = inline(Binary), content_type = "application/octet-stream", description = "The list"),
     responses((status = 201, description = "The list is on disk", body = List),
         (status = 408, description = "The body took too long", body = super::Problem, content_type = "application/problem+json"),
         (status = 422, description = "The list is not of this kind", body = super::Problem, content_type = "application/problem+json"),

@@ -37,6 +37,7 @@ mod security;
 mod submit;
 mod summary;
 
+mod binary;
 mod cursor;
 mod limiter;
 mod negotiate;

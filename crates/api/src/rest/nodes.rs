@@ -183,7 +183,7 @@ pub(super) struct TakeSnapshot {
 /// keys, history and output. `windlass cluster snapshot check FILE` verifies that it is complete.
 #[utoipa::path(get, path = "/v1/cluster/snapshot", tag = "nodes", operation_id = "take_snapshot",
     params(TakeSnapshot),
-    responses((status = 200, description = "The snapshot", body = String, content_type = "application/octet-stream")))]
+    responses((status = 200, description = "The snapshot", body = inline(super::binary::Binary), content_type = "application/octet-stream")))]
 pub(super) async fn snapshot(
     State(rest): State<Rest>,
     caller: Caller,

@@ -178,6 +178,14 @@ mod tests {
         check("openapi.json", |_| openapi().to_pretty_json().unwrap() + "\n");
     }
 
+    /// Both are valid, but `openapi-python-client` refuses the first and leaves out the second.
+    #[test]
+    fn no_list_is_a_tuple_and_every_body_has_a_schema() {
+        let text = openapi().to_json().unwrap();
+        assert!(!text.contains(r#""items":false"#));
+        assert!(!text.contains(r#"octet-stream":{}"#));
+    }
+
     #[test]
     fn the_page_lists_every_route() {
         const END: &str = "<!-- end of routes -->";

@@ -72,7 +72,7 @@ pub(super) enum Wanted {
     params(("id" = String, Path, description = "A run's number, `last`, or a job's name"), ReadOutput,
         ("Last-Event-ID" = Option<String>, Header, description = "The id of the last event received")),
     responses((status = 200, description = "The output", content(
-        (String = "application/octet-stream"), (JsonLine = "application/x-ndjson"), (super::sse::ServerSentEvent = "text/event-stream")))))]
+        (inline(super::binary::Binary) = "application/octet-stream"), (JsonLine = "application/x-ndjson"), (super::sse::ServerSentEvent = "text/event-stream")))))]
 pub(super) async fn read(
     State(rest): State<Rest>,
     caller: Caller,
