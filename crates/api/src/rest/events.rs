@@ -166,7 +166,11 @@ fn sse_events(feed: EventFeed) -> impl Stream<Item = Result<SseEvent, Infallible
         let mut feed = feed?;
         match feed.next().await? {
             Ok(sent) => Some((Ok(sent), Some(feed))),
-            Err(refused) => Some((Ok(Problem::from(refused).event()), None)),
+            Err(refused) => {
+                // There may have been no event with an index yet.
+                let index = feed.events.resume_index().to_string();
+                Some((Ok(Problem::from(refused).event().id(index)), None))
+            }
         }
     })
 }

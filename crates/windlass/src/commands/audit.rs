@@ -116,8 +116,9 @@ async fn follow(client: &mut Client, args: Args) -> Result<u8, Failure> {
     let mut batches =
         batches.map_err(|status| client.failure("follow the audit", &status))?.into_inner();
     let (json, mut fresh) = (args.json, args.after.is_none());
+    let mut last = args.after.unwrap_or(0);
     let mut args = Some(args);
-    let mut last = 0;
+
     let ended = loop {
         let batch = tokio::select! {
             batch = batches.message() => batch,
@@ -139,10 +140,7 @@ async fn follow(client: &mut Client, args: Args) -> Result<u8, Failure> {
         batch.changes.iter().try_for_each(|change| print_change(change, json))?;
         warn_damaged(batch.damaged);
     };
-    if last > 0 {
-        out::note(format!("to continue from here: `windlass audit --after {last}`"));
-    }
-    ended
+    crate::show::resume::last_line("audit", last, ended)
 }
 
 fn print_change(change: &Change, json: bool) -> Result<(), Failure> {

@@ -11,7 +11,7 @@ use crate::client::{Client, Target};
 use crate::commands::filter;
 use crate::failure::Failure;
 use crate::show::table::{printable, screen_width};
-use crate::show::{color, fold, out, time};
+use crate::show::{color, fold, out, resume, time};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -90,7 +90,8 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         after: args.after,
         // Only the last of the stored events are printed, and those are known when the stream ends.
         kept: args.limit > 0,
-        follow: args.follow && (args.after.is_some() || args.limit == 0),
+        // Without `--after`, that end also tells where to resume if no event ever follows.
+        follow: args.follow && args.after.is_some(),
     };
     let columns = std::io::stdout().is_terminal().then(screen_width);
     let mut printer = EventPrinter { json: args.json, after: args.after.unwrap_or(0), columns };
@@ -114,8 +115,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         let request = EventsRequest { follow: true, after: Some(printer.after), ..request };
         return follow(&mut client, request, &mut printer).await;
     }
-    printer.token();
-    Ok(0)
+    resume::last_line("events", printer.after, Ok(0))
 }
 
 /// Prints events until Ctrl-C is pressed or the node is gone.
@@ -124,24 +124,18 @@ async fn follow(
     request: EventsRequest,
     printer: &mut EventPrinter,
 ) -> Result<u8, Failure> {
-    let mut events = open(client, request).await?;
-    loop {
-        let batch = tokio::select! {
-            batch = next(client, &mut events) => batch,
-            _ = tokio::signal::ctrl_c() => Ok(None),
-        };
-        match batch {
-            Ok(Some(batch)) => printer.batch(&batch)?,
-            Ok(None) => {
-                printer.token();
-                return Ok(0);
-            }
-            Err(failure) => {
-                printer.token();
-                return Err(failure);
-            }
+    let follow = async {
+        let mut events = open(client, request).await?;
+        while let Some(batch) = next(client, &mut events).await? {
+            printer.batch(&batch)?;
         }
-    }
+        Ok(())
+    };
+    let ended: Result<(), Failure> = tokio::select! {
+        ended = follow => ended,
+        _ = tokio::signal::ctrl_c() => Ok(()),
+    };
+    resume::last_line("events", printer.after, ended.map(|()| 0))
 }
 
 async fn open(
@@ -181,12 +175,6 @@ impl EventPrinter {
         match self.json {
             true => out::json_line(json),
             false => out::data(line(event, color::on_stdout(), self.columns)),
-        }
-    }
-
-    fn token(&self) {
-        if self.after > 0 {
-            out::note(format!("to continue from here: `windlass events --after {}`", self.after));
         }
     }
 }

@@ -11,5 +11,6 @@ pub(crate) mod out;
 pub(crate) mod output;
 pub(crate) mod page;
 pub(crate) mod progress;
+pub(crate) mod resume;
 pub(crate) mod table;
 pub(crate) mod time;

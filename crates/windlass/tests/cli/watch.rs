@@ -4,6 +4,7 @@ use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
 use crate::node::{Home, Node, until};
+use crate::rest::client::Call;
 
 /// The reason codes of the first group.
 fn codes(node: &Node, id: &str) -> Vec<String> {
@@ -108,6 +109,25 @@ fn events_can_be_followed() {
     assert!(line.contains(r#""kind":"run_ended""#), "{line}");
     follow.kill().unwrap();
     follow.wait().unwrap();
+}
+
+#[test]
+fn following_ends_with_an_index_even_if_there_was_no_event() {
+    let node = Home::new().up();
+    let mut follow = node.command(&["events", "-f", "-n", "0", "--kind", "run_ended"]);
+    let follow = follow.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    // It asks for the index first, and then for what follows.
+    let has_asked = |line: String| line.contains(r#"/Events",method"#) && line.ends_with(" 2");
+    until(|| Call::get(&node, "/metrics").lines().any(has_asked).then_some(()));
+    let home = node.crash();
+    let ended = follow.wait_with_output().unwrap();
+    let stderr = String::from_utf8(ended.stderr).unwrap();
+    assert!(!ended.status.success() && stderr.starts_with("error: "), "{stderr}");
+
+    let node = home.up();
+    node.windlass(&["run", "--", "true"]);
+    let after = stderr.rsplit("--after ").next().unwrap().trim_end_matches(['`', '\n']);
+    assert_eq!(events(&node, &["--after", after, "--kind", "run_ended"]).0.len(), 1, "{stderr}");
 }
 
 #[test]
