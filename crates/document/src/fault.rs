@@ -45,9 +45,10 @@ impl Fault {
     /// The message, the line in question, and carets under the faulty part.
     pub fn show(&self, name: &str, text: &str) -> String {
         let Position { line, column, width } = self.position;
+        let problem = printable(&self.problem);
         let mut shown = match line {
-            0 => format!("{name}: {}", self.problem),
-            _ => format!("{name}:{line}:{column}: {}", self.problem),
+            0 => format!("{name}: {problem}"),
+            _ => format!("{name}:{line}:{column}: {problem}"),
         };
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
         if let Some(source_line) = lines(text).nth((line as usize).wrapping_sub(1)) {
@@ -61,10 +62,19 @@ impl Fault {
             let _ = write!(shown, "\n  {gutter} | {source_line}\n  {margin} | {before}{carets}");
         }
         if let Some(hint) = &self.hint {
-            let _ = write!(shown, "\nhint: {hint}");
+            let _ = write!(shown, "\nhint: {}", printable(hint));
         }
         shown
     }
+}
+
+/// A message whose control characters are escaped, so that a terminal shows them instead of obeying.
+fn printable(message: &str) -> String {
+    let mut shown = String::new();
+    for c in message.chars() {
+        if c.is_control() { shown.extend(c.escape_default()) } else { shown.push(c) }
+    }
+    shown
 }
 
 /// The lines of a text as YAML counts them: a carriage return alone ends one as well.
@@ -107,6 +117,12 @@ mod tests {
         ");
         let whole = Fault::at(Position::default(), "too large");
         assert_eq!(whole.show("w", "x"), "w: too large");
+    }
+
+    #[test]
+    fn control_characters_are_escaped() {
+        let fault = Fault::at(Position::default(), "`a\u{1b}[2J\n`").hint("`\u{9b}`");
+        assert_eq!(fault.show("w", ""), "w: `a\\u{1b}[2J\\n`\nhint: `\\u{9b}`");
     }
 
     #[test]

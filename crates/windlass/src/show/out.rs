@@ -45,7 +45,7 @@ pub(crate) fn json_line(value: &impl serde::Serialize) -> Result<(), Failure> {
 /// Prints a note for the user to stderr. Errors are ignored, since nobody may be reading.
 pub(crate) fn note(text: impl AsRef<str>) {
     if !IS_FULL_SCREEN.load(Ordering::Relaxed) {
-        let write = || writeln!(io::stderr().lock(), "windlass: {}", text.as_ref());
+        let write = || writeln!(io::stderr().lock(), "windlass: {}", harmless(text.as_ref()));
         let _ = progress::suspend_bar(write);
     }
 }
@@ -57,5 +57,16 @@ pub(crate) fn set_full_screen(full_screen: bool) {
 
 /// Prints an error.
 pub(crate) fn failure(failure: &Failure) {
-    let _ = writeln!(io::stderr().lock(), "{failure}");
+    let _ = writeln!(io::stderr().lock(), "{}", harmless(&failure.to_string()));
+}
+
+/// Messages quote files, arguments and what other users have submitted. Their control characters are
+/// escaped, so that a terminal shows them instead of obeying.
+fn harmless(message: &str) -> String {
+    let mut shown = String::new();
+    for c in message.chars() {
+        let is_obeyed = c.is_control() && !matches!(c, '\n' | '\t');
+        if is_obeyed { shown.extend(c.escape_default()) } else { shown.push(c) }
+    }
+    shown
 }
