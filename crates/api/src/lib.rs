@@ -18,6 +18,7 @@ mod graph;
 mod health;
 mod hints;
 mod jobs;
+mod list_text;
 mod listener;
 mod logins;
 mod metrics;

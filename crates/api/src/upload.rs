@@ -7,6 +7,7 @@ use proto::api::{UploadRequest, UploadResponse};
 use proto::job::items::Kind;
 use tonic::{Status, Streaming};
 
+use crate::list_text::ListText;
 use crate::refusal::{invalid, status};
 
 /// Writes the pieces one after the other, so that a client faster than the disk has to wait.
@@ -28,14 +29,18 @@ pub(crate) async fn upload(
         _ => return Err(invalid_status("kind: must be said before the first bytes")),
     };
     let mut upload = handle.uploads().begin(kind).await.map_err(|refused| status(&refused))?;
+    let mut text = ListText::new(kind);
     while let Some(piece) = pieces.message().await? {
         match piece.part {
             Some(Part::Data(bytes)) => {
+                let bytes = text.piece(bytes).map_err(|refused| status(&refused))?;
                 upload.write(bytes).await.map_err(|refused| status(&refused))?;
             }
             _ => return Err(invalid_status("kind: is said once, before the first bytes")),
         }
     }
+    let rest = text.rest().map_err(|refused| status(&refused))?;
+    upload.write(rest).await.map_err(|refused| status(&refused))?;
     let stored = upload.finish().await.map_err(|refused| status(&refused))?;
     Ok(UploadResponse {
         blob: stored.items.blob_sha256.to_vec(),

@@ -6,6 +6,8 @@
 //! This crate must never know what a document means, or read a file.
 
 mod basic;
+mod compose;
+mod encoding;
 mod fault;
 mod node;
 mod read;
@@ -14,7 +16,10 @@ mod syntax;
 #[cfg(test)]
 mod tests;
 
+pub use compose::Taken;
+pub use encoding::{MARK_BYTES_MAX, OtherEncoding, without_mark};
 pub use fault::{Fault, Position, closest};
 pub use node::Node;
-pub use read::{read, read_streamed};
+pub use read::{Limits, read, read_items, read_streamed};
+pub use size::MAP_VALUES;
 pub use streamed::Items;

@@ -5,36 +5,16 @@
 
 use std::io::{self, Cursor, Read};
 
-/// The longest byte-order mark.
-const BOM_BYTES_MAX: u64 = 4;
-const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
-
-/// The text is not UTF-8.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "it is in {0}, and is read in UTF-8 alone; save it so, or turn it into that with `iconv -f {0} -t UTF-8`"
-)]
-pub(crate) struct UnsupportedEncoding(&'static str);
+use document::{MARK_BYTES_MAX, without_mark};
 
 /// The text without its byte-order mark, if it has one.
 pub(crate) fn text<R: Read>(mut file: R) -> io::Result<impl Read + use<R>> {
     let mut head = Vec::new();
-    file.by_ref().take(BOM_BYTES_MAX).read_to_end(&mut head)?;
+    file.by_ref().take(MARK_BYTES_MAX as u64).read_to_end(&mut head)?;
     let rest =
-        strip_bom(&head).map_err(|other| io::Error::new(io::ErrorKind::InvalidData, other))?;
+        without_mark(&head).map_err(|other| io::Error::new(io::ErrorKind::InvalidData, other))?;
     let rest = Cursor::new(rest.to_vec());
     Ok(rest.chain(file))
-}
-
-/// Removes a byte-order mark from the start of a text.
-fn strip_bom(head: &[u8]) -> Result<&[u8], UnsupportedEncoding> {
-    match head {
-        [0xff, 0xfe, 0, 0] | [0, 0, 0xfe, 0xff] => Err(UnsupportedEncoding("UTF-32")),
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Err(UnsupportedEncoding("UTF-16")),
-        // UTF-16 without a mark: ASCII characters take two bytes, one of them NUL.
-        [a, 0, b, 0] | [0, a, 0, b] if *a > 0 && *b > 0 => Err(UnsupportedEncoding("UTF-16")),
-        head => Ok(head.strip_prefix(UTF8_BOM).unwrap_or(head)),
-    }
 }
 
 #[cfg(test)]

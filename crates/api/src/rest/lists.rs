@@ -17,6 +17,7 @@ use super::problem::Problem;
 use super::request::{Params, timeout_problem};
 use super::state::Rest;
 use crate::caller::Caller;
+use crate::list_text::ListText;
 
 /// How long a client may take to send the next piece.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -49,6 +50,7 @@ pub(super) async fn upload(
 ) -> Result<Response, Problem> {
     caller.require_submitter_or_task("upload a list")?;
     let mut upload = rest.service.handle.uploads().begin(kind.into()).await?;
+    let mut text = ListText::new(kind.into());
     loop {
         let piece = tokio::time::timeout(PIECE_TIMEOUT, body.frame()).await;
         let Some(piece) = piece.map_err(|_| timeout_problem("the next piece"))? else { break };
@@ -56,9 +58,10 @@ pub(super) async fn upload(
             .map_err(|error| Problem::bad_request(format!("the list ended early: {error}")))?;
         // Trailers are not part of the list.
         if let Ok(bytes) = piece.into_data() {
-            upload.write(bytes.to_vec()).await?;
+            upload.write(text.piece(bytes.to_vec())?).await?;
         }
     }
+    upload.write(text.rest()?).await?;
     let stored = upload.finish().await?;
     let list = List {
         blob: hex(&stored.items.blob_sha256),
