@@ -7,14 +7,14 @@ use json::{Cancel, Job, Purge, Rerun, SetPriority};
 pub fn bodies(bytes: &[u8]) {
     let _ = (json::read::<Cancel>(bytes), json::read::<Rerun>(bytes), json::read::<Purge>(bytes));
     let _ = json::read::<SetPriority>(bytes);
-    let Ok(read) = json::read::<Job>(bytes) else { return };
+    let Ok(read) = json::read_job(bytes, &|| true) else { return };
     assert!(read.faults.iter().all(|fault| !fault.field.is_empty()));
-    let Ok(spec) = read.value.into_spec() else { return };
-    let is_good = spec.faults().is_empty();
+    let spec = read.value;
+    let is_good = read.faults.is_empty() && spec.faults().is_empty();
     let shown = serde_json::to_vec(&Job::from(&spec)).expect("the value is valid JSON");
     if is_good {
-        let again = json::read::<Job>(&shown).ok().filter(|again| again.faults.is_empty());
-        let again = again.and_then(|again| again.value.into_spec().ok());
+        let again = json::read_job(&shown, &|| true).ok().filter(|again| again.faults.is_empty());
+        let again = again.map(|again| again.value);
         assert_eq!(again.as_ref(), Some(&spec), "the job changes in a round trip");
     }
 }

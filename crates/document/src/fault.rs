@@ -96,6 +96,8 @@ fn excerpt(line: &str, before: usize) -> (String, usize) {
 
 /// The most similar known word, if any is similar enough.
 pub fn closest<'a>(word: &str, known: &'a [String]) -> Option<&'a str> {
+    // Comparing takes the product of both lengths.
+    (word.len() <= LINE_CHARS_MAX).then_some(())?;
     let rated = known.iter().map(|one| (strsim::jaro_winkler(word, one), one));
     let best = rated.max_by(|a, b| a.0.total_cmp(&b.0))?;
     (best.0 >= SIMILARITY_MIN).then_some(best.1.as_str())

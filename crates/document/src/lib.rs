@@ -11,8 +11,10 @@ mod encoding;
 mod fault;
 mod node;
 mod read;
+mod size;
 mod streamed;
 mod syntax;
+mod tag;
 #[cfg(test)]
 mod tests;
 

@@ -16,6 +16,16 @@ pub enum Node {
 }
 
 impl Node {
+    /// How many lists and maps are within each other in it.
+    pub(crate) fn depth(&self) -> usize {
+        let deepest = match self {
+            Node::Empty | Node::Value(_) => return 0,
+            Node::List(items) => items.iter().map(|item| item.1.depth()).max(),
+            Node::Map(entries) => entries.iter().map(|entry| entry.3.depth()).max(),
+        };
+        1 + deepest.unwrap_or(0)
+    }
+
     /// Whether two values are equal apart from their positions.
     pub fn means_the_same(&self, other: &Node) -> bool {
         match (self, other) {

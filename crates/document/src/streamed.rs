@@ -18,13 +18,14 @@ pub type Items<'a> = &'a mut dyn Iterator<Item = Node>;
 
 pub(crate) fn read<T: Send>(
     text: &str,
+    values_max: usize,
     key: &str,
     take: impl Fn(Items<'_>) -> Option<T> + Sync,
 ) -> Option<(Node, Vec<T>)> {
     basic::has_ordinary_characters(text).then_some(())?;
     let read = |text: &str, until: Option<Start>| {
         let mut taken = None;
-        let rest = document(text, key, until, |list| {
+        let rest = document(text, values_max, key, until, |list| {
             let all = take(list).filter(|_| list.state != State::Open)?;
             taken = Some((all, list.state));
             (list.state == State::Ended).then_some(())
@@ -32,7 +33,7 @@ pub(crate) fn read<T: Send>(
         Some((rest, taken?))
     };
     thread::scope(|scope| {
-        let second = guess_middle(text, key).and_then(|(first, middle)| {
+        let second = guess_middle(text, values_max, key).and_then(|(first, middle)| {
             let work = move || read(&[&text[..first], &text[middle.offset..]].concat(), None);
             let thread = thread::Builder::new().name("yaml".to_owned());
             Some((middle, thread.spawn_scoped(scope, work).ok()?))
@@ -55,9 +56,9 @@ struct Start {
 }
 
 /// The offset of the first item, and a place after the middle of the text that could replace it.
-fn guess_middle(text: &str, key: &str) -> Option<(usize, Start)> {
+fn guess_middle(text: &str, values_max: usize, key: &str) -> Option<(usize, Start)> {
     let mut starts = Vec::new();
-    document(text, key, None, |list| {
+    document(text, values_max, key, None, |list| {
         while starts.len() < 2 && list.next().is_some() {
             starts.push(list.last_start?);
         }
@@ -76,11 +77,12 @@ fn guess_middle(text: &str, key: &str) -> Option<(usize, Start)> {
 /// Reads a document that is a map, but lets `read_list` read the list of `key`.
 fn document(
     text: &str,
+    values_max: usize,
     key: &str,
     until: Option<Start>,
     read_list: impl FnOnce(&mut List<'_, '_>) -> Option<()>,
 ) -> Option<Node> {
-    let (mut cursor, mut read_list) = (Cursor::new(text), Some(read_list));
+    let (mut cursor, mut read_list) = (Cursor::new(text, values_max), Some(read_list));
     let (_, root) = Collection::DOCUMENT.enter(&mut cursor).filter(|(_, root)| root.is_map())?;
     let rest = basic::map(&mut cursor, root, |cursor, name| {
         if name != key {
@@ -88,7 +90,10 @@ fn document(
         }
         let (position, collection) = root.enter(cursor).filter(|(_, list)| !list.is_map())?;
         let (state, is_first, last_start) = (State::Open, true, None);
-        read_list.take()?(&mut List { cursor, collection, until, state, is_first, last_start })?;
+        let values_left = cursor.values_left;
+        let mut list = List { cursor, collection, values_max, until, state, is_first, last_start };
+        read_list.take()?(&mut list)?;
+        cursor.values_left = values_left;
         Some((position, Node::List(Vec::new())))
     })?;
     cursor.end().map(|()| rest)
@@ -107,6 +112,8 @@ enum State {
 struct List<'a, 'b> {
     cursor: &'b mut Cursor<'a>,
     collection: Collection,
+    /// The limit for each item.
+    values_max: usize,
     until: Option<Start>,
     state: State,
     is_first: bool,
@@ -124,6 +131,7 @@ impl List<'_, '_> {
         if self.last_start == self.until {
             return Err(State::Interrupted);
         }
+        self.cursor.values_left = self.values_max;
         let (_, item) = basic::value(self.cursor, self.collection, 2).ok_or(State::Faulty)?;
         Ok(item)
     }
@@ -147,7 +155,7 @@ mod tests {
 
     /// Reads the list `t`, and puts its items back. Also says how many parts there were.
     fn joined(text: &str) -> Option<(Node, usize)> {
-        let (mut rest, parts) = read(text, "t", |items| Some(items.collect::<Vec<_>>()))?;
+        let (mut rest, parts) = read(text, 1_000, "t", |items| Some(items.collect::<Vec<_>>()))?;
         let (count, Node::Map(entries)) = (parts.len(), &mut rest) else { panic!("not a map") };
         let entry = entries.iter_mut().find(|entry| entry.1 == "t").unwrap();
         assert_eq!(entry.3, Node::List(Vec::new()));
@@ -155,7 +163,6 @@ mod tests {
         Some((rest, count))
     }
 
-    /// Short texts are left to the complete reader.
     fn is_read_as(text: &str, expected: &Node) -> bool {
         crate::read(text, 1 << 20).is_ok_and(|read| read.means_the_same(expected))
     }
@@ -196,12 +203,12 @@ mod tests {
         for text in [twice, &HALVED[2].replace('1', "["), &HALVED[2].replace('5', "["), "a: b"] {
             assert_eq!(joined(text), None, "{text}");
         }
-        assert_eq!(read(HALVED[2], "t", |items| items.next()), None);
+        assert_eq!(read(HALVED[2], 1_000, "t", |items| items.next()), None);
         for refused in ["1", "5"].map(|text| Node::Value(text.to_owned())) {
             let is_good =
                 |item: Node| !matches!(item, Node::Map(entries) if entries[0].3 == refused);
             let take = |mut items: Items<'_>| Iterator::all(&mut items, is_good).then_some(());
-            assert_eq!(read(HALVED[2], "t", take), None);
+            assert_eq!(read(HALVED[2], 1_000, "t", take), None);
         }
     }
 

@@ -5,19 +5,22 @@
 
 use std::borrow::Cow;
 
-use serde_saphyr::{Error, Location};
+use serde_saphyr::granit_parser::{ErrorKind, ScanError, Span};
 
 use crate::fault::{Fault, Position, lines};
+use crate::size::too_deep;
 
 const QUOTES: [char; 7] = ['“', '”', '„', '‘', '’', '‚', '«'];
 
-pub(crate) fn position(location: Location) -> Position {
-    let small = |number: u64| u32::try_from(number).unwrap_or(u32::MAX);
-    Position {
-        line: small(location.line()),
-        column: small(location.column()),
-        width: small(location.span().len()),
-    }
+pub(crate) fn position(span: Span) -> Position {
+    let small = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
+    let (line, column) = (small(span.start.line()), small(span.start.col() + 1));
+    Position { line, column, width: small(span.len()) }
+}
+
+/// Whether a scalar without quotes stands for no value.
+pub(crate) fn is_null(text: &str) -> bool {
+    text.is_empty() || text == "~" || text.eq_ignore_ascii_case("null")
 }
 
 /// Refuses a NUL byte, at which the parser would stop as if the file ended there.
@@ -45,10 +48,10 @@ pub(crate) fn escape_json(text: &str) -> Cow<'_, str> {
 
 /// In JSON, a comment with `//` would become a part of the next key.
 pub(crate) fn check_key(source: &str, position: Position) -> Result<(), Fault> {
-    if source.starts_with("// ") {
-        return Err(Fault::at(position, "a comment begins with `#`, not `//`"));
+    match source.starts_with("// ") {
+        true => Err(Fault::at(position, "a comment begins with `#`, not `//`")),
+        false => Ok(()),
     }
-    check_scalar(source, position)
 }
 
 /// Refuses a scalar without quotes that begins with a typographic quote, or that begins or ends
@@ -79,27 +82,26 @@ fn unusual_space(space: char) -> String {
     format!("the line contains a non-breaking or invisible space (U+{:04X})", u32::from(space))
 }
 
+/// The fault for an alias without an anchor, which is mostly a pattern or a cron expression.
+pub(crate) fn no_anchor(name: &str, position: Position) -> Fault {
+    let problem = format!("YAML takes `*{name}` for an alias, and there is no anchor `&{name}`");
+    Fault::at(position, problem).hint(format!("as text, `*{name}` needs quotes"))
+}
+
 /// The fault for an error of the parser.
-pub(crate) fn fault(error: &Error, text: &str) -> Fault {
-    let position = error.location().map(position).unwrap_or_default();
+pub(crate) fn fault(error: &ScanError, text: &str) -> Fault {
+    let position = Position { width: 1, ..position(Span::empty(*error.marker())) };
+    if matches!(error.kind(), ErrorKind::RecursionLimitExceeded) {
+        return too_deep(position);
+    }
     let line = |back: usize| lines(text).nth((position.line as usize).checked_sub(back)?);
     // The parser may notice a fault only in the next line.
     let hint = line(1).and_then(hint).or_else(|| line(2).and_then(hint_for_stray_text));
-    Fault { position, problem: problem(error), hint }
-}
-
-fn problem(error: &Error) -> String {
-    let text = error.without_snippet().to_string();
-    // The message ends with the position, which is shown separately, or with advice for programmers.
-    let first = text.lines().next().unwrap_or_default();
-    let message = first.split(" at line ").next().unwrap_or_default();
-    let message = message.rsplit_once(": line ").map_or(message, |(message, _)| message);
-    let message = message.split(", set DuplicateKeyPolicy").next().unwrap_or_default();
-    if message.starts_with("multiple YAML documents") {
-        return "a second document begins here, but a file has only one".to_owned();
-    }
+    let message = error.info();
     let mut chars = message.chars();
-    chars.next().into_iter().flat_map(char::to_lowercase).chain(chars).collect()
+    let problem: String =
+        chars.next().into_iter().flat_map(char::to_lowercase).chain(chars).collect();
+    Fault { hint, ..Fault::at(position, problem) }
 }
 
 /// The likely cause of a syntax error in this line.
@@ -114,6 +116,8 @@ fn hint(line: &str) -> Option<String> {
         "the line contains typographic quotes; write `\"` instead"
     } else if has(&[": * ", ": */", ": @", "- * ", "- */", "- @", "[@", "[* ", "[*/"]) {
         "a value that begins with `*` or `@` needs quotes"
+    } else if has(&[": !", "- !", "[!", ", !"]) {
+        "a value that begins with `!` needs quotes"
     } else if line.contains("[*]") && line.matches('[').count() > line.matches("[*]").count() {
         "inside of `[…]`, a value with `[*]` needs quotes"
     } else if has(&[" ${", "[${", "=${"]) && has(&["[", ": {"]) {

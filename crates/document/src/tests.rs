@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use crate::{Node, read};
+use crate::{Limits, Node, Taken, read, read_items, read_streamed};
 
 const BYTES_MAX: usize = 4 << 20;
 
@@ -62,6 +62,9 @@ fn scalars_keep_their_spelling() {
 #[test]
 fn a_document_may_be_empty() {
     ["", "\n", "# only this\n", "---\n"].into_iter().for_each(|text| check(text, "-"));
+    for text in ["a: 1\n---\n", "---\n# b\n---\na: 1\n...\n--- # c\n\n"] {
+        check(text, "{a=1}");
+    }
 }
 
 #[test]
@@ -74,6 +77,9 @@ fn anchors_and_merge_keys_work() {
     check("a: &n 010\nb: *n", "{a=010 b=010}");
     check("a: &m {x: 1.0, y: [2]}\nb: *m", "{a={x=1.0 y=[2]} b={x=1.0 y=[2]}}");
     check("a: &m {x: 01, y: [02]}\nb: {<<: *m, x: 3}", "{a={x=01 y=[02]} b={x=3 y=[02]}}");
+    check("- &a {x: 1}\n- {<<: [*a, {x: 2, y: 2}], '<<': 3}", "[{x=1} {<<=3 x=1 y=2}]");
+    check_fault("a: {<<: b}", "1:9", "takes a map");
+    check_fault("a: &a [*a]", "1:8", "cannot be a part of what it stands for");
     let many = format!("- &m {{x: 1}}\n{}", "- {<<: *m}\n".repeat(11_000));
     assert!(read(&many, BYTES_MAX).is_ok());
 }
@@ -82,11 +88,83 @@ fn anchors_and_merge_keys_work() {
 fn aliases_that_multiply_are_refused() {
     let level = |n: u32| format!("a{n}: &a{n} [{}]\n", format!("*a{}, ", n - 1).repeat(9));
     let text = format!("a0: &a0 x\n{}", (1..12).map(level).collect::<String>());
-    assert!(read(&text, text.len()).is_err());
-    assert!(read(&"[".repeat(10_000), BYTES_MAX).is_err());
+    check_fault(&text, "", "too much");
+    let long = format!("a: &a {}\nb: [{}]", "x".repeat(1 << 20), "*a, ".repeat(65));
+    check_fault(&long, "2:", "the aliases expand to too much");
 }
 
-/// It has more values than the parser's default budget allows, and too many for a quadratic search.
+#[test]
+fn nesting_is_limited() {
+    let nested = |depth, inner| format!("{}{inner}{}", "[".repeat(depth), "]".repeat(depth));
+    assert!(read(&nested(64, ""), BYTES_MAX).is_ok());
+    check_fault(&nested(65, ""), "1:65", "nested more than 64 deep");
+    check_fault(&"[".repeat(10_000), "1:", "nested more than 64 deep");
+    let by_alias = format!("- &a {}\n- {}", nested(40, ""), nested(40, "*a"));
+    check_fault(&by_alias, "2:43", "nested more than 64 deep");
+}
+
+#[test]
+fn a_value_that_begins_with_an_exclamation_mark_needs_quotes() {
+    for (text, place) in [
+        ("a: ! (b == c)", "1:4"),
+        ("a: !(b == c)", "1:4"),
+        ("a: !${b}", "1:"),
+        ("a: ! 'b'", "1:4"),
+        ("a: [b, !c]", "1:8"),
+        ("a: [test, !, -f, b]", "1:11"),
+        ("a: !int 5", "1:4"),
+        ("a: !!b c", "1:4"),
+        ("a: !b!c d", "1:"),
+        ("a: !Ref {b: c}", "1:4"),
+        ("a: !!str [b]", "1:4"),
+        ("a: !include |\n  b", "1:4"),
+        ("!a b: c", "1:1"),
+        ("--- !a\nb: c", "1:5"),
+    ] {
+        check_fault(text, place, "begins with `!` needs quotes");
+    }
+    check("a: '!b'\nc: d != !e\nf: |\n  ! g", "{a=!b c=d != !e f=! g\n}");
+    check("!!map {a: !!str null, b: !!null '', c: !!seq [!!binary w6Q=]}", "{a=null b=- c=[ä]}");
+}
+
+#[test]
+fn the_items_of_the_long_list_have_a_budget_each() {
+    let limits = Limits { bytes_max: BYTES_MAX, values_max: 20 };
+    let text = |items: usize, rest: usize| {
+        let item = format!("- [{}]\n", "a,".repeat(items));
+        format!("t:\n{}u: [{}]", item.repeat(2_000), "b,".repeat(rest))
+    };
+    for (text, is_read) in [(text(19, 1), true), (text(20, 1), false), (text(19, 20), false)] {
+        let read = read_items(&text, limits, "t", |_, _| Taken::Dropped);
+        assert_eq!(
+            read.map(|root| flat(&root.unwrap())).ok(),
+            is_read.then(|| "{t=[] u=[b]}".into())
+        );
+        assert_eq!(
+            read_streamed(&text, limits, "t", |items| Some(items.count())).is_some(),
+            is_read
+        );
+    }
+}
+
+#[test]
+fn items_are_kept_as_their_taker_wants() {
+    let limits = Limits { bytes_max: BYTES_MAX, values_max: 100 };
+    let read = |text: &str| {
+        let take = |_, item: Node| match flat(&item).as_str() {
+            "drop" => Taken::Dropped,
+            "stop" => Taken::Stop,
+            _ => Taken::Kept(item),
+        };
+        read_items(text, limits, "t", take).unwrap().as_ref().map(flat)
+    };
+    assert_eq!(read("t: [a, &d drop, *d]\nu: {t: [drop]}").unwrap(), "{t=[a] u={t=[drop]}}");
+    assert_eq!(read("t: &t [drop]\nu: *t").unwrap(), "{t=[drop] u=[drop]}");
+    assert_eq!(read("t:\n- stop\n- [what is not read"), None);
+    assert!(read(&format!("t: [{}]", "a,".repeat(103))).unwrap().ends_with(" a - -]}"));
+}
+
+/// It has too many values for a quadratic search.
 #[test]
 fn a_large_document_on_one_line_is_read() {
     let text = format!("{{\"a\":[{}1]}}", "1.50,".repeat(260_000));
@@ -101,6 +179,8 @@ fn syntax_errors_name_their_cause() {
     check_fault("a: 1\n---\nb: 2", "3:1", "second document");
     check_fault("a:\n\tb: 1", "2:", "not with tabs");
     check_fault("cron: */5 * * * *", "1:7", "needs quotes");
+    check_fault("a: [b, *.txt]", "1:8", "`*.txt` needs quotes");
+    check_fault("a: {{ b }}", "1:5", "needs quotes");
     check_fault("cron: @daily", "1:7", "needs quotes");
     check_fault("a: [b, ${c}]", "1:", "needs quotes");
     check_fault("```yaml\na: 1\n```", "1:1", "Markdown");

@@ -23,7 +23,7 @@ pub(crate) fn job(document: &Node, faults: &mut Faults) -> Option<Value> {
         faults.add_with_hint("", problem, Some(hint.to_owned()));
         return None;
     }
-    Converter::new(faults).value(document, schema::root())
+    Converter::new("", faults).value(document, schema::root())
 }
 
 pub(crate) struct Converter<'a, 'b> {
@@ -33,11 +33,11 @@ pub(crate) struct Converter<'a, 'b> {
 }
 
 impl<'a, 'b> Converter<'a, 'b> {
-    pub(crate) fn new(faults: &'a mut Faults<'b>) -> Converter<'a, 'b> {
-        Converter { path: String::new(), faults }
+    pub(crate) fn new(path: &str, faults: &'a mut Faults<'b>) -> Converter<'a, 'b> {
+        Converter { path: path.to_owned(), faults }
     }
 
-    /// A single task. Its faults lack the path to it.
+    /// A single task.
     pub(crate) fn task(&mut self, task: &Node) -> Option<Value> {
         self.value(task, schema::task())
     }

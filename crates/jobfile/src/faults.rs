@@ -3,10 +3,10 @@
 //! A faulty value is left out of the job. The user wrote a `command`, however, so a later step must
 //! not add that it is missing.
 
-use document::{Fault, Node};
+use document::Fault;
 use model::job::limits::FAULTS_MAX;
 
-use crate::locate::{self, strip_path};
+use crate::locate::{self, Place, strip_path};
 
 /// Fields of a task that are faulty without another field.
 const DEPENDENCIES: [(&str, &str); 2] =
@@ -14,23 +14,41 @@ const DEPENDENCIES: [(&str, &str); 2] =
 
 /// The faults of a file. Fields are given by their path, in any spelling.
 pub(crate) struct Faults<'a> {
-    document: &'a Node,
+    /// The document, or the task of it that is being read.
+    top: Place<'a>,
+    noted: Noted,
+}
+
+/// What has been found in the parts of a file that were read so far.
+#[derive(Default)]
+pub(crate) struct Noted {
     found: Vec<Fault>,
     /// The paths of the values that were left out, as the file spells them.
     left_out: Vec<String>,
 }
 
-impl<'a> Faults<'a> {
-    pub(crate) fn new(document: &'a Node) -> Faults<'a> {
-        Faults { document, found: Vec::new(), left_out: Vec::new() }
-    }
-
+impl Noted {
     pub(crate) fn is_empty(&self) -> bool {
         self.found.is_empty()
     }
 
+    pub(crate) fn into_sorted(mut self) -> Vec<Fault> {
+        self.found.sort_by_key(|fault| fault.position);
+        self.found
+    }
+}
+
+impl<'a> Faults<'a> {
+    pub(crate) fn new(top: Place<'a>, noted: Noted) -> Faults<'a> {
+        Faults { top, noted }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.noted.is_empty()
+    }
+
     pub(crate) fn is_full(&self) -> bool {
-        self.found.len() >= FAULTS_MAX
+        self.noted.found.len() >= FAULTS_MAX
     }
 
     /// Adds a fault of a value that is left out.
@@ -40,7 +58,7 @@ impl<'a> Faults<'a> {
 
     pub(crate) fn add_with_hint(&mut self, field: &str, problem: &str, hint: Option<String>) {
         if !self.is_left_out(field) {
-            self.push(Fault { hint, ..locate::find(self.document, field).fault(problem) });
+            self.push(Fault { hint, ..locate::find(&self.top, field).fault(problem) });
             self.leave_out(field);
         }
     }
@@ -48,7 +66,7 @@ impl<'a> Faults<'a> {
     /// Adds a fault that points to the key of the field instead of its value.
     pub(crate) fn add_at_key(&mut self, field: &str, problem: &str, hint: Option<String>) {
         if !self.is_full() {
-            let place = locate::find(self.document, field);
+            let place = locate::find(&self.top, field);
             self.push(Fault { position: place.key, hint, ..place.fault(problem) });
         }
     }
@@ -61,7 +79,7 @@ impl<'a> Faults<'a> {
                 task.is_some_and(|task| self.is_left_out(&format!("{task}{other}")))
             });
             if !lacks_other && !self.is_left_out(field) {
-                self.push(locate::find(self.document, field).fault(problem));
+                self.push(locate::find(&self.top, field).fault(problem));
             }
         }
     }
@@ -69,13 +87,13 @@ impl<'a> Faults<'a> {
     /// Suppresses further faults of this field and its parts.
     pub(crate) fn leave_out(&mut self, field: &str) {
         if !self.is_full() {
-            self.left_out.push(locate::find(self.document, field).path);
+            self.noted.left_out.push(locate::find(&self.top, field).path);
         }
     }
 
     /// Suppresses the faults of a field that the file lacks, because its key is misspelled.
     pub(crate) fn leave_out_if_missing(&mut self, field: &str) {
-        if !locate::find(self.document, field).exists {
+        if !locate::find(&self.top, field).exists {
             self.leave_out(field);
         }
     }
@@ -84,20 +102,19 @@ impl<'a> Faults<'a> {
     /// collected, any field may have been.
     pub(crate) fn is_left_out(&self, field: &str) -> bool {
         self.is_full() || {
-            let path = locate::find(self.document, field).path;
-            self.left_out.iter().any(|outer| strip_path(&path, outer).is_some())
+            let path = locate::find(&self.top, field).path;
+            self.noted.left_out.iter().any(|outer| strip_path(&path, outer).is_some())
         }
     }
 
-    pub(crate) fn into_sorted(mut self) -> Vec<Fault> {
-        self.found.sort_by_key(|fault| fault.position);
-        self.found
+    pub(crate) fn into_noted(self) -> Noted {
+        self.noted
     }
 
     fn push(&mut self, fault: Fault) {
         // What the top of the job sets for all schedules or tasks is faulty in each of them.
-        if !self.found.contains(&fault) {
-            self.found.push(fault);
+        if !self.noted.found.contains(&fault) {
+            self.noted.found.push(fault);
         }
     }
 }

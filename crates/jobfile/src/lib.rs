@@ -7,6 +7,7 @@
 //! This crate must never read a file or the environment, or write the value of a secret.
 
 mod read;
+mod warnings;
 mod write;
 
 mod schema;
@@ -18,12 +19,16 @@ mod faults;
 mod locate;
 mod params;
 mod schedules;
+mod script;
 mod tasks;
 mod yaml;
+mod zone;
 
 mod options;
 
 pub use options::Options;
-pub use read::{JobFile, TASKS_CHECKED_MAX, read, read_to_submit};
+pub use read::{JobFile, TASKS_CHECKED_MAX, locate, read, read_to_submit, read_while};
 pub use schema::schema;
+pub use warnings::warnings;
 pub use write::{diff, to_value, to_yaml};
+pub use zone::zone_hint;

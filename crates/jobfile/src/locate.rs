@@ -3,6 +3,7 @@
 //! Searching the document costs nothing for a valid file, unlike a table of all positions.
 
 use document::{Fault, Node, Position};
+use model::text::abridged;
 
 use crate::spelling::{SPELLINGS, TIMEOUTS};
 
@@ -23,14 +24,14 @@ pub(crate) struct Place<'a> {
     pub(crate) exists: bool,
 }
 
-/// Finds a field such as `tasks[0].timeout`.
-pub(crate) fn find<'a>(document: &'a Node, field: &str) -> Place<'a> {
-    let first = match document {
-        Node::Map(entries) => entries.first().map(|entry| entry.0),
-        _ => None,
-    };
-    let start = first.unwrap_or(Position { line: 1, column: 1, width: 1 });
-    let top = Place { path: String::new(), key: start, value: start, node: document, exists: true };
+/// Finds a field such as `tasks[0].timeout` in a document, or in one of its tasks.
+pub(crate) fn find<'a>(top: &Place<'a>, field: &str) -> Place<'a> {
+    if !top.path.is_empty() {
+        return match strip_path(field, &top.path) {
+            Some(rest) => top.clone().descend(rest),
+            None => Place { path: field.to_owned(), exists: false, ..top.clone() },
+        };
+    }
     let place = top.clone().descend(field);
     let inner = field.split_once("].").map_or("", |(_, inner)| inner);
     let is_inherited = INHERITED
@@ -39,7 +40,7 @@ pub(crate) fn find<'a>(document: &'a Node, field: &str) -> Place<'a> {
     if place.exists || !is_inherited {
         return place;
     }
-    Some(top.descend(inner)).filter(|inherited| inherited.exists).unwrap_or(place)
+    Some(top.clone().descend(inner)).filter(|inherited| inherited.exists).unwrap_or(place)
 }
 
 /// The rest of a path that begins with `outer`: `[1]` or `.name`.
@@ -48,6 +49,20 @@ pub(crate) fn strip_path<'a>(path: &'a str, outer: &str) -> Option<&'a str> {
 }
 
 impl<'a> Place<'a> {
+    /// A whole document.
+    pub(crate) fn top(document: &'a Node) -> Place<'a> {
+        let first = match document {
+            Node::Map(entries) => entries.first().map(|entry| entry.0),
+            _ => None,
+        };
+        Place::item("", first.unwrap_or(Position { line: 1, column: 1, width: 1 }), document)
+    }
+
+    /// An item of a list.
+    pub(crate) fn item(path: &str, position: Position, node: &'a Node) -> Place<'a> {
+        Place { path: path.to_owned(), key: position, value: position, node, exists: true }
+    }
+
     /// A fault at this place. If the problem begins with a word in backticks that occurs within
     /// the place, the fault points to that word.
     pub(crate) fn fault(&self, problem: &str) -> Fault {
@@ -56,7 +71,7 @@ impl<'a> Place<'a> {
         let is_scalar = matches!(self.node, Node::Value(_));
         let position = word.unwrap_or(if is_scalar { self.value } else { self.key });
         let path = if self.path.is_empty() { "job" } else { &self.path };
-        Fault::at(position, format!("{path}: {problem}"))
+        Fault::at(position, abridged(&format!("{path}: {problem}")))
     }
 
     fn descend(self, rest: &str) -> Place<'a> {
@@ -68,8 +83,7 @@ impl<'a> Place<'a> {
         let name = if self.path.is_empty() { rest } else { rest.strip_prefix('.').unwrap_or(rest) };
         let found = match (self.node, index) {
             (Node::List(items), Some((index, rest))) => items.get(index).map(|(position, node)| {
-                let path = format!("{}[{index}]", self.path);
-                Place { path, key: *position, value: *position, node, exists: true }.descend(rest)
+                Place::item(&format!("{}[{index}]", self.path), *position, node).descend(rest)
             }),
             // A single schedule or receiver stands for a list.
             (Node::Map(_), Some((_, rest))) => return self.descend(rest),

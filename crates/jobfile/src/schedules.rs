@@ -1,13 +1,13 @@
 //! Reads and writes the schedules of a job, with their alerts.
 
 use calendar::Zone;
-use document::closest;
 use model::definition::limits::SCHEDULES_MAX;
 use model::definition::{Alert, AlertKind, AlertTarget, CatchUp, Deadline, Overlap, Timing};
 use model::{JobId, ScheduleSpec, SecretRef, instant};
 use serde_json::{Map, Value, json};
 
 use crate::faults::Faults;
+use crate::zone::zone_hint;
 
 /// Stands for a faulty timing, so that the rest of the schedule is still checked.
 const ANY_TIMING: Timing = Timing::Every(60_000);
@@ -118,7 +118,7 @@ impl Reader<'_, '_> {
         let zone = Zone::find(name);
         if zone.is_none() {
             let problem = format!("`{name}` is not a time zone such as `Europe/Berlin`");
-            let hint = similar_zone(name).map(|name| format!("did you mean `{name}`?"));
+            let hint = zone_hint(name);
             self.faults.add_with_hint(&format!("{}zone", self.path), &problem, hint);
         }
         zone
@@ -185,19 +185,6 @@ fn named<T: std::str::FromStr>(value: &Value) -> Option<T> {
 
 fn count(value: &Value) -> Option<u32> {
     value.as_u64()?.try_into().ok()
-}
-
-/// The zone that was probably meant. `berlin` is not similar to `Europe/Berlin` as a whole, so a
-/// name without a region is compared with the cities.
-fn similar_zone(text: &str) -> Option<&'static str> {
-    let wanted = text.to_lowercase().replace(' ', "_");
-    let comparable = |name: &str| match name.rsplit_once('/') {
-        Some((_, city)) if !wanted.contains('/') => city.to_lowercase(),
-        _ => name.to_lowercase(),
-    };
-    let known: Vec<String> = Zone::names().map(comparable).collect();
-    let meant = closest(&wanted, &known)?;
-    Zone::names().find(|name| comparable(name) == meant)
 }
 
 /// The value of `schedule`, with long spellings and defaults; `null` if there is none.

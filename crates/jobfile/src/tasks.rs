@@ -2,9 +2,11 @@
 //! for all of them: its directory, files, secrets and locks.
 
 use std::collections::BTreeMap;
+use std::sync::Mutex;
 
 use model::definition::escape;
-use model::job::Fault;
+use model::job::limits::{FAULTS_MAX, JOB_BYTES_MAX};
+use model::job::{Fault, Tally};
 use model::{Counted, JobSpec, TaskSpec};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -24,16 +26,39 @@ pub(crate) struct Tasks<'a> {
     directories: Vec<(Option<Box<Value>>, bool)>,
     /// Whether one could not be read at all.
     lacks_one: bool,
+    /// It also counts the tasks that another thread reads.
+    tally: &'a Mutex<Tally>,
+    are_too_large: bool,
 }
 
 impl<'a> Tasks<'a> {
-    pub(crate) fn new(options: &'a Options) -> Tasks<'a> {
-        Tasks { options, specs: Vec::new(), directories: Vec::new(), lacks_one: false }
+    pub(crate) fn new(options: &'a Options, tally: &'a Mutex<Tally>) -> Tasks<'a> {
+        let (specs, directories) = (Vec::new(), Vec::new());
+        Tasks { options, specs, directories, lacks_one: false, tally, are_too_large: false }
+    }
+
+    /// The path of the next task of the list `tasks`.
+    pub(crate) fn next_field(&self) -> String {
+        format!("tasks[{}]", self.specs.len())
     }
 
     /// Adds the next task of the list `tasks`.
     pub(crate) fn add(&mut self, task: Value, faults: &mut Faults) {
-        self.add_at(&format!("tasks[{}]", self.specs.len()), task, faults);
+        self.add_at(&self.next_field(), task, faults);
+        self.count_last(faults);
+    }
+
+    /// Counts the last task towards the limits of a job.
+    pub(crate) fn count_last(&mut self, faults: &mut Faults) {
+        let mut tally = self.tally.lock().expect("counting does not panic");
+        if let Some(Err(limit)) = self.specs.last().map(|task| tally.add_task(task)) {
+            faults.add("tasks", &limit.to_string());
+            self.are_too_large = true;
+        }
+    }
+
+    pub(crate) fn are_too_large(&self) -> bool {
+        self.are_too_large
     }
 
     /// Adds a copy of the last task, if there is one.
@@ -62,12 +87,13 @@ impl<'a> Tasks<'a> {
     }
 
     /// The specification of a job without its parameters and schedules, as far as it is not faulty.
-    /// Its tasks follow those that were added.
+    /// Its tasks follow those that were added. Faults in those that are only found now are `unplaced`.
     pub(crate) fn into_job(
         mut self,
         mut job: Map<String, Value>,
         has_references: bool,
         faults: &mut Faults,
+        unplaced: &mut Vec<Fault>,
     ) -> Option<JobSpec> {
         job.retain(|key, _| !["$schema", "actor", "origin"].contains(&key.as_str()));
         let [main, finally] = LISTS.map(|list| match job.remove(list) {
@@ -77,15 +103,35 @@ impl<'a> Tasks<'a> {
         main.into_iter().for_each(|task| self.add(task, faults));
         for (at, task) in finally.into_iter().enumerate() {
             self.add_at(&format!("finally[{at}]"), task, faults).graph.is_finally = true;
+            self.count_last(faults);
         }
         let shared = ["files", "locks"].into_iter().filter_map(|key| job.remove_entry(key));
         let shared = spec(shared.collect::<Map<_, _>>().into(), "", faults)?;
         let head = deserialize::<json::Job>(&job.into(), "", faults)?.into_spec().ok()?;
+        if self.are_too_large || !self.have_room_for(&shared, faults) {
+            return None;
+        }
         let mut job = JobSpec { tasks: self.specs, ..head };
         add_shared(&mut job.tasks, &shared);
         job.give_directories();
-        set_directories(&mut job, &self.directories, self.options, has_references, faults);
+        set_directories(&mut job, &self.directories, self.options, has_references, unplaced);
         (!self.lacks_one).then_some(job)
+    }
+
+    /// Whether the job stays within its limits if each task gets a copy of these files and locks.
+    fn have_room_for(&self, shared: &TaskSpec, faults: &mut Faults) -> bool {
+        let (count, uploads) = (self.specs.len(), &shared.files.uploads);
+        let paths = uploads.iter().map(|upload| upload.path.len());
+        let bytes: usize = paths.chain(shared.locks.iter().map(|(name, _)| name.len())).sum();
+        let mut tally = self.tally.lock().expect("counting does not panic");
+        let limit = match tally.add_values(shared.values() * count) {
+            Err(limit) => limit.to_string(),
+            Ok(()) if bytes * count > JOB_BYTES_MAX => "more than 32 MiB".to_owned(),
+            Ok(()) => return true,
+        };
+        let field = if uploads.len() > shared.locks.iter().count() { "files" } else { "locks" };
+        faults.add(field, &format!("with a copy for each task, the job has {limit}"));
+        false
     }
 }
 
@@ -121,7 +167,7 @@ fn set_directories(
     given: &[(Option<Box<Value>>, bool)],
     options: &Options,
     has_references: bool,
-    faults: &mut Faults,
+    faults: &mut Vec<Fault>,
 ) {
     let has_references = has_references || job.tasks.iter().any(|task| task.graph.reads_results());
     let has_own = job.tasks.first().is_some_and(|task| task.files.has_directory);
@@ -133,7 +179,10 @@ fn set_directories(
         let directory = directory.as_deref().filter(|_| !has_container);
         match cwd(given.as_deref(), directory, has_references) {
             Ok(cwd) => job.tasks[at].cwd = cwd,
-            Err(problem) => faults.add(&format!("{}.cwd", job.task_field(at)), problem),
+            Err(_) if faults.len() >= FAULTS_MAX => {}
+            Err(problem) => {
+                faults.push(Fault::new(&format!("{}.cwd", job.task_field(at)), problem))
+            }
         }
     }
 }

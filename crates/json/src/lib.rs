@@ -32,6 +32,7 @@ mod page;
 mod placement;
 mod process;
 mod read;
+mod read_job;
 mod registered;
 mod retries;
 mod run;
@@ -45,6 +46,7 @@ mod task;
 #[cfg(test)]
 mod tests;
 mod token;
+mod tree;
 mod why;
 
 pub use answer::{Canceled, Cancellation, Purged, ServerVersion, Submitted, Version, Versions};
@@ -80,7 +82,8 @@ pub use page::{
 };
 pub use placement::{By, Placement, Policy, WhenFull};
 pub use process::{Process, SoftAndHard, Ulimit};
-pub use read::{ParseError, Parsed, RequestBody, duplicate_fault, name, read};
+pub use read::{Parsed, RequestBody, duplicate_fault, name, read};
+pub use read_job::read_job;
 pub use registered::{
     AppliedJob, AppliedJobs, ChangeRequest, JobDetail, JobVersion, ParamValue, RegisteredJob,
     RegisteredJobs, Source, StartJob, TaskNodes,
@@ -99,6 +102,7 @@ pub use summary::{
 };
 pub use task::Task;
 pub use token::{CreateToken, CreatedToken, Revoke, Token, Tokens};
+pub use tree::ParseError;
 pub use why::{Holder, Reason, Usual, Why, Whys};
 
 macro_rules! allow_duplicates {
@@ -107,11 +111,6 @@ macro_rules! allow_duplicates {
 
 allow_duplicates!(Cancel, CreateJoinToken, CreateToken, Down, Drain, Purge, Remove, Rerun, Resume);
 allow_duplicates!(Revoke);
-
-impl RequestBody for Job {
-    const ALLOWS_DUPLICATES: bool = true;
-    const BYTES_MAX: usize = model::job::limits::JOB_BYTES_MAX;
-}
 
 impl RequestBody for Approve {}
 impl RequestBody for Backfill {}

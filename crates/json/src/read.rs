@@ -3,22 +3,19 @@
 //! Duplicate names in an object are reported as well: JSON parsers keep the last one, and the first
 //! would be lost silently.
 
-use std::collections::HashSet;
-use std::fmt;
-
 use model::job::Fault;
 use model::job::limits::FAULTS_MAX;
 use serde::Serialize;
-use serde::de::{DeserializeOwned, DeserializeSeed, MapAccess, SeqAccess, Visitor};
-use serde_json::{Map, Number, Value};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
 use serde_path_to_error::{Path, Segment};
 
-/// In larger texts fewer faults are collected, because each one takes another pass.
-const LARGE_BYTES: usize = 256 << 10;
-/// The limit for large texts.
+use crate::tree::{self, ParseError, Tree};
+
+/// Among more values fewer faults are collected, because each one takes another pass.
+const VALUES_MANY: usize = 20_000;
+/// The limit among that many.
 const FEW_FAULTS: usize = 10;
-/// Up to this value, and down to its negative, a float represents every integer exactly.
-const WHOLE_MAX: f64 = (1_u64 << 53) as f64;
 
 /// A body that callers send.
 pub trait RequestBody: DeserializeOwned + Serialize + Default {
@@ -26,8 +23,6 @@ pub trait RequestBody: DeserializeOwned + Serialize + Default {
     /// warning. This is set only for bodies that have always accepted duplicates; new ones reject
     /// them.
     const ALLOWS_DUPLICATES: bool = false;
-    /// Its maximum size, in bytes.
-    const BYTES_MAX: usize = 4 << 20;
 }
 
 /// The result of parsing.
@@ -41,38 +36,47 @@ pub struct Parsed<T> {
     pub duplicates: Vec<String>,
 }
 
-/// Why nothing could be parsed.
-#[derive(Debug)]
-pub enum ParseError {
-    /// It is not JSON.
-    NotJson(serde_json::Error),
-    /// Too many values have the wrong type.
-    Faults(Vec<Fault>),
-}
-
 /// The fault for a duplicate name.
 pub fn duplicate_fault(field: String) -> Fault {
     Fault { field, problem: "is given twice".to_owned() }
 }
 
-/// Parses JSON. A value of the wrong type is recorded as a fault and removed, and the rest is
-/// parsed again, until every fault is found.
+/// Parses JSON.
 pub fn read<T: DeserializeOwned + Serialize>(text: &[u8]) -> Result<Parsed<T>, ParseError> {
-    let (mut value, duplicates) = value(text).map_err(ParseError::NotJson)?;
+    let (tree, duplicates) = tree::read(text, None)?;
     let mut faults = Vec::new();
-    let most = if text.len() > LARGE_BYTES { FEW_FAULTS } else { FAULTS_MAX };
+    match convert(tree, "", &mut faults) {
+        Some(value) => Ok(Parsed { value, faults, duplicates }),
+        None => Err(ParseError::Faults(faults)),
+    }
+}
+
+/// Converts the JSON at the path `at`. A value of the wrong type is recorded as a fault and removed,
+/// and the rest is converted again, until every fault is found.
+pub(crate) fn convert<T: DeserializeOwned + Serialize>(
+    Tree { mut value, values }: Tree,
+    at: &str,
+    faults: &mut Vec<Fault>,
+) -> Option<T> {
+    let most = if values > VALUES_MANY { faults.len() + FEW_FAULTS } else { FAULTS_MAX };
     loop {
         let error = match serde_path_to_error::deserialize::<_, T>(&value) {
             Ok(read) => {
                 let shown = serde_json::to_value(&read).expect("a parsed value is valid JSON");
-                lists_for_objects(&value, &shown, "", &mut faults);
-                return Ok(Parsed { value: read, faults, duplicates });
+                lists_for_objects(&value, &shown, at, faults);
+                return Some(read);
             }
             Err(error) => error,
         };
-        faults.push(Fault { field: name(error.path()), problem: error.inner().to_string() });
+        let field = match (at, error.path().iter().next()) {
+            ("", _) => name(error.path()),
+            (_, None) => at.to_owned(),
+            (_, Some(Segment::Seq { .. })) => format!("{at}{}", error.path()),
+            _ => format!("{at}.{}", name(error.path())),
+        };
+        faults.push(Fault::new(&field, &error.inner().to_string()));
         if faults.len() >= most || !remove_at(&mut value, error.path()) {
-            return Err(ParseError::Faults(faults));
+            return None;
         }
     }
 }
@@ -87,7 +91,7 @@ fn lists_for_objects(sent: &Value, shown: &Value, at: &str, faults: &mut Vec<Fau
             faults.push(Fault { field: field.to_owned(), problem });
         }
         (Value::Object(sent), Value::Object(shown)) => {
-            for (key, value) in sent {
+            for (key, value) in sent.iter().filter(|(_, value)| has_parts(value)) {
                 let Some(shown) = shown.get(key) else { continue };
                 let at = if at.is_empty() { key.clone() } else { format!("{at}.{key}") };
                 lists_for_objects(value, shown, &at, faults);
@@ -95,11 +99,17 @@ fn lists_for_objects(sent: &Value, shown: &Value, at: &str, faults: &mut Vec<Fau
         }
         (Value::Array(sent), Value::Array(shown)) => {
             for (index, (value, shown)) in sent.iter().zip(shown).enumerate() {
-                lists_for_objects(value, shown, &format!("{at}[{index}]"), faults);
+                if has_parts(value) {
+                    lists_for_objects(value, shown, &format!("{at}[{index}]"), faults);
+                }
             }
         }
         _ => {}
     }
+}
+
+fn has_parts(value: &Value) -> bool {
+    value.is_array() || value.is_object()
 }
 
 /// The path of a field, such as `tasks[0].cwd`; `body` for the whole, and `""` for an empty key.
@@ -132,123 +142,16 @@ fn remove_at(value: &mut Value, path: &Path) -> bool {
     }
 }
 
-/// The parsed JSON, and its duplicate names.
-fn value(text: &[u8]) -> Result<(Value, Vec<String>), serde_json::Error> {
-    let mut duplicates = Vec::new();
-    let mut json = serde_json::Deserializer::from_slice(text);
-    let value =
-        Reader { at: &JsonPath::Top, duplicates: &mut duplicates }.deserialize(&mut json)?;
-    json.end()?;
-    Ok((value, duplicates))
-}
-
-/// The path of a value. It is formatted only if it is needed.
-enum JsonPath<'a> {
-    Top,
-    Key(&'a JsonPath<'a>, &'a str),
-    Index(&'a JsonPath<'a>, usize),
-}
-
-impl fmt::Display for JsonPath<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            JsonPath::Top => Ok(()),
-            JsonPath::Key(JsonPath::Top, "") => f.write_str("\"\""),
-            JsonPath::Key(JsonPath::Top, key) => f.write_str(key),
-            JsonPath::Key(of, key) => write!(f, "{of}.{key}"),
-            JsonPath::Index(of, index) => write!(f, "{of}[{index}]"),
-        }
-    }
-}
-
-/// Parses one value.
-struct Reader<'a> {
-    at: &'a JsonPath<'a>,
-    duplicates: &'a mut Vec<String>,
-}
-
-impl<'de> DeserializeSeed<'de> for Reader<'_> {
-    type Value = Value;
-
-    fn deserialize<D: serde::Deserializer<'de>>(self, json: D) -> Result<Value, D::Error> {
-        json.deserialize_any(self)
-    }
-}
-
-impl<'de> Visitor<'de> for Reader<'_> {
-    type Value = Value;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("JSON")
-    }
-
-    fn visit_unit<E>(self) -> Result<Value, E> {
-        Ok(Value::Null)
-    }
-
-    fn visit_bool<E>(self, value: bool) -> Result<Value, E> {
-        Ok(Value::Bool(value))
-    }
-
-    fn visit_u64<E>(self, value: u64) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_i64<E>(self, value: i64) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    /// JSON has only one type of number: `50.0` is 50, and programs without integers write it so.
-    fn visit_f64<E>(self, value: f64) -> Result<Value, E> {
-        let whole = value.fract() == 0.0 && value.abs() <= WHOLE_MAX;
-        let number = if whole { Some((value as i64).into()) } else { Number::from_f64(value) };
-        Ok(number.map_or(Value::Null, Value::Number))
-    }
-
-    fn visit_str<E>(self, value: &str) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_string<E>(self, value: String) -> Result<Value, E> {
-        Ok(Value::String(value))
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Value, A::Error> {
-        let mut list = Vec::new();
-        loop {
-            let at = JsonPath::Index(self.at, list.len());
-            match items.next_element_seed(Reader { at: &at, duplicates: &mut *self.duplicates })? {
-                Some(item) => list.push(item),
-                None => return Ok(Value::Array(list)),
-            }
-        }
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<Value, A::Error> {
-        let mut object = Map::new();
-        let mut reported = HashSet::new();
-        while let Some(key) = fields.next_key::<String>()? {
-            let at = JsonPath::Key(self.at, &key);
-            let value =
-                fields.next_value_seed(Reader { at: &at, duplicates: &mut *self.duplicates })?;
-            if object.contains_key(&key) && self.duplicates.len() < FAULTS_MAX {
-                let at = at.to_string();
-                if reported.insert(at.clone()) {
-                    self.duplicates.push(at);
-                }
-            }
-            object.insert(key, value);
-        }
-        Ok(Value::Object(object))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
     use super::*;
     use crate::Job;
+
+    fn value(text: &str) -> Result<Value, ParseError> {
+        tree::read(text.as_bytes(), None).map(|(tree, _)| tree.value)
+    }
 
     fn check(text: &str, fields: &[&str]) {
         let faults = match read::<Job>(text.as_bytes()) {
@@ -310,7 +213,7 @@ mod tests {
 
     #[test]
     fn a_whole_number_may_be_written_as_a_fraction() {
-        let read = |text: &str| value(text.as_bytes()).unwrap().0;
+        let read = |text: &str| value(text).unwrap();
         assert_eq!(read("[50.0, 5e1, -3.0, -0.0]"), json!([50, 50, -3, 0]));
         assert_eq!(read("[0.5, 1e300, 18446744073709551615]"), json!([0.5, 1e300, u64::MAX]));
         let job = r#"{"tasks":[{"command":["true"],"priority":50.0,"timeout_ms":1e3}]}"#;
@@ -321,13 +224,10 @@ mod tests {
     #[test]
     fn it_accepts_the_same_json_as_serde() {
         for text in [r#"{"a":[null,true,"x\ud83d\ude00",{"b":-7}],"":{}}"#, "[]", "\"x\""] {
-            assert_eq!(
-                value(text.as_bytes()).unwrap().0,
-                serde_json::from_str::<Value>(text).unwrap()
-            );
+            assert_eq!(value(text).unwrap(), serde_json::from_str::<Value>(text).unwrap());
         }
         for text in ["", "{", "[1,]", "{} {}", "{1:2}", &"[".repeat(1_000)] {
-            assert!(value(text.as_bytes()).is_err(), "{text}");
+            assert!(value(text).is_err(), "{text}");
         }
     }
 }

@@ -11,6 +11,7 @@ use tonic::Status;
 use tonic_types::StatusExt;
 
 use crate::failure::Failure;
+use crate::show::{out, time};
 use crate::{input, working_dir};
 
 /// A job file that has been read.
@@ -68,7 +69,10 @@ impl JobFile {
         let directory = without_dots(&working_dir::directory(parent)?);
         let options = jobfile::Options { directory: Some(directory.clone()), secrets, needs_name };
         let file = read(&text, &options).map_err(|faults| shown(&faults, &name, &text))?;
-        Ok(JobFile { name, text, file, options, directory: directory.into() })
+        let file = JobFile { name, text, file, options, directory: directory.into() };
+        let warnings = file.show(&jobfile::warnings(file.definition(), time::now_ms()));
+        warnings.iter().for_each(|warning| out::note(format!("warning: {warning}")));
+        Ok(file)
     }
 
     /// Whether its edges are left for the node to check. Such a job has nothing to fill in.
@@ -104,9 +108,10 @@ impl JobFile {
         std::mem::take(&mut self.file.definition)
     }
 
-    /// Shows a fault of the job at its place in the file.
-    pub(crate) fn show(&self, fault: &Fault) -> String {
-        self.file.locate(&self.text, fault).show(&self.name, &self.text)
+    /// Shows faults of the job at their places in the file.
+    pub(crate) fn show(&self, faults: &[Fault]) -> Vec<String> {
+        let placed = jobfile::locate(&self.text, faults);
+        placed.iter().map(|fault| fault.show(&self.name, &self.text)).collect()
     }
 }
 

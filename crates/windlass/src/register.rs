@@ -1,9 +1,10 @@
 //! Registers jobs: what `apply`, `plan`, `import` and `run --cron` have in common.
 
 use model::JobDefinition;
+use model::definition::limits::{BYTES_MAX, TOO_LARGE};
 use model::job::Fault;
 use proto::api::{AppliedJob, ApplyJobsRequest, JobToRegister};
-use tonic::Status;
+use tonic::{Code, Status};
 
 use crate::client::{self, Client};
 use crate::failure::Failure;
@@ -27,6 +28,10 @@ impl Registration {
         client: &mut Client,
         files: &[JobFile],
     ) -> Result<(), Failure> {
+        let sizes = files.iter().map(|file| proto::encoded_job_len(&file.definition().job));
+        if sizes.sum::<usize>() > BYTES_MAX {
+            return Err(Failure::new(TOO_LARGE));
+        }
         for file in files {
             let mut definition = file.definition().clone();
             transfer::upload(client, &mut definition.job, &file.directory, self.dry_run).await?;
@@ -46,7 +51,32 @@ impl Registration {
             reason: self.reason.clone(),
             actor: client::actor(),
         };
-        Ok(client.jobs().apply_jobs(request).await?.into_inner().jobs)
+        match client.jobs().apply_jobs(request).await {
+            Ok(answer) => Ok(answer.into_inner().jobs),
+            // The library has refused the request for its size, in its own words.
+            Err(status) if status.code() == Code::OutOfRange => {
+                Err(Status::invalid_argument(TOO_LARGE))
+            }
+            Err(status) => Err(status),
+        }
+    }
+
+    /// The error for a refusal of the jobs of these files.
+    pub(crate) fn failure_in(
+        &self,
+        files: &[JobFile],
+        client: &Client,
+        status: &Status,
+    ) -> Failure {
+        let faults = job_file::faults_of(status);
+        let of_file = |(at, file): (usize, &JobFile)| {
+            let own = faults.iter().filter(|(of, _)| *of == at).map(|(_, fault)| fault.clone());
+            file.show(&own.collect::<Vec<_>>())
+        };
+        match files.iter().enumerate().flat_map(of_file).collect::<Vec<_>>() {
+            shown if shown.is_empty() => self.failure(client, status, |_, fault| fault.to_string()),
+            shown => job_file::failure(shown.into_iter()),
+        }
     }
 
     /// The error for a refusal. `show` describes a fault of the job at a position.

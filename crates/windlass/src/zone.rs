@@ -2,20 +2,13 @@
 
 use calendar::Zone;
 use clap_complete::CompletionCandidate;
-use document::closest;
 
 /// Finds a zone, or suggests one.
 pub(crate) fn parse(text: &str) -> Result<Zone, String> {
     Zone::find(text).ok_or_else(|| {
-        let names: Vec<String> = Zone::names().map(str::to_owned).collect();
-        let wanted = text.to_lowercase().replace(' ', "_");
-        // `berlin` means `Europe/Berlin`, which is not similar as a whole.
-        let of_city =
-            names.iter().find(|name| name.to_lowercase().ends_with(&format!("/{wanted}")));
-        match of_city.map(String::as_str).or_else(|| closest(text, &names)) {
-            Some(name) => format!("there is no such time zone; did you mean `{name}`?"),
-            None => "there is no such time zone; write a name such as `Europe/Berlin`".to_owned(),
-        }
+        let hint = jobfile::zone_hint(text);
+        let hint = hint.as_deref().unwrap_or("write a name such as `Europe/Berlin`");
+        format!("there is no such time zone; {hint}")
     })
 }
 

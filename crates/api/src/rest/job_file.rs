@@ -1,53 +1,72 @@
 //! Job files in requests: read, planned, and made into a job that runs once.
 
+use std::sync::Arc;
+
 use axum::Json;
-use axum::extract::State;
-use jobfile::JobFile;
+use axum::extract::{Request, State};
 use json::Plan;
 use model::job::Fault;
-use model::{JobSpec, Role};
+use model::job::limits::JOB_BYTES_MAX;
+use model::{JobDefinition, JobSpec, Role};
 use node::query::blocking::in_place;
 use node::query::jobs::task_nodes;
 
 use super::problem::Problem;
-use super::request::JobFileText;
+use super::request::{self, while_wanted};
 use super::state::Rest;
+use super::warnings::warn;
 use crate::caller::Caller;
 use crate::logins::now_ms;
 
-/// Reads a job file of a submitter.
-pub(super) fn read(caller: &Caller, text: &str, needs_name: bool) -> Result<JobFile, Problem> {
+/// Reads the job file of a submitter, and adds its warnings to the response. Also returns its text.
+pub(super) async fn read(
+    caller: &Caller,
+    request: Request,
+    is_registered: bool,
+) -> Result<(JobDefinition, Arc<str>), Problem> {
+    let (what, bytes_max) = match is_registered {
+        true => ("apply a job", model::definition::limits::BYTES_MAX),
+        false => ("submit a job file", JOB_BYTES_MAX),
+    };
     // Reading a file takes long enough to ask first.
-    caller.require_role(
-        Role::Submitter,
-        if needs_name { "apply a job" } else { "submit a job file" },
-    )?;
-    let options = jobfile::Options { needs_name, ..jobfile::Options::default() };
-    in_place(|| jobfile::read(text, &options)).map_err(problem)
+    caller.require_role(Role::Submitter, what)?;
+    let (parts, body) = request.into_parts();
+    let text = request::job_file(&parts.headers, body, bytes_max).await?;
+    let read = while_wanted(move |is_wanted| {
+        let options = jobfile::Options { needs_name: is_registered, ..Default::default() };
+        let file = jobfile::read_while(&text, &options, is_wanted).map_err(problem)?;
+        let warnings = jobfile::locate(&text, &jobfile::warnings(&file.definition, now_ms()));
+        Ok::<_, Problem>((file.definition, text, warnings))
+    });
+    let (definition, text, warnings) = read.await?;
+    warn(&parts.extensions, warnings.into_iter().map(|warning| with_place(warning).to_string()));
+    Ok((definition, text))
 }
 
 /// The job of a file, with the defaults of its parameters and without its schedules.
-pub(super) fn job(caller: &Caller, text: &str) -> Result<JobSpec, Problem> {
-    let mut file = read(caller, text, false)?;
-    let moment = timetable::moment(&file.definition, now_ms());
-    let job = std::mem::take(&mut file.definition).into_instance(&[], moment);
-    let job = job
-        .map_err(|faults| problem(faults.iter().map(|fault| file.locate(text, fault)).collect()))?;
-    Ok(JobSpec { origin: "rest".to_owned(), ..job })
+pub(super) async fn job(caller: &Caller, request: Request) -> Result<JobSpec, Problem> {
+    let (definition, text) = read(caller, request, false).await?;
+    let moment = timetable::moment(&definition, now_ms());
+    in_place(|| definition.into_instance(&[], moment)).map_err(|faults| in_file(&text, &faults))
 }
 
-/// The faults of a file, each with its field and its place.
-pub(super) fn problem(faults: Vec<document::Fault>) -> Problem {
-    let fault = |document::Fault { position, problem, hint }| {
-        let split = problem.split_once(": ").filter(|(field, _)| !field.contains(' '));
-        let (field, problem) = split.unwrap_or(("body", &problem));
-        let hint = hint.map(|hint| format!("; {hint}")).unwrap_or_default();
-        let document::Position { line, column, .. } = position;
-        let place =
-            if line > 0 { format!(" (line {line}, column {column})") } else { String::new() };
-        Fault { field: field.to_owned(), problem: format!("{problem}{hint}{place}") }
-    };
-    Problem::faults(faults.into_iter().map(fault).collect())
+/// The problem for faults of the definition that was read from this text.
+pub(super) fn in_file(text: &str, faults: &[Fault]) -> Problem {
+    problem(in_place(|| jobfile::locate(text, faults)))
+}
+
+fn problem(faults: Vec<document::Fault>) -> Problem {
+    Problem::faults(faults.into_iter().map(with_place).collect())
+}
+
+/// A fault of a file, with its field and its place.
+fn with_place(document::Fault { position, problem, hint }: document::Fault) -> Fault {
+    let split = problem.split_once(": ").filter(|(field, _)| !field.contains(' '));
+    let (field, problem) = split.unwrap_or(("body", &problem));
+    let hint = hint.map(|hint| format!("; {hint}")).unwrap_or_default();
+    let document::Position { line, column, .. } = position;
+    let place = if line > 0 { format!(" (line {line}, column {column})") } else { String::new() };
+    Fault::new(field, &format!("{problem}{hint}{place}"))
 }
 
 /// Check a job file, and show where its tasks could run
@@ -59,9 +78,9 @@ pub(super) fn problem(faults: Vec<document::Fault>) -> Problem {
 pub(super) async fn plan(
     State(rest): State<Rest>,
     caller: Caller,
-    JobFileText(text): JobFileText,
+    request: Request,
 ) -> Result<Json<Plan>, Problem> {
-    let (job, runs) = (job(&caller, &text)?, rest.service.handle.runs());
+    let (job, runs) = (job(&caller, request).await?, rest.service.handle.runs());
     let tasks = runs.read(|view, _| {
         Ok(job.tasks.iter().map(|task| (&task_nodes(view, task)).into()).collect())
     });

@@ -1,7 +1,7 @@
 //! Registered jobs.
 
 use axum::Json;
-use axum::extract::{Path, State};
+use axum::extract::{Path, Request, State};
 use axum::response::Response;
 use http::{HeaderMap, Uri};
 use json::{
@@ -15,7 +15,7 @@ use utoipa::IntoParams;
 
 use super::problem::Problem;
 use super::query::limit;
-use super::request::{Body, JobFileText, Params};
+use super::request::{Body, Params};
 use super::state::Rest;
 use super::submit::{created, key};
 use super::{cursor, job_file};
@@ -75,13 +75,15 @@ pub(super) async fn apply(
     State(rest): State<Rest>,
     caller: Caller,
     Params(params): Params<Apply>,
-    JobFileText(text): JobFileText,
+    request: Request,
 ) -> Result<Json<AppliedJobs>, Problem> {
-    let file = job_file::read(&caller, &text, true)?;
+    let (definition, text) = job_file::read(&caller, request, true).await?;
+    crate::jobs::check_size([&definition])?;
     let job = api::JobToRegister {
-        definition: Some(proto::encode_definition(&file.definition)),
+        definition: Some(proto::encode_definition(&definition)),
         if_version: params.if_version,
     };
+    drop(definition);
     let request = api::ApplyJobsRequest {
         jobs: vec![job],
         dry_run: params.dry_run.unwrap_or_default(),
@@ -91,11 +93,11 @@ pub(super) async fn apply(
     match rest.service.apply_jobs(&caller, request).await {
         Ok(answer) => Ok(Json(AppliedJobs::new(&answer.jobs, jobfile::diff))),
         Err(Refused::InvalidJob(faults)) => {
-            let in_file = |Fault { field, problem }| {
-                let field = field.strip_prefix("jobs[0].").unwrap_or(&field).to_owned();
-                file.locate(&text, &Fault { field, problem })
+            let of_job = |Fault { field, problem }| Fault {
+                field: field.strip_prefix("jobs[0].").unwrap_or(&field).to_owned(),
+                problem,
             };
-            Err(job_file::problem(faults.into_iter().map(in_file).collect()))
+            Err(job_file::in_file(&text, &Vec::from_iter(faults.into_iter().map(of_job))))
         }
         Err(refused) => Err(refused.into()),
     }

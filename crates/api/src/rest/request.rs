@@ -1,5 +1,6 @@
 //! Extractors: the caller, the parameters, the body and the id of a request.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body as HttpBody;
@@ -10,13 +11,20 @@ use http::request::Parts;
 use http::{HeaderMap, StatusCode};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use json::{ParseError, Parsed, RequestBody};
+use model::JobSpec;
 use model::job::Fault;
+use model::job::limits::JOB_BYTES_MAX;
+use node::query::blocking::blocking;
 use serde::de::DeserializeOwned;
 
 use super::problem::Problem;
 use super::warnings::warn;
 use crate::caller::Caller;
 
+/// Bytes of a body that is not a job.
+const BODY_BYTES_MAX: usize = 4 << 20;
+/// A smaller body is parsed before a thread for it would have started.
+const LARGE_BYTES: usize = 16 << 10;
 /// Bytes of an oversized body that are read and discarded.
 const DISCARD_BYTES_MAX: usize = 4 << 20;
 /// How long to discard them.
@@ -102,20 +110,12 @@ impl<T: RequestBody, S: Send + Sync> FromRequest<S> for Body<T> {
 
     async fn from_request(request: Request, _: &S) -> Result<Body<T>, Problem> {
         let (parts, body) = request.into_parts();
-        let bytes = read(body, T::BYTES_MAX).await?;
-        // A body without mandatory fields may be omitted.
-        if bytes.is_empty() && !parts.headers.contains_key(CONTENT_TYPE) {
+        let Some(bytes) = json_text(&parts.headers, body, BODY_BYTES_MAX).await? else {
             return Ok(Body { value: T::default(), faults: Vec::new() });
-        }
-        if !is_json(&parts.headers) {
-            return Err(unsupported(
-                "the body must be JSON, with `content-type: application/json`",
-            ));
-        }
+        };
         let Parsed { value, mut faults, duplicates } = json::read(&bytes).map_err(Problem::from)?;
         if T::ALLOWS_DUPLICATES {
-            let warning = |name| format!("`{name}` is given twice, and the last one holds");
-            warn(&parts.extensions, duplicates.into_iter().map(warning));
+            warn_of_duplicates(&parts, duplicates);
         } else {
             faults.extend(duplicates.into_iter().map(json::duplicate_fault));
         }
@@ -123,22 +123,72 @@ impl<T: RequestBody, S: Send + Sync> FromRequest<S> for Body<T> {
     }
 }
 
-/// A body that is a job file, in JSON or YAML.
-pub(super) struct JobFileText(pub(super) String);
+/// The job in a JSON body.
+pub(super) async fn job(request: Request) -> Result<JobSpec, Problem> {
+    let (parts, body) = request.into_parts();
+    let bytes = json_text(&parts.headers, body, JOB_BYTES_MAX).await?;
+    let bytes = bytes.unwrap_or(Bytes::from_static(b"{}"));
+    let Parsed { value, faults, duplicates } = match bytes.len() {
+        ..LARGE_BYTES => json::read_job(&bytes, &|| true)?,
+        _ => while_wanted(move |is_wanted| json::read_job(&bytes, is_wanted)).await?,
+    };
+    warn_of_duplicates(&parts, duplicates);
+    Body { value, faults }.validated()
+}
 
-impl<S: Send + Sync> FromRequest<S> for JobFileText {
-    type Rejection = Problem;
-
-    async fn from_request(request: Request, _: &S) -> Result<JobFileText, Problem> {
-        let (parts, body) = request.into_parts();
-        let bytes = read(body, model::definition::limits::BYTES_MAX).await?;
-        if !is_json(&parts.headers) && !is_yaml(&parts.headers) {
-            let detail = "the body must be a job file, with `content-type: application/yaml` or `application/json`";
-            return Err(unsupported(detail));
-        }
-        let text = String::from_utf8(bytes.into());
-        text.map(JobFileText).map_err(|_| Problem::bad_request("the body is not UTF-8"))
+/// `None` if the body is omitted, as one without mandatory fields may be.
+async fn json_text(
+    headers: &HeaderMap,
+    body: HttpBody,
+    bytes_max: usize,
+) -> Result<Option<Bytes>, Problem> {
+    let bytes = read(body, bytes_max).await?;
+    if bytes.is_empty() && !headers.contains_key(CONTENT_TYPE) {
+        return Ok(None);
     }
+    if !is_json(headers) {
+        return Err(unsupported("the body must be JSON, with `content-type: application/json`"));
+    }
+    without_mark(&bytes).map(Some)
+}
+
+fn warn_of_duplicates(parts: &Parts, duplicates: Vec<String>) {
+    let warning = |name| format!("`{name}` is given twice, and the last one holds");
+    warn(&parts.extensions, duplicates.into_iter().map(warning));
+}
+
+/// A body that is a job file, in JSON or YAML.
+pub(super) async fn job_file(
+    headers: &HeaderMap,
+    body: HttpBody,
+    bytes_max: usize,
+) -> Result<Arc<str>, Problem> {
+    let bytes = read(body, bytes_max).await?;
+    if !is_json(headers) && !is_yaml(headers) {
+        let detail = "the body must be a job file, with `content-type: application/yaml` or `application/json`";
+        return Err(unsupported(detail));
+    }
+    let bytes = without_mark(&bytes)?;
+    str::from_utf8(&bytes).map(Arc::from).map_err(|_| Problem::bad_request("the body is not UTF-8"))
+}
+
+fn without_mark(body: &Bytes) -> Result<Bytes, Problem> {
+    let text = document::without_mark(body);
+    let text =
+        text.map_err(|other| Problem::bad_request(format!("the body cannot be read: {other}")))?;
+    Ok(body.slice_ref(text))
+}
+
+/// Parses on another thread, which can ask whether the client still waits.
+pub(super) async fn while_wanted<T: Send + 'static>(
+    parse: impl FnOnce(&(dyn Fn() -> bool + Sync)) -> T + Send + 'static,
+) -> T {
+    // The server drops this future when its client leaves.
+    let client = Arc::new(());
+    let waiting = Arc::downgrade(&client);
+    let parsed = blocking(move || parse(&|| waiting.strong_count() > 0)).await;
+    drop(client);
+    parsed.expect("parsing does not panic")
 }
 
 fn unsupported(detail: &str) -> Problem {
@@ -199,6 +249,20 @@ fn is_json(headers: &HeaderMap) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn parsing_ends_when_the_client_leaves() {
+        let (sender, mut events) = tokio::sync::mpsc::unbounded_channel();
+        let request = tokio::spawn(while_wanted(move |is_wanted| {
+            sender.send(is_wanted()).unwrap();
+            while is_wanted() {
+                std::thread::yield_now();
+            }
+        }));
+        assert_eq!(events.recv().await, Some(true));
+        request.abort();
+        assert_eq!(events.recv().await, None);
+    }
 
     #[test]
     fn select_adds_a_part_to_the_run() {

@@ -1,7 +1,7 @@
 //! Requests that change runs: submit, cancel, rerun, purge.
 
 use axum::Json;
-use axum::extract::{FromRequest, Request, State};
+use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use http::header::LOCATION;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
@@ -11,7 +11,7 @@ use proto::api;
 use super::job_file;
 use super::problem::Problem;
 use super::query::instant;
-use super::request::{Body, Id, JobFileText, is_yaml};
+use super::request::{self, Body, Id, is_yaml};
 use super::runs::check_etag;
 use super::state::Rest;
 use crate::caller::Caller;
@@ -41,32 +41,16 @@ pub(super) async fn submit(
     headers: HeaderMap,
     request: Request,
 ) -> Result<Response, Problem> {
-    let spec = match is_yaml(&headers) {
-        true => job_file::job(&caller, &JobFileText::from_request(request, &()).await?.0)?,
-        false => spec(Body::from_request(request, &()).await?)?,
+    // Reading a job takes long enough to ask first.
+    caller.require_submitter_or_task("submit a job")?;
+    let mut spec = match is_yaml(&headers) {
+        true => job_file::job(&caller, request).await?,
+        false => request::job(request).await?,
     };
-    Ok(created(&rest.service.submit_spec(&caller, spec, &key(&headers)?).await?))
-}
-
-fn spec(Body { value: job, mut faults }: Body<Job>) -> Result<model::JobSpec, Problem> {
-    match job.into_spec() {
-        Ok(mut spec) if faults.is_empty() => {
-            spec.origin = if spec.origin.is_empty() { "rest".to_owned() } else { spec.origin };
-            Ok(spec)
-        }
-        read => {
-            // Also report the faults of the part that could be parsed, except where values are
-            // missing because they could not.
-            let more = read.map_or_else(|faults| faults, |spec| spec.faults());
-            let left_out = |field: &str| {
-                let own = |of: &str| of.starts_with(field) || field.starts_with(of);
-                faults.iter().any(|fault| own(&fault.field))
-            };
-            let more: Vec<_> = more.into_iter().filter(|fault| !left_out(&fault.field)).collect();
-            faults.extend(more);
-            Err(Problem::faults(faults))
-        }
+    if spec.origin.is_empty() {
+        "rest".clone_into(&mut spec.origin);
     }
+    Ok(created(&rest.service.submit_spec(&caller, spec, &key(&headers)?).await?))
 }
 
 /// Repeat a run that has ended, or a part of it

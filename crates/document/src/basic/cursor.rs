@@ -13,14 +13,23 @@ pub(crate) struct Cursor<'a> {
     is_first_in_line: bool,
     /// Next to indentation, tabs have rules of their own. A document in brackets has none.
     skips_tabs: bool,
+    /// How many more values may be read.
+    pub(crate) values_left: usize,
 }
 
 impl<'a> Cursor<'a> {
     /// Goes to the value of a document.
-    pub(crate) fn new(text: &'a str) -> Cursor<'a> {
+    pub(crate) fn new(text: &'a str, values_left: usize) -> Cursor<'a> {
         let (line, is_first_in_line, skips_tabs) = (1, true, false);
-        let mut cursor =
-            Cursor { text, offset: 0, line, line_offset: 0, is_first_in_line, skips_tabs };
+        let mut cursor = Cursor {
+            text,
+            offset: 0,
+            line,
+            line_offset: 0,
+            is_first_in_line,
+            skips_tabs,
+            values_left,
+        };
         cursor.skip_space();
         cursor.skip_marker("---");
         cursor.skips_tabs = matches!(cursor.peek(), Some(b'{' | b'['));
@@ -31,6 +40,12 @@ impl<'a> Cursor<'a> {
     pub(crate) fn end(mut self) -> Option<()> {
         self.skip_marker("...");
         self.peek().is_none().then_some(())
+    }
+
+    /// Counts values, unless there are too many.
+    pub(super) fn count(&mut self, values: usize) -> Option<()> {
+        self.values_left = self.values_left.checked_sub(values)?;
+        Some(())
     }
 
     pub(crate) fn offset(&self) -> usize {

@@ -18,18 +18,12 @@ pub(crate) use cursor::{Cursor, has_ordinary_characters};
 
 use crate::fault::Position;
 use crate::node::Node;
+use crate::size::MAP_VALUES;
 
 /// How many lists and maps may be within each other.
 const DEPTH_MAX: usize = 16;
 /// Up to this many keys are compared one by one.
 const KEYS_FEW_MAX: usize = 16;
-
-pub(crate) fn read(text: &str) -> Option<Node> {
-    let mut cursor = has_ordinary_characters(text).then(|| Cursor::new(text))?;
-    let (_, root) = Collection::DOCUMENT.enter(&mut cursor)?;
-    let root = contents(&mut cursor, root, 1)?;
-    cursor.end().map(|()| root)
-}
 
 /// The next value of `outer`, which is within `depth` lists and maps.
 pub(crate) fn value(
@@ -37,6 +31,7 @@ pub(crate) fn value(
     outer: Collection,
     depth: usize,
 ) -> Option<(Position, Node)> {
+    cursor.count(1)?;
     match outer.enter(cursor) {
         Some((position, inner)) => Some((position, contents(cursor, inner, depth + 1)?)),
         None => scalar::value(cursor, outer),
@@ -63,8 +58,10 @@ pub(crate) fn map<'a>(
     mut value: impl FnMut(&mut Cursor<'a>, &str) -> Option<(Position, Node)>,
 ) -> Option<Node> {
     let mut entries: Vec<(Position, String, Position, Node)> = Vec::new();
+    cursor.count(MAP_VALUES - 1)?;
     while map.has_more(cursor, entries.is_empty())? {
         let (position, key) = scalar::key(cursor, map)?;
+        cursor.count(1)?;
         let (value_position, value) = value(cursor, key)?;
         entries.push((position, key.to_owned(), value_position, value));
     }

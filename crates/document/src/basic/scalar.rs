@@ -12,7 +12,7 @@ use super::cursor::Cursor;
 use super::verbatim;
 use crate::fault::Position;
 use crate::node::Node;
-use crate::syntax;
+use crate::syntax::{self, is_null};
 
 /// The scanner reads the indentation again for each scalar, so the time would be quadratic.
 const INDENTATION_MAX: usize = 200;
@@ -73,10 +73,6 @@ fn node(text: String, is_plain: bool) -> Option<Node> {
         return (text == "null").then_some(Node::Empty);
     }
     Some(Node::Value(text))
-}
-
-fn is_null(text: &str) -> bool {
-    text.is_empty() || text == "~" || text.eq_ignore_ascii_case("null")
 }
 
 /// Whether a key can only be taken as text.

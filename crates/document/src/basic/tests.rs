@@ -2,10 +2,17 @@
 
 use proptest::prelude::*;
 
+use super::{Collection, Cursor, has_ordinary_characters};
 use crate::Node;
 use crate::tests::{mistyped, same_seed};
 
-/// Short texts are left to the complete reader.
+fn read(text: &str) -> Option<Node> {
+    let mut cursor = has_ordinary_characters(text).then(|| Cursor::new(text, usize::MAX))?;
+    let (_, root) = Collection::DOCUMENT.enter(&mut cursor)?;
+    let root = super::contents(&mut cursor, root, 1)?;
+    cursor.end().map(|()| root)
+}
+
 fn complete(text: &str) -> Option<Node> {
     crate::read(text, 1 << 20).ok()
 }
@@ -45,7 +52,7 @@ fn jumbled() -> impl Strategy<Value = String> {
 #[test]
 fn values_and_positions_are_those_of_the_complete_reader() {
     for text in BASIC {
-        assert_eq!(super::read(text), Some(complete(text).unwrap()), "{text}");
+        assert_eq!(read(text), Some(complete(text).unwrap()), "{text}");
     }
 }
 
@@ -54,14 +61,14 @@ proptest! {
 
     #[test]
     fn a_mistyped_text_is_read_in_the_same_way_or_not_at_all(text in mistyped(&BASIC)) {
-        if let Some(read) = super::read(&text) {
+        if let Some(read) = read(&text) {
             prop_assert_eq!(Some(read), complete(&text), "{:?}", text);
         }
     }
 
     #[test]
     fn a_jumbled_text_is_read_in_the_same_way_or_not_at_all(text in jumbled()) {
-        if let Some(read) = super::read(&text) {
+        if let Some(read) = read(&text) {
             prop_assert_eq!(Some(read), complete(&text), "{:?}", text);
         }
     }
@@ -105,6 +112,6 @@ fn everything_else_is_left_to_the_complete_reader() {
         "a: b # \u{7}",
         "a: b\u{feff}c",
     ] {
-        assert_eq!(super::read(text), None, "{text}");
+        assert_eq!(read(text), None, "{text}");
     }
 }

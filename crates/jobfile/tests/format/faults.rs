@@ -123,6 +123,9 @@ fn faults_of_parameters_and_schedules() {
         ("schedule: {at: 24.12.2026}", "1:16 schedule.at: `24.12.2026` is not a time"),
         ("schedule: {every: 1m, zone: new york}", "1:29 schedule.zone:…`America/New_York`?"),
         ("schedule: {every: 1m, zone: Europe/Berln}", "1:29 schedule.zone:…`Europe/Berlin`?"),
+        ("schedule: {every: 1m, zone: UTC+1}", "1:29 schedule.zone:…`Etc/GMT-1`"),
+        ("params: {a: x, A: y}", "1:13 params.a: `a` and `A` would both set `PARAM_A`"),
+        ("name: café", "1:7 name: `café` is not a name: the letters a to z"),
         ("schedule: {every: 1m, overlap: forbid}", "1:32 schedule.overlap: `forbid` is not"),
         ("schedule: {every: 1m, exclude: [x]}", "1:33 schedule.exclude[0]: is neither"),
         (
@@ -161,7 +164,6 @@ fn faults_of_all_steps_are_reported_at_once_and_in_order() {
 #[test]
 fn faults_of_a_node_are_placed_in_the_file() {
     let text = enlarged(NIGHTLY);
-    let file = jobfile::read(&text, &Options::default()).unwrap();
     for (field, problem, expected) in [
         ("name", "x", "1:7 name: x"),
         ("tasks[1].resources", "x", "45:5 tasks[1].resources: x"),
@@ -173,7 +175,7 @@ fn faults_of_a_node_are_placed_in_the_file() {
         ("", "x", "1:1 job: x"),
     ] {
         let fault = Fault { field: field.into(), problem: problem.into() };
-        let found = line(&file.locate(&text, &fault));
+        let found = line(&jobfile::locate(&text, &[fault])[0]);
         assert!(found.starts_with(expected), "{field}: {found}");
     }
 }

@@ -2,6 +2,8 @@
 
 mod faults;
 mod helpers;
+mod limits;
 mod reading;
 mod reference;
+mod warnings;
 mod writing;

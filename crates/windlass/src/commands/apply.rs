@@ -40,8 +40,6 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let mut registration = Registration { if_version, reason, ..Registration::default() };
     registration.add(&mut client, &files).await?;
     let applied = registration.send(&client).await;
-    let applied = applied.map_err(|status| {
-        registration.failure(&client, &status, |at, fault| files[at].show(fault))
-    })?;
+    let applied = applied.map_err(|status| registration.failure_in(&files, &client, &status))?;
     register::print(&applied, json).map(|()| 0)
 }

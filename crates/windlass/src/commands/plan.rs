@@ -45,9 +45,7 @@ async fn plan(args: Args, target: Target) -> Result<u8, Failure> {
     let mut registration = Registration { dry_run: true, ..Registration::default() };
     registration.add(&mut client, &files).await?;
     let planned = registration.send(&client).await;
-    let planned = planned.map_err(|status| {
-        registration.failure(&client, &status, |at, fault| files[at].show(fault))
-    })?;
+    let planned = planned.map_err(|status| registration.failure_in(&files, &client, &status))?;
     let plan = json::AppliedJobs::new(&planned, jobfile::diff);
     if args.json {
         out::json(&plan)?;

@@ -325,7 +325,7 @@ mod tests {
             |    ^
         ");
         insta::assert_snapshot!(faults("up: {}\nup: {}\n"), @r"
-        f:2:1: duplicate mapping key: up
+        f:2:1: the key `up` is given twice
           2 | up: {}
             | ^^
         ");

@@ -38,6 +38,7 @@ mod logging;
 mod lost_output;
 mod merged_output;
 mod metrics;
+mod oversized;
 mod page;
 mod placement;
 mod process;

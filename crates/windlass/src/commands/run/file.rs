@@ -34,7 +34,7 @@ pub(super) fn job(
     (job.owner, job.actor, job.origin) = (client::user(), client::actor(), "cli".to_owned());
     let faults = if job.tasks.len() <= TASKS_CHECKED_MAX { job.faults() } else { Vec::new() };
     if !faults.is_empty() {
-        return Err(job_file::failure(faults.iter().map(|fault| file.show(fault))));
+        return Err(job_file::failure(file.show(&faults).into_iter()));
     }
     if has_schedules {
         out::note("the job runs once; `windlass apply` registers it with its schedule");

@@ -55,3 +55,11 @@ fn faults_name_their_field_and_line() {
     let problem = answer.with(422).to_string();
     assert!(problem.contains("\"schedule\"") && problem.contains("line 2"), "{problem}");
 }
+
+#[test]
+fn the_warnings_of_a_file_are_in_a_header() {
+    let node = Home::new().up();
+    let answer = post_yaml(&node, "", "name: j\ntasks: [{script: \"a\\r\\nb\"}]");
+    assert!(answer.header("windlass-warning").starts_with("tasks[0].script: has CR LF"));
+    answer.with(200);
+}

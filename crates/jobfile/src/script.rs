@@ -1,0 +1,106 @@
+//! The command that runs a `script`: `/bin/sh`, or the program in its `#!` line.
+//!
+//! The choice is made when the file is read, and the result is an ordinary command. So a stored job
+//! never changes its meaning, and nodes of any version, containers and processors can run it. The
+//! script is always within the argument of a shell's `-c`, where references are refused.
+
+use model::job::script_position;
+use model::words::shell_line;
+
+const SHELL: &str = "/bin/sh";
+/// Ends the here-document with the script, unless that contains it.
+const END: &str = "END_OF_SCRIPT";
+
+/// The command for a script.
+pub(crate) fn command(script: &str) -> Vec<String> {
+    let shell_command = |shell: &[&str], text: &str| -> Vec<String> {
+        shell.iter().copied().chain(["-c", text]).map(str::to_owned).collect()
+    };
+    let mut interpreter = interpreter(script).unwrap_or_else(|| vec![SHELL]);
+    // A shell needs no other program, which an image may lack. After `-`, `-c` would be a file.
+    let direct = shell_command(&interpreter, script);
+    let ends_options = interpreter.iter().any(|word| ["-", "--"].contains(word));
+    if script_position(&direct) == Some(direct.len() - 1) && !ends_options {
+        return direct;
+    }
+    // Node.js would look for the file behind the descriptor.
+    if interpreter.iter().flat_map(|word| word.split([' ', '/'])).any(|name| name == "node") {
+        interpreter.push("--preserve-symlinks-main");
+    }
+    // Others get a file, as from the kernel. It is a descriptor, so there is nothing to clean up.
+    let underscores =
+        script.split(END).skip(1).map(|rest| rest.bytes().take_while(|byte| *byte == b'_').count());
+    let end = format!("{END}{}", "_".repeat(underscores.max().map_or(0, |most| most + 1)));
+    let newline = if script.ends_with('\n') { "" } else { "\n" };
+    let program = shell_line(interpreter);
+    shell_command(&[SHELL], &format!("exec {program} /dev/fd/3 3<<'{end}'\n{script}{newline}{end}"))
+}
+
+/// The script that has this command, if there is one.
+pub(crate) fn of(words: &[String]) -> Option<&str> {
+    let last = words.last()?.as_str();
+    let within = || Some(&last[last.find('\n')? + 1..=last.rfind('\n')?]);
+    let within = last.starts_with("exec ").then(within).flatten();
+    within.into_iter().chain([last]).find(|script| command(script) == words)
+}
+
+/// The program in the `#!` line of a script, and its arguments.
+pub(crate) fn interpreter(script: &str) -> Option<Vec<&str>> {
+    let line = script.trim_start().strip_prefix("#!")?.lines().next()?.trim();
+    let words: Vec<&str> = line.split_whitespace().collect();
+    match words[..] {
+        [program, ..] if !program.starts_with('/') => None,
+        // `env -S` splits the rest itself, with quotes.
+        [program, option, ..] if program.ends_with("/env") && option.starts_with("-S") => {
+            Some(vec![program, line[program.len()..].trim_start()])
+        }
+        _ => (!words.is_empty()).then_some(words),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Also checks that the script is found again in its command.
+    #[track_caller]
+    fn output(script: &str) -> String {
+        let words = command(script);
+        assert_eq!(of(&words), Some(script));
+        let ran = std::process::Command::new(&words[0]).args(&words[1..]).output().unwrap();
+        String::from_utf8([ran.stdout, ran.stderr].concat()).unwrap()
+    }
+
+    #[test]
+    fn the_first_line_chooses_the_program() {
+        let of_bash = "a=(x y); echo ${a[1]}\n";
+        for line in
+            ["#!/bin/bash", "#! /usr/bin/env bash", "\n#!/bin/bash -", "#!/usr/bin/env -S bash -u"]
+        {
+            assert_eq!(output(&format!("{line}\n{of_bash}")), "y\n", "{line}");
+        }
+        assert_eq!(output("#!/bin/bash -eo pipefail\necho a\nfalse | true\necho b\n"), "a\n");
+        assert_eq!(output("#!/usr/bin/awk -f\nBEGIN { print 6 * 7 }\n"), "42\n");
+    }
+
+    #[test]
+    fn another_program_gets_the_script_unchanged() {
+        let script =
+            format!("#!/bin/cat\n$HOME `a` \\\n'\n{END}\n{END}_\n{}\n", "b".repeat(100_000));
+        assert_eq!(output(&script), script);
+    }
+
+    /// The hash behind an idempotency key depends on it.
+    #[test]
+    fn a_script_for_sh_keeps_its_command() {
+        for script in ["echo a", "#!/bin/sh\necho a", "#!!! generated\necho a", "#!", "exec a\nb"] {
+            assert_eq!(command(script), [SHELL, "-c", script]);
+            assert_eq!(of(&command(script)), Some(script));
+        }
+    }
+
+    #[test]
+    fn a_stored_command_that_ignores_its_first_line_is_no_script() {
+        assert_eq!(of(&[SHELL, "-c", "#!/bin/bash\necho a"].map(str::to_owned)), None);
+    }
+}

@@ -1,0 +1,128 @@
+//! Finds what is valid in a job, but probably not meant.
+
+use model::definition::Timing;
+use model::job::{Fault, script_position};
+use model::{JobDefinition, TaskSpec};
+use timetable::{Timetable, Zones};
+
+use crate::script;
+
+/// More would only repeat the first ones.
+const WARNINGS_MAX: usize = 10;
+
+/// The first warnings about a valid definition.
+pub fn warnings(definition: &JobDefinition, now_ms: u64) -> Vec<Fault> {
+    let (job, mut zones) = (&definition.job, Zones::default());
+    let of_schedules = definition.schedules.iter().enumerate().filter_map(|(at, schedule)| {
+        let timetable = Timetable::new(schedule, &job.name, now_ms, &mut zones).ok()?;
+        let has_passed = matches!(schedule.timing, Timing::At(ms) if ms <= now_ms);
+        (!has_passed && timetable.ticks(now_ms).next().is_none()).then(|| {
+            match schedule.exclude.is_empty() {
+                true => {
+                    Fault::new(&format!("schedule[{at}]"), "never runs: it has no further tick")
+                }
+                false => Fault::new(
+                    &format!("schedule[{at}].exclude"),
+                    "excludes every tick, so the schedule never runs",
+                ),
+            }
+        })
+    });
+    let has_references = definition.has_references();
+    let of_tasks = job.tasks.iter().enumerate().flat_map(|(at, task)| {
+        let mut found = Vec::from_iter(of_script(task));
+        if has_references {
+            found.extend(of_references(definition, task).take(WARNINGS_MAX));
+        }
+        let at_task = move |fault: Fault| Fault {
+            field: format!("{}.{}", job.task_field(at), fault.field),
+            ..fault
+        };
+        found.into_iter().map(at_task)
+    });
+    of_schedules.chain(of_tasks).take(WARNINGS_MAX).collect()
+}
+
+fn of_script(task: &TaskSpec) -> Option<Fault> {
+    let text = &task.command[script_position(&task.command)?];
+    let is_ignored = || script::interpreter(text).is_none() || script::of(&task.command).is_none();
+    let problem = if text.contains("\r\n") {
+        "has CR LF line ends, and a shell takes the CR for a part of the last word; use LF alone"
+    } else if text.starts_with("#!") && is_ignored() {
+        "its `#!` line has no effect; that needs `script`, and a whole path such as `#!/bin/bash`"
+    } else {
+        return None;
+    };
+    Some(Fault::new("command", problem))
+}
+
+fn of_references(definition: &JobDefinition, task: &TaskSpec) -> impl Iterator<Item = Fault> {
+    let script = script_position(&task.command);
+    let check = move |text: &str, is_script: bool, field: &dyn Fn() -> String| {
+        let (written, meant) = mistyped_reference(definition, task, text)?;
+        let advice = if is_script { "; a script has to use a variable for that" } else { "" };
+        Some(Fault::new(
+            &field(),
+            &format!("`{written}` stays as it is, but looks like `${{{meant}}}`{advice}"),
+        ))
+    };
+    let words = task.command.iter().enumerate();
+    let words = words.filter_map(move |(at, word)| {
+        check(word, Some(at) == script, &|| format!("command[{at}]"))
+    });
+    let variables = task
+        .env
+        .iter()
+        .filter_map(move |(name, value)| check(value, false, &|| format!("env.{name}")));
+    words.chain(variables).chain(check(&task.cwd, false, &|| "cwd".to_owned()))
+}
+
+/// The first part of a text that is a reference in the spelling of another program, and what it means.
+fn mistyped_reference<'a>(
+    definition: &JobDefinition,
+    task: &TaskSpec,
+    text: &'a str,
+) -> Option<(&'a str, String)> {
+    let is_in_path = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
+    let is_opening = |c: char| "${( ".contains(c);
+    let mut rest = text;
+    loop {
+        let start = &rest[rest.find(['$', '{'])?..];
+        let inside = start.trim_start_matches(is_opening);
+        rest = inside.trim_start_matches(is_in_path);
+        let (opening, path) =
+            (&start[..start.len() - inside.len()], &inside[..inside.len() - rest.len()]);
+        // A reference that is spelled correctly is not looked up again: a task may have many.
+        let is_correct = opening.ends_with("${")
+            && ["params.", "tasks."].iter().any(|kind| path.starts_with(kind));
+        let is_opened = !is_correct && (opening.contains('$') || opening.contains("{{"));
+        let Some(meant) = is_opened.then(|| reference(definition, task, path)).flatten() else {
+            continue;
+        };
+        if !(opening.ends_with("${") && path == meant) {
+            let closing = rest.trim_start_matches([' ', '}', ')']);
+            return Some((start[..start.len() - closing.len()].trim_end(), meant));
+        }
+    }
+}
+
+/// The reference that a path such as `param.day` is close to, if the job has what it names.
+fn reference(definition: &JobDefinition, task: &TaskSpec, path: &str) -> Option<String> {
+    let (kind, name) = path.split_once('.')?;
+    match kind.to_ascii_lowercase().as_str() {
+        "param" | "params" | "parameter" | "parameters" => {
+            let mut names = definition.params.iter().map(|param| &param.name);
+            names
+                .find(|known| known.eq_ignore_ascii_case(name))
+                .map(|name| format!("params.{name}"))
+        }
+        "task" | "tasks" => {
+            let (parent, _) = name.rsplit_once('.')?;
+            let is_needed =
+                task.graph.needs.iter().any(|need| need.trim_end_matches("[*]") == parent);
+            is_needed.then(|| format!("tasks.{name}"))
+        }
+        "schedule" => Some("schedule.tick".to_owned()),
+        _ => None,
+    }
+}
