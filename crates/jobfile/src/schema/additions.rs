@@ -32,7 +32,9 @@ pub(super) fn add(types: &mut Value) {
 /// The description of a short spelling, given the schema of the long one.
 pub(super) fn short_description(spelling: &Spelling, of_long: &Value) -> String {
     let description = match spelling.form {
-        Form::Script => "A script that `/bin/sh -c` runs, instead of `command`.",
+        Form::Script => {
+            "A script, instead of `command`. `/bin/sh` runs it, or the program in its `#!` line."
+        }
         Form::Secrets => {
             "Environment variables that only the task may see. A list refers to named secrets of the \
              cluster, as `NAME` or `VARIABLE=NAME`. A map gives the values themselves."

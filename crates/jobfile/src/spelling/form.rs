@@ -5,7 +5,7 @@ use model::text::{self, InvalidAmount};
 use model::{ArraySpec, Counted, MaxFailed, OnOom, counted};
 use serde_json::{Map, Value, json};
 
-const SHELL: [&str; 2] = ["/bin/sh", "-c"];
+use crate::script;
 
 /// The form of a short spelling.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub(crate) enum Form {
     Percent,
     /// `USR1`.
     Signal,
-    /// The argument of `/bin/sh -c`.
+    /// A script for `/bin/sh`, or for the program in its `#!` line.
     Script,
     /// `1-500%40`.
     Array,
@@ -98,7 +98,7 @@ impl Form {
                 .ok_or_else(|| invalid(text, "a signal such as `USR1`, `SIGTERM` or `10`")),
             Form::Factor => OnOom::parse_factor(text).map(Value::from),
             Form::Counted => Ok(amounts(value, fault)),
-            Form::Script => Ok(json!([SHELL[0], SHELL[1], text])),
+            Form::Script => Ok(script::command(text).into()),
             Form::Array => ArraySpec::parse(text).map(|array| json!(json::Array::from(array))),
             Form::MaxFailed => MaxFailed::parse(text).map(|max| json!(json::MaxFailed::from(max))),
             Form::Attempts => Ok(json!({ "attempts": value })),
@@ -132,10 +132,7 @@ impl Form {
             }
             Form::Percent => format!("{value}%").into(),
             Form::Signal => signal_name(value)?.into(),
-            Form::Script => match value.as_array()?.as_slice() {
-                [shell, flag, script] if *shell == SHELL[0] && *flag == SHELL[1] => script.clone(),
-                _ => return None,
-            },
+            Form::Script => script::of(&Vec::from_iter(texts(value).map(str::to_owned)))?.into(),
             Form::Array => {
                 let part =
                     |sign: &str, key: &str| value.get(key).map(|number| format!("{sign}{number}"));

@@ -148,6 +148,8 @@ fn faults_of_parameters_and_schedules() {
     ] {
         check(&job(lines), &[fault]);
     }
+    let script = "params: {a: x}\ntasks: [{script: \"#!/usr/bin/perl\\nprint ${params.a}\"}]";
+    check(script, &["2:18 tasks[0].script: `${params.a}` cannot be used here…$PARAM_A"]);
     let script = "params: {a: x}\ntasks: [{script: 'echo ${params.a}'}]";
     check(script, &["2:18 tasks[0].script: `${params.a}` cannot be used here…$PARAM_A"]);
 }

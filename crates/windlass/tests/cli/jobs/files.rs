@@ -112,3 +112,33 @@ fn the_job_of_a_status_is_a_valid_file() {
     done(node.windlass(&["run", "--file", "again.json"]));
     assert_eq!(job("2"), job("1"));
 }
+
+#[test]
+fn a_script_is_run_by_the_program_in_its_first_line() {
+    let node = Home::new().up();
+    let tasks = "tasks:\n- script: |\n    #!/usr/bin/awk -f\n    BEGIN { print ENVIRON[\"PARAM_N\"] * 2 }\n";
+    apply(&node, &format!("name: j\nparams: {{n: 21}}\n{tasks}"));
+    assert_eq!(done(node.windlass(&["run", "j"])), "42\n");
+    assert!(done(node.windlass(&["job", "show", "j"])).contains("script: |"));
+}
+
+#[test]
+fn what_is_probably_not_meant_gets_a_warning() {
+    let node = Home::new().up();
+    write(&node, "job.yaml", "name: j\nparams: {n: 1}\ntasks: [{command: [echo, '${param.n}']}]");
+    for command in [&["plan"][..], &["apply"], &["run", "--file"]] {
+        let shown = node.windlass(&[command, &["job.yaml"]].concat()).to_string();
+        assert!(
+            shown.contains("warning: job.yaml:3:26: tasks[0].command[1]: `${param.n}`"),
+            "{shown}"
+        );
+    }
+}
+
+#[test]
+fn errors_have_no_escape_codes() {
+    let node = Home::new().up();
+    write(&node, "job.yaml", r#"{name: "a\e[2J", tasks: [{script: b}]}"#);
+    refused(node.windlass(&["plan", "job.yaml"]), r"`a\u{1b}[2J`");
+    refused(node.windlass(&["run", "--name", "a\x1b[2J", "--", "true"]), r"`a\u{1b}[2J`");
+}
