@@ -47,7 +47,7 @@ pub fn shim_variable(name: &str) -> String {
 /// All that a shim knows of its attempt.
 pub(crate) struct Task {
     pub(crate) launch: Launch,
-    /// The directory of the attempt is among its volumes.
+    /// The directory of the attempt is among its volumes, unless those name parts of it.
     pub(crate) container: Container,
     pub(crate) command: Vec<OsString>,
     pub(crate) env: Vec<(OsString, OsString)>,
@@ -83,7 +83,7 @@ impl Task {
         let file = |kind| format!("{RESULTS_DIR}/{}.{kind}", dir.name).into();
         let items = if launch.writes_items { file("items") } else { "/dev/null".into() };
         env.extend([("WINDLASS_RESULT".into(), file("result")), ("WINDLASS_ITEMS".into(), items)]);
-        if !launch.work_dir.is_empty() {
+        if !launch.work_dir.is_empty() && !container.mounts_parts() {
             let (source, target) = (launch.work_dir.clone(), WORK_DIR.to_owned());
             container.volumes.insert(0, Volume { source, target, read_only: false });
             env.push(("WINDLASS_WORKDIR".into(), WORK_DIR.into()));
@@ -96,6 +96,12 @@ impl Task {
 
     pub(crate) fn variable(&self, name: &str) -> Option<&OsStr> {
         self.env.iter().find(|(own, _)| own == name).map(|(_, value)| value.as_os_str())
+    }
+
+    /// Where a volume is on the node; `None` for one of the engine.
+    pub(crate) fn path_of(&self, volume: &Volume) -> Option<String> {
+        let part = volume.part().map(|part| format!("{}/{part}", self.launch.work_dir));
+        part.or_else(|| volume.is_path().then(|| volume.source.clone()))
     }
 
     /// Whether it runs as the task's user and not as the image's, so that its files on the node are that user's.

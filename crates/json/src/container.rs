@@ -24,7 +24,7 @@ pub struct Container {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub registry_secret: Option<String>,
     /// What it sees of the node, each as `SOURCE:TARGET` or `SOURCE:TARGET:ro`. The source is a path,
-    /// or the name of a volume of the engine.
+    /// the name of a volume of the engine, or `$WINDLASS_WORKDIR/PATH`.
     #[schema(example = json!(["/srv/data:/data:ro"]))]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub volumes: Vec<String>,

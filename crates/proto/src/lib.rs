@@ -83,14 +83,16 @@ pub const SUPERVISOR_VERSION: u32 = 2;
 /// 2: tasks of level 7, [`model::job::level::PROCESS_OPTIONS`].
 /// 3: results and lists of items.
 /// 4: limits and files.
-pub const SUPERVISOR_LEVEL: u32 = 4;
+/// 5: volumes that are parts of the attempt's directory.
+pub const SUPERVISOR_LEVEL: u32 = 5;
 
 /// The highest level of tasks that a supervisor of this level can run.
 pub fn task_level(supervisor_level: u32) -> u32 {
     match supervisor_level {
         0 | 1 => model::job::level::FIRST,
         2 | 3 => model::job::level::PROCESS_OPTIONS,
-        _ => model::job::level::LIMITS_AND_FILES,
+        4 => model::job::level::LIMITS_AND_FILES,
+        _ => model::job::level::MOUNTED_PARTS,
     }
 }
 

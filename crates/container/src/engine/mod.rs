@@ -4,6 +4,7 @@ mod client;
 mod enter;
 mod images;
 mod kernel_log;
+mod parts;
 mod pull;
 mod request;
 mod rights;

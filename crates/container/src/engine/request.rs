@@ -32,8 +32,9 @@ pub(super) fn create(task: &Task, results: &Path, has_amd_gpus: bool) -> Option<
         env.map(|(name, value)| Some(format!("{}={}", name.to_str()?, value.to_str()?))).collect();
     let command: Vec<_> = task.command.iter().map(|word| word.to_str()).collect::<Option<_>>()?;
     let volumes = container.volumes.iter().map(|volume| {
-        let kind = if volume.is_path() { "bind" } else { "volume" };
-        json!({ "Type": kind, "Source": volume.source, "Target": volume.target, "ReadOnly": volume.read_only })
+        let path = task.path_of(volume);
+        let kind = if path.is_some() { "bind" } else { "volume" };
+        json!({ "Type": kind, "Source": path.as_ref().unwrap_or(&volume.source), "Target": volume.target, "ReadOnly": volume.read_only })
     });
     let results = json!({ "Type": "bind", "Source": results.to_str()?, "Target": RESULTS_DIR });
     let ulimits = launch.ulimits.iter();

@@ -24,6 +24,10 @@ pub(super) fn check(task: &Task) -> Result<(), String> {
     if launch.nice.is_some_and(|nice| nice < 0) || launch.ulimits.iter().any(is_raised) {
         return only("have a negative nice value or raise a ulimit in an image");
     }
+    // That user could put a link in the place of a part before the engine mounts it.
+    if container.mounts_parts() {
+        return only("mount a part of its directory");
+    }
     for volume in container.volumes.iter().filter(|volume| volume.source != launch.work_dir) {
         if !volume.is_path() {
             return only("use a volume of the engine");

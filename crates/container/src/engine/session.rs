@@ -14,7 +14,7 @@ use super::client::{Body, Engine, Error, escape};
 use super::kernel_log::KernelLog;
 use super::streams::Streams;
 use super::usage::Samples;
-use super::{request, rights};
+use super::{parts, request, rights};
 use crate::launch::{Task, cannot};
 use crate::processes;
 use crate::signals::Signals;
@@ -47,6 +47,7 @@ struct Attached {
 /// Runs the container, and notes its end.
 pub(crate) fn run(task: &Task, end: &EndNote) -> Result<Ending, NotStarted> {
     rights::check(task).map_err(NotStarted::Refused)?;
+    parts::prepare(task)?;
     let engine = Engine::new(&task.launch.engine);
     let id = create(task, &engine)?;
     let signals = Signals::block().map_err(cannot("watch for signals"))?;

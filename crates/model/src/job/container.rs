@@ -43,10 +43,11 @@ pub enum Pull {
     Never,
 }
 
-/// A path of the node, or a volume of the engine, that appears in the container.
+/// A path of the node, a volume of the engine or a part of the attempt's directory, which appears in
+/// the container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Volume {
-    /// An absolute path, or the name of a volume.
+    /// An absolute path, the name of a volume, or a path that begins with [`Volume::WORK_DIR`].
     pub source: String,
     /// The absolute path in the container.
     pub target: String,
@@ -91,6 +92,9 @@ impl Pull {
 }
 
 impl Volume {
+    /// Begins a source in the directory of the attempt.
+    pub const WORK_DIR: &str = "$WINDLASS_WORKDIR/";
+
     /// Parses `SOURCE[:TARGET][:ro]`. Without a target, a path stays what it is.
     pub fn parse(text: &str) -> Result<Volume, InvalidAmount> {
         let mut parts: Vec<&str> = text.split(':').collect();
@@ -115,9 +119,15 @@ impl Volume {
         self.source.starts_with('/')
     }
 
+    /// Its path in the directory of the attempt, if it is a part of that.
+    pub fn part(&self) -> Option<&str> {
+        self.source.strip_prefix(Volume::WORK_DIR)
+    }
+
     /// Whether its source is a path that starts in some directory of the client.
     pub fn is_relative(&self) -> bool {
-        !self.is_path() && (self.source.starts_with('.') || self.source.contains('/'))
+        let is_no_name = self.source.starts_with('.') || self.source.contains('/');
+        is_no_name && !self.is_path() && self.part().is_none()
     }
 }
 
@@ -144,6 +154,11 @@ impl<'a> Rootfs<'a> {
 }
 
 impl Container {
+    /// Whether it mounts parts of the attempt's directory, instead of all of it as `/work`.
+    pub fn mounts_parts(&self) -> bool {
+        self.volumes.iter().any(|volume| volume.part().is_some())
+    }
+
     /// Lets relative paths start in `dir`.
     pub fn make_absolute(&mut self, dir: &str) {
         let absolute = |path: &str| {
@@ -179,7 +194,8 @@ mod tests {
 
     #[test]
     fn relative_paths_start_in_the_directory_and_names_stay() {
-        let volumes = ["./in:/in", ".:/all", "cache:/c"].map(|text| Volume::parse(text).unwrap());
+        let volumes = ["./in:/in", ".:/all", "cache:/c", "$WINDLASS_WORKDIR/a:/a"]
+            .map(|text| Volume::parse(text).unwrap());
         let mut container = Container {
             rootfs: "oci:o:v1".into(),
             volumes: volumes.into(),
@@ -187,7 +203,7 @@ mod tests {
         };
         container.make_absolute("/home/ann");
         let sources: Vec<_> = container.volumes.iter().map(|volume| &volume.source).collect();
-        assert_eq!(sources, ["/home/ann/in", "/home/ann", "cache"]);
+        assert_eq!(sources, ["/home/ann/in", "/home/ann", "cache", "$WINDLASS_WORKDIR/a"]);
         assert_eq!(container.rootfs, "oci:/home/ann/o:v1");
     }
 }

@@ -196,6 +196,8 @@ pub mod level {
     pub const GRAPHS: u32 = 9;
     /// Limits, GPUs, placement by measured load, files and containers.
     pub const LIMITS_AND_FILES: u32 = 10;
+    /// Volumes that are parts of the attempt's directory.
+    pub const MOUNTED_PARTS: u32 = 11;
 }
 
 impl JobSpec {
@@ -254,6 +256,9 @@ impl JobSpec {
 
     /// The level that every control node has to support to accept it.
     pub fn level(&self) -> u32 {
+        if self.tasks.iter().any(|task| task.container.mounts_parts()) {
+            return level::MOUNTED_PARTS;
+        }
         let is_measured = |task: &TaskSpec| task.placement.by == By::Measured;
         if self.tasks.iter().any(|task| task.level() > level::GRAPHS || is_measured(task)) {
             return level::LIMITS_AND_FILES;
@@ -365,6 +370,9 @@ impl TaskSpec {
 
     /// The level that a node has to support to run it: see [`level`].
     pub fn level(&self) -> u32 {
+        if self.container.mounts_parts() {
+            return level::MOUNTED_PARTS;
+        }
         let has_gpus = self.counted.get(crate::gpus::NAME) > 0;
         if self.limits.get().is_some() || self.has_own_files() || has_gpus {
             return level::LIMITS_AND_FILES;

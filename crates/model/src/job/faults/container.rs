@@ -1,7 +1,7 @@
 //! Faults in the container of a task.
 
 use super::Faults;
-use crate::job::{Container, Pull, Rootfs, TaskSpec};
+use crate::job::{Container, Pull, Rootfs, TaskSpec, plain_path};
 
 impl Faults {
     pub(super) fn container(&mut self, task: &TaskSpec) {
@@ -23,6 +23,12 @@ impl Faults {
         let is_program = entrypoint.as_deref().is_none_or(is_text);
         self.check(is_program, "container.entrypoint", "must be a program of at most 512 bytes");
         self.volumes(container);
+        if container.mounts_parts() {
+            let problem = "a part of `$WINDLASS_WORKDIR` needs an `image`, and a job with `files` or `artifacts`";
+            self.check(task.files.has_directory && !image.is_empty(), "container.volumes", problem);
+            let problem = "must be absolute where only parts of `$WINDLASS_WORKDIR` are mounted";
+            self.check(task.cwd.is_empty() || task.cwd.starts_with(['/', '$']), "cwd", problem);
+        }
         if let Some(secret) = &container.registry_secret {
             self.secret_name("container.registry_secret", &secret.name);
         }
@@ -48,7 +54,9 @@ impl Faults {
         );
         for volume in container.volumes.iter().take(Container::VOLUMES_MAX) {
             let is_named = !container.image.is_empty() && is_word(&volume.source, "._-");
-            let is_source = is_named || is_path(&volume.source);
+            let part = volume.part().filter(|part| is_text(part)).and_then(plain_path);
+            let is_part = part.is_some_and(|part| !part.is_empty());
+            let is_source = is_named || is_part || is_path(&volume.source);
             let is_target = is_path(&volume.target)
                 && !volume.target.trim_matches('/').is_empty()
                 && volume.target.split('/').all(|name| name != "..");
@@ -104,5 +112,21 @@ mod tests {
             let volumes = vec![Volume::parse(volume).unwrap()];
             assert_eq!(faulty(|it| it.volumes = volumes), ["container.volumes"], "{volume}");
         }
+    }
+
+    #[test]
+    fn a_part_of_the_directory_stays_within_it() {
+        let is_valid = |part: &str, has_directory| {
+            let mut task = TaskSpec::new(Vec::new());
+            (task.container.image, task.files.has_directory) = ("tool".into(), has_directory);
+            let volume = Volume::parse(&format!("$WINDLASS_WORKDIR/{part}:/a")).unwrap();
+            task.container.volumes.push(volume);
+            assert_eq!(task.level(), crate::job::level::MOUNTED_PARTS);
+            let mut faults = Faults::default();
+            faults.container(&task);
+            faults.is_empty()
+        };
+        assert!(is_valid("a/b", true) && !is_valid("a/b", false));
+        assert_eq!(["", ".", "a/../..", "/etc"].map(|part| is_valid(part, true)), [false; 4]);
     }
 }

@@ -57,6 +57,7 @@ fn another_user_gets_no_more_through_the_engine() {
     assert_eq!(fs::metadata(home.join("own/made")).unwrap().uid(), 65_534);
     assert_eq!(done(sh(&node, nobody, "id -u")), "65534\n");
     for (flags, why) in [
+        ("--get a --volume $WINDLASS_WORKDIR/a:/a", "may mount a part of its directory"),
         ("--container-user root", "only a task of the node's own user may choose the user"),
         ("--volume ./data/token:/token", "the user may not enter"),
         ("--volume ./own/below:/below", "not only root can change"),
