@@ -18,7 +18,7 @@ mod go_cron;
 mod job;
 
 pub use context::{Context, User};
-pub use crontab::{comment_out, crontab};
+pub use crontab::{Cron, comment_out, crontab};
 pub use kubernetes::kubernetes;
 pub use nomad::nomad;
 pub use report::{BYTES_MAX, Import, ImportedJob, Note, Verdict};

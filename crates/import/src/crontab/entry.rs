@@ -1,7 +1,7 @@
 //! The line of a job: its times, its user, its command and its input.
 
-use super::shell;
 use super::times::{self, Times, first_word};
+use super::{Cron, shell};
 use crate::context::{Context, User};
 
 /// A job as cron reads it.
@@ -49,40 +49,53 @@ impl Entry {
                 "has `{option}` before its command, which only some crons read; remove it"
             ));
         }
-        let mut parts = split_at_percent(rest).into_iter();
-        let command = parts.next().unwrap_or_default().trim_ascii_end().to_owned();
+        let (command, input) = split_at_percent(rest);
+        let command = command.trim_ascii_end().to_owned();
         if command.is_empty() {
             return Err("has no command".to_owned());
         }
-        let lines: Vec<String> = parts.collect();
-        if !lines.is_empty() && seems_cut(&command) {
+        if input.is_some() && seems_cut(&command) {
             warnings.push(format!("the command ends at the first `%`, after `{command}`, and the rest is its input; `\\%` was probably meant"));
         }
-        let mut input = lines.join("\n");
+        // In the input, even a backslash that follows another one escapes a `%`.
+        let parts = input.unwrap_or_default().split("\\%").map(|part| part.replace('%', "\n"));
+        let mut input = parts.collect::<Vec<_>>().join("%");
         if !input.is_empty() && !input.ends_with('\n') {
             input.push('\n');
         }
         let input = Some(input).filter(|input| !input.is_empty());
         Ok(Entry { expression, user, command, input, warnings })
     }
+
+    /// Reads what the crons disagree about as this one does, and says so.
+    pub(super) fn follow(&mut self, cron: Cron) {
+        if self.command.contains(r"\\") {
+            self.warnings.push(String::from(match cron {
+                Cron::Debian => r"`\\` becomes `\`, as under Debian's cron; cronie keeps both, and `--cron cronie` follows it",
+                Cron::Cronie => r"`\\` stays, as under cronie; Debian's cron makes it `\`, and `--cron debian` follows it",
+            }));
+        }
+        if cron == Cron::Debian {
+            self.command = self.command.replace(r"\\", r"\");
+        }
+    }
 }
 
-/// Splits at each `%`, and turns `\%` into `%`. Other backslashes stay.
-fn split_at_percent(text: &str) -> Vec<String> {
-    let (mut parts, mut part) = (Vec::new(), String::new());
+/// The command with `%` for `\%`, and what follows the first other `%`. Other backslashes stay.
+fn split_at_percent(text: &str) -> (String, Option<&str>) {
+    let mut command = String::new();
     let mut chars = text.chars();
     while let Some(c) = chars.next() {
         match c {
-            '%' => parts.push(std::mem::take(&mut part)),
+            '%' => return (command, Some(chars.as_str())),
             '\\' => match chars.next() {
-                Some('%') => part.push('%'),
-                next => part.extend(std::iter::once(c).chain(next)),
+                Some('%') => command.push('%'),
+                next => command.extend(std::iter::once(c).chain(next)),
             },
-            _ => part.push(c),
+            _ => command.push(c),
         }
     }
-    parts.push(part);
-    parts
+    (command, None)
 }
 
 /// Whether a command ends inside quotes, a format of `date` or a URL.

@@ -11,8 +11,9 @@ mod variables;
 
 use std::collections::BTreeMap;
 
+use calendar::Expression;
 use model::ScheduleSpec;
-use model::definition::{Overlap, Timing};
+use model::definition::{DstGap, DstOverlap, Overlap, Timing};
 
 use crate::context::Context;
 use crate::job::{Draft, NO_CATCH_UP};
@@ -20,14 +21,27 @@ use crate::report::{Import, ImportedJob, JOBS_MAX, Place, Verdict, without_mark}
 use entry::Entry;
 use variables::Variables;
 
+/// The default of cronie. That of Debian's cron is its first half, so both find the same programs.
+const PATH: &str = "/usr/bin:/bin:/usr/sbin:/sbin";
+
+/// The program whose crontab it is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cron {
+    /// The cron of Debian and Ubuntu.
+    Debian,
+    /// The cron of Fedora, Red Hat, SUSE and Arch.
+    Cronie,
+}
+
 /// Imports a crontab. One of the system has a user before each command.
-pub fn crontab(text: &str, is_system: bool, context: &Context<'_>) -> Import {
+pub fn crontab(text: &str, is_system: bool, cron: Cron, context: &Context<'_>) -> Import {
     if let Some(refusal) = Import::unreadable(&[text]) {
         return refusal;
     }
     let mut reader = Reader {
         context,
         is_system,
+        cron,
         import: Import::default(),
         variables: Variables::new(&context.zone),
         names: BTreeMap::new(),
@@ -64,6 +78,7 @@ pub fn comment_out(text: &str, jobs: &[ImportedJob]) -> String {
 struct Reader<'a> {
     context: &'a Context<'a>,
     is_system: bool,
+    cron: Cron,
     import: Import,
     variables: Variables,
     /// How many lines have been given each name.
@@ -91,7 +106,11 @@ impl Reader<'_> {
             return self.import.note(place, "line", Verdict::Refused, text);
         }
         if let Some((name, value)) = variables::assignment(line) {
-            let (verdict, text) = self.variables.set(name, value, number);
+            let (mut verdict, mut text) = self.variables.set(name, value, number);
+            if (name, verdict, self.cron) == ("CRON_TZ", Verdict::Taken, Cron::Debian) {
+                text += ", as under cronie; Debian's cron ignores `CRON_TZ`";
+                verdict = Verdict::Warning;
+            }
             return self.import.note(place, name, verdict, text);
         }
         if continues {
@@ -114,12 +133,12 @@ impl Reader<'_> {
     }
 
     fn job(&mut self, number: u32, line: &str) -> Result<(), String> {
-        let entry = Entry::parse(line, self.is_system, self.context)?;
+        let mut entry = Entry::parse(line, self.is_system, self.context)?;
         let zone = self.variables.zone()?.to_owned();
         if self.import.jobs.len() == JOBS_MAX {
             return Err("a file may have at most 1,000 jobs".to_owned());
         }
-        let user = entry.user.as_ref().unwrap_or(&self.context.user);
+        let user = entry.user.clone().unwrap_or_else(|| self.context.user.clone());
         let mut draft = Draft::new(self.context);
         draft.env = self.variables.env()?.clone();
         draft.name = name::of(&self.context.prefix, &user.name, &zone, &entry, &draft.env);
@@ -131,6 +150,8 @@ impl Reader<'_> {
         if entry.user.is_some() {
             draft.run_as = user.name.clone();
         }
+        entry.follow(self.cron);
+        draft.env.entry("PATH".to_owned()).or_insert_with(|| PATH.to_owned());
         let shell = draft.env["SHELL"].clone();
         let advice = advice::on(&entry.command, &shell);
         draft.task.command = vec![shell, "-c".to_owned(), entry.command];
@@ -138,7 +159,7 @@ impl Reader<'_> {
         // Debian gives this home to users who have none, and its cron starts their jobs anyway.
         draft.task.cwd = if home == "/nonexistent" { "/".to_owned() } else { home.clone() };
         draft.stdin = entry.input.map(String::into_bytes);
-        let schedule = ScheduleSpec::new(Timing::cron(&entry.expression));
+        let schedule = schedule(&entry.expression);
         draft.schedules =
             vec![ScheduleSpec { zone, overlap: Overlap::Allow, catch_up: NO_CATCH_UP, ..schedule }];
         if draft.finish(&mut self.import, number, self.context.now_ms) {
@@ -148,5 +169,17 @@ impl Reader<'_> {
             }
         }
         Ok(())
+    }
+}
+
+/// When clocks are changed, cron treats a job as one for certain times unless its minute or its hour
+/// begins with `*`. For Windlass a step is enough to make it a periodic one.
+fn schedule(expression: &str) -> ScheduleSpec {
+    let has_star = expression.split(' ').take(2).any(|field| field.starts_with('*'));
+    let differs = !has_star && Expression::parse(expression, false).is_ok_and(|it| !it.is_fixed());
+    ScheduleSpec {
+        dst_gap: differs.then_some(DstGap::RunAfter),
+        dst_overlap: differs.then_some(DstOverlap::First),
+        ..ScheduleSpec::new(Timing::cron(expression))
     }
 }

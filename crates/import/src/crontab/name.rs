@@ -32,6 +32,9 @@ pub(super) fn of(
     env: &BTreeMap<String, String>,
 ) -> String {
     let input = entry.input.as_deref().unwrap_or_default();
+    // Names have always counted this value for a crontab without a `PATH`.
+    let mut env = env.clone();
+    env.entry("PATH".to_owned()).or_insert_with(|| "/usr/bin:/bin".to_owned());
     let variables = env.iter().flat_map(|(name, value)| [name.as_str(), value]);
     let mut hash = Sha256::new();
     for part in [user, &entry.expression, zone, &entry.command, input].into_iter().chain(variables)

@@ -34,11 +34,9 @@ fn unquoted(text: &str) -> &str {
 }
 
 impl Variables {
-    /// What cron sets otherwise than Windlass.
     pub(super) fn new(zone: &str) -> Variables {
-        let env = [("PATH", "/usr/bin:/bin"), ("SHELL", "/bin/sh")];
         Variables {
-            env: env.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
+            env: [("SHELL".to_owned(), "/bin/sh".to_owned())].into(),
             env_bytes: 0,
             default_zone: zone.to_owned(),
             zone: Ok(zone.to_owned()),

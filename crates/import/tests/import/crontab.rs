@@ -1,9 +1,13 @@
 //! Single lines of crontabs, names, and taking lines over.
 
-use import::{BYTES_MAX, Context, Verdict, comment_out, crontab};
+use import::{BYTES_MAX, Context, Cron, Import, Verdict, comment_out};
 use model::Moment;
 
 use crate::common::{self, context, show};
+
+pub(crate) fn crontab(text: &str, is_system: bool, context: &Context<'_>) -> Import {
+    import::crontab(text, is_system, Cron::Cronie, context)
+}
 
 #[track_caller]
 fn check(lines: &str, expected: &str) {
@@ -58,16 +62,36 @@ fn a_percent_sign_begins_the_input() {
     check(r"@daily date +\%F '\n'", r#""date +%F '\\n'"]"#);
     check(r"@daily cat%a%%b\%", r#"stdin "a\n\nb%\n""#);
     check("@daily cat%a%", r#"stdin "a\n""#);
-    check(r"@daily echo \\%a", r#"stdin "a\n""#);
+    check(r"@daily cat%a\\%b", r#"stdin "a\\%b\n""#);
     check("@daily echo $(date +%F)", "Warning job: the command ends at the first `%`");
     check("@daily curl http://localhost/a%20b", "Warning job: the command ends");
+}
+
+#[test]
+fn the_import_says_which_cron_it_follows() {
+    let read = |cron, text: &str| import::crontab(text, false, cron, &context());
+    let line = "@daily echo 'a\\\\.b\\.c' \\\\%d\n";
+    let (debian, cronie) = (read(Cron::Debian, line), read(Cron::Cronie, line));
+    common::check(&debian, line, r"Warning job: `\\` becomes `\`, as under Debian's cron");
+    common::check(&cronie, line, r"Warning job: `\\` stays, as under cronie");
+    let [debian, cronie] = [&debian, &cronie].map(|it| &it.jobs[0].definition.job);
+    assert_eq!(debian.tasks[0].command[2], r"echo 'a\.b\.c' \");
+    assert_eq!(cronie.tasks[0].command[2], r"echo 'a\\.b\.c' \\");
+    assert_eq!(debian.name, cronie.name);
+    common::check(&read(Cron::Debian, "CRON_TZ=UTC\n@daily a\n"), "", "Warning CRON_TZ");
+}
+
+#[test]
+fn only_a_leading_star_makes_a_job_periodic_when_clocks_are_changed() {
+    check("30 0-23/2 * * * a", "catch up skip, (RunAfter, First)");
+    check("30 */2 * * * a", "catch up skip\n");
 }
 
 #[test]
 fn variables_hold_for_the_lines_below() {
     check(
         "A = ' 1 '\nB=x # y\n@daily a\nA=2",
-        r#"[("A", " 1 "), ("B", "x # y"), ("PATH", "/usr/bin:/bin"), ("SHELL", "/bin/sh")]"#,
+        r#"[("A", " 1 "), ("B", "x # y"), ("PATH", "/usr/bin:/bin:/usr/sbin:/sbin"), ("SHELL", "/bin/sh")]"#,
     );
     check("SHELL=/bin/bash\n@daily a &> /tmp/log", r#"["/bin/bash", "-c", "a &> /tmp/log"]"#);
     check("HOME=/srv\n@daily a", r#"cwd "/srv""#);

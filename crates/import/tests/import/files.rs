@@ -1,8 +1,9 @@
 //! Complete files of each kind.
 
-use import::{Import, crontab, nomad, systemd};
+use import::{Import, nomad, systemd};
 
 use crate::common::{context, show};
+use crate::crontab::crontab;
 
 /// Compares with the snapshot. Saved on Windows, the files must give the same jobs.
 fn check(name: &str, files: &[&str], import: impl Fn(&[String]) -> Import) {

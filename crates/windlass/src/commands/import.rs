@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use calendar::Zone;
 use clap_complete::ArgValueCandidates;
-use import::{Context, Import};
+use import::{Context, Cron, Import};
 use proto::api::{UploadRequest, upload_request::Part};
 use runner::user::User;
 use tonic::Code;
@@ -62,6 +62,9 @@ struct CrontabArgs {
     /// Files in these places are always read that way.
     #[arg(long)]
     system: bool,
+    /// Read it as this cron does (default: cronie if this machine has it)
+    #[arg(long, value_name = "CRON", value_parser = ["debian", "cronie"])]
+    cron: Option<String>,
     /// Comment out each line that is registered, so that nothing runs twice
     #[arg(long, conflicts_with = "dry_run")]
     take_over: bool,
@@ -172,14 +175,18 @@ fn or_template(unit: PathBuf) -> PathBuf {
 }
 
 async fn import_crontab(args: CrontabArgs, target: &Target) -> Result<u8, Failure> {
-    let CrontabArgs { file, system, take_over, common } = args;
+    let CrontabArgs { file, system, cron, take_over, common } = args;
     if take_over && file.as_deref() == Some(Path::new("-")) {
         return Err(Failure::usage("lines from stdin cannot be commented out")
             .hint("leave out `-` to take over your own crontab, or name its file"));
     }
     let crontab = Crontab::read(file)?;
-    let found =
-        import::crontab(&crontab.text, system || crontab.is_of_system(), &common.context()?);
+    let has_cronie =
+        || ["/usr/bin/cronnext", "/usr/sbin/crond"].iter().any(|it| Path::new(it).exists());
+    let is_cronie = cron.map_or_else(has_cronie, |name| name == "cronie");
+    let cron = if is_cronie { Cron::Cronie } else { Cron::Debian };
+    let is_system = system || crontab.is_of_system();
+    let found = import::crontab(&crontab.text, is_system, cron, &common.context()?);
     let mut report = Report::new(found, vec![crontab.name.clone()]);
     if !take_over || report.import.jobs.is_empty() {
         let advice =
