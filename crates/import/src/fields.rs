@@ -3,6 +3,8 @@
 //! The importers follow these tables and a test compares them with the reference, so the two cannot
 //! differ. A field that no table names is refused, because it could change what runs.
 
+use crate::choices::Choices;
+use crate::outcome::{Objection, Outcome};
 use crate::report::{Import, Place, Verdict};
 
 /// The fields of one part of a file.
@@ -15,24 +17,6 @@ pub(crate) struct Row {
     /// The verdict, unless the value calls for a worse one.
     verdict: Verdict,
     text: &'static str,
-}
-
-/// Why the value of a field is not simply taken.
-#[derive(Debug)]
-pub(crate) enum Objection {
-    Warning(String),
-    Refusal(String),
-}
-
-/// What came of reading a value.
-pub(crate) type Outcome<T = ()> = Result<T, Objection>;
-
-pub(crate) fn warn(text: impl Into<String>) -> Outcome {
-    Err(Objection::Warning(text.into()))
-}
-
-pub(crate) fn refusal(text: impl ToString) -> Objection {
-    Objection::Refusal(text.to_string())
 }
 
 pub(crate) const fn taken(names: &'static str, text: &'static str) -> Row {
@@ -72,19 +56,34 @@ impl Table {
 }
 
 impl Row {
-    /// Reads a field unless it is refused anyway, and writes its note.
+    /// Reads a field unless it is refused anyway, and writes its notes.
     pub(crate) fn read(
         &self,
-        import: &mut Import,
+        (import, choices): (&mut Import, &Choices),
         place: Place,
         subject: &str,
         read: impl FnOnce() -> Outcome,
     ) {
-        let outcome = if self.verdict == Verdict::Refused { Ok(()) } else { read() };
+        let outcome = match self.verdict {
+            Verdict::Refused => choices.unless_ignored(subject, self.text),
+            _ => read(),
+        };
         match outcome {
             Ok(()) => import.note(place, subject, self.verdict, self.text),
-            Err(Objection::Warning(text)) => import.note(place, subject, Verdict::Warning, text),
-            Err(Objection::Refusal(text)) => import.note(place, subject, Verdict::Refused, text),
+            Err(objection) => objection.note(import, place, subject),
+        }
+    }
+}
+
+impl Objection {
+    pub(crate) fn note(self, import: &mut Import, place: Place, subject: &str) {
+        match self {
+            Objection::Warning(text) => import.note(place, subject, Verdict::Warning, text),
+            Objection::Refusal(text) => import.note(place, subject, Verdict::Refused, text),
+            Objection::Decision(text, flag) => import.ask(place, subject, text, &flag),
+            Objection::Several(all) => {
+                all.into_iter().for_each(|one| one.note(import, place, subject));
+            }
         }
     }
 }

@@ -7,11 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use calendar::{Expression, Zone};
 use model::definition::{CatchUp, CatchUpPolicy, Overlap, escape};
 use model::job::{is_name, is_plain_name};
-use model::{JobDefinition, JobSpec, OnLost, Pull, ScheduleSpec, TaskSpec};
+use model::{JobDefinition, JobSpec, OnLost, Pull, ScheduleSpec, TaskSpec, Upload, Volume};
 use timetable::{Timetable, Zones};
 
 use crate::context::Context;
-use crate::report::{Import, ImportedJob, Place, Verdict};
+use crate::outcome::{Outcome, warn};
+use crate::report::{Entry, Import, ImportedJob, Place, Verdict};
+use crate::text::name_part;
+use crate::volumes;
 
 /// Ticks that fall into an outage do not run.
 pub(crate) const NO_CATCH_UP: CatchUp =
@@ -29,10 +32,14 @@ pub(crate) struct Draft {
     pub(crate) name: String,
     pub(crate) namespace: String,
     pub(crate) run_as: String,
+    /// The tasks before `task`, each with its own variables.
+    pub(crate) before: Vec<TaskSpec>,
     pub(crate) task: TaskSpec,
     pub(crate) env: BTreeMap<String, String>,
     pub(crate) schedules: Vec<ScheduleSpec>,
     pub(crate) stdin: Option<Vec<u8>>,
+    pub(crate) files: BTreeMap<String, Entry>,
+    pub(crate) is_paused: bool,
 }
 
 impl Draft {
@@ -45,17 +52,21 @@ impl Draft {
             name: String::new(),
             namespace: "default".to_owned(),
             run_as: context.run_as.clone().unwrap_or_default(),
+            before: Vec::new(),
             task,
             env: BTreeMap::new(),
             schedules: Vec::new(),
             stdin: None,
+            files: BTreeMap::new(),
+            is_paused: false,
         }
     }
 
     /// Adds the job and its note, or else its faults. Returns whether it was added.
-    pub(crate) fn finish(mut self, import: &mut Import, line: u32, now_ms: u64) -> bool {
-        let (place, stdin) = (Place::line(line), self.stdin.take());
-        let definition = self.definition();
+    pub(crate) fn finish(mut self, import: &mut Import, line: u32, context: &Context<'_>) -> bool {
+        let (place, now_ms, is_paused) = (Place::line(line), context.now_ms, self.is_paused);
+        let (stdin, files) = (self.stdin.take(), std::mem::take(&mut self.files));
+        let definition = self.definition(!files.is_empty(), context);
         let zones = &mut Zones::default();
         let faults = timetable::faults(&definition, zones);
         if !faults.is_empty() {
@@ -71,21 +82,30 @@ impl Draft {
         let user =
             if job.run_as.is_empty() { String::new() } else { format!(" as `{}`", job.run_as) };
         let input = if stdin.is_some() { ", with the text after `%` as its input" } else { "" };
-        let text = format!("`{}` runs{user} {}{input}", definition.id(), times.join(", and "));
+        let runs = if is_paused { "is paused, and once it is resumed runs" } else { "runs" };
+        let text = format!("`{}` {runs}{user} {}{input}", definition.id(), times.join(", and "));
         import.note(place, "job", Verdict::Taken, text);
         if have_common_tick(&timetables, now_ms) {
             let text = "its schedules have ticks in common, and each of them starts a run then";
             import.note(place, "job", Verdict::Warning, text);
         }
-        import.jobs.push(ImportedJob { line, definition, stdin });
+        let mut mounts = job.tasks.iter().flat_map(|task| &task.container.volumes);
+        if !job.run_as.is_empty() && mounts.any(|volume| !volume.is_path()) {
+            let text = "starts only on a node that runs as the same user, because it mounts more than paths of the node";
+            import.note(place, "job", Verdict::Warning, text);
+        }
+        let needs_node = volumes::need_one_node(&job.tasks) && job.tasks[0].nodes.names.is_empty();
+        if needs_node {
+            let text = "has its data on one node, so it is pinned to one when it is registered; `--on NODE` chooses which";
+            import.note(place, "job", Verdict::Warning, text);
+        }
+        import.jobs.push(ImportedJob { line, definition, stdin, files, is_paused, needs_node });
         true
     }
 
-    fn definition(self) -> JobDefinition {
-        let Draft { name, namespace, run_as, mut task, env, mut schedules, .. } = self;
-        task.command = task.command.iter().map(|word| escape(word)).collect();
-        task.env = env.into_iter().map(|(name, value)| (name, escape(&value))).collect();
-        task.cwd = escape(&task.cwd);
+    fn definition(self, has_files: bool, context: &Context<'_>) -> JobDefinition {
+        let Draft { name, namespace, run_as, before, mut task, env, mut schedules, .. } = self;
+        task.env.extend(env);
         for (at, schedule) in schedules.iter_mut().enumerate() {
             schedule.name = (at + 1).to_string();
             if let Some(zone) = Zone::find(&schedule.zone) {
@@ -96,9 +116,46 @@ impl Draft {
         if schedules.len() > 1 && schedules[0].overlap != Overlap::Allow && task.array.is_none() {
             task.locks = [(name.clone(), 1)].into_iter().collect();
         }
-        let job = JobSpec { namespace, name, run_as, tasks: vec![task], ..JobSpec::default() };
+        let mut job = JobSpec { namespace, name, run_as, tasks: before, ..JobSpec::default() };
+        if !job.tasks.is_empty() && task.total_timeout_ms > 0 {
+            job.graph.timeout_ms = std::mem::take(&mut task.total_timeout_ms);
+        }
+        job.tasks.push(task);
+        let has_directory = has_files || job.tasks.iter().any(|task| task.files.names_any());
+        for task in &mut job.tasks {
+            let values = task.env.iter_mut().map(|(_, value)| value);
+            for text in task.command.iter_mut().chain(values).chain([&mut task.cwd]) {
+                *text = escape(text);
+            }
+            if let Some(node) = &context.node {
+                task.nodes.names = vec![node.clone()];
+            }
+            if has_directory {
+                give_directory(task, has_files);
+            }
+        }
         JobDefinition { schedules, ..JobDefinition::new(job) }
     }
+}
+
+fn give_directory(task: &mut TaskSpec, has_files: bool) {
+    task.files.has_directory = true;
+    if has_files {
+        task.files.uploads.push(Upload { path: "imported".to_owned(), tree: None });
+    }
+    // With all of the directory in `/work`, it would lose the user and the directory of its image.
+    if !task.container.image.is_empty() && !task.container.mounts_parts() {
+        let (source, target) = (volumes::part("nothing"), "/.windlass".to_owned());
+        task.container.volumes.push(Volume { source, target, read_only: true });
+    }
+}
+
+/// The warning that the user has to store these named secrets, unless there are none.
+pub(crate) fn ask_for_secrets(names: &[String]) -> Outcome {
+    if names.is_empty() {
+        return Ok(());
+    }
+    warn(format!("needs secrets, which `windlass secret set` stores: `{}`", names.join("`, `")))
 }
 
 fn describe((schedule, timetable): (&ScheduleSpec, &Timetable)) -> String {
@@ -123,27 +180,8 @@ pub(crate) fn pull_by_tag(image: &str) -> Pull {
     }
 }
 
-/// The text with `-` for the characters that a name cannot have.
-pub(crate) fn name_part(text: &str) -> String {
-    let parts = text.split(|c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c));
-    parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join("-")
-}
-
 /// A name for a job that had this name before. It gets the prefix only if it needs one.
 pub(crate) fn kept_name(name: &str, context: &Context<'_>) -> String {
     let name = name_part(name);
     if is_name(&name) && is_plain_name(&name) { name } else { format!("{}-{name}", context.prefix) }
-}
-
-/// Parses a duration such as `1h 30min` or `1.5s`. `unit_ms` gives the length of a unit.
-pub(crate) fn duration_ms(text: &str, unit_ms: impl Fn(&str) -> Option<f64>) -> Option<u64> {
-    let is_number = |c: char| c.is_ascii_digit() || c == '.';
-    let (mut rest, mut total) = (text.trim(), None);
-    while !rest.is_empty() {
-        let (number, after) = rest.split_at(rest.find(|c| !is_number(c)).unwrap_or(rest.len()));
-        let (unit, after) = after.split_at(after.find(is_number).unwrap_or(after.len()));
-        *total.get_or_insert(0.0) += number.parse::<f64>().ok()? * unit_ms(unit.trim())?;
-        rest = after;
-    }
-    total.map(|ms: f64| ms.round() as u64)
 }

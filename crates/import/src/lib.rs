@@ -5,6 +5,7 @@
 //!
 //! This crate must never do I/O, and never silently change what runs or when.
 
+mod choices;
 mod context;
 mod report;
 
@@ -16,13 +17,17 @@ mod systemd;
 mod fields;
 mod go_cron;
 mod job;
+mod outcome;
+mod text;
+mod volumes;
 
-pub use context::{Context, User};
+pub use choices::{Choices, Flag};
+pub use context::{Content, Context, Disk, User};
 pub use crontab::{Cron, comment_out, crontab};
 pub use kubernetes::kubernetes;
 pub use nomad::nomad;
-pub use report::{BYTES_MAX, Import, ImportedJob, Note, Verdict};
-pub use systemd::{service_of_timer, systemd};
+pub use report::{BYTES_MAX, Entry, Import, ImportedJob, Note, Verdict};
+pub use systemd::{UnitFile, service_of_timer, systemd};
 
 #[cfg(test)]
 mod tests {

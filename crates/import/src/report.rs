@@ -1,6 +1,10 @@
 //! The result of an import: the jobs, and a note on each line or field.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use model::JobDefinition;
+
+use crate::choices::Choices;
 
 /// The size of the largest file that is read, in bytes.
 pub const BYTES_MAX: usize = 1 << 20;
@@ -15,6 +19,8 @@ pub struct Import {
     pub jobs: Vec<ImportedJob>,
     /// The notes, ordered by file and line.
     pub notes: Vec<Note>,
+    /// The paths of the files that were read besides those given, such as drop-ins.
+    pub more_files: Vec<String>,
 }
 
 /// A job that is ready to be registered.
@@ -26,12 +32,32 @@ pub struct ImportedJob {
     pub definition: JobDefinition,
     /// Its standard input, which the caller has to upload and name in the definition.
     pub stdin: Option<Vec<u8>>,
+    /// The directory of its attempts, which the caller has to upload as the tree of each task.
+    pub files: BTreeMap<String, Entry>,
+    /// Whether the caller has to pause its schedules before any tick.
+    pub is_paused: bool,
+    /// Whether the caller has to choose the node of its tasks, and keep to it in later imports.
+    pub needs_node: bool,
+}
+
+/// What a path in the directory of a job is.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Entry {
+    /// A directory.
+    Directory,
+    /// A file.
+    File {
+        /// Its content.
+        bytes: Vec<u8>,
+        /// Whether it may be executed.
+        is_executable: bool,
+    },
 }
 
 /// What was made of one line or field.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Note {
-    /// 0, or 1 for the service of a timer.
+    /// The position among the files that were given, followed by [`Import::more_files`].
     pub file: usize,
     /// Counted from 1; 0 if unknown or for the whole file.
     pub line: u32,
@@ -41,6 +67,8 @@ pub struct Note {
     pub verdict: Verdict,
     /// What became of it, or why it was refused.
     pub text: String,
+    /// The flag that settles a refusal, if there is one.
+    pub flag: Option<String>,
 }
 
 /// Whether a line or field was taken.
@@ -101,14 +129,28 @@ impl Import {
         text: impl Into<String>,
     ) {
         let (subject, text) = (printable(subject), printable(&text.into()));
-        self.notes.push(Note { file: place.file, line: place.line, subject, verdict, text });
+        let Place { file, line } = place;
+        self.notes.push(Note { file, line, subject, verdict, text, flag: None });
+    }
+
+    /// Notes a refusal that this flag settles.
+    pub(crate) fn ask(&mut self, place: Place, subject: &str, text: String, flag: &str) {
+        self.note(place, subject, Verdict::Refused, text);
+        self.notes.last_mut().expect("it was just added").flag = Some(printable(flag));
     }
 
     pub(crate) fn has_refusal(&self) -> bool {
         self.notes.iter().any(|note| note.verdict == Verdict::Refused)
     }
 
-    pub(crate) fn sorted(mut self) -> Import {
+    /// The last step: warns of flags without effect, and puts the notes in order without repeats.
+    pub(crate) fn finish(mut self, choices: &Choices) -> Import {
+        for flag in choices.unused() {
+            let text = format!("`{flag}` has no effect: nothing asks for it");
+            self.note(Place::FILE, "flag", Verdict::Warning, text);
+        }
+        let mut seen = BTreeSet::new();
+        self.notes.retain(|note| note.verdict == Verdict::Taken || seen.insert(note.clone()));
         self.notes.sort_by_key(|note| (note.file, note.line));
         self
     }

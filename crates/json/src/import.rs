@@ -1,5 +1,7 @@
 //! What was made of the file of another scheduler.
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -25,6 +27,10 @@ pub struct ImportedJob {
     pub definition: Value,
     /// What it reads from standard input; `null` for nothing.
     pub stdin: Option<String>,
+    /// The text of each file that travels with it, by its path.
+    pub files: BTreeMap<String, String>,
+    /// Whether the import pauses its schedules.
+    pub paused: bool,
 }
 
 /// What was made of a line or a field.
@@ -40,4 +46,6 @@ pub struct ImportNote {
     pub verdict: String,
     /// A description.
     pub text: String,
+    /// The flag that settles a refusal; `null` if there is none.
+    pub flag: Option<String>,
 }

@@ -141,6 +141,32 @@ pub(crate) async fn upload(
     Ok(())
 }
 
+/// Uploads directories, and files with their content and whether they are executable. Returns their tree.
+pub(crate) async fn upload_entries<'a>(
+    client: &mut Client,
+    what: String,
+    entries: impl Iterator<Item = (&'a str, Option<(&'a [u8], bool)>)>,
+) -> Result<Hash, Failure> {
+    let invalid = |error| Failure::usage(format!("cannot {what}: {error}"));
+    let (mut tree, mut contents) = (Tree::default(), BTreeMap::new());
+    for (path, file) in entries {
+        let entry = file.map_or(files::Entry::Dir, |(content, is_executable)| {
+            let parts = || content.chunks(files::CHUNK_BYTES);
+            let chunks: Vec<_> = parts().map(files::hash).collect();
+            contents.extend(chunks.iter().copied().zip(parts().map(Bytes::copy_from_slice)));
+            files::Entry::File { is_executable, bytes: content.len() as u64, chunks }
+        });
+        tree.insert(path.as_bytes(), entry).map_err(invalid)?;
+    }
+    let stored = tree.store().map_err(invalid)?;
+    contents.extend(stored.own_chunks.clone());
+    let push = move |node: &Node| {
+        let read = |hash: &Hash, _| contents.get(hash).cloned().ok_or(Error::Missing);
+        files::push(&stored, read, node).map(|_| stored.id)
+    };
+    Node::run(client, (what, String::new()), push).await
+}
+
 /// The selected elements that have left artifacts.
 pub(crate) async fn list(
     client: &mut Client,

@@ -58,7 +58,7 @@ pub fn crontab(text: &str, is_system: bool, cron: Cron, context: &Context<'_>) -
     for (number, line) in (1..).zip(without_mark(text).split_inclusive('\n')) {
         reader.line(number, line);
     }
-    reader.import.sorted()
+    reader.import.finish(&context.choices)
 }
 
 /// The same crontab with the lines of these jobs commented out, and every other byte unchanged.
@@ -162,7 +162,7 @@ impl Reader<'_> {
         let schedule = schedule(&entry.expression);
         draft.schedules =
             vec![ScheduleSpec { zone, overlap: Overlap::Allow, catch_up: NO_CATCH_UP, ..schedule }];
-        if draft.finish(&mut self.import, number, self.context.now_ms) {
+        if draft.finish(&mut self.import, number, self.context) {
             let warnings = entry.warnings.into_iter().map(|text| ("job", text));
             for (subject, text) in warnings.chain(advice.into_iter().map(|text| ("advice", text))) {
                 self.import.note(Place::line(number), subject, Verdict::Warning, text);

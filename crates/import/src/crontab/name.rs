@@ -9,7 +9,7 @@ use sha2::{Digest, Sha256};
 
 use super::entry::Entry;
 use super::shell::{self, Command, base_name};
-use crate::job::name_part;
+use crate::text::name_part;
 
 /// Commands that only prepare the real one.
 const PREPARATIONS: [&str; 11] =

@@ -1,49 +1,105 @@
 //! Reads CronJobs of Kubernetes, from YAML or JSON.
 //!
-//! Each becomes one job with an image, or none if any of its fields is refused.
+//! Each becomes one job with a task for each container, or none if any of its fields is refused.
 
 mod container;
+mod mounts;
+mod pod;
 mod reader;
+mod schedule;
+mod sources;
 mod tables;
 mod value;
+mod variables;
 
 use document::Node;
 
 use crate::context::Context;
 use crate::report::{BYTES_MAX, Import, JOBS_MAX, Place, Verdict, without_mark};
 use reader::Reader;
+use sources::Sources;
 use value::Value;
 
 #[cfg(test)]
 pub(crate) const TABLES: [crate::fields::Table; 4] =
     [tables::CRON_JOB, tables::JOB, tables::POD, tables::CONTAINER];
 
-/// Imports manifests, or the output of `kubectl get cronjobs -o yaml`.
-pub fn kubernetes(text: &str, context: &Context<'_>) -> Import {
-    if let Some(refusal) = Import::unreadable(&[text]) {
+/// Imports the CronJobs of the first file, which has manifests or the output of
+/// `kubectl get -o yaml`. The ConfigMaps and Secrets that they use may be in any of the files.
+pub fn kubernetes(files: &[&str], context: &Context<'_>) -> Import {
+    if let Some(refusal) = Import::unreadable(files) {
         return refusal;
     }
-    let mut import = Import::default();
-    for (lines_before, text) in documents(without_mark(text)) {
-        let mut found = Import::default();
-        match document::read(text, BYTES_MAX) {
-            Ok(node) => objects(&node, &mut found, JOBS_MAX - import.jobs.len(), context),
-            Err(fault) => found.note(
-                Place::line(fault.position.line),
-                "file",
-                Verdict::Refused,
-                fault.problem,
-            ),
-        }
-        found.notes.iter_mut().for_each(|note| note.line += lines_before);
-        found.jobs.iter_mut().for_each(|job| job.line += lines_before);
-        import.notes.append(&mut found.notes);
-        import.jobs.append(&mut found.jobs);
+    let (mut import, mut sources) = (Import::default(), Sources::default());
+    for (file, text) in files.iter().enumerate() {
+        each_object(text, file, &mut import, |object, place, import| {
+            if let Err(objection) = sources.add(object) {
+                objection.note(import, place, "kind");
+            }
+        });
     }
+    let mut room = JOBS_MAX;
+    each_object(files.first().unwrap_or(&""), 0, &mut import, |object, place, import| match object
+        .get("kind")
+        .and_then(|kind| kind.text().ok())
+    {
+        Some("CronJob") if room > 0 => {
+            room -= 1;
+            Reader::read(object, place, &sources, import, context);
+        }
+        Some("CronJob") => {
+            import.note(place, "job", Verdict::Refused, "a file has at most 1,000 jobs");
+        }
+        Some("ConfigMap") => {
+            let text = "a `ConfigMap` is copied into the jobs that use it";
+            import.note(place, "kind", Verdict::Taken, text);
+        }
+        Some("Secret") => {
+            let text = "of a `Secret`, only the names of its keys are read";
+            import.note(place, "kind", Verdict::Taken, text);
+        }
+        Some(kind) => {
+            import.note(place, "kind", Verdict::Warning, format!("a `{kind}` is not imported"));
+        }
+        None => {
+            let text = "is not an object of Kubernetes: it has no `kind`";
+            import.note(place, "file", Verdict::Refused, text);
+        }
+    });
     if import.jobs.is_empty() && !import.has_refusal() {
         import.note(Place::FILE, "file", Verdict::Refused, "has no CronJob");
     }
-    import.sorted()
+    import.finish(&context.choices)
+}
+
+/// Calls `read` for each object of a file, with an empty import whose lines count within its document.
+fn each_object(
+    text: &str,
+    file: usize,
+    import: &mut Import,
+    mut read: impl FnMut(Value<'_>, Place, &mut Import),
+) {
+    for (lines_before, text) in documents(without_mark(text)) {
+        let node = match document::read(text, BYTES_MAX) {
+            Ok(node) => node,
+            Err(fault) => {
+                let place = Place { file, line: fault.position.line + lines_before };
+                import.note(place, "file", Verdict::Refused, fault.problem);
+                continue;
+            }
+        };
+        let listed = Value(&node).get("items").and_then(|items| items.list().ok());
+        let objects = listed.unwrap_or_else(|| vec![Value(&node)]);
+        for object in objects.into_iter().filter(|object| *object.0 != Node::Empty) {
+            let line = object.fields().ok().and_then(|fields| Some(fields.first()?.0)).unwrap_or(1);
+            let mut found = Import::default();
+            read(object, Place { file, line }, &mut found);
+            found.notes.iter_mut().for_each(|note| note.line += lines_before);
+            found.jobs.iter_mut().for_each(|job| job.line += lines_before);
+            import.notes.append(&mut found.notes);
+            import.jobs.append(&mut found.jobs);
+        }
+    }
 }
 
 /// The documents of a file, each with the number of lines before it.
@@ -59,40 +115,4 @@ fn documents(text: &str) -> Vec<(u32, &str)> {
     }
     found.push((first_line, &text[start..]));
     found
-}
-
-fn objects(node: &Node, import: &mut Import, room: usize, context: &Context<'_>) {
-    let whole = Value(node);
-    let listed = whole.get("items").and_then(|items| items.list().ok());
-    for object in
-        listed.unwrap_or_else(|| vec![whole]).into_iter().filter(|object| *object.0 != Node::Empty)
-    {
-        let line = object.fields().ok().and_then(|fields| Some(fields.first()?.0)).unwrap_or(1);
-        let place = Place::line(line);
-        match object.get("kind").and_then(|kind| kind.text().ok()) {
-            Some("CronJob") if import.jobs.len() < room => {
-                let mut own = Import::default();
-                let read = Reader::read(object, &mut own, context);
-                match read {
-                    _ if own.has_refusal() => {}
-                    Ok(draft) => drop(draft.finish(&mut own, line, context.now_ms)),
-                    Err(problem) => own.note(place, "job", Verdict::Refused, problem),
-                }
-                import.notes.append(&mut own.notes);
-                import.jobs.append(&mut own.jobs);
-            }
-            Some("CronJob") => {
-                import.note(place, "job", Verdict::Refused, "a file has at most 1,000 jobs")
-            }
-            Some(kind) => {
-                import.note(place, "kind", Verdict::Warning, format!("a `{kind}` is not imported"))
-            }
-            None => import.note(
-                place,
-                "file",
-                Verdict::Refused,
-                "is not an object of Kubernetes: it has no `kind`",
-            ),
-        }
-    }
 }

@@ -1,139 +1,193 @@
 //! Walks through a CronJob, and collects what its fields say.
 
-use calendar::Zone;
-use model::definition::{CatchUp, DstGap, DstOverlap, Overlap, Timing};
-use model::job::limits::RETRIES_MAX;
-use model::{ArraySpec, Constraint, OnLost, Retries, ScheduleSpec, SecretRef};
+use std::collections::BTreeSet;
 
-use super::container::{self, Container};
+use model::job::graph::TaskGraph;
+use model::job::limits::RETRIES_MAX;
+use model::{ArraySpec, Constraint, OnLost, Retries, SecretRef, TaskSpec};
+
+use super::container::Container;
+use super::mounts::Volumes;
+use super::pod::{Identity, Pod};
+use super::schedule::Schedule;
+use super::sources::Sources;
 use super::tables::{CONTAINER, CRON_JOB, JOB, POD};
 use super::value::Value;
+use crate::choices::Flag;
 use crate::context::Context;
-use crate::fields::{Outcome, Table, refusal};
-use crate::go_cron;
-use crate::job::{CATCH_UP_LATEST, Draft, kept_name};
-use crate::report::{Import, Place};
+use crate::job::{Draft, kept_name};
+use crate::outcome::{Outcome, all, refusal, warn};
+use crate::report::{Import, Place, Verdict};
+
+/// The fields that are read after all others, in this order, because each uses those before it.
+const LAST: [&str; 9] = [
+    "spec",
+    "startingDeadlineSeconds",
+    "initContainers",
+    "containers",
+    "envFrom",
+    "env",
+    "command",
+    "args",
+    "volumeMounts",
+];
+
+/// The maximum number of containers in a list.
+const CONTAINERS_MAX: usize = 32;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Level {
     CronJob,
     Job,
     Pod,
-    Container,
 }
 
 pub(super) struct Reader<'a> {
-    context: &'a Context<'a>,
+    /// Its task has what holds for all containers.
     draft: Draft,
-    container: Container,
-    timing: Option<Timing>,
-    zone: String,
-    overlap: Overlap,
-    catch_up: CatchUp,
+    schedule: Schedule,
+    pod: Pod<'a>,
+    volumes: Volumes<'a>,
+    /// The init containers, and then the main one.
+    tasks: Vec<TaskSpec>,
     backoff_limit: u32,
+    deadline_ms: u64,
     completions: Option<u32>,
     parallelism: u32,
 }
 
 impl<'a> Reader<'a> {
-    /// Reads a CronJob with the defaults of Kubernetes, and notes what becomes of each field.
+    /// Adds the job of a CronJob to an empty import, and a note on each of its fields.
     pub(super) fn read(
-        object: Value<'_>,
+        object: Value<'a>,
+        place: Place,
+        sources: &'a Sources,
         import: &mut Import,
         context: &'a Context<'a>,
-    ) -> Result<Draft, &'static str> {
+    ) {
+        let identity = Identity::default();
         let mut reader = Reader {
-            context,
             draft: Draft::new(context),
-            container: Container::default(),
-            timing: None,
-            zone: "UTC".to_owned(),
-            overlap: Overlap::Allow,
-            catch_up: CATCH_UP_LATEST,
+            schedule: Schedule::new(),
+            pod: Pod { context, sources, name: String::new(), given_namespace: "", identity },
+            volumes: Volumes::default(),
+            tasks: Vec::new(),
             backoff_limit: 6,
+            deadline_ms: 0,
             completions: None,
             parallelism: 1,
         };
         reader.draft.task.on_lost = OnLost::Requeue;
         reader.walk(import, Level::CronJob, object);
-        reader.finish()
+        match reader.finish() {
+            _ if import.has_refusal() => {}
+            Ok(draft) => drop(draft.finish(import, place.line, context)),
+            Err(problem) => import.note(place, "job", Verdict::Refused, problem),
+        }
     }
 
-    fn walk(&mut self, import: &mut Import, level: Level, object: Value<'_>) {
-        let mut fields = object.fields().unwrap_or_default();
-        // A container uses the volumes and overrides the user of its pod, and its command uses its variables.
-        fields.sort_by_key(|(_, name, _)| ["containers", "command", "args"].contains(name));
-        for (line, name, value) in fields {
-            let table: &Table = match level {
-                Level::CronJob => &CRON_JOB,
-                Level::Job => &JOB,
-                Level::Pod => &POD,
-                Level::Container => &CONTAINER,
-            };
-            let mut below = None;
-            table.row(name).read(import, Place::line(line), name, || {
+    fn walk(&mut self, import: &mut Import, level: Level, object: Value<'a>) {
+        let choices = &self.pod.context.choices;
+        let table = match level {
+            Level::CronJob => &CRON_JOB,
+            Level::Job => &JOB,
+            Level::Pod => &POD,
+        };
+        if level == Level::Pod {
+            self.count_mounts(object);
+        }
+        for (line, name, value) in in_order(object) {
+            let (mut below, mut containers) = (None, Vec::new());
+            table.row(name).read((import, choices), Place::line(line), name, || {
                 below = match (level, name) {
-                    (_, "spec") => Some((level, value)),
-                    (Level::CronJob, "jobTemplate") => Some((Level::Job, value)),
-                    (Level::Job, "template") => Some((Level::Pod, value)),
-                    (Level::Pod, "containers") => match value.list()?[..] {
-                        [only] => Some((Level::Container, only)),
-                        _ => {
-                            return Err(refusal(
-                                "has more than one; make each a task of a job file",
-                            ));
-                        }
-                    },
+                    (_, "spec") => Some(level),
+                    (Level::CronJob, "jobTemplate") => Some(Level::Job),
+                    (Level::Job, "template") => Some(Level::Pod),
+                    (Level::Pod, "containers" | "initContainers") => {
+                        return self.choose(name == "containers", value, &mut containers);
+                    }
                     (Level::CronJob, _) => return self.of_cron_job(name, value),
                     (Level::Job, _) => return self.of_job(name, value),
                     (Level::Pod, _) => return self.of_pod(name, value),
-                    (Level::Container, _) => {
-                        return self.container.field(&mut self.draft, name, value);
-                    }
                 };
-                below.map_or(Ok(()), |(_, value)| value.fields().map(drop))
+                value.fields().map(drop)
             });
-            if let Some((level, value)) = below {
+            if let Some(level) = below {
                 self.walk(import, level, value);
+            }
+            for container in containers {
+                self.container(import, name == "containers", container);
             }
         }
     }
 
-    fn of_cron_job(&mut self, name: &str, value: Value<'_>) -> Outcome {
+    /// Counts the containers that mount each volume.
+    fn count_mounts(&mut self, pod: Value<'a>) {
+        let lists = ["initContainers", "containers"].map(|name| pod.get(name)?.list().ok());
+        for name in lists.into_iter().flatten().flatten().flat_map(mounted) {
+            *self.volumes.mounts_left.entry(name).or_default() += 1;
+        }
+    }
+
+    /// Chooses the containers of a list that become tasks: none of them may run beside another one.
+    fn choose(&mut self, is_main: bool, list: Value<'a>, chosen: &mut Vec<Value<'a>>) -> Outcome {
+        let (choices, list) = (&self.pod.context.choices, list.list()?);
+        if list.len() > CONTAINERS_MAX {
+            return Err(refusal("has more than 32 containers"));
+        }
+        all(list.into_iter().map(|container| {
+            container.fields()?;
+            let name = container.text_or("name", "")?;
+            let field = format!("containers.{name}");
+            let is_beside = match is_main {
+                true => !chosen.is_empty(),
+                false => container.text_or("restartPolicy", "")? == "Always",
+            };
+            if !is_beside && choices.get(Flag::Ignore, &field).is_none() {
+                chosen.push(container);
+                return Ok(());
+            }
+            self.count_as_read(container);
+            let why = format!("`{name}` runs beside another container, which tasks cannot");
+            choices.unless_ignored(&field, why)
+        }))
+    }
+
+    fn count_as_read(&mut self, container: Value<'a>) {
+        for name in mounted(container) {
+            self.volumes.mounts_left.entry(name).and_modify(|left| *left = left.saturating_sub(1));
+        }
+    }
+
+    fn container(&mut self, import: &mut Import, is_main: bool, object: Value<'a>) {
+        self.count_as_read(object);
+        let mut task = self.draft.task.clone();
+        if !is_main {
+            task.name = match object.text_or("name", "").unwrap_or_default() {
+                "" | "main" => format!("init-{}", self.tasks.len() + 1),
+                name => kept_name(name, self.pod.context),
+            };
+        }
+        if let Some(before) = self.tasks.last() {
+            task.graph.needs = vec![&before.name].into();
+        }
+        let (mut container, choices) = (Container::new(task, &self.pod), &self.pod.context.choices);
+        for (line, name, value) in in_order(object) {
+            CONTAINER.row(name).read((import, choices), Place::line(line), name, || {
+                container.field(name, value, &self.pod, &mut self.volumes)
+            });
+        }
+        self.tasks.push(container.finish());
+    }
+
+    fn of_cron_job(&mut self, name: &str, value: Value<'a>) -> Outcome {
         match name {
             "metadata" => {
-                self.draft.name = kept_name(value.text_of("name")?, self.context);
-                if let Some(namespace) = value.get("namespace") {
-                    self.draft.namespace = namespace.text()?.to_owned();
-                }
+                self.pod.name = kept_name(value.text_of("name")?, self.pod.context);
+                self.pod.given_namespace = value.text_or("namespace", "")?;
             }
-            "schedule" => {
-                let text = value.text()?.trim();
-                if !text.starts_with('@') && text.split_ascii_whitespace().count() != 5 {
-                    return Err(refusal(format!(
-                        "`{text}` must have five fields; a zone belongs in `timeZone`"
-                    )));
-                }
-                self.timing = Some(go_cron::timing(text)?);
-            }
-            "timeZone" => {
-                let name = value.text()?;
-                let zone = Zone::find(name)
-                    .ok_or_else(|| refusal(format!("`{name}` is not a time zone")))?;
-                self.zone = zone.name().to_owned();
-            }
-            "concurrencyPolicy" => {
-                self.overlap = match value.text()? {
-                    "Allow" => Overlap::Allow,
-                    // Kubernetes starts the latest tick that it has held back once the job has ended.
-                    "Forbid" => Overlap::QueueOne,
-                    "Replace" => Overlap::Replace,
-                    _ => return Err(refusal("must be `Allow`, `Forbid` or `Replace`")),
-                }
-            }
-            "startingDeadlineSeconds" => self.catch_up.window_ms = value.seconds_in_ms()?,
-            "suspend" if value.boolean()? => return Err(refusal(SUSPENDED)),
-            _ => {}
+            "suspend" => self.draft.is_paused |= value.boolean()?,
+            _ => return self.schedule.field(name, value, self.pod.context.now_ms),
         }
         Ok(())
     }
@@ -141,7 +195,7 @@ impl<'a> Reader<'a> {
     fn of_job(&mut self, name: &str, value: Value<'_>) -> Outcome {
         match name {
             "backoffLimit" => self.backoff_limit = value.number()?,
-            "activeDeadlineSeconds" => self.draft.task.total_timeout_ms = value.seconds_in_ms()?,
+            "activeDeadlineSeconds" => self.deadline_ms = value.seconds_in_ms()?,
             "completions" | "parallelism" if value.number()? == 0 => {
                 return Err(refusal("is 0, so nothing runs"));
             }
@@ -152,35 +206,32 @@ impl<'a> Reader<'a> {
                     "an element finds its index in WINDLASS_INDEX; write a job file with an `array`",
                 ));
             }
-            "suspend" if value.boolean()? => return Err(refusal(SUSPENDED)),
+            "suspend" => self.draft.is_paused |= value.boolean()?,
             _ => {}
         }
         Ok(())
     }
 
-    fn of_pod(&mut self, name: &str, value: Value<'_>) -> Outcome {
-        let task = &mut self.draft.task;
+    fn of_pod(&mut self, name: &str, value: Value<'a>) -> Outcome {
+        let (task, context) = (&mut self.draft.task, self.pod.context);
         match name {
-            "volumes" => return self.container.volumes(value),
-            "securityContext" => return self.container.security(value),
+            "volumes" => {
+                for volume in value.list()? {
+                    self.volumes.given.insert(volume.text_of("name")?, volume);
+                }
+            }
+            "securityContext" => return self.pod.identity.read(value, context),
             "terminationGracePeriodSeconds" => task.grace_ms = value.seconds_in_ms()?,
             "activeDeadlineSeconds" => task.timeout_ms = value.seconds_in_ms()?,
             "nodeName" => task.nodes.names = vec![value.text()?.to_owned()],
             "nodeSelector" => {
-                for (_, key, wanted) in value.fields()? {
-                    match (key, wanted.text()?) {
-                        ("kubernetes.io/os", "linux") => {}
-                        ("kubernetes.io/hostname", node) => {
-                            task.nodes.names = vec![node.to_owned()]
-                        }
-                        (_, wanted) => task
-                            .nodes
-                            .constraints
-                            .push(Constraint::parse(&format!("{key}={wanted}")).map_err(refusal)?),
-                    }
-                }
+                return all(value.entries()?.into_iter().map(|label| select(task, label)));
             }
             "hostNetwork" if value.boolean()? => task.container.network = "host".to_owned(),
+            "hostPID" | "hostIPC" if value.boolean()? => {
+                let why = "changes the isolation, and is not supported";
+                return context.choices.unless_ignored(name, why);
+            }
             "imagePullSecrets" => {
                 let first =
                     value.list()?.first().map(|secret| secret.text_of("name")).transpose()?;
@@ -192,33 +243,60 @@ impl<'a> Reader<'a> {
     }
 
     fn finish(self) -> Result<Draft, &'static str> {
-        let Reader { mut draft, zone, overlap, catch_up, .. } = self;
-        let timing = self.timing.ok_or("has no `schedule`")?;
-        if draft.task.container.image.is_empty() || draft.name.is_empty() {
-            return Err("needs a name, and a container with an `image`");
-        }
-        container::finish(self.container, &mut draft.task);
+        let Reader { mut draft, mut tasks, pod, .. } = self;
+        draft.schedules = vec![self.schedule.spec().ok_or("has no `schedule`")?];
         let count = self.completions.unwrap_or(self.parallelism);
         let parallel_max = if self.parallelism < count { self.parallelism } else { 0 };
-        draft.task.array =
-            (count > 1).then_some(ArraySpec { last: count - 1, parallel_max, ..ArraySpec::SINGLE });
-        if self.backoff_limit > 0 {
-            let attempts = self.backoff_limit.min(RETRIES_MAX);
-            let (base_ms, factor_milli, max_ms) = (10_000, 2_000, 360_000);
-            draft.task.retries =
-                Retries { attempts, base_ms, factor_milli, max_ms, ..Retries::default() }.into();
+        for task in &mut tasks {
+            if count > 1 {
+                task.array = Some(ArraySpec { last: count - 1, parallel_max, ..ArraySpec::SINGLE });
+            }
+            if count > 1 && !task.graph.needs.is_empty() {
+                let each = |name| format!("{name}{}", TaskGraph::ELEMENT_WISE);
+                task.graph.needs = task.graph.needs.iter().map(each).collect::<Vec<_>>().into();
+            }
+            if self.backoff_limit > 0 {
+                let attempts = self.backoff_limit.min(RETRIES_MAX);
+                let (base_ms, factor_milli, max_ms) = (10_000, 2_000, 360_000);
+                task.retries =
+                    Retries { attempts, base_ms, factor_milli, max_ms, ..Retries::default() }
+                        .into();
+            }
         }
-        let changes_clocks = zone != "UTC";
-        draft.schedules = vec![ScheduleSpec {
-            zone,
-            dst_gap: changes_clocks.then_some(DstGap::Skip),
-            dst_overlap: changes_clocks.then_some(DstOverlap::Both),
-            overlap,
-            catch_up,
-            ..ScheduleSpec::new(timing)
-        }];
-        Ok(draft)
+        let has_images = tasks.iter().all(|task| !task.container.image.is_empty());
+        let main = tasks.pop().filter(|last| last.name == draft.task.name);
+        let main = main.filter(|_| has_images && !pod.name.is_empty());
+        draft.task = main.ok_or("needs a name, and a container with an `image`")?;
+        draft.task.total_timeout_ms = self.deadline_ms;
+        let (namespace, files) = (pod.namespace().to_owned(), self.volumes.files);
+        Ok(Draft { name: pod.name, namespace, before: tasks, files, ..draft })
     }
 }
 
-const SUSPENDED: &str = "the job is suspended, but would run after the import";
+fn in_order(object: Value<'_>) -> Vec<(u32, &str, Value<'_>)> {
+    let mut fields = object.fields().unwrap_or_default();
+    fields.sort_by_key(|(_, name, _)| LAST.iter().position(|last| last == name));
+    fields
+}
+
+/// The names of the volumes that a container mounts.
+fn mounted(container: Value<'_>) -> BTreeSet<&str> {
+    let mounts = container.get("volumeMounts").and_then(|mounts| mounts.list().ok());
+    mounts.into_iter().flatten().filter_map(|mount| mount.text_of("name").ok()).collect()
+}
+
+/// Reads a label of `nodeSelector`.
+fn select(task: &mut TaskSpec, (key, wanted): (&str, Value<'_>)) -> Outcome {
+    match (key, wanted.text()?) {
+        ("kubernetes.io/os" | "beta.kubernetes.io/os", "linux") => {}
+        ("kubernetes.io/hostname", node) => task.nodes.names = vec![node.to_owned()],
+        (_, wanted) => {
+            let constraint = format!("{key}={wanted}");
+            task.nodes.constraints.push(Constraint::parse(&constraint).map_err(refusal)?);
+            return warn(format!(
+                "becomes the constraint `{constraint}`; give the nodes the labels that they had in Kubernetes"
+            ));
+        }
+    }
+    Ok(())
+}

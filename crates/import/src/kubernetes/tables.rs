@@ -9,8 +9,8 @@ pub(super) const CRON_JOB: Table = Table(&[
     taken("schedule", "becomes the schedule"),
     taken("timeZone", "becomes the zone, which is UTC otherwise"),
     taken("concurrencyPolicy", "becomes `overlap`: `allow`, `queue_one` or `replace`"),
-    taken("startingDeadlineSeconds", "the latest missed tick is caught up within this time"),
-    taken("suspend", "must be false"),
+    taken("startingDeadlineSeconds", "limits how late a tick starts, after an outage or a run"),
+    taken("suspend", "if true, the schedule is paused"),
     taken(
         "successfulJobsHistoryLimit failedJobsHistoryLimit",
         "Windlass keeps runs, with its own limits",
@@ -20,12 +20,15 @@ pub(super) const CRON_JOB: Table = Table(&[
 /// The fields of `jobTemplate` and of its `spec`.
 pub(super) const JOB: Table = Table(&[
     taken("spec template", "describes the job"),
-    taken("metadata ttlSecondsAfterFinished podReplacementPolicy manualSelector", "is not needed"),
+    taken(
+        "metadata ttlSecondsAfterFinished podReplacementPolicy manualSelector selector",
+        "is not needed",
+    ),
     taken("backoffLimit", "becomes the retries"),
     taken("activeDeadlineSeconds", "limits the time of all attempts together"),
     taken("completions parallelism", "more than one completion becomes an array"),
     taken("completionMode", "must be `NonIndexed`"),
-    taken("suspend", "must be false"),
+    taken("suspend", "if true, the schedule is paused"),
     refused(
         "podFailurePolicy successPolicy backoffLimitPerIndex maxFailedIndexes",
         "use `retries` and `max_failed` in a job file",
@@ -36,11 +39,13 @@ pub(super) const JOB: Table = Table(&[
 pub(super) const POD: Table = Table(&[
     taken("spec", "describes the pod"),
     taken(
-        "metadata restartPolicy dnsPolicy schedulerName enableServiceLinks automountServiceAccountToken",
+        "metadata restartPolicy dnsPolicy schedulerName enableServiceLinks automountServiceAccountToken os shareProcessNamespace",
         "is not needed",
     ),
     taken("containers", "becomes the task; there must be only one"),
-    taken("volumes", "a `hostPath` is mounted"),
+    taken("initContainers", "each becomes a task that runs before the next"),
+    taken("volumes", "is read for each mount"),
+    taken("hostPID hostIPC", "must be false"),
     taken("securityContext", "`runAsUser` and `runAsGroup` become the user in the container"),
     taken("terminationGracePeriodSeconds", "becomes the time between SIGTERM and SIGKILL"),
     taken("activeDeadlineSeconds", "limits the time of each attempt"),
@@ -59,24 +64,23 @@ pub(super) const POD: Table = Table(&[
         "is not applied: the job may run on any node with an engine",
     ),
     warned(
-        "hostname subdomain hostAliases dnsConfig",
+        "hostname subdomain setHostnameAsFQDN hostAliases dnsConfig",
         "is not applied: names resolve as the engine sets it up",
     ),
-    refused("initContainers ephemeralContainers", "make each a task of a job file"),
-    refused("hostPID hostIPC runtimeClassName", "changes the isolation, and is not supported"),
+    refused("ephemeralContainers", "make each a task of a job file"),
+    refused("runtimeClassName hostUsers", "changes the isolation, and is not supported"),
 ]);
 
 /// The fields of the container.
 pub(super) const CONTAINER: Table = Table(&[
     taken("image imagePullPolicy", "becomes the image, and when it is pulled"),
     taken("command args", "becomes the command"),
-    taken("env", "sets variables"),
+    taken("env envFrom", "sets variables"),
     taken("workingDir", "becomes the working directory"),
     taken("resources", "requests are reserved, and limits enforced"),
     taken("volumeMounts", "becomes the volumes"),
     taken("securityContext", "`runAsUser` and `runAsGroup` become the user in the container"),
-    taken("name terminationMessage*", "is not needed"),
+    taken("name terminationMessage* resizePolicy", "is not needed"),
     warned("ports livenessProbe readinessProbe startupProbe tty stdin stdinOnce", "is not applied"),
-    refused("envFrom", "name each variable in `env`"),
     refused("lifecycle", "hooks are not run; make them part of the command"),
 ]);

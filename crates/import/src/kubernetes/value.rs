@@ -2,7 +2,7 @@
 
 use document::Node;
 
-use crate::fields::{Outcome, refusal};
+use crate::outcome::{Outcome, refusal};
 
 const UNITS: [(&str, f64); 11] = [
     ("Ki", 1024.0),
@@ -49,9 +49,32 @@ impl<'a> Value<'a> {
         Ok(given.map(|(at, name, _, node)| (at.line, name.as_str(), Value(node))).collect())
     }
 
+    /// All entries of a map whose keys are the user's own.
+    pub(super) fn entries(self) -> Outcome<Vec<(&'a str, Value<'a>)>> {
+        let Node::Map(entries) = self.0 else { return Err(refusal("must be a map")) };
+        Ok(entries.iter().map(|(_, key, _, node)| (key.as_str(), Value(node))).collect())
+    }
+
+    /// A field, unless it is missing or `null`.
     pub(super) fn get(self, name: &str) -> Option<Value<'a>> {
         let Node::Map(entries) = self.0 else { return None };
-        entries.iter().find(|(_, key, ..)| key == name).map(|(.., node)| Value(node))
+        let (.., node) = entries.iter().find(|(_, key, ..)| key == name)?;
+        (*node != Node::Empty).then_some(Value(node))
+    }
+
+    pub(super) fn text_or(self, name: &str, default: &'a str) -> Outcome<&'a str> {
+        self.get(name).map_or(Ok(default), Value::text)
+    }
+
+    pub(super) fn is_true(self, name: &str) -> Outcome<bool> {
+        self.get(name).map_or(Ok(false), Value::boolean)
+    }
+
+    /// The mode of a file, which is octal only with a leading zero.
+    pub(super) fn mode(self) -> Outcome<u32> {
+        let Some(digits) = self.text()?.strip_prefix('0') else { return self.number() };
+        let mode = u32::from_str_radix(&format!("0{}", digits.trim_start_matches('o')), 8);
+        mode.map_err(|_| refusal("has a mode that is not a number such as `0644`"))
     }
 
     /// The text of a field that must be there.
@@ -68,7 +91,11 @@ impl<'a> Value<'a> {
     }
 
     pub(super) fn boolean(self) -> Outcome<bool> {
-        self.text()?.to_lowercase().parse().map_err(|_| refusal("must be `true` or `false`"))
+        match self.text()?.to_lowercase().as_str() {
+            "true" | "yes" | "on" | "y" => Ok(true),
+            "false" | "no" | "off" | "n" => Ok(false),
+            _ => Err(refusal("must be `true` or `false`")),
+        }
     }
 
     /// A quantity such as `250m` or `1.5Gi`, in parts of which `parts` make a whole.

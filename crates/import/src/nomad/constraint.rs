@@ -3,9 +3,10 @@
 use model::{Constraint, NodeSelection};
 
 use super::tree::Value;
-use crate::fields::{Outcome, refusal, warn};
+use crate::choices::Choices;
+use crate::outcome::{Outcome, refusal, warn};
 
-pub(super) fn read(block: &Value, nodes: &mut NodeSelection) -> Outcome {
+pub(super) fn read(block: &Value, nodes: &mut NodeSelection, choices: &Choices) -> Outcome {
     let part = |name, default| block.get(name).map_or(Ok(default), Value::text);
     let (attribute, value) = (part("attribute", "")?, part("value", "")?);
     let operator = match part("operator", "=")? {
@@ -14,7 +15,8 @@ pub(super) fn read(block: &Value, nodes: &mut NodeSelection) -> Outcome {
         other => other,
     };
     let unsupported = || {
-        refusal(
+        choices.unless_ignored(
+            "constraint",
             "only a node's name, class and meta can be compared, with `=`, `!=`, `is_set` or `is_not_set`",
         )
     };
@@ -23,8 +25,9 @@ pub(super) fn read(block: &Value, nodes: &mut NodeSelection) -> Outcome {
         .iter()
         .all(|node| ["attribute", "operator", "value"].contains(&node.name.as_str()));
     let attribute = attribute.strip_prefix("${").and_then(|rest| rest.strip_suffix('}'));
-    let attribute =
-        attribute.filter(|_| is_plain && !value.contains("${")).ok_or_else(unsupported)?;
+    let Some(attribute) = attribute.filter(|_| is_plain && !value.contains("${")) else {
+        return unsupported();
+    };
     let key = match (attribute, operator) {
         ("attr.kernel.name", "=") if value == "linux" => return Ok(()),
         ("node.unique.name" | "attr.unique.hostname", "=") => {
@@ -37,16 +40,16 @@ pub(super) fn read(block: &Value, nodes: &mut NodeSelection) -> Outcome {
             return Ok(());
         }
         ("node.class", _) => "class",
-        _ => attribute
-            .strip_prefix("meta.")
-            .or(attribute.strip_prefix("node.meta."))
-            .ok_or_else(unsupported)?,
+        _ => match attribute.trim_start_matches("node.").strip_prefix("meta.") {
+            Some(key) => key,
+            None => return unsupported(),
+        },
     };
     let constraint = match operator {
         "=" | "!=" => format!("{key}{operator}{value}"),
         "is_set" => key.to_owned(),
         "is_not_set" => format!("!{key}"),
-        _ => return Err(unsupported()),
+        _ => return unsupported(),
     };
     nodes.constraints.push(Constraint::parse(&constraint).map_err(refusal)?);
     warn(format!(

@@ -1,26 +1,28 @@
 //! Reads HCL into a tree.
 //!
-//! Variables with a default and locals are replaced. Nothing else is computed: such a value is
-//! unknown, and is refused where it matters.
+//! Variables, locals and `file("…")` are replaced. Nothing else is computed: such a value is unknown,
+//! and is refused where it matters.
 
 use std::collections::BTreeMap;
 
-use hcl_edit::expr::{Expression, ObjectKey};
+use hcl_edit::expr::{Expression, FuncCall, ObjectKey};
 use hcl_edit::structure::{Body, Structure};
 use hcl_edit::template::Element;
 use hcl_edit::{Decorate, Span};
 
-use super::tree::{Node, Value};
+use super::tree::{Node, Unknown, Value};
+use crate::choices::Flag;
+use crate::context::Context;
 use crate::report::BYTES_MAX;
 
 /// The attributes and blocks of a file, or the line and reason of its syntax error.
-pub(super) fn parse(text: &str) -> Result<Vec<Node>, (u32, String)> {
+pub(super) fn parse(text: &str, context: &Context<'_>) -> Result<Vec<Node>, (u32, String)> {
     let text = text.replace("\r\n", "\n");
     let body = hcl_edit::parser::parse_body(&text).map_err(|error| {
         (error.location().line() as u32, format!("is not valid HCL: {}", error.message()))
     })?;
     let line_ends = text.match_indices('\n').map(|(at, _)| at).collect();
-    let mut reader = Reader { line_ends, known: BTreeMap::new(), inserted_bytes: 0 };
+    let mut reader = Reader { context, line_ends, known: BTreeMap::new(), inserted_bytes: 0 };
     // The blocks that define values may stand below those that use them.
     for kind in ["variable", "variables", "locals"] {
         for block in body.get_blocks(kind) {
@@ -39,7 +41,8 @@ pub(super) fn parse(text: &str) -> Result<Vec<Node>, (u32, String)> {
     Ok(reader.nodes(&body))
 }
 
-struct Reader {
+struct Reader<'a> {
+    context: &'a Context<'a>,
     line_ends: Vec<usize>,
     /// The values of `var.NAME` and `local.NAME`.
     known: BTreeMap<String, Value>,
@@ -47,7 +50,7 @@ struct Reader {
     inserted_bytes: usize,
 }
 
-impl Reader {
+impl Reader<'_> {
     fn line(&self, of: &impl Span) -> u32 {
         of.span()
             .map_or(0, |span| self.line_ends.partition_point(|end| *end < span.start) as u32 + 1)
@@ -97,8 +100,29 @@ impl Reader {
             Expression::Variable(_) | Expression::Traversal(_) => {
                 self.reference(&source(expression))
             }
+            Expression::Parenthesis(inside) => self.value(inside.inner()),
+            Expression::FuncCall(call) => self.file(call).unwrap_or_else(|| computed(expression)),
             other => computed(other),
         }
+    }
+
+    /// The text for a call of `file`; `None` for any other.
+    fn file(&mut self, call: &FuncCall) -> Option<Value> {
+        let is_file = call.name.name.as_str() == "file" && call.args.len() == 1;
+        let Value::Text(path) = self.value(call.args.get(0).filter(|_| is_file)?) else {
+            return None;
+        };
+        let content = match self.inserted_bytes > BYTES_MAX {
+            true => Err("the job is larger than 1 MiB with its files".to_owned()),
+            false => self.context.disk.read(&path),
+        };
+        let missing = || format!("`{path}` does not exist; import where you would run `nomad`");
+        let value = match content.and_then(|content| content.ok_or_else(missing)) {
+            Ok(content) => Value::Text(content.text),
+            Err(why) => Value::Unknown(Unknown::Because(why)),
+        };
+        self.inserted_bytes += size(&value);
+        Some(value)
     }
 
     fn template<'a>(&mut self, elements: impl Iterator<Item = &'a Element>) -> Value {
@@ -112,7 +136,7 @@ impl Reader {
                     Value::List(_) | Value::Block(_) => return computed(&interpolation.expr),
                 },
                 Element::Directive(_) => {
-                    return Value::Unknown(format!("has a `%{{…}}`; {ADVICE}"));
+                    return Value::Unknown(Unknown::Because(format!("has a `%{{…}}`; {ADVICE}")));
                 }
             }
         }
@@ -124,11 +148,15 @@ impl Reader {
             // Nomad leaves these for the node that runs the task.
             return Value::Text(format!("${{{name}}}"));
         }
-        let value = self.known.get(name).filter(|_| self.inserted_bytes <= BYTES_MAX);
-        self.inserted_bytes += value.map_or(0, size);
+        if self.inserted_bytes > BYTES_MAX {
+            let why = "the job is larger than 1 MiB with the values of its variables";
+            return Value::Unknown(Unknown::Because(why.to_owned()));
+        }
+        let chosen = self.context.choices.get(Flag::Set, name).map(|it| Value::Text(it.to_owned()));
+        let value = chosen.or_else(|| self.known.get(name).cloned());
+        let value = value.unwrap_or_else(|| Value::Unknown(Unknown::Variable(name.to_owned())));
+        self.inserted_bytes += size(&value);
         value
-            .cloned()
-            .unwrap_or_else(|| Value::Unknown(format!("`{name}` has no known value; {ADVICE}")))
     }
 }
 
@@ -143,12 +171,14 @@ fn source(expression: &Expression) -> String {
 
 fn computed(expression: &Expression) -> Value {
     let start: String = source(expression).chars().take(60).collect();
-    Value::Unknown(format!("`{start}` is not computed; {ADVICE}"))
+    Value::Unknown(Unknown::Because(format!("`{start}` is not computed; {ADVICE}")))
 }
 
 fn size(value: &Value) -> usize {
     64 + match value {
-        Value::Text(text) | Value::Unknown(text) => text.len(),
+        Value::Text(text) | Value::Unknown(Unknown::Variable(text) | Unknown::Because(text)) => {
+            text.len()
+        }
         Value::List(values) => values.iter().map(size).sum(),
         Value::Block(nodes) => nodes.iter().map(|node| node.name.len() + size(&node.value)).sum(),
     }

@@ -7,7 +7,7 @@ use serde_json::{Map, Value as Json};
 use super::tree::{Node, Value};
 
 /// The fields whose name in HCL is not simply their name in snake case.
-const NAMES: [(&str, &str); 24] = [
+const NAMES: [(&str, &str); 31] = [
     ("TaskGroups", "group"),
     ("Tasks", "task"),
     ("Spec", "cron"),
@@ -25,6 +25,13 @@ const NAMES: [(&str, &str); 24] = [
     ("DiskMB", "disk"),
     ("LogConfig", "logs"),
     ("Templates", "template"),
+    ("EmbeddedTmpl", "data"),
+    ("SourcePath", "source"),
+    ("DestPath", "destination"),
+    ("Envvars", "env"),
+    ("LeftDelim", "left_delimiter"),
+    ("RightDelim", "right_delimiter"),
+    ("ErrMissingKey", "error_on_missing_key"),
     ("Artifacts", "artifact"),
     ("Services", "service"),
     ("Networks", "network"),

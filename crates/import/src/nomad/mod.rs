@@ -3,11 +3,13 @@
 //! It becomes one job, or none if any field is refused.
 
 mod constraint;
+mod directory;
 mod docker;
 mod hcl;
 mod json;
 mod reader;
 mod tables;
+mod template;
 mod tree;
 mod variables;
 
@@ -24,8 +26,11 @@ pub fn nomad(text: &str, context: &Context<'_>) -> Import {
         return refusal;
     }
     let text = without_mark(text);
-    let parsed =
-        if text.trim_start().starts_with('{') { json::parse(text) } else { hcl::parse(text) };
+    let parsed = if text.trim_start().starts_with('{') {
+        json::parse(text)
+    } else {
+        hcl::parse(text, context)
+    };
     let nodes = match parsed {
         Ok(nodes) => nodes,
         Err((line, problem)) => return Import::refused(Place::line(line), problem),
@@ -38,9 +43,9 @@ pub fn nomad(text: &str, context: &Context<'_>) -> Import {
     reader.walk(&mut import, "", &nodes);
     if !import.has_refusal() {
         match reader.finish() {
-            Ok(draft) => drop(draft.finish(&mut import, job.line, context.now_ms)),
+            Ok(draft) => drop(draft.finish(&mut import, job.line, context)),
             Err(problem) => import.note(Place::line(job.line), "job", Verdict::Refused, problem),
         }
     }
-    import.sorted()
+    import.finish(&context.choices)
 }

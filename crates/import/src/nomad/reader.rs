@@ -7,15 +7,15 @@ use model::definition::{DstGap, DstOverlap, Overlap, Timing};
 use model::job::limits::RETRIES_MAX;
 use model::{ArraySpec, OnLost, Retries, ScheduleSpec};
 
-use super::constraint;
 use super::docker::Docker;
 use super::tables::{BLOCKS, JOB};
 use super::tree::{Node, Value};
 use super::variables::Variables;
+use super::{constraint, directory, template};
 use crate::context::Context;
-use crate::fields::{Outcome, refusal, warn};
-use crate::go_cron;
+use crate::go_cron::{self, Dialect};
 use crate::job::{CATCH_UP_LATEST, Draft, kept_name};
+use crate::outcome::{Outcome, all, refusal, warn};
 use crate::report::{Import, Place};
 
 /// The blocks whose fields are in the table `BLOCKS`.
@@ -27,8 +27,12 @@ const MHZ_PER_PROCESSOR: u64 = 2_000;
 pub(super) struct Reader<'a> {
     context: &'a Context<'a>,
     draft: Draft,
-    variables: Variables,
-    docker: Option<Docker>,
+    variables: Variables<'a>,
+    docker: Option<Docker<'a>>,
+    /// Whether a template has made a file that is not only for variables.
+    has_files: bool,
+    /// Whether the driver is `exec`, whose root is the directory of the task.
+    is_isolated: bool,
     /// Which of `job`, `group`, `task` and `driver` have occurred.
     seen: BTreeSet<String>,
     timings: Vec<Timing>,
@@ -42,14 +46,17 @@ pub(super) struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     /// A reader with Nomad's defaults for batch jobs.
-    pub(super) fn new(context: &'a Context<'a>, job: &Node) -> Reader<'a> {
+    pub(super) fn new(context: &'a Context<'a>, job: &'a Node) -> Reader<'a> {
         let mut draft = Draft { name: kept_name(&job.label, context), ..Draft::new(context) };
         (draft.task.grace_ms, draft.task.on_lost) = (5_000, OnLost::Requeue);
+        let docker = Docker::of(job, context);
         Reader {
             context,
             draft,
-            variables: Variables::of(job),
-            docker: Docker::of(job),
+            variables: Variables::of(job, docker.is_some(), context),
+            docker,
+            has_files: false,
+            is_isolated: false,
             seen: BTreeSet::new(),
             timings: Vec::new(),
             zone: "UTC".to_owned(),
@@ -64,16 +71,25 @@ impl<'a> Reader<'a> {
     /// Reads the contents of the block `parent`, or of the file if that is empty.
     pub(super) fn walk(&mut self, import: &mut Import, parent: &str, nodes: &[Node]) {
         let is_level = |node: &&Node| ["job", "group", "task"].contains(&node.name.as_str());
-        // What a group or a task says overrides the level above, wherever it stands.
-        for node in nodes.iter().filter(|node| !is_level(node)).chain(nodes.iter().filter(is_level))
-        {
+        // What a group or a task says overrides the level above, wherever it stands. Scripts
+        // and the command use the variables that templates set.
+        let (mut nodes, choices) = (Vec::from_iter(nodes), &self.context.choices);
+        let is_file = |node: &Node| node.name == "template" && node.value.get("env").is_none();
+        nodes.sort_by_key(|node| (is_level(node), node.name == "config", is_file(node)));
+        for node in nodes {
             let (name, place) = (node.name.as_str(), Place::line(node.line));
             if DETAILED.contains(&parent) {
                 let path = format!("{parent}.{name}");
-                BLOCKS.row(&path).read(import, place, &path, || self.detail(&path, &node.value));
+                BLOCKS.row(&path).read((import, choices), place, &path, || {
+                    let outcome = self.detail(&path, &node.value);
+                    self.variables.with_remarks(outcome)
+                });
                 continue;
             }
-            JOB.row(name).read(import, place, name, || self.field(parent, name, &node.value));
+            JOB.row(name).read((import, choices), place, name, || {
+                let outcome = self.field(parent, name, &node.value);
+                self.variables.with_remarks(outcome)
+            });
             if is_level(&node) || DETAILED.contains(&name) {
                 self.walk(import, name, node.value.nodes().unwrap_or_default());
             }
@@ -107,11 +123,34 @@ impl<'a> Reader<'a> {
                     .ok_or_else(|| refusal("is 0, so nothing runs"))?;
                 task.array = (last > 0).then_some(ArraySpec { last, ..ArraySpec::SINGLE });
             }
-            ("task", "driver") => match value.text()? {
+            ("task", "driver" | "user" | "env" | "kill_timeout" | "template" | "volume_mount")
+            | (_, "meta") => return self.of_task(name, value),
+            (_, "constraint") => constraint::read(value, &mut task.nodes, &self.context.choices)?,
+            (
+                _,
+                "job" | "group" | "task" | "periodic" | "config" | "resources" | "namespace"
+                | "type" | "priority",
+            )
+            | (
+                _,
+                "count" | "driver" | "user" | "env" | "kill_timeout" | "template" | "volume_mount",
+            ) => {
+                return Err(refusal("is in the wrong block"));
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn of_task(&mut self, name: &str, value: &Value) -> Outcome {
+        let Draft { task, namespace, .. } = &mut self.draft;
+        match (name, &self.docker) {
+            ("driver", _) => match value.text()? {
                 "raw_exec" | "docker" => {}
                 "exec" => {
+                    self.is_isolated = true;
                     return warn(
-                        "the process is not isolated, and does not run as `nobody` unless `user` says so",
+                        "the process is not isolated, has no `/local`, and does not run as `nobody` unless `user` says so",
                     );
                 }
                 other => {
@@ -120,24 +159,24 @@ impl<'a> Reader<'a> {
                     )));
                 }
             },
-            ("task", "user") if self.docker.is_some() => {
-                task.container.user = value.text()?.to_owned()
+            ("user", Some(_)) => task.container.user = value.text()?.to_owned(),
+            ("user", None) => {
+                self.draft.run_as = value.text()?.to_owned();
+                return self.context.check_user(value.text()?);
             }
-            ("task", "user") => {
-                self.draft.run_as = self.context.known_user(value.text()?).map_err(refusal)?.name
+            ("kill_timeout", _) => task.grace_ms = value.duration_ms()?,
+            ("template", _) => {
+                let (is_file, warnings) =
+                    template::read(value, &mut self.draft, &mut self.variables, self.context)?;
+                self.has_files |= is_file;
+                return warnings;
             }
-            ("task", "env") | (_, "meta") => drop(self.variables.pairs(value)?),
-            ("task", "kill_timeout") => task.grace_ms = value.duration_ms()?,
-            (_, "constraint") => constraint::read(value, &mut task.nodes)?,
-            (
-                _,
-                "job" | "group" | "task" | "periodic" | "config" | "resources" | "namespace"
-                | "type" | "priority",
-            )
-            | (_, "count" | "driver" | "user" | "env" | "kill_timeout") => {
-                return Err(refusal("is in the wrong block"));
+            ("volume_mount", Some(docker)) => return docker.volume_mount(task, namespace, value),
+            ("volume_mount", None) => {
+                let why = "a process sees the files of its node, and nothing is mounted for it";
+                return self.context.choices.unless_ignored(name, why);
             }
-            _ => {}
+            _ => return self.variables.outcome_of(value),
         }
         Ok(())
     }
@@ -155,31 +194,34 @@ impl<'a> Reader<'a> {
                 self.zone = zone.name().to_owned();
             }
             "periodic.prohibit_overlap" if value.boolean()? => self.overlap = Overlap::Skip,
-            "periodic.enabled" if !value.boolean()? => {
-                return Err(refusal("the job is disabled, but would run after the import"));
-            }
+            "periodic.enabled" => self.draft.is_paused = !value.boolean()?,
             "periodic.spec_type" if value.text()? != "cron" => {
                 return Err(refusal("must be `cron`"));
             }
-            "config.command" => self.program = Some(self.word(value.text()?, true)?),
+            "config.command" => self.program = Some(self.word(value.text()?)?),
             "config.args" => {
-                let words = value.texts()?.into_iter().map(|word| self.word(word, false));
+                let words = value.texts()?.into_iter().map(|word| self.word(word));
                 self.draft.task.command = words.collect::<Outcome<_>>()?;
             }
             "config.image"
             | "config.entrypoint"
             | "config.force_pull"
             | "config.network_mode"
+            | "config.mount"
+            | "config.mounts"
             | "config.volumes" => {
                 let docker =
                     self.docker.as_mut().ok_or_else(|| refusal("is for the driver `docker`"))?;
                 docker.field(task, &path["config.".len()..], value, &mut self.variables)?;
             }
+            "config.privileged" if value.boolean()? => {
+                return self.context.choices.unless_ignored(path, "is not supported");
+            }
             "resources.memory_max" => match &mut self.docker {
                 Some(docker) => docker.memory_max_bytes = u64::from(value.number()?) << 20,
                 None => return warn("is not applied"),
             },
-            "config.work_dir" => task.cwd = self.variables.replace(value.text()?)?,
+            "config.work_dir" => self.draft.task.cwd = self.word(value.text()?)?,
             "resources.cpu" => {
                 task.resources.cpu_milli = u64::from(value.number()?) * 1_000 / MHZ_PER_PROCESSOR
             }
@@ -200,43 +242,44 @@ impl<'a> Reader<'a> {
     }
 
     fn add_timings(&mut self, texts: &[&str]) -> Outcome {
-        for text in texts {
-            self.timings.push(go_cron::timing(text)?);
-        }
-        if texts.iter().any(|text| text.split_ascii_whitespace().count() == 6) {
-            return warn(
-                "has six fields, of which Nomad reads the last as the year, not the first as seconds",
-            );
-        }
-        Ok(())
+        all(texts.iter().map(|text| {
+            let (timing, warnings) = go_cron::timing(text, Dialect::Nomad)?;
+            self.timings.push(timing);
+            warnings
+        }))
     }
 
-    fn word(&mut self, text: &str, is_program: bool) -> Outcome<String> {
+    fn word(&mut self, text: &str) -> Outcome<String> {
         let word = self.variables.replace(text)?;
-        let is_relative =
-            is_program && self.docker.is_none() && word.contains('/') && !word.starts_with('/');
-        if is_relative
-            || ["local/", "secrets/", "../alloc/"].iter().any(|start| word.starts_with(start))
-        {
-            return Err(refusal(format!(
-                "`{word}` is in the directory that Nomad makes for a task; write an absolute path"
-            )));
-        }
-        Ok(word)
+        let in_root = ["/local/", "/secrets/", "/alloc/"].iter().any(|it| word.starts_with(it));
+        Ok(match word.strip_prefix("../alloc/") {
+            Some(below) if self.docker.is_none() => format!("{}/alloc/{below}", directory::TOP),
+            _ if in_root && self.is_isolated => format!("{}{word}", directory::TOP),
+            _ => word,
+        })
     }
 
-    pub(super) fn finish(self) -> Result<Draft, &'static str> {
+    pub(super) fn finish(self) -> Result<Draft, String> {
         let Reader { mut draft, zone, overlap, delay_ms, .. } = self;
         if self.timings.is_empty() {
-            return Err("has no `periodic` block with an expression");
+            return Err("has no `periodic` block with an expression".to_owned());
         }
         let has_work = self.program.is_some() && self.docker.is_none()
             || !draft.task.container.image.is_empty();
         if !has_work || !self.seen.contains("driver") {
-            return Err("has no task with a `driver` and a `command`, or for `docker` an `image`");
+            let text = "has no task with a `driver` and a `command`, or for `docker` an `image`";
+            return Err(text.to_owned());
         }
         draft.task.command.splice(..0, self.program);
-        self.docker.into_iter().for_each(|docker| docker.finish(&mut draft.task));
+        let names_directories = self.variables.names_directories;
+        draft.env = self.variables.values;
+        match self.docker {
+            Some(docker) => {
+                docker.finish(&mut draft.task);
+                directory::for_container(&mut draft, names_directories || self.has_files);
+            }
+            None => directory::for_process(&mut draft, names_directories)?,
+        }
         // Nomad restarts a task on its node, and then as often again on each node that it moves to.
         let attempts =
             self.restarts.saturating_add(1).saturating_mul(self.reschedules.saturating_add(1)) - 1;
@@ -246,7 +289,6 @@ impl<'a> Reader<'a> {
                 Retries { attempts, base_ms: delay_ms, max_ms: delay_ms, ..Retries::default() }
                     .into();
         }
-        draft.env = self.variables.values;
         let changes_clocks = zone != "UTC";
         let schedule = |timing| ScheduleSpec {
             zone: zone.clone(),

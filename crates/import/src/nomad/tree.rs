@@ -1,7 +1,8 @@
 //! A job of Nomad as a tree with the names of HCL, whichever format it was read from.
 
-use crate::fields::{Outcome, refusal};
-use crate::job::duration_ms;
+use crate::choices::Flag;
+use crate::go_cron::go_duration_ms;
+use crate::outcome::{Objection, Outcome, decision, refusal};
 
 /// An attribute or a block.
 #[derive(Clone)]
@@ -20,15 +21,33 @@ pub(super) enum Value {
     Text(String),
     List(Vec<Value>),
     Block(Vec<Node>),
-    /// Why the value is not known.
-    Unknown(String),
+    Unknown(Unknown),
+}
+
+/// Why a value is not known.
+#[derive(Clone)]
+pub(super) enum Unknown {
+    /// It needs this variable, which has no default.
+    Variable(String),
+    Because(String),
+}
+
+impl Unknown {
+    fn objection(&self) -> Objection {
+        match self {
+            Unknown::Variable(name) => {
+                decision(format!("`{name}` has no known value"), Flag::Set.with(name))
+            }
+            Unknown::Because(why) => refusal(why),
+        }
+    }
 }
 
 impl Value {
     pub(super) fn text(&self) -> Outcome<&str> {
         match self {
             Value::Text(text) => Ok(text),
-            Value::Unknown(why) => Err(refusal(why)),
+            Value::Unknown(why) => Err(why.objection()),
             Value::List(_) | Value::Block(_) => Err(refusal("must be a single value")),
         }
     }
@@ -36,7 +55,7 @@ impl Value {
     pub(super) fn texts(&self) -> Outcome<Vec<&str>> {
         match self {
             Value::List(values) => values.iter().map(Value::text).collect(),
-            Value::Unknown(why) => Err(refusal(why)),
+            Value::Unknown(why) => Err(why.objection()),
             Value::Text(_) | Value::Block(_) => Err(refusal("must be a list")),
         }
     }
@@ -44,7 +63,7 @@ impl Value {
     pub(super) fn nodes(&self) -> Outcome<&[Node]> {
         match self {
             Value::Block(nodes) => Ok(nodes),
-            Value::Unknown(why) => Err(refusal(why)),
+            Value::Unknown(why) => Err(why.objection()),
             Value::Text(_) | Value::List(_) => Err(refusal("must be a block")),
         }
     }
@@ -59,17 +78,7 @@ impl Value {
 
     /// A duration as Go writes it, or the nanoseconds of JSON.
     pub(super) fn duration_ms(&self) -> Outcome<u64> {
-        let unit_ms = |unit: &str| match unit {
-            "" | "ns" => Some(1e-6),
-            "us" | "µs" => Some(1e-3),
-            "ms" => Some(1.0),
-            "s" => Some(1e3),
-            "m" => Some(60e3),
-            "h" => Some(3_600e3),
-            _ => None,
-        };
-        duration_ms(self.text()?, unit_ms)
-            .ok_or_else(|| refusal("must be a duration such as `30s`"))
+        go_duration_ms(self.text()?)
     }
 
     /// The attribute or block with this name.

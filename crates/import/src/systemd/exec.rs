@@ -3,12 +3,14 @@
 //! systemd replaces variables itself and uses no shell. So they are replaced here, and a script gets
 //! only quoted words: a value must never become shell syntax.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use model::job::limits::COMMAND_BYTES_MAX;
 
 use super::values::{Specifiers, Word, words};
-use crate::fields::{Outcome, refusal};
+use crate::choices::Flag;
+use crate::outcome::{Outcome, refusal, warn};
+use crate::text::quote;
 
 /// Variables that systemd or Windlass sets by itself, and whose values are not known here.
 const IMPLICIT: [&str; 11] = [
@@ -47,6 +49,10 @@ pub(super) struct Steps {
 pub(super) struct Replacements<'a> {
     pub(super) specifiers: Specifiers<'a>,
     pub(super) variables: BTreeMap<String, String>,
+    /// The names of those that are secrets.
+    pub(super) secrets: BTreeSet<String>,
+    /// What there is to say about the current field.
+    pub(super) remarks: Vec<Outcome>,
     /// Whether the service names a user other than root.
     pub(super) is_unprivileged: bool,
     /// The size of all values that have been inserted.
@@ -71,12 +77,19 @@ impl Replacements<'_> {
             return Err(refusal("the prefixes `@` and `|` are not supported"));
         }
         if prefixes.contains(['+', '!']) && self.is_unprivileged {
-            return Err(refusal("`+` and `!` run a command as root, but a job has only one user"));
+            let why = "`+` and `!` run a command as root, but a job has only one user";
+            let prefix = if prefixes.contains('+') { "+" } else { "!" };
+            self.remarks.push(self.specifiers.choices.unless_ignored(prefix, why));
         }
         if program.contains('$') {
             return Err(refusal("the program must not be a variable"));
         }
         let mut line = vec![self.specifiers.expand(program)?];
+        if !line[0].contains('/') && self.variables.contains_key("PATH") {
+            let text =
+                "is looked up in the `PATH` of the service, whereas systemd has one of its own";
+            self.remarks.push(warn(format!("`{}` {text}", line[0])));
+        }
         for argument in arguments {
             let text = if argument.text == "\\;" {
                 ";".to_owned()
@@ -114,17 +127,23 @@ impl Replacements<'_> {
     }
 
     fn variable(&mut self, name: &str) -> Outcome<&str> {
-        let value = self.variables.get(name);
+        let mut value = self.variables.get(name).map(String::as_str);
         if value.is_none() && (IMPLICIT.contains(&name) || name.ends_with("_DIRECTORY")) {
-            return Err(refusal(format!(
-                "the value of `${name}` is not known; set it with `Environment=`"
+            let why = format!("the value of `${name}` is not known");
+            let chosen = self.specifiers.choices.need(Flag::Set, name, why);
+            value = chosen.as_ref().ok().copied();
+            self.remarks.push(chosen.map(drop));
+        }
+        if self.secrets.contains(name) {
+            self.remarks.push(warn(format!(
+                "the value of `${name}` becomes part of the command, where all who may see the job can read it"
             )));
         }
-        self.inserted_bytes += value.map_or(0, String::len);
+        self.inserted_bytes += value.map_or(0, str::len);
         if self.inserted_bytes > COMMAND_BYTES_MAX {
             return Err(refusal("is larger than 1 MiB with the values of its variables"));
         }
-        Ok(value.map_or("", String::as_str))
+        Ok(value.unwrap_or_default())
     }
 }
 
@@ -154,11 +173,4 @@ impl Line {
         let words: Vec<_> = self.words.iter().map(|word| quote(word)).collect();
         format!("(exec {}) || {}", words.join(" "), if self.may_fail { "true" } else { on_failure })
     }
-}
-
-/// The word as a shell reads it literally.
-pub(super) fn quote(word: &str) -> String {
-    let is_plain = !word.is_empty()
-        && word.chars().all(|c| c.is_ascii_alphanumeric() || "/._-=:,@%+".contains(c));
-    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', "'\\''")) }
 }

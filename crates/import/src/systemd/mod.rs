@@ -1,8 +1,10 @@
-//! Reads a systemd timer and the service that it starts.
+//! Reads a systemd timer and the service that it starts, each with its drop-ins.
 //!
 //! Together they become one job, or none if any field is refused.
 
+mod environment;
 mod exec;
+mod manager;
 mod on_calendar;
 mod service;
 mod tables;
@@ -11,9 +13,11 @@ mod unit;
 mod values;
 
 use crate::context::Context;
-use crate::fields::{Outcome, Table};
+use crate::fields::Table;
 use crate::job::{Draft, kept_name};
-use crate::report::{Import, Place, Verdict};
+use crate::outcome::Outcome;
+use crate::report::{BYTES_MAX, Import, Place, Verdict};
+use manager::{Kind, Manager, file_name};
 use service::Service;
 use tables::{SERVICE, TIMER, UNIT};
 use timer::Timer;
@@ -23,85 +27,155 @@ use values::Specifiers;
 #[cfg(test)]
 pub(crate) const TABLES: [Table; 3] = [TIMER, SERVICE, UNIT];
 
-/// The file name of the service that a timer starts: that of `Unit=`, or else the timer's own.
-pub fn service_of_timer(timer_file_name: &str, timer: &str) -> String {
-    let fields = unit::parse(timer, 0, &mut Import::default());
-    let named = fields.iter().rfind(|field| field.section == "Timer" && field.name == "Unit");
-    let specifiers = Specifiers { unit: file_name(timer_file_name), user: None };
-    match named.filter(|field| !field.value.is_empty()) {
-        Some(field) => specifiers.expand(&field.value).unwrap_or_else(|_| field.value.clone()),
-        None => format!("{}.service", stem(timer_file_name)),
-    }
+/// The service as a whole.
+const SERVICE_FILE: Place = Place { file: 1, line: 0 };
+
+/// The file of a timer or a service.
+#[derive(Clone, Copy, Debug)]
+pub struct UnitFile<'a> {
+    /// Where it is. That of a timer ends in its name, even if the text is that of its template.
+    pub path: &'a str,
+    /// What it contains.
+    pub text: &'a str,
+}
+
+/// The path of the service that a timer starts. If there is no such file, it is one beside the timer.
+///
+/// A timer is a user's if `is_of_user` says so, or if it lies where those of users do.
+pub fn service_of_timer(timer: UnitFile<'_>, is_of_user: bool, context: &Context<'_>) -> String {
+    let (manager, unit) = (Manager::of(timer.path, is_of_user, context), file_name(timer.path));
+    let fields = load(unit, (0, timer), &manager, &mut Import::default(), context);
+    let name = service_name(unit, &fields, &manager, context);
+    manager
+        .find(&name, context)
+        .unwrap_or_else(|| format!("{}{name}", &timer.path[..timer.path.len() - unit.len()]))
 }
 
 /// Imports a timer and its service.
-pub fn systemd(timer_file_name: &str, timer: &str, service: &str, context: &Context<'_>) -> Import {
-    if let Some(refusal) = Import::unreadable(&[timer, service]) {
+pub fn systemd(
+    timer: UnitFile<'_>,
+    service: UnitFile<'_>,
+    is_of_user: bool,
+    context: &Context<'_>,
+) -> Import {
+    if let Some(refusal) = Import::unreadable(&[timer.text, service.text]) {
         return refusal;
     }
-    if stem(timer_file_name).ends_with('@') {
-        return Import::refused(
-            Place::FILE,
-            "is a template; import an instance, such as `NAME@INSTANCE.timer`",
-        );
+    let (manager, unit) = (Manager::of(timer.path, is_of_user, context), file_name(timer.path));
+    if stem(unit).ends_with('@') {
+        let text = "is a template; import an instance, such as `NAME@INSTANCE.timer`";
+        return Import::refused(Place::FILE, text);
     }
     let mut import = Import::default();
-    let service_name = service_of_timer(timer_file_name, timer);
-    let timer_fields = unit::parse(timer, 0, &mut import);
-    let service_fields = unit::parse(service, 1, &mut import);
+    let timer_fields = load(unit, (0, timer), &manager, &mut import, context);
+    let service_name = service_name(unit, &timer_fields, &manager, context);
+    let service_fields = load(&service_name, (1, service), &manager, &mut import, context);
     let mut timer = Timer::new(context, &timer_fields);
-    let mut service = Service::new(context, &service_name, &service_fields, Draft::new(context));
+    let mut service = Service::new(context, &manager, &service_name, &service_fields);
     for field in &timer_fields {
-        read(&mut import, field, ("Timer", &TIMER), |field| match field.section.as_str() {
+        read(&mut import, context, field, ("Timer", &TIMER), || match field.section.as_str() {
             "Timer" => timer.read(field),
             _ => timer::read_unit(field),
         });
     }
     for field in &service_fields {
-        read(&mut import, field, ("Service", &SERVICE), |field| service.read(field));
-    }
-    if import.has_refusal() {
-        return import.sorted();
+        read(&mut import, context, field, ("Service", &SERVICE), || service.read(field));
     }
     match (timer.finish(), service.finish()) {
+        _ if import.has_refusal() => {}
         (Err(text), _) => import.note(Place::FILE, "job", Verdict::Refused, text),
-        (_, Err(text)) => import.note(Place { file: 1, line: 0 }, "job", Verdict::Refused, text),
+        (_, Err(text)) => import.note(SERVICE_FILE, "job", Verdict::Refused, text),
         (Ok(schedules), Ok(draft)) => {
-            if draft.run_as.is_empty() {
-                let text = "is not set, so the job runs as the default user of jobs, which need not be root";
-                import.note(Place { file: 1, line: 0 }, "User", Verdict::Warning, text);
-            }
-            let name = kept_name(stem(timer_file_name), context);
-            Draft { name, schedules, ..draft }.finish(&mut import, 0, context.now_ms);
+            note_user(&mut import, &draft, &manager);
+            let name = kept_name(stem(unit), context);
+            Draft { name, schedules, ..draft }.finish(&mut import, 0, context);
         }
     }
-    import.sorted()
+    import.finish(&context.choices)
+}
+
+fn note_user(import: &mut Import, draft: &Draft, manager: &Manager) {
+    let unset = "is not set, so the job runs as the default user of jobs, which need not be root";
+    let text = match manager.kind {
+        Kind::User => format!(
+            "is a service of `{}`, so it starts in `{}`, but without the variables of a session, such as `XDG_RUNTIME_DIR`",
+            manager.user.name, draft.task.cwd
+        ),
+        _ if !draft.run_as.is_empty() => return,
+        Kind::System => unset.to_owned(),
+        Kind::Unknown => format!("{unset}; with `--user` it runs as you, and starts in your home"),
+    };
+    import.note(SERVICE_FILE, "User", Verdict::Warning, text);
+}
+
+/// The fields that count in the file of a unit and in its drop-ins.
+fn load(
+    unit: &str,
+    (file, own): (usize, UnitFile<'_>),
+    manager: &Manager,
+    import: &mut Import,
+    context: &Context<'_>,
+) -> Vec<Field> {
+    let (place, mut fields) = (Place { file, line: 0 }, unit::parse(own.text, file, import));
+    let differs = |path: &String| {
+        context.disk.read(path).is_ok_and(|found| found.is_some_and(|it| it.text != own.text))
+    };
+    if let Some(path) = manager.find(unit, context).filter(differs) {
+        let text = format!("systemd would load `{path}` instead, which differs");
+        import.note(place, "file", Verdict::Warning, text);
+    }
+    let mut bytes = 0;
+    let mut add = |path: String, import: &mut Import| {
+        let text = context.disk.read(&path)?.map(|content| content.text).unwrap_or_default();
+        bytes += text.len();
+        if bytes > BYTES_MAX {
+            return Err("its drop-ins are larger than 1 MiB together".to_owned());
+        }
+        if text.contains('\r') && !text.contains('\n') {
+            return Err(format!("`{path}` has lines that end in CR alone; save it with LF"));
+        }
+        import.more_files.push(path);
+        fields.extend(unit::parse(&text, SERVICE_FILE.file + import.more_files.len(), import));
+        Ok(())
+    };
+    let paths = manager.drop_ins(unit, own.path, context);
+    let added = paths.and_then(|paths| paths.into_iter().try_for_each(|path| add(path, import)));
+    if let Err(why) = added {
+        import.note(place, "file", Verdict::Refused, why);
+    }
+    unit::in_effect(fields, import)
+}
+
+/// The name of the service: that of `Unit=`, or else the timer's own.
+fn service_name(timer: &str, fields: &[Field], manager: &Manager, context: &Context<'_>) -> String {
+    let specifiers = Specifiers { unit: timer, manager, choices: &context.choices };
+    match unit::last(fields, "Unit") {
+        Some(name) => specifiers.expand(name).unwrap_or_else(|_| name.to_owned()),
+        None => format!("{}.service", stem(timer)),
+    }
 }
 
 /// Reads a field of a file whose own section has this name and table.
 fn read(
     import: &mut Import,
+    context: &Context<'_>,
     field: &Field,
     own: (&str, &Table),
-    read: impl FnOnce(&Field) -> Outcome,
+    read: impl FnOnce() -> Outcome,
 ) {
     let Field { place, section, name, .. } = field;
     if section.starts_with("X-") || name.starts_with("X-") {
         import.note(*place, name, Verdict::Taken, "is ignored, as by systemd");
     } else if section == own.0 {
-        own.1.row(name).read(import, *place, name, || read(field));
+        own.1.row(name).read((import, &context.choices), *place, name, read);
     } else if section == "Unit" || section == "Install" {
-        UNIT.row(name).read(import, *place, name, || read(field));
+        UNIT.row(name).read((import, &context.choices), *place, name, read);
     } else {
         let text = format!("is not in `[Unit]`, `[{}]` or `[Install]`", own.0);
         import.note(*place, name, Verdict::Refused, text);
     }
 }
 
-fn file_name(path: &str) -> &str {
-    path.rsplit('/').next().unwrap_or(path)
-}
-
-fn stem(path: &str) -> &str {
-    file_name(path).strip_suffix(".timer").unwrap_or(file_name(path))
+fn stem(timer: &str) -> &str {
+    timer.strip_suffix(".timer").unwrap_or(timer)
 }

@@ -5,15 +5,15 @@
 
 use calendar::{Expression, Zone};
 use model::ScheduleSpec;
-use model::definition::Timing;
+use model::definition::{DstGap, DstOverlap, Timing};
 
 use crate::context::Context;
-use crate::fields::{Outcome, refusal};
+use crate::outcome::{Outcome, refusal};
 
 const WEEKDAYS: [&str; 7] =
     ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
 
-const SHORTHANDS: [(&str, &str); 9] = [
+const SHORTHANDS: [(&str, &str); 13] = [
     ("minutely", "*:*"),
     ("hourly", "*:0"),
     ("daily", "0:0"),
@@ -21,6 +21,10 @@ const SHORTHANDS: [(&str, &str); 9] = [
     ("monthly", "*-1"),
     ("quarterly", "1,4,7,10-1"),
     ("semiannually", "1,7-1"),
+    ("semi-annually", "1,7-1"),
+    ("biannually", "1,7-1"),
+    ("bi-annually", "1,7-1"),
+    ("anually", "1-1"),
     ("yearly", "1-1"),
     ("annually", "1-1"),
 ];
@@ -51,7 +55,14 @@ pub(super) fn schedule(text: &str, context: &Context<'_>) -> Outcome<ScheduleSpe
         "*" => event.repeated()?,
         _ => event.once(&zone, context.now_ms)?,
     };
-    Ok(ScheduleSpec { zone: zone.name().to_owned(), ..schedule })
+    // For systemd, a time that the clock skips does not come, and no time comes twice.
+    let changes_clocks = !zone.name().ends_with("UTC") && event.date[0] == "*";
+    Ok(ScheduleSpec {
+        zone: zone.name().to_owned(),
+        dst_gap: changes_clocks.then_some(DstGap::Skip),
+        dst_overlap: changes_clocks.then_some(DstOverlap::First),
+        ..schedule
+    })
 }
 
 impl<'a> Event<'a> {

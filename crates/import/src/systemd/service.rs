@@ -1,16 +1,19 @@
 //! The fields of a service, which become the task.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use model::job::parse_umask;
-use model::{Retries, Ulimit, UlimitResource};
+use model::{Retries, Secret, Ulimit, UlimitResource};
 
-use super::exec::{Replacements, Steps, quote};
+use super::environment::{Files, assignments};
+use super::exec::{Replacements, Steps};
+use super::manager::{Kind, Manager};
 use super::unit::{self, Field};
-use super::values::{Specifiers, boolean, span_ms, words};
+use super::values::{Specifiers, boolean, span_ms};
 use crate::context::{Context, User};
-use crate::fields::{Outcome, refusal, warn};
 use crate::job::Draft;
+use crate::outcome::{Outcome, all, refusal, warn};
+use crate::text::quote;
 
 /// The names of the exit codes from 64 on, as in sysexits.h.
 const EXIT_NAMES: [&str; 15] = [
@@ -42,7 +45,10 @@ const PATH_TESTS: [(&str, &str); 4] = [
 pub(super) struct Service<'a> {
     context: &'a Context<'a>,
     draft: Draft,
-    user: User,
+    /// `None` if this machine does not know the user.
+    user: Option<User>,
+    /// What came of each `EnvironmentFile=`.
+    of_files: VecDeque<Outcome>,
     is_oneshot: bool,
     replacements: Replacements<'a>,
     steps: Steps,
@@ -52,37 +58,55 @@ impl<'a> Service<'a> {
     /// Looks ahead for the type, the user and the variables, which hold for the fields above them too.
     pub(super) fn new(
         context: &'a Context<'a>,
+        manager: &'a Manager,
         name: &'a str,
         fields: &[Field],
-        mut draft: Draft,
     ) -> Service<'a> {
-        let specifiers = Specifiers { unit: name, user: Some(&context.user) };
-        let named = unit::last(fields, "User")
-            .and_then(|name| (context.find_user)(&specifiers.expand(name).ok()?));
-        for field in fields.iter().filter(|field| field.name == "Environment") {
-            if field.value.is_empty() {
-                draft.env.clear();
+        let specifiers = Specifiers { unit: name, manager, choices: &context.choices };
+        let (mut draft, mut files) = (Draft::new(context), Files::default());
+        let mut of_files = VecDeque::new();
+        for field in fields.iter().filter(|field| field.section == "Service") {
+            if field.name == "Environment" {
+                draft.env.extend(assignments(&field.value, &specifiers).unwrap_or_default());
+            } else if field.name == "EnvironmentFile" {
+                of_files.push_back(files.read(&field.value, &specifiers, context));
             }
-            draft.env.extend(assignments(&field.value, &specifiers).unwrap_or_default());
         }
+        // The files override `Environment=`, wherever that stands.
+        draft.env.extend(files.values);
+        let mut named = unit::last(fields, "User").and_then(|name| specifiers.expand(name).ok());
+        if manager.kind == Kind::User {
+            (draft.run_as, draft.task.cwd) = (manager.user.name.clone(), manager.user.home.clone());
+            named.get_or_insert_with(|| manager.user.name.clone());
+        }
+        let user = match &named {
+            Some(name) if *name != manager.user.name => (context.find_user)(name),
+            _ => Some(manager.user.clone()),
+        };
         let mut variables = BTreeMap::new();
-        if let Some(User { name, home }) = &named {
-            let implicit = [("HOME", home), ("USER", name), ("LOGNAME", name)];
-            variables
-                .extend(implicit.map(|(variable, value)| (variable.to_owned(), value.clone())));
+        if let Some(name) = &named {
+            variables.extend(["USER", "LOGNAME"].map(|variable| (variable.into(), name.clone())));
+            variables.extend(user.as_ref().map(|user| ("HOME".to_owned(), user.home.clone())));
         }
         variables.extend(draft.env.clone());
+        for name in &files.secrets {
+            let value = draft.env.remove(name).unwrap_or_default().into_bytes();
+            draft.task.secrets.push(Secret { name: name.clone(), key: 0, value });
+        }
         draft.task.grace_ms = 90_000;
-        let is_unprivileged = named.as_ref().is_some_and(|user| user.name != "root");
         Service {
             context,
             draft,
-            user: named.unwrap_or_else(|| context.user.clone()),
+            user,
+            of_files,
             is_oneshot: unit::last(fields, "Type") == Some("oneshot"),
             replacements: Replacements {
                 specifiers,
                 variables,
-                is_unprivileged,
+                secrets: files.secrets,
+                remarks: Vec::new(),
+                // The manager of a user has no more rights to give.
+                is_unprivileged: manager.kind != Kind::User && named.is_some_and(|it| it != "root"),
                 inserted_bytes: 0,
             },
             steps: Steps::default(),
@@ -95,27 +119,33 @@ impl<'a> Service<'a> {
         let task = &mut self.draft.task;
         match name {
             "ExecCondition" | "ExecStartPre" | "ExecStart" | "ExecStartPost" => {
-                self.exec(name, value)?
+                let outcome = self.exec(name, value);
+                return all(self.replacements.remarks.drain(..).chain([outcome]));
             }
-            "SuccessExitStatus" if value.is_empty() => task.success_codes.clear(),
-            _ if value.is_empty() && name != "Environment" => {
-                return warn("is empty, and is ignored");
-            }
+            "EnvironmentFile" => return self.of_files.pop_front().unwrap_or(Ok(())),
             "Type" if !["oneshot", "simple", "exec", "idle"].contains(&value) => {
                 return Err(refusal(format!(
                     "`{value}` is for daemons; a task ends with its process"
                 )));
             }
             "User" => {
-                self.draft.run_as = self.context.known_user(&expanded()?).map_err(refusal)?.name
+                self.draft.run_as = expanded()?;
+                return self.context.check_user(&self.draft.run_as);
             }
-            "Group" if expanded()? != self.user.name => {
+            "Group" if self.user.as_ref().map(|user| &user.name) != Some(&expanded()?) => {
                 return warn("is not applied: the process has the groups of its user");
             }
             "WorkingDirectory" => {
-                let path = expanded()?;
-                let path = path.trim_start_matches('-');
-                task.cwd = if path == "~" { &self.user.home } else { path }.to_owned();
+                task.cwd = match (expanded()?.trim_start_matches('-'), &self.user) {
+                    ("~", Some(user)) => user.home.clone(),
+                    ("~", None) => {
+                        return Err(refusal("the user's home is not known; write it out"));
+                    }
+                    (path, _) => path.to_owned(),
+                };
+                if value.starts_with('-') {
+                    return warn("must exist, in spite of the `-`");
+                }
             }
             "Environment" => drop(assignments(value, &self.replacements.specifiers)?),
             "Nice" => {
@@ -153,9 +183,6 @@ impl<'a> Service<'a> {
             _ if self.is_oneshot => &mut self.steps.after,
             _ => return Err(refusal("would run beside the command; this needs `Type=oneshot`")),
         };
-        if value.is_empty() {
-            lines.clear();
-        }
         lines.extend(self.replacements.lines(value)?);
         if self.steps.main.len() > 1 && !self.is_oneshot {
             return Err(refusal("several commands need `Type=oneshot`"));
@@ -211,16 +238,6 @@ impl<'a> Service<'a> {
         task.command = self.steps.command();
         Ok(self.draft)
     }
-}
-
-fn assignments(value: &str, specifiers: &Specifiers<'_>) -> Outcome<Vec<(String, String)>> {
-    let assignment = |text: &str| {
-        let (name, value) = text
-            .split_once('=')
-            .ok_or_else(|| refusal("has a word without `=`; quote values with blanks"))?;
-        Ok((name.to_owned(), specifiers.expand(value)?))
-    };
-    words(value)?.iter().map(|word| assignment(&word.text)).collect()
 }
 
 fn exit_code(word: &str) -> Outcome<u8> {

@@ -17,6 +17,10 @@ pub(super) const TIMER: Table = Table(&[
         "becomes a fixed interval that counts from the import, not from the last start",
     ),
     warned(
+        "OnUnitInactiveSec",
+        "becomes a fixed interval that counts from the import, not from the end of a run",
+    ),
+    warned(
         "OnBootSec OnStartupSec OnActiveSec",
         "is left out: no run starts with the machine or the timer",
     ),
@@ -25,10 +29,6 @@ pub(super) const TIMER: Table = Table(&[
         "runs are not delayed; `H` in a schedule spreads them",
     ),
     warned("WakeSystem", "a suspended machine is not woken"),
-    refused(
-        "OnUnitInactiveSec",
-        "no schedule counts from the end of a run; use `OnUnitActiveSec=`",
-    ),
     refused("OnClockChange OnTimezoneChange", "no job starts on such an event"),
 ]);
 
@@ -44,6 +44,7 @@ pub(super) const SERVICE: Table = Table(&[
     taken("Group", "is the user's own group"),
     taken("WorkingDirectory", "becomes the working directory"),
     taken("Environment", "sets variables"),
+    warned("EnvironmentFile", "is read during the import, and copied into the job"),
     taken("Nice UMask", "is set for the process"),
     taken(
         "LimitAS LimitCORE LimitCPU LimitDATA LimitFSIZE LimitMEMLOCK LimitMSGQUEUE LimitNOFILE LimitNPROC LimitRSS LimitRTPRIO LimitRTTIME LimitSIGPENDING LimitSTACK",
@@ -81,11 +82,11 @@ pub(super) const SERVICE: Table = Table(&[
         "StateDirectory* CacheDirectory* LogsDirectory* RuntimeDirectory* ConfigurationDirectory*",
         "the directory is not created, and its variable is not set",
     ),
-    warned("StartLimit* PassEnvironment IgnoreSIGPIPE NotifyAccess", "is not applied"),
-    refused(
-        "EnvironmentFile UnsetEnvironment",
-        "is not read; write the variables as `Environment=`, or give the job secrets",
+    warned(
+        "StartLimit* PassEnvironment IgnoreSIGPIPE NotifyAccess TimeoutStopFailureMode",
+        "is not applied",
     ),
+    refused("UnsetEnvironment", "variables cannot be removed"),
     refused("ExecStop ExecStopPost ExecReload", "nothing runs after a task has ended"),
     refused(
         "LoadCredential* SetCredential* ImportCredential",

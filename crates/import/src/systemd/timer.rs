@@ -7,8 +7,8 @@ use super::on_calendar;
 use super::unit::{self, Field};
 use super::values::{boolean, span_ms};
 use crate::context::Context;
-use crate::fields::{Outcome, refusal, warn};
 use crate::job::{CATCH_UP_LATEST, NO_CATCH_UP};
+use crate::outcome::{Outcome, refusal, warn};
 
 pub(super) struct Timer<'a> {
     context: &'a Context<'a>,
@@ -29,14 +29,15 @@ impl<'a> Timer<'a> {
     pub(super) fn read(&mut self, field: &Field) -> Outcome {
         let value = field.value.as_str();
         match field.name.as_str() {
-            name if name.starts_with("On") && value.is_empty() => self.schedules.clear(),
             "OnCalendar" => self.schedules.push(on_calendar::schedule(value, self.context)?),
-            "OnUnitActiveSec" if self.has_calendar => {
-                return Err(refusal(
-                    "counts from the runs of `OnCalendar=`, which no schedule can; keep one of the two",
-                ));
+            "OnUnitActiveSec" | "OnUnitInactiveSec" if self.has_calendar => {
+                let why = "counts from the runs of `OnCalendar=`, which no schedule can";
+                return self.context.choices.unless_ignored(&field.name, why);
             }
-            "OnUnitActiveSec" => {
+            "OnUnitActiveSec" | "OnUnitInactiveSec" => {
+                if field.name == "OnUnitInactiveSec" {
+                    self.overlap = Overlap::Skip;
+                }
                 let schedule = ScheduleSpec::new(Timing::Every(span_ms(value)?));
                 self.schedules.push(ScheduleSpec { zone: self.context.zone.clone(), ..schedule });
             }

@@ -1,6 +1,17 @@
 //! The syntax of unit files, as systemd.syntax(7) describes it: sections, fields and comments.
 
+use std::collections::BTreeSet;
+
 use crate::report::{Import, Place, Verdict, without_mark};
+
+/// The fields that have one value, so that a later line replaces an earlier one.
+const SINGLE: &str = "Type User Group WorkingDirectory Nice UMask Restart RestartSec RemainAfterExit \
+                      StandardInput StandardOutput StandardError Persistent DeferReactivation";
+
+/// The fields for which systemd rejects an empty value, and keeps the earlier one.
+const NEVER_EMPTY: &str = "Type UMask Restart RestartSec RemainAfterExit StandardInput StandardOutput \
+                           StandardError Persistent DeferReactivation Unit TimeoutSec TimeoutStartSec \
+                           TimeoutStopSec RuntimeMaxSec";
 
 /// An assignment.
 pub(super) struct Field {
@@ -42,8 +53,40 @@ pub(super) fn parse(text: &str, file: usize, import: &mut Import) -> Vec<Field> 
     fields
 }
 
+/// The fields that no other line replaces or resets, none of which is empty. The others get a note.
+pub(super) fn in_effect(fields: Vec<Field>, import: &mut Import) -> Vec<Field> {
+    let is_trigger = |field: &Field| field.name == "Unit" && !field.value.is_empty();
+    let first_trigger = fields.iter().position(is_trigger);
+    let (mut settled, mut kept) = (BTreeSet::new(), Vec::new());
+    for (at, field) in fields.into_iter().enumerate().rev() {
+        let Field { place, section, name, value } = &field;
+        let is_in = |names: &str| names.split(' ').any(|one| one == name);
+        // An empty value resets all fields of its kind.
+        let kinds = if section == "Timer" { &["On"][..] } else { &["Condition", "Assert"] };
+        let kind = kinds.iter().copied().find(|kind| name.starts_with(kind)).unwrap_or(name);
+        let key = (section.clone(), kind.to_owned());
+        let (verdict, text) = if settled.contains(&key) {
+            (Verdict::Taken, "has no effect: a later line replaces it")
+        } else if value.is_empty() && is_in(NEVER_EMPTY) {
+            (Verdict::Warning, "is empty, and is ignored")
+        } else if value.is_empty() {
+            settled.insert(key);
+            (Verdict::Taken, "resets the lines before it")
+        } else if is_trigger(&field) && first_trigger != Some(at) {
+            (Verdict::Warning, "is ignored as by systemd, which keeps the first `Unit=`")
+        } else {
+            settled.extend(is_in(SINGLE).then_some(key));
+            kept.push(field);
+            continue;
+        };
+        import.note(*place, name, verdict, text);
+    }
+    kept.reverse();
+    kept
+}
+
 /// The value that counts for a field that has only one.
 pub(super) fn last<'a>(fields: &'a [Field], name: &str) -> Option<&'a str> {
-    let field = fields.iter().rfind(|field| field.name == name)?;
-    Some(field.value.as_str()).filter(|value| !value.is_empty())
+    let field = fields.iter().rfind(|field| field.name == name && !field.section.starts_with("X-"));
+    field.map(|field| field.value.as_str())
 }

@@ -2,9 +2,10 @@
 
 use std::str::Chars;
 
-use crate::context::User;
-use crate::fields::{Outcome, refusal};
-use crate::job::duration_ms;
+use super::manager::{Kind, Manager};
+use crate::choices::{Choices, Flag};
+use crate::outcome::{Outcome, refusal};
+use crate::text::duration_ms;
 
 /// The longest value after its specifiers are replaced, in bytes.
 const EXPANDED_BYTES_MAX: usize = 1 << 20;
@@ -103,14 +104,13 @@ fn unescape(chars: &mut Chars<'_>, word: &mut String) -> Outcome {
 pub(super) struct Specifiers<'a> {
     /// The name of the unit.
     pub(super) unit: &'a str,
-    /// The user whose service manager it is, who is not that of `User=`.
-    pub(super) user: Option<&'a User>,
+    /// Its user is not that of `User=`.
+    pub(super) manager: &'a Manager,
+    pub(super) choices: &'a Choices,
 }
 
 impl Specifiers<'_> {
     pub(super) fn expand(&self, text: &str) -> Outcome<String> {
-        let stem = self.unit.rsplit_once('.').map_or(self.unit, |(stem, _)| stem);
-        let (prefix, instance) = stem.split_once('@').unwrap_or((stem, ""));
         let mut expanded = String::new();
         let mut chars = text.chars();
         while let Some(c) = chars.next() {
@@ -118,31 +118,47 @@ impl Specifiers<'_> {
                 expanded.push(c);
                 continue;
             }
-            match (chars.next(), self.user) {
-                (Some('%') | None, _) => expanded.push('%'),
-                (Some('n'), _) => expanded += self.unit,
-                (Some('N'), _) => expanded += stem,
-                (Some('p'), _) => expanded += prefix,
-                (Some('i'), _) => expanded += instance,
-                (Some('I'), _) if !instance.contains('\\') => {
-                    expanded += &instance.replace('-', "/")
-                }
-                (Some('T'), _) => expanded += "/tmp",
-                (Some('V'), _) => expanded += "/var/tmp",
-                (Some('u'), Some(user)) => expanded += &user.name,
-                (Some('h'), Some(user)) => expanded += &user.home,
-                (Some(other), _) if !other.is_ascii_alphanumeric() => expanded.extend(['%', other]),
-                (Some(other), _) => {
-                    let text = format!(
-                        "the specifier `%{other}` is not replaced; write its value, or `%%` for a `%`"
-                    );
-                    return Err(refusal(text));
-                }
+            match chars.next() {
+                Some('%') | None => expanded.push('%'),
+                Some(other) if !other.is_ascii_alphanumeric() => expanded.extend(['%', other]),
+                Some(letter) => expanded += &self.value(letter)?,
             }
             if expanded.len() > EXPANDED_BYTES_MAX {
                 return Err(refusal("is larger than 1 MiB"));
             }
         }
         Ok(expanded)
+    }
+
+    fn value(&self, letter: char) -> Outcome<String> {
+        let stem = self.unit.rsplit_once('.').map_or(self.unit, |(stem, _)| stem);
+        let (prefix, instance) = stem.split_once('@').unwrap_or((stem, ""));
+        let Manager { kind, user, .. } = self.manager;
+        let either = |of_system: &str, of_user: &str| match kind {
+            Kind::System => Some(of_system.to_owned()),
+            Kind::User => Some(format!("{}/{of_user}", user.home)),
+            Kind::Unknown => None,
+        };
+        let known = match letter {
+            'n' => Some(self.unit.to_owned()),
+            'N' => Some(stem.to_owned()),
+            'p' => Some(prefix.to_owned()),
+            'j' => prefix.rsplit('-').next().map(str::to_owned),
+            'i' => Some(instance.to_owned()),
+            'I' if !instance.contains('\\') => Some(instance.replace('-', "/")),
+            'T' => Some("/tmp".to_owned()),
+            'V' => Some("/var/tmp".to_owned()),
+            'u' => Some(user.name.clone()),
+            'h' => Some(user.home.clone()),
+            't' if *kind == Kind::System => Some("/run".to_owned()),
+            'C' => either("/var/cache", ".cache"),
+            'E' => either("/etc", ".config"),
+            'L' => either("/var/log", ".local/state/log"),
+            'S' => either("/var/lib", ".local/state"),
+            _ => None,
+        };
+        let why = format!("the specifier `%{letter}` is not known here, and a `%` is written `%%`");
+        let chosen = self.choices.need(Flag::Set, &format!("%{letter}"), why);
+        chosen.map(str::to_owned).or_else(|objection| known.ok_or(objection))
     }
 }

@@ -1,6 +1,6 @@
 //! A machine with a few users, and imports as text that tests can compare.
 
-use import::{Context, Import, ImportedJob, User, Verdict};
+use import::{Choices, Content, Context, Disk, Entry, Flag, Import, ImportedJob, User, Verdict};
 use model::definition::Timing;
 use model::{ScheduleSpec, TaskSpec};
 
@@ -14,6 +14,29 @@ fn find_user(name: &str) -> Option<User> {
     Some(User { name: name.to_owned(), home })
 }
 
+/// Paths with their texts. Those with `private` in them are not for all to read.
+pub(crate) struct Files<'a>(pub(crate) &'a [(&'a str, &'a str)]);
+
+impl Disk for Files<'_> {
+    fn read(&self, path: &str) -> Result<Option<Content>, String> {
+        let found = self.0.iter().find(|(own, _)| *own == path);
+        let is_private = path.contains("private");
+        Ok(found.map(|(_, text)| Content { text: (*text).to_owned(), is_private }))
+    }
+
+    fn list(&self, directory: &str) -> Result<Vec<String>, String> {
+        let start = format!("{}/", directory.trim_end_matches('/'));
+        Ok(self.0.iter().filter_map(|(path, _)| Some(path.strip_prefix(&start)?.into())).collect())
+    }
+}
+
+/// The context with one flag.
+pub(crate) fn choosing(flag: Flag, name: &str, value: &str) -> Context<'static> {
+    let mut context = context();
+    context.choices.add(flag, name, value);
+    context
+}
+
 /// Ada's machine in Vienna, on 1 January 2027.
 pub(crate) fn context() -> Context<'static> {
     Context {
@@ -21,6 +44,11 @@ pub(crate) fn context() -> Context<'static> {
         user: User { name: "ada".to_owned(), home: "/home/ada".to_owned() },
         run_as: None,
         find_user: &find_user,
+        disk: &Files(&[]),
+        directory: "/tmp".to_owned(),
+        choices: Choices::default(),
+        secrets: Some(Vec::new()),
+        node: None,
         prefix: "cron".to_owned(),
         now_ms: 1_798_761_600_000,
     }
@@ -45,16 +73,17 @@ pub(crate) fn show(import: &Import) -> String {
     let mut shown = String::new();
     for note in &import.notes {
         shown += &format!(
-            "{}:{} {:?} {}: {}\n",
+            "{}:{} {:?} {}: {}",
             note.file, note.line, note.verdict, note.subject, note.text
         );
+        shown += &note.flag.as_ref().map_or("\n".to_owned(), |flag| format!(" [{flag}]\n"));
     }
     shown + &import.jobs.iter().map(show_job).collect::<String>()
 }
 
 fn show_job(imported: &ImportedJob) -> String {
     let job = &imported.definition.job;
-    let (task, default) = (&job.tasks[0], TaskSpec::new(Vec::new()));
+    let (task, default) = (job.tasks.last().unwrap(), TaskSpec::new(Vec::new()));
     let mut shown = format!("\n{} from line {}\n", imported.definition.id(), imported.line);
     shown.extend(imported.definition.schedules.iter().map(show_schedule));
     macro_rules! show_changed {
@@ -80,6 +109,15 @@ fn show_job(imported: &ImportedJob) -> String {
     show_changed!(nodes.names, nodes.constraints, locks, container, limits.memory_bytes);
     if !job.run_as.is_empty() {
         shown += &format!("  run_as {}\n", job.run_as);
+    }
+    shown.extend(task.container.volumes.iter().map(|volume| format!("  mounts {volume}\n")));
+    shown
+        .extend(task.named_secrets.iter().map(|(name, it)| format!("  {name} from {}\n", it.name)));
+    for (path, entry) in &imported.files {
+        if let Entry::File { bytes, is_executable } = entry {
+            let kind = if *is_executable { "program" } else { "file" };
+            shown += &format!("  {kind} {path} {:?}\n", String::from_utf8_lossy(bytes));
+        }
     }
     if let Some(stdin) = &imported.stdin {
         shown += &format!("  stdin {:?}\n", String::from_utf8_lossy(stdin));

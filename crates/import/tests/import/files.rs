@@ -1,9 +1,10 @@
 //! Complete files of each kind.
 
-use import::{Import, nomad, systemd};
+use import::{Import, nomad};
 
 use crate::common::{context, show};
 use crate::crontab::crontab;
+use crate::systemd::systemd;
 
 /// Compares with the snapshot. Saved on Windows, the files must give the same jobs.
 fn check(name: &str, files: &[&str], import: impl Fn(&[String]) -> Import) {

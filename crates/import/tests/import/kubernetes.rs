@@ -4,7 +4,7 @@ use import::Import;
 
 use crate::common::{self, context, show};
 
-const CRON_JOB: &str = "\
+pub(crate) const CRON_JOB: &str = "\
 apiVersion: batch/v1
 kind: CronJob
 metadata: {name: report}
@@ -23,7 +23,7 @@ spec:
 ";
 
 fn import(mark: &str, text: &str) -> Import {
-    import::kubernetes(&CRON_JOB.replace(mark, text), &context())
+    import::kubernetes(&[&CRON_JOB.replace(mark, text)], &context())
 }
 
 #[track_caller]
@@ -40,15 +40,44 @@ fn the_schedule_and_the_job_keep_their_meaning() {
         "Europe/Berlin, overlap allow, catch up latest, (Skip, Both)",
     );
     check("#cron", "concurrencyPolicy: Forbid", "overlap queue_one");
-    check("#cron", "suspend: true", "0:6 Refused suspend");
-    check("30 2", "CRON_TZ=UTC 30 2", "Refused schedule");
+    check("#cron", "suspend: true", "`report` is paused");
+    check("30 2", "CRON_TZ=Asia/Tokyo 30 2", "<30 2 * * *> Asia/Tokyo");
     check("#job", "", "retries.attempts 6");
     check("#job", "completions: 3", "first: 0, last: 2, step: 1, parallel_max: 1");
     check("#job", "completionMode: Indexed", "Refused completionMode");
-    check("#pod", "nodeSelector: {disk: ssd, kubernetes.io/os: linux}", "[Is(\"disk\", \"ssd\")]");
-    check("#pod", "initContainers: [{image: a}]", "Refused initContainers");
+    check(
+        "#pod",
+        "nodeSelector: {disk: ssd, kubernetes.io/os: linux}",
+        "Warning nodeSelector: becomes the constraint `disk=ssd`",
+    );
+    check("#pod", "hostPID: false", "Taken hostPID");
     check("#pod", "invented: 1", "Refused invented");
-    check("#container", "envFrom: [{secretRef: {name: a}}]", "Refused envFrom");
+}
+
+#[test]
+fn expressions_are_read_as_by_robfig_cron() {
+    let cron = |text, expected| check("30 2 * * *", text, expected);
+    cron("0 3 */1 * 1", "<0 3 * * 1>");
+    cron("0 3 15 * ?/1", "<0 3 15 * *>");
+    cron("0 3 2,*/01 * mon", "<0 3 * * MON>");
+    cron("0 3 */2 * 1", "<0 3 1-31/2 * 1>");
+    cron("5/20 1,,2 * jul 1/2", "<5-59/20 1,2 * JUL 1-6/2>");
+    cron("*/90 * * * *", "Warning schedule: `*/90` means only `0`");
+    cron("0 3 * * 7", "Warning schedule: Kubernetes refuses `7`");
+    cron("@every 1h30m", "Warning schedule: becomes a fixed interval");
+    cron("0 0 3 * * *", "Refused schedule: `0 0 3 * * *` has 6 fields instead of 5");
+}
+
+#[test]
+fn a_tick_that_could_miss_its_deadline_does_not_wait() {
+    let overlap = |seconds: u32| {
+        let fields = format!("startingDeadlineSeconds: {seconds}\n  concurrencyPolicy: Forbid");
+        let import = import("#cron", &fields);
+        let is_warned = show(&import).contains("Warning startingDeadlineSeconds");
+        (import.jobs[0].definition.schedules[0].overlap.to_string(), is_warned)
+    };
+    assert_eq!([overlap(0), overlap(86_399)], [("skip".into(), true), ("skip".into(), true)]);
+    assert_eq!(overlap(86_400), ("queue_one".into(), false));
 }
 
 #[test]
@@ -79,41 +108,22 @@ fn a_command_replaces_the_entry_point_and_arguments_do_not() {
 }
 
 #[test]
-fn only_paths_of_the_node_are_mounted() {
-    let mount = |source: &str| {
-        let text = CRON_JOB
-            .replace("#container", "volumeMounts: [{name: v, mountPath: /in, readOnly: true}]");
-        let pod = format!(
-            "securityContext: {{runAsUser: 7}}\n          volumes: [{{name: v, {source}}}]"
-        );
-        import::kubernetes(&text.replace("#pod", &pod), &context())
-    };
-    common::check(
-        &mount("hostPath: {path: /srv}"),
-        "",
-        "source: \"/srv\", target: \"/in\", read_only: true }], user: \"7\"",
-    );
-    common::check(&mount("emptyDir: {}"), "", "Warning volumeMounts");
-    common::check(&mount("configMap: {name: c}"), "", "Refused volumes");
-}
-
-#[test]
 fn each_object_of_a_file_stands_for_itself() {
-    let suspended = CRON_JOB.replace("#cron", "suspend: true");
+    let faulty = CRON_JOB.replace("#cron", "invented: true");
     let found = import::kubernetes(
-        &format!("---\n{suspended}--- # next\nkind: Service\n---\n{CRON_JOB}"),
+        &[&format!("---\n{faulty}--- # next\nkind: Service\n---\n{CRON_JOB}")],
         &context(),
     );
     let shown = show(&found);
     assert!(
-        shown.contains("0:7 Refused suspend") && shown.contains("0:18 Warning kind"),
+        shown.contains("0:7 Refused invented") && shown.contains("0:18 Warning kind"),
         "{shown}"
     );
     assert!(found.jobs.len() == 1 && shown.contains("report from line 20"), "{shown}");
     let listed = format!("kind: List\nitems:\n- {}", CRON_JOB.replace('\n', "\n  "));
-    assert_eq!(import::kubernetes(&listed, &context()).jobs.len(), 1);
+    assert_eq!(import::kubernetes(&[&listed], &context()).jobs.len(), 1);
     common::check(
-        &import::kubernetes("# nothing\n", &context()),
+        &import::kubernetes(&["# nothing\n"], &context()),
         "",
         "Refused file: has no CronJob",
     );

@@ -5,4 +5,7 @@ mod crontab;
 mod files;
 mod kubernetes;
 mod nomad;
+mod pods;
 mod systemd;
+mod templates;
+mod units;

@@ -4,7 +4,7 @@ use import::nomad;
 
 use crate::common::{self, context};
 
-const JOB: &str = r#"job "a" {
+pub(crate) const JOB: &str = r#"job "a" {
   periodic {
     cron = "@daily"
     #periodic
@@ -36,7 +36,11 @@ fn expressions_are_read_as_by_cronexpr() {
     let cron = |text, expected| check("@daily", text, expected);
     cron("@daily", "<@daily> UTC, overlap allow, catch up latest\n");
     cron("5/15 * ? July Monday-friday", "<5-59/15 * * JUL MON-FRI>");
-    cron("0 0 */2 * 5-0", "<0 0 1-31/2 * 5-7>");
+    cron("0 0 */1 * 0-7", "<0 0 1-31/1 * 0-6>");
+    cron("0 0 * * 7/2", "<0 0 * * 0-6/2>");
+    cron("0 0 * * 1-7", "Warning periodic.cron: Nomad reads the weekdays `1-7` as `1-6`");
+    cron("0 0 * * FRI-SUN", "Warning periodic.cron: Nomad reads the weekdays `fri-sun` as `fri-6`");
+    cron("0 0 * * 01", "Warning periodic.cron: Nomad reads the weekdays `01` as `0`");
     cron("30 0 2 L * ? *", "<30 0 2 L * *>");
     cron("*/15 * * * * *", "Warning periodic.cron: has six fields");
     cron("0 0 2 * * MON", "Refused periodic.cron: Nomad reads the last field");
@@ -52,7 +56,7 @@ fn the_periodic_block_becomes_schedules() {
         "time_zone = \"Europe/Oslo\"",
         "Europe/Oslo, overlap allow, catch up latest, (Skip, Both)",
     );
-    check("#periodic", "enabled = false", "Refused periodic.enabled");
+    check("#periodic", "enabled = false", "`a` is paused");
     check("cron = \"@daily\"", "crons = [\"0 1 * * *\", \"0 2 * * *\"]", "latest\n  <0 2 * * *>");
     check("cron = \"@daily\"", "", "Refused job: has no `periodic`");
 }
@@ -67,7 +71,7 @@ fn only_one_plain_command_is_taken() {
     check("#job", "type = \"service\"", "Refused type");
     check("#job", "count = 2", "Refused count: is in the wrong block");
     check("#job", "colour = 1", "Refused colour: is not a known field");
-    check("#config", "args = [\"local/a.sh\"]", "Refused config.args: `local/a.sh`");
+    check("command = \"a\"", "command = \"local/a\"", "Refused job: no template makes");
     check("#job", "a = = 1", "0:17 Refused file: is not valid HCL");
     check("#job", &format!("a = {}", "[".repeat(10_000)), "Refused file");
     check(JOB, "{\"Job\": {", "Refused file: is not valid JSON");
@@ -90,8 +94,10 @@ fn known_values_are_inserted() {
     args("<<-END\n  b\n    ${var.v}\n  END\n", r#"["a", "b\n  x\n"]"#);
     args("<<END\n$${A} \\n\nEND\n", r#"["a", "1 \\n\n"]"#);
     args(r#""${attr.cpu.arch}""#, "Refused config.args: uses `attr.cpu.arch`");
-    args(r#""$NOMAD_TASK_DIR/a""#, "Refused config.args: uses `NOMAD_TASK_DIR`");
-    args(r#""${env["a.b"]}""#, "Refused config.args: uses `env`");
+    args(r#""$NOMAD_DC/a""#, "Refused config.args: uses `NOMAD_DC`");
+    args(r#""${env["a.b"]}""#, "Refused config.args: uses `env[");
+    args(r#""${HOME}/b""#, "Warning config.args: `${HOME}` becomes `/home/ada`");
+    args(r#""${PROXY}""#, "Warning config.args: `${PROXY}` stays as it is");
     args("var.w", "Refused config.args: `var.w` has no known value");
     args(r#"upper("a")"#, "Refused config.args: `upper(\"a\")` is not computed");
 }
@@ -109,7 +115,7 @@ fn resources_retries_and_nodes_are_translated() {
     check("#task\n    }", "restart { attempts = 1 }\n}\nrestart { attempts = 5 }", "attempts 3\n");
     check("#group", "count = 3", "first: 0, last: 2");
     check("#group", "count = 0", "Refused count");
-    check("#task", "user = \"bob\"", "Refused user");
+    check("#task", "user = \"bob\"", "Warning user");
     check("#job", "namespace = \"ops\"", "`ops/a` runs");
     let constraint = |attribute: &str, operator: &str, expected| {
         let block = format!(
@@ -143,7 +149,7 @@ fn the_driver_docker_becomes_an_image() {
     check("docker", "image = \"tool\"", "limits.memory_bytes 67108864");
     let words = "image = \"a\"\nargs = [\"4\"]\ncommand = \"3\"\nentrypoint = [\"1\", \"2\"]";
     check("docker", words, "command [\"1\", \"2\", \"3\", \"4\"]");
-    check("docker", "image = \"a\"\nvolumes = [\"local/a:/a\"]", "Refused config.volumes");
+    check("docker", "image = \"a\"\nvolumes = [\"../a:/a\"]", "Refused config.volumes");
     check("docker", "image = \"a\"\nprivileged = true", "Refused config.privileged");
     check("docker", "command = \"/bin/true\"", "Refused job");
     check("raw_exec", "image = \"a\"", "Refused config.image");

@@ -2,9 +2,14 @@
 
 use std::process::Command;
 
-use import::{Context, Import, service_of_timer, systemd};
+use import::{Context, Import, UnitFile};
 
 use crate::common::{self, context};
+
+pub(crate) fn systemd(path: &str, timer: &str, service: &str, context: &Context<'_>) -> Import {
+    let service = UnitFile { path: &path.replace(".timer", ".service"), text: service };
+    import::systemd(UnitFile { path, text: timer }, service, false, context)
+}
 
 fn import(timer: &str, service: &str) -> Import {
     let context = Context { run_as: Some("root".to_owned()), ..context() };
@@ -34,7 +39,10 @@ fn exec(line: &str, expected: &str) {
 
 #[test]
 fn calendar_events_become_expressions() {
-    calendar("weekly", "<0 0 * * MON> Europe/Vienna, overlap queue_one, catch up skip");
+    calendar(
+        "weekly",
+        "<0 0 * * MON> Europe/Vienna, overlap queue_one, catch up skip, (Skip, First)",
+    );
     calendar("quarterly UTC", "<0 0 1 1,4,7,10 *> UTC");
     calendar("*:0/15", "<*/15 * * * *>");
     calendar("*-*-* 6,18:5/20:30", "<30 5-59/20 6,18 * * *>");
@@ -64,6 +72,7 @@ fn timers_become_schedules() {
     timer("OnBootSec=5min\nOnUnitActiveSec=1h 30min", "Warning OnUnitActiveSec");
     timer("OnBootSec=5min", "Refused job: the timer has neither");
     timer("OnCalendar=daily\nOnUnitActiveSec=1h", "Refused OnUnitActiveSec");
+    timer("OnUnitInactiveSec=1h", "Warning OnUnitInactiveSec");
     timer("OnCalendar=daily\nUnit=a.target", "Refused Unit");
     timer("OnCalender=daily", "0:2 Refused OnCalender: is not a known field");
 }
@@ -79,6 +88,7 @@ fn command_lines_are_split_as_by_systemd() {
         r#"["a", "main-db", "main/db", "dump@main-db.service", "/home/ada", "5%"]"#,
     );
     exec("a %m", "Refused ExecStart: the specifier `%m`");
+    exec("a\nEnvironment=PATH=/opt", "Warning ExecStart: `a` is looked up in the `PATH`");
     exec("a $PATH", "Refused ExecStart: the value of `$PATH`");
     exec("a 'b", "Refused ExecStart: has a quote");
     exec("@a b", "Refused ExecStart: the prefixes");
@@ -120,9 +130,9 @@ fn fields_of_the_service_become_the_task() {
     service("X-Owner=ada", "Taken X-Owner");
     service("ProtectHome=yes", "1:4 Warning ProtectHome");
     service("Restart=on-failure", "Warning Restart");
-    service("User=bob", "Refused User");
+    service("User=bob", "Warning User: `bob` is not a user of this machine");
+    service("User=bob\nWorkingDirectory=~", "Refused WorkingDirectory");
     service("Type=forking", "Refused Type");
-    service("EnvironmentFile=-/etc/default/a", "Refused EnvironmentFile");
     service("RemainAfterExit=yes", "Refused RemainAfterExit");
     service("Nice=40", "Refused job: tasks[0].process.nice");
     service("[Unit]\nConditionHost=a", "Refused ConditionHost");
@@ -137,10 +147,13 @@ fn a_service_without_a_user_gets_a_warning() {
 
 #[test]
 fn a_timer_names_its_service() {
+    let service_of_timer =
+        |path, text| import::service_of_timer(UnitFile { path, text }, false, &context());
+    assert_eq!(service_of_timer("a.timer", "[Timer]\nUnit=b.service\nUnit=c.service"), "b.service");
     assert_eq!(service_of_timer("a.timer", "[Timer]\n#Unit=b.service"), "a.service");
     assert_eq!(
         service_of_timer("/etc/a@x.timer", "[Timer]\r\nUnit = b@%i.service\r\n"),
-        "b@x.service"
+        "/etc/b@x.service"
     );
     common::check(&systemd("a@.timer", "", "", &context()), "", "Refused file: is a template");
 }

@@ -1,14 +1,16 @@
 //! `windlass import`: registers what other schedulers have been running.
 
 mod crontab;
+mod disk;
+mod register;
 mod report;
 
 use std::path::{Path, PathBuf};
 
 use calendar::Zone;
 use clap_complete::ArgValueCandidates;
-use import::{Context, Cron, Import};
-use proto::api::{UploadRequest, upload_request::Part};
+use import::{Choices, Context, Cron, Flag, UnitFile};
+use proto::api::ListSecretsRequest;
 use runner::user::User;
 use tonic::Code;
 
@@ -19,6 +21,7 @@ use crate::register::Registration;
 use crate::show::time;
 use crate::{complete, zone};
 use crontab::Crontab;
+use disk::Disk;
 use report::Report;
 
 const EXAMPLES: &str = "\
@@ -28,7 +31,8 @@ Examples:
   windlass import crontab /etc/cron.d/backup --system --take-over
   windlass import systemd /etc/systemd/system/backup.timer
   windlass import nomad report.nomad.hcl
-  kubectl get cronjobs -o yaml | windlass import kubernetes -
+  windlass import kubernetes backup.yaml --volume photos=/srv/photos
+  kubectl get cronjobs,configmaps -o yaml | windlass import kubernetes -
 
 The exit code is 1 if a line or a field was refused; all other jobs are
 registered. `windlass help importing` tells how each format is read.";
@@ -76,9 +80,16 @@ struct CrontabArgs {
 struct SystemdArgs {
     /// The file of the timer
     timer: PathBuf,
-    /// The file of its service (default: the one beside the timer)
+    /// The file of its service (default: the one that systemd finds)
     #[arg(long, value_name = "FILE")]
     service: Option<PathBuf>,
+    /// Read it as a user's timer, which runs as that user and in that home
+    ///
+    /// Timers in directories such as ~/.config/systemd/user are always read that way.
+    #[arg(long)]
+    user: bool,
+    #[command(flatten)]
+    choices: ChoiceArgs,
     #[command(flatten)]
     common: CommonArgs,
 }
@@ -88,6 +99,8 @@ struct NomadArgs {
     /// The job in HCL or JSON (`-`: stdin)
     file: PathBuf,
     #[command(flatten)]
+    choices: ChoiceArgs,
+    #[command(flatten)]
     common: CommonArgs,
 }
 
@@ -95,8 +108,32 @@ struct NomadArgs {
 struct KubernetesArgs {
     /// The manifests in YAML or JSON (`-`: stdin)
     file: PathBuf,
+    /// Look for ConfigMaps and Secrets in FILE too (can be repeated)
+    #[arg(long, value_name = "FILE")]
+    with: Vec<PathBuf>,
+    #[command(flatten)]
+    choices: ChoiceArgs,
     #[command(flatten)]
     common: CommonArgs,
+}
+
+#[derive(clap::Args, Debug)]
+struct ChoiceArgs {
+    /// Give a value that only the other scheduler knows (can be repeated)
+    #[arg(long, value_name = "NAME=VALUE", value_parser = pair)]
+    set: Vec<(String, String)>,
+    /// Mount a path of the nodes for a volume or a claim (can be repeated)
+    #[arg(long, value_name = "NAME=PATH", value_parser = volume)]
+    volume: Vec<(String, String)>,
+    /// Name the variables that a secret sets (can be repeated)
+    #[arg(long, value_name = "NAME=KEY,KEY", value_parser = pair)]
+    secret_keys: Vec<(String, String)>,
+    /// Read FILE for a template or an EnvironmentFile (can be repeated)
+    #[arg(long = "file", value_name = "NAME=FILE", value_parser = pair)]
+    files: Vec<(String, String)>,
+    /// Import without a field that is refused (can be repeated)
+    #[arg(long, value_name = "FIELD")]
+    ignore: Vec<String>,
 }
 
 #[derive(clap::Args, Debug)]
@@ -125,42 +162,55 @@ struct CommonArgs {
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     match args.command {
         Command::Crontab(args) => import_crontab(args, &target).await,
-        Command::Systemd(SystemdArgs { timer, service, common }) => {
-            let file_name = timer.file_name().unwrap_or_default().to_string_lossy().into_owned();
-            let (timer_name, timer_text) =
-                read_text(&or_template(timer.clone()), import::BYTES_MAX)?;
-            let beside = || {
-                or_template(timer.with_file_name(import::service_of_timer(&file_name, &timer_text)))
-            };
-            let service = read_text(&service.unwrap_or_else(beside), import::BYTES_MAX);
-            let (service_name, service) = service
-                .map_err(|failure| failure.hint("name the service with `--service FILE`"))?;
-            let found = import::systemd(&file_name, &timer_text, &service, &common.context()?);
-            let report = Report::new(found, vec![timer_name, service_name]);
-            let advice = format!(
-                "the timer runs as well until you stop it: `systemctl disable --now {file_name}`"
-            );
-            common.finish(report, &target, &advice).await
-        }
-        Command::Kubernetes(KubernetesArgs { file, common }) => {
+        Command::Systemd(args) => import_systemd(args, &target).await,
+        Command::Kubernetes(args) => import_kubernetes(args, &target).await,
+        Command::Nomad(NomadArgs { file, choices, common }) => {
             let (name, text) = read_text(&file, import::BYTES_MAX)?;
-            let report = Report::new(import::kubernetes(&text, &common.context()?), vec![name]);
-            common
-                .finish(
-                    report,
-                    &target,
-                    "Kubernetes runs the jobs as well until you suspend them there",
-                )
-                .await
-        }
-        Command::Nomad(NomadArgs { file, common }) => {
-            let (name, text) = read_text(&file, import::BYTES_MAX)?;
-            let report = Report::new(import::nomad(&text, &common.context()?), vec![name]);
-            common
-                .finish(report, &target, "Nomad runs the job as well until you stop it there")
-                .await
+            let found = import::nomad(&text, &common.context(choices.into())?);
+            let advice = "Nomad runs the job as well until you stop it there";
+            common.finish(Report::new(found, vec![name]), &target, advice).await
         }
     }
+}
+
+async fn import_kubernetes(args: KubernetesArgs, target: &Target) -> Result<u8, Failure> {
+    let KubernetesArgs { file, with, choices, common } = args;
+    let files = [file].into_iter().chain(with).map(|file| read_text(&file, import::BYTES_MAX));
+    let (names, texts): (_, Vec<_>) = files.collect::<Result<_, _>>()?;
+    let texts: Vec<_> = texts.iter().map(String::as_str).collect();
+    let mut secrets = None;
+    if !common.dry_run && texts[0].contains("secretRef") {
+        let client = Client::connect(target).await?;
+        let answer = client.jobs().list_secrets(ListSecretsRequest {}).await;
+        let answer = answer.map_err(|status| client.failure("list secrets", &status))?;
+        secrets = Some(answer.into_inner().secrets.into_iter().map(|it| it.name).collect());
+    }
+    let found = import::kubernetes(&texts, &Context { secrets, ..common.context(choices.into())? });
+    let advice = "Kubernetes runs the jobs as well until you suspend them there";
+    common.finish(Report::new(found, names), target, advice).await
+}
+
+async fn import_systemd(args: SystemdArgs, target: &Target) -> Result<u8, Failure> {
+    let SystemdArgs { timer: path, service, user, choices, common } = args;
+    let report = {
+        let context = common.context(choices.into())?;
+        let (timer_name, text) = read_text(&or_template(path.clone()), import::BYTES_MAX)?;
+        let timer = UnitFile { path: &path.to_string_lossy(), text: &text };
+        let service =
+            service.unwrap_or_else(|| import::service_of_timer(timer, user, &context).into());
+        let (service_name, text) = read_text(&service, import::BYTES_MAX)
+            .map_err(|failure| failure.hint("name the service with `--service FILE`"))?;
+        let service = UnitFile { path: &service_name, text: &text };
+        let found = import::systemd(timer, service, user, &context);
+        Report::new(found, vec![timer_name, service_name])
+    };
+    let is_of_user = user || path.parent().is_some_and(|above| above.ends_with("systemd/user"));
+    let advice = format!(
+        "the timer runs as well until you stop it: `systemctl{} disable --now {}`",
+        if is_of_user { " --user" } else { "" },
+        path.file_name().unwrap_or_default().display()
+    );
+    common.finish(report, target, &advice).await
 }
 
 /// The file of a unit. An instance such as `a@x.service` usually has none, but uses `a@.service`.
@@ -186,15 +236,16 @@ async fn import_crontab(args: CrontabArgs, target: &Target) -> Result<u8, Failur
     let is_cronie = cron.map_or_else(has_cronie, |name| name == "cronie");
     let cron = if is_cronie { Cron::Cronie } else { Cron::Debian };
     let is_system = system || crontab.is_of_system();
-    let found = import::crontab(&crontab.text, is_system, cron, &common.context()?);
+    let found =
+        import::crontab(&crontab.text, is_system, cron, &common.context(Choices::default())?);
     let mut report = Report::new(found, vec![crontab.name.clone()]);
     if !take_over || report.import.jobs.is_empty() {
         let advice =
             "cron runs these lines as well until you remove them; `--take-over` comments them out";
         return common.finish(report, target, advice).await;
     }
-    let client = Client::connect(target).await?;
-    let registration = common.registration(&client, &mut report.import).await?;
+    let mut client = Client::connect(target).await?;
+    let registration = register::prepare(&mut client, &mut report).await?;
     let check = Registration { dry_run: true, ..registration.clone() };
     check.send(&client).await.map_err(|status| report.failure(&client, &registration, &status))?;
     // In this order a job never belongs to both.
@@ -211,7 +262,7 @@ async fn import_crontab(args: CrontabArgs, target: &Target) -> Result<u8, Failur
 }
 
 impl CommonArgs {
-    fn context(&self) -> Result<Context<'static>, Failure> {
+    fn context(&self, choices: Choices) -> Result<Context<'static>, Failure> {
         let unknown = || {
             Failure::usage("the time zone of this machine is not known")
                 .hint("give it with `--zone`")
@@ -222,9 +273,19 @@ impl CommonArgs {
             Some(name) => find_user(name)
                 .ok_or_else(|| Failure::usage(format!("--run-as: there is no user `{name}`")))?,
         };
-        let (zone, run_as, prefix) =
-            (zone.name().to_owned(), self.run_as.clone(), self.prefix.clone());
-        Ok(Context { zone, user, run_as, find_user: &find_user, prefix, now_ms: time::now_ms() })
+        Ok(Context {
+            zone: zone.name().to_owned(),
+            user,
+            run_as: self.run_as.clone(),
+            find_user: &find_user,
+            disk: &Disk,
+            directory: std::env::current_dir().unwrap_or_default().display().to_string(),
+            choices,
+            secrets: None,
+            node: self.on.clone(),
+            prefix: self.prefix.clone(),
+            now_ms: time::now_ms(),
+        })
     }
 
     /// Registers the jobs, unless this is a dry run, and prints the report.
@@ -237,32 +298,38 @@ impl CommonArgs {
         if self.dry_run || report.import.jobs.is_empty() {
             return report.print(&[], self.json, "nothing is registered");
         }
-        let client = Client::connect(target).await?;
-        let registration = self.registration(&client, &mut report.import).await?;
-        let applied = registration.send(&client).await;
-        let applied = applied.map_err(|status| report.failure(&client, &registration, &status))?;
+        let applied = register::all(&mut Client::connect(target).await?, &mut report).await?;
         report.print(&applied, self.json, advice)
     }
+}
 
-    /// Completes the jobs with their node and their uploaded input.
-    async fn registration(
-        &self,
-        client: &Client,
-        import: &mut Import,
-    ) -> Result<Registration, Failure> {
-        for job in &mut import.jobs {
-            let stdin = match job.stdin.clone().filter(|bytes| !bytes.is_empty()) {
-                Some(bytes) => Some(upload(client, bytes).await?),
-                None => None,
-            };
-            for task in &mut job.definition.job.tasks {
-                task.process.stdin = stdin;
-                task.nodes.names.extend(self.on.clone());
-            }
+impl From<ChoiceArgs> for Choices {
+    fn from(args: ChoiceArgs) -> Choices {
+        let mut choices = Choices::default();
+        for (flag, pairs) in [
+            (Flag::Set, args.set),
+            (Flag::Volume, args.volume),
+            (Flag::SecretKeys, args.secret_keys),
+            (Flag::File, args.files),
+        ] {
+            pairs.iter().for_each(|(name, value)| choices.add(flag, name, value));
         }
-        let definitions = import.jobs.iter().map(|job| job.definition.clone()).collect();
-        Ok(Registration { definitions, reason: "import".to_owned(), ..Registration::default() })
+        args.ignore.iter().for_each(|field| choices.add(Flag::Ignore, field, ""));
+        choices
     }
+}
+
+fn pair(text: &str) -> Result<(String, String), &'static str> {
+    let (name, value) = text.split_once('=').ok_or("it needs a name, `=` and a value")?;
+    Ok((name.to_owned(), value.to_owned()))
+}
+
+fn volume(text: &str) -> Result<(String, String), &'static str> {
+    let (name, source) = pair(text)?;
+    if !source.starts_with('/') && !model::job::is_plain_name(&source) {
+        return Err("after `=` it needs an absolute path, or the name of a volume of the engine");
+    }
+    Ok((name, source))
 }
 
 fn found(user: User) -> import::User {
@@ -271,20 +338,4 @@ fn found(user: User) -> import::User {
 
 fn find_user(name: &str) -> Option<import::User> {
     User::find(name).map(found)
-}
-
-/// Uploads what a job reads from standard input, and returns its hash.
-async fn upload(client: &Client, bytes: Vec<u8>) -> Result<[u8; 32], Failure> {
-    let parts = [Part::Kind(proto::job::items::Kind::File as i32), Part::Data(bytes)];
-    let answer = client
-        .rpc
-        .clone()
-        .upload(tokio_stream::iter(parts.map(|part| UploadRequest { part: Some(part) })))
-        .await;
-    let answer = answer.map_err(|status| client.failure("upload the input of a job", &status))?;
-    answer
-        .into_inner()
-        .blob
-        .try_into()
-        .map_err(|_| Failure::new("the node gave no name for an upload"))
 }

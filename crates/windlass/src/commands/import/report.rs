@@ -1,6 +1,6 @@
 //! Shows what was made of each line of an imported file.
 
-use import::{Import, Note, Verdict};
+use import::{Entry, Import, Note, Verdict};
 use proto::api::AppliedJob;
 use tonic::Status;
 
@@ -25,7 +25,8 @@ fn verdict(note: &Note) -> &'static str {
 }
 
 impl Report {
-    pub(super) fn new(import: Import, files: Vec<String>) -> Report {
+    pub(super) fn new(import: Import, mut files: Vec<String>) -> Report {
+        files.extend(import.more_files.iter().cloned());
         Report { import, files }
     }
 
@@ -59,27 +60,48 @@ impl Report {
             }
         }
         out::note(advice);
+        if let Some(text) = self.decisions() {
+            out::note(text);
+        }
         let is_refused = |note: &Note| note.verdict == Verdict::Refused;
         Ok(if self.import.notes.iter().any(is_refused) { exit::FAILED } else { 0 })
     }
 
-    fn line(&self, note: &Note) -> String {
+    /// One message with all refusals that a flag settles.
+    fn decisions(&self) -> Option<String> {
+        let decision = |note: &Note| {
+            let (flag, place) = (note.flag.as_ref()?, self.place(note));
+            Some(format!("\n  {place}: {}\n      {flag}", note.text))
+        };
+        let list: String = self.import.notes.iter().filter_map(decision).collect();
+        let start = "these places need a decision; import again with the flag below each:";
+        (!list.is_empty()).then(|| format!("{start}{list}"))
+    }
+
+    fn place(&self, note: &Note) -> String {
         let line = if note.line > 0 { format!(":{}", note.line) } else { String::new() };
-        printable(&format!(
-            "{}{line}: {}: {}: {}",
-            self.files[note.file],
-            verdict(note),
-            note.subject,
-            note.text
-        ))
+        printable(&format!("{}{line}", self.files[note.file]))
+    }
+
+    fn line(&self, note: &Note) -> String {
+        let Note { subject, text, .. } = note;
+        printable(&format!("{}: {}: {subject}: {text}", self.place(note), verdict(note)))
     }
 
     fn json(&self, applied: &[AppliedJob]) -> json::Import {
+        let file = |(path, entry): (&String, &Entry)| match entry {
+            Entry::File { bytes, .. } => {
+                Some((path.clone(), String::from_utf8_lossy(bytes).into()))
+            }
+            Entry::Directory => None,
+        };
         let job = |(at, job): (usize, &import::ImportedJob)| json::ImportedJob {
             line: job.line,
             version: applied.get(at).map(|applied| applied.version),
             definition: jobfile::to_value(&job.definition),
             stdin: job.stdin.as_ref().map(|bytes| String::from_utf8_lossy(bytes).into_owned()),
+            files: job.files.iter().filter_map(file).collect(),
+            paused: job.is_paused,
         };
         let note = |note: &Note| json::ImportNote {
             file: self.files[note.file].clone(),
@@ -87,8 +109,9 @@ impl Report {
             subject: note.subject.clone(),
             verdict: verdict(note).to_owned(),
             text: note.text.clone(),
+            flag: note.flag.clone(),
         };
-        let Import { jobs, notes } = &self.import;
+        let Import { jobs, notes, .. } = &self.import;
         json::Import {
             jobs: jobs.iter().enumerate().map(job).collect(),
             notes: notes.iter().map(note).collect(),

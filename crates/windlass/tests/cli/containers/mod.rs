@@ -2,6 +2,7 @@
 
 mod engine;
 mod image;
+mod imported;
 mod kills;
 mod podman;
 mod registry;

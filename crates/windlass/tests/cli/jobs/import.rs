@@ -75,3 +75,48 @@ fn timers_and_nomad_jobs_are_registered_and_run() {
         names(&node).iter().map(|name| done(node.windlass(&["run", name]))).collect();
     assert_eq!(said, ["timer moon\n", "nomad\n"]);
 }
+
+#[test]
+fn a_timer_has_its_drop_ins_and_keeps_its_passwords_secret() {
+    let node = Home::new().up();
+    let home = node.home().path();
+    std::fs::create_dir(home.join("a.service.d")).unwrap();
+    write(&node, "a.timer", "[Timer]\nOnCalendar=*-02-29 03:07\n");
+    write(&node, "a.service", "[Service]\nExecStart=/bin/false\n");
+    write(&node, "a.env", "PASSWORD='open sesame'\n");
+    let fields = "ExecStart=\nExecStart=/bin/sh -c 'echo $PASSWORD'\nEnvironmentFile=";
+    write(&node, "a.service.d/x.conf", &format!("[Service]\n{fields}{}/a.env\n", home.display()));
+    let said = done(node.windlass(&["import", "systemd", "a.timer"]));
+    assert!(said.contains("\na.service.d/x.conf:3: taken: ExecStart"), "{said}");
+    assert_eq!(done(node.windlass(&["run", "a"])), "open sesame\n");
+    let json = done(node.windlass(&["import", "systemd", "a.timer", "--json"]));
+    assert!(!(json + &done(node.windlass(&["job", "show", "a"]))).contains("sesame"));
+}
+
+#[test]
+fn a_disabled_job_is_paused_and_has_its_template() {
+    let node = Home::new().up();
+    let nomad = r##"job "a" {
+      periodic {
+        cron    = "* * * * * * *"
+        enabled = false
+      }
+      task "t" {
+        driver = "raw_exec"
+        config { command = "${NOMAD_TASK_DIR}/a.sh" }
+        template {
+          destination = "local/a.sh"
+          data        = "#!/bin/sh\ncd /; ls $NOMAD_TASK_DIR; echo ${var.word}"
+        }
+      }
+    }"##;
+    write(&node, "a.hcl", nomad);
+    let open = "import again with the flag below each:\n  a.hcl:9: `var.word` has no known value\n      --set var.word=VALUE";
+    refused(node.windlass(&["import", "nomad", "a.hcl"]), open);
+    let import = || done(node.windlass(&["import", "nomad", "a.hcl", "--set", "var.word=hi"]));
+    import();
+    assert!(import().ends_with("a: unchanged, version 2\n"));
+    assert!(done(node.windlass(&["schedule", "ls"])).contains("paused"));
+    assert_eq!(node.windlass(&["ps", "--all", "--json"]).json()["runs"], serde_json::json!([]));
+    assert_eq!(done(node.windlass(&["run", "a"])), "a.sh\nhi\n");
+}

@@ -1,0 +1,33 @@
+//! Names, words of scripts and durations, as all formats need them.
+
+/// The word as a shell reads it literally.
+pub(crate) fn quote(word: &str) -> String {
+    let is_plain = !word.is_empty()
+        && word.chars().all(|c| c.is_ascii_alphanumeric() || "/._-=:,@%+".contains(c));
+    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', "'\\''")) }
+}
+
+/// Whether a shell takes this for the name of a variable.
+pub(crate) fn is_variable(name: &str) -> bool {
+    name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_')
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
+}
+
+/// The text with `-` for the characters that a name cannot have.
+pub(crate) fn name_part(text: &str) -> String {
+    let parts = text.split(|c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c));
+    parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join("-")
+}
+
+/// Parses a duration such as `1h 30min` or `1.5s`. `unit_ms` gives the length of a unit.
+pub(crate) fn duration_ms(text: &str, unit_ms: impl Fn(&str) -> Option<f64>) -> Option<u64> {
+    let is_number = |c: char| c.is_ascii_digit() || c == '.';
+    let (mut rest, mut total) = (text.trim(), None);
+    while !rest.is_empty() {
+        let (number, after) = rest.split_at(rest.find(|c| !is_number(c)).unwrap_or(rest.len()));
+        let (unit, after) = after.split_at(after.find(is_number).unwrap_or(after.len()));
+        *total.get_or_insert(0.0) += number.parse::<f64>().ok()? * unit_ms(unit.trim())?;
+        rest = after;
+    }
+    total.map(|ms: f64| ms.round() as u64)
+}

@@ -1,0 +1,152 @@
+//! Registers imported jobs with what only a cluster can give them: uploads, a node and a pause.
+
+use import::{Entry, ImportedJob, Note, Verdict};
+use model::JobDefinition;
+use proto::api::{AppliedJob, PauseScheduleRequest, UploadRequest, upload_request::Part};
+
+use super::report::Report;
+use crate::client::{self, Client};
+use crate::failure::Failure;
+use crate::register::Registration;
+use crate::transfer;
+
+/// Registers the jobs of an import.
+pub(super) async fn all(
+    client: &mut Client,
+    report: &mut Report,
+) -> Result<Vec<AppliedJob>, Failure> {
+    let registration = prepare(client, report).await?;
+    if report.import.jobs.iter().any(|job| job.is_paused) {
+        pause(client, report).await?;
+    }
+    let mut applied = send(client, report, &registration).await?;
+    let paused = applied.iter_mut().zip(&report.import.jobs).filter(|(_, job)| job.is_paused);
+    paused.for_each(|(applied, _)| applied.next_ms = 0);
+    Ok(applied)
+}
+
+/// Completes the jobs with their uploads and their nodes.
+pub(super) async fn prepare(
+    client: &mut Client,
+    report: &mut Report,
+) -> Result<Registration, Failure> {
+    for job in &mut report.import.jobs {
+        upload(client, job).await?;
+    }
+    if report.import.jobs.iter().any(|job| job.needs_node) {
+        pin(client, report).await?;
+    }
+    Ok(registration(report, false))
+}
+
+fn registration(report: &Report, dry_run: bool) -> Registration {
+    let definitions = report.import.jobs.iter().map(|job| job.definition.clone()).collect();
+    Registration { definitions, dry_run, reason: "import".to_owned(), ..Registration::default() }
+}
+
+async fn send(
+    client: &Client,
+    report: &Report,
+    jobs: &Registration,
+) -> Result<Vec<AppliedJob>, Failure> {
+    jobs.send(client).await.map_err(|status| report.failure(client, jobs, &status))
+}
+
+async fn upload(client: &mut Client, job: &mut ImportedJob) -> Result<(), Failure> {
+    let tasks = &mut job.definition.job.tasks;
+    if let Some(bytes) = job.stdin.clone().filter(|bytes| !bytes.is_empty()) {
+        tasks[0].process.stdin = Some(upload_input(client, bytes).await?);
+    }
+    if !job.files.is_empty() {
+        let entries = job.files.iter().map(|(path, entry)| match entry {
+            Entry::Directory => (path.as_str(), None),
+            Entry::File { bytes, is_executable } => {
+                (path.as_str(), Some((&bytes[..], *is_executable)))
+            }
+        });
+        let what = "upload the files of a job".to_owned();
+        let tree = Some(transfer::upload_entries(client, what, entries).await?);
+        tasks.iter_mut().flat_map(|task| &mut task.files.uploads).for_each(|one| one.tree = tree);
+    }
+    Ok(())
+}
+
+/// Uploads what a job reads from standard input, and returns its hash.
+async fn upload_input(client: &Client, bytes: Vec<u8>) -> Result<[u8; 32], Failure> {
+    let parts = [Part::Kind(proto::job::items::Kind::File as i32), Part::Data(bytes)];
+    let parts = tokio_stream::iter(parts.map(|part| UploadRequest { part: Some(part) }));
+    let answer = client.rpc.clone().upload(parts).await;
+    let answer = answer.map_err(|status| client.failure("upload the input of a job", &status))?;
+    let hash = answer.into_inner().blob.try_into();
+    hash.map_err(|_| Failure::new("the node gave no name for an upload"))
+}
+
+/// Gives a node to each job that needs one. Its data is where it has run so far, and where the
+/// other jobs with the same volume run; otherwise any node that suits all its tasks will do.
+async fn pin(client: &Client, report: &mut Report) -> Result<(), Failure> {
+    let planned = send(client, report, &registration(report, true)).await?;
+    let import::Import { jobs, notes, .. } = &mut report.import;
+    let needy: Vec<_> = (0..jobs.len()).filter(|at| jobs[*at].needs_node).collect();
+    for &at in &needy {
+        let before = planned[at].before.clone().and_then(|it| JobDefinition::try_from(it).ok());
+        if let Some([node]) = before.as_ref().map(nodes) {
+            set_node(&mut jobs[at], node);
+        }
+    }
+    for at in needy {
+        let own = [&jobs[at]].into_iter();
+        let related = own.chain(jobs.iter().filter(|other| share_volume(&jobs[at], other)));
+        let known = related.filter_map(|job| nodes(&job.definition).first()).next();
+        let tasks = &planned[at].tasks;
+        let suits = |name: &&String| tasks.iter().all(|task| task.names.contains(name));
+        let first = || tasks.first()?.names.iter().filter(suits).min();
+        let id = jobs[at].definition.id();
+        let node = known.or_else(first).cloned().ok_or_else(|| {
+            Failure::new(format!("`{id}` needs one node for its data, but none can run it now"))
+                .hint("name one with `--on NODE`; nothing is registered")
+        })?;
+        set_node(&mut jobs[at], &node);
+        let (line, subject, text) =
+            (jobs[at].line, "job".into(), format!("`{id}` is pinned to `{node}`"));
+        notes.push(Note { file: 0, line, subject, verdict: Verdict::Warning, text, flag: None });
+    }
+    notes.sort_by_key(|note| (note.file, note.line));
+    Ok(())
+}
+
+fn nodes(definition: &JobDefinition) -> &[String] {
+    definition.job.tasks.first().map_or(&[], |task| &task.nodes.names)
+}
+
+fn set_node(job: &mut ImportedJob, node: &str) {
+    job.definition.job.tasks.iter_mut().for_each(|task| task.nodes.names = vec![node.to_owned()]);
+}
+
+fn share_volume(one: &ImportedJob, other: &ImportedJob) -> bool {
+    fn named(job: &ImportedJob) -> impl Iterator<Item = &String> {
+        let volumes = job.definition.job.tasks.iter().flat_map(|task| &task.container.volumes);
+        volumes.filter(|it| !it.is_path() && it.part().is_none()).map(|volume| &volume.source)
+    }
+    named(one).any(|name| named(other).any(|its| its == name))
+}
+
+/// Pauses the jobs that shall be, before they are registered as they are meant. Only a registered job
+/// can be paused, so a new one first gets a version whose ticks are all excluded.
+async fn pause(client: &Client, report: &Report) -> Result<(), Failure> {
+    let planned = send(client, report, &registration(report, true)).await?;
+    for (job, planned) in report.import.jobs.iter().zip(planned).filter(|(job, _)| job.is_paused) {
+        let id = job.definition.id().to_string();
+        let failed = |status| client.failure(&format!("pause `{id}`"), &status);
+        if planned.changed {
+            let mut held = job.definition.clone();
+            held.schedules.iter_mut().for_each(|one| one.exclude = vec!["* * * * *".to_owned()]);
+            let reason = "import, until it is paused".to_owned();
+            let first = Registration { definitions: vec![held], reason, ..Registration::default() };
+            first.send(client).await.map_err(failed)?;
+        }
+        let reason = "it was suspended when it was imported".to_owned();
+        let request = PauseScheduleRequest { schedule: id.clone(), reason, actor: client::actor() };
+        client.jobs().pause_schedule(request).await.map_err(failed)?;
+    }
+    Ok(())
+}
