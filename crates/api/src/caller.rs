@@ -7,7 +7,7 @@
 
 use http::Extensions;
 use model::job::limits::{NAME_BYTES_MAX, REASON_BYTES_MAX};
-use model::{Cause, Parent, Role};
+use model::{Cause, JobSpec, Parent, Role};
 use node::traces::SpanRef;
 use node::{Refused, TaskCaller, TokenStatus};
 
@@ -152,6 +152,19 @@ impl Caller {
     /// The owner of what this caller creates as this actor.
     pub(crate) fn owner_acting_as(&self, actor: &str) -> String {
         self.resolve_owner(actor.strip_prefix("user:").unwrap_or_default())
+    }
+
+    /// Denies starting a job that was accepted earlier, and maybe from somebody with more rights, if
+    /// the caller could not have given it its user or its named secrets.
+    pub(crate) fn require_rights_of(&self, job: &JobSpec, what: &str) -> Result<(), Refused> {
+        self.require_run_as(&job.run_as, what)?;
+        match job.used_secrets().find(|secret| secret.owner != self.owner) {
+            Some(secret) => self.require_role(
+                Role::Operator,
+                &format!("start {what} with the secret `{}` of another user", secret.name),
+            ),
+            None => Ok(()),
+        }
     }
 
     /// Denies starting `what` again if it runs as a user that the token does not allow.

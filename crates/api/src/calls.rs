@@ -67,14 +67,16 @@ impl Service {
         caller: &Caller,
         request: RerunRequest,
     ) -> Result<SubmitResponse, Refused> {
-        let RerunRequest { id, failed, idempotency_key, actor, states } = request;
+        let RerunRequest { mut id, failed, idempotency_key, actor, states } = request;
         caller.require_role(Role::Submitter, "rerun a run")?;
         let actor = caller.resolve_actor(&actor)?;
         let states = filter::rerun_states(failed, &states)?;
         if caller.token.is_some() {
-            let spec = self.handle.runs().job_spec(&id).await?;
+            // A name or `last` may refer to another run by the time it is repeated.
+            let (spec, pinned) = self.handle.runs().pinned(&id).await?;
             caller.require_owner(&spec.owner, "rerun another user's run")?;
-            caller.require_run_as(&spec.run_as, &format!("run `{id}`"))?;
+            caller.require_rights_of(&spec, &format!("run `{id}`"))?;
+            id = pinned;
         }
         Ok(submit_response(
             self.handle_for(caller).reruns().rerun(&id, &states, actor, &idempotency_key).await?,

@@ -54,6 +54,7 @@ pub use members::{JoinToken, Member, Members};
 pub use node::{Assigned, Drain, Loan, Node};
 pub use prepared::{PreparedJob, PreparedRun};
 pub use queue::{Queue, Shape};
+pub use record::LEVEL_ALERTS;
 pub use record::{
     DecodeError, FIRST_LEVEL, LEVEL, LEVEL_EXEC, LEVEL_GRAPHS, LEVEL_HOLD, LEVEL_JOBS,
     LEVEL_LIMITS, LEVEL_PROCESSORS, LEVEL_RERUN_RESULTS, LEVEL_SNAPSHOT_FILES, decode,

@@ -46,6 +46,11 @@ pub struct Tokens {
 }
 
 impl Token {
+    /// Whether its jobs may run as this user. An empty name is the node's own user.
+    pub(crate) fn allows_user(&self, user: &str) -> bool {
+        self.run_as.iter().any(|own| own == user) || (self.run_as.is_empty() && user.is_empty())
+    }
+
     /// The timer for its expiry, if it expires.
     pub(crate) fn timer(&self) -> Option<Timer> {
         let (at_ms, id) = (self.expires_ms, self.id.clone());

@@ -1,7 +1,7 @@
 //! What the caller may put into a job that it registers or starts.
 //!
 //! A schedule later acts without a caller, so everything that it will do is checked when its job is
-//! applied.
+//! applied. The job that an alert starts may change afterwards, so the machine checks that again.
 
 use model::definition::{Alert, AlertTarget};
 use model::job::Fault;
@@ -68,12 +68,13 @@ fn alert_faults(
     definition: &JobDefinition,
     request: &[JobToApply],
 ) -> Result<Vec<Fault>, Refused> {
+    let in_request = |id: &JobId| {
+        let mut jobs = request.iter().map(|job| &job.definition);
+        jobs.find(|job| job.job.name == id.name() && job.id() == *id)
+    };
     let find = |id: &JobId| {
-        let in_request = request
-            .iter()
-            .find(|job| job.definition.job.name == id.name() && job.definition.id() == *id);
         let registered = || view.state.jobs().get(id).map(|job| job.current().definition());
-        in_request.map(|job| job.definition.clone()).or_else(registered)
+        in_request(id).cloned().or_else(registered)
     };
     let mut faults = Vec::new();
     for (at, schedule) in definition.schedules.iter().enumerate() {
@@ -92,8 +93,10 @@ fn alert_faults(
                         "the job `{id}` has a parameter without a default, which an alert cannot give"
                     )
                 }
+                // A job of the same request is checked as that.
+                Some(_) if in_request(id).is_some() => continue,
                 Some(target) => {
-                    caller.require_run_as(&target.job.run_as, &format!("the job `{id}`"))?;
+                    caller.require_rights_of(&target.job, &format!("the job `{id}`"))?;
                     continue;
                 }
             };

@@ -51,6 +51,10 @@ impl Service {
         let PauseScheduleRequest { schedule, reason, actor } = request;
         let (id, name) = JobId::parse_with_schedule(&schedule).map_err(invalid)?;
         let found = self.own_job(caller, &id, if resume { "resume" } else { "pause" }).await?;
+        // An operator may end any pause, since they may begin any.
+        if resume && !caller.may_change_all() {
+            caller.require_rights_of(&found.definition.job, &format!("the job `{id}`"))?;
+        }
         let handle = self.handle_for(caller);
         handle.schedules().pause(&found, name, resume, caller.cause(&actor, reason)?).await?;
         Ok(PauseScheduleResponse { schedules: handle.schedules().of_job(&id, name).await? })
@@ -95,7 +99,7 @@ impl Service {
     /// A job whose schedules the caller may start.
     async fn startable_job(&self, caller: &Caller, id: &JobId) -> Result<FoundJob, Refused> {
         let found = self.own_job(caller, id, "run the schedule of").await?;
-        caller.require_run_as(&found.definition.job.run_as, &format!("the job `{id}`"))?;
+        caller.require_rights_of(&found.definition.job, &format!("the job `{id}`"))?;
         Ok(found)
     }
 }

@@ -7,6 +7,7 @@ use proto::record::Webhook;
 use super::{ACTOR, Scheduler, with_authors_rights};
 use crate::event::{Event, JobChange, RaisedAlert};
 use crate::new_run;
+use crate::record::LEVEL_ALERTS;
 
 impl Scheduler<'_> {
     pub(super) fn raise(
@@ -73,11 +74,38 @@ impl Scheduler<'_> {
         let now = Moment { at_ms: self.context.now_ms, offset_s: 0 };
         let job = version.definition().instantiate(&[], now);
         let mut job = job.map_err(|_| format!("`{id}` needs values for its parameters"))?;
+        if self.context.level >= LEVEL_ALERTS {
+            self.check_rights(id, &job)?;
+        }
         add_variables(&mut job, alert);
         let source = Source { version: version.number, ..Source::default() };
         let job = with_authors_rights(self.state, version, job, source)?;
         new_run::create(self.state, self.context, job);
         Ok(())
+    }
+
+    /// Checks that the author of this schedule could start the job, which somebody with more rights
+    /// may have changed since. An author whose token is gone keeps only the user and the owner of
+    /// the schedule's own job, so that an alert can still tell about the pause.
+    fn check_rights(&self, id: &JobId, job: &JobSpec) -> Result<(), String> {
+        if self.version.token.is_empty() {
+            return Ok(());
+        }
+        let (own, token) = (&self.definition.job, self.state.tokens.get(&self.version.token));
+        let author = format!("{}, who applied `{}`,", self.version.because.actor, self.id.job);
+        if job.run_as != own.run_as && !token.is_some_and(|token| token.allows_user(&job.run_as)) {
+            return Err(match job.run_as.as_str() {
+                "" => format!("{author} may not start `{id}` as the node's own user"),
+                user => format!("{author} may not start `{id}` as `{user}`"),
+            });
+        }
+        let may_use_all = self.version.is_operator && token.is_some();
+        match job.used_secrets().find(|secret| !may_use_all && secret.owner != own.owner) {
+            Some(SecretRef { name, .. }) => {
+                Err(format!("{author} may not start `{id}` with the secret `{name}`"))
+            }
+            None => Ok(()),
+        }
     }
 }
 

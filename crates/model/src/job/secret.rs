@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use super::JobSpec;
+
 /// An environment variable whose value is never stored in plain text.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Secret {
@@ -27,6 +29,16 @@ impl SecretRef {
     /// A reference that no node has checked yet.
     pub fn new(name: &str) -> SecretRef {
         SecretRef { name: name.to_owned(), owner: String::new() }
+    }
+}
+
+impl JobSpec {
+    /// The named secrets that its tasks use, also to pull their images.
+    pub fn used_secrets(&self) -> impl Iterator<Item = &SecretRef> {
+        self.tasks.iter().flat_map(|task| {
+            let of_variables = task.named_secrets.iter().map(|(_, secret)| secret);
+            of_variables.chain(&task.container.registry_secret)
+        })
     }
 }
 

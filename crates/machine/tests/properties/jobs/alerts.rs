@@ -1,8 +1,9 @@
 //! Deadlines, and alerts with their receivers.
 
+use machine::{LEVEL, LEVEL_ALERTS};
 use model::definition::AlertKind::{self, Failed, Late, Missed, Recovered};
 use model::definition::{Alert, AlertTarget, Deadline, Overlap};
-use model::{JobDefinition, RunId};
+use model::{JobDefinition, RunId, SecretRef};
 use proto::record::{EndWebhook, command::Kind};
 
 use super::support::*;
@@ -79,6 +80,46 @@ fn an_alert_starts_only_a_job_of_the_same_owner_with_a_valid_author() {
         world.tick([1]);
         world.end(1, FAILURE);
         assert!(world.has_lost_an_alert() && world.live_runs().is_empty());
+    }
+}
+
+/// Whether a missed tick starts `page`, as an admin has changed it. The schedule runs as `ann`, and
+/// was applied with a token that also allows `pager`.
+fn starts_page(level: u32, is_revoked: bool, change: impl FnOnce(&mut model::JobSpec)) -> bool {
+    let mut world = World::with_node();
+    let Kind::CreateToken(mut create) = create_token(0, 0) else { unreachable!() };
+    create.token.as_mut().unwrap().run_as = vec!["ann".into(), "pager".into()];
+    let mut definition = nightly(|schedule| schedule.alerts = vec![start(Missed, "page")]);
+    let mut page = job("page");
+    (definition.job.run_as, page.job.run_as) = ("ann".into(), "ann".into());
+    change(&mut page.job);
+    let commands = [Kind::CreateToken(create), apply_with("t0", &definition), apply(&page)];
+    for command in commands.into_iter().chain(is_revoked.then(|| revoke_token(0))) {
+        world.accept(command);
+    }
+    world.apply_at(level, world.proposal(1_000, vec![lost(1, 1)]), (1, 1));
+    assert_eq!(world.has_lost_an_alert(), world.live_runs().is_empty());
+    !world.has_lost_an_alert()
+}
+
+#[test]
+fn an_alert_starts_a_job_only_as_a_user_that_the_author_of_its_schedule_has() {
+    let starts = |level, is_revoked| {
+        ["ann", "pager", "root", ""]
+            .map(|user| starts_page(level, is_revoked, |job| job.run_as = user.into()))
+    };
+    assert_eq!(starts(LEVEL, false), [true, true, false, false]);
+    assert_eq!(starts(LEVEL, true), [true, false, false, false]);
+    assert_eq!(starts(LEVEL_ALERTS - 1, false), [true; 4], "older batches replay as they were");
+}
+
+#[test]
+fn an_alert_starts_no_job_with_the_secret_of_another_owner() {
+    for (owner, starts) in [("ann", true), ("admin", false)] {
+        let secret = SecretRef { name: "db".into(), owner: owner.into() };
+        let with_secret =
+            |job: &mut model::JobSpec| job.tasks[0].named_secrets.push(("DB".into(), secret));
+        assert_eq!(starts_page(LEVEL, false, with_secret), starts, "{owner}");
     }
 }
 

@@ -74,6 +74,12 @@ pub(super) fn due(second: u64, trigger: Trigger) -> DueTick {
     DueTick { at_ms: second * 1_000, trigger: trigger.to_string(), ..DueTick::default() }
 }
 
+/// The ticks from one second to another, which an outage has cost.
+pub(super) fn lost(first: u64, last: u64) -> DueTick {
+    let (outcome, more, last_ms) = (TickOutcome::Window.to_string(), last - first, last * 1_000);
+    DueTick { outcome, more, last_ms, ..due(first, Trigger::CatchUp) }
+}
+
 pub(super) fn set_paused(is_paused: bool) -> Kind {
     let ((job, schedule, owner), because) = (names(), by_ann());
     let resume = !is_paused;

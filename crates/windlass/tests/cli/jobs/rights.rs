@@ -1,6 +1,6 @@
 //! Who may change and start jobs, and whose rights a schedule has.
 
-use super::{FAR, apply, done, refused, run_tick, write};
+use super::{FAR, apply, done, refused, run_tick, set_secret, write};
 use crate::node::{CommandOutput, Home, Node};
 
 /// Creates a token, and returns a function that runs commands with it.
@@ -94,4 +94,34 @@ fn a_schedule_has_the_rights_of_its_author_while_the_token_is_valid() {
     done(node.windlass(&["apply", "job.yaml"]));
     assert!(!done(node.windlass(&["schedule", "ls"])).contains("paused"));
     assert_eq!(done(node.windlass(&["run", "j"])), "nobody\n", "it keeps its user");
+}
+
+#[test]
+fn what_an_admin_adds_to_a_job_is_out_of_its_owners_reach() {
+    let node = Home::new().up();
+    let bob = caller(&node, "bob --role submitter --run-as nobody");
+    set_secret(&node, "admins", "hidden");
+    let page = |user: &str, secrets: &str| {
+        let task = format!("{{command: ['true'], cwd: /, secrets: [{secrets}]}}");
+        format!("name: page\nschedule: {FAR}\nrun_as: {user}\ntasks: [{task}]")
+    };
+    let failing = "on: {failed: {job: page}}\ntasks: [{command: ['false'], cwd: /}]";
+    write(&node, "page.yaml", &page("nobody", ""));
+    write(&node, "j.yaml", &format!("name: j\nschedule: {FAR}\n{failing}"));
+    done(bob("apply page.yaml j.yaml"));
+
+    for (changed, why) in [(page("root", ""), "`root`"), (page("nobody", "A=admins"), "`admins`")] {
+        apply(&node, &changed);
+        done(run_tick(&node, "page"));
+        done(bob("schedule pause page"));
+        let ways = ["run page", "rerun page", "schedule run page", "schedule resume page"];
+        for way in ways.into_iter().chain(["schedule backfill page --from 1h", "apply j.yaml"]) {
+            refused(bob(way), why);
+        }
+        let run = done(bob("schedule run j"));
+        node.windlass(&["wait", run.trim()]);
+        assert_eq!(node.windlass(&["status", "last", "--json"]).json()["job"]["name"], "j");
+        let events = done(node.windlass(&["events", "--kind", "alert_undelivered", "--json"]));
+        assert!(events.contains(why), "{events}");
+    }
 }
