@@ -229,7 +229,12 @@ impl Collector<'_> {
 
 /// The `nth` tick from the end of a range, or `None` if it has fewer. The search begins at the end,
 /// so its cost does not depend on the length of the range.
-fn nth_last(calendar: &Calendar, after_ms: u64, until_ms: u64, nth: u64) -> Option<Tick> {
+pub(crate) fn nth_last(
+    calendar: &Calendar,
+    after_ms: u64,
+    until_ms: u64,
+    nth: u64,
+) -> Option<Tick> {
     let has_enough = |from_ms: u64| match nth {
         1 => calendar.next(from_ms).is_some_and(|tick| tick.at_ms <= until_ms),
         _ => calendar.count(from_ms, until_ms) >= nth,

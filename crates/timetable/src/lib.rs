@@ -7,6 +7,7 @@
 //! It must never read a clock. The state machine must not use it: the data about time zones differs
 //! between versions.
 
+mod deadlines;
 mod due;
 mod faults;
 mod preview;

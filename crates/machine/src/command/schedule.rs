@@ -23,9 +23,7 @@ pub(crate) fn record(state: &mut State, context: &mut Context, record: &RecordTi
             let has_backlog = !scheduler.schedule.waiting.is_empty();
             for (pending, outcome, sent) in ticks {
                 match outcome {
-                    Some(outcome) => {
-                        scheduler.record_range(pending, sent.last_ms, sent.more + 1, outcome)
-                    }
+                    Some(outcome) => scheduler.record_range(pending, sent, outcome),
                     None => scheduler.admit_due(pending, sent.deadline_ms, has_backlog),
                 }
             }

@@ -27,6 +27,8 @@ pub struct Schedule {
     pub failures: u32,
     /// There has been an alert since its last run succeeded.
     pub is_alerting: bool,
+    /// The latest tick that one of those alerts was about, Unix milliseconds.
+    pub alerted_tick_ms: u64,
     /// Its runs that have not ended, oldest first.
     pub active: Sparse<(RunId, PendingTick)>,
     /// The ticks that wait for the end of a run, oldest first.
@@ -89,6 +91,7 @@ impl Schedule {
             paused: None,
             failures: 0,
             is_alerting: false,
+            alerted_tick_ms: 0,
             active: Sparse::default(),
             waiting: Sparse::default(),
             backfill: Sparse::default(),

@@ -7,7 +7,6 @@ use proto::record::Webhook;
 use super::{ACTOR, Scheduler, with_authors_rights};
 use crate::event::{Event, JobChange, RaisedAlert};
 use crate::new_run;
-use crate::record::LEVEL_ALERTS;
 
 impl Scheduler<'_> {
     pub(super) fn raise(
@@ -18,6 +17,10 @@ impl Scheduler<'_> {
         summary: String,
     ) {
         self.schedule.is_alerting = kind != AlertKind::Recovered;
+        self.schedule.alerted_tick_ms = match self.schedule.is_alerting && self.has_level_alerts() {
+            true => self.schedule.alerted_tick_ms.max(tick_ms),
+            false => 0,
+        };
         let alert = RaisedAlert { schedule: self.id.clone(), kind, tick_ms, run, summary };
         self.context.events.push(Event::Alert(Box::new(alert.clone())));
         let targets = self.spec().alerts.iter().filter(|wanted| wanted.on == kind);
@@ -74,7 +77,7 @@ impl Scheduler<'_> {
         let now = Moment { at_ms: self.context.now_ms, offset_s: 0 };
         let job = version.definition().instantiate(&[], now);
         let mut job = job.map_err(|_| format!("`{id}` needs values for its parameters"))?;
-        if self.context.level >= LEVEL_ALERTS {
+        if self.has_level_alerts() {
             self.check_rights(id, &job)?;
         }
         add_variables(&mut job, alert);

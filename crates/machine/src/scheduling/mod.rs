@@ -22,11 +22,13 @@ use model::{
     Cause, JobDefinition, JobId, JobSpec, RunId, ScheduleId, ScheduleSpec, Source, TickOutcome,
     TickRecord, Trigger, instant,
 };
+use proto::record::DueTick;
 
 use crate::context::Context;
 use crate::event::{Event, JobChange};
 use crate::jobs::{JobVersion, Pause, PendingTick, Schedule};
 use crate::new_run;
+use crate::record::LEVEL_ALERTS;
 use crate::runs::Runs;
 use crate::state::State;
 
@@ -74,6 +76,11 @@ impl Scheduler<'_> {
         &self.definition.schedules[self.position]
     }
 
+    /// Whether the batch has the rules of [`LEVEL_ALERTS`].
+    fn has_level_alerts(&self) -> bool {
+        self.context.level >= LEVEL_ALERTS
+    }
+
     /// Creates the run of a tick, whatever else runs.
     pub(crate) fn start(&mut self, pending: PendingTick) -> TickRecord {
         match self.job_of(pending) {
@@ -116,11 +123,15 @@ impl Scheduler<'_> {
     pub(crate) fn record_range(
         &mut self,
         first: PendingTick,
-        last_ms: u64,
-        count: u64,
+        sent: &DueTick,
         outcome: TickOutcome,
     ) {
-        let last_ms = last_ms.max(first.tick.at_ms);
+        // The leader may have counted the ticks of a pause just before it ended.
+        let was_resumed = outcome == TickOutcome::Paused && self.schedule.paused.is_none();
+        for deadline in sent.deadlines.iter().filter(|_| !was_resumed) {
+            self.watch_missed(deadline.deadline_ms, deadline.tick_ms);
+        }
+        let (last_ms, count) = (sent.last_ms.max(first.tick.at_ms), sent.more + 1);
         self.add_to_ledger(TickRecord { last_ms, count, ..self.entry(first, outcome) });
     }
 

@@ -17,6 +17,7 @@ impl Scheduler<'_> {
     /// command.
     pub(crate) fn admit_due(&mut self, pending: PendingTick, deadline_ms: u64, has_backlog: bool) {
         if self.schedule.paused.is_some() {
+            self.watch_missed(deadline_ms, pending.tick.at_ms);
             self.record(pending, TickOutcome::Paused, None, "");
             return;
         }

@@ -74,7 +74,9 @@ impl Scheduler<'_> {
     }
 
     fn run_ended(&mut self, run: RunId, last: &Run) {
-        // A rerun names the schedule too, but does not belong to it.
+        if last.rerun_of.is_some() {
+            return self.rerun_ended(run, last);
+        }
         let at = self.schedule.active.iter().position(|(active, _)| *active == run);
         let Some((_, pending)) = at.and_then(|at| self.schedule.active.remove(at)) else { return };
         let tick_ms = pending.tick.at_ms;
@@ -90,6 +92,19 @@ impl Scheduler<'_> {
             false if has_failed => self.failed(run, tick_ms, &verdict.summary),
             // A run that was canceled says nothing about the job.
             false => {}
+        }
+    }
+
+    /// A rerun does not belong to the schedule, but its success counts for its tick. It is no
+    /// recovery if a later tick has raised an alert.
+    fn rerun_ended(&mut self, run: RunId, last: &Run) {
+        let counts = self.has_level_alerts()
+            && last.spec.owner == self.definition.job.owner
+            && last.verdict().state == TaskState::Succeeded;
+        let Some(source) = last.spec.source.as_ref().filter(|_| counts) else { return };
+        self.schedule.deadlines.retain(|(_, of_tick_ms)| *of_tick_ms > source.tick_ms);
+        if source.tick_ms >= self.schedule.alerted_tick_ms {
+            self.succeeded(run, source.tick_ms);
         }
     }
 
@@ -128,6 +143,14 @@ impl Scheduler<'_> {
             && deadlines.len() < Schedule::DEADLINES_MAX
         {
             deadlines.insert(at, (deadline_ms, tick_ms));
+        }
+    }
+
+    /// The same for a tick that does not run, unless a person has paused the schedule.
+    pub(super) fn watch_missed(&mut self, deadline_ms: u64, tick_ms: u64) {
+        let paused = self.schedule.paused.as_ref();
+        if self.has_level_alerts() && paused.is_none_or(|pause| pause.is_automatic()) {
+            self.watch_deadline(deadline_ms, tick_ms);
         }
     }
 

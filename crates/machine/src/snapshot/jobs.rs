@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use model::{Cause, JobId, Moment, RunId, TickRecord};
 use proto::record::{
-    NamedSecret, SnapshotDeadline, SnapshotSchedule, SnapshotTick, SnapshotVersion, Webhook,
+    NamedSecret, SnapshotSchedule, SnapshotTick, SnapshotVersion, TickDeadline, Webhook,
     snapshot_item::Kind,
 };
 
@@ -44,7 +44,7 @@ fn schedule_item(job: &JobId, schedule: &Schedule) -> SnapshotSchedule {
         trigger: trigger.to_string(),
         run: run.0,
     };
-    let deadline = |&(deadline_ms, tick_ms)| SnapshotDeadline { deadline_ms, tick_ms };
+    let deadline = |&(deadline_ms, tick_ms)| TickDeadline { deadline_ms, tick_ms };
     SnapshotSchedule {
         job: job.to_string(),
         name: schedule.name.to_string(),
@@ -57,6 +57,7 @@ fn schedule_item(job: &JobId, schedule: &Schedule) -> SnapshotSchedule {
         paused_ms: schedule.paused.as_ref().map_or(0, |pause| pause.since_ms),
         failures: schedule.failures,
         is_alerting: schedule.is_alerting,
+        alerted_tick_ms: schedule.alerted_tick_ms,
         active: schedule.active.iter().map(|(run, pending)| tick(*run, pending)).collect(),
         waiting: schedule.waiting.iter().map(|pending| tick(RunId(0), pending)).collect(),
         backfill: schedule.backfill.iter().map(|pending| tick(RunId(0), pending)).collect(),
@@ -119,6 +120,7 @@ pub(super) fn add_schedule(state: &mut State, item: SnapshotSchedule) -> ItemRes
         paused: item.paused.map(|because| Box::new(Pause { because: because.into(), since_ms })),
         failures: item.failures,
         is_alerting: item.is_alerting,
+        alerted_tick_ms: item.alerted_tick_ms,
         active: item.active.iter().map(active).collect::<Result<_, _>>()?,
         waiting: item.waiting.iter().map(pending).collect::<Result<_, _>>()?,
         backfill: item.backfill.iter().map(pending).collect::<Result<_, _>>()?,

@@ -4,7 +4,7 @@
 //! clock that was corrected. Everything that matters is in the state: a new leader goes on from
 //! there, and the machine ignores ticks that it has seen before.
 
-use machine::{RegisteredJob, State};
+use machine::{LEVEL_ALERTS, RegisteredJob, State};
 use model::JobId;
 use proto::record::{self, RecordTicks, ScheduleTicks, command::Kind};
 use timetable::{Due, DueTick, Leadership, Progress, Timetable, Zones};
@@ -52,8 +52,11 @@ impl Ticker {
         let leadership = Leadership { since_ms: self.leading_since_ms, is_sole_voter };
         let (mut schedules, mut entries, mut bytes) = (Vec::new(), 0, 0);
         for (id, job, position) in state.jobs().due(now_ms) {
-            let ticks = self.ticks_of(id, job, position, leadership, now_ms);
-            entries += 1 + ticks.ticks.len();
+            let mut ticks = self.ticks_of(id, job, position, leadership, now_ms);
+            if state.level() < LEVEL_ALERTS {
+                ticks.ticks.iter_mut().for_each(|tick| tick.deadlines.clear());
+            }
+            entries += 1 + ticks.ticks.iter().map(|tick| 1 + tick.deadlines.len()).sum::<usize>();
             bytes += job.current().bytes();
             schedules.push(ticks);
             if entries >= ENTRIES_MAX || bytes >= BYTES_MAX {
@@ -77,12 +80,14 @@ impl Ticker {
         let progress =
             Progress { until_ms, local_s, unknown_until_ms, is_paused: schedule.paused.is_some() };
         let spec = &version.definition().schedules[position];
-        let due = match Timetable::new(spec, id.name(), first_applied_ms, &mut self.zones) {
+        let timetable = Timetable::new(spec, id.name(), first_applied_ms, &mut self.zones);
+        let due = match &timetable {
             Ok(timetable) => timetable.due(progress, leadership, now_ms),
             Err(_) => {
                 Due { ticks: Vec::new(), until_ms, local_s, next_ms: Some(now_ms + RETRY_MS) }
             }
         };
+        let message = |ticks| timetable.as_ref().ok().map(|of| message(of, ticks, now_ms));
         ScheduleTicks {
             job: id.to_string(),
             schedule: schedule.name.to_string(),
@@ -91,7 +96,7 @@ impl Ticker {
             until_ms: due.until_ms,
             next_ms: due.next_ms,
             local_s: due.local_s,
-            ticks: due.ticks.iter().map(message).collect(),
+            ticks: due.ticks.iter().filter_map(message).collect(),
         }
     }
 }
@@ -119,7 +124,8 @@ pub(super) fn stamped(mut command: Kind, now: Now) -> Kind {
     command
 }
 
-fn message(due: &DueTick) -> record::DueTick {
+fn message(timetable: &Timetable, due: &DueTick, now_ms: u64) -> record::DueTick {
+    let deadline = |(deadline_ms, tick_ms)| record::TickDeadline { deadline_ms, tick_ms };
     record::DueTick {
         at_ms: due.tick.at_ms,
         offset_s: due.tick.offset_s,
@@ -128,5 +134,6 @@ fn message(due: &DueTick) -> record::DueTick {
         more: due.count.saturating_sub(1),
         last_ms: if due.count > 1 { due.last_ms } else { 0 },
         deadline_ms: due.deadline_ms.unwrap_or(0),
+        deadlines: timetable.missed_deadlines(due, now_ms).into_iter().map(deadline).collect(),
     }
 }

@@ -147,6 +147,35 @@ fn a_deadline_is_the_next_such_time_of_day() {
     check("10-24T21:00", "10-25T05:00");
 }
 
+#[test]
+fn missed_ticks_have_one_deadline_that_has_passed_and_those_to_come() {
+    let deadlines = |expression, deadline, now| {
+        let timetable = timetable(expression, |spec| {
+            (spec.deadline, spec.catch_up.policy) = (deadline, CatchUpPolicy::Skip);
+            spec.exclude = vec!["2026-06-02".into()];
+        });
+        let due = timetable.due(after("06-01T00:00"), LEADING, ms(now));
+        let all = due.ticks.iter().flat_map(|ticks| timetable.missed_deadlines(ticks, ms(now)));
+        let show = |ms| rfc3339_seconds(ms)[5..16].to_owned();
+        Vec::from_iter(all.map(|(by_ms, tick_ms)| format!("{} by {}", show(tick_ms), show(by_ms))))
+    };
+    let (by_six, in_two_hours) = (Some(Deadline::TimeOfDay(360)), Some(Deadline::After(7_200_000)));
+    let first = "06-01T02:30 by 06-01T06:00";
+    assert_eq!(deadlines("30 2 * * *", by_six, "06-01T04:00"), [first]);
+    assert_eq!(deadlines("30 2 * * *", by_six, "06-02T09:00"), [first], "the second is excluded");
+    assert_eq!(
+        deadlines("30 2 * * *", by_six, "06-20T04:00"),
+        ["06-19T02:30 by 06-19T06:00", "06-20T02:30 by 06-20T06:00"]
+    );
+    assert_eq!(deadlines("0 * * * *", by_six, "06-01T05:30"), ["06-01T01:00 by 06-01T06:00"]);
+    assert_eq!(
+        deadlines("0 * * * *", in_two_hours, "06-20T04:10"),
+        ["06-20T02:00 by 06-20T04:00", "06-20T03:00 by 06-20T05:00", "06-20T04:00 by 06-20T06:00"]
+    );
+    assert_eq!(deadlines("* * * * * *", in_two_hours, "12-01T00:00").len(), 101);
+    assert!(deadlines("0 * * * *", None, "06-20T04:10").is_empty());
+}
+
 proptest! {
     /// However late the leader is, the entries follow each other without a gap.
     #[test]

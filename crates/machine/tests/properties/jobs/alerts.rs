@@ -1,9 +1,9 @@
-//! Deadlines, and alerts with their receivers.
+//! Alerts and their receivers.
 
 use machine::{LEVEL, LEVEL_ALERTS};
 use model::definition::AlertKind::{self, Failed, Late, Missed, Recovered};
-use model::definition::{Alert, AlertTarget, Deadline, Overlap};
-use model::{JobDefinition, RunId, SecretRef};
+use model::definition::{Alert, AlertTarget};
+use model::{RunId, SecretRef};
 use proto::record::{EndWebhook, command::Kind};
 
 use super::support::*;
@@ -12,10 +12,6 @@ use crate::world::World;
 
 fn start(on: AlertKind, job: &str) -> Alert {
     Alert { on, target: AlertTarget::Job(job.parse().unwrap()) }
-}
-
-fn look(world: &mut World, now_ms: u64) {
-    world.accept(world.proposal(now_ms, vec![]));
 }
 
 /// Raises one alert of each kind.
@@ -136,44 +132,4 @@ fn a_hundred_webhooks_of_a_job_wait_until_they_are_delivered_or_given_up() {
     }
     world.tick([103]);
     assert!(world.state.webhooks().after(0).map(|webhook| webhook.id).eq(3..=101));
-}
-
-fn with_deadline() -> JobDefinition {
-    nightly(|schedule| {
-        (schedule.overlap, schedule.deadline) = (Overlap::Allow, Some(Deadline::After(500)));
-    })
-}
-
-#[test]
-fn a_deadline_wakes_the_leader_and_alerts_once_when_it_has_passed() {
-    let mut world = World::with_job(&with_deadline());
-    world.tick_with_deadline(1, 1_500);
-    assert_eq!(world.state.jobs().next_due_ms(), Some(1_500));
-    for (now_ms, alerts) in [(1_499, vec![]), (1_500, vec![(1, Late)]), (1_501, vec![])] {
-        look(&mut world, now_ms);
-        assert_eq!(world.raised(), alerts, "at {now_ms}");
-    }
-    assert_eq!(world.state.jobs().next_due_ms(), Some(2_000));
-}
-
-#[test]
-fn a_deadline_is_met_by_a_success_of_its_tick_or_of_a_later_one() {
-    let mut world = World::with_job(&with_deadline());
-    (1..=4).for_each(|second| world.tick_with_deadline(second, 10_000 + second));
-    world.end(2, SUCCESS);
-    world.end(3, FAILURE);
-    world.accept(cancel(4));
-    look(&mut world, 20_000);
-    assert_eq!(world.raised(), [(3, Failed), (3, Late), (4, Late)]);
-}
-
-#[test]
-fn a_pause_or_a_version_without_a_deadline_ends_the_watch() {
-    for command in [set_paused(true), apply(&overlapping(Overlap::Allow))] {
-        let mut world = World::with_job(&with_deadline());
-        world.tick_with_deadline(1, 1_500);
-        world.accept(command);
-        look(&mut world, 1_500);
-        assert_eq!(world.raised(), []);
-    }
 }

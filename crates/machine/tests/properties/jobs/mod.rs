@@ -1,6 +1,7 @@
 //! Registered jobs, their schedules, named secrets and locks.
 
 mod alerts;
+mod deadlines;
 mod limits;
 mod locks;
 mod overlap;

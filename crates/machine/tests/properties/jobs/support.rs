@@ -127,6 +127,11 @@ pub(super) fn cancel(run: u64) -> Kind {
     Kind::Cancel(record::Cancel { run, ..Default::default() })
 }
 
+/// Lets the leader look at the schedule while no tick is due.
+pub(super) fn look(world: &mut World, now_ms: u64) {
+    world.accept(world.proposal(now_ms, vec![]));
+}
+
 impl World {
     /// A cluster with one large node, which has a lease.
     pub(super) fn with_node() -> World {

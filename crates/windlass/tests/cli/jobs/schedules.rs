@@ -72,6 +72,24 @@ fn ticks_of_an_outage_are_recorded() {
 }
 
 #[test]
+fn a_tick_that_an_outage_has_cost_is_late() {
+    let address = unique_addr();
+    let node = Home::new().up_at(address);
+    let schedule = "{every: 1s, catch_up: skip, deadline: 1s}";
+    apply(&node, &format!("name: t\nschedule: {schedule}\ntasks: [{{command: ['true']}}]"));
+    let home = node.crash();
+    std::thread::sleep(OUTAGE + OUTAGE);
+    let node = home.up_at(address);
+    let ticks = ledger(&node, "t", |ticks| ticks.iter().any(|tick| tick["reason"] == "window"));
+    let lost = ticks.iter().find(|tick| tick["reason"] == "window").unwrap();
+    let late = done(node.windlass(&["events", "--kind", "schedule_late"]));
+    let mut seconds = unix_seconds(&lost["at"])..=unix_seconds(&lost["last_at"]);
+    let alert =
+        |second: u64| format!("tick of {}", model::instant::rfc3339_seconds(second * 1_000));
+    assert!(seconds.any(|second| late.contains(&alert(second))), "{lost}\n{late}");
+}
+
+#[test]
 fn ticks_since_a_snapshot_are_not_repeated_after_its_restore() {
     let lease = ["--lease", "1s"];
     let node = Home::new().up_with(&lease);
