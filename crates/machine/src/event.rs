@@ -139,8 +139,12 @@ pub enum Event {
     },
     /// Something has happened to a registered job.
     Job(Box<JobEvent>),
-    /// An entry for the ledger of a schedule.
+    /// Ticks of a schedule are decided, and this is their entry for the ledger.
     Tick(Box<TickRecord>),
+    /// Ticks of a paused schedule are decided, and join the range that its pause keeps.
+    PausedTick(Box<TickRecord>),
+    /// Such a range has ended, and this is its entry for the ledger.
+    PausedRange(Box<TickRecord>),
     /// A schedule has raised an alert.
     Alert(Box<RaisedAlert>),
 }

@@ -35,7 +35,7 @@ pub const LEVEL_RERUN_RESULTS: u32 = 11;
 /// From this level on, a snapshot of the cluster has files and the results of elements.
 pub const LEVEL_SNAPSHOT_FILES: u32 = 11;
 /// From this level on, an alert checks its rights when it starts a job, and deadlines also count
-/// ticks that did not run and reruns.
+/// ticks that did not run and reruns. The ticks of a pause are one entry of the ledger.
 pub const LEVEL_ALERTS: u32 = 11;
 
 /// Why a record cannot be applied by this binary.

@@ -300,6 +300,8 @@ impl PublishBatch {
             | Event::PickRefused { .. }
             | Event::Job(_)
             | Event::Tick(_)
+            | Event::PausedTick(_)
+            | Event::PausedRange(_)
             | Event::Alert(_)
             | Event::Changed(_) => {}
             Event::Purge(runs) => self.purges.push((**runs).clone()),

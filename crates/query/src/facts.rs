@@ -35,7 +35,7 @@ pub fn facts(events: &[Event], time_ms: u64, level: u32) -> Vec<Fact> {
             Some(Fact::Run(Box::new(RunFact { head, job })))
         }
         Event::Changed(change) => Some(Fact::Change(Box::new(self::change(change, time_ms)))),
-        Event::Tick(record) => Some(Fact::Tick(record.clone())),
+        Event::Tick(record) | Event::PausedRange(record) => Some(Fact::Tick(record.clone())),
         _ => None,
     };
     events.iter().filter_map(fact).collect()

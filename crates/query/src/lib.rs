@@ -13,6 +13,7 @@ pub mod facts;
 mod graph;
 mod history_reader;
 pub mod jobs;
+pub mod ledger;
 mod list;
 mod live;
 pub mod locks;

@@ -45,14 +45,18 @@ function Calendar({ ledger, upcoming, zone, chosen, isLatest }) {
   for (const tick of ledger.entries) note(tick, stateOf(tick));
   const earliest = ledger.next && ledger.entries.at(-1)?.local.slice(0, 10);
   const planned = new Set(upcoming.map((tick) => tick.local.slice(0, 10)));
-  const today = new Date().toLocaleDateString("sv", { timeZone: zone });
+  const dayOf = (instant) => new Date(instant).toLocaleDateString("sv", { timeZone: zone });
+  const ranges = ledger.entries.filter((tick) => tick.count > 1 && stateOf(tick) === "not_run");
+  const gaps = ranges.map((range) => [dayOf(range.at), dayOf(range.last_at)]);
+  const today = dayOf(Date.now());
   const last = new Date(isLatest ? today : (ledger.entries[0]?.local.slice(0, 10) ?? today));
   const monday = last.getTime() - (((last.getUTCDay() + 6) % 7) + 7 * (WEEKS - 1)) * DAY_MS;
   const cell = (_, at) => {
     const date = new Date(monday + at * DAY_MS).toISOString().slice(0, 10);
     const counts = days.get(date);
     const day = html`<span>${at === 0 || date.endsWith("-01") ? date.slice(5) : date.slice(8)}</span>`;
-    const classes = `${date === today ? "today" : ""} ${counts?.not_run ? "hole" : ""}`;
+    const isHole = counts?.not_run || gaps.some(([from, to]) => from <= date && date <= to);
+    const classes = `${date === today ? "today" : ""} ${isHole ? "hole" : ""}`;
     if (!counts) {
       return html`<div class=${classes}>${day}<small>${date < earliest ? "…" : planned.has(date) && "due"}</small></div>`;
     }
@@ -63,7 +67,7 @@ function Calendar({ ledger, upcoming, zone, chosen, isLatest }) {
       ${["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"].map((name) => html`<small>${name}</small>`)}
       ${Array.from({ length: 7 * WEEKS }, cell)}
     </div>
-    <p class="muted">Hatched days have ticks that did not run.${earliest && " Earlier ticks are on the next page."}</p>`;
+    <p class="muted">Hatched days have ticks that did not run, or lie within a range of them.${earliest && " Earlier ticks are on the next page."}</p>`;
 }
 
 function BackfillFields({ id }) {

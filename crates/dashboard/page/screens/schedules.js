@@ -11,7 +11,7 @@ const COLUMNS = [
   ["Schedule", ({ id }) => html`<a href=${link(["schedules", id])}>${id}</a>`],
   ["When", ({ description, zone }) => html`${description} <small>${zone}</small>`, "grow"],
   ["Next", ({ paused, next_at }) => (paused ? html`<${State} state="paused" />` : html`<${Ago} at=${next_at} />`)],
-  ["Last", ({ last }) => last && html`<${Outcome} tick=${last} /> <small><${Ago} at=${last.at} /></small>`],
+  ["Last", ({ last }) => last && html`<${Outcome} tick=${last} /> <small><${Ago} at=${last.last_at} /></small>`],
 ];
 
 function All({ query: { cursor } }) {

@@ -48,6 +48,8 @@ pub struct Pause {
     pub because: Cause,
     /// Since when, Unix milliseconds.
     pub since_ms: u64,
+    /// The ticks that it has cost so far. They go to the ledger as one entry when no more can follow.
+    pub ticks: Option<TickRecord>,
 }
 
 /// A tick that should run, or runs.
@@ -106,6 +108,11 @@ impl Schedule {
         self.waiting.shrink();
         self.backfill.shrink();
         self.deadlines.shrink();
+    }
+
+    /// The entry of the ledger that its pause is still adding to.
+    pub fn paused_ticks(&self) -> Option<&TickRecord> {
+        self.paused.as_ref()?.ticks.as_ref()
     }
 
     /// When the leader has to look at it next: for a tick, or for a deadline.

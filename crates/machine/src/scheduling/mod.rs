@@ -8,25 +8,26 @@
 //!      └──a run is in its way, and it may not wait─> skipped(overlap), missed(max)
 //! ```
 //!
-//! Each arrow to the right is one entry of the ledger. All of this is decided here, in the step that
+//! Each arrow to the right is an entry of the ledger. All of this is decided here, in the step that
 //! changes the state, so that a new leader has nothing to reconstruct.
 
 mod alerts;
 mod overlap;
+mod pause;
 mod results;
 
 use std::sync::Arc;
 
 use model::definition::AlertKind;
 use model::{
-    Cause, JobDefinition, JobId, JobSpec, RunId, ScheduleId, ScheduleSpec, Source, TickOutcome,
+    JobDefinition, JobId, JobSpec, RunId, ScheduleId, ScheduleSpec, Source, TickOutcome,
     TickRecord, Trigger, instant,
 };
 use proto::record::DueTick;
 
 use crate::context::Context;
-use crate::event::{Event, JobChange};
-use crate::jobs::{JobVersion, Pause, PendingTick, Schedule};
+use crate::event::Event;
+use crate::jobs::{JobVersion, PendingTick, Schedule};
 use crate::new_run;
 use crate::record::LEVEL_ALERTS;
 use crate::runs::Runs;
@@ -132,7 +133,7 @@ impl Scheduler<'_> {
             self.watch_missed(deadline.deadline_ms, deadline.tick_ms);
         }
         let (last_ms, count) = (sent.last_ms.max(first.tick.at_ms), sent.more + 1);
-        self.add_to_ledger(TickRecord { last_ms, count, ..self.entry(first, outcome) });
+        self.record_due(TickRecord { last_ms, count, ..self.entry(first, outcome) });
     }
 
     fn entry(
@@ -155,13 +156,21 @@ impl Scheduler<'_> {
 
     fn add_to_ledger(&mut self, record: TickRecord) {
         self.context.events.push(Event::Tick(Box::new(record.clone())));
+        self.alert_if_missed(&record);
+        self.note_last(record);
+    }
+
+    fn alert_if_missed(&mut self, record: &TickRecord) {
         // Those who request a tick or a pause know what they have done.
         let is_requested = matches!(record.trigger, Trigger::Backfill | Trigger::Manual)
             || (record.outcome == TickOutcome::Paused
                 && !self.schedule.paused.as_ref().is_some_and(|pause| pause.is_automatic()));
         if record.outcome.is_missed() && !is_requested {
-            self.raise(AlertKind::Missed, record.tick.at_ms, record.run, describe_missed(&record));
+            self.raise(AlertKind::Missed, record.tick.at_ms, record.run, describe_missed(record));
         }
+    }
+
+    fn note_last(&mut self, record: TickRecord) {
         let is_latest =
             self.schedule.last.as_ref().is_none_or(|last| last.last_ms <= record.last_ms);
         if is_latest && record.trigger != Trigger::Backfill {
@@ -169,32 +178,9 @@ impl Scheduler<'_> {
         }
     }
 
-    /// Pauses the schedule. Ticks that wait are missed; backfills go on.
-    pub(crate) fn pause(&mut self, because: Cause) {
-        let change = JobChange::Paused { schedule: self.id.name.clone() };
-        self.context.events.push(Event::job(&self.id.job, change, &because));
-        let since_ms =
-            self.schedule.paused.as_ref().map_or(self.context.now_ms, |pause| pause.since_ms);
-        let pause = Pause { because, since_ms };
-        if !pause.is_automatic() {
-            self.schedule.deadlines.clear();
-        }
-        self.schedule.paused = Some(Box::new(pause));
-        for pending in self.schedule.waiting.take() {
-            self.record(pending, TickOutcome::Paused, None, "");
-        }
-    }
-
-    pub(crate) fn resume(&mut self, because: &Cause) {
-        if self.schedule.paused.take().is_some() {
-            self.schedule.failures = 0;
-            let change = JobChange::Resumed { schedule: self.id.name.clone() };
-            self.context.events.push(Event::job(&self.id.job, change, because));
-        }
-    }
-
     /// Refuses all ticks that wait. Nobody needs an alert for a schedule that they remove.
     pub(crate) fn drop_all(&mut self, why: &str) {
+        self.end_paused_range();
         for pending in self.schedule.waiting.take() {
             let record =
                 TickRecord { detail: why.to_owned(), ..self.entry(pending, TickOutcome::Refused) };

@@ -18,8 +18,7 @@ impl Scheduler<'_> {
     pub(crate) fn admit_due(&mut self, pending: PendingTick, deadline_ms: u64, has_backlog: bool) {
         if self.schedule.paused.is_some() {
             self.watch_missed(deadline_ms, pending.tick.at_ms);
-            self.record(pending, TickOutcome::Paused, None, "");
-            return;
+            return self.record_due(self.entry(pending, TickOutcome::Paused));
         }
         self.watch_deadline(deadline_ms, pending.tick.at_ms);
         // Ticks of an election or an outage arrive together. They would not have overlapped.

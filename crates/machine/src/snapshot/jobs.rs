@@ -55,6 +55,7 @@ fn schedule_item(job: &JobId, schedule: &Schedule) -> SnapshotSchedule {
         unknown_until_ms: schedule.unknown_until_ms,
         paused: schedule.paused.as_ref().map(|pause| pause.because.clone().into()),
         paused_ms: schedule.paused.as_ref().map_or(0, |pause| pause.since_ms),
+        paused_ticks: schedule.paused_ticks().map(Into::into),
         failures: schedule.failures,
         is_alerting: schedule.is_alerting,
         alerted_tick_ms: schedule.alerted_tick_ms,
@@ -107,9 +108,10 @@ pub(super) fn add_schedule(state: &mut State, item: SnapshotSchedule) -> ItemRes
         })
     };
     let active = |tick: &SnapshotTick| pending(tick).map(|pending| (RunId(tick.run), pending));
-    let last =
-        item.last.map(TickRecord::try_from).transpose().map_err(|error| error.to_string())?;
-    let since_ms = item.paused_ms;
+    let record = |record: Option<proto::job::TickRecord>| {
+        record.map(TickRecord::try_from).transpose().map_err(|error| error.to_string())
+    };
+    let (last, ticks, since_ms) = (record(item.last)?, record(item.paused_ticks)?, item.paused_ms);
     let schedule = Schedule {
         name: item.name.into(),
         first_applied_ms: item.first_applied_ms,
@@ -117,7 +119,9 @@ pub(super) fn add_schedule(state: &mut State, item: SnapshotSchedule) -> ItemRes
         next_ms: item.next_ms,
         local_s: item.local_s,
         unknown_until_ms: item.unknown_until_ms,
-        paused: item.paused.map(|because| Box::new(Pause { because: because.into(), since_ms })),
+        paused: item
+            .paused
+            .map(|because| Box::new(Pause { because: because.into(), since_ms, ticks })),
         failures: item.failures,
         is_alerting: item.is_alerting,
         alerted_tick_ms: item.alerted_tick_ms,

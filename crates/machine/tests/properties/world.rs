@@ -95,7 +95,7 @@ impl World {
                 *self.changes.entry(change.action).or_default() += 1;
             }
             Event::RunCreated { run } => self.check_created(run),
-            Event::Tick(record) => self.ledger.push(*record),
+            Event::Tick(record) | Event::PausedRange(record) => self.ledger.push(*record),
             Event::Alert(alert) => self.alerts.push(*alert),
             Event::NodeVoided { node, epoch } => {
                 let incarnation = self.state.cluster().unwrap().incarnation;

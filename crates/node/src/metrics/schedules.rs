@@ -53,7 +53,7 @@ impl Schedules {
     pub(crate) fn count_events(&self, events: &[Event]) {
         for event in events {
             match event {
-                Event::Tick(record) => {
+                Event::Tick(record) | Event::PausedTick(record) => {
                     self.ticks[record.outcome as usize].inc_by(record.count);
                     let is_timed = matches!(record.trigger, Trigger::Schedule | Trigger::Failover);
                     if is_timed && record.outcome == TickOutcome::Ran {

@@ -94,6 +94,8 @@ impl Describer<'_> {
             // change nothing that clients see, or are reported when the node is lost.
             machine::Event::Changed(_)
             | machine::Event::Tick(_)
+            | machine::Event::PausedTick(_)
+            | machine::Event::PausedRange(_)
             | machine::Event::Purge(_)
             | machine::Event::PickRefused { .. }
             | machine::Event::NodeVoided { .. }

@@ -43,6 +43,7 @@ pub fn day(view: &View, history: &History, now_ms: u64) -> Day {
     let since_ms = (now_ms / HOUR_MS).saturating_sub(HOURS as u64 - 1) * HOUR_MS;
     let hours = vec![BTreeMap::new(); HOURS];
     let mut day = Day { since_ms, hours, late: late(view, history), ..Day::default() };
+    day.count_paused_ticks(view, history);
     let (runs, ticks) = (day.count_runs(history), day.count_ticks(view, history));
     Day { is_complete: runs && ticks && !history.is_copy_pending(), ..day }
 }
@@ -56,6 +57,26 @@ impl Day {
                 *self.hours[hour.min(HOURS - 1)].entry(head.profile.state).or_default() += 1;
             }
         })
+    }
+
+    /// Counts the ranges of schedules that have paused themselves, which history does not have yet.
+    fn count_paused_ticks(&mut self, view: &View, history: &History) {
+        let mut zones = Zones::default();
+        for (id, job) in view.state.jobs().iter() {
+            for (position, schedule) in job.schedules.iter().enumerate() {
+                let Some(range) = schedule.paused_ticks() else { continue };
+                if range.last_ms < self.since_ms || !has_paused_itself(view, &range.schedule) {
+                    continue;
+                }
+                let after_ms = range.tick.at_ms.max(self.since_ms).saturating_sub(1);
+                let timetable = FoundJob::current(id, job).timetable(position, &mut zones);
+                let of_day = timetable.map(|of| of.calendar().count(after_ms, range.last_ms));
+                self.ticks_missed += of_day.unwrap_or(range.count).min(range.count);
+                if self.missed.len() < LISTED_MAX {
+                    self.missed.push(tick_status(view, history, range));
+                }
+            }
+        }
     }
 
     /// Returns whether it has seen all ticks.

@@ -183,6 +183,8 @@ impl World {
             | Event::Started { .. }
             | Event::Job(_)
             | Event::Tick(_)
+            | Event::PausedTick(_)
+            | Event::PausedRange(_)
             | Event::Alert(_)
             | Event::Purge(_)
             | Event::Changed(_) => None,

@@ -5,6 +5,7 @@ mod deadlines;
 mod limits;
 mod locks;
 mod overlap;
+mod pauses;
 mod random;
 mod schedules;
 mod secrets;

@@ -1,6 +1,8 @@
 //! Random commands for a schedule and a lock, among all the others: every tick gets exactly one
 //! entry in the ledger, runs overlap only where they may, and a lock is never given beyond its size.
 
+use std::collections::BTreeSet;
+
 use machine::{Answer, State};
 use model::Trigger;
 use model::definition::{Alert, AlertKind, AlertTarget, Deadline, Overlap};
@@ -117,9 +119,17 @@ proptest! {
         prop_assert_eq!(rendered(&restored(&world.state, 100)), rendered(&world.state));
         world.accept(set_lock("db", 100));
         world.finish();
-        let mut seconds: Vec<_> = world.decided().into_iter().map(|(second, _)| second).collect();
-        seconds.sort();
-        prop_assert_eq!(seconds, (1..next).collect::<Vec<_>>());
+        let open = world.nightly().and_then(|job| job.schedules[0].paused_ticks());
+        let mut entries: Vec<_> = world.ledger.iter().chain(open).collect();
+        // Ticks on request have taken seconds from within the range of a pause.
+        entries.sort_by_key(|entry| entry.count);
+        let mut seconds = BTreeSet::new();
+        for entry in entries {
+            let range = entry.tick.at_ms / 1_000..=entry.last_ms / 1_000;
+            let own = range.filter(|second| seconds.insert(*second)).count();
+            prop_assert_eq!(own as u64, entry.count, "{:?}", entry);
+        }
+        prop_assert_eq!(seconds, (1..next).collect::<BTreeSet<_>>());
 
         let mut second = State::new();
         for (batch, index) in world.batches.iter().zip(1..) {

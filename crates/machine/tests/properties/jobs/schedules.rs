@@ -120,7 +120,7 @@ fn without_the_token_of_its_author_a_job_is_paused_until_it_is_applied_again() {
         world.step(loss);
         world.end(1, SUCCESS);
         world.tick([3]);
-        assert_eq!(world.decided(), [(1, Ran), (2, Refused), (3, Paused)]);
+        assert_eq!(world.decided(), [(1, Ran), (2, Refused)]);
         assert_eq!(world.raised(), [(3, AlertKind::Missed)]);
         for request in [set_paused(false), run_now(4, true), backfill([1])] {
             assert!(matches!(world.refuse(request), Refusal::AuthorRevoked { .. }));
@@ -128,7 +128,7 @@ fn without_the_token_of_its_author_a_job_is_paused_until_it_is_applied_again() {
         let again = world.accept(apply_with("t2", &nightly(|_| ())));
         assert_eq!(again, Answer::JobsApplied(vec![AppliedJob { version: 2, changed: true }]));
         world.tick([4]);
-        assert_eq!(world.decided(), [(4, Ran)]);
+        assert_eq!(world.decided(), [(3, Paused), (4, Ran)]);
     }
 }
 
@@ -138,7 +138,7 @@ fn a_job_is_paused_if_its_token_is_revoked_while_it_is_being_applied() {
     world.accept(revoke_token(0));
     world.accept(apply_with("t0", &overlapping(Overlap::Allow)));
     world.tick([1]);
-    assert_eq!(world.decided(), [(1, Paused)]);
+    assert_eq!(world.schedule().paused_ticks().unwrap().count, 1);
 }
 
 #[test]

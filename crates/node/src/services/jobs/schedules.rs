@@ -7,6 +7,7 @@ use proto::api;
 use proto::record::{self, DueTick, command::Kind};
 use query::HistoryReader;
 use query::jobs::{FoundJob, tick_status};
+use query::ledger::ledger_page;
 use timetable::Zones;
 
 use crate::cluster::commit::{Committer, unexpected};
@@ -77,7 +78,7 @@ impl Schedules<'_> {
         let view = self.state.view().await?;
         self.history.require_complete()?;
         let read = |history: &History| {
-            let page = history.ticks(&filter, before, limit);
+            let page = ledger_page(&view, history, &filter, before, limit);
             let ticks = page.records.iter().map(|(_, record)| tick_status(&view, history, record));
             (ticks.collect::<Vec<_>>(), page.next, page.damaged)
         };

@@ -73,7 +73,7 @@ impl Ledger {
             match event {
                 Event::Job(event) => self.job_changed(event, &mut versions),
                 Event::RunEnded { run, .. } => _ = self.running.remove(run),
-                Event::Tick(entry) => {
+                Event::Tick(entry) | Event::PausedTick(entry) => {
                     let is_forced = entry.run.is_some_and(|run| forced.contains(&run));
                     let run = self.enter(entry, is_forced).map_err(|why| describe(entry, &why))?;
                     started.extend(run);

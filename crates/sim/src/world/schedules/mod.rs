@@ -52,7 +52,7 @@ impl World {
         }
         self.note_lock_sizes(batch, applied);
         for event in &applied.events {
-            if let Event::Tick(entry) = event {
+            if let Event::Tick(entry) | Event::PausedTick(entry) = event {
                 let TickRecord { schedule, tick, count, trigger, outcome, run, .. } = &**entry;
                 let at_ms = tick.at_ms;
                 note!(self, "ledger: {schedule} {at_ms} × {count}, {trigger}: {outcome} {run:?}");

@@ -63,3 +63,23 @@ fn the_warnings_of_a_file_are_in_a_header() {
     assert!(answer.header("windlass-warning").starts_with("tasks[0].script: has CR LF"));
     answer.with(200);
 }
+
+#[test]
+fn the_pages_of_a_ledger_have_each_range_of_a_pause_once() {
+    let node = Home::new().up();
+    let job = "name: j\nschedule: [{every: 1s}, {every: 2s}]\ntasks: [{command: ['true']}]";
+    post_yaml(&node, "", job).with(200);
+    done(node.windlass(&["schedule", "run", "j:1", "--force"]));
+    done(node.windlass(&["schedule", "pause", "j"]));
+    let paused = |ticks: &[Value]| ticks.iter().filter(|tick| tick["reason"] == "paused").count();
+    let all = super::ledger(&node, "j", |ticks| paused(ticks) == 2);
+    let (mut paged, mut query) = (Vec::new(), Some(String::new()));
+    while let Some(cursor) = query {
+        let path = format!("/v1/schedules/j/ticks?limit=1{cursor}");
+        let page = Call::get(&node, &path).answer().with(200);
+        paged.extend(page["ticks"].as_array().unwrap().iter().cloned());
+        query = page["next_cursor"].as_str().map(|cursor| format!("&cursor={cursor}"));
+    }
+    let key = |tick: &Value| ["schedule", "at", "outcome"].map(|field| tick[field].clone());
+    assert!(paged.iter().rev().map(key).eq(all.iter().map(key)), "{paged:#?}\n{all:#?}");
+}

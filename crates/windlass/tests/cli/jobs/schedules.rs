@@ -118,9 +118,12 @@ fn a_paused_schedule_records_its_ticks_and_says_why() {
     done(node.windlass(&[&EACH_SECOND[..], &["--name", "t", "--", "true"]].concat()));
     done(node.windlass(&["schedule", "pause", "t", "--reason", "new disk"]));
     assert!(done(node.windlass(&["schedule", "ls"])).contains("t is paused (user:ann): new disk"));
-    ledger(&node, "t", |ticks| ticks.iter().any(|tick| tick["reason"] == "paused"));
+    let is_range = |tick: &Value| tick["reason"] == "paused" && tick["count"].as_u64() >= Some(3);
+    assert_complete(&ledger(&node, "t", |ticks| ticks.last().is_some_and(is_range)));
     done(node.windlass(&["schedule", "resume", "t"]));
-    assert_complete(&ledger(&node, "t", |ticks| has_run_after(ticks, "paused")));
+    let ticks = ledger(&node, "t", |ticks| has_run_after(ticks, "paused"));
+    assert_complete(&ticks);
+    assert_eq!(ticks.iter().filter(|tick| tick["reason"] == "paused").count(), 1, "{ticks:#?}");
     let audit = done(node.windlass(&["audit"]));
     for action in ["apply-job", "pause-schedule", "resume-schedule"] {
         assert!(audit.contains(action), "{audit}");
