@@ -85,8 +85,8 @@ pub use process::{Process, SoftAndHard, Ulimit};
 pub use read::{Parsed, RequestBody, duplicate_fault, name, read};
 pub use read_job::read_job;
 pub use registered::{
-    AppliedJob, AppliedJobs, ChangeRequest, JobDetail, JobVersion, ParamValue, RegisteredJob,
-    RegisteredJobs, Source, StartJob, TaskNodes,
+    AppliedJob, AppliedJobs, ChangeRequest, JobDetail, JobVersion, ParamValue, PausedSchedule,
+    RegisteredJob, RegisteredJobs, Source, StartJob, TaskNodes,
 };
 pub use retries::{Backoff, Conditions, FailureClass, Retries};
 pub use run::counts;

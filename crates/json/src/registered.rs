@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
+use crate::element::Because;
 use crate::format::{at_ms, at_second, text};
 
 /// A page of registered jobs.
@@ -126,14 +127,38 @@ pub struct AppliedJob {
     pub version: u64,
     /// Whether that version is a new one.
     pub changed: bool,
-    /// The next tick of any of its schedules.
+    /// The next tick of any of its schedules that is not paused.
     pub next_at: Option<String>,
+    /// Its schedules that stay paused. Left out if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    pub paused: Vec<PausedSchedule>,
+    /// What its author should know, in sentences. Left out if there is nothing.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    pub warnings: Vec<String>,
     /// Only in a plan: how it differs from what is registered, as a unified diff of job files.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub diff: Option<String>,
     /// Only in a plan: where its tasks could run.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub tasks: Vec<TaskNodes>,
+}
+
+/// A schedule that stays paused when its job is applied.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct PausedSchedule {
+    /// `nightly:weekend`, or `nightly` if the job has no other schedule.
+    pub id: String,
+    /// Who or what has paused it, and why.
+    pub because: Because,
+}
+
+impl From<&api::PausedSchedule> for PausedSchedule {
+    fn from(paused: &api::PausedSchedule) -> PausedSchedule {
+        let because = (&paused.because.clone().unwrap_or_default()).into();
+        PausedSchedule { id: paused.id.clone(), because }
+    }
 }
 
 /// The nodes that could run a task.
@@ -171,6 +196,8 @@ impl AppliedJobs {
             version: job.version,
             changed: job.changed,
             next_at: at_second(job.next_ms),
+            paused: job.paused.iter().map(PausedSchedule::from).collect(),
+            warnings: job.warnings.clone(),
             diff: definition(job.after.as_ref())
                 .map(|after| diff(definition(job.before.as_ref()).as_ref(), &after)),
             tasks: job.tasks.iter().map(TaskNodes::from).collect(),

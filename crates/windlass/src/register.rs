@@ -3,12 +3,14 @@
 use model::JobDefinition;
 use model::definition::limits::{BYTES_MAX, TOO_LARGE};
 use model::job::Fault;
-use proto::api::{AppliedJob, ApplyJobsRequest, JobToRegister};
+use proto::api::{AppliedJob, ApplyJobsRequest, JobToRegister, PausedSchedule};
+use proto::job::Because;
 use tonic::{Code, Status};
 
 use crate::client::{self, Client};
 use crate::failure::Failure;
 use crate::job_file::{self, JobFile};
+use crate::show::table::printable;
 use crate::show::{out, time};
 use crate::transfer;
 
@@ -102,8 +104,17 @@ impl Registration {
 /// Prints what was applied.
 pub(crate) fn print(applied: &[AppliedJob], json: bool) -> Result<(), Failure> {
     match json {
-        true => out::json(&json::AppliedJobs::new(applied, jobfile::diff)),
-        false => applied.iter().try_for_each(|job| out::line(line(job, time::now_ms()))),
+        true => out::json(&json::AppliedJobs::new(applied, jobfile::diff))?,
+        false => applied.iter().try_for_each(|job| out::line(line(job, time::now_ms())))?,
+    }
+    warn(applied);
+    Ok(())
+}
+
+/// Prints the warnings of the node.
+pub(crate) fn warn(applied: &[AppliedJob]) {
+    for warning in applied.iter().flat_map(|job| &job.warnings) {
+        out::note(format!("warning: {}", printable(warning)));
     }
 }
 
@@ -113,17 +124,23 @@ fn line(job: &AppliedJob, now_ms: u64) -> String {
         (true, version) => format!("updated to version {version}"),
         (false, version) => format!("unchanged, version {version}"),
     };
-    format!("{}: {what}{}", job.job, next_tick(job, now_ms))
+    format!("{}: {what}{}", job.job, outlook(job, now_ms))
 }
 
-/// `; next tick at …`, or nothing.
-pub(crate) fn next_tick(job: &AppliedJob, now_ms: u64) -> String {
-    match job.next_ms {
+/// `; next tick …` and `; NAME stays paused …`, as far as they apply.
+pub(crate) fn outlook(job: &AppliedJob, now_ms: u64) -> String {
+    let mut text = match job.next_ms {
         0 => String::new(),
         next_ms => format!(
             "; next tick {} ({})",
             time::human_utc_ms(next_ms),
             time::until(now_ms, next_ms)
         ),
+    };
+    for PausedSchedule { id, because } in &job.paused {
+        let Because { actor, reason } = because.clone().unwrap_or_default();
+        let colon = if reason.is_empty() { "" } else { ": " };
+        text.push_str(&printable(&format!("; {id} stays paused ({actor}{colon}{reason})")));
     }
+    text
 }

@@ -3,14 +3,16 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{Cause, JobDefinition, JobId, Moment, RunId, Topology, Trigger};
+use model::{Cause, JobDefinition, JobId, Moment, RunId, ScheduleSpec, Topology, Trigger};
 use proto::record::{ApplyJobs, JobToApply, RemoveJob};
 
 use crate::answer::{Answer, Refusal};
 use crate::change::{Action, Change};
 use crate::context::Context;
 use crate::event::{Event, JobChange};
-use crate::jobs::{JobVersion, Jobs, Pause, PendingTick, RegisteredJob, Schedule, Sparse};
+use crate::jobs::{
+    JobVersion, Jobs, Pause, PendingTick, RegisteredJob, Schedule, Sparse, Succession,
+};
 use crate::scheduling::{self, Scheduler};
 use crate::state::State;
 
@@ -105,7 +107,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<JobDefinition, Refusal> {
     if is_valid { Ok(definition) } else { Err(proto::InvalidField("definition").into()) }
 }
 
-/// Makes a version the current one. A schedule keeps its state as long as it keeps its name.
+/// Makes a version the current one. A schedule that goes on keeps its state, also under another name.
 fn add_version(
     state: &mut State,
     context: &mut Context,
@@ -116,30 +118,31 @@ fn add_version(
     let id = definition.id();
     let earlier = state.jobs.get(&id).map(|job| job.current().definition().schedules);
     let earlier = earlier.unwrap_or_default();
+    let succession = Succession::new(&earlier, &definition.schedules, context.level);
     for (position, spec) in earlier.iter().enumerate() {
-        if definition.schedule(&spec.name).is_none() {
-            Scheduler::with(state, context, &id, position, |removed| {
+        match succession.successor(position).map(|at| &definition.schedules[at]) {
+            Some(later) if later.name == spec.name => {}
+            Some(_) => Scheduler::with(state, context, &id, position, |of| of.end_paused_range()),
+            None => Scheduler::with(state, context, &id, position, |removed| {
                 removed.drop_all("its schedule was removed")
-            });
+            }),
         }
     }
     let before = state.jobs.get(&id);
-    let schedules = definition.schedules.iter().map(|spec| {
-        let kept = before.and_then(|job| Some((job, job.position(&spec.name)?)));
-        let Some((job, position)) = kept else {
-            let active = surviving_runs(state, definition, &spec.name);
-            return Arc::new(Schedule { active, ..Schedule::new(&spec.name, now_ms) });
-        };
-        let mut schedule = job.schedules[position].clone();
-        if !earlier[position].has_same_ticks(spec) {
-            let schedule = Arc::make_mut(&mut schedule);
-            schedule.until_ms = schedule.until_ms.max(now_ms);
-            (schedule.next_ms, schedule.local_s) = (Some(0), 0);
+    let old = before.map_or(&[][..], |job| &job.schedules);
+    let continued = (0..old.len()).filter(|at| succession.successor(*at).is_some());
+    let taken: BTreeSet<RunId> =
+        continued.flat_map(|at| old[at].active.iter().map(|(run, _)| *run)).collect();
+    let schedules = definition.schedules.iter().enumerate().map(|(position, spec)| {
+        if let Some(at) = succession.predecessor(position) {
+            return continue_as(old[at].clone(), &earlier[at], spec, now_ms);
         }
-        if spec.deadline.is_none() && !schedule.deadlines.is_empty() {
-            Arc::make_mut(&mut schedule).deadlines.clear();
-        }
-        schedule
+        let mut active = surviving_runs(state, definition, &spec.name);
+        active.retain(|(run, _)| !taken.contains(run));
+        active.shrink();
+        let pause = succession.pause_source(position).and_then(|at| old[at].paused.as_deref());
+        let paused = pause.map(|pause| Box::new(Pause { ticks: None, ..pause.clone() }));
+        Arc::new(Schedule { active, paused, ..Schedule::new(&spec.name, now_ms) })
     });
     let kept = before.map_or(&[][..], |job| &job.versions);
     let kept = &kept[kept.len().saturating_sub(RegisteredJob::VERSIONS_MAX - 1)..];
@@ -153,12 +156,32 @@ fn add_version(
     state.jobs.insert(id.clone(), job);
     for position in positions {
         Scheduler::with(state, context, &id, position, |scheduler| {
-            let paused = scheduler.schedule.paused.as_ref();
-            if paused.is_some_and(|pause| pause.because.actor == Pause::TOKEN) {
+            if scheduler.schedule.paused.as_ref().is_some_and(|pause| pause.is_for_token()) {
                 scheduler.resume(&because);
             }
         });
     }
+}
+
+/// The state of a schedule after its description has changed from `earlier` to `spec`.
+fn continue_as(
+    mut schedule: Arc<Schedule>,
+    earlier: &ScheduleSpec,
+    spec: &ScheduleSpec,
+    now_ms: u64,
+) -> Arc<Schedule> {
+    if earlier.name != spec.name {
+        Arc::make_mut(&mut schedule).name = spec.name.as_str().into();
+    }
+    if !earlier.has_same_ticks(spec) {
+        let schedule = Arc::make_mut(&mut schedule);
+        schedule.until_ms = schedule.until_ms.max(now_ms);
+        (schedule.next_ms, schedule.local_s) = (Some(0), 0);
+    }
+    if spec.deadline.is_none() && !schedule.deadlines.is_empty() {
+        Arc::make_mut(&mut schedule).deadlines.clear();
+    }
+    schedule
 }
 
 /// The live runs of an earlier schedule of this name, oldest first. A schedule that is removed and

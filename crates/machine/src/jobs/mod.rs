@@ -5,6 +5,7 @@
 
 mod schedule;
 mod sparse;
+mod succession;
 mod webhooks;
 
 use std::ops::Bound;
@@ -15,6 +16,7 @@ use model::{Cause, JobDefinition, JobId, ScheduleId};
 
 pub use schedule::{Pause, PendingTick, Schedule};
 pub use sparse::Sparse;
+pub use succession::Succession;
 pub use webhooks::Webhooks;
 
 /// The registered jobs.

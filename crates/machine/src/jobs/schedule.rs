@@ -67,6 +67,11 @@ impl Pause {
     /// The actor of a pause because the author's token is no longer valid.
     pub(crate) const TOKEN: &str = "token-revoked";
 
+    /// Whether it ends when the job is applied with a valid token.
+    pub fn is_for_token(&self) -> bool {
+        self.because.actor == Pause::TOKEN
+    }
+
     /// Whether nobody has asked for it, so that somebody has to be told about missed ticks.
     pub fn is_automatic(&self) -> bool {
         [Pause::FAILURES, Pause::TOKEN].contains(&self.because.actor.as_str())

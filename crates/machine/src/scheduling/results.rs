@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use model::definition::AlertKind;
-use model::{Cause, JobId, RunId, TaskState, TickOutcome, Trigger, instant};
+use model::{Cause, JobId, RunId, Source, TaskState, TickOutcome, Trigger, instant};
 
 use super::Scheduler;
 use crate::context::Context;
 use crate::event::Event;
-use crate::jobs::{Pause, RegisteredJob, Schedule};
+use crate::jobs::{Pause, RegisteredJob, Schedule, Succession};
 use crate::run::Run;
 use crate::state::State;
 
@@ -25,14 +25,30 @@ pub(crate) fn settle(state: &mut State, context: &mut Context) {
         let Event::RunEnded { run, last, .. } = event else { continue };
         let Some(source) = &last.spec.source else { continue };
         let id = JobId::new(&last.spec.namespace, &last.spec.name);
-        let job = state.jobs.get(&id);
-        if let Some(position) = job.and_then(|job| job.position(&source.schedule)) {
+        let position = state.jobs.get(&id).and_then(|job| match last.rerun_of {
+            Some(_) => position_now(job, source, context.level),
+            None => position_with_run(job, *run, source),
+        });
+        if let Some(position) = position {
             let (run, last) = (*run, last.clone());
             Scheduler::with(state, context, &id, position, |scheduler| {
                 scheduler.run_ended(run, &last)
             });
         }
     }
+}
+
+/// The schedule that waits for the end of this run. It may have had another name when that began.
+fn position_with_run(job: &RegisteredJob, run: RunId, source: &Source) -> Option<usize> {
+    let has_run = |at: &usize| job.schedules[*at].active.iter().any(|(active, _)| *active == run);
+    job.position(&source.schedule).into_iter().chain(0..job.schedules.len()).find(has_run)
+}
+
+/// The schedule that continues the one that a run came from.
+fn position_now(job: &RegisteredJob, source: &Source, level: u32) -> Option<usize> {
+    let earlier = job.version(source.version)?.definition().schedules;
+    let position = earlier.iter().position(|spec| spec.name == source.schedule)?;
+    Succession::new(&earlier, &job.current().definition().schedules, level).successor(position)
 }
 
 /// Pauses the schedules whose author had this token.

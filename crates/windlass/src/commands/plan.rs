@@ -53,6 +53,7 @@ async fn plan(args: Args, target: Target) -> Result<u8, Failure> {
         let texts = planned.iter().zip(&plan.jobs).map(|(job, shown)| text(job, shown));
         out::data(texts.collect::<Vec<_>>().join("\n"))?;
     }
+    register::warn(&planned);
     Ok(u8::from(planned.iter().any(|job| job.changed)))
 }
 
@@ -69,7 +70,7 @@ fn text(job: &AppliedJob, shown: &json::AppliedJob) -> String {
     let mut text = format!(
         "{}: {what}{}\n{}",
         job.job,
-        register::next_tick(job, time::now_ms()),
+        register::outlook(job, time::now_ms()),
         diff::colored(changes)
     );
     let mut places: Vec<(&str, usize, String)> = Vec::new();

@@ -135,3 +135,19 @@ fn a_rerun_does_not_count_for_later_ticks() {
     look(&mut world, 20_000);
     assert_eq!(world.raised(), [(1, Failed), (2, Failed), (2, Late)]);
 }
+
+#[test]
+fn a_rerun_counts_for_a_schedule_that_has_moved() {
+    let mut definition = with_deadline();
+    let mut world = World::with_job(&definition);
+    let again = fail(&mut world, 1, "ann");
+    definition.schedules[0].name = "2".into();
+    definition
+        .schedules
+        .insert(0, model::ScheduleSpec::new(model::definition::Timing::Every(7_000)));
+    world.accept(apply(&definition));
+    assert_eq!(world.nightly().unwrap().schedules[1].deadlines.len(), 1);
+    world.accept(again);
+    world.end(2, SUCCESS);
+    assert!(world.nightly().unwrap().schedules[1].deadlines.is_empty());
+}

@@ -1,8 +1,9 @@
-//! The ticks of a pause are one range.
+//! The ticks of a pause are one range, and a pause stays with its schedule when the job is edited.
 
 use machine::LEVEL_ALERTS;
 use model::TickOutcome::{self, Excluded, Paused, Ran, Restore};
-use model::Trigger;
+use model::definition::{AlertKind, Timing};
+use model::{JobDefinition, ScheduleSpec, Trigger};
 use proto::record::DueTick;
 
 use super::support::*;
@@ -60,4 +61,54 @@ fn older_batches_have_an_entry_for_each_paused_tick() {
     let ticks = [1, 2].map(|second| due(second, Trigger::Schedule)).into();
     world.apply_at(LEVEL_ALERTS - 1, world.proposal(2_000, ticks), (1, 1));
     assert_eq!(world.decided(), [(1, Paused), (2, Paused)]);
+}
+
+/// The job `nightly` with unnamed schedules that have these intervals.
+fn every(seconds: &[u64]) -> JobDefinition {
+    let schedule = |(seconds, position): (&u64, u32)| ScheduleSpec {
+        name: position.to_string(),
+        ..ScheduleSpec::new(Timing::Every(seconds * 1_000))
+    };
+    JobDefinition { schedules: seconds.iter().zip(1..).map(schedule).collect(), ..job("nightly") }
+}
+
+fn pauses(world: &World) -> Vec<bool> {
+    world.nightly().unwrap().schedules.iter().map(|schedule| schedule.paused.is_some()).collect()
+}
+
+#[test]
+fn a_pause_moves_with_its_schedule() {
+    let mut world = paused();
+    world.tick([1, 2]);
+    world.accept(apply(&every(&[7, 1])));
+    assert_eq!(pauses(&world), [false, true]);
+    assert_eq!(ranges(&world), [(1, 2, 2, Paused)], "these ticks were those of `1`");
+    world.accept(apply(&every(&[1, 8, 7])));
+    assert_eq!(pauses(&world), [true, false, false]);
+    world.accept(apply(&every(&[8, 7])));
+    assert_eq!(pauses(&world), [false, false]);
+}
+
+#[test]
+fn the_pause_of_an_only_schedule_holds_for_all_that_replace_it() {
+    let mut world = paused();
+    world.accept(apply(&every(&[7, 8])));
+    assert_eq!(pauses(&world), [true, true]);
+}
+
+#[test]
+fn a_schedule_that_moves_takes_its_runs_along() {
+    for (before, after, position) in [(&[1][..], &[7, 1][..], 1), (&[1, 7], &[8, 7, 1], 2)] {
+        let mut world = World::with_job(&every(before));
+        world.tick([1]);
+        world.accept(apply(&every(after)));
+        let of = |world: &World, count: fn(&machine::Schedule) -> usize| {
+            let schedules = world.nightly().unwrap().schedules.iter().enumerate();
+            Vec::from_iter(schedules.filter(|(_, one)| count(one) > 0).map(|(at, _)| at))
+        };
+        assert_eq!(of(&world, |schedule| schedule.active.len()), [position]);
+        world.end(1, FAILURE);
+        assert_eq!(of(&world, |schedule| schedule.failures as usize), [position]);
+        assert_eq!(world.raised(), [(1, AlertKind::Failed)]);
+    }
 }

@@ -1,5 +1,6 @@
 //! Registered jobs: applying, reading and removing them.
 
+mod outlook;
 mod schedules;
 
 use std::collections::BTreeSet;
@@ -15,7 +16,7 @@ use query::View;
 use query::blocking::in_place;
 use query::jobs::{self, FoundJob};
 use sha2::{Digest, Sha256};
-use timetable::{Timetable, Zones};
+use timetable::Zones;
 
 pub(crate) use schedules::Schedules;
 
@@ -104,8 +105,7 @@ impl Jobs<'_> {
                 job: job.definition.id().to_string(),
                 version: version.version,
                 changed: version.changed,
-                next_ms: next_ms(&view, &job.definition, &mut zones).unwrap_or(0),
-                ..api::AppliedJob::default()
+                ..outlook::outlook(&view, &job.definition, now_us() / 1_000, &mut zones)
             };
             if is_dry_run { with_plan(applied, &view, &job.definition) } else { applied }
         };
@@ -233,20 +233,6 @@ fn past_times(view: &View, definition: &JobDefinition) -> Vec<Fault> {
         _ => None,
     };
     definition.schedules.iter().enumerate().filter_map(fault).collect()
-}
-
-/// The next tick of any schedule of a definition, once it is applied.
-fn next_ms(view: &View, definition: &JobDefinition, zones: &mut Zones) -> Option<u64> {
-    let (job, now_ms) = (view.state.jobs().get(&definition.id()), now_us() / 1_000);
-    let next = definition.schedules.iter().filter_map(|spec| {
-        let known = job.and_then(|job| Some(&job.schedules[job.position(&spec.name)?]));
-        let first_applied_ms = known.map_or(now_ms, |known| known.first_applied_ms);
-        Timetable::new(spec, &definition.job.name, first_applied_ms, zones)
-            .ok()?
-            .ticks(now_ms)
-            .next()
-    });
-    next.map(|tick| tick.at_ms).min()
 }
 
 /// Adds what is registered, what would be, and where its tasks could run.

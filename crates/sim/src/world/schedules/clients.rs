@@ -12,6 +12,8 @@ use crate::world::{MS, SECOND, World, note, task};
 
 const JOBS: usize = 3;
 const OWNER: &str = "ann";
+/// The names of schedules. They are not positions, so a schedule goes on as long as it keeps its name.
+const NAMES: [&str; 2] = ["a", "b"];
 /// The lock whose size is never set, and the one of which a task may need two.
 const SINGLE: &str = "single";
 const POOL: &str = "pool";
@@ -86,7 +88,8 @@ impl World {
         }
         self.add_locks(&mut job);
         let count = if self.rng.chance(300) { 2 } else { 1 };
-        let schedules = (1..=count).map(|name| draw_schedule(&mut self.rng, name)).collect();
+        let schedules =
+            NAMES[..count].iter().map(|name| draw_schedule(&mut self.rng, name)).collect();
         JobDefinition { job, params: Vec::new(), schedules }
     }
 
@@ -123,7 +126,7 @@ impl World {
     /// Pauses, resumes, runs or backfills a schedule, removes its job, or sets the size of a lock.
     fn draw_command(&mut self, at: usize) -> Kind {
         let (job, owner) = (format!("job{at}"), OWNER.to_owned());
-        let schedule = if self.rng.chance(800) { "1" } else { "2" }.to_owned();
+        let schedule = if self.rng.chance(800) { NAMES[0] } else { NAMES[1] }.to_owned();
         let second_ms = self.right_ms() / 1_000 * 1_000;
         let tick = |ago_s: u64| DueTick { at_ms: second_ms - ago_s * 1_000, ..DueTick::default() };
         let (because, from) = (None, None);
@@ -219,7 +222,7 @@ impl World {
     }
 }
 
-fn draw_schedule(rng: &mut Rng, name: u32) -> ScheduleSpec {
+fn draw_schedule(rng: &mut Rng, name: &str) -> ScheduleSpec {
     let timing = match rng.chance(500) {
         true => Timing::Every(*rng.pick(&[1, 1, 2, 3, 7, 90]).expect("there are choices") * 1_000),
         false => {
@@ -241,7 +244,7 @@ fn draw_schedule(rng: &mut Rng, name: u32) -> ScheduleSpec {
         max: rng.within(1, 4) as u32,
     };
     let pause_after_failures = if rng.chance(150) { rng.within(1, 2) as u32 } else { 0 };
-    let name = name.to_string();
+    let name = name.to_owned();
     ScheduleSpec { name, overlap, catch_up, pause_after_failures, ..ScheduleSpec::new(timing) }
 }
 

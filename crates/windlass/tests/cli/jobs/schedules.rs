@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::{FAR, apply, done, ledger, read, refused, run_tick};
+use super::{FAR, apply, done, ledger, read, refused, run_tick, write};
 use crate::node::{Home, unique_addr, until};
 
 /// Long enough for a tick to be too old.
@@ -127,6 +127,29 @@ fn a_paused_schedule_records_its_ticks_and_says_why() {
     let audit = done(node.windlass(&["audit"]));
     for action in ["apply-job", "pause-schedule", "resume-schedule"] {
         assert!(audit.contains(action), "{audit}");
+    }
+}
+
+#[test]
+fn plan_and_apply_say_what_becomes_of_a_pause() {
+    let node = Home::new().up();
+    let job =
+        |schedules: &str| format!("name: t\nschedule: [{schedules}]\ntasks: [{{command: [a]}}]");
+    apply(&node, &job(FAR));
+    done(node.windlass(&["schedule", "pause", "t", "--reason", "repairs"]));
+    let others = "{at: 2098-01-01 00:00}";
+    let edits = [
+        (job(&format!("{others}, {FAR}")), "; t:2 stays paused (user:ann: repairs)", true),
+        (job(others), "warning: the paused schedule `t:2` is not in the new version", false),
+    ];
+    for (edited, said, is_paused) in edits {
+        write(&node, "job.yaml", &edited);
+        for command in ["plan", "apply"] {
+            let shown = node.windlass(&[command, "job.yaml"]).to_string();
+            assert!(shown.contains(said) && shown.contains("next tick 2098"), "{shown}");
+        }
+        let listed = done(node.windlass(&["schedule", "ls"]));
+        assert_eq!(listed.contains("t:2 is paused (user:ann): repairs"), is_paused, "{listed}");
     }
 }
 

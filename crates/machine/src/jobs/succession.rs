@@ -1,0 +1,138 @@
+//! Which schedule of a new version of a job continues which of an earlier one.
+//!
+//! A schedule without a name is named by its position, which changes when another is put before it.
+//! So names alone would give its pause, its runs and its deadlines to a stranger.
+
+use model::ScheduleSpec;
+
+use crate::record::LEVEL_ALERTS;
+
+/// The pairs of an earlier and a later schedule that are the same.
+#[derive(Clone, Debug)]
+pub struct Succession {
+    /// For each later schedule, the position of the earlier one.
+    predecessors: Vec<Option<usize>>,
+    /// The job had one schedule, and none of the later ones has its times or its own name.
+    replaces_only_one: bool,
+}
+
+/// A schedule with its position.
+type Placed<'a> = (usize, &'a ScheduleSpec);
+
+impl Succession {
+    /// Pairs the schedules by the rules of this record level, the most certain ones first.
+    pub fn new(earlier: &[ScheduleSpec], later: &[ScheduleSpec], level: u32) -> Succession {
+        let mut pairs =
+            Succession { predecessors: vec![None; later.len()], replaces_only_one: false };
+        if level >= LEVEL_ALERTS {
+            let likenesses: [fn(Placed<'_>, Placed<'_>) -> bool; 5] = [
+                |a, b| a.1.name == b.1.name && (has_own_name(a) || has_own_name(b)),
+                |(_, a), (_, b)| {
+                    a.has_same_ticks(b) && (&a.params, &a.exclude) == (&b.params, &b.exclude)
+                },
+                |(_, a), (_, b)| a.has_same_ticks(b) && a.params == b.params,
+                |(_, a), (_, b)| a.has_same_ticks(b),
+                |(_, a), (_, b)| a.timing == b.timing,
+            ];
+            likenesses.into_iter().for_each(|is_same| pairs.add(earlier, later, is_same));
+            pairs.replaces_only_one = earlier.len() == 1 && pairs.successor(0).is_none();
+        }
+        pairs.add(earlier, later, |(_, a), (_, b)| a.name == b.name);
+        if pairs.replaces_only_one {
+            pairs.add(earlier, later, |_, _| true);
+        }
+        pairs
+    }
+
+    /// Pairs those that are alike and have no partner yet, in their order.
+    fn add(
+        &mut self,
+        earlier: &[ScheduleSpec],
+        later: &[ScheduleSpec],
+        is_same: fn(Placed<'_>, Placed<'_>) -> bool,
+    ) {
+        for new in later.iter().enumerate() {
+            if self.predecessors[new.0].is_none() {
+                let mut free =
+                    earlier.iter().enumerate().filter(|old| self.successor(old.0).is_none());
+                self.predecessors[new.0] = free.find(|old| is_same(*old, new)).map(|old| old.0);
+            }
+        }
+    }
+
+    /// The earlier schedule that this later one continues.
+    pub fn predecessor(&self, later: usize) -> Option<usize> {
+        self.predecessors[later]
+    }
+
+    /// The later schedule that continues this earlier one.
+    pub fn successor(&self, earlier: usize) -> Option<usize> {
+        self.predecessors.iter().position(|position| *position == Some(earlier))
+    }
+
+    /// The earlier schedule whose pause holds for this later one. That of a job's only schedule
+    /// holds for all that replace it.
+    pub fn pause_source(&self, later: usize) -> Option<usize> {
+        self.predecessor(later).or(self.replaces_only_one.then_some(0))
+    }
+}
+
+fn has_own_name((position, spec): Placed<'_>) -> bool {
+    spec.name != (position + 1).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use model::definition::Timing;
+
+    use super::*;
+
+    /// Each word is `[NAME=]TIMES[@ZONE]`.
+    fn schedules(words: &str) -> Vec<ScheduleSpec> {
+        let schedule = |(at, word): (usize, &str)| {
+            let position = (at + 1).to_string();
+            let (name, rest) = word.split_once('=').unwrap_or((&position, word));
+            let (times, zone) = rest.split_once('@').unwrap_or((rest, "UTC"));
+            let (name, zone) = (name.to_owned(), zone.to_owned());
+            ScheduleSpec { name, zone, ..ScheduleSpec::new(Timing::cron(times)) }
+        };
+        words.split_whitespace().enumerate().map(schedule).collect()
+    }
+
+    /// For each later schedule the position of the one whose pause it gets, or `-`.
+    fn sources(earlier: &str, later: &str, level: u32) -> String {
+        let later = schedules(later);
+        let pairs = Succession::new(&schedules(earlier), &later, level);
+        let show = |at| pairs.pause_source(at).map_or("-".to_owned(), |at| at.to_string());
+        (0..later.len()).map(show).collect()
+    }
+
+    #[test]
+    fn a_schedule_is_known_by_its_own_name_then_by_its_times_then_by_its_position() {
+        for (earlier, later, expected) in [
+            ("a", "b a", "-0"),
+            ("a b", "b", "1"),
+            ("a b c", "c a b", "201"),
+            ("a b", "a c", "01"),
+            ("a b", "b c", "1-"),
+            ("a b", "x=b y=a", "10"),
+            ("x=a y=b", "x=b y=a", "01"),
+            ("x=a y=b", "x=a z=c", "0-"),
+            ("a@Asia a@Europe", "a@Europe", "1"),
+            ("a", "b@Asia a@Asia", "-0"),
+            ("a a", "a a a", "01-"),
+            ("x=a", "y=b", "0"),
+            ("x=a", "b c", "00"),
+            ("a", "b c", "00"),
+            ("", "a", "-"),
+        ] {
+            assert_eq!(sources(earlier, later, LEVEL_ALERTS), expected, "{earlier} -> {later}");
+        }
+    }
+
+    #[test]
+    fn older_batches_go_by_names_alone() {
+        assert_eq!(sources("a", "b a", LEVEL_ALERTS - 1), "0-");
+        assert_eq!(sources("x=a", "y=a", LEVEL_ALERTS - 1), "-");
+    }
+}

@@ -1,0 +1,54 @@
+//! What becomes of the schedules of a job when a definition is applied.
+
+use machine::{Schedule, Succession};
+use model::{JobDefinition, ScheduleSpec};
+use proto::api;
+use query::View;
+use query::jobs::FoundJob;
+use timetable::{Timetable, Zones};
+
+/// The next tick, the pauses that go on, and a warning for each that ends. `view` is from before the
+/// definition is applied.
+pub(super) fn outlook(
+    view: &View,
+    definition: &JobDefinition,
+    now_ms: u64,
+    zones: &mut Zones,
+) -> api::AppliedJob {
+    let id = definition.id();
+    let before = FoundJob::find(view, &id, None).ok();
+    let (specs, states) = before.as_ref().map_or((&[][..], &[][..]), |before| {
+        (&before.definition.schedules[..], &before.job.schedules[..])
+    });
+    let succession = Succession::new(specs, &definition.schedules, view.state.level());
+    let label = |all: &[ScheduleSpec], at: usize| match all.len() {
+        1 => id.to_string(),
+        _ => format!("{id}:{}", all[at].name),
+    };
+    let (mut applied, mut next) = (api::AppliedJob::default(), Vec::new());
+    for (position, spec) in definition.schedules.iter().enumerate() {
+        if let Some(because) = succession.pause_source(position).and_then(|at| pause(&states[at])) {
+            let id = label(&definition.schedules, position);
+            applied.paused.push(api::PausedSchedule { id, because: Some(because.clone().into()) });
+            continue;
+        }
+        let known = succession.predecessor(position).map(|at| states[at].first_applied_ms);
+        let timetable = Timetable::new(spec, id.name(), known.unwrap_or(now_ms), zones);
+        next.extend(
+            timetable.ok().and_then(|of| of.calendar().next(now_ms)).map(|tick| tick.at_ms),
+        );
+    }
+    let removed = (0..states.len()).filter(|at| succession.successor(*at).is_none());
+    applied.warnings.extend(removed.filter(|at| pause(&states[*at]).is_some()).map(|at| {
+        format!(
+            "the paused schedule `{}` is not in the new version, so its pause ends",
+            label(specs, at)
+        )
+    }));
+    api::AppliedJob { next_ms: next.into_iter().min().unwrap_or(0), ..applied }
+}
+
+/// Why a schedule is paused, unless applying its job resumes it.
+fn pause(schedule: &Schedule) -> Option<&model::Cause> {
+    schedule.paused.as_ref().filter(|pause| !pause.is_for_token()).map(|pause| &pause.because)
+}
