@@ -59,6 +59,37 @@ pub struct Schedule {
     pub backfill: u64,
     /// The number of its runs that have failed since the last one succeeded.
     pub failures: u32,
+    /// For each receiver that its last alert has not reached, why. Left out if there is none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    pub undelivered: Vec<UndeliveredAlert>,
+}
+
+/// An alert that has not reached its receiver.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct UndeliveredAlert {
+    /// `nightly:weekend`, or `nightly` if the job has no other schedule.
+    pub schedule: String,
+    /// `missed`, `late`, `failed` or `recovered`.
+    pub alert: String,
+    /// The job that it should have started; `null` for a webhook.
+    pub job: Option<String>,
+    /// What went wrong.
+    #[schema(example = "the response was 400 Bad Request")]
+    pub error: String,
+    /// When it failed in this way.
+    pub failed_at: Option<String>,
+    /// Whether it is still tried again.
+    pub retried: bool,
+}
+
+impl From<&api::UndeliveredAlert> for UndeliveredAlert {
+    fn from(sent: &api::UndeliveredAlert) -> UndeliveredAlert {
+        let api::UndeliveredAlert { schedule, alert, job, error, failed_ms, retried } =
+            sent.clone();
+        let (job, failed_at) = (text(&job), at_ms(failed_ms));
+        UndeliveredAlert { schedule, alert, job, error, failed_at, retried }
+    }
 }
 
 impl From<&api::ScheduleStatus> for Schedule {
@@ -82,6 +113,7 @@ impl From<&api::ScheduleStatus> for Schedule {
             waiting: status.waiting,
             backfill: status.backfill,
             failures: status.failures,
+            undelivered: status.undelivered.iter().map(UndeliveredAlert::from).collect(),
         }
     }
 }

@@ -66,6 +66,7 @@ pub use import::{Import, ImportNote, ImportedJob};
 pub use job::{Job, Keep, Retention};
 pub use ledger::{
     Backfill, Backfilled, Ledger, RequestedTick, RunSchedule, Schedule, Schedules, TickRecord,
+    UndeliveredAlert,
 };
 pub use limits::{Enforce, Enforcement, IoRates, Limits, Load, OnOom, Usage};
 pub use lock::{Lock, Locks, SetLock};

@@ -10,6 +10,7 @@ use utoipa::ToSchema;
 
 use crate::element::Because;
 use crate::format::{at_ms, at_second, text};
+use crate::ledger::UndeliveredAlert;
 
 /// A page of registered jobs.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
@@ -44,6 +45,10 @@ pub struct RegisteredJob {
     pub schedules: u32,
     /// The next tick of any of its schedules that is not paused.
     pub next_at: Option<String>,
+    /// The alerts of its schedules that have not reached their receivers. Left out if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    pub undelivered: Vec<UndeliveredAlert>,
 }
 
 impl From<&api::JobSummary> for RegisteredJob {
@@ -55,6 +60,7 @@ impl From<&api::JobSummary> for RegisteredJob {
             command: job.command.clone(),
             schedules: job.schedules,
             next_at: at_second(job.next_ms),
+            undelivered: job.undelivered.iter().map(UndeliveredAlert::from).collect(),
         }
     }
 }

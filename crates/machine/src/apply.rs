@@ -11,7 +11,9 @@ use crate::event::Event;
 use crate::fire;
 use crate::graph;
 use crate::prepared::PreparedJob;
-use crate::record::{LEVEL_APPROVAL_LIMITS, LEVEL_GRAPHS, LEVEL_JOBS, LEVEL_PROCESSORS};
+use crate::record::{
+    LEVEL_ALERTS, LEVEL_APPROVAL_LIMITS, LEVEL_GRAPHS, LEVEL_JOBS, LEVEL_PROCESSORS,
+};
 use crate::scheduling;
 use crate::state::State;
 use crate::timers;
@@ -139,7 +141,8 @@ impl State {
             Some(Kind::PauseSchedule(pause)) => command::schedule::pause(self, context, pause),
             Some(Kind::RunSchedule(run)) => command::schedule::run(self, context, run),
             Some(Kind::BackfillSchedule(fill)) => command::schedule::backfill(self, context, fill),
-            Some(Kind::EndWebhook(end)) => Ok(command::schedule::end_webhook(self, context, end)),
+            Some(Kind::EndWebhook(end)) => Ok(command::webhook::end(self, context, end)),
+            Some(Kind::FailWebhook(fail)) => Ok(command::webhook::fail(self, context, fail)),
             Some(Kind::SetSecret(set)) => command::secret::set(self, context, set),
             Some(Kind::RemoveSecret(remove)) => command::secret::remove(self, context, remove),
             Some(Kind::SetLock(set)) => command::lock::set(self, context, set),
@@ -169,6 +172,7 @@ impl State {
 /// The level that a batch needs for a command to count.
 fn level_of(kind: &Kind) -> u32 {
     match kind {
+        Kind::FailWebhook(_) => LEVEL_ALERTS,
         Kind::AddProcessor(_) => LEVEL_PROCESSORS,
         Kind::Approve(_) | Kind::StageTasks(_) => LEVEL_GRAPHS,
         Kind::ApplyJobs(_)

@@ -188,6 +188,8 @@ pub enum JobChange {
     },
     /// One of its alerts has not reached a receiver.
     AlertUndelivered,
+    /// A request for one of its webhooks has failed, and is tried again.
+    WebhookFailed,
 }
 
 /// An alert of a schedule.

@@ -35,8 +35,8 @@ pub const LEVEL_RERUN_RESULTS: u32 = 11;
 /// From this level on, a snapshot of the cluster has files and the results of elements.
 pub const LEVEL_SNAPSHOT_FILES: u32 = 11;
 /// From this level on, an alert checks its rights when it starts a job, and deadlines also count
-/// ticks that did not run and reruns. The ticks of a pause are one entry of the ledger, and a
-/// schedule keeps its state when it moves within its job.
+/// ticks that did not run and reruns. The ticks of a pause are one entry of the ledger. A schedule
+/// keeps its state when it moves within its job, and remembers alerts that were not delivered.
 pub const LEVEL_ALERTS: u32 = 11;
 
 /// Why a record cannot be applied by this binary.

@@ -9,9 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use journal::Leadership;
+use machine::LEVEL_ALERTS;
 use model::SecretRef;
 use model::instant::{rfc3339_ms, rfc3339_seconds};
-use proto::record::{EndWebhook, Webhook, command::Kind};
+use proto::record::{EndWebhook, FailWebhook, Webhook, command::Kind};
 use query::View;
 use serde_json::json;
 use tokio::sync::{Semaphore, watch};
@@ -112,7 +113,7 @@ impl Webhooks {
 
     /// Posts a webhook until it is delivered or hopeless, and commits its end.
     async fn deliver(self: Arc<Self>, webhook: Arc<Webhook>) -> Receiver {
-        let mut pause = PAUSE_MIN;
+        let (mut pause, mut reported) = (PAUSE_MIN, None);
         let error = loop {
             if !self.views.borrow().state.webhooks().contains(webhook.id) {
                 // An earlier leader has delivered it.
@@ -129,6 +130,9 @@ impl Webhooks {
                         error,
                         "a webhook has failed and is tried again"
                     );
+                    if reported.as_ref() != Some(&error) && self.report(&webhook, &error).await {
+                        reported = Some(error);
+                    }
                 }
                 Err(error) => {
                     tracing::warn!(job = webhook.job, %error, "a webhook is given up");
@@ -143,6 +147,13 @@ impl Webhooks {
             tokio::time::sleep(PAUSE_MIN).await;
         }
         (webhook.job.clone(), webhook.url.clone())
+    }
+
+    /// Commits that a request has failed, so that users see it. Returns whether it is committed.
+    async fn report(&self, webhook: &Webhook, error: &str) -> bool {
+        let level = self.views.borrow().state.level();
+        let fail = Kind::FailWebhook(FailWebhook { id: webhook.id, error: error.to_owned() });
+        level >= LEVEL_ALERTS && self.committer.commit(fail).await.is_ok()
     }
 
     async fn post(&self, webhook: &Webhook) -> Result<(), webhook::Error> {

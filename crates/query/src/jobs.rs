@@ -103,7 +103,26 @@ impl FoundJob {
             command: facts::command(&self.definition.job),
             schedules: schedules.len() as u32,
             next_ms: next.min().unwrap_or(0),
+            undelivered: (0..schedules.len()).flat_map(|at| self.undelivered(at)).collect(),
         }
+    }
+
+    /// The id of a schedule as users write it.
+    fn label(&self, position: usize) -> String {
+        let name = self.job.schedules[position].name.clone();
+        self.job.schedule_label(&ScheduleId { job: self.id.clone(), name })
+    }
+
+    /// The alerts of a schedule that have not reached their receivers, without any URL.
+    fn undelivered(&self, position: usize) -> impl Iterator<Item = api::UndeliveredAlert> {
+        self.job.schedules[position].undelivered.iter().map(move |one| api::UndeliveredAlert {
+            schedule: self.label(position),
+            alert: one.kind.clone(),
+            job: if one.is_webhook { String::new() } else { one.receiver.clone() },
+            error: one.error.clone(),
+            failed_ms: one.failed_ms,
+            retried: one.is_retried,
+        })
     }
 
     /// The status of a schedule of the current version.
@@ -118,9 +137,8 @@ impl FoundJob {
         spec.hide_urls();
         let schedule = &self.job.schedules[position];
         let timetable = self.timetable(position, zones).ok();
-        let id = ScheduleId { job: self.id.clone(), name: schedule.name.clone() };
         api::ScheduleStatus {
-            id: self.job.schedule_label(&id),
+            id: self.label(position),
             job: self.id.to_string(),
             schedule: Some((&spec).into()),
             description: timetable.as_ref().map(Timetable::describe).unwrap_or_default(),
@@ -135,6 +153,7 @@ impl FoundJob {
             waiting: schedule.waiting.len() as u64,
             backfill: schedule.backfill.len() as u64,
             failures: schedule.failures,
+            undelivered: self.undelivered(position).collect(),
         }
     }
 }

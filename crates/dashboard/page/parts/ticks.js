@@ -35,6 +35,13 @@ export function Ledger({ ticks, withSchedule, empty }) {
   return html`<${Table} columns=${columns} rows=${ticks} empty=${empty} isStacked />`;
 }
 
+/** The alerts that have not reached their receivers, if there are any. */
+export const undeliveredAlerts = (alerts) =>
+  alerts?.map(({ alert, job, error, failed_at, retried }) => {
+    const receiver = job ? `job ${job}` : `webhook, ${retried ? "tried again" : "given up"}`;
+    return html`<div>${printable(`${alert} (${receiver}): ${error}`)} <small><${Ago} at=${failed_at} /></small></div>`;
+  });
+
 const CLOCK_CHANGES = {
   moved: "the clocks skip its time",
   first: "first of two such times",

@@ -9,6 +9,7 @@ import { go, link, linkWith } from "../lib/route.js";
 import { Action } from "../parts/action.js";
 import { Ago, Code, Facts, Field, Heading, Loaded, Section, Table } from "../parts/basics.js";
 import { RunTable } from "../parts/run-table.js";
+import { undeliveredAlerts } from "../parts/ticks.js";
 import { html } from "../vendor/preact.js";
 
 async function load(id, version) {
@@ -49,6 +50,7 @@ function Body({ job, version, versions, definition, earlier, runs, schedules }) 
     Schedules:
       schedules.length > 0 &&
       schedules.map((one) => html`<div><a href=${link(["schedules", one.id])}>${one.description}</a></div>`),
+    "Undelivered alerts": undeliveredAlerts(job.undelivered),
     Runs: html`<a href=${link(["runs"], { name: job.name.split("/").at(-1), flat: true })}>all runs</a>`,
   };
   const columns = [

@@ -19,7 +19,7 @@ import {
   Section,
   State,
 } from "../parts/basics.js";
-import { Ledger, Preview, stateOf } from "../parts/ticks.js";
+import { Ledger, Preview, stateOf, undeliveredAlerts } from "../parts/ticks.js";
 import { html, useState } from "../vendor/preact.js";
 
 const DAY_MS = 86_400_000;
@@ -107,6 +107,7 @@ function Body({ schedule, preview, ledger, query }) {
       schedule.running.length > 0 && schedule.running.slice(0, 10).map((run) => html`<${RunLink} run=${run} />${" "}`),
     Waiting: schedule.waiting + schedule.backfill > 0 && count(schedule.waiting + schedule.backfill, "tick"),
     "Failures in a row": schedule.failures || null,
+    "Undelivered alerts": undeliveredAlerts(schedule.undelivered),
   };
   const ofDay = ledger.entries.filter((tick) => !query.day || tick.local.startsWith(query.day));
   const ticks = query.all ? ofDay : ofDay.slice(0, LEDGER_ROWS);

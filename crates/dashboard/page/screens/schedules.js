@@ -8,7 +8,11 @@ import { Ledger, Outcome, Preview } from "../parts/ticks.js";
 import { html } from "../vendor/preact.js";
 
 const COLUMNS = [
-  ["Schedule", ({ id }) => html`<a href=${link(["schedules", id])}>${id}</a>`],
+  [
+    "Schedule",
+    ({ id, undelivered }) =>
+      html`<a href=${link(["schedules", id])}>${id}</a>${undelivered && html` <small>alert undelivered</small>`}`,
+  ],
   ["When", ({ description, zone }) => html`${description} <small>${zone}</small>`, "grow"],
   ["Next", ({ paused, next_at }) => (paused ? html`<${State} state="paused" />` : html`<${Ago} at=${next_at} />`)],
   ["Last", ({ last }) => last && html`<${Outcome} tick=${last} /> <small><${Ago} at=${last.last_at} /></small>`],

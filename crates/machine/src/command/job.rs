@@ -181,6 +181,9 @@ fn continue_as(
     if spec.deadline.is_none() && !schedule.deadlines.is_empty() {
         Arc::make_mut(&mut schedule).deadlines.clear();
     }
+    if !schedule.undelivered.is_empty() {
+        Arc::make_mut(&mut schedule).undelivered.retain(|one| spec.has_receiver(&one.receiver));
+    }
     schedule
 }
 

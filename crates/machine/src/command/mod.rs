@@ -22,6 +22,7 @@ pub(crate) mod secret;
 pub(crate) mod set_priority;
 pub(crate) mod submit_job;
 pub(crate) mod token;
+pub(crate) mod webhook;
 
 use model::NodeId;
 

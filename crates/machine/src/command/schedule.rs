@@ -1,15 +1,14 @@
-//! The commands for schedules: the leader's `RecordTicks` and `EndWebhook`, and those of users.
+//! The commands for schedules: the leader's `RecordTicks`, and those of users.
 
 use model::{Cause, JobId, Moment, ScheduleId, TickOutcome, Trigger, instant};
 use proto::record::{
-    BackfillSchedule, DueTick, EndWebhook, PauseSchedule, RecordTicks, RunSchedule, ScheduleTicks,
+    BackfillSchedule, DueTick, PauseSchedule, RecordTicks, RunSchedule, ScheduleTicks,
 };
 
 use super::job::owned;
 use crate::answer::{Answer, Refusal};
 use crate::change::{Action, Change};
 use crate::context::Context;
-use crate::event::{Event, JobChange};
 use crate::jobs::{PendingTick, Schedule};
 use crate::scheduling::Scheduler;
 use crate::state::State;
@@ -133,21 +132,6 @@ pub(crate) fn backfill(
     let on = format!("{on} from {from} to {to}");
     context.record_change(Change::new(Action::Backfill, on, &because, backfill.from.as_ref()));
     Ok(Answer::Backfilled { dropped: 0 })
-}
-
-pub(crate) fn end_webhook(state: &mut State, context: &mut Context, end: &EndWebhook) -> Answer {
-    if let Some(webhook) = state.webhooks.remove(end.id)
-        && let Ok(job) = webhook.job.parse()
-        && !end.error.is_empty()
-    {
-        let why = format!("the webhook for `{}` was not delivered: {}", webhook.kind, end.error);
-        context.events.push(Event::job(
-            &job,
-            JobChange::AlertUndelivered,
-            &Cause::new("schedule", why),
-        ));
-    }
-    Answer::Done
 }
 
 /// The job, the position of the schedule, and its id as users write it.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use model::{Cause, Moment, RunId, TickRecord, Trigger};
+use proto::record::Undelivered;
 
 use super::Sparse;
 
@@ -37,6 +38,8 @@ pub struct Schedule {
     pub backfill: Sparse<PendingTick>,
     /// Deadlines that have not been met, earliest first, each with its tick.
     pub deadlines: Sparse<(u64, u64)>,
+    /// For each of its receivers that the last alert has not reached, why.
+    pub undelivered: Sparse<Undelivered>,
     /// What became of its latest tick, apart from backfills.
     pub last: Option<Box<TickRecord>>,
 }
@@ -103,6 +106,7 @@ impl Schedule {
             waiting: Sparse::default(),
             backfill: Sparse::default(),
             deadlines: Sparse::default(),
+            undelivered: Sparse::default(),
             last: None,
         }
     }
@@ -113,6 +117,7 @@ impl Schedule {
         self.waiting.shrink();
         self.backfill.shrink();
         self.deadlines.shrink();
+        self.undelivered.shrink();
     }
 
     /// The entry of the ledger that its pause is still adding to.

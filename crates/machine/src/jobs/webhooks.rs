@@ -36,6 +36,10 @@ impl Webhooks {
         self.by_id.contains_key(&id)
     }
 
+    pub(crate) fn get(&self, id: u64) -> Option<&Arc<Webhook>> {
+        self.by_id.get(&id)
+    }
+
     /// Those after this id, oldest first.
     pub fn after(&self, id: u64) -> impl Iterator<Item = &Arc<Webhook>> {
         self.by_id.range(id + 1..).map(|(_, webhook)| webhook)

@@ -2,7 +2,7 @@
 
 use model::definition::{AlertKind, AlertTarget};
 use model::{Cause, JobId, JobSpec, Moment, RunId, SecretRef, Source, instant};
-use proto::record::Webhook;
+use proto::record::{Undelivered, Webhook};
 
 use super::{ACTOR, Scheduler, with_authors_rights};
 use crate::event::{Event, JobChange, RaisedAlert};
@@ -31,15 +31,34 @@ impl Scheduler<'_> {
                 }
                 AlertTarget::Job(job) => self.start_job(&alert, job),
             };
-            if let Err(why) = sent {
-                let because = Cause::new(ACTOR, format!("the alert `{kind}` was dropped: {why}"));
-                self.context.events.push(Event::job(
-                    &self.id.job,
-                    JobChange::AlertUndelivered,
-                    &because,
-                ));
+            let is_webhook = matches!(target, AlertTarget::Webhook { .. });
+            match sent {
+                Ok(()) if is_webhook => {}
+                Ok(()) => self.note_delivered(target.receiver()),
+                Err(error) => {
+                    let why = Cause::new(ACTOR, format!("the alert `{kind}` was dropped: {error}"));
+                    let event = Event::job(&self.id.job, JobChange::AlertUndelivered, &why);
+                    self.context.events.push(event);
+                    let (receiver, kind) = (target.receiver().to_owned(), kind.to_string());
+                    let failure =
+                        Undelivered { receiver, is_webhook, kind, error, ..Undelivered::default() };
+                    self.note_undelivered(failure);
+                }
             }
         }
+    }
+
+    /// Remembers that an alert has not reached its receiver, until a later one does.
+    pub(crate) fn note_undelivered(&mut self, failure: Undelivered) {
+        if self.has_level_alerts() {
+            self.schedule.undelivered.retain(|earlier| earlier.receiver != failure.receiver);
+            let failed_ms = self.context.now_ms;
+            self.schedule.undelivered.push_back(Undelivered { failed_ms, ..failure });
+        }
+    }
+
+    pub(crate) fn note_delivered(&mut self, receiver: &str) {
+        self.schedule.undelivered.retain(|earlier| earlier.receiver != receiver);
     }
 
     fn add_webhook(

@@ -36,7 +36,7 @@ use crate::state::State;
 pub(crate) use results::{mark_restored, pause_unauthorized, settle};
 
 /// The actor of what a schedule does.
-const ACTOR: &str = "schedule";
+pub(crate) const ACTOR: &str = "schedule";
 
 /// Changes one schedule.
 pub(crate) struct Scheduler<'a> {

@@ -63,6 +63,7 @@ fn schedule_item(job: &JobId, schedule: &Schedule) -> SnapshotSchedule {
         waiting: schedule.waiting.iter().map(|pending| tick(RunId(0), pending)).collect(),
         backfill: schedule.backfill.iter().map(|pending| tick(RunId(0), pending)).collect(),
         deadlines: schedule.deadlines.iter().map(deadline).collect(),
+        undelivered: schedule.undelivered.iter().cloned().collect(),
         last: schedule.last.as_deref().map(Into::into),
     }
 }
@@ -129,6 +130,7 @@ pub(super) fn add_schedule(state: &mut State, item: SnapshotSchedule) -> ItemRes
         waiting: item.waiting.iter().map(pending).collect::<Result<_, _>>()?,
         backfill: item.backfill.iter().map(pending).collect::<Result<_, _>>()?,
         deadlines: item.deadlines.iter().map(|one| (one.deadline_ms, one.tick_ms)).collect(),
+        undelivered: item.undelivered.into_iter().collect(),
         last: last.map(Box::new),
     };
     if let Some(fault) = state.schedule_fault(&schedule) {

@@ -40,3 +40,13 @@ pub enum AlertTarget {
     /// A registered job of the same owner is started.
     Job(JobId),
 }
+
+impl AlertTarget {
+    /// The URL, or the id of the job.
+    pub fn receiver(&self) -> &str {
+        match self {
+            AlertTarget::Webhook { url, .. } => url,
+            AlertTarget::Job(id) => id.as_str(),
+        }
+    }
+}

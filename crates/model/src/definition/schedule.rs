@@ -2,6 +2,7 @@
 
 use super::alerts::{Alert, AlertTarget};
 use super::id::ScheduleId;
+use crate::job::SecretRef;
 use crate::named::named_enum;
 use crate::text::{self, InvalidAmount};
 
@@ -148,6 +149,19 @@ impl ScheduleSpec {
                 "hidden".clone_into(url);
             }
         }
+    }
+
+    /// Whether one of its alerts goes to this URL or job.
+    pub fn has_receiver(&self, receiver: &str) -> bool {
+        self.alerts.iter().any(|alert| alert.target.receiver() == receiver)
+    }
+
+    /// The named secrets that sign its webhooks.
+    pub fn webhook_secrets(&self) -> impl Iterator<Item = &SecretRef> {
+        self.alerts.iter().filter_map(|alert| match &alert.target {
+            AlertTarget::Webhook { secret, .. } => secret.as_ref(),
+            AlertTarget::Job(_) => None,
+        })
     }
 
     /// Whether both have their ticks at the same times.

@@ -65,11 +65,13 @@ pub enum EventKind {
     ScheduleRecovered,
     /// An alert has not reached a receiver.
     AlertUndelivered,
+    /// A request for a webhook has failed, and is tried again.
+    WebhookFailed,
 }
 
 impl EventKind {
     /// All kinds.
-    pub const ALL: [EventKind; 26] = [
+    pub const ALL: [EventKind; 27] = [
         EventKind::RunCreated,
         EventKind::Assigned,
         EventKind::Started,
@@ -96,6 +98,7 @@ impl EventKind {
         EventKind::ScheduleFailed,
         EventKind::ScheduleRecovered,
         EventKind::AlertUndelivered,
+        EventKind::WebhookFailed,
     ];
 
     /// Whether the event is observed by the control part and not part of the journal.
@@ -138,6 +141,7 @@ impl EventKind {
             EventKind::ScheduleFailed => "schedule_failed",
             EventKind::ScheduleRecovered => "schedule_recovered",
             EventKind::AlertUndelivered => "alert_undelivered",
+            EventKind::WebhookFailed => "webhook_failed",
         }
     }
 }

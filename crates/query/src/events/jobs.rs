@@ -22,6 +22,9 @@ pub(super) fn job(JobEvent { job, change, because }: &JobEvent, time_ms: u64) ->
         JobChange::AlertUndelivered => {
             (EventKind::AlertUndelivered, format!("an alert of {job} is lost"))
         }
+        JobChange::WebhookFailed => {
+            (EventKind::WebhookFailed, format!("a webhook of {job} has failed"))
+        }
     };
     let because = Some(Arc::new(because.clone()));
     Event { name: job.name().into(), summary, because, ..Event::new(kind, time_ms) }

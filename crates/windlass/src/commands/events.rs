@@ -25,7 +25,7 @@ elements_ended, run_ended, node_registered, node_lost, node_draining,
 node_drained, node_resumed, node_removed, node_connected, node_disconnected,
 node_degraded, node_recovered, job_applied, job_removed, schedule_paused,
 schedule_resumed, schedule_missed, schedule_late, schedule_failed,
-schedule_recovered, alert_undelivered.
+schedule_recovered, alert_undelivered, webhook_failed.
 
 The last line on stderr shows the `--after` to continue with. No event is then
 missed or repeated, except for changes of connections between nodes.";

@@ -10,7 +10,7 @@ use crate::client::{self, Client, Target};
 use crate::complete;
 use crate::failure::Failure;
 use crate::show::table::{Align, Table, printable};
-use crate::show::{diff, out, time};
+use crate::show::{diff, out, time, undelivered};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -119,10 +119,15 @@ async fn list(client: &Client, json: bool) -> Result<(), Failure> {
         return out::json(&json::RegisteredJobs::from(&all));
     }
     out::data(table(&all.jobs, time::now_ms()))?;
+    all.jobs.iter().for_each(note_undelivered);
     if all.jobs.is_empty() {
         out::note("no job is registered; `windlass apply FILE` registers one");
     }
     Ok(())
+}
+
+fn note_undelivered(job: &JobSummary) {
+    job.undelivered.iter().for_each(|one| out::note(undelivered::line(one, time::now_ms())));
 }
 
 fn table(jobs: &[JobSummary], now_ms: u64) -> String {
@@ -175,7 +180,9 @@ async fn show(client: &Client, args: ShowArgs) -> Result<(), Failure> {
     }
     let version = answer.versions.iter().find(|version| version.number == answer.version);
     let heading = version.map(|version| format!("# {}\n", heading(version))).unwrap_or_default();
-    out::data(heading + &jobfile::to_yaml(&definition))
+    out::data(heading + &jobfile::to_yaml(&definition))?;
+    answer.job.iter().for_each(note_undelivered);
+    Ok(())
 }
 
 /// `version 3, applied by user:ann at …: why`.

@@ -14,3 +14,4 @@ pub(crate) mod progress;
 pub(crate) mod resume;
 pub(crate) mod table;
 pub(crate) mod time;
+pub(crate) mod undelivered;

@@ -4,11 +4,11 @@ use machine::{LEVEL, LEVEL_ALERTS};
 use model::definition::AlertKind::{self, Failed, Late, Missed, Recovered};
 use model::definition::{Alert, AlertTarget};
 use model::{RunId, SecretRef};
-use proto::record::{EndWebhook, command::Kind};
+use proto::record::{EndWebhook, FailWebhook, command::Kind};
 
 use super::support::*;
 use crate::steps::{create_token, revoke_token};
-use crate::world::World;
+use crate::world::{World, rendered, restored};
 
 fn start(on: AlertKind, job: &str) -> Alert {
     Alert { on, target: AlertTarget::Job(job.parse().unwrap()) }
@@ -95,6 +95,7 @@ fn starts_page(level: u32, is_revoked: bool, change: impl FnOnce(&mut model::Job
     }
     world.apply_at(level, world.proposal(1_000, vec![lost(1, 1)]), (1, 1));
     assert_eq!(world.has_lost_an_alert(), world.live_runs().is_empty());
+    assert_eq!(world.has_lost_an_alert(), !world.schedule().undelivered.is_empty());
     !world.has_lost_an_alert()
 }
 
@@ -132,4 +133,34 @@ fn a_hundred_webhooks_of_a_job_wait_until_they_are_delivered_or_given_up() {
     }
     world.tick([103]);
     assert!(world.state.webhooks().after(0).map(|webhook| webhook.id).eq(3..=101));
+}
+
+#[test]
+fn a_schedule_remembers_each_receiver_that_its_last_alert_has_not_reached() {
+    let alerts = vec![webhook(Missed), Alert { on: Missed, ..webhook(Late) }];
+    let mut world = World::with_job(&nightly(|schedule| schedule.alerts = alerts));
+    world.tick(1..=4);
+    let end = |id, error: &str| Kind::EndWebhook(EndWebhook { id, error: error.into() });
+    let fail = |id, error: &str| Kind::FailWebhook(FailWebhook { id, error: error.into() });
+    let without_it = apply(&nightly(|schedule| schedule.alerts = vec![webhook(Late)]));
+    // Those with odd ids go to the first receiver.
+    for (command, expected) in [
+        (fail(1, "400"), &[("400", true)][..]),
+        (end(2, ""), &[("400", true)]),
+        (end(1, "410"), &[("410", false)]),
+        (fail(4, "503"), &[("410", false), ("503", true)]),
+        (end(4, ""), &[("410", false)]),
+        (fail(4, "too late"), &[("410", false)]),
+        (without_it, &[]),
+        (fail(3, "400"), &[]),
+    ] {
+        world.accept(command);
+        let noted = world.schedule().undelivered.iter().map(|one| (&*one.error, one.is_retried));
+        assert_eq!(noted.collect::<Vec<_>>(), expected);
+        assert_eq!(rendered(&restored(&world.state, 100)), rendered(&world.state));
+    }
+    for command in [fail(6, "400"), end(6, "410")] {
+        world.apply_at(LEVEL_ALERTS - 1, command, (1, 1));
+        assert!(world.schedule().undelivered.is_empty(), "older batches replay as they were");
+    }
 }

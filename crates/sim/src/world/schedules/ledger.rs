@@ -100,7 +100,7 @@ impl Ledger {
                 let orphans = orphans.filter(|run| !self.overlap.contains_key(&run.of.0));
                 orphans.for_each(|run| run.trigger = Trigger::Schedule);
             }
-            JobChange::AlertUndelivered => {}
+            JobChange::AlertUndelivered | JobChange::WebhookFailed => {}
         }
         self.note_paused();
     }

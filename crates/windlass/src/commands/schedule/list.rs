@@ -10,7 +10,7 @@ use crate::commands::job::PAGE;
 use crate::complete;
 use crate::failure::Failure;
 use crate::show::table::{Align, Table, printable};
-use crate::show::{out, time};
+use crate::show::{out, time, undelivered};
 
 #[derive(clap::Args, Debug)]
 pub(super) struct Args {
@@ -58,7 +58,7 @@ pub(super) async fn fetch(client: &Client, schedule: &str) -> Result<Vec<Schedul
     }
 }
 
-/// The table, and below it why schedules are paused.
+/// The table, and below it why schedules are paused and which alerts were not delivered.
 fn table(schedules: &[ScheduleStatus], now_ms: u64) -> String {
     let mut table = Table::new(
         &["NAME", "WHEN", "ZONE", "NEXT", "LAST", "RESULT"].map(|name| (name, Align::Left)),
@@ -90,6 +90,7 @@ fn table(schedules: &[ScheduleStatus], now_ms: u64) -> String {
                 format!("{} is paused ({}){colon}{}", status.id, because.actor, because.reason);
             notes.push_str(&format!("{}\n", printable(&note)));
         }
+        notes.extend(status.undelivered.iter().map(|one| undelivered::line(one, now_ms) + "\n"));
     }
     let gap = if notes.is_empty() { "" } else { "\n" };
     format!("{}{gap}{notes}", table.render())

@@ -93,6 +93,28 @@ fn webhooks_are_signed_retried_and_in_order() {
 }
 
 #[test]
+fn a_refused_webhook_is_shown_beside_its_job_until_it_arrives() {
+    let (node, hook) = (Home::new().up(), Hook::new());
+    apply(&node, &job_with(&format!("{{failed: {{webhook: '{}'}}}}", hook.url)));
+    run_tick(&node, "check");
+    hook.answer(400);
+    // The failure is committed before the next request, which waits for its answer.
+    let again = hook.next();
+    let said = "check: the alert `failed` has not reached its webhook, and is tried again: \
+                the response was 400 Bad Request";
+    for command in [&["schedule", "ls"][..], &["job", "ls"], &["job", "show", "check"]] {
+        let shown = node.windlass(command).to_string();
+        assert!(shown.contains(said), "{shown}");
+    }
+    let listed = || node.windlass(&["schedule", "ls", "--json"]).json()["schedules"][0].take();
+    assert_eq!(listed()["undelivered"][0]["retried"], true);
+    assert!(!listed().to_string().contains(&hook.url), "a URL may have a credential");
+    assert!(done(node.windlass(&["events", "--kind", "webhook_failed"])).contains("400"));
+    again.status.send(200).unwrap();
+    until(|| listed()["undelivered"].is_null().then_some(()));
+}
+
+#[test]
 fn a_webhook_survives_a_crash() {
     let address = unique_addr();
     let (node, hook) = (Home::new().up_at(address), Hook::new());

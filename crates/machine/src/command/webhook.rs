@@ -1,0 +1,76 @@
+//! `FailWebhook` and `EndWebhook`: what has become of the leader's requests.
+
+use model::{Cause, JobId};
+use proto::record::{EndWebhook, FailWebhook, Undelivered, Webhook};
+
+use crate::answer::Answer;
+use crate::context::Context;
+use crate::event::{Event, JobChange};
+use crate::scheduling::{ACTOR, Scheduler};
+use crate::state::State;
+
+pub(crate) fn fail(state: &mut State, context: &mut Context, fail: &FailWebhook) -> Answer {
+    if let Some(webhook) = state.webhooks.get(fail.id).cloned()
+        && let Ok(job) = webhook.job.parse()
+    {
+        let why = format!("the webhook for `{}` is tried again: {}", webhook.kind, fail.error);
+        context.events.push(Event::job(&job, JobChange::WebhookFailed, &Cause::new(ACTOR, why)));
+        note_failure(
+            state,
+            context,
+            &job,
+            undelivered(&webhook, &fail.error, true),
+            &webhook.schedule,
+        );
+    }
+    Answer::Done
+}
+
+pub(crate) fn end(state: &mut State, context: &mut Context, end: &EndWebhook) -> Answer {
+    let Some(webhook) = state.webhooks.remove(end.id) else { return Answer::Done };
+    let Ok(job) = webhook.job.parse() else { return Answer::Done };
+    if end.error.is_empty() {
+        note_delivery(state, context, &job, &webhook.url);
+    } else {
+        let why = format!("the webhook for `{}` was not delivered: {}", webhook.kind, end.error);
+        context.events.push(Event::job(&job, JobChange::AlertUndelivered, &Cause::new(ACTOR, why)));
+        note_failure(
+            state,
+            context,
+            &job,
+            undelivered(&webhook, &end.error, false),
+            &webhook.schedule,
+        );
+    }
+    Answer::Done
+}
+
+fn undelivered(webhook: &Webhook, error: &str, is_retried: bool) -> Undelivered {
+    let (receiver, kind, error) = (webhook.url.clone(), webhook.kind.clone(), error.to_owned());
+    Undelivered { receiver, is_webhook: true, kind, error, failed_ms: 0, is_retried }
+}
+
+/// Tells the schedule of this name, or another one that has the receiver if it has moved.
+fn note_failure(
+    state: &mut State,
+    context: &mut Context,
+    id: &JobId,
+    failure: Undelivered,
+    schedule: &str,
+) {
+    let Some(job) = state.jobs.get(id) else { return };
+    let specs = job.current().definition().schedules;
+    let mut positions = job.position(schedule).into_iter().chain(0..specs.len());
+    if let Some(position) = positions.find(|at| specs[*at].has_receiver(&failure.receiver)) {
+        Scheduler::with(state, context, id, position, |of| of.note_undelivered(failure));
+    }
+}
+
+fn note_delivery(state: &mut State, context: &mut Context, id: &JobId, url: &str) {
+    let Some(job) = state.jobs.get(id).cloned() else { return };
+    for (position, schedule) in job.schedules.iter().enumerate() {
+        if schedule.undelivered.iter().any(|failure| failure.receiver == url) {
+            Scheduler::with(state, context, id, position, |of| of.note_delivered(url));
+        }
+    }
+}
