@@ -4,7 +4,7 @@ use proto::api;
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
-use crate::format::at_ms;
+use crate::format::{at_ms, text};
 
 /// All named secrets.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
@@ -31,12 +31,15 @@ pub struct Secret {
     pub set_at: Option<String>,
     /// Who has last set it.
     pub set_by: String,
+    /// Only when it is set: what the caller should know about the value. Left out if there is nothing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 impl From<&api::SecretStatus> for Secret {
     fn from(secret: &api::SecretStatus) -> Secret {
-        let api::SecretStatus { name, owner, set_ms, author } = secret.clone();
-        Secret { name, owner, set_at: at_ms(set_ms), set_by: author }
+        let api::SecretStatus { name, owner, set_ms, author, warning } = secret.clone();
+        Secret { name, owner, set_at: at_ms(set_ms), set_by: author, warning: text(&warning) }
     }
 }
 

@@ -199,3 +199,10 @@ fn body(webhook: &Webhook) -> String {
     let (text, timestamp) = (format!("{job}: {summary}"), rfc3339_ms(webhook.raised_ms));
     json!({ "type": format!("schedule.{kind}"), "timestamp": timestamp, "text": text, "data": data }).to_string()
 }
+
+/// A warning about a secret that signs webhooks, unless their receivers can verify them as usual.
+pub(crate) fn secret_warning(name: &str, value: &str) -> Option<String> {
+    (!webhook::is_standard_secret(value)).then(|| format!(
+        "the secret `{name}` is not `whsec_` with padded base64, so the libraries of Standard Webhooks cannot verify what it signs; `echo whsec_$(openssl rand -base64 32)` makes one"
+    ))
+}

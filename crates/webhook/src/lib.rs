@@ -20,6 +20,8 @@ use rustls::{ClientConfig, RootCertStore};
 use tokio_rustls::TlsConnector;
 use tokio_util::either::Either;
 
+pub use signature::is_standard_secret;
+
 /// How long a request may take, from looking up the host to the status of the response.
 const TIMEOUT: Duration = Duration::from_secs(15);
 

@@ -32,12 +32,11 @@ impl Service {
             let why = format!("the secret `{name}` belongs to `{owner}`\nhint: remove it first");
             return Err(Refused::Conflict(why));
         }
+        let warning = self.handle.named_secrets().warning(&name, &value).await?.unwrap_or_default();
         self.handle_for(caller).named_secrets().set(&name, &owner, &value, because).await?;
-        Ok(self.secret(&name).await?.unwrap_or(SecretStatus {
-            name,
-            owner,
-            ..SecretStatus::default()
-        }))
+        let set = self.secret(&name).await?;
+        let set = set.unwrap_or(SecretStatus { name, owner, ..SecretStatus::default() });
+        Ok(SecretStatus { warning, ..set })
     }
 
     pub(crate) async fn list_secrets(
@@ -76,5 +75,6 @@ fn status(secret: &NamedSecret) -> SecretStatus {
         owner: owner.clone(),
         set_ms: *set_ms,
         author: author.clone(),
+        warning: String::new(),
     }
 }

@@ -57,6 +57,22 @@ impl NamedSecrets<'_> {
         self.committer.commit_done(Kind::SetSecret(set)).await
     }
 
+    /// A warning if this new value of a secret signs webhooks that their receivers cannot verify.
+    pub async fn warning(&self, name: &str, value: &[u8]) -> Result<Option<String>, Refused> {
+        let view = self.state.view().await?;
+        let signs = |job: &machine::RegisteredJob| {
+            let schedules = job.current().definition().schedules;
+            schedules.iter().flat_map(|one| one.webhook_secrets()).any(|secret| secret.name == name)
+        };
+        // No job uses a secret that is new.
+        let is_used = || {
+            view.state.secrets().get(name).is_some()
+                && in_place(|| view.state.jobs().iter().any(|(_, job)| signs(job)))
+        };
+        let warning = crate::webhooks::secret_warning(name, &String::from_utf8_lossy(value));
+        Ok(warning.filter(|_| value.starts_with(b"whsec_") || is_used()))
+    }
+
     /// Removes a secret of this owner, unless the current version of a job uses it.
     pub async fn remove(&self, name: &str, owner: &str, because: Cause) -> Result<(), Refused> {
         let view = self.state.view().await?;

@@ -138,6 +138,9 @@ async fn remove(
 }
 
 fn print(secret: &SecretStatus, what: &str, json: bool) -> Result<(), Failure> {
+    if !secret.warning.is_empty() {
+        out::note(format!("warning: {}", secret.warning));
+    }
     if json {
         out::json(&json::Secret::from(secret))
     } else {
@@ -152,7 +155,7 @@ async fn list(client: &Client, json: bool) -> Result<(), Failure> {
         return out::json(&json::Secrets::from(&answer));
     }
     let mut table = Table::new(&["NAME", "OWNER", "SET", "BY"].map(|name| (name, Align::Left)));
-    for SecretStatus { name, owner, set_ms, author } in answer.secrets {
+    for SecretStatus { name, owner, set_ms, author, .. } in answer.secrets {
         table.row(vec![name, owner, time::ago(time::now_ms(), set_ms), author]);
     }
     out::data(table.render())

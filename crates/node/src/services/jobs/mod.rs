@@ -3,13 +3,13 @@
 mod outlook;
 mod schedules;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use machine::{Answer, LEVEL_JOBS};
 use model::definition::{AlertTarget, Timing, limits};
 use model::job::Fault;
 use model::job::limits::FAULTS_MAX;
-use model::{Cause, JobDefinition, JobId, Refused};
+use model::{Cause, JobDefinition, JobId, Refused, SecretRef};
 use proto::api;
 use proto::record::{self, command::Kind};
 use query::View;
@@ -23,8 +23,8 @@ pub(crate) use schedules::Schedules;
 use super::submit::Submissions;
 use super::tasks_to_run::TasksToRun;
 use crate::cluster::commit::unexpected;
-use crate::secrets;
 use crate::traces::now_us;
+use crate::{secrets, webhooks};
 
 /// A job to register.
 #[derive(Clone, Debug)]
@@ -101,12 +101,13 @@ impl Jobs<'_> {
             }
         };
         let answer = |(job, version): (&JobToApply, machine::AppliedJob)| {
-            let applied = api::AppliedJob {
+            let mut applied = api::AppliedJob {
                 job: job.definition.id().to_string(),
                 version: version.version,
                 changed: version.changed,
                 ..outlook::outlook(&view, &job.definition, now_us() / 1_000, &mut zones)
             };
+            applied.warnings.extend(self.secret_warnings(&view, &job.definition));
             if is_dry_run { with_plan(applied, &view, &job.definition) } else { applied }
         };
         Ok(jobs.iter().zip(versions).map(answer).collect())
@@ -141,6 +142,18 @@ impl Jobs<'_> {
         }
         all.truncate(FAULTS_MAX);
         if all.is_empty() { Ok(()) } else { Err(Refused::InvalidJob(all)) }
+    }
+
+    /// A warning for each secret that signs webhooks in a way that their receivers do not expect.
+    fn secret_warnings(&self, view: &View, definition: &JobDefinition) -> Vec<String> {
+        let secrets = definition.schedules.iter().flat_map(|schedule| schedule.webhook_secrets());
+        let by_name: BTreeMap<_, _> = secrets.map(|secret| (&secret.name, secret)).collect();
+        let warning = |(name, secret): (&String, &SecretRef)| {
+            let opened =
+                self.submissions.secrets.unseal(&view.state.secrets().sealed(name, secret));
+            webhooks::secret_warning(name, &opened.ok()?.value)
+        };
+        by_name.into_iter().filter_map(warning).collect()
     }
 
     fn encode(&self, job: &JobToApply) -> Result<record::JobToApply, Refused> {

@@ -115,6 +115,21 @@ fn a_refused_webhook_is_shown_beside_its_job_until_it_arrives() {
 }
 
 #[test]
+fn a_secret_that_receivers_cannot_verify_gets_a_warning() {
+    let node = Home::new().up();
+    let warns = |command: &[&str]| node.windlass(command).to_string().contains("padded base64");
+    let set = |value: &str| {
+        write(&node, "key", value);
+        warns(&["secret", "set", "key", "--file", "key"])
+    };
+    assert_eq!(["text", "more text", "whsec_a2V5cw"].map(set), [false, false, true]);
+    write(&node, "job.yaml", &job_with("{failed: {webhook: 'http://127.0.0.1/', secret: key}}"));
+    assert!(warns(&["plan", "job.yaml"]) && warns(&["apply", "job.yaml"]));
+    assert_eq!(["text", "whsec_a2V5cw=="].map(set), [true, false]);
+    assert!(!warns(&["apply", "job.yaml"]));
+}
+
+#[test]
 fn a_webhook_survives_a_crash() {
     let address = unique_addr();
     let (node, hook) = (Home::new().up_at(address), Hook::new());
