@@ -37,8 +37,9 @@ usage: cargo xtask <chore>
                             break a rule at a time and have the simulation find it
   package [--profile NAME] [--out DIR] [binary] [deb] [image]
                             what people install, into `target/package`; the image needs a Docker Engine
-  soak [--minutes N] [--disk-mib N] [--binary PATH]
-                            work, kill and look for 30 minutes on a small disk of 512 MiB, and judge
+  soak [--minutes N] [--disk-mib N] [--slow N] [--binary PATH]
+                            work, kill and look for 30 minutes on a small disk of 512 MiB, and judge;
+                            `--binary` builds nothing; for a debug build, `--slow 10` makes pauses ten times as long
   upgrade [COMMIT]          upgrade a cluster of an older version under work, a node at a time, and back;
                             from the first release unless another commit is named
 ";

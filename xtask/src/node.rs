@@ -27,6 +27,8 @@ pub(crate) struct Node {
     peer: String,
     supervisor_pid: u32,
     guard_pid: u32,
+    /// How long a start may take.
+    start_max: Duration,
 }
 
 impl Node {
@@ -54,11 +56,25 @@ impl Node {
     ) -> Result<Self> {
         let daemon = spawn(&programs.windlass, &directory, verb, ANY_PORT, &args)?;
         let (api, peer) = (String::new(), String::new());
-        let (supervisor_pid, guard_pid) = (0, 0);
-        let mut node =
-            Self { programs, directory, args, daemon, api, peer, supervisor_pid, guard_pid };
+        let (supervisor_pid, guard_pid, start_max) = (0, 0, START_MAX);
+        let mut node = Self {
+            programs,
+            directory,
+            args,
+            daemon,
+            api,
+            peer,
+            supervisor_pid,
+            guard_pid,
+            start_max,
+        };
         node.wait_until_ready()?;
         Ok(node)
+    }
+
+    /// Lets a restart take this many times as long as usual, as a debug build needs for its journal.
+    pub(crate) fn allow_slow_starts(&mut self, slow: u32) {
+        self.start_max = START_MAX * slow.max(1);
     }
 
     /// Restarts a daemon that has exited; returns the time until it served.
@@ -100,6 +116,11 @@ impl Node {
     /// The processes of an idle node: daemon, supervisor and guard.
     pub(crate) fn pids(&self) -> [u32; 3] {
         [self.daemon.id(), self.supervisor_pid, self.guard_pid]
+    }
+
+    /// The address of its API.
+    pub(crate) fn api(&self) -> &str {
+        &self.api
     }
 
     /// The data directory.
@@ -153,7 +174,7 @@ impl Node {
     }
 
     fn wait_for(&mut self, ready_file: &Path) -> Result<Value> {
-        let deadline = Instant::now() + START_MAX;
+        let deadline = Instant::now() + self.start_max;
         loop {
             // A partially written file is not valid JSON.
             if let Some(ready) =

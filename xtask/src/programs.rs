@@ -28,6 +28,15 @@ impl Programs {
         let windlass = existing.map_or_else(|| load.with_file_name("windlass"), Path::to_owned);
         Ok(Programs { windlass, load })
     }
+
+    /// Builds only Windlass, unless there is an existing binary.
+    pub(crate) fn without_load(existing: Option<&Path>) -> Result<Programs> {
+        let windlass = match existing {
+            Some(path) => path.to_owned(),
+            None => build(&["--package", "windlass"], "windlass")?,
+        };
+        Ok(Programs { load: windlass.with_file_name("load"), windlass })
+    }
 }
 
 /// The profile of what is packaged and installed.

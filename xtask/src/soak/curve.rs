@@ -11,6 +11,7 @@ const HEIGHT: usize = 8;
 pub(super) fn all(samples: &Samples) -> String {
     let columns = [
         Column::DaemonMib,
+        Column::HeapMib,
         Column::SupervisorMib,
         Column::JournalMib,
         Column::HistoryMib,

@@ -1,6 +1,6 @@
 //! Faults injected during the soak test: the daemon is killed and restarted, and sometimes its supervisor, too.
 //!
-//! Nothing is killed in the middle third of the time.
+//! Nothing is killed between the first and the last sixth of the time.
 
 use std::process::Command;
 use std::sync::atomic::Ordering;
@@ -13,7 +13,7 @@ use super::tally::Tally;
 use crate::node::Node;
 
 /// The time between two kills; shorter if the whole test is short.
-const PAUSE_MAX: Duration = Duration::from_secs(60);
+const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// Every n-th kill hits the supervisor.
 const SUPERVISOR_EVERY: u32 = 4;
 
@@ -51,13 +51,13 @@ impl Damage {
     }
 }
 
-/// Whether this is in the middle third.
+/// Whether this is between the first and the last sixth.
 pub(super) fn is_calm(at: Duration, length: Duration) -> bool {
-    (length / 3..length * 2 / 3).contains(&at)
+    (length / 6..length * 5 / 6).contains(&at)
 }
 
 fn pause(length: Duration) -> Duration {
-    PAUSE_MAX.min(length / 8)
+    PAUSE_MAX.min(length / 24)
 }
 
 fn kill_supervisor(node: &Node) -> Result<()> {
@@ -72,10 +72,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_is_killed_in_the_middle_third() {
+    fn nothing_is_killed_in_the_middle() {
         let at = |seconds| is_calm(Duration::from_secs(seconds), Duration::from_secs(90));
-        assert_eq!([0, 29, 30, 59, 60].map(at), [false, false, true, true, false]);
+        assert_eq!([0, 14, 15, 74, 75].map(at), [false, false, true, true, false]);
         assert_eq!(pause(Duration::from_secs(1800)), PAUSE_MAX);
-        assert_eq!(pause(Duration::from_secs(120)), Duration::from_secs(15));
+        assert_eq!(pause(Duration::from_secs(120)), Duration::from_secs(5));
     }
 }

@@ -37,16 +37,24 @@ impl Disk {
     }
 
     /// Unmounts and deletes the disk.
-    pub(super) fn remove(self) -> Result<()> {
+    pub(super) fn remove(mut self) -> Result<()> {
         self.unmount();
         fs::remove_dir_all(&self.place)
             .with_context(|| format!("removing {}", self.place.display()))
     }
 
-    fn unmount(&self) {
+    fn unmount(&mut self) {
         // Lazily, because a task that has not exited in time may still use the directory.
         let root = self.root.to_string_lossy();
-        let _ = self.kind.is_none() || run("umount", &[&root]) || run("umount", &["-l", &root]);
+        let _ =
+            self.kind.take().is_none() || run("umount", &[&root]) || run("umount", &["-l", &root]);
+    }
+}
+
+/// A soak test that fails early must not leave its disk mounted.
+impl Drop for Disk {
+    fn drop(&mut self) {
+        self.unmount();
     }
 }
 

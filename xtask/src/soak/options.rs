@@ -8,12 +8,14 @@ use anyhow::{Context as _, Result, bail};
 pub(super) struct Options {
     pub(super) minutes: u64,
     pub(super) disk_mib: u64,
+    /// Clients pause, and a restart may take, this many times as long.
+    pub(super) slow: u32,
     pub(super) binary: Option<PathBuf>,
 }
 
 impl Options {
     pub(super) fn parse(args: &[String]) -> Result<Options> {
-        let mut options = Options { minutes: 30, disk_mib: 512, binary: None };
+        let mut options = Options { minutes: 30, disk_mib: 512, slow: 1, binary: None };
         let mut args = args.iter();
         while let Some(arg) = args.next() {
             let mut value =
@@ -23,8 +25,11 @@ impl Options {
                 "--disk-mib" => {
                     options.disk_mib = value()?.parse().context("reading `--disk-mib`")?;
                 }
+                "--slow" => options.slow = value()?.parse().context("reading `--slow`")?,
                 "--binary" => options.binary = Some(PathBuf::from(value()?)),
-                _ => bail!("`{arg}` is not understood: --minutes N, --disk-mib N, --binary PATH"),
+                _ => bail!(
+                    "`{arg}` is not understood: --minutes N, --disk-mib N, --slow N, --binary PATH"
+                ),
             }
         }
         if options.minutes == 0 || options.disk_mib < 256 {
@@ -37,8 +42,9 @@ impl Options {
 /// Flags of `up` that limit disk usage to a share of the disk, as far as the binary supports them.
 pub(super) fn limits(binary: &Path, disk_mib: u64) -> Result<Vec<String>> {
     let mut known = Vec::new();
-    for (flag, mib) in shares(disk_mib) {
-        let value = format!("{mib}MiB");
+    let sizes = shares(disk_mib).map(|(flag, mib)| (flag, format!("{mib}MiB")));
+    // Files stay for a quarter of an hour in any case.
+    for (flag, value) in sizes.into_iter().chain([("--files-keep", "1m".to_owned())]) {
         // Hidden flags do not appear in the help, but `--help` only succeeds if all other flags are known.
         let mut up = Command::new(binary);
         up.args(["up", flag, &value, "--help"]).stdout(Stdio::null()).stderr(Stdio::null());
@@ -78,6 +84,7 @@ mod tests {
     fn only_supported_flags_are_used() {
         assert_eq!(limits(Path::new("/bin/false"), 512).unwrap(), Vec::<String>::new());
         let all = limits(Path::new("/bin/true"), 512).unwrap().join(" ");
-        assert_eq!(all, "--history-disk 32MiB --output-disk 128MiB --checkpoint-size 16MiB");
+        let sizes = "--history-disk 32MiB --output-disk 128MiB --checkpoint-size 16MiB";
+        assert_eq!(all, format!("{sizes} --files-keep 1m"));
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 
+use super::metrics::Metrics;
 use super::tally::Tally;
 use crate::node::Node;
 use crate::proc;
@@ -16,6 +17,8 @@ const ROWS_MAX: usize = 36;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Column {
     DaemonMib,
+    /// What the daemon has allocated. Unlike its resident memory, this shows a small leak.
+    HeapMib,
     SupervisorMib,
     DaemonFiles,
     SupervisorFiles,
@@ -23,17 +26,21 @@ pub(super) enum Column {
     JournalMib,
     HistoryMib,
     OutputMib,
+    FilesMib,
     OtherMib,
+    /// The runs that have ended since the daemon started.
+    Ended,
     Submitted,
     Left,
     Refused,
 }
 
 impl Column {
-    pub(super) const ALL: [Column; 12] = {
+    pub(super) const ALL: [Column; 15] = {
         use Column::*;
         [
             DaemonMib,
+            HeapMib,
             SupervisorMib,
             DaemonFiles,
             SupervisorFiles,
@@ -41,7 +48,9 @@ impl Column {
             JournalMib,
             HistoryMib,
             OutputMib,
+            FilesMib,
             OtherMib,
+            Ended,
             Submitted,
             Left,
             Refused,
@@ -51,6 +60,7 @@ impl Column {
     pub(super) fn name(self) -> &'static str {
         match self {
             Column::DaemonMib => "daemon MiB",
+            Column::HeapMib => "heap MiB",
             Column::SupervisorMib => "supervisor MiB",
             Column::DaemonFiles => "daemon fds",
             Column::SupervisorFiles => "supervisor fds",
@@ -58,7 +68,9 @@ impl Column {
             Column::JournalMib => "journal MiB",
             Column::HistoryMib => "history MiB",
             Column::OutputMib => "output MiB",
+            Column::FilesMib => "files MiB",
             Column::OtherMib => "other MiB",
+            Column::Ended => "ended",
             Column::Submitted => "submitted",
             Column::Left => "left",
             Column::Refused => "refused",
@@ -85,20 +97,15 @@ impl Samples {
         let of_supervisor =
             |read: &dyn Fn(u32) -> Result<f64>| supervisor.and_then(|pid| read(pid).ok());
         let files = |pid| proc::open_files(pid).map(|count| count as f64);
-        let left = match node.load(&["drain", "--limit", "0s"]) {
-            Ok(found) => {
-                found["running"].as_f64().zip(found["queued"].as_f64()).map(|(r, q)| r + q)
-            }
-            Err(error) => {
-                tally.record_error(&error);
-                None
-            }
-        };
+        let metrics = Metrics::of(node).inspect_err(|error| tally.record_error(error));
+        let metrics = metrics.unwrap_or_default();
         let bytes = |part: &str| proc::file_bytes(&node.data().join(part)).1 as f64;
-        let parts = ["journal", "history", "output"].map(bytes);
+        let parts = ["journal", "history", "output", "files"].map(bytes);
         let other = (bytes("") - parts.iter().sum::<f64>()).max(0.0);
         let figure = |column| match column {
             Column::DaemonMib => proc::resident_mib(&[daemon]).ok(),
+            // It is 0 where the allocator cannot tell.
+            Column::HeapMib => metrics.get("allocated_bytes").filter(|bytes| *bytes > 0.0).map(mib),
             Column::SupervisorMib => of_supervisor(&|pid| proc::resident_mib(&[pid])),
             Column::DaemonFiles => files(daemon).ok(),
             Column::SupervisorFiles => of_supervisor(&files),
@@ -106,9 +113,11 @@ impl Samples {
             Column::JournalMib => Some(mib(parts[0])),
             Column::HistoryMib => Some(mib(parts[1])),
             Column::OutputMib => Some(mib(parts[2])),
+            Column::FilesMib => Some(mib(parts[3])),
             Column::OtherMib => Some(mib(other)),
+            Column::Ended => metrics.get("runs_ended_total"),
             Column::Submitted => Some(tally.submitted() as f64),
-            Column::Left => left,
+            Column::Left => metrics.get("runs"),
             Column::Refused => Some(tally.refused.load(Ordering::Relaxed) as f64),
         };
         let figures = Column::ALL.map(|column| figure(column).unwrap_or(f64::NAN));
@@ -173,11 +182,16 @@ fn mib(bytes: f64) -> f64 {
 
 #[cfg(test)]
 impl Samples {
-    /// Test data: one column as a function of time, all others zero.
+    /// Test data: one column as a function of time, ten runs that end each second, and all others zero.
     pub(super) fn made_up(seconds: u32, column: Column, figure: impl Fn(f64) -> f64) -> Samples {
         let row = |second: u32| {
             let at = f64::from(second);
-            (at, Column::ALL.map(|other| if other == column { figure(at) } else { 0.0 }))
+            let value = |other| match other {
+                _ if other == column => figure(at),
+                Column::Ended => at * 10.0,
+                _ => 0.0,
+            };
+            (at, Column::ALL.map(value))
         };
         Samples { rows: (0..=seconds).map(row).collect() }
     }

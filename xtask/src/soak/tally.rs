@@ -22,6 +22,8 @@ pub(super) struct Tally {
     pub(super) refused: AtomicU64,
     pub(super) reads: AtomicU64,
     pub(super) kills: AtomicU64,
+    /// The number of fetched artifacts that were wrong, and of those that were right.
+    artifacts: [AtomicU64; 2],
     /// The end of the log of each daemon that exited without being killed.
     deaths: Mutex<Vec<String>>,
     /// Unexpected errors of clients with their number.
@@ -39,6 +41,18 @@ impl Tally {
 
     pub(super) fn record_death(&self, log_tail: String) {
         self.deaths.lock().expect("the lock is not poisoned").push(log_tail);
+    }
+
+    pub(super) fn record_artifact(&self, is_right: bool) {
+        self.artifacts[usize::from(is_right)].fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Fails unless artifacts were fetched, and all had what their tasks wrote.
+    pub(super) fn check_artifacts(&self) -> Result<String> {
+        match self.artifacts.each_ref().map(|count| count.load(Ordering::Relaxed)) {
+            [0, right] if right > 0 => Ok(format!("all {right} were right")),
+            [wrong, right] => bail!("{wrong} were wrong and {right} right"),
+        }
     }
 
     /// Fails if a daemon exited without being killed.

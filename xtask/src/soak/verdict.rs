@@ -8,7 +8,15 @@ use super::line::Line;
 use super::samples::{Column, Samples};
 
 /// In a shorter test nothing has settled, so the trends mean nothing.
-const MINUTES_MIN: u64 = 10;
+const MINUTES_MIN: u64 = 30;
+/// How much the heap may grow for each run that ends, in bytes.
+const HEAP_BYTES_PER_RUN_MAX: f64 = 100.0;
+/// How much more for each submission, whose idempotency key is kept for a day.
+const HEAP_BYTES_PER_KEY_MAX: f64 = 150.0;
+/// With fewer runs, a leak would be lost among the changes of the buffers.
+const RUNS_MIN: f64 = 4_000.0;
+/// Of this many samples, only the lowest shows what stays allocated.
+const SAMPLES_PER_LOW: usize = 12;
 
 /// A trend that must be nearly flat.
 struct Rule {
@@ -21,7 +29,10 @@ struct Rule {
     share_max: f64,
 }
 
-const CALM: (f64, f64) = (1.0 / 3.0, 2.0 / 3.0);
+/// The second half of the time in which nothing is killed. The first half fills the buffers.
+const CALM: (f64, f64) = (0.5, 0.83);
+/// When the first files are old enough to be removed, in 30 minutes.
+const LATE: (f64, f64) = (0.7, 1.0);
 const WARM: (f64, f64) = (0.25, 1.0);
 const HALF: (f64, f64) = (0.5, 1.0);
 
@@ -46,6 +57,7 @@ const RULES: &[Rule] = &[
     rule(Column::JournalMib, "in the second half", HALF, 64.0, 0.10),
     rule(Column::HistoryMib, "in the second half", HALF, 4.0, 0.10),
     rule(Column::OutputMib, "in the second half", HALF, 16.0, 0.10),
+    rule(Column::FilesMib, "towards the end", LATE, 2.0, 0.20),
     rule(Column::OtherMib, "in the second half", HALF, 2.0, 0.10),
 ];
 
@@ -58,21 +70,38 @@ pub(super) struct Verdict {
 /// Applies the rules to the samples.
 pub(super) fn of(samples: &Samples, minutes: u64) -> Verdict {
     let judged = minutes >= MINUTES_MIN;
-    let finding = |rule: &Rule| {
-        let (good, text) = rule.hold(samples);
-        (judged.then_some(good), text)
-    };
-    Verdict { findings: RULES.iter().map(finding).collect() }
+    let all =
+        [heap_levels_off(samples)].into_iter().chain(RULES.iter().map(|rule| rule.hold(samples)));
+    Verdict { findings: all.map(|(good, text)| (judged.then_some(good), text)).collect() }
+}
+
+/// Whether what stays allocated is independent of the work that has been done.
+fn heap_levels_off(samples: &Samples) -> (bool, String) {
+    let calm = |column| samples.of(column, CALM.0, CALM.1);
+    let heap = calm(Column::HeapMib);
+    let lowest = |some: &[(f64, f64)]| some.iter().copied().min_by(|a, b| a.1.total_cmp(&b.1));
+    let lows: Vec<_> = heap.chunks_exact(SAMPLES_PER_LOW).filter_map(lowest).collect();
+    let (line, length) = (Line::through(&lows), seconds(&heap));
+    let [runs, keys] =
+        [Column::Ended, Column::Submitted].map(|column| Line::through(&calm(column)).rise(length));
+    let most = (runs * HEAP_BYTES_PER_RUN_MAX + keys * HEAP_BYTES_PER_KEY_MAX) / f64::from(1 << 20);
+    let (rise, middle) = (line.rise(length), line.middle());
+    let text = format!(
+        "heap MiB while nothing is killed: rises by {rise:.2} over {runs:.0} runs (at least {RUNS_MIN}) around {middle:.1} (at most {most:.2})"
+    );
+    (lows.len() > 2 && runs >= RUNS_MIN && rise <= most, text)
+}
+
+/// The time from the first of the samples to the last.
+fn seconds(points: &[(f64, f64)]) -> f64 {
+    points.first().zip(points.last()).map_or(0.0, |(first, last)| last.0 - first.0)
 }
 
 impl Rule {
     fn hold(&self, samples: &Samples) -> (bool, String) {
         let points = samples.of(self.column, self.window.0, self.window.1);
         let line = Line::through(&points);
-        let length = match (points.first(), points.last()) {
-            (Some(first), Some(last)) => last.0 - first.0,
-            _ => 0.0,
-        };
+        let length = seconds(&points);
         let rise = line.rise(length);
         let most = self.rise_max.max(self.share_max * line.middle());
         let text = format!(
@@ -135,6 +164,21 @@ mod tests {
         );
         let step = |at| if at < 300.0 { 30.0 } else { 70.0 };
         assert!(of(&Samples::made_up(1_800, Column::DaemonMib, step), 30).is_good());
+    }
+
+    #[test]
+    fn the_heap_may_fill_its_buffers_but_not_grow_with_each_run() {
+        let is_good = |heap: fn(f64) -> f64| {
+            of(&Samples::made_up(1_800, Column::HeapMib, heap), 30).is_good()
+        };
+        assert!(is_good(|at| 4.0 + at.min(800.0) / 200.0 + at % 7.0));
+        // Ten runs end in a second, so this is 150 bytes for each.
+        assert!(!is_good(|at| 4.0 + at * 1_500.0 / f64::from(1 << 20)));
+        assert!(!is_good(|_| f64::NAN));
+        assert!(
+            !of(&Samples::made_up(1_800, Column::Ended, |at| at), 30).is_good(),
+            "too few runs"
+        );
     }
 
     #[test]

@@ -1,10 +1,11 @@
 //! A mix of typical and failing jobs.
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 
+use super::jobs::Jobs;
+use super::pace::Pace;
 use super::tally::Tally;
 use crate::node::NodeClient;
 
@@ -14,6 +15,8 @@ pub(super) const SUBMITTERS: u64 = 3;
 const PAUSE: Duration = Duration::from_millis(120);
 /// The maximum length of a name.
 const NAME_CHARS: usize = 200;
+/// The length of an upload, which makes it about 5 KiB.
+const UPLOAD_LINES: usize = 100;
 
 type Kind = fn(&Submitter<'_>) -> Result<()>;
 
@@ -28,26 +31,33 @@ const KINDS: &[(Kind, u64)] = &[
     (|s| s.canceled_in_part(), 1),
     (|s| s.loud(), 1),
     (|s| s.long_name(), 1),
+    (|s| s.graph(), 1),
+    (|s| s.with_files(), 2),
 ];
 
 /// Submits jobs until the time is over.
-pub(super) fn submit(node_client: &NodeClient, number: u64, tally: &Tally, stopped: &AtomicBool) {
-    let help = node_client.ask(&["run", "--help"]).unwrap_or_default();
-    let submitter = Submitter { node_client, tally, can_retry: help.contains("--retries") };
+pub(super) fn submit(
+    node_client: &NodeClient,
+    number: u64,
+    jobs: &Jobs,
+    tally: &Tally,
+    pace: &Pace,
+) {
+    let submitter = Submitter { node_client, number, jobs, tally };
     let mut rng = Rng(number + 1);
-    while !stopped.load(Ordering::Relaxed) {
+    while !pace.is_stopped() {
         if let Err(error) = (rng.kind())(&submitter) {
             tally.record_error(&error);
         }
-        std::thread::sleep(PAUSE);
+        pace.pause(PAUSE);
     }
 }
 
 struct Submitter<'a> {
     node_client: &'a NodeClient,
+    number: u64,
+    jobs: &'a Jobs,
     tally: &'a Tally,
-    /// Older binaries do not support retries.
-    can_retry: bool,
 }
 
 impl Submitter<'_> {
@@ -66,8 +76,7 @@ impl Submitter<'_> {
     }
 
     fn failing(&self) -> Result<()> {
-        let retries: &[&str] = if self.can_retry { &["--retries", "2"] } else { &[] };
-        self.detach(&[retries, &["--", "sh", "-c", "exit 3"]].concat()).map(drop)
+        self.detach(&["--retries", "2", "--", "sh", "-c", "exit 3"]).map(drop)
     }
 
     fn too_long(&self) -> Result<()> {
@@ -90,6 +99,24 @@ impl Submitter<'_> {
 
     fn long_name(&self) -> Result<()> {
         self.detach(&["--name", &"n".repeat(NAME_CHARS), "--", "/bin/true"]).map(drop)
+    }
+
+    fn graph(&self) -> Result<()> {
+        self.detach(&["graph"]).map(drop)
+    }
+
+    /// Uploads a file that the node has not seen, and fetches an artifact that is made from it.
+    fn with_files(&self) -> Result<()> {
+        let content = format!("{:?}\n", Instant::now()).repeat(UPLOAD_LINES);
+        let sent = self.jobs.write(&format!("upload-{}", self.number), content.as_bytes())?;
+        let (upload, get) = (format!("{sent}=in"), format!("out={sent}.out"));
+        let command = ["sh", "-c", "cat in in > out"];
+        self.node_client
+            .ask(&[&["run", "--upload", &upload, "--get", &get, "--"], &command[..]].concat())?;
+        let fetched =
+            std::fs::read_to_string(format!("{sent}.out")).context("reading an artifact")?;
+        self.tally.record_artifact(fetched == content.repeat(2));
+        Ok(())
     }
 
     /// Submits a job and records it as acknowledged; returns the run number.
