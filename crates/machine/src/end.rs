@@ -40,7 +40,7 @@ pub(crate) fn attempt(
     let list = attempt_results::accept(run, element.task, context.level, &mut outcome);
     let run_canceled = run.canceled.is_some() && !spec.graph.is_finally;
     let task = &mut run.tasks[element.task as usize];
-    let raised = raised_memory(state.nodes.values(), spec, &live, &outcome);
+    let raised = raised_memory(state.nodes.values(), &run_spec, spec, &live, &outcome);
     let verdict =
         match verdict(spec, task, &live, run_canceled, attempt, &outcome, raised.is_some()) {
             Verdict::Final(state) => Verdict::Final(spec.final_state(state)),
@@ -118,6 +118,7 @@ fn note_in_graph(
 /// node is large enough for it.
 fn raised_memory<'a>(
     mut nodes: impl Iterator<Item = &'a Arc<Node>>,
+    job: &model::JobSpec,
     spec: &TaskSpec,
     live: &ActiveAttempt,
     outcome: &Outcome,
@@ -126,7 +127,7 @@ fn raised_memory<'a>(
     let raised =
         spec.limits.raised_memory(live.raised_memory_bytes.max(spec.limits.memory_bytes))?;
     let requirements = spec.requirements();
-    let demand = Demand::raised(spec, requirements.as_deref(), raised);
+    let demand = Demand::new(job, spec, requirements.as_deref()).raised(spec, raised);
     nodes.any(|node| Room::empty(node).fit(&demand, 1).is_ok()).then_some(raised)
 }
 

@@ -18,8 +18,9 @@ pub struct Demand<'a> {
     pub placement: Placement,
     /// Everything else; `None` for nothing, as for most tasks.
     pub requirements: Option<&'a Requirements>,
-    /// Whether a processor could run it.
-    pub is_plain: bool,
+    /// Whether a processor could run it. That depends on its job too, so nothing outside of this
+    /// crate can make a demand without one.
+    pub(crate) is_plain: bool,
 }
 
 /// A node, and how much of it is taken.
@@ -84,28 +85,19 @@ pub enum Misfit {
 }
 
 impl<'a> Demand<'a> {
-    /// The demand of a task with these requirements, which are those of the same task.
-    pub fn new(task: &TaskSpec, requirements: Option<&'a Requirements>) -> Demand<'a> {
+    /// The demand of a task of this job. The requirements are those of the same task.
+    pub fn new(job: &JobSpec, task: &TaskSpec, requirements: Option<&'a Requirements>) -> Self {
         Demand {
             wants: task.resources,
             placement: task.placement,
             requirements,
-            is_plain: task.is_plain(),
+            is_plain: job.is_plain() && task.is_plain(),
         }
     }
 
-    /// The same for a task of this job.
-    pub fn within(self, job: &JobSpec) -> Demand<'a> {
-        Demand { is_plain: self.is_plain && job.is_plain(), ..self }
-    }
-
     /// The same for an element whose limit of memory was raised to `bytes`; 0 if it was not.
-    pub fn raised(
-        task: &TaskSpec,
-        requirements: Option<&'a Requirements>,
-        bytes: u64,
-    ) -> Demand<'a> {
-        Demand { wants: task.resources_at(bytes), ..Demand::new(task, requirements) }
+    pub fn raised(self, task: &TaskSpec, bytes: u64) -> Demand<'a> {
+        Demand { wants: task.resources_at(bytes), ..self }
     }
 
     /// The demand of all tasks of a shape.

@@ -175,10 +175,10 @@ pub fn tick_status(view: &View, history: &History, record: &TickRecord) -> api::
     api::TickStatus { record: Some(record.into()), run_state }
 }
 
-/// The nodes on which an element of a task fits, now or later.
-pub fn task_nodes(view: &View, task: &TaskSpec) -> api::TaskNodes {
+/// The nodes on which an element of a task of this job fits, now or later.
+pub fn task_nodes(view: &View, job: &model::JobSpec, task: &TaskSpec) -> api::TaskNodes {
     let requirements = task.requirements();
-    let demand = Demand::new(task, requirements.as_deref());
+    let demand = Demand::new(job, task, requirements.as_deref());
     let nodes = view.state.nodes().values();
     let suitable = nodes.filter(|node| {
         let limits =

@@ -82,7 +82,7 @@ pub(super) async fn plan(
 ) -> Result<Json<Plan>, Problem> {
     let (job, runs) = (job(&caller, request).await?, rest.service.handle.runs());
     let tasks = runs.read(|view, _| {
-        Ok(job.tasks.iter().map(|task| (&task_nodes(view, task)).into()).collect())
+        Ok(job.tasks.iter().map(|task| (&task_nodes(view, &job, task)).into()).collect())
     });
     Ok(Json(Plan { tasks: tasks.await? }))
 }

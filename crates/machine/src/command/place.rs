@@ -10,7 +10,7 @@ use crate::context::Context;
 use crate::event::{Event, PickRefusal};
 use crate::fit::{Demand, NodeLimits, Room};
 use crate::node::{Assigned, Loan, Node};
-use crate::record::LEVEL_ALLOCATE_AT_ONCE;
+use crate::record::{LEVEL_ALLOCATE_AT_ONCE, LEVEL_PLAIN_JOBS};
 use crate::run::{ActiveAttempt, TaskRun};
 use crate::state::State;
 
@@ -35,7 +35,7 @@ pub(crate) fn apply(
     }
     let mut placed = 0;
     for pick in &place.picks {
-        match check(state, node, pick, fence(state, context.index)) {
+        match check(state, context, node, pick) {
             Ok((count, loan)) => {
                 assign(state, context, (node, place.epoch), pick, loan);
                 state.waiting -= count;
@@ -65,9 +65,9 @@ fn refused(pick: &Pick, reason: PickRefusal) -> Event {
 /// Returns how many elements the pick places and with which loan, or why it no longer holds.
 fn check(
     state: &State,
+    context: &Context,
     node: NodeId,
     pick: &Pick,
-    fence: Fence,
 ) -> Result<(u64, Option<Loan>), PickRefusal> {
     let run = state.runs.get(RunId(pick.run)).ok_or(PickRefusal::RunEnded)?;
     let task = run.tasks.get(pick.task as usize).ok_or(PickRefusal::Invalid)?;
@@ -78,13 +78,16 @@ fn check(
     if run.held.is_some() {
         return Err(PickRefusal::RunHeld);
     }
-    let count = count(task, pick, fence)?;
+    let count = count(task, pick, fence(state, context.index))?;
     let node = state.node(node).filter(|node| !node.is_lost).ok_or(PickRefusal::NodeEpoch)?;
     if node.drain.is_some() {
         return Err(PickRefusal::Draining);
     }
     let requirements = spec.requirements();
-    let demand = Demand::new(spec, requirements.as_deref());
+    let mut demand = Demand::new(&run.spec, spec, requirements.as_deref());
+    if context.level < LEVEL_PLAIN_JOBS {
+        demand.is_plain = spec.is_plain();
+    }
     // What elements reserve beyond the others, because `on_oom` has raised their limit.
     let beyond = || {
         let tried =

@@ -27,7 +27,7 @@ impl State {
         let all =
             spec.resources_at(of.queued.first().map_or(0, |first| of.raised_memory_bytes(first)));
         let wants = Resources { cpu_milli: all.cpu_milli - cpu_milli, ..all };
-        let demand = Demand { wants, ..Demand::new(spec, requirements.as_deref()) };
+        let demand = Demand { wants, ..Demand::new(&child.spec, spec, requirements.as_deref()) };
         let fits = cpu_milli > 0 && Room::now(node, limits(node.id)?).fit(&demand, 1) == Ok(1);
         fits.then_some((node.id, Loan { lender: lender.seq, cpu_milli }))
     }

@@ -103,7 +103,7 @@ impl Context<'_> {
             )
         } else {
             let requirements = task.requirements();
-            let demand = Demand::new(task, requirements.as_deref()).within(&self.resolved.spec);
+            let demand = Demand::new(&self.resolved.spec, task, requirements.as_deref());
             let misfit = Room::now(node, self.view.limits(id)).fit(&demand, 1).err()?;
             self.misfit(&name, node, task, misfit)
         };

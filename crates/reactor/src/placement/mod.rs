@@ -223,7 +223,7 @@ impl<'a> PlanBuilder<'a> {
         for _ in 0..CHUNKS_MAX {
             let Some(mut chunk) = chunks.next(wanted) else { return done };
             let raised = task.raised_memory_bytes(chunk.first());
-            let demand = Demand::raised(spec, demand.requirements, raised);
+            let demand = demand.raised(spec, raised);
             let request = Request {
                 run: id,
                 task: position,

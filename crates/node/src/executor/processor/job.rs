@@ -55,6 +55,10 @@ impl Request {
         start: &Start,
         item: Option<&[u8]>,
     ) -> Result<Request, NotStarted> {
+        // An older leader may have placed it here.
+        if !start.run_as.is_empty() {
+            return Err(NotStarted::Transient("a processor cannot run it as its user".to_owned()));
+        }
         let spec = start.spec.clone().unwrap_or_default();
         let item = item.map(|item| String::from_utf8(item.to_vec())).transpose();
         let item = item.map_err(|_| {

@@ -250,11 +250,11 @@ fn past_times(view: &View, definition: &JobDefinition) -> Vec<Fault> {
 
 /// Adds what is registered, what would be, and where its tasks could run.
 fn with_plan(applied: api::AppliedJob, view: &View, definition: &JobDefinition) -> api::AppliedJob {
-    let before = FoundJob::find(view, &definition.id(), None).ok();
+    let (before, job) = (FoundJob::find(view, &definition.id(), None).ok(), &definition.job);
     api::AppliedJob {
         before: before.map(|before| proto::public_definition(&before.definition)),
         after: Some(proto::public_definition(definition)),
-        tasks: definition.job.tasks.iter().map(|task| jobs::task_nodes(view, task)).collect(),
+        tasks: job.tasks.iter().map(|task| jobs::task_nodes(view, job, task)).collect(),
         ..applied
     }
 }

@@ -44,7 +44,7 @@ pub(crate) fn lock_faults(locks: &Locks, tasks: TasksToRun<'_>) -> Vec<Fault> {
 
 fn fault(nodes: &[&Node], job: &JobSpec, task: &TaskSpec) -> Option<Fault> {
     let requirements = task.requirements();
-    let demand = Demand::new(task, requirements.as_deref()).within(job);
+    let demand = Demand::new(job, task, requirements.as_deref());
     let misfits: Vec<Misfit> = (nodes.iter())
         .map(|node| Room::empty(node).fit(&demand, 1).err())
         .collect::<Option<_>>()?;

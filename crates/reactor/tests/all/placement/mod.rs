@@ -5,6 +5,7 @@ mod limits;
 mod locks;
 mod naive;
 mod policies;
+mod processors;
 mod requirements;
 mod starved;
 mod support;

@@ -186,6 +186,9 @@ fn a_processor_is_a_node_for_plain_commands() {
         done(line(&node, "run --constraint site=lab -- printenv WINDLASS_NODE_NAME")),
         "n1\n"
     );
+    done(line(&node, "node resume alpha"));
+    let mixed = "run --raw --cwd / --run-as nobody --placement spread --array 1-6 -- id -un";
+    assert_eq!(done(line(&node, mixed)), "nobody\n".repeat(6));
     done(line(&node, "node drain n1"));
     done(line(&node, "node rm n1"));
     let node = node.crash().up();
