@@ -84,7 +84,7 @@ impl Client {
         self.call(Method::POST, "job/new", body).await.map(drop)
     }
 
-    /// The status of a job; `None` if the processor does not know it.
+    /// The status of a job; `None` if the processor, or a gateway before it, does not know it.
     pub async fn status(&self, id: &str) -> Result<Option<Status>, Error> {
         let Some(body) = self.find(Method::GET, &format!("job/{id}/status")).await? else {
             return Ok(None);
@@ -99,9 +99,10 @@ impl Client {
         self.find(Method::GET, &format!("job/{id}/log?offset={offset}")).await
     }
 
-    /// Ends a job, or keeps it from ever starting.
-    pub async fn kill(&self, id: &str) -> Result<(), Error> {
-        self.find(Method::POST, &format!("job/{id}/kill")).await.map(drop)
+    /// Ends a job, or keeps it from ever starting. Returns whether that was accepted: with a 404,
+    /// the request may not have reached the processor.
+    pub async fn kill(&self, id: &str) -> Result<bool, Error> {
+        Ok(self.find(Method::POST, &format!("job/{id}/kill")).await?.is_some())
     }
 
     /// Checks that a processor answers at the URL.
@@ -109,7 +110,7 @@ impl Client {
         self.status(PROBE_ID).await.map(drop)
     }
 
-    /// Only a processor answers 404 with JSON. That of a web server or a proxy says nothing of the job.
+    /// A processor answers 404 with JSON, as do some gateways. Any other 404 says nothing of the job.
     async fn find(&self, method: Method, path: &str) -> Result<Option<Vec<u8>>, Error> {
         match self.exchange(method, path, Vec::new()).await? {
             (StatusCode::NOT_FOUND, body) if is_of_unknown_job(&body) => Ok(None),

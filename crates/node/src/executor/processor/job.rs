@@ -1,6 +1,7 @@
 //! Follows one attempt on a processor, from the request for it to its end.
 //!
-//! An attempt ends only when the processor has said that it does not run: it has stopped, or is unknown there.
+//! An attempt ends only when the processor has said that it does not run. A 404 does not say that, since
+//! a gateway before the processor answers the same while it has no route.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,6 +20,10 @@ const PAUSE: (Duration, Duration) = (Duration::from_millis(5), Duration::from_se
 /// How much of a log is fetched to learn its size, if its processor does not say it.
 const COUNTED_BYTES_MAX: u64 = 64 << 20;
 const MESSAGE_CHARS_MAX: usize = 300;
+/// How long a job that was known is asked for again after a 404, before it is killed.
+const ASK_AGAIN: Duration = Duration::from_secs(30);
+/// How long its status must stay 404 after the kill was accepted.
+const AFTER_KILL: Duration = Duration::from_secs(5);
 
 /// What the executor is told.
 pub(super) enum News {
@@ -32,6 +37,8 @@ pub(super) enum News {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Knowledge {
     Unsent,
+    /// The only request for it was refused.
+    Refused,
     /// It may have been asked for.
     MayExist,
     Exists,
@@ -121,7 +128,18 @@ struct Follower {
     knowledge: Knowledge,
     begun_us: u64,
     stopped: Option<StopCause>,
+    /// The processor has accepted the kill that `stopped` calls for.
     is_killed: bool,
+    missing: Option<Missing>,
+    /// It was killed because it was missing, so its status does not tell how it would have ended.
+    is_given_up: bool,
+}
+
+/// The status of a job has been 404 since some time.
+struct Missing {
+    since: Instant,
+    /// When the processor has accepted a kill since.
+    killed: Option<Instant>,
 }
 
 pub(super) async fn follow(
@@ -132,8 +150,15 @@ pub(super) async fn follow(
     mut stop: watch::Receiver<Option<StopCause>>,
     news: mpsc::UnboundedSender<News>,
 ) {
-    let mut job =
-        Follower { request, knowledge, begun_us: now_us(), stopped: None, is_killed: false };
+    let mut job = Follower {
+        request,
+        knowledge,
+        begun_us: now_us(),
+        stopped: None,
+        is_killed: false,
+        missing: None,
+        is_given_up: false,
+    };
     let (mut changed, mut is_silent) = (Instant::now(), false);
     loop {
         let before = (job.knowledge, job.is_killed);
@@ -190,33 +215,53 @@ impl Follower {
                 self.stopped = None;
                 return self.ended(client, status).await.map(Some);
             }
-            client.kill(&id).await?;
-            self.is_killed = true;
+            self.is_killed = client.kill(&id).await?;
         }
         let is_unconfirmed = matches!(self.knowledge, Knowledge::Unsent | Knowledge::MayExist);
-        if is_unconfirmed && !self.is_killed && self.request.refusal.is_none() {
+        if is_unconfirmed && self.stopped.is_none() && self.request.refusal.is_none() {
             self.ask(client).await?;
         }
-        match client.status(&id).await? {
-            Some(status) if status.state == State::Stopped => {
-                return self.ended(client, status).await.map(Some);
-            }
-            Some(_) if matches!(self.knowledge, Knowledge::Started(_)) => {}
-            Some(status) if status.state == State::Running => {
-                self.knowledge = Knowledge::Started(now_us())
-            }
-            Some(_) => self.knowledge = Knowledge::Exists,
-            None if matches!(self.knowledge, Knowledge::Exists | Knowledge::Started(_)) => {
-                return Ok(Some(self.outcome(Ending::Gone)));
-            }
-            None => {
-                // A request that is still on its way must not start it after all.
-                client.kill(&id).await?;
-                let why = self.request.refusal.clone().unwrap_or(NotStarted::Withdrawn);
-                return Ok(Some(self.outcome(Ending::NotStarted(why))));
-            }
-        }
+        let Some(status) = client.status(&id).await? else {
+            return self.not_found(client).await.map(Some);
+        };
+        self.knowledge = match (status.state, self.knowledge) {
+            (State::Stopped, _) => return self.ended(client, status).await.map(Some),
+            (_, started @ Knowledge::Started(_)) => started,
+            (State::Running, _) => Knowledge::Started(now_us()),
+            _ => Knowledge::Exists,
+        };
+        self.missing = None;
         Ok(None)
+    }
+
+    fn is_known(&self) -> bool {
+        matches!(self.knowledge, Knowledge::Exists | Knowledge::Started(_))
+    }
+
+    /// Handles a 404 for its status. That counts as no answer for as long as the job may run.
+    async fn not_found(&mut self, client: &Client) -> Result<Outcome, Error> {
+        let (id, is_known) = (&self.request.job.request_id, self.is_known());
+        if self.knowledge == Knowledge::Refused {
+            // A request that is still on its way must not start it after all.
+            client.kill(id).await?;
+            return Ok(self.outcome(self.never_found()));
+        }
+        let missing = self.missing.get_or_insert(Missing { since: Instant::now(), killed: None });
+        let is_wanted = is_known && self.stopped.is_none() && missing.since.elapsed() < ASK_AGAIN;
+        if missing.killed.is_none() && !is_wanted && client.kill(id).await? {
+            missing.killed = Some(Instant::now());
+            self.is_given_up |= self.stopped.is_none();
+        }
+        match missing.killed.is_some_and(|killed| killed.elapsed() >= AFTER_KILL) {
+            true => Ok(self.outcome(self.never_found())),
+            false => Err(Error::Unknown(format!("it answers 404 for the job `{id}`"))),
+        }
+    }
+
+    /// The ending of a job of which the processor has no trace.
+    fn never_found(&self) -> Ending {
+        let why = || self.request.refusal.clone().unwrap_or(NotStarted::Withdrawn);
+        if self.is_known() { Ending::Gone } else { Ending::NotStarted(why()) }
     }
 
     /// A refusal counts only once the processor has confirmed that it does not know the job.
@@ -229,7 +274,8 @@ impl Follower {
             Err(error @ Error::Unreachable(_)) => return Err(error),
             Err(error) => error,
         };
-        self.knowledge = Knowledge::MayExist;
+        let is_first =
+            std::mem::replace(&mut self.knowledge, Knowledge::MayExist) == Knowledge::Unsent;
         let why = format!("its processor does not take it: {error}");
         self.request.refusal = match error {
             Error::Refused { status: 429 | 503 | 507, .. } => Some(NotStarted::Transient(why)),
@@ -238,12 +284,18 @@ impl Follower {
             }
             error => return Err(error),
         };
+        if is_first {
+            self.knowledge = Knowledge::Refused;
+        }
         Ok(())
     }
 
     async fn ended(&mut self, client: &Client, status: Status) -> Result<Outcome, Error> {
         let code = status.exit_code.map(i32::from);
+        let was_missing = self.missing.is_some() || matches!(self.knowledge, Knowledge::Started(_));
         let ending = match status.status {
+            // This is what a kill leaves of an id that is unknown, also the kill of an earlier leader.
+            _ if status.started == Some(false) && was_missing => self.never_found(),
             _ if status.started == Some(false) && self.stopped.is_some() => {
                 Ending::NotStarted(NotStarted::Withdrawn)
             }
@@ -259,7 +311,7 @@ impl Follower {
                     said.take(MESSAGE_CHARS_MAX).collect::<String>()
                 )))
             }
-            _ if status.lost => Ending::Gone,
+            _ if status.lost || self.is_given_up => Ending::Gone,
             Verdict::Good => Ending::Exited { code: code.unwrap_or(0) },
             Verdict::Error => Ending::Exited { code: code.filter(|code| *code != 0).unwrap_or(1) },
             Verdict::Unknown => code.map_or(Ending::Gone, |code| Ending::Exited { code }),

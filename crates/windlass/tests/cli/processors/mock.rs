@@ -8,6 +8,8 @@ use super::*;
 const GOOD: &str = r#"200 {"state": "stopped", "status": "good"}"#;
 const RUNNING: &str = r#"200 {"state": "running"}"#;
 const UNKNOWN: &str = "404 {}";
+const NO_ROUTE: &str = r#"404 {"message": "no such route"}"#;
+const NEVER_STARTED: &str = r#"200 {"state": "stopped", "status": "error", "started": false}"#;
 /// The connection is closed without an answer.
 const LOST: &str = "";
 
@@ -109,13 +111,13 @@ fn a_refusal_counts_only_if_the_job_is_unknown() {
 }
 
 #[test]
-fn a_job_that_is_forgotten_is_lost_and_nonsense_is_no_answer() {
+fn a_job_that_its_processor_calls_lost_is_repeated_and_nonsense_is_no_answer() {
     let (node, _) = cluster(|word, before| match (word, before.len()) {
         ("status", 1) => RUNNING,
         ("status", 2) => r#"200 {"state": "finished"}"#,
         ("status", 3) => "404 <html>",
         ("status", 4) => RUNNING,
-        ("status", 5) => UNKNOWN,
+        ("status", 5) => r#"200 {"state": "stopped", "status": "error", "lost": true}"#,
         _ => r#"200 {"state": "stopped", "status": "error", "exit_code": 0, "log_bytes": 2048}"#,
     });
     let ran = sh(&node, "", "true");
@@ -145,4 +147,95 @@ fn a_cancel_ends_an_attempt_only_when_its_processor_says_so() {
     done(line(&node, "cancel 1"));
     assert_eq!(line(&node, "wait 1").0.status.code(), Some(143));
     assert_eq!(requests.lock().unwrap().iter().filter(|(word, _)| word == "kill").count(), 2);
+}
+
+fn count(words: &[&str], word: &str) -> usize {
+    words.iter().filter(|one| **one == word).count()
+}
+
+fn states(node: &Node) -> Vec<Value> {
+    attempts(node).iter().map(|attempt| attempt["state"].clone()).collect()
+}
+
+#[test]
+fn a_job_is_unknown_while_a_gateway_answers_404_and_goes_on_afterwards() {
+    let is_routed = Arc::new(Mutex::new(false));
+    let routes = is_routed.clone();
+    let (node, requests) = cluster(move |_, before| match before.len() {
+        0 | 1 => RUNNING,
+        _ if *routes.lock().unwrap() => GOOD,
+        _ => NO_ROUTE,
+    });
+    done(sh(&node, "-d", "true"));
+    until_state(&node, "unknown");
+    let why = done(line(&node, "why 1"));
+    assert!(why.contains("on the processor n1, but it answers 404 for the job"), "{why}");
+    *is_routed.lock().unwrap() = true;
+    done(line(&node, "wait 1"));
+    assert_eq!(states(&node), ["succeeded"]);
+    assert!(requests.lock().unwrap()[1..].iter().all(|(word, _)| word == "status"));
+}
+
+/// Runs a job whose status becomes 404, and whose first kill gets a 404 too. `killed` answers for it
+/// after the second, given how often it has done so. Returns how often that was.
+fn lost_after(killed: fn(usize) -> &'static str) -> usize {
+    let looks = |words: &[&str]| {
+        let after_kill = words.rsplit(|word| *word == "kill").next().unwrap();
+        after_kill.iter().take_while(|word| **word == "status").count()
+    };
+    let begun = std::time::Instant::now();
+    let (node, requests) = cluster(move |word, before| match (word, count(before, "kill")) {
+        _ if before.len() < 2 => RUNNING,
+        ("kill", _) if begun.elapsed().as_secs() < 30 => panic!("it is killed too early"),
+        ("kill", 1) => "200 {}",
+        (_, 0 | 1) => NO_ROUTE,
+        ("status", _) if count(before, "new") == 1 => killed(looks(before)),
+        _ => GOOD,
+    });
+    done(sh(&node, "-d", "true"));
+    done(line(&node, "wait 1"));
+    assert_eq!(states(&node), ["lost", "succeeded"]);
+    let requests = requests.lock().unwrap();
+    let words: Vec<&str> = requests.iter().map(|(word, _)| word.as_str()).collect();
+    assert_eq!((count(&words, "new"), count(&words, "kill")), (2, 2));
+    looks(&words)
+}
+
+#[test]
+fn a_job_that_stays_404_is_lost_once_its_kill_is_accepted_and_it_does_not_run() {
+    let killed: [fn(usize) -> &'static str; 3] = [
+        |_| NEVER_STARTED,
+        |_| UNKNOWN,
+        // It has handled SIGTERM.
+        |looks| *[NO_ROUTE, RUNNING, RUNNING].get(looks).unwrap_or(&GOOD),
+    ];
+    let [forgotten, unknown, running] = killed
+        .map(|one| std::thread::spawn(move || lost_after(one)))
+        .map(|one| one.join().unwrap());
+    assert!(forgotten == 1 && unknown > 1 && running == 4, "{forgotten} {unknown} {running}");
+}
+
+#[test]
+fn a_kill_that_a_gateway_answers_with_404_is_repeated() {
+    let (node, _) = cluster(|word, before| match (word, count(before, "kill")) {
+        ("kill", 0 | 1) => NO_ROUTE,
+        ("status", 3) => r#"200 {"state": "stopped", "status": "error", "exit_code": 143}"#,
+        _ => RUNNING,
+    });
+    done(sh(&node, "-d", "true"));
+    until_state(&node, "running");
+    done(line(&node, "cancel 1"));
+    assert_eq!(line(&node, "wait 1").0.status.code(), Some(143));
+}
+
+#[test]
+fn a_gateway_cannot_refuse_a_job_that_may_have_arrived_before() {
+    let (node, _) = cluster(|word, before| match (word, before.len()) {
+        ("new", 0) => LOST,
+        ("new", _) => "503 ",
+        (_, ..8) => NO_ROUTE,
+        _ => GOOD,
+    });
+    done(sh(&node, "", "true"));
+    assert_eq!(states(&node), ["succeeded"]);
 }
