@@ -95,7 +95,7 @@ pub(super) async fn update(
     match status {
         Some(Verdict::Good) => cancel(&rest, &caller, run, SET_GOOD).await?,
         Some(Verdict::Error) => cancel(&rest, &caller, run, "its status was set to error").await?,
-        None if priority.is_some() => {}
+        None if priority.is_some() || uri.path().starts_with("/scheduler") => {}
         _ => {
             return Err(Refused::Invalid(
                 "give a `status` of `good` or `error`, or a `priority`".to_owned(),

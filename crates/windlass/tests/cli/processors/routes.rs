@@ -45,6 +45,10 @@ fn jobs_are_made_from_forms_and_followed() {
     call("jobs/new", &["-d", r#"{"request_id": "nap", "commands": [{"exec": ["sleep", "600"]}]}"#]);
     until(|| (call("jobs/nap/status", &[])["state"] == "running").then_some(()));
     assert_eq!(call("jobs/nap/update", &["-d", "priority=70"])["status"], "unknown");
+    for nothing in [&["-X", "POST"], &["-d", "{}"]] {
+        assert_eq!(call("jobs/nap/update", nothing), call("jobs/nap/status", &[]));
+    }
+    assert_eq!(call("jobs/nap/update", &["-d", "status=unknown"])["status"], 422);
     let free = |query: &str| call(&format!("nodes/available?{query}"), &[])["nodes"].clone();
     assert_eq!(
         free("label=disk=ssd&cpus=3"),
