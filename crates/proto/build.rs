@@ -65,6 +65,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".windlass.peer.v1.FilesRequest.values")
         .bytes(".windlass.peer.v1.FilesReply.values")
         .btree_map(".windlass.record.v1.TaskResults.artifacts")
+        .btree_map(".windlass.record.v1.TaskResults.attributes")
         .btree_map(".windlass.record.v1.TaskResults.results")
         .compile_fds_with_config(descriptors, config)?;
     // A foreign protocol, which is not part of the descriptors for reflection either.

@@ -133,8 +133,8 @@ impl Files for Service {
     async fn read_artifacts(&self, request: Request<ReadArtifactsRequest>) -> Answer<Chunks> {
         let (caller, request) = unpack(request)?;
         let read = async {
-            let tree = self.artifacts_of(&caller, &request.id).await?.tree;
-            Ok(Chunks { chunks: self.handle.files().read(tree, request.hashes).await? })
+            let artifacts = self.artifacts_of(&caller, &request.id).await?;
+            Ok(Chunks { chunks: self.handle.files().read(artifacts, request.hashes).await? })
         };
         respond(read.await)
     }

@@ -8,6 +8,7 @@
 //! This crate must never follow a symbolic link in a directory that it reads or writes, use a chunk
 //! without checking its hash, or know how chunks get to another machine.
 
+mod attributes;
 mod beneath;
 mod chunk;
 mod error;
@@ -25,4 +26,4 @@ pub use scan::{Scan, pattern};
 pub use store::{Held, Incoming, Store, StoreLimits, Written};
 pub use transfer::{ChunkReader, pull, push};
 pub use tree::{Entry, StoredTree, Tree};
-pub use unpack::unpack;
+pub use unpack::{Modes, unpack};

@@ -7,15 +7,16 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use globset::{GlobBuilder, GlobMatcher};
-use rustix::fs::{AtFlags, Dir, FileType, readlinkat, statat};
+use rustix::fs::{AtFlags, Dir, FileType, Stat, readlinkat, statat};
 use rustix::io::Errno;
 
 use crate::chunk::{self, CHUNK_BYTES, Hash};
 use crate::error::Error;
-use crate::tree::{self, Entry, StoredTree, Tree};
+use crate::tree::{self, Attributes, Entry, StoredTree, Tree};
 use crate::{beneath, parallel};
 
 /// How many entries a pattern may have to look at.
@@ -26,9 +27,11 @@ const VISITED_MAX: usize = 10 * tree::ENTRIES_MAX;
 pub struct Scan {
     /// The tree.
     pub stored: StoredTree,
-    top: Top,
+    top: Arc<Top>,
     /// A file that has each chunk, and where.
     places: HashMap<Hash, (Vec<u8>, u64)>,
+    /// The chunks that are in no file.
+    held: BTreeMap<Hash, Bytes>,
 }
 
 /// The directory in which the files lie.
@@ -102,17 +105,20 @@ impl Scan {
         let found: Vec<_> = found.into_iter().collect();
         let total = std::sync::atomic::AtomicU64::new(0);
         let entries = parallel::map(&found, |(path, kind), buffer| match kind {
-            FileType::Directory => Ok(Entry::Dir),
-            FileType::Symlink => top.link(path),
+            FileType::Directory => Ok((Entry::Dir, top.attributes(path)?)),
+            FileType::Symlink => Ok((top.link(path)?, top.attributes(path)?)),
             _ => {
                 let (file, meta) = top.open(path)?;
                 let before = total.fetch_add(meta.len(), std::sync::atomic::Ordering::Relaxed);
                 tree::check_size(0, before.saturating_add(meta.len()))?;
-                hash_file(file, &meta, buffer).map_err(|error| Error::io("read", path, error))
+                let entry = hash_file(file, &meta, buffer);
+                let attributes =
+                    Attributes::new(meta.mode(), meta.mtime(), meta.mtime_nsec() as u32);
+                Ok((entry.map_err(|error| Error::io("read", path, error))?, Some(attributes)))
             }
         })?;
         let (mut tree, mut places) = (Tree::default(), HashMap::new());
-        for ((path, _), entry) in found.into_iter().zip(entries) {
+        for ((path, _), (entry, attributes)) in found.into_iter().zip(entries) {
             if let Entry::File { chunks, .. } = &entry {
                 let offsets = (0..).step_by(CHUNK_BYTES);
                 places.extend(
@@ -121,15 +127,21 @@ impl Scan {
             }
             let path = place(&path);
             if !path.is_empty() || entry != Entry::Dir {
-                tree.insert(&path, entry)?;
+                tree.insert_with(&path, entry, attributes)?;
             }
         }
-        Ok(Scan { stored: tree.store()?, top, places })
+        Ok(Scan { stored: tree.store()?, top: Arc::new(top), places, held: BTreeMap::new() })
+    }
+
+    /// The tree that has the times and modes of this one.
+    pub fn attributes(&self) -> Result<Scan, Error> {
+        let (stored, held) = self.stored.store_attributes()?;
+        Ok(Scan { stored, top: self.top.clone(), places: HashMap::new(), held })
     }
 
     /// Reads a chunk again. Its receiver notices if the file has changed since.
     pub fn read(&self, hash: &Hash, bytes: usize) -> Result<Bytes, Error> {
-        if let Some(own) = self.stored.own_chunks.get(hash) {
+        if let Some(own) = self.stored.own_chunks.get(hash).or(self.held.get(hash)) {
             return Ok(own.clone());
         }
         let (path, offset) = self.places.get(hash).ok_or(Error::Missing)?;
@@ -183,12 +195,22 @@ impl Top {
             .map_err(|error| Error::io("read", path, error))
     }
 
-    /// What a path is; `None` if it does not exist, or can only be reached through a link.
+    fn attributes(&self, path: &[u8]) -> Result<Option<Attributes>, Error> {
+        let of =
+            |stat: Stat| Attributes::new(stat.st_mode, stat.st_mtime, stat.st_mtime_nsec as u32);
+        Ok(self.stat(path)?.map(of))
+    }
+
     fn kind(&self, path: &[u8]) -> Result<Option<FileType>, Error> {
+        Ok(self.stat(path)?.map(|stat| FileType::from_raw_mode(stat.st_mode)))
+    }
+
+    /// `None` if a path does not exist, or can only be reached through a link.
+    fn stat(&self, path: &[u8]) -> Result<Option<Stat>, Error> {
         let (parent, name) = beneath::split(path);
         let flags = AtFlags::SYMLINK_NOFOLLOW | AtFlags::EMPTY_PATH;
         match beneath::dir(self.dir.as_fd(), parent).and_then(|dir| statat(dir, name, flags)) {
-            Ok(stat) => Ok(Some(FileType::from_raw_mode(stat.st_mode))),
+            Ok(stat) => Ok(Some(stat)),
             Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP) => Ok(None),
             Err(error) => Err(Error::io("read", path, error)),
         }

@@ -6,8 +6,8 @@
 //! entry   kind 1 | length 2 | path | for a file: size 8, hashes | for a link: length 2, target
 //! ```
 //!
-//! Integers are little-endian. Owners and times are not kept, and of a mode only whether it may be
-//! executed, so equal directories have the same hash everywhere. Every tree is safe to unpack: each
+//! Integers are little-endian. It has no owners and times, and of a mode only whether it may be
+//! executed, so equal directories have the same hash everywhere; those travel beside it. Every tree is safe to unpack: each
 //! entry lies in a directory of the tree, and each link leads to a place within it.
 
 use std::collections::{BTreeMap, HashSet};
@@ -47,10 +47,26 @@ pub enum Entry {
     Link(Vec<u8>),
 }
 
+/// The time and the mode of an entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Attributes {
+    /// Who may read, write and execute it. Never the bits that would give a program other rights.
+    pub(crate) mode: u16,
+    /// When it was last modified, in seconds and nanoseconds.
+    pub(crate) modified: (i64, u32),
+}
+
+impl Attributes {
+    pub(crate) fn new(mode: u32, seconds: i64, nanoseconds: u32) -> Attributes {
+        // Greater numbers have a meaning of their own to the kernel.
+        Attributes { mode: mode as u16 & 0o777, modified: (seconds, nanoseconds.min(999_999_999)) }
+    }
+}
+
 /// Entries by their relative paths, which need not be UTF-8.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tree {
-    entries: BTreeMap<Vec<u8>, Entry>,
+    entries: BTreeMap<Vec<u8>, (Entry, Option<Attributes>)>,
     bytes: u64,
 }
 
@@ -68,34 +84,56 @@ pub struct StoredTree {
 impl Tree {
     /// Its entries, each directory before what is in it.
     pub fn entries(&self) -> impl Iterator<Item = (&[u8], &Entry)> {
-        self.entries.iter().map(|(path, entry)| (&path[..], entry))
+        self.entries_with_attributes().map(|(path, entry, _)| (path, entry))
+    }
+
+    pub(crate) fn entries_with_attributes(
+        &self,
+    ) -> impl Iterator<Item = (&[u8], &Entry, Option<Attributes>)> {
+        self.entries.iter().map(|(path, (entry, attributes))| (&path[..], entry, *attributes))
+    }
+
+    /// Sets those of all entries, in their order.
+    pub(crate) fn set_attributes(&mut self, all: impl Iterator<Item = Option<Attributes>>) {
+        self.entries.values_mut().zip(all).for_each(|((_, old), new)| *old = new);
     }
 
     /// The entry with this path.
     pub fn get(&self, path: &[u8]) -> Option<&Entry> {
-        self.entries.get(path)
+        self.entries.get(path).map(|(entry, _)| entry)
     }
 
     /// The number of its files and links, and the size of the files.
     pub fn size(&self) -> (u64, u64) {
-        (self.entries.values().filter(|entry| **entry != Entry::Dir).count() as u64, self.bytes)
+        (self.entries().filter(|(_, entry)| **entry != Entry::Dir).count() as u64, self.bytes)
     }
 
     /// Adds an entry and the directories above it. A file replaces one with the same path.
     pub fn insert(&mut self, path: &[u8], entry: Entry) -> Result<(), Error> {
+        self.insert_with(path, entry, None)
+    }
+
+    pub(crate) fn insert_with(
+        &mut self,
+        path: &[u8],
+        mut entry: Entry,
+        mut attributes: Option<Attributes>,
+    ) -> Result<(), Error> {
         check(path, &entry)?;
-        let (mut at, mut entry) = (path, entry);
+        let mut at = path;
         while !at.is_empty() {
             let size =
                 |entry: &Entry| if let Entry::File { bytes, .. } = entry { *bytes } else { 0 };
-            match self.entries.get(at) {
-                Some(Entry::Dir) if entry == Entry::Dir => break,
+            match self.get(at) {
+                Some(Entry::Dir) if entry == Entry::Dir && attributes.is_none() => break,
+                Some(Entry::Dir) if entry == Entry::Dir => {}
                 Some(old) if *old == Entry::Dir || entry == Entry::Dir => {
                     return Err(Error::invalid(at, "would be both a directory and a file"));
                 }
                 old => self.bytes = (self.bytes - old.map_or(0, size)).saturating_add(size(&entry)),
             }
-            self.entries.insert(at.to_vec(), std::mem::replace(&mut entry, Entry::Dir));
+            let entry = std::mem::replace(&mut entry, Entry::Dir);
+            self.entries.insert(at.to_vec(), (entry, attributes.take()));
             at = split(at).0;
         }
         check_size(self.entries.len(), self.bytes)
@@ -103,7 +141,7 @@ impl Tree {
 
     /// Adds what `other` has at `from` and below it, so that it is at `to`. Both may be empty.
     pub fn graft(&mut self, to: &[u8], other: &Tree, from: &[u8]) -> Result<(), Error> {
-        for (path, entry) in other.entries() {
+        for (path, entry, attributes) in other.entries_with_attributes() {
             let below = match path.strip_prefix(from) {
                 Some(rest) if from.is_empty() || rest.is_empty() => rest,
                 Some([b'/', rest @ ..]) => rest,
@@ -111,15 +149,26 @@ impl Tree {
             };
             let path = join(to, below);
             if !path.is_empty() || *entry != Entry::Dir {
-                self.insert(&path, entry.clone())?;
+                self.insert_with(&path, entry.clone(), attributes)?;
             }
         }
         Ok(())
     }
 
+    /// The entries whose paths are wanted, and the directories above them.
+    pub fn filter(&self, is_wanted: impl Fn(&[u8]) -> bool) -> Result<Tree, Error> {
+        let mut tree = Tree::default();
+        for (path, entry, attributes) in self.entries_with_attributes() {
+            if is_wanted(path) {
+                tree.insert_with(path, entry.clone(), attributes)?;
+            }
+        }
+        Ok(tree)
+    }
+
     /// The chunks of all files with their sizes, in order. One that occurs twice is there twice.
     pub fn chunks(&self) -> impl Iterator<Item = (Hash, usize)> {
-        self.entries.values().flat_map(|entry| {
+        self.entries().flat_map(|(_, entry)| {
             let (bytes, chunks) = match entry {
                 Entry::File { bytes, chunks, .. } => (*bytes, &chunks[..]),
                 Entry::Dir | Entry::Link(_) => (0, &[][..]),
@@ -135,7 +184,7 @@ impl Tree {
             list.extend((text.len() as u16).to_le_bytes());
             list.extend(text);
         };
-        for (path, entry) in &self.entries {
+        for (path, entry) in self.entries() {
             list.push(match entry {
                 Entry::Dir => b'd',
                 Entry::File { is_executable: false, .. } => b'f',

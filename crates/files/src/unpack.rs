@@ -7,30 +7,41 @@ use std::path::Path;
 
 use bytes::Bytes;
 use rustix::fs::{
-    AtFlags, Gid, Mode, OFlags, Uid, chownat, mkdirat, openat, renameat, symlinkat, unlinkat,
+    AtFlags, Gid, Mode, OFlags, Timespec, Timestamps, UTIME_OMIT, Uid, chownat, fchmod, mkdirat,
+    openat, renameat, symlinkat, unlinkat, utimensat,
 };
 use rustix::io::Errno;
 
 use crate::beneath;
 use crate::chunk::{self, Hash};
 use crate::error::Error;
-use crate::tree::{Entry, Tree};
+use crate::tree::{Attributes, Entry, Tree};
+
+/// What becomes of the modes that entries have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Modes {
+    /// They are set as they are, for a directory that nobody else can enter.
+    Exact,
+    /// They lose what the umask of this process forbids.
+    Masked,
+}
 
 /// Writes the entries of a tree below `dir`, as the user and group of `owner` if there is one.
 /// `read` is asked for [`Tree::chunks`] in their order.
 ///
-/// A file that is there is replaced once the new one is complete. A link that is there is never
-/// followed.
+/// A file that is there is replaced once the new one is complete. A directory that is there keeps
+/// its mode. A link that is there is never followed.
 pub fn unpack(
     tree: &Tree,
     dir: &Path,
     owner: Option<(u32, u32)>,
+    modes: Modes,
     mut read: impl FnMut(&Hash) -> Result<Bytes, Error>,
 ) -> Result<(), Error> {
     let top = beneath::top(dir)?;
     let unfinished = format!(".windlass-{}.new", std::process::id());
-    let mut last: Option<(&[u8], OwnedFd)> = None;
-    for (path, entry) in tree.entries() {
+    let (mut last, mut made): (Option<(&[u8], OwnedFd)>, _) = (None, Vec::new());
+    for (path, entry, attributes) in tree.entries_with_attributes() {
         let (parent, name) = beneath::split(path);
         let failed = |error| Error::io("write", path, error);
         let dir = match last.take() {
@@ -43,29 +54,23 @@ pub fn unpack(
             })?,
         };
         let dir = last.insert((parent, dir)).1.as_fd();
+        let (mode, is_exact) =
+            (mode(entry, attributes), modes == Modes::Exact && attributes.is_some());
         let written = match entry {
-            Entry::Dir => match mkdirat(dir, name, Mode::from_raw_mode(0o777)) {
+            Entry::Dir => match mkdirat(dir, name, mode) {
                 Err(Errno::EXIST) => Ok(()),
-                made => made.map_err(failed),
+                result => result.map(|()| made.push((path, attributes, mode))).map_err(failed),
             },
             Entry::Link(target) => symlinkat(&target[..], dir, &unfinished).map_err(failed),
-            Entry::File { is_executable, bytes, chunks } => {
-                create(dir, &unfinished, *is_executable).map_err(failed).and_then(|mut file| {
-                    chunks.iter().zip(chunk::sizes(*bytes)).try_for_each(|(hash, size)| match read(
-                        hash,
-                    )? {
-                        chunk if chunk.len() == size => {
-                            file.write_all(&chunk).map_err(|error| Error::io("write", path, error))
-                        }
-                        _ => Err(Error::invalid(path, "has another size than its list says")),
-                    })
-                })
-            }
+            Entry::File { bytes, chunks, .. } => create(dir, &unfinished, mode, is_exact)
+                .map_err(failed)
+                .and_then(|file| fill(file, path, (*bytes, chunks), &mut read)),
         };
         if *entry != Entry::Dir {
             let placed =
                 written.and_then(|()| renameat(dir, &unfinished, dir, name).map_err(failed));
             placed.inspect_err(|_| _ = unlinkat(dir, &unfinished, AtFlags::empty()))?;
+            attributes.into_iter().for_each(|attributes| set_time(dir, name, attributes));
         } else {
             written?;
         }
@@ -74,11 +79,58 @@ pub fn unpack(
             chownat(dir, name, uid, gid, AtFlags::SYMLINK_NOFOLLOW).map_err(failed)?;
         }
     }
+    // Each entry has changed the time of its directory.
+    for (path, attributes, mode) in made {
+        let Some(attributes) = attributes else { continue };
+        let failed = |error| Error::io("write", path, error);
+        let dir = beneath::dir(top.as_fd(), path).map_err(failed)?;
+        set_time(dir.as_fd(), b".", attributes);
+        if modes == Modes::Exact {
+            fchmod(&dir, mode).map_err(failed)?;
+        }
+    }
     Ok(())
 }
 
-fn create(dir: BorrowedFd<'_>, name: &str, is_executable: bool) -> Result<File, Errno> {
+/// The owner can always read a file and change a directory, or it could not be replaced or kept.
+fn mode(entry: &Entry, attributes: Option<Attributes>) -> Mode {
+    let (usual, least) = match entry {
+        Entry::Dir => (0o777, 0o700),
+        Entry::File { is_executable: true, .. } => (0o777, 0o500),
+        Entry::File { .. } | Entry::Link(_) => (0o666, 0o400),
+    };
+    Mode::from_raw_mode(attributes.map_or(usual, |attributes| attributes.mode.into()) | least)
+}
+
+/// Some file systems that people download to have no times to set, which must not cost the file.
+fn set_time(dir: BorrowedFd<'_>, name: &[u8], attributes: Attributes) {
+    let (tv_sec, nanoseconds) = attributes.modified;
+    let times = Timestamps {
+        last_access: Timespec { tv_sec: 0, tv_nsec: UTIME_OMIT },
+        last_modification: Timespec { tv_sec, tv_nsec: nanoseconds.into() },
+    };
+    let _ = utimensat(dir, name, &times, AtFlags::SYMLINK_NOFOLLOW);
+}
+
+fn create(dir: BorrowedFd<'_>, name: &str, mode: Mode, is_exact: bool) -> Result<File, Errno> {
     let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::CLOEXEC;
-    openat(dir, name, flags, Mode::from_raw_mode(if is_executable { 0o777 } else { 0o666 }))
-        .map(File::from)
+    let file = openat(dir, name, flags, mode)?;
+    if is_exact {
+        fchmod(&file, mode)?;
+    }
+    Ok(file.into())
+}
+
+fn fill(
+    mut file: File,
+    path: &[u8],
+    (bytes, chunks): (u64, &[Hash]),
+    mut read: impl FnMut(&Hash) -> Result<Bytes, Error>,
+) -> Result<(), Error> {
+    chunks.iter().zip(chunk::sizes(bytes)).try_for_each(|(hash, size)| match read(hash)? {
+        chunk if chunk.len() == size => {
+            file.write_all(&chunk).map_err(|error| Error::io("write", path, error))
+        }
+        _ => Err(Error::invalid(path, "has another size than its list says")),
+    })
 }

@@ -4,15 +4,15 @@
 #![allow(clippy::unwrap_used)]
 
 use std::fs;
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::Path;
 use std::sync::atomic::{AtomicIsize, Ordering};
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use files::{
-    CHUNK_BYTES, ChunkReader, Entry, Error, Hash, Held, Scan, Sink, Store, StoreLimits, StoredTree,
-    Tree, pull, push, unpack,
+    CHUNK_BYTES, ChunkReader, Entry, Error, Hash, Held, Modes, Scan, Sink, Store, StoreLimits,
+    StoredTree, Tree, pull, push, unpack,
 };
 use tempfile::TempDir;
 
@@ -76,7 +76,7 @@ fn a_directory_arrives_as_it_was_and_only_changes_travel_again() {
     assert!(send(&scan, &first).unwrap() > 5 << 20);
     let tree = pull(scan.stored.id, &first, &second).unwrap().tree;
     let mut reader = ChunkReader::new(&tree, &second);
-    unpack(&tree, to.path(), None, |hash| reader.read(hash)).unwrap();
+    unpack(&tree, to.path(), None, Modes::Exact, |hash| reader.read(hash)).unwrap();
     assert_eq!(Scan::upload(to.path(), "").unwrap().stored.id, scan.stored.id);
     assert_eq!(
         fs::metadata(to.path().join("a/b/run.sh")).unwrap().permissions().mode() & 0o7100,
@@ -157,7 +157,8 @@ fn links_on_the_disk_are_never_followed() {
     let from = dir(&[("file", "new"), ("out/secret", "new")]);
     let scan = Scan::upload(from.path(), "").unwrap();
     let refused =
-        unpack(&scan.stored.tree, work.path(), None, |hash| scan.read(hash, 3)).unwrap_err();
+        unpack(&scan.stored.tree, work.path(), None, Modes::Exact, |hash| scan.read(hash, 3))
+            .unwrap_err();
     assert_eq!(refused.to_string(), "`out` is in the way: it is not a directory");
     assert_eq!(fs::read_to_string(outside.path().join("secret")).unwrap(), "s");
 }
@@ -260,7 +261,9 @@ fn an_interrupted_download_leaves_the_old_file_whole() {
     let tree = &scan.stored.tree;
     let download = |chunks: usize| {
         let mut sizes = tree.chunks().take(chunks);
-        unpack(tree, to.path(), None, |hash| scan.read(hash, sizes.next().ok_or(Error::Missing)?.1))
+        unpack(tree, to.path(), None, Modes::Exact, |hash| {
+            scan.read(hash, sizes.next().ok_or(Error::Missing)?.1)
+        })
     };
     assert!(download(2).is_err());
     assert_eq!(fs::read_dir(to.path()).unwrap().count(), 1);
@@ -315,4 +318,61 @@ fn a_copy_expires_with_its_original_and_what_had_to_go_is_not_wanted_back() {
     assert!(!store.has(&held("b", 3).hash), "it made room");
     assert!(!store.wants(&held("b", 3), now));
     assert!(store.wants(&held("b", 1), now), "it was needed there since");
+}
+
+/// Gives a file or a directory a mode, and a time with nanoseconds.
+fn stamp(path: &Path, mode: u32, seconds: u64) {
+    let time = SystemTime::UNIX_EPOCH + Duration::new(seconds, 7);
+    fs::File::open(path).unwrap().set_modified(time).unwrap();
+    fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
+}
+
+#[test]
+fn times_and_modes_travel_beside_a_tree_and_leave_its_hash_alone() {
+    let from = dir(&[("ssh/key", "k"), ("run", "r"), ("shared", "s"), ("link", "-> run")]);
+    fs::set_permissions(from.path().join("run"), fs::Permissions::from_mode(0o755)).unwrap();
+    let before = Scan::upload(from.path(), "in/here").unwrap();
+    let stamps =
+        [("ssh/key", 0o600, 1), ("ssh", 0o500, 2), ("run", 0o4750, 3), ("shared", 0o666, 4)];
+    stamps.iter().for_each(|(path, mode, seconds)| stamp(&from.path().join(path), *mode, *seconds));
+    let scan = Scan::upload(from.path(), "in/here").unwrap();
+    let (attributes, [stored, to]) = (scan.attributes().unwrap(), [(); 2].map(|()| dir(&[])));
+    assert_eq!(scan.stored.id, before.stored.id);
+    assert_ne!(attributes.stored.id, before.attributes().unwrap().stored.id);
+
+    let store = store(&stored, u64::MAX);
+    send(&scan, &store).and_then(|_| send(&attributes, &store)).unwrap();
+    let mut loaded = StoredTree::load(scan.stored.id, |hash| store.read(hash)).unwrap();
+    loaded.load_attributes(attributes.stored.id, |hash| store.read(hash)).unwrap();
+    let mut moved = Tree::default();
+    moved.graft(b"", &loaded.tree.filter(|_| true).unwrap(), b"in/here").unwrap();
+    unpack(&moved, to.path(), None, Modes::Exact, |hash| store.read(hash)).unwrap();
+    let seen = |dir: &TempDir, path: &str| {
+        let meta = fs::symlink_metadata(dir.path().join(path)).unwrap();
+        format!("{:o} {}.{}", meta.mode() & 0o7777, meta.mtime(), meta.mtime_nsec())
+    };
+    assert_eq!(
+        stamps.map(|(path, ..)| seen(&to, path)),
+        ["600 1.7", "700 2.7", "750 3.7", "666 4.7"]
+    );
+    assert_eq!(seen(&to, "link"), seen(&from, "link"));
+    stamp(&from.path().join("ssh"), 0o700, 0);
+
+    let mut other = Scan::upload(from.path(), "in/there").unwrap().stored;
+    for id in [attributes.stored.id, scan.stored.id] {
+        let refused = other.load_attributes(id, |hash| store.read(hash)).unwrap_err();
+        assert_eq!(refused.to_string(), "its `attributes` are not those of its `tree`");
+    }
+}
+
+#[test]
+fn a_tree_has_the_hash_that_released_versions_give_it() {
+    let from = dir(&[("a/b", "text"), ("link", "-> a")]);
+    let list = [
+        &b"d\x01\0af\x03\0a/b\x04\0\0\0\0\0\0\0"[..],
+        &files::hash(b"text"),
+        b"l\x04\0link\x01\0a",
+    ];
+    let root = [&b"windlass tree\x01"[..], &files::hash(&list.concat())].concat();
+    assert_eq!(Scan::upload(from.path(), "").unwrap().stored.id, files::hash(&root));
 }

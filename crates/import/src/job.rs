@@ -141,7 +141,7 @@ impl Draft {
 fn give_directory(task: &mut TaskSpec, has_files: bool) {
     task.files.has_directory = true;
     if has_files {
-        task.files.uploads.push(Upload { path: "imported".to_owned(), tree: None });
+        task.files.uploads.push(Upload { path: "imported".to_owned(), ..Upload::default() });
     }
     // With all of the directory in `/work`, it would lose the user and the directory of its image.
     if !task.container.image.is_empty() && !task.container.mounts_parts() {

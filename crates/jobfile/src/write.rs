@@ -79,7 +79,12 @@ pub fn to_yaml(definition: &JobDefinition) -> String {
 
 /// The unified diff of two definitions as YAML, without file headers; empty if they are equal.
 pub fn diff(before: Option<&JobDefinition>, after: &JobDefinition) -> String {
-    let (before, after) = (before.map(to_yaml).unwrap_or_default(), to_yaml(after));
+    let compared = |definition: &JobDefinition| {
+        let mut definition = definition.clone();
+        definition.job.remove_attributes(|_| true);
+        to_yaml(&definition)
+    };
+    let (before, after) = (before.map(compared).unwrap_or_default(), compared(after));
     // Patience aligns lines that are unique, such as the names of tasks. After the timeout the diff
     // is still correct, but longer.
     let mut config = TextDiff::configure();

@@ -15,21 +15,29 @@ pub struct Upload {
     pub path: String,
     /// The hash of what was uploaded, as `POST /v1/files` returns it.
     pub tree: Option<String>,
+    /// The hash of the times and modes of `tree`. Jobs that differ only in this are the same.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub attributes: Option<String>,
 }
 
 impl From<&model::Upload> for Upload {
     fn from(upload: &model::Upload) -> Upload {
-        Upload { path: upload.path.clone(), tree: upload.tree.map(|tree| hex(&tree)) }
+        let [tree, attributes] = [upload.tree, upload.attributes].map(|hash| Some(hex(&hash?)));
+        Upload { path: upload.path.clone(), tree, attributes }
     }
 }
 
 impl Upload {
     pub(crate) fn into_spec(self, fault: &mut impl FnMut(&str, &str)) -> model::Upload {
-        let tree = self.tree.as_deref().map(sha256);
-        if tree == Some(None) {
-            fault("files", "`tree` must be 64 hexadecimal digits");
-        }
-        model::Upload { path: self.path, tree: tree.flatten() }
+        let mut hash = |name: &str, text: Option<String>| {
+            let hash = sha256(&text?);
+            if hash.is_none() {
+                fault("files", &format!("`{name}` must be 64 hexadecimal digits"));
+            }
+            hash
+        };
+        let (tree, attributes) = (hash("tree", self.tree), hash("attributes", self.attributes));
+        model::Upload { path: self.path, tree, attributes }
     }
 }
 
@@ -38,6 +46,9 @@ impl Upload {
 pub struct Tree {
     /// Their hash, by which a task can name them in `files`.
     pub tree: String,
+    /// The hash of their times and modes, which a task can name beside it. Left out if they have none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub attributes: Option<String>,
     /// The number of files and links.
     pub files: u64,
     /// The size of the files, in bytes.
@@ -46,7 +57,8 @@ pub struct Tree {
 
 impl From<&proto::job::Artifacts> for Tree {
     fn from(artifacts: &proto::job::Artifacts) -> Tree {
-        Tree { tree: hex(&artifacts.tree), files: artifacts.files, bytes: artifacts.bytes }
+        let proto::job::Artifacts { tree, attributes, files, bytes } = artifacts;
+        Tree { tree: hex(tree), attributes: text(&hex(attributes)), files: *files, bytes: *bytes }
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use model::{ItemList, Outcome, Rare, Results, Runner, TaskPosition, TaskState};
 
-use crate::record::LEVEL_GRAPHS;
+use crate::record::{LEVEL_ATTRIBUTES, LEVEL_GRAPHS};
 use crate::run::Run;
 
 /// Artifacts that another task needs count towards the results of their run with three times their size
@@ -22,6 +22,9 @@ pub(crate) fn accept(
     if level < LEVEL_GRAPHS {
         outcome.results = Rare::default();
         return None;
+    }
+    if level < LEVEL_ATTRIBUTES && outcome.results.artifacts.is_some() {
+        outcome.results.artifacts.iter_mut().for_each(|artifacts| artifacts.attributes = None);
     }
     let spec = &run.spec.tasks[task as usize];
     let succeeded =
@@ -67,7 +70,7 @@ pub(crate) fn keep(
     if result.is_some() || list.is_some() || artifacts.is_some() {
         let kept = run.tasks[task as usize].results.get_or_insert_default();
         kept.results.extend(result.map(|result| (ordinal, result)));
-        kept.artifacts.extend(artifacts.map(|artifacts| (ordinal, artifacts.tree)));
+        kept.add_artifacts(ordinal, artifacts);
         kept.list = list.map(Arc::new);
     }
 }

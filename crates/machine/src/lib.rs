@@ -56,8 +56,8 @@ pub use prepared::{PreparedJob, PreparedRun};
 pub use queue::{Queue, Shape};
 pub use record::LEVEL_ALERTS;
 pub use record::{
-    DecodeError, FIRST_LEVEL, LEVEL, LEVEL_EXEC, LEVEL_GRAPHS, LEVEL_HOLD, LEVEL_JOBS,
-    LEVEL_LIMITS, LEVEL_PROCESSORS, LEVEL_RERUN_RESULTS, LEVEL_SNAPSHOT_FILES, decode,
+    DecodeError, FIRST_LEVEL, LEVEL, LEVEL_ATTRIBUTES, LEVEL_EXEC, LEVEL_GRAPHS, LEVEL_HOLD,
+    LEVEL_JOBS, LEVEL_LIMITS, LEVEL_PROCESSORS, LEVEL_RERUN_RESULTS, LEVEL_SNAPSHOT_FILES, decode,
     decode_up_to, encode,
 };
 pub use run::{ActiveAttempt, Children, GraphRun, RetryState, Run, TaskResults, TaskRun, Verdict};

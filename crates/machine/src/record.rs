@@ -22,6 +22,8 @@ pub const LEVEL_JOBS: u32 = model::job::level::REGISTERED_JOBS;
 pub const LEVEL_GRAPHS: u32 = model::job::level::GRAPHS;
 /// From this level on, there are limits, GPUs and files, and attempts keep what they have used.
 pub const LEVEL_LIMITS: u32 = model::job::level::LIMITS_AND_FILES;
+/// From this level on, files have times and modes.
+pub const LEVEL_ATTRIBUTES: u32 = 11;
 /// From this level on, a node may be a processor.
 pub const LEVEL_PROCESSORS: u32 = 10;
 /// From this level on, a pick for a processor is refused if its job names a user or has several tasks.

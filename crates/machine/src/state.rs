@@ -252,7 +252,7 @@ impl State {
         let mut trees = BTreeSet::new();
         self.visit_uploading_jobs(|job| {
             let uploads = job.tasks.iter().flat_map(|task| &task.files.uploads);
-            trees.extend(uploads.filter_map(|upload| upload.tree));
+            trees.extend(uploads.flat_map(|upload| [upload.tree, upload.attributes]).flatten());
         });
         self.runs.iter().for_each(|(_, run)| trees.extend(run.kept_artifacts()));
         trees

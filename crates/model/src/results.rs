@@ -25,6 +25,8 @@ crate::rare::shared_default!(Results);
 pub struct Artifacts {
     /// The hash of their tree.
     pub tree: [u8; 32],
+    /// The hash of the tree with their times and modes.
+    pub attributes: Option<[u8; 32]>,
     /// The number of files and links.
     pub files: u64,
     /// The size of the files.

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 use bytes::Bytes;
-use files::{ChunkReader, Error, Hash, Scan, Sink, Source, StoredTree, Tree};
+use files::{ChunkReader, Error, Hash, Modes, Scan, Sink, Source, StoredTree, Tree};
 use model::{JobSpec, Upload};
 use proto::api::{
     ChunkHashes, Chunks, ElementArtifacts, ListArtifactsRequest, ReadArtifactsRequest,
@@ -15,6 +15,7 @@ use tonic::{Response, Status};
 use crate::client::Client;
 use crate::client::backoff::Backoff;
 use crate::failure::Failure;
+use crate::show::out;
 
 /// Calls the node from threads that read and write files.
 struct Node {
@@ -112,7 +113,7 @@ pub(crate) async fn upload(
     base: &Path,
     dry_run: bool,
 ) -> Result<(), Failure> {
-    let mut trees: BTreeMap<String, Hash> = BTreeMap::new();
+    let mut trees: BTreeMap<String, (Hash, Hash)> = BTreeMap::new();
     let tasks = job.tasks.iter_mut().filter(|task| !task.files.uploads.is_empty());
     for upload in
         tasks.flat_map(|task| &mut task.files.uploads).filter(|upload| upload.tree.is_none())
@@ -121,22 +122,26 @@ pub(crate) async fn upload(
             let (path, to) = Upload::parts(&upload.path)
                 .map_err(|invalid| Failure::usage(invalid.to_string()))?;
             let (what, path) = (format!("upload `{path}`"), base.join(path));
-            let scan = Scan::upload(&path, &to).map_err(|error| match error {
+            let scanned = Scan::upload(&path, &to).and_then(|scan| Ok((scan.attributes()?, scan)));
+            let (attributes, scan) = scanned.map_err(|error| match error {
                 Error::Invalid(_) if path.is_dir() => {
                     Failure::usage(format!("cannot {what}: {error}"))
                         .hint("leave files out with a `.windlassignore` in that directory")
                 }
                 error => Failure::usage(format!("cannot {what}: {error}")),
             })?;
-            trees.insert(upload.path.clone(), scan.stored.id);
+            trees.insert(upload.path.clone(), (scan.stored.id, attributes.stored.id));
             if !dry_run {
                 let push = move |node: &Node| {
-                    files::push(&scan.stored, |hash, size| scan.read(hash, size), node)
+                    [scan, attributes].iter().try_for_each(|scan| {
+                        files::push(&scan.stored, |hash, size| scan.read(hash, size), node)
+                            .map(drop)
+                    })
                 };
                 Node::run(client, (what, String::new()), push).await?;
             }
         }
-        upload.tree = trees.get(&upload.path).copied();
+        (upload.tree, upload.attributes) = trees.get(&upload.path).copied().unzip();
     }
     Ok(())
 }
@@ -195,21 +200,31 @@ pub(crate) async fn download(
     element: &ElementArtifacts,
     place: impl FnOnce(Tree) -> Result<Vec<(PathBuf, Tree)>, Error> + Send + 'static,
 ) -> Result<(u64, u64), Failure> {
-    let id = element.artifacts.as_ref().and_then(|artifacts| artifacts.tree[..].try_into().ok());
+    let artifacts =
+        element.artifacts.clone().and_then(|left| model::Artifacts::try_from(left).ok());
     let names = (format!("get the artifacts of `{}`", element.id), element.id.clone());
     Node::run(client, names, move |node| {
-        let all =
-            StoredTree::load(id.ok_or(Error::Missing)?, |hash| ChunkReader::one(node, hash))?.tree;
+        let model::Artifacts { tree, attributes, .. } = artifacts.ok_or(Error::Missing)?;
+        let mut all = StoredTree::load(tree, |hash| ChunkReader::one(node, hash))?;
+        if let Some(id) = attributes
+            && all.load_attributes(id, |hash| ChunkReader::one(node, hash)).is_err()
+        {
+            node.failure.lock().unwrap_or_else(PoisonError::into_inner).take();
+            out::note(format!(
+                "the times and modes of the artifacts of `{}` are not available",
+                node.element
+            ));
+        }
         let (mut files, mut bytes) = (0, 0);
         for (dir, tree) in
-            place(all)?.into_iter().filter(|(_, tree)| tree.entries().next().is_some())
+            place(all.tree)?.into_iter().filter(|(_, tree)| tree.entries().next().is_some())
         {
             let made = std::fs::create_dir_all(&dir);
             made.map_err(|error| {
                 Error::Failed(format!("cannot make `{}`: {error}", dir.display()))
             })?;
             let mut reader = ChunkReader::new(&tree, node);
-            files::unpack(&tree, &dir, None, |hash| reader.read(hash))?;
+            files::unpack(&tree, &dir, None, Modes::Masked, |hash| reader.read(hash))?;
             (files, bytes) = (files + tree.size().0, bytes + tree.size().1);
         }
         Ok((files, bytes))

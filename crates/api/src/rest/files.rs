@@ -79,9 +79,8 @@ pub(super) async fn upload(
         }
         files.add(&mut part).await?;
     }
-    let model::Artifacts { tree, files, bytes } = files.keep().await?;
-    Ok((StatusCode::CREATED, Json(json::Tree { tree: json::hex(&tree), files, bytes }))
-        .into_response())
+    let kept = proto::job::Artifacts::from(files.keep().await?);
+    Ok((StatusCode::CREATED, Json(json::Tree::from(&kept))).into_response())
 }
 
 /// The files of a form, which are stored as they arrive.
@@ -111,7 +110,8 @@ impl FormFiles {
     pub(super) async fn keep(mut self) -> Result<model::Artifacts, Refused> {
         self.batch.store().await?;
         let (files, bytes) = self.tree.size();
-        Ok(model::Artifacts { tree: self.batch.files.keep(self.tree).await?, files, bytes })
+        let tree = self.batch.files.keep(self.tree).await?;
+        Ok(model::Artifacts { tree, attributes: None, files, bytes })
     }
 }
 

@@ -1,4 +1,4 @@
-//! The column of artifacts, which follows that of usage in a block of attempts. It lists only the
+//! The columns of artifacts, which follow that of usage in a block of attempts. They list only the
 //! rows that have any.
 
 use model::Artifacts;
@@ -9,7 +9,7 @@ use crate::fact::AttemptFact;
 pub(super) fn column(rows: &[&AttemptFact]) -> Vec<u8> {
     let mut column = Encoder::default();
     for (at, row) in rows.iter().enumerate() {
-        let Some(Artifacts { tree, files, bytes }) = row.outcome.results.artifacts else {
+        let Some(Artifacts { tree, files, bytes, .. }) = row.outcome.results.artifacts else {
             continue;
         };
         column.number(at as u64);
@@ -25,8 +25,33 @@ pub(super) fn read(mut column: Decoder<'_>, rows: &mut [AttemptFact]) -> Option<
     while !column.is_empty() {
         let row = rows.get_mut(usize::try_from(column.number()?).ok()?)?;
         let tree = column.bytes()?.try_into().ok()?;
-        row.outcome.results.artifacts =
-            Some(Artifacts { tree, files: column.number()?, bytes: column.number()? });
+        row.outcome.results.artifacts = Some(Artifacts {
+            tree,
+            attributes: None,
+            files: column.number()?,
+            bytes: column.number()?,
+        });
+    }
+    Some(())
+}
+
+/// The trees with the times and modes of artifacts.
+pub(super) fn attributes_column(rows: &[&AttemptFact]) -> Vec<u8> {
+    let mut column = Encoder::default();
+    for (at, row) in rows.iter().enumerate() {
+        if let Some(Artifacts { attributes: Some(tree), .. }) = &row.outcome.results.artifacts {
+            column.number(at as u64);
+            column.bytes(tree);
+        }
+    }
+    column.0
+}
+
+/// `None` if the column is damaged.
+pub(super) fn read_attributes(mut column: Decoder<'_>, rows: &mut [AttemptFact]) -> Option<()> {
+    while !column.is_empty() {
+        let row = rows.get_mut(usize::try_from(column.number()?).ok()?)?;
+        row.outcome.results.artifacts.as_mut()?.attributes = Some(column.bytes()?.try_into().ok()?);
     }
     Some(())
 }

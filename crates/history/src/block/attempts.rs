@@ -79,7 +79,12 @@ impl Table for Attempts {
         nodes.write(&mut out);
         columns.iter().for_each(|column| out.bytes(&column.0));
         // Empty columns at the end are left out.
-        let later = [results::column(rows), usage::column(rows), artifacts::column(rows)];
+        let later = [
+            results::column(rows),
+            usage::column(rows),
+            artifacts::column(rows),
+            artifacts::attributes_column(rows),
+        ];
         let used = later.iter().rposition(|column| !column.is_empty()).map_or(0, |last| last + 1);
         later[..used].iter().for_each(|column| out.bytes(column));
         out.0
@@ -108,7 +113,7 @@ impl Table for Attempts {
             }
             found.push(row);
         }
-        for read in [results::read, usage::read, artifacts::read] {
+        for read in [results::read, usage::read, artifacts::read, artifacts::read_attributes] {
             read(Decoder(if bytes.is_empty() { &[] } else { bytes.bytes()? }), &mut found)?;
         }
         columns.iter().all(Decoder::is_empty).then_some(found)
@@ -323,7 +328,12 @@ mod tests {
             outcome: Outcome {
                 results: model::Results {
                     result: Some("7".into()),
-                    artifacts: Some(model::Artifacts { tree: [5; 32], files: 2, bytes: 9 }),
+                    artifacts: Some(model::Artifacts {
+                        tree: [5; 32],
+                        attributes: Some([6; 32]),
+                        files: 2,
+                        bytes: 9,
+                    }),
                     ..Default::default()
                 }
                 .into(),

@@ -1,28 +1,38 @@
 //! The artifacts that an element gets from the tasks that it needs.
 
 use model::TaskPosition;
+use proto::job::Upload;
 
 use super::Run;
 
+/// An element that gets more trees gets them without times and modes, so that its assignment fits
+/// into a message.
+const WITH_ATTRIBUTES_MAX: usize = 20_000;
+
 impl Run {
     /// The trees that an element gets, each with its place in the element's directory.
-    pub fn needed_artifacts(&self, task: TaskPosition, ordinal: u32) -> Vec<(String, [u8; 32])> {
+    pub fn needed_artifacts(&self, task: TaskPosition, ordinal: u32) -> Vec<Upload> {
         let mut trees = Vec::new();
         for parent in self.parents_with_artifacts(task) {
             let spec = &self.spec.tasks[parent as usize];
             let Some(kept) = &self.tasks[parent as usize].results else { continue };
             let below = format!("needs/{}", spec.name);
+            let upload = |below, at: u32| {
+                let attributes = kept.attributes.get(&at).map(Vec::from).unwrap_or_default();
+                let tree = kept.artifacts.get(&at)?.into();
+                Some(Upload { below, tree, attributes, path: String::new() })
+            };
             match spec.array.filter(|_| !self.is_paired(task, parent)) {
                 Some(array) => trees.extend(
                     kept.artifacts
-                        .iter()
-                        .map(|(at, tree)| (format!("{below}/{}", array.index(*at)), *tree)),
+                        .keys()
+                        .filter_map(|at| upload(format!("{below}/{}", array.index(*at)), *at)),
                 ),
-                None => {
-                    let at = if spec.array.is_some() { ordinal } else { 0 };
-                    trees.extend(kept.artifacts.get(&at).map(|tree| (below, *tree)));
-                }
+                None => trees.extend(upload(below, if spec.array.is_some() { ordinal } else { 0 })),
             }
+        }
+        if trees.len() > WITH_ATTRIBUTES_MAX {
+            trees.iter_mut().for_each(|upload| upload.attributes.clear());
         }
         trees
     }
@@ -35,7 +45,7 @@ impl Run {
     /// The trees that its tasks may still need.
     pub fn kept_artifacts(&self) -> impl Iterator<Item = [u8; 32]> {
         let kept = self.tasks.iter().filter_map(|task| task.results.as_ref());
-        kept.flat_map(|kept| kept.artifacts.values().copied())
+        kept.flat_map(|kept| kept.artifacts.values().chain(kept.attributes.values()).copied())
     }
 
     fn parents_with_artifacts(&self, task: TaskPosition) -> impl Iterator<Item = TaskPosition> {

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use model::{ItemList, RangeSet, TaskState};
+use model::{Artifacts, ItemList, RangeSet, TaskState};
 
 /// The results of a task.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -16,6 +16,8 @@ pub struct TaskResults {
     pub list: Option<Arc<ItemList>>,
     /// The tree of the artifacts of each element that has any, if another task needs this one.
     pub artifacts: OrdMap<u32, [u8; 32]>,
+    /// The trees with their times and modes.
+    pub attributes: OrdMap<u32, [u8; 32]>,
     /// The ordinals of the elements that have succeeded. This and the next two are only kept if
     /// another task depends on the elements individually.
     pub succeeded: RangeSet,
@@ -26,6 +28,13 @@ pub struct TaskResults {
 }
 
 impl TaskResults {
+    /// Notes the artifacts of an element, if it has any.
+    pub fn add_artifacts(&mut self, ordinal: u32, artifacts: Option<Artifacts>) {
+        let Some(Artifacts { tree, attributes, .. }) = artifacts else { return };
+        self.artifacts.insert(ordinal, tree);
+        self.attributes.extend(attributes.map(|attributes| (ordinal, attributes)));
+    }
+
     /// Notes that elements have ended in this state.
     pub fn add_ends(&mut self, ordinals: &RangeSet, state: TaskState) {
         let ends = match state {
@@ -51,6 +60,7 @@ impl TaskResults {
             results: self.results.iter().map(|(at, result)| (*at, result.to_string())).collect(),
             items: self.list.as_ref().map(|list| list.written().to_owned()),
             artifacts: self.artifacts.iter().map(|(at, tree)| (*at, tree.to_vec())).collect(),
+            attributes: self.attributes.iter().map(|(at, tree)| (*at, tree.to_vec())).collect(),
             succeeded: proto::ranges(&self.succeeded),
             skipped: proto::ranges(&self.skipped),
             failed: proto::ranges(&self.failed),
@@ -64,10 +74,12 @@ impl TaskResults {
         let tree =
             |(at, tree): (&u32, &Vec<u8>)| Some((*at, <[u8; 32]>::try_from(&tree[..]).ok()?));
         let artifacts = message.artifacts.iter().map(tree).collect::<Option<_>>();
+        let attributes = message.attributes.iter().map(tree).collect::<Option<_>>();
         Ok(TaskResults {
             results: results.map(|(at, result)| (*at, Arc::<str>::from(&**result))).collect(),
             list: list.transpose()?.map(Arc::new),
             artifacts: artifacts.ok_or("the hash of a tree has the wrong length")?,
+            attributes: attributes.ok_or("the hash of a tree has the wrong length")?,
             succeeded: proto::element_ranges(&message.succeeded).collect(),
             skipped: proto::element_ranges(&message.skipped).collect(),
             failed: proto::element_ranges(&message.failed).collect(),

@@ -1,5 +1,6 @@
 //! The files that a task starts with, and those that it leaves.
 
+use super::JobSpec;
 use crate::rare::shared_default;
 use crate::text::InvalidAmount;
 
@@ -23,6 +24,31 @@ pub struct Upload {
     pub path: String,
     /// The hash of the uploaded tree, in which the files are at their destination.
     pub tree: Option<[u8; 32]>,
+    /// The hash of the tree with their times and modes. Jobs that differ only in this are the same.
+    pub attributes: Option<[u8; 32]>,
+}
+
+impl JobSpec {
+    /// Whether any of its uploads has times and modes.
+    pub fn has_attributes(&self) -> bool {
+        let mut uploads = self.tasks.iter().flat_map(|task| &task.files.uploads);
+        uploads.any(|upload| upload.attributes.is_some())
+    }
+
+    /// Removes these times and modes from its uploads.
+    pub fn remove_attributes(&mut self, is_removed: impl Fn(&[u8; 32]) -> bool) {
+        let tasks = self.tasks.iter_mut().filter(|task| !task.files.uploads.is_empty());
+        for upload in tasks.flat_map(|task| &mut task.files.uploads) {
+            upload.attributes.take_if(|attributes| is_removed(attributes));
+        }
+    }
+
+    /// The job as it is compared and hashed.
+    pub fn without_attributes(&self) -> JobSpec {
+        let mut job = self.clone();
+        job.remove_attributes(|_| true);
+        job
+    }
 }
 
 impl TaskFiles {

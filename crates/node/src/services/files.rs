@@ -8,7 +8,7 @@ use bytes::Bytes;
 use files::{Error, Hash, Sink, Source, StoredTree, Tree};
 use model::job::Fault;
 use model::job::limits::FAULTS_MAX;
-use model::{Refused, TaskFiles};
+use model::{Artifacts, Refused, TaskFiles};
 
 use super::tasks_to_run::TasksToRun;
 use crate::cluster::files::{Files, on_thread, to_hashes};
@@ -63,15 +63,18 @@ impl FileService {
         self.with(move |files| Ok(files.load(id)?.tree)).await
     }
 
-    /// Reads chunks of a tree that the caller may read.
-    pub async fn read(&self, tree: Hash, hashes: Vec<Vec<u8>>) -> Result<Vec<Bytes>, Refused> {
+    /// Reads chunks of artifacts that the caller may read, or of their times and modes.
+    pub async fn read(&self, of: Artifacts, hashes: Vec<Vec<u8>>) -> Result<Vec<Bytes>, Refused> {
         self.with(move |files| {
-            let (hashes, all) = (to_hashes(&hashes)?, files.load(tree)?.all_chunks());
-            let all: HashSet<Hash> = all.into_iter().map(|(hash, _)| hash).collect();
-            match hashes.iter().all(|hash| all.contains(hash)) {
-                true => files.get(&hashes),
-                false => Err(Error::Invalid("a chunk is not part of these artifacts".to_owned())),
+            let hashes = to_hashes(&hashes)?;
+            for tree in std::iter::once(of.tree).chain(of.attributes) {
+                let all = files.load(tree)?.all_chunks();
+                let all: HashSet<Hash> = all.into_iter().map(|(hash, _)| hash).collect();
+                if hashes.iter().all(|hash| all.contains(hash)) {
+                    return files.get(&hashes);
+                }
             }
+            Err(Error::Invalid("a chunk is not part of these artifacts".to_owned()))
         })
         .await
     }
@@ -91,6 +94,42 @@ impl FileService {
         let mut faults = self.faults(tasks).await?;
         faults.iter_mut().for_each(|fault| fault.field.insert_str(0, at));
         if faults.is_empty() { Ok(()) } else { Err(Refused::InvalidJob(faults)) }
+    }
+
+    /// Returns once a majority of the voters has the times and modes of a job's uploads, with those
+    /// that the job has to do without: they are no longer stored, or the cluster's `level` is too low.
+    pub(crate) async fn keep_attributes(
+        &self,
+        to_run: TasksToRun<'_>,
+        level: u32,
+    ) -> Result<BTreeSet<Hash>, Refused> {
+        let mut wanted = BTreeMap::new();
+        for upload in to_run.iter().flat_map(|(_, task)| &task.files.uploads) {
+            if let Some(hashes) = upload.tree.zip(upload.attributes) {
+                wanted.entry(hashes).or_insert_with(|| upload.path.clone());
+            }
+        }
+        if wanted.is_empty() || level < machine::LEVEL_ATTRIBUTES {
+            return Ok(wanted.into_keys().map(|(_, id)| id).collect());
+        }
+        self.with(move |files| {
+            let mut gone = BTreeSet::new();
+            for ((tree, id), path) in wanted {
+                let read = |hash: &Hash| files::ChunkReader::one(&**files, hash);
+                match files.load(tree)?.load_attributes(id, read).and_then(|()| files.keep(id)) {
+                    Ok(_) => {}
+                    Err(Error::Missing) => _ = gone.insert(id),
+                    Err(Error::Invalid(why)) => {
+                        return Err(Error::Invalid(format!(
+                            "cannot use the upload `{path}`: {why}"
+                        )));
+                    }
+                    Err(error) => return Err(error),
+                }
+            }
+            Ok(gone)
+        })
+        .await
     }
 
     async fn faults(&self, to_run: TasksToRun<'_>) -> Result<Vec<Fault>, Refused> {

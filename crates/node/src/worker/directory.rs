@@ -9,8 +9,9 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use files::{Error, Scan, Tree};
+use files::{Error, Hash, Modes, Scan, Tree};
 use model::{Artifacts, Attempt, Element, NodeId, RunId};
+use proto::job::Upload;
 use proto::supervisor::Stage;
 use runner::containment::boot_id;
 use runner::user::User;
@@ -79,8 +80,7 @@ impl Directories {
         let wanted = stage.files.clone().unwrap_or_default();
         let mut tree = Tree::default();
         for upload in &wanted.uploads {
-            let id = upload.tree[..].try_into().map_err(|_| Error::Missing)?;
-            tree.graft(upload.below.as_bytes(), &self.files.fetch(id)?.tree, b"")?;
+            tree.graft(upload.below.as_bytes(), &self.fetch(upload)?, b"")?;
         }
         self.remove(attempt);
         let dir = if is_other { &self.of_others } else { &self.own }.join(name(attempt));
@@ -98,15 +98,33 @@ impl Directories {
             self.make_shared().map_err(failed)?;
         }
         DirBuilder::new().mode(0o700).create(&dir).map_err(failed)?;
-        // A chunk that turns out to be damaged here is taken from another node.
-        files::unpack(&tree, &dir, owner, |hash| {
-            self.files.store.read(hash).or_else(|_| files::ChunkReader::one(&*self.files, hash))
-        })?;
+        files::unpack(&tree, &dir, owner, Modes::Exact, |hash| self.read(hash))?;
         // Only now can the user change anything in it.
         owner
             .map_or(Ok(()), |(uid, gid)| std::os::unix::fs::chown(&dir, Some(uid), Some(gid)))
             .map_err(failed)?;
         Ok(dir)
+    }
+
+    /// Returns a tree once this node has it. Its files arrive even if their times and modes do not.
+    fn fetch(&self, upload: &Upload) -> Result<Tree, Error> {
+        let mut stored =
+            self.files.fetch(upload.tree[..].try_into().map_err(|_| Error::Missing)?)?;
+        if let Ok(id) = upload.attributes[..].try_into() {
+            let fetched = self.files.fetch(id);
+            match fetched.and_then(|_| stored.load_attributes(id, |hash| self.read(hash))) {
+                Ok(()) => {}
+                // A later attempt may get them.
+                Err(error @ Error::Unavailable(_)) => return Err(error),
+                Err(error) => tracing::warn!(%error, "files arrive without their times and modes"),
+            }
+        }
+        Ok(stored.tree)
+    }
+
+    /// A chunk that turns out to be damaged here is taken from another node.
+    fn read(&self, hash: &Hash) -> Result<bytes::Bytes, Error> {
+        self.files.store.read(hash).or_else(|_| files::ChunkReader::one(&*self.files, hash))
     }
 
     /// Anyone can create this path, so what is there must be the node's own.
@@ -139,12 +157,20 @@ impl Directories {
         }
         let (scan, missing) = Scan::artifacts(&dir, &artifacts, owner)?;
         let (files, bytes) = scan.stored.tree.size();
-        self.files.deliver(&scan).map_err(|error| match error {
-            Error::Missing => Error::Unavailable(error.to_string()),
-            error => error,
-        })?;
+        let deliver = |scan: &Scan| match self.files.deliver(scan) {
+            Ok(_) => Ok(scan.stored.id),
+            Err(Error::Missing) => Err(Error::Unavailable(Error::Missing.to_string())),
+            Err(error) => Err(error),
+        };
+        let tree = deliver(&scan)?;
+        let attributes = match deliver(&scan.attributes()?) {
+            Err(error @ Error::Unavailable(_)) => return Err(error),
+            delivered => delivered
+                .inspect_err(|error| tracing::warn!(%error, %attempt, "artifacts are kept without their times and modes"))
+                .ok(),
+        };
         Ok(Collected {
-            artifacts: Some(Artifacts { tree: scan.stored.id, files, bytes }),
+            artifacts: Some(Artifacts { tree, attributes, files, bytes }),
             missing: missing.map(str::to_owned),
         })
     }

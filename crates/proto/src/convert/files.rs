@@ -11,6 +11,7 @@ impl From<&TaskFiles> for job::Files {
             path: upload.path.clone(),
             tree: upload.tree.map(Vec::from).unwrap_or_default(),
             below: String::new(),
+            attributes: upload.attributes.map(Vec::from).unwrap_or_default(),
         };
         job::Files {
             uploads: files.uploads.iter().map(upload).collect(),
@@ -23,9 +24,9 @@ impl TryFrom<job::Files> for TaskFiles {
     type Error = InvalidField;
 
     fn try_from(files: job::Files) -> Result<Self, InvalidField> {
-        let upload = |job::Upload { path, tree, .. }| {
-            let tree = (!tree.is_empty()).then(|| tree.try_into()).transpose();
-            Ok(Upload { path, tree: tree.map_err(|_| InvalidField("files.tree"))? })
+        let upload = |job::Upload { path, tree, attributes, .. }| {
+            let tree = hash(tree, "files.tree")?;
+            Ok(Upload { path, tree, attributes: hash(attributes, "files.attributes")? })
         };
         let uploads = files.uploads.into_iter().map(upload).collect::<Result<_, _>>()?;
         Ok(TaskFiles { uploads, artifacts: files.artifacts, has_directory: true })
@@ -33,8 +34,9 @@ impl TryFrom<job::Files> for TaskFiles {
 }
 
 impl From<Artifacts> for job::Artifacts {
-    fn from(Artifacts { tree, files, bytes }: Artifacts) -> Self {
-        job::Artifacts { tree: tree.into(), files, bytes }
+    fn from(Artifacts { tree, attributes, files, bytes }: Artifacts) -> Self {
+        let attributes = attributes.map(Vec::from).unwrap_or_default();
+        job::Artifacts { tree: tree.into(), attributes, files, bytes }
     }
 }
 
@@ -42,12 +44,18 @@ impl TryFrom<job::Artifacts> for Artifacts {
     type Error = InvalidField;
 
     fn try_from(
-        job::Artifacts { tree, files, bytes }: job::Artifacts,
+        job::Artifacts { tree, attributes, files, bytes }: job::Artifacts,
     ) -> Result<Self, InvalidField> {
         Ok(Artifacts {
             tree: tree.try_into().map_err(|_| InvalidField("artifacts.tree"))?,
+            attributes: hash(attributes, "artifacts.attributes")?,
             files,
             bytes,
         })
     }
+}
+
+/// A hash that may be absent.
+fn hash(bytes: Vec<u8>, field: &'static str) -> Result<Option<[u8; 32]>, InvalidField> {
+    (!bytes.is_empty()).then(|| bytes.try_into()).transpose().map_err(|_| InvalidField(field))
 }

@@ -398,7 +398,11 @@ mod tests {
         task.runner = Runner::Noop;
         task.secrets = vec![Secret { name: "KEY".into(), key: 7, value: vec![1, 2] }];
         task.placement = Placement::parse("spread,headroom=25%,by=measured").unwrap();
-        task.files.uploads = vec![model::Upload { path: "src".into(), tree: Some([3; 32]) }];
+        task.files.uploads = vec![model::Upload {
+            path: "src".into(),
+            tree: Some([3; 32]),
+            attributes: Some([4; 32]),
+        }];
         (task.files.artifacts, task.files.has_directory) = (vec!["out".into()], true);
         task.limits.io = vec![model::IoLimit { device: "8:0".into(), rates: [2, 3, 4, 5] }];
         task.counted = [("license".to_owned(), 2)].into_iter().collect();

@@ -140,7 +140,8 @@ fn stand_ins(
     let ordinals: BTreeSet<u32> =
         kept.results.keys().chain(kept.artifacts.keys()).chain(with_list).copied().collect();
     ordinals.into_iter().map(move |ordinal| {
-        let artifacts = |tree: &[u8; 32]| Artifacts { tree: *tree, files: 0, bytes: 0 };
+        let attributes = kept.attributes.get(&ordinal).copied();
+        let artifacts = |tree: &[u8; 32]| Artifacts { tree: *tree, attributes, files: 0, bytes: 0 };
         let results = Results {
             result: kept.results.get(&ordinal).cloned(),
             items: kept.list.as_ref().map(|list| list.written().into()),

@@ -1,6 +1,6 @@
 //! Files that travel with a job, and artifacts, on a single node.
 
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::process::Command;
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -194,4 +194,78 @@ fn curl_uploads_and_downloads() {
     assert_eq!(curl("runs/1/artifacts/file?path=out/loud", &[]), "HELLO\n");
     assert!(curl("runs/1/artifacts/file?path=../token", &[]).contains("404"));
     assert!(curl("files", &["-F", "file=@project/run.sh;filename=../run.sh"]).contains("422"));
+}
+
+/// Gives a file a mode, and a time in seconds.
+fn stamp(node: &Node, path: &str, mode: u32, seconds: u64) {
+    let file = std::fs::File::open(node.home().path().join(path)).unwrap();
+    file.set_modified(std::time::UNIX_EPOCH + std::time::Duration::from_secs(seconds)).unwrap();
+    file.set_permissions(std::fs::Permissions::from_mode(mode)).unwrap();
+}
+
+fn mode_and_time(node: &Node, path: &str) -> (u32, i64) {
+    let meta = std::fs::metadata(node.home().path().join(path)).unwrap();
+    (meta.mode() & 0o777, meta.mtime())
+}
+
+#[test]
+fn times_and_modes_reach_tasks_and_come_back_but_change_no_job() {
+    let node = Home::new().up();
+    write(&node, "key", "secret");
+    stamp(&node, "key", 0o600, 1_000);
+    let go = node.home().path().join("go");
+    let job = format!(
+        "name: flow
+files: [key]
+tasks:
+- {{name: copy, script: 'cp -p key kept', artifacts: [kept]}}
+- {{name: look, needs: [copy], script: 'test -e {} && stat -c %a:%Y key needs/copy/kept'}}",
+        go.display()
+    );
+    write(&node, "job.yaml", &job);
+    done(node.windlass(&words("apply job.yaml")));
+    let once = "--idempotency-key once --upload key --get k*=back";
+    assert_eq!(done(sh(&node, once, "stat -c %a:%Y key")), "600:1000\n");
+    assert_eq!(mode_and_time(&node, "back/key"), (0o600, 1_000));
+
+    stamp(&node, "key", 0o640, 2_000);
+    assert_eq!(done(sh(&node, once, "stat -c %a:%Y key")), "600:1000\n", "it is the same run");
+    assert_eq!(node.windlass(&words("plan job.yaml")).0.status.code(), Some(0));
+    assert!(done(node.windlass(&words("apply job.yaml"))).contains("unchanged"));
+    write(&node, "edited.yaml", &job.replace("cp -p", "cp -a"));
+    let plan = node.windlass(&words("plan edited.yaml")).stdout();
+    assert!(plan.contains("cp -a") && !plan.contains("attributes"), "{plan}");
+
+    assert_eq!(node.windlass(&words("run flow")).0.status.code(), Some(1));
+    std::fs::write(go, "").unwrap();
+    let node = node.crash().up();
+    done(node.windlass(&words("rerun --failed 2")));
+    done(node.windlass(&words("wait 3")));
+    assert_eq!(done(node.windlass(&words("logs --raw 3/look"))), "600:1000\n600:1000\n");
+    done(node.windlass(&words("artifact get 2")));
+    assert_eq!(mode_and_time(&node, "kept"), (0o600, 1_000));
+}
+
+#[test]
+fn files_arrive_even_if_their_times_and_modes_are_gone() {
+    let node = Home::new().up();
+    write(&node, "word", "one\n");
+    done(sh(&node, "-d --upload word --get word", "true"));
+    done(node.windlass(&words("wait 1")));
+    done(node.windlass(&words("node drain alpha")));
+    done(sh(&node, "-d --upload word", "cat word"));
+    let status = node.windlass(&words("status 1 --json")).json();
+    let upload = &status["job"]["tasks"][0]["files"][0];
+    let left = &status["elements"][0]["attempts"][0]["outcome"]["artifacts"];
+    for root in [upload, left].map(|of| of["attributes"].as_str().unwrap()) {
+        let _ = std::fs::remove_file(node.home().path().join("data/files").join(root));
+    }
+    done(node.windlass(&words("node resume alpha")));
+    done(node.windlass(&words("wait 2")));
+    assert_eq!(done(node.windlass(&words("logs --raw 2"))), "one\n");
+    done(node.windlass(&words("rerun 2")));
+    done(node.windlass(&words("wait 3")));
+    let got = node.windlass(&words("artifact get 1 --to back"));
+    assert!(got.to_string().contains("times and modes of the artifacts of `1/main`"), "{got}");
+    assert_eq!(read(&node, "back/word"), "one\n");
 }

@@ -171,8 +171,11 @@ async fn read_parts(
         }
     }
     if let Some(uploads) = uploads {
-        task.files.uploads =
-            vec![Upload { path: ".".to_owned(), tree: Some(uploads.keep().await?.tree) }];
+        task.files.uploads = vec![Upload {
+            path: ".".to_owned(),
+            tree: Some(uploads.keep().await?.tree),
+            attributes: None,
+        }];
     }
     Ok(form)
 }

@@ -16,8 +16,10 @@ impl Faults {
                 "has more than 1,000 entries; name their directory",
             );
         }
-        for Upload { path, tree } in uploads.iter().take(TaskFiles::ENTRIES_MAX) {
+        for Upload { path, tree, attributes } in uploads.iter().take(TaskFiles::ENTRIES_MAX) {
             self.check(path.len() <= 2 * PATH_BYTES_MAX, "files", "has a path that is too long");
+            let is_whole = tree.is_some() || attributes.is_none();
+            self.check(is_whole, "files", "has `attributes` without a `tree`");
             if let (None, Err(invalid)) = (tree, Upload::parts(path)) {
                 self.check(false, "files", &invalid.to_string());
             }

@@ -24,6 +24,7 @@ pub struct Incomplete {
 pub(super) fn needed_trees(state: &State, history: &SnapshotHistory) -> BTreeSet<Hash> {
     let mut trees = state.trees();
     trees.extend(trees_of_attempts(history).map(|(_, tree)| tree));
+    trees.extend(query::snapshot::artifacts(history).filter_map(|(_, left)| left.attributes));
     trees
 }
 

@@ -55,7 +55,7 @@ impl Jobs<'_> {
     /// each fault begins with the position of its job: `jobs[0].`.
     pub async fn apply(
         &self,
-        jobs: Vec<JobToApply>,
+        mut jobs: Vec<JobToApply>,
         author: Option<Author>,
     ) -> Result<Vec<api::AppliedJob>, Refused> {
         let Submissions { state, committer, admission, .. } = self.submissions;
@@ -67,6 +67,16 @@ impl Jobs<'_> {
                 jobs.iter().map(|job| job.definition.job.level()).fold(LEVEL_JOBS, u32::max),
             )
             .await?;
+        if author.is_some() {
+            admission.check_space(&view)?;
+            let files = super::files::FileService(self.submissions.files.clone());
+            for (at, JobToApply { definition, .. }) in jobs.iter_mut().enumerate() {
+                let tasks = TasksToRun::all(&definition.job);
+                files.keep_uploads(tasks, &format!("jobs[{at}].")).await?;
+                let gone = files.keep_attributes(tasks, view.state.level()).await?;
+                definition.job.remove_attributes(|id| gone.contains(id));
+            }
+        }
         let encoded = jobs.iter().map(|job| self.encode(job)).collect::<Result<Vec<_>, _>>()?;
         if encoded.iter().map(|job| job.definition.len()).sum::<usize>() > limits::BYTES_MAX {
             return Err(Refused::Invalid(limits::TOO_LARGE.to_owned()));
@@ -79,13 +89,6 @@ impl Jobs<'_> {
                 })
                 .collect(),
             Some(Author { because, is_operator }) => {
-                admission.check_space(&view)?;
-                let files = super::files::FileService(self.submissions.files.clone());
-                for (at, job) in jobs.iter().enumerate() {
-                    files
-                        .keep_uploads(TasksToRun::all(&job.definition.job), &format!("jobs[{at}]."))
-                        .await?;
-                }
                 let (because, from) = (Some(because.into()), committer.source());
                 let apply = record::ApplyJobs {
                     jobs: encoded,
@@ -160,14 +163,16 @@ impl Jobs<'_> {
         // Who applies a version is stored beside it, so the same file is the same for all authors.
         let mut definition = job.definition.clone();
         (definition.job.actor, definition.job.origin) = (String::new(), String::new());
-        let mut encoded = proto::encode_definition(&definition);
-        let mut digest = Sha256::digest(&encoded).to_vec();
+        let mut compared = definition.clone();
+        compared.job.remove_attributes(|_| true);
+        let compared = proto::encode_definition(&compared);
+        let mut digest = Sha256::digest(&compared).to_vec();
         if secrets::has_unsealed(&definition.job) {
-            digest = self.submissions.secrets.hash(&encoded);
+            digest = self.submissions.secrets.hash(&compared);
             self.submissions.secrets.seal(&mut definition.job)?;
-            encoded = proto::encode_definition(&definition);
         }
         digest.truncate(16);
+        let encoded = proto::encode_definition(&definition);
         Ok(record::JobToApply { definition: encoded, digest, if_version: job.if_version })
     }
 

@@ -92,8 +92,7 @@ fn results(
             results.results.extend(
                 written.result.clone().filter(|_| is_read).map(|text| (attempt.ordinal, text)),
             );
-            let artifacts = written.artifacts.filter(|_| passes_files);
-            results.artifacts.extend(artifacts.map(|artifacts| (attempt.ordinal, artifacts.tree)));
+            results.add_artifacts(attempt.ordinal, written.artifacts.filter(|_| passes_files));
             let items =
                 written.items.clone().filter(|_| attempt.state == Some(TaskState::Succeeded));
             results.list = items.and_then(|items| ItemList::parse(items).ok()).map(Into::into);
@@ -105,6 +104,8 @@ fn results(
             results.results = kept.results.into_iter().filter(|(at, _)| is_carried(at)).collect();
             results.artifacts =
                 kept.artifacts.into_iter().filter(|(at, _)| is_carried(at)).collect();
+            results.attributes =
+                kept.attributes.into_iter().filter(|(at, _)| is_carried(at)).collect();
             results.list = kept.list;
         }
     }

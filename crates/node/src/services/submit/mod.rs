@@ -125,20 +125,28 @@ impl Submissions<'_> {
             return Err(Refused::InvalidJob(faults));
         }
         self.committer.require_level(level).await?;
-        FileService(self.files.clone()).keep_uploads(tasks, "").await?;
+        let files = FileService(self.files.clone());
+        files.keep_uploads(tasks, "").await?;
+        let gone = files.keep_attributes(tasks, self.state.applied_view().state.level()).await?;
         let has_secrets = secrets::has_unsealed(&spec);
-        let (payload, rerun) = match origin {
-            Origin::Job => (&job.bytes[..], None),
-            Origin::Registered(request) => (request, None),
-            Origin::Rerun(rerun) => (&job.bytes[..], Some(rerun)),
+        let keys = has_secrets.then_some(self.secrets);
+        let (request, rerun) = match origin {
+            Origin::Job => (None, None),
+            Origin::Registered(request) => (Some(request), None),
+            Origin::Rerun(rerun) => (None, Some(rerun)),
         };
-        let payload_hash = match key {
-            "" => Vec::new(),
-            _ => payload::hash(payload, rerun.as_ref(), has_secrets.then_some(self.secrets)),
+        let payload_hash = match (key, request) {
+            ("", _) => Vec::new(),
+            (_, Some(request)) => payload::hash(request, None, keys),
+            _ => payload::hash(&payload::of(&spec, &job.bytes), rerun.as_ref(), keys),
         };
-        if has_secrets {
+        if has_secrets || !gone.is_empty() {
             drop(job);
-            self.secrets.seal(Arc::make_mut(&mut spec))?;
+            let changed = Arc::make_mut(&mut spec);
+            if has_secrets {
+                self.secrets.seal(changed)?;
+            }
+            changed.remove_attributes(|id| gone.contains(id));
             job = Encoded::new(&spec);
         }
         debug_assert_eq!(proto::decode_job(&job.bytes).ok().as_ref(), Some(&*spec));

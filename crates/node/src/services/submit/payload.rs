@@ -5,10 +5,20 @@
 //! later must be omitted when they have their default value. Protobuf only omits zero, empty and
 //! `None`.
 
+use bytes::Bytes;
+use model::JobSpec;
 use proto::record::Rerun;
 use sha2::{Digest, Sha256};
 
 use crate::secrets::Secrets;
+
+/// What is hashed of a job with this encoding: all but the times and modes of its files.
+pub(super) fn of(spec: &JobSpec, encoded: &Bytes) -> Bytes {
+    match spec.has_attributes() {
+        true => proto::encode_job(&spec.without_attributes()),
+        false => encoded.clone(),
+    }
+}
 
 /// Hashes an encoded job, or a partial rerun of one. If the job has secrets in plain text, the hash has to
 /// depend on `keys`: a plain one would let an attacker verify guesses.
@@ -27,7 +37,7 @@ mod tests {
         ArraySpec, Conditions, FailureClass, Items, ItemsKind, Keep, MaxFailed, OnLost, Placement,
         Policy, Retention, Retries, Runner, Warn, WhenFull,
     };
-    use model::{JobSpec, Resources, TaskSpec};
+    use model::{Resources, TaskSpec};
 
     use super::*;
 

@@ -123,12 +123,7 @@ fn task_for_node(state: &State, run: &Run, position: TaskPosition, ordinal: u32)
         ..Default::default()
     });
     if let Some(files) = &mut task.files {
-        let upload = |(below, tree): (String, [u8; 32])| job::Upload {
-            below,
-            tree: tree.into(),
-            path: String::new(),
-        };
-        files.uploads.extend(run.needed_artifacts(position, ordinal).into_iter().map(upload));
+        files.uploads.extend(run.needed_artifacts(position, ordinal));
     }
     task.named_secrets.clear();
     let sealed = spec

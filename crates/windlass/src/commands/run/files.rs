@@ -37,7 +37,7 @@ struct Get {
 
 fn upload(text: &str) -> Result<Upload, String> {
     Upload::parts(text).map_err(|invalid| invalid.to_string())?;
-    Ok(Upload { path: text.to_owned(), tree: None })
+    Ok(Upload { path: text.to_owned(), ..Upload::default() })
 }
 
 fn get(text: &str) -> Result<Get, String> {
@@ -96,14 +96,11 @@ impl Get {
         dir.extend(index.map(|index| index.to_string()));
         match files::pattern(&self.path)? {
             Some(pattern) => {
-                let matches = |path| {
+                tree = all.filter(|path| {
                     Path::new(OsStr::from_bytes(path))
                         .ancestors()
                         .any(|path| path != "" && pattern.is_match(path))
-                };
-                for (path, entry) in all.entries().filter(|(path, _)| matches(path)) {
-                    tree.insert(path, entry.clone())?;
-                }
+                })?;
             }
             None if !is_renamed => tree.graft(path, all, path)?,
             None if path.is_empty() || all.get(path) == Some(&files::Entry::Dir) => {

@@ -34,7 +34,8 @@ impl Chunks {
         self.0.extend(stored.own_chunks);
         let mut task = TaskSpec::new(vec!["true".into()]);
         task.files.has_directory = true;
-        task.files.uploads = vec![Upload { path: ".".into(), tree: Some(stored.id) }];
+        task.files.uploads =
+            vec![Upload { path: ".".into(), tree: Some(stored.id), attributes: None }];
         task
     }
 }
