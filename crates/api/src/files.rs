@@ -20,8 +20,10 @@ const PAGE: usize = 10_000;
 
 type Answer<T> = Result<Response<T>, Status>;
 
-fn last_artifacts(element: &ElementStatus) -> Option<Artifacts> {
-    element.attempts.last()?.outcome.as_ref()?.results.artifacts
+/// The artifacts of an element, and what was left out of them.
+fn last_artifacts(element: &ElementStatus) -> Option<(Artifacts, String)> {
+    let results = &element.attempts.last()?.outcome.as_ref()?.results;
+    Some((results.artifacts?, results.left_out.clone()))
 }
 
 impl Service {
@@ -45,7 +47,7 @@ impl Service {
                 return Err(too_many("100,000 elements"));
             }
             for element in page.elements {
-                let Some(artifacts) = last_artifacts(&element) else { continue };
+                let Some((artifacts, left_out)) = last_artifacts(&element) else { continue };
                 let index = element.id.ends_with(']').then_some(element.element.index);
                 let (id, task) = (element.id, element.task);
                 let mut listed = ElementArtifacts {
@@ -53,6 +55,7 @@ impl Service {
                     task,
                     index,
                     artifacts: Some(artifacts.into()),
+                    left_out,
                     ..Default::default()
                 };
                 if request.with_files {
@@ -83,6 +86,7 @@ impl Service {
         caller.require_role(Role::Viewer, "read artifacts")?;
         match &self.handle.runs().elements(id, &[], None, 2).await?.elements[..] {
             [one] => last_artifacts(one)
+                .map(|(artifacts, _)| artifacts)
                 .ok_or_else(|| Refused::NotFound(format!("`{}` has left no artifacts", one.id))),
             _ => Err(Refused::Invalid(format!(
                 "`{id}` is not a single element\nhint: select one, as in `main[3]`"

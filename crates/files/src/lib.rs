@@ -12,6 +12,7 @@ mod attributes;
 mod beneath;
 mod chunk;
 mod error;
+mod left_out;
 pub mod lists;
 mod parallel;
 mod scan;
@@ -22,6 +23,7 @@ mod unpack;
 
 pub use chunk::{BATCH_BYTES, BATCH_CHUNKS_MAX, CHUNK_BYTES, Hash, Sink, Source, hash, hex};
 pub use error::Error;
+pub use left_out::LeftOut;
 pub use scan::{Scan, pattern};
 pub use store::{Held, Incoming, Store, StoreLimits, Written};
 pub use transfer::{ChunkReader, pull, push};

@@ -1,6 +1,7 @@
 //! Reads files from a disk into a tree: those to upload, or the artifacts of an attempt.
 
 use std::collections::{BTreeMap, HashMap};
+use std::ffi::OsStr;
 use std::fs::File;
 use std::io::Read;
 use std::os::fd::{AsFd, OwnedFd};
@@ -8,6 +9,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use globset::{GlobBuilder, GlobMatcher};
@@ -16,17 +18,22 @@ use rustix::io::Errno;
 
 use crate::chunk::{self, CHUNK_BYTES, Hash};
 use crate::error::Error;
+use crate::left_out::LeftOut;
 use crate::tree::{self, Attributes, Entry, StoredTree, Tree};
 use crate::{beneath, parallel};
 
 /// How many entries a pattern may have to look at.
 const VISITED_MAX: usize = 10 * tree::ENTRIES_MAX;
 
+const NOT_A_FILE: &str = "is neither a plain file nor a directory";
+
 /// A tree whose files are still where they were found.
 #[derive(Debug)]
 pub struct Scan {
     /// The tree.
     pub stored: StoredTree,
+    /// The artifacts that are not in it.
+    pub left_out: LeftOut,
     top: Arc<Top>,
     /// A file that has each chunk, and where.
     places: HashMap<Hash, (Vec<u8>, u64)>,
@@ -42,7 +49,7 @@ struct Top {
     owner: Option<u32>,
 }
 
-/// Paths below the top, and what they are.
+/// Paths below the top, and what they are; unknown if they may not be read.
 type Found = BTreeMap<Vec<u8>, FileType>;
 
 impl Scan {
@@ -54,7 +61,12 @@ impl Scan {
         if !real.is_dir() {
             let top = Top { dir: beneath::top(real.parent().unwrap_or(&real))?, owner: None };
             let name = real.file_name().unwrap_or_default().as_bytes().to_vec();
-            return Scan::new(top, Found::from([(name, FileType::RegularFile)]), |_| to.into());
+            return Scan::new(
+                top,
+                Found::from([(name, FileType::RegularFile)]),
+                |_| to.into(),
+                Err,
+            );
         }
         let mut walk = ignore::WalkBuilder::new(&real);
         walk.hidden(false).ignore(false).git_global(false).git_exclude(false);
@@ -78,47 +90,58 @@ impl Scan {
             );
             tree::check_size(found.len(), 0)?;
         }
-        Scan::new(Top { dir: beneath::top(&real)?, owner: None }, found, |path| {
-            beneath::join(to.as_bytes(), path)
-        })
+        Scan::new(
+            Top { dir: beneath::top(&real)?, owner: None },
+            found,
+            |path| beneath::join(to.as_bytes(), path),
+            Err,
+        )
     }
 
-    /// Scans what these paths and patterns name in a directory. Also returns the first of them that
-    /// names nothing.
+    /// Scans what these paths and patterns name in a directory, and leaves out each entry that cannot
+    /// travel. Also returns the first of them that names nothing else.
     pub fn artifacts<'a>(
         dir: &Path,
-        wanted: &'a [String],
+        texts: &'a [String],
         owner: Option<u32>,
     ) -> Result<(Scan, Option<&'a str>), Error> {
         let top = Top { dir: beneath::top(dir)?, owner };
-        let (mut found, mut missing) = (Found::new(), None);
-        for one in wanted {
-            let matched = top.find(one)?;
-            missing = missing.or(matched.is_empty().then_some(one.as_str()));
-            found.extend(matched);
-            tree::check_size(found.len(), 0)?;
-        }
-        Ok((Scan::new(top, found, <[u8]>::to_vec)?, missing))
+        let wanted = texts.iter().map(|text| Wanted::new(text)).collect::<Result<Vec<_>, _>>()?;
+        let (mut found, mut left_out) = (Found::new(), LeftOut::default());
+        wanted.iter().try_for_each(|one| top.find(one, &mut found))?;
+        let scan = Scan::new(top, found, <[u8]>::to_vec, |why| {
+            left_out.add(&why);
+            Ok(())
+        })?;
+        let missing = wanted.iter().position(|one| !one.is_in(&scan.stored.tree));
+        Ok((Scan { left_out, ..scan }, missing.map(|at| texts[at].as_str())))
     }
 
-    fn new(top: Top, found: Found, place: impl Fn(&[u8]) -> Vec<u8>) -> Result<Scan, Error> {
-        let found: Vec<_> = found.into_iter().collect();
-        let total = std::sync::atomic::AtomicU64::new(0);
-        let entries = parallel::map(&found, |(path, kind), buffer| match kind {
-            FileType::Directory => Ok((Entry::Dir, top.attributes(path)?)),
-            FileType::Symlink => Ok((top.link(path)?, top.attributes(path)?)),
-            _ => {
-                let (file, meta) = top.open(path)?;
-                let before = total.fetch_add(meta.len(), std::sync::atomic::Ordering::Relaxed);
-                tree::check_size(0, before.saturating_add(meta.len()))?;
-                let entry = hash_file(file, &meta, buffer);
-                let attributes =
-                    Attributes::new(meta.mode(), meta.mtime(), meta.mtime_nsec() as u32);
-                Ok((entry.map_err(|error| Error::io("read", path, error))?, Some(attributes)))
+    /// `place` gives the path in the tree, and `refuse` gets each entry that cannot be there.
+    fn new(
+        top: Top,
+        found: Found,
+        place: impl Fn(&[u8]) -> Vec<u8> + Sync,
+        mut refuse: impl FnMut(Error) -> Result<(), Error>,
+    ) -> Result<Scan, Error> {
+        let (found, total) = (found.into_iter().collect::<Vec<_>>(), AtomicU64::new(0));
+        let entries = parallel::map(&found, |(path, kind), buffer| {
+            let entry = top.entry((path, *kind), &place(path), &total, buffer);
+            tree::check_size(0, total.load(Ordering::Relaxed))?;
+            match entry {
+                Ok(_) | Err(Error::Invalid(_)) => Ok(entry),
+                Err(error) => Err(error),
             }
         })?;
         let (mut tree, mut places) = (Tree::default(), HashMap::new());
-        for ((path, _), (entry, attributes)) in found.into_iter().zip(entries) {
+        for ((path, _), entry) in found.into_iter().zip(entries) {
+            let (entry, attributes) = match entry {
+                Ok(entry) => entry,
+                Err(why) => {
+                    refuse(why)?;
+                    continue;
+                }
+            };
             if let Entry::File { chunks, .. } = &entry {
                 let offsets = (0..).step_by(CHUNK_BYTES);
                 places.extend(
@@ -130,13 +153,15 @@ impl Scan {
                 tree.insert_with(&path, entry, attributes)?;
             }
         }
-        Ok(Scan { stored: tree.store()?, top: Arc::new(top), places, held: BTreeMap::new() })
+        let (stored, top, held) = (tree.store()?, Arc::new(top), BTreeMap::new());
+        Ok(Scan { stored, left_out: LeftOut::default(), top, places, held })
     }
 
     /// The tree that has the times and modes of this one.
     pub fn attributes(&self) -> Result<Scan, Error> {
         let (stored, held) = self.stored.store_attributes()?;
-        Ok(Scan { stored, top: self.top.clone(), places: HashMap::new(), held })
+        let (top, left_out) = (self.top.clone(), LeftOut::default());
+        Ok(Scan { stored, left_out, top, places: HashMap::new(), held })
     }
 
     /// Reads a chunk again. Its receiver notices if the file has changed since.
@@ -171,15 +196,92 @@ pub fn pattern(text: &str) -> Result<Option<GlobMatcher>, Error> {
     Ok(built.map(|glob| glob.compile_matcher()))
 }
 
+/// A lack of rights concerns a single entry, unlike a failure of the disk.
+fn unreadable(path: &[u8], error: Errno) -> Error {
+    match error {
+        Errno::ACCESS | Errno::PERM => Error::invalid(path, "cannot be read: permission denied"),
+        error => Error::io("read", path, error),
+    }
+}
+
+/// A path or a pattern that a task names.
+struct Wanted {
+    path: String,
+    pattern: Option<GlobMatcher>,
+}
+
+impl Wanted {
+    fn new(text: &str) -> Result<Wanted, Error> {
+        let path = model::job::plain_path(text)
+            .ok_or_else(|| Error::invalid(text.as_bytes(), "leaves the directory"))?;
+        Ok(Wanted { pattern: pattern(&path)?, path })
+    }
+
+    /// The path at or below which all its matches are.
+    fn start(&self) -> String {
+        let is_fixed = |name: &&str| self.pattern.is_none() || !name.contains(['*', '?', '[', '{']);
+        self.path.split('/').take_while(is_fixed).collect::<Vec<_>>().join("/")
+    }
+
+    fn matches(&self, path: &[u8]) -> bool {
+        match &self.pattern {
+            Some(pattern) => !path.is_empty() && pattern.is_match(OsStr::from_bytes(path)),
+            None => path == self.path.as_bytes(),
+        }
+    }
+
+    fn may_match_below(&self, dir: &[u8]) -> bool {
+        let depth = |path: &[u8]| path.iter().filter(|byte| **byte == b'/').count();
+        dir.is_empty() || self.path.contains("**") || depth(dir) < depth(self.path.as_bytes())
+    }
+
+    fn is_in(&self, tree: &Tree) -> bool {
+        match self.pattern {
+            Some(_) => tree.entries().any(|(path, _)| self.matches(path)),
+            None => self.path.is_empty() || tree.get(self.path.as_bytes()).is_some(),
+        }
+    }
+}
+
 impl Top {
+    /// Reads an entry, unless it cannot be at `to` in a tree. `total` adds up the sizes of files.
+    fn entry(
+        &self,
+        (path, kind): (&[u8], FileType),
+        to: &[u8],
+        total: &AtomicU64,
+        buffer: &mut Vec<u8>,
+    ) -> Result<(Entry, Option<Attributes>), Error> {
+        let (entry, attributes) = match kind {
+            FileType::Directory => (Entry::Dir, self.attributes(path)?),
+            FileType::Symlink => (self.link(path)?, self.attributes(path)?),
+            FileType::RegularFile => {
+                let (file, meta) = self.open(path)?;
+                if meta.len() > tree::BYTES_MAX {
+                    return Err(Error::invalid(path, "has more than 100 GiB"));
+                }
+                tree::check_size(0, total.fetch_add(meta.len(), Ordering::Relaxed) + meta.len())?;
+                let entry = hash_file(file, &meta, buffer);
+                let attributes =
+                    Attributes::new(meta.mode(), meta.mtime(), meta.mtime_nsec() as u32);
+                (entry.map_err(|error| Error::io("read", path, error))?, Some(attributes))
+            }
+            FileType::Unknown => return Err(unreadable(path, Errno::ACCESS)),
+            _ => return Err(Error::invalid(path, NOT_A_FILE)),
+        };
+        if !to.is_empty() || entry != Entry::Dir {
+            tree::check(to, &entry)?;
+        }
+        Ok((entry, attributes))
+    }
+
     fn open(&self, path: &[u8]) -> Result<(File, std::fs::Metadata), Error> {
         let file = File::from(
-            beneath::file(self.dir.as_fd(), path)
-                .map_err(|error| Error::io("read", path, error))?,
+            beneath::file(self.dir.as_fd(), path).map_err(|error| unreadable(path, error))?,
         );
         let meta = file.metadata().map_err(|error| Error::io("read", path, error))?;
         match (meta.is_file(), self.owner.is_none_or(|owner| owner == meta.uid())) {
-            (false, _) => Err(Error::invalid(path, "is neither a plain file nor a directory")),
+            (false, _) => Err(Error::invalid(path, NOT_A_FILE)),
             // It may be a hard link to a file that this user must not read.
             (_, false) => Err(Error::invalid(path, "belongs to another user")),
             _ => Ok((file, meta)),
@@ -192,7 +294,7 @@ impl Top {
             .and_then(|dir| readlinkat(dir, name, Vec::new()));
         target
             .map(|target| Entry::Link(target.into_bytes()))
-            .map_err(|error| Error::io("read", path, error))
+            .map_err(|error| unreadable(path, error))
     }
 
     fn attributes(&self, path: &[u8]) -> Result<Option<Attributes>, Error> {
@@ -202,7 +304,10 @@ impl Top {
     }
 
     fn kind(&self, path: &[u8]) -> Result<Option<FileType>, Error> {
-        Ok(self.stat(path)?.map(|stat| FileType::from_raw_mode(stat.st_mode)))
+        match self.stat(path) {
+            Err(Error::Invalid(_)) => Ok(Some(FileType::Unknown)),
+            stat => Ok(stat?.map(|stat| FileType::from_raw_mode(stat.st_mode))),
+        }
     }
 
     /// `None` if a path does not exist, or can only be reached through a link.
@@ -212,59 +317,46 @@ impl Top {
         match beneath::dir(self.dir.as_fd(), parent).and_then(|dir| statat(dir, name, flags)) {
             Ok(stat) => Ok(Some(stat)),
             Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP) => Ok(None),
-            Err(error) => Err(Error::io("read", path, error)),
+            Err(error) => Err(unreadable(path, error)),
         }
     }
 
-    /// Everything that a path or a pattern names, with what lies below it.
-    fn find(&self, wanted: &str) -> Result<Found, Error> {
-        let wanted = model::job::plain_path(wanted)
-            .ok_or_else(|| Error::invalid(wanted.as_bytes(), "leaves the directory"))?;
-        let pattern = pattern(&wanted)?;
-        let fixed: Vec<&str> =
-            wanted.split('/').take_while(|name| !name.contains(['*', '?', '[', '{'])).collect();
-        let first = if pattern.is_some() { fixed.join("/") } else { wanted };
-        let matches = |path: &[u8]| {
-            pattern
-                .as_ref()
-                .is_none_or(|pattern| pattern.is_match(std::ffi::OsStr::from_bytes(path)))
-        };
-        let mut waiting: Vec<_> = self
-            .kind(first.as_bytes())?
-            .map(|kind| (first.into_bytes(), kind, false))
-            .into_iter()
-            .collect();
-        let (mut found, mut visited) = (Found::new(), 0);
-        while let Some((path, kind, is_below_match)) = waiting.pop() {
-            let is_match =
-                is_below_match || (pattern.is_none() || !path.is_empty()) && matches(&path);
-            if kind == FileType::Directory {
-                let failed = |error| Error::io("read", &path, error);
-                for entry in
-                    beneath::dir(self.dir.as_fd(), &path).and_then(Dir::new).map_err(failed)?
-                {
-                    let entry = entry.map_err(failed)?;
-                    let name = entry.file_name().to_bytes();
-                    visited += 1;
-                    tree::check_size(
-                        found.len().max(visited / (VISITED_MAX / tree::ENTRIES_MAX)),
-                        0,
-                    )?;
-                    if name != b"." && name != b".." {
-                        let below = beneath::join(&path, name);
-                        let known =
-                            Some(entry.file_type()).filter(|kind| *kind != FileType::Unknown);
-                        let kind = if known.is_some() { known } else { self.kind(&below)? };
-                        waiting.extend(kind.map(|kind| (below, kind, is_match)));
-                    }
+    /// Adds everything that a path or a pattern names, with what lies below it.
+    fn find(&self, wanted: &Wanted, found: &mut Found) -> Result<(), Error> {
+        let start = wanted.start().into_bytes();
+        let mut waiting = Vec::from_iter(self.kind(&start)?.map(|kind| (start, kind, false)));
+        let mut visited = 0;
+        while let Some((path, mut kind, is_below_match)) = waiting.pop() {
+            let is_match = is_below_match || wanted.matches(&path);
+            if !is_match && !wanted.may_match_below(&path) {
+                continue;
+            }
+            let open = || beneath::dir(self.dir.as_fd(), &path).and_then(Dir::new);
+            let failed = |error| Error::io("read", &path, error);
+            let entries = match (kind == FileType::Directory).then(open).transpose() {
+                Err(Errno::ACCESS | Errno::PERM) => {
+                    kind = FileType::Unknown;
+                    None
+                }
+                entries => entries.map_err(failed)?,
+            };
+            for entry in entries.into_iter().flatten() {
+                let entry = entry.map_err(failed)?;
+                let name = entry.file_name().to_bytes();
+                visited += 1;
+                tree::check_size(visited / (VISITED_MAX / tree::ENTRIES_MAX), 0)?;
+                if name != b"." && name != b".." {
+                    let below = beneath::join(&path, name);
+                    let known = Some(entry.file_type()).filter(|kind| *kind != FileType::Unknown);
+                    let kind = if known.is_some() { known } else { self.kind(&below)? };
+                    waiting.extend(kind.map(|kind| (below, kind, is_match)));
                 }
             }
-            if is_match
-                && matches!(kind, FileType::Directory | FileType::RegularFile | FileType::Symlink)
-            {
+            if is_match || kind == FileType::Unknown {
                 found.insert(path, kind);
+                tree::check_size(found.len(), 0)?;
             }
         }
-        Ok(found)
+        Ok(())
     }
 }

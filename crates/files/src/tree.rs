@@ -17,6 +17,7 @@ use bytes::{Buf, Bytes};
 use crate::beneath::{join, split};
 use crate::chunk::{self, CHUNK_BYTES, Hash};
 use crate::error::Error;
+use crate::left_out::LeftOut;
 
 const MAGIC: &[u8] = b"windlass tree\x01";
 /// The maximum number of entries.
@@ -141,6 +142,26 @@ impl Tree {
 
     /// Adds what `other` has at `from` and below it, so that it is at `to`. Both may be empty.
     pub fn graft(&mut self, to: &[u8], other: &Tree, from: &[u8]) -> Result<(), Error> {
+        self.graft_or(to, other, from, Err)
+    }
+
+    /// What it has at `from` and below it, at `to`. A link that would lead out from there is left out.
+    pub fn extract(&self, from: &[u8], to: &[u8]) -> Result<(Tree, LeftOut), Error> {
+        let (mut tree, mut left_out) = (Tree::default(), LeftOut::default());
+        tree.graft_or(to, self, from, |why| {
+            left_out.add(&why);
+            Ok(())
+        })?;
+        Ok((tree, left_out))
+    }
+
+    fn graft_or(
+        &mut self,
+        to: &[u8],
+        other: &Tree,
+        from: &[u8],
+        mut refuse: impl FnMut(Error) -> Result<(), Error>,
+    ) -> Result<(), Error> {
         for (path, entry, attributes) in other.entries_with_attributes() {
             let below = match path.strip_prefix(from) {
                 Some(rest) if from.is_empty() || rest.is_empty() => rest,
@@ -148,8 +169,10 @@ impl Tree {
                 _ => continue,
             };
             let path = join(to, below);
-            if !path.is_empty() || *entry != Entry::Dir {
-                self.insert_with(&path, entry.clone(), attributes)?;
+            match check(&path, entry) {
+                _ if path.is_empty() && *entry == Entry::Dir => {}
+                Ok(()) => self.insert_with(&path, entry.clone(), attributes)?,
+                Err(why) => refuse(why)?,
             }
         }
         Ok(())
@@ -289,19 +312,25 @@ fn names(path: &[u8]) -> impl Iterator<Item = &[u8]> {
     path.split(|byte| *byte == b'/')
 }
 
-fn check(path: &[u8], entry: &Entry) -> Result<(), Error> {
+/// Whether an entry is safe to unpack at this path.
+pub(crate) fn check(path: &[u8], entry: &Entry) -> Result<(), Error> {
     let is_name = |name: &[u8]| {
         !matches!(name, b"" | b"." | b"..") && name.len() <= NAME_BYTES_MAX && !name.contains(&0)
     };
-    if path.len() > PATH_BYTES_MAX || !names(path).all(is_name) {
+    if path.len() > PATH_BYTES_MAX {
+        return Err(Error::invalid(path, "has a path of more than 4,095 bytes"));
+    }
+    if !names(path).all(is_name) {
         return Err(Error::invalid(path, "is not a path within the directory"));
     }
     let Entry::Link(target) = entry else { return Ok(()) };
+    if target.starts_with(b"/") {
+        return Err(Error::invalid(path, "is a link to an absolute path"));
+    }
     // After a name, which may be a link itself, nobody could tell where `..` leads.
     let steps = || names(target).filter(|name| !matches!(*name, b"" | b"."));
     let ups = steps().take_while(|name| *name == b"..").count();
-    let stays =
-        !target.starts_with(b"/") && ups < names(path).count() && steps().skip(ups).all(is_name);
+    let stays = ups < names(path).count() && steps().skip(ups).all(is_name);
     match stays && (1..=PATH_BYTES_MAX).contains(&target.len()) {
         true => Ok(()),
         false => Err(Error::invalid(path, "is a link that leads out of the directory")),

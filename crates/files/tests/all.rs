@@ -148,11 +148,14 @@ fn links_on_the_disk_are_never_followed() {
     let wanted = ["out/secret".to_owned()];
     let (scan, missing) = Scan::artifacts(work.path(), &wanted, None).unwrap();
     assert_eq!((paths(&scan).as_str(), missing), ("", Some("out/secret")));
-    let refused = Scan::artifacts(work.path(), &["file".to_owned()], None).unwrap_err();
-    assert_eq!(refused.to_string(), "`file` is a link that leads out of the directory");
-    let refused =
-        Scan::artifacts(outside.path(), &["secret".to_owned()], Some(u32::MAX - 7)).unwrap_err();
-    assert_eq!(refused.to_string(), "`secret` belongs to another user");
+    let refused = |dir: &TempDir, path: &str, owner| {
+        let wanted = [path.to_owned()];
+        let (scan, missing) = Scan::artifacts(dir.path(), &wanted, owner).unwrap();
+        assert_eq!((paths(&scan).as_str(), missing), ("", Some(path)));
+        scan.left_out.to_string()
+    };
+    assert_eq!(refused(&work, "file", None), "`file` is a link to an absolute path");
+    assert_eq!(refused(&outside, "secret", Some(u32::MAX - 7)), "`secret` belongs to another user");
 
     let from = dir(&[("file", "new"), ("out/secret", "new")]);
     let scan = Scan::upload(from.path(), "").unwrap();
@@ -375,4 +378,50 @@ fn a_tree_has_the_hash_that_released_versions_give_it() {
     ];
     let root = [&b"windlass tree\x01"[..], &files::hash(&list.concat())].concat();
     assert_eq!(Scan::upload(from.path(), "").unwrap().stored.id, files::hash(&root));
+}
+
+#[test]
+fn an_artifact_that_cannot_travel_does_not_cost_the_others() {
+    let work = dir(&[
+        ("model", "m"),
+        ("out/a", "-> /etc"),
+        ("out/b", "-> ../.."),
+        ("out/z", "-> ../model"),
+    ]);
+    let kept = || {
+        let wanted = ["model", "out", "out/*"].map(str::to_owned);
+        let (scan, missing) = Scan::artifacts(work.path(), &wanted, None).unwrap();
+        assert_eq!((paths(&scan).as_str(), missing), ("model out out/z", None));
+        scan
+    };
+    let links =
+        "`out/a` is a link to an absolute path; `out/b` is a link that leads out of the directory";
+    assert_eq!(kept().left_out.to_string(), links);
+    std::os::unix::net::UnixListener::bind(work.path().join("out/c")).unwrap();
+    fs::File::create(work.path().join("out/d")).unwrap().set_len(101 << 30).unwrap();
+    let all = format!("{links}; `out/c` is neither a plain file nor a directory; and 1 more");
+    assert_eq!(kept().left_out.to_string(), all);
+
+    let (moved, left_out) = kept().stored.tree.extract(b"out", b"").unwrap();
+    assert_eq!(moved, Tree::default());
+    assert_eq!(left_out.to_string(), "`z` is a link that leads out of the directory");
+}
+
+#[test]
+fn an_artifact_that_may_not_be_read_does_not_cost_the_others() {
+    let work = dir(&[("closed/a", ""), ("locked", ""), ("open", "")]);
+    let modes = [(".", 0o755), ("closed", 0), ("locked", 0), ("open", 0o644)];
+    modes.iter().for_each(|(path, mode)| stamp(&work.path().join(path), *mode, 0));
+    let scanned = || {
+        // Root may read everything. This concerns only this thread and those that it starts.
+        if rustix::process::geteuid().is_root() {
+            rustix::thread::set_thread_uid(rustix::fs::Uid::from_raw(65_534)).unwrap();
+        }
+        Scan::artifacts(work.path(), &[".".to_owned()], None).unwrap().0
+    };
+    let scan = std::thread::scope(|scope| scope.spawn(scanned).join().unwrap());
+    fs::set_permissions(work.path().join("closed"), fs::Permissions::from_mode(0o700)).unwrap();
+    assert_eq!(paths(&scan), "open");
+    let denied = "cannot be read: permission denied";
+    assert_eq!(scan.left_out.to_string(), format!("`closed` {denied}; `locked` {denied}"));
 }

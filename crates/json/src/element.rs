@@ -126,6 +126,9 @@ pub struct Outcome {
     /// The files that it has left. Left out if its task names none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub artifacts: Option<Tree>,
+    /// Which of those files could not be kept and why, for people. Left out if all were.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub artifacts_left_out: Option<String>,
 }
 
 impl From<&job::Outcome> for Outcome {
@@ -166,6 +169,10 @@ impl From<&job::Outcome> for Outcome {
                 .as_ref()
                 .and_then(|results| results.artifacts.as_deref())
                 .map(Tree::from),
+            artifacts_left_out: outcome
+                .results
+                .as_ref()
+                .and_then(|results| text(&results.left_out)),
         }
     }
 }

@@ -77,6 +77,9 @@ pub struct ElementArtifacts {
     pub id: String,
     /// Its files and links; `null` if they are no longer stored.
     pub files: Option<Vec<ArtifactFile>>,
+    /// Which entries could not be kept and why, for people. Left out if all were.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub left_out: Option<String>,
 }
 
 /// A file or a symbolic link.
@@ -100,6 +103,7 @@ impl From<&api::ListArtifactsResponse> for Artifacts {
         let element = |element: &api::ElementArtifacts| ElementArtifacts {
             id: element.id.clone(),
             files: (!element.is_gone).then(|| element.files.iter().map(file).collect()),
+            left_out: text(&element.left_out),
         };
         Artifacts { elements: answer.elements.iter().map(element).collect() }
     }

@@ -25,6 +25,7 @@ pub(crate) fn accept(
     }
     if level < LEVEL_ATTRIBUTES && outcome.results.artifacts.is_some() {
         outcome.results.artifacts.iter_mut().for_each(|artifacts| artifacts.attributes = None);
+        outcome.results.left_out.clear();
     }
     let spec = &run.spec.tasks[task as usize];
     let succeeded =

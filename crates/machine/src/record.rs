@@ -22,7 +22,7 @@ pub const LEVEL_JOBS: u32 = model::job::level::REGISTERED_JOBS;
 pub const LEVEL_GRAPHS: u32 = model::job::level::GRAPHS;
 /// From this level on, there are limits, GPUs and files, and attempts keep what they have used.
 pub const LEVEL_LIMITS: u32 = model::job::level::LIMITS_AND_FILES;
-/// From this level on, files have times and modes.
+/// From this level on, files have times and modes, and artifacts say what they lack.
 pub const LEVEL_ATTRIBUTES: u32 = 11;
 /// From this level on, a node may be a processor.
 pub const LEVEL_PROCESSORS: u32 = 10;

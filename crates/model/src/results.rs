@@ -14,6 +14,8 @@ pub struct Results {
     pub items: Option<Arc<str>>,
     /// Its artifacts, if its task names any.
     pub artifacts: Option<Artifacts>,
+    /// Which entries are missing from its artifacts and why, for people; empty if none is.
+    pub left_out: String,
     /// Why they cannot be used, which makes the attempt a failure; empty if they can.
     pub fault: String,
 }

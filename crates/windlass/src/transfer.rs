@@ -17,6 +17,9 @@ use crate::client::backoff::Backoff;
 use crate::failure::Failure;
 use crate::show::out;
 
+/// For how many elements it is said what their artifacts lack.
+const LEFT_OUT_NOTES_MAX: usize = 3;
+
 /// Calls the node from threads that read and write files.
 struct Node {
     client: Mutex<Client>,
@@ -172,7 +175,7 @@ pub(crate) async fn upload_entries<'a>(
     Node::run(client, (what, String::new()), push).await
 }
 
-/// The selected elements that have left artifacts.
+/// The selected elements that have left artifacts. Says what those lack.
 pub(crate) async fn list(
     client: &mut Client,
     id: &str,
@@ -185,11 +188,24 @@ pub(crate) async fn list(
             .list_artifacts(ListArtifactsRequest { id: id.to_owned(), with_files })
             .await
         {
-            Ok(answer) => return Ok(answer.into_inner()),
+            Ok(answer) => {
+                note_left_out(&answer.get_ref().elements);
+                return Ok(answer.into_inner());
+            }
             Err(status) => {
                 backoff.wait(client, &format!("list the artifacts of `{id}`"), &status).await?
             }
         }
+    }
+}
+
+fn note_left_out(elements: &[ElementArtifacts]) {
+    let mut lacking = elements.iter().filter(|element| !element.left_out.is_empty());
+    for ElementArtifacts { id, left_out, .. } in lacking.by_ref().take(LEFT_OUT_NOTES_MAX) {
+        out::note(format!("left out of the artifacts of `{id}`: {left_out}"));
+    }
+    if let more @ 1.. = lacking.count() {
+        out::note(format!("and of {more} more; `windlass status ID` shows it for each element"));
     }
 }
 

@@ -35,23 +35,30 @@ pub(super) fn read(mut column: Decoder<'_>, rows: &mut [AttemptFact]) -> Option<
     Some(())
 }
 
-/// The trees with the times and modes of artifacts.
-pub(super) fn attributes_column(rows: &[&AttemptFact]) -> Vec<u8> {
+/// The trees with the times and modes of artifacts, and what was left out of them.
+pub(super) fn details_column(rows: &[&AttemptFact]) -> Vec<u8> {
     let mut column = Encoder::default();
     for (at, row) in rows.iter().enumerate() {
-        if let Some(Artifacts { attributes: Some(tree), .. }) = &row.outcome.results.artifacts {
+        let results = &row.outcome.results;
+        let Some(Artifacts { attributes, .. }) = &results.artifacts else { continue };
+        if attributes.is_some() || !results.left_out.is_empty() {
             column.number(at as u64);
-            column.bytes(tree);
+            column.bytes(attributes.as_slice().as_flattened());
+            column.text(&results.left_out);
         }
     }
     column.0
 }
 
 /// `None` if the column is damaged.
-pub(super) fn read_attributes(mut column: Decoder<'_>, rows: &mut [AttemptFact]) -> Option<()> {
+pub(super) fn read_details(mut column: Decoder<'_>, rows: &mut [AttemptFact]) -> Option<()> {
     while !column.is_empty() {
         let row = rows.get_mut(usize::try_from(column.number()?).ok()?)?;
-        row.outcome.results.artifacts.as_mut()?.attributes = Some(column.bytes()?.try_into().ok()?);
+        row.outcome.results.artifacts.as_mut()?.attributes = match column.bytes()? {
+            [] => None,
+            tree => Some(tree.try_into().ok()?),
+        };
+        row.outcome.results.left_out = column.text()?;
     }
     Some(())
 }

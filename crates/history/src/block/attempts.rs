@@ -51,7 +51,8 @@ impl Table for Attempts {
     }
 
     fn memory_bytes(row: &AttemptFact) -> usize {
-        let results = row.outcome.results.bytes() + row.outcome.results.fault.len();
+        let results = &row.outcome.results;
+        let results = results.bytes() + results.fault.len() + results.left_out.len();
         let usage = row.outcome.usage.get().map_or(0, std::mem::size_of_val);
         usage
             + std::mem::size_of::<AttemptFact>()
@@ -83,7 +84,7 @@ impl Table for Attempts {
             results::column(rows),
             usage::column(rows),
             artifacts::column(rows),
-            artifacts::attributes_column(rows),
+            artifacts::details_column(rows),
         ];
         let used = later.iter().rposition(|column| !column.is_empty()).map_or(0, |last| last + 1);
         later[..used].iter().for_each(|column| out.bytes(column));
@@ -113,7 +114,7 @@ impl Table for Attempts {
             }
             found.push(row);
         }
-        for read in [results::read, usage::read, artifacts::read, artifacts::read_attributes] {
+        for read in [results::read, usage::read, artifacts::read, artifacts::read_details] {
             read(Decoder(if bytes.is_empty() { &[] } else { bytes.bytes()? }), &mut found)?;
         }
         columns.iter().all(Decoder::is_empty).then_some(found)
@@ -328,6 +329,7 @@ mod tests {
             outcome: Outcome {
                 results: model::Results {
                     result: Some("7".into()),
+                    left_out: "`a` belongs to another user".into(),
                     artifacts: Some(model::Artifacts {
                         tree: [5; 32],
                         attributes: Some([6; 32]),

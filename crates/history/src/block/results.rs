@@ -10,7 +10,7 @@ use crate::fact::AttemptFact;
 pub(super) fn column(rows: &[&AttemptFact]) -> Vec<u8> {
     let mut column = Encoder::default();
     for (at, row) in rows.iter().enumerate() {
-        let Some(Results { result, items, fault, artifacts: _ }) = row.outcome.results.get() else {
+        let Some(Results { result, items, fault, .. }) = row.outcome.results.get() else {
             continue;
         };
         column.number(at as u64);
@@ -33,7 +33,7 @@ pub(super) fn read(mut column: Decoder<'_>, rows: &mut [AttemptFact]) -> Option<
         };
         let (result, items) = (text()?, text()?);
         row.outcome.results =
-            Results { result, items, fault: column.text()?, artifacts: None }.into();
+            Results { result, items, fault: column.text()?, ..Results::default() }.into();
     }
     Some(())
 }

@@ -43,8 +43,10 @@ struct Note {
 #[derive(Default)]
 pub(super) struct Collected {
     pub(super) artifacts: Option<Artifacts>,
-    /// A path that the task names, and that is not there.
+    /// A path that the task names, and that is not among them.
     pub(super) missing: Option<String>,
+    /// Which entries could not be kept, and why.
+    pub(super) left_out: String,
 }
 
 impl Directories {
@@ -172,6 +174,7 @@ impl Directories {
         Ok(Collected {
             artifacts: Some(Artifacts { tree, attributes, files, bytes }),
             missing: missing.map(str::to_owned),
+            left_out: scan.left_out.to_string(),
         })
     }
 

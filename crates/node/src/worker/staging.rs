@@ -85,8 +85,13 @@ impl Turn {
         let (artifacts, fault) = loop {
             match self.clone().run(Directories::collect).await {
                 Ok(Collected { artifacts: None, .. }) => return,
-                Ok(Collected { artifacts, missing }) => {
-                    break (artifacts, missing.map(|path| format!("it has left no `{path}`")));
+                Ok(Collected { artifacts, missing, left_out }) => {
+                    let kept = if left_out.is_empty() { "" } else { " that can be kept" };
+                    outcome.results.get_or_insert_default().left_out = left_out;
+                    break (
+                        artifacts,
+                        missing.map(|path| format!("it has left no `{path}`{kept}")),
+                    );
                 }
                 Err(Error::Missing) => {
                     return outcome.ending = Some(Ending::Gone(Default::default()));

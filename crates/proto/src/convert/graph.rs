@@ -96,14 +96,21 @@ impl From<&Results> for job::Results {
             result: results.result.as_deref().map(str::to_owned),
             items: results.items.as_deref().map(str::to_owned),
             fault: results.fault.clone(),
+            left_out: results.left_out.clone(),
             artifacts: results.artifacts.map(|artifacts| Box::new(artifacts.into())),
         }
     }
 }
 
 impl From<job::Results> for Results {
-    fn from(job::Results { result, items, fault, artifacts }: job::Results) -> Self {
+    fn from(job::Results { result, items, fault, artifacts, left_out }: job::Results) -> Self {
         let artifacts = artifacts.and_then(|artifacts| (*artifacts).try_into().ok());
-        Results { result: result.map(Into::into), items: items.map(Into::into), artifacts, fault }
+        Results {
+            result: result.map(Into::into),
+            items: items.map(Into::into),
+            artifacts,
+            left_out,
+            fault,
+        }
     }
 }

@@ -49,10 +49,9 @@ impl ResultFiles {
         });
         match (result, items.transpose()) {
             (Ok(result), Ok(items)) => Results {
-                artifacts: None,
                 result: result.map(|text| without_line_ending(&text).into()),
                 items: items.map(Into::into),
-                fault: String::new(),
+                ..Results::default()
             },
             (Err(fault), _) | (_, Err(fault)) => Results::refused(fault),
         }

@@ -84,7 +84,7 @@ fn no_path_leaves_the_directory() {
     refused(sh(&node, "--upload project=../up", "true"), "within the task's directory");
     refused(sh(&node, "--get ../token", "true"), "within the task's directory");
     refused(sh(&node, "--get up/token", "ln -s ../.. up"), "it has left no `up/token`");
-    refused(sh(&node, "--get token", "ln -s ../../token token"), "its artifacts cannot be kept");
+    refused(sh(&node, "--get token", "ln -s ../../token token"), "no `token` that can be kept");
     symlink("/etc/passwd", node.home().path().join("project/outside")).unwrap();
     refused(sh(&node, "--upload project", "true"), "outside");
 }
@@ -268,4 +268,26 @@ fn files_arrive_even_if_their_times_and_modes_are_gone() {
     let got = node.windlass(&words("artifact get 1 --to back"));
     assert!(got.to_string().contains("times and modes of the artifacts of `1/main`"), "{got}");
     assert_eq!(read(&node, "back/word"), "one\n");
+}
+
+#[test]
+fn a_link_that_cannot_be_kept_is_named_and_costs_nothing_else() {
+    let node = Home::new().up();
+    let script = "echo costly > model; mkdir out; touch out/log; ln -s $PWD/model out/latest; ln -s ../model out/best";
+    let ran = sh(&node, "--get model --get out=results", script);
+    insta::assert_snapshot!(String::from_utf8_lossy(&ran.0.stderr), @r"
+    windlass: left out of the artifacts of `1/main`: `out/latest` is a link to an absolute path
+    windlass: left out of `results`: `best` is a link that leads out of the directory
+    ");
+    done(ran);
+    assert_eq!([read(&node, "model"), read(&node, "results/log")], ["costly\n", ""]);
+
+    let (node, why) = (node.crash().up(), "`out/latest` is a link to an absolute path");
+    assert!(done(node.windlass(&words("status 1/main"))).contains(why));
+    let status = node.windlass(&words("status 1 --json")).json();
+    assert_eq!(status["elements"][0]["attempts"][0]["outcome"]["artifacts_left_out"], why);
+    assert_eq!(
+        node.windlass(&words("artifact ls 1 --json")).json()["elements"][0]["left_out"],
+        why
+    );
 }

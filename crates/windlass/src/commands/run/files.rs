@@ -10,6 +10,7 @@ use model::{TaskFiles, Upload};
 
 use crate::client::Client;
 use crate::failure::{Failure, exit};
+use crate::show::out;
 use crate::transfer;
 
 #[derive(clap::Args, Clone, Debug, Default)]
@@ -90,33 +91,37 @@ impl FileArgs {
 impl Get {
     /// The directory to write to, and what goes there. Nothing else does, whatever the node sends.
     fn place(&self, all: &Tree, index: Option<u32>) -> Result<(PathBuf, Tree), Error> {
-        let (mut tree, path) = (Tree::default(), self.path.as_bytes());
+        let path = self.path.as_bytes();
         let mut dir = self.here.clone().unwrap_or_else(|| ".".into());
         let is_renamed = index.is_none() && self.here.is_some();
         dir.extend(index.map(|index| index.to_string()));
-        match files::pattern(&self.path)? {
+        let (tree, left_out) = match files::pattern(&self.path)? {
             Some(pattern) => {
-                tree = all.filter(|path| {
+                let matches = |path: &[u8]| {
                     Path::new(OsStr::from_bytes(path))
                         .ancestors()
                         .any(|path| path != "" && pattern.is_match(path))
-                })?;
+                };
+                return Ok((dir, all.filter(matches)?));
             }
-            None if !is_renamed => tree.graft(path, all, path)?,
+            None if !is_renamed => all.extract(path, path)?,
             None if path.is_empty() || all.get(path) == Some(&files::Entry::Dir) => {
-                tree.graft(b"", all, path)?
+                all.extract(path, b"")?
             }
             None => {
                 // As with `cp`, a file goes into a directory, or else gets the new name.
                 let is_dir = dir.is_dir() || dir.as_os_str().as_bytes().ends_with(b"/");
                 let named = if is_dir { Path::new(&self.path) } else { &dir };
-                tree.graft(named.file_name().unwrap_or_default().as_bytes(), all, path)?;
-                dir = if is_dir {
-                    dir
-                } else {
-                    Path::new(".").join(dir.parent().unwrap_or(Path::new("")))
-                };
+                let file = all.extract(path, named.file_name().unwrap_or_default().as_bytes())?;
+                if !is_dir {
+                    dir = Path::new(".").join(dir.parent().unwrap_or(Path::new("")));
+                }
+                file
             }
+        };
+        let left_out = left_out.to_string();
+        if !left_out.is_empty() {
+            out::note(format!("left out of `{}`: {left_out}", dir.display()));
         }
         Ok((dir, tree))
     }

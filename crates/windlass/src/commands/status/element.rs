@@ -87,6 +87,8 @@ fn attempt(attempt: &AttemptStatus, now_ms: u64) -> Facts {
                 format!("{} file{}, {}", left.files, plural(left.files), size(left.bytes)),
             )
         }));
+        let left_out = outcome.results.as_ref().map(|results| results.left_out.clone());
+        facts.extend(left_out.filter(|text| !text.is_empty()).map(|text| ("left out", text)));
     }
     facts
 }
