@@ -40,7 +40,7 @@ impl Error {
 }
 
 /// A path for a message, which is stored and shown: short, and without control characters.
-fn quoted(path: &[u8]) -> String {
+pub(crate) fn quoted(path: &[u8]) -> String {
     let text = String::from_utf8_lossy(&path[..path.len().min(300)]);
     format!("`{}`", text.replace(char::is_control, "?"))
 }

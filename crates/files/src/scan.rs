@@ -18,7 +18,9 @@ use rustix::io::Errno;
 
 use crate::chunk::{self, CHUNK_BYTES, Hash};
 use crate::error::Error;
+use crate::ignored::Ignored;
 use crate::left_out::LeftOut;
+use crate::select::{Selection, select};
 use crate::tree::{self, Attributes, Entry, StoredTree, Tree};
 use crate::{beneath, parallel};
 
@@ -34,6 +36,8 @@ pub struct Scan {
     pub stored: StoredTree,
     /// The artifacts that are not in it.
     pub left_out: LeftOut,
+    /// The files of an upload that are not in it.
+    pub ignored: Ignored,
     top: Arc<Top>,
     /// A file that has each chunk, and where.
     places: HashMap<Hash, (Vec<u8>, u64)>,
@@ -54,7 +58,7 @@ type Found = BTreeMap<Vec<u8>, FileType>;
 
 impl Scan {
     /// Scans a file or a directory, which is at `to` in the tree. Of a directory, `.git` and what
-    /// `.gitignore` and `.windlassignore` name is left out.
+    /// git or `.windlassignore` ignores stay behind.
     pub fn upload(path: &Path, to: &str) -> Result<Scan, Error> {
         let failed = |error| Error::io("read", path.as_os_str().as_bytes(), error);
         let real = path.canonicalize().map_err(failed)?;
@@ -68,34 +72,12 @@ impl Scan {
                 Err,
             );
         }
-        let mut walk = ignore::WalkBuilder::new(&real);
-        walk.hidden(false).ignore(false).git_global(false).git_exclude(false);
-        // In a repository, the rules of the directories above apply as well.
-        let is_in_repository = real.ancestors().any(|dir| dir.join(".git").exists());
-        walk.require_git(is_in_repository).parents(is_in_repository);
-        walk.add_custom_ignore_filename(".windlassignore")
-            .filter_entry(|entry| entry.file_name() != ".git");
-        let mut found = Found::new();
-        for entry in walk.build() {
-            let entry = entry.map_err(|error| Error::Failed(format!("cannot read {error}")))?;
-            let kind = match entry.file_type() {
-                Some(kind) if kind.is_dir() => FileType::Directory,
-                Some(kind) if kind.is_file() => FileType::RegularFile,
-                Some(kind) if kind.is_symlink() => FileType::Symlink,
-                _ => continue,
-            };
-            found.insert(
-                entry.path().strip_prefix(&real).unwrap_or(&real).as_os_str().as_bytes().to_vec(),
-                kind,
-            );
-            tree::check_size(found.len(), 0)?;
-        }
-        Scan::new(
-            Top { dir: beneath::top(&real)?, owner: None },
-            found,
-            |path| beneath::join(to.as_bytes(), path),
-            Err,
-        )
+        let mut names = path.as_os_str().as_bytes().rsplit(|byte| *byte == b'/');
+        let is_named = !matches!(names.find(|name| !name.is_empty()), Some(b"." | b".."));
+        let Selection { found, ignored } = select(&real, is_named)?;
+        let top = Top { dir: beneath::top(&real)?, owner: None };
+        let scan = Scan::new(top, found, |path| beneath::join(to.as_bytes(), path), Err)?;
+        Ok(Scan { ignored, ..scan })
     }
 
     /// Scans what these paths and patterns name in a directory, and leaves out each entry that cannot
@@ -154,14 +136,28 @@ impl Scan {
             }
         }
         let (stored, top, held) = (tree.store()?, Arc::new(top), BTreeMap::new());
-        Ok(Scan { stored, left_out: LeftOut::default(), top, places, held })
+        Ok(Scan {
+            stored,
+            left_out: LeftOut::default(),
+            ignored: Ignored::default(),
+            top,
+            places,
+            held,
+        })
     }
 
     /// The tree that has the times and modes of this one.
     pub fn attributes(&self) -> Result<Scan, Error> {
         let (stored, held) = self.stored.store_attributes()?;
         let (top, left_out) = (self.top.clone(), LeftOut::default());
-        Ok(Scan { stored, left_out, top, places: HashMap::new(), held })
+        Ok(Scan {
+            stored,
+            left_out,
+            ignored: Ignored::default(),
+            top,
+            places: HashMap::new(),
+            held,
+        })
     }
 
     /// Reads a chunk again. Its receiver notices if the file has changed since.

@@ -1,6 +1,7 @@
 //! Uploads the files of a job, and downloads artifacts.
 
 use std::collections::BTreeMap;
+use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
@@ -124,7 +125,7 @@ pub(crate) async fn upload(
         if !trees.contains_key(&upload.path) {
             let (path, to) = Upload::parts(&upload.path)
                 .map_err(|invalid| Failure::usage(invalid.to_string()))?;
-            let (what, path) = (format!("upload `{path}`"), base.join(path));
+            let (what, named, path) = (format!("upload `{path}`"), path, base.join(path));
             let scanned = Scan::upload(&path, &to).and_then(|scan| Ok((scan.attributes()?, scan)));
             let (attributes, scan) = scanned.map_err(|error| match error {
                 Error::Invalid(_) if path.is_dir() => {
@@ -133,6 +134,7 @@ pub(crate) async fn upload(
                 }
                 error => Failure::usage(format!("cannot {what}: {error}")),
             })?;
+            note_ignored(named, &scan);
             trees.insert(upload.path.clone(), (scan.stored.id, attributes.stored.id));
             if !dry_run {
                 let push = move |node: &Node| {
@@ -147,6 +149,23 @@ pub(crate) async fn upload(
         (upload.tree, upload.attributes) = trees.get(&upload.path).copied().unzip();
     }
     Ok(())
+}
+
+/// Scripts are told what stays behind only if that is hardly what was meant.
+fn note_ignored(path: &str, scan: &Scan) {
+    let is_empty = scan.stored.tree.size().0 == 0;
+    if (std::io::stderr().is_terminal() || is_empty)
+        && let Some(summary) = scan.ignored.summary()
+    {
+        out::note(format!(
+            "the upload of `{path}` leaves out {summary}; see `windlass help files`"
+        ));
+    }
+    if let Some(why) = &scan.ignored.git_failure {
+        out::note(format!(
+            "the upload of `{path}` may lack tracked files that match a `.gitignore`, since git does not list them: {why}"
+        ));
+    }
 }
 
 /// Uploads directories, and files with their content and whether they are executable. Returns their tree.

@@ -17,7 +17,7 @@ use crate::transfer;
 pub(super) struct FileArgs {
     /// Take a file or directory along; the task starts in a copy
     ///
-    /// Only what the cluster lacks is sent, and nothing that `.gitignore` or `.windlassignore` names. DEST is its path in
+    /// Only what the cluster lacks is sent, and nothing that git or `.windlassignore` ignores. DEST is its path in
     /// the task's directory. This can be repeated; see `windlass help files`.
     #[arg(long, value_name = "PATH[=DEST]", value_parser = upload, hide_short_help = true)]
     upload: Vec<Upload>,

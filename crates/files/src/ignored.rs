@@ -1,0 +1,63 @@
+//! What an upload leaves behind, for the person who has started it.
+
+use std::cmp::Reverse;
+use std::fs;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+use crate::error::quoted;
+
+/// How many entries are counted, so that a large data set does not delay the upload.
+const COUNTED_MAX: usize = 100_000;
+const NAMED_MAX: usize = 3;
+
+/// The entries that stay behind, each with all that is below it.
+#[derive(Debug, Default)]
+pub struct Ignored {
+    top: PathBuf,
+    paths: Vec<PathBuf>,
+    /// Why git could not tell whether it tracks any of them.
+    pub git_failure: Option<String>,
+}
+
+impl Ignored {
+    pub(crate) fn below(top: &Path) -> Ignored {
+        Ignored { top: top.to_owned(), ..Ignored::default() }
+    }
+
+    pub(crate) fn add(&mut self, path: PathBuf) {
+        if self.paths.len() <= COUNTED_MAX {
+            self.paths.push(path);
+        }
+    }
+
+    /// Counts the files on the disk, and names the largest entries; `None` if there are no files.
+    pub fn summary(&self) -> Option<String> {
+        let (mut sizes, mut files, mut seen) = (Vec::new(), 0, self.paths.len());
+        for top in &self.paths {
+            let (mut waiting, mut bytes) = (vec![top.clone()], 0u64);
+            while let Some(path) = waiting.pop() {
+                let Ok(meta) = fs::symlink_metadata(&path) else { continue };
+                if !meta.is_dir() {
+                    (files, bytes) = (files + 1, bytes.saturating_add(meta.len()));
+                    continue;
+                }
+                let entries = fs::read_dir(&path).into_iter().flatten().flatten();
+                let counted = entries.take((COUNTED_MAX + 1).saturating_sub(seen));
+                waiting.extend(counted.inspect(|_| seen += 1).map(|entry| entry.path()));
+            }
+            sizes.push((Reverse(bytes), top.strip_prefix(&self.top).unwrap_or(top)));
+        }
+        sizes.sort_unstable();
+        let bytes = sizes.iter().fold(0u64, |all, (bytes, _)| all.saturating_add(bytes.0));
+        let named =
+            sizes.iter().take(NAMED_MAX).map(|(_, path)| quoted(path.as_os_str().as_bytes()));
+        let mut names = named.collect::<Vec<_>>().join(", ");
+        if sizes.len() > NAMED_MAX {
+            names += &format!(" and {} more", sizes.len() - NAMED_MAX);
+        }
+        let least = if seen > COUNTED_MAX { "at least " } else { "" };
+        let (plural, size) = (if files == 1 { "" } else { "s" }, model::text::size(bytes));
+        (files > 0).then(|| format!("{least}{files} file{plural}, {size}: {names}"))
+    }
+}
