@@ -41,6 +41,12 @@ pub(super) const RULES: &[Rule] = &[
         to: "(live.node == node)",
     },
     Rule {
+        name: "processor gets any job",
+        file: "crates/machine/src/fit.rs",
+        from: "is_plain: job.is_plain() && task.is_plain(),",
+        to: "is_plain: !job.tasks.is_empty() && task.is_plain(),",
+    },
+    Rule {
         name: "no room check",
         file: "crates/machine/src/command/place.rs",
         from: "    if !fits {",

@@ -29,6 +29,7 @@ impl World {
             fault
         };
         match fault {
+            19 if self.nodes[node].is_processor => self.crash_daemon(node),
             0..3 => self.crash_control(host, 0),
             3..7 => self.crash_daemon(node),
             7..11 => self.crash_supervisor(node),
@@ -71,6 +72,9 @@ impl World {
     }
 
     fn crash_supervisor(&mut self, node: usize) {
+        if self.nodes[node].is_processor {
+            return;
+        }
         self.crashes += u64::from(self.nodes[node].supervisor.is_some());
         self.end_supervisor(node);
     }
@@ -79,6 +83,9 @@ impl World {
     pub(super) fn reboot(&mut self, node: usize) {
         note!(self, "node {node}: reboots");
         self.crash_daemon(node);
+        if self.nodes[node].is_processor {
+            return;
+        }
         self.crash_supervisor(node);
         self.nodes[node].disk.retain(|_, frame| frame.synced);
         for pid in self.processes.on_node(node) {

@@ -71,6 +71,9 @@ impl World {
         let draw = if is_graph { graphs::draw } else { task::draw_job };
         let mut job = draw(&mut self.rng, &self.profile);
         self.add_locks(&mut job);
+        if self.profile.processors && self.rng.chance(300) {
+            job.run_as = "nobody".to_owned();
+        }
         if !is_graph && self.rng.chance(100) {
             return self.rerun(job);
         }
@@ -113,7 +116,7 @@ impl World {
         let at = self.rng.below(self.nodes.len() as u64) as usize;
         let node = self.nodes[at].id;
         let request = match self.rng.below(8) {
-            0 => self.removal(at, false),
+            0 if !self.nodes[at].is_processor => self.removal(at, false),
             1..5 => {
                 let wait_ms = self.rng.chance(800).then(|| self.rng.skewed(0, 20_000));
                 ClientRequest::Drain { node, wait_ms }
@@ -225,7 +228,8 @@ impl World {
     fn sweep(&mut self) {
         self.check_timers();
         self.sweep_jobs();
-        let nodes: Vec<_> = self.nodes.iter().map(|node| node.capacity).collect();
+        let nodes = self.nodes.iter().filter(|node| !node.is_processor);
+        let nodes: Vec<_> = nodes.map(|node| node.capacity).collect();
         for run in self.oracle.need_cancel(&nodes) {
             let asked = |request: &ClientRequest| matches!(request, ClientRequest::Cancel { run: r, task: None, ordinals: None } if *r == run);
             if !self.clients.open.values().any(asked) {

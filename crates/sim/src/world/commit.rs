@@ -123,6 +123,7 @@ impl World {
         let broken = match event {
             Event::RunCreated { run } => self.run_created(*run, all, reruns.get(run).copied(), now),
             Event::Assigned { node, run, task, items, fence, .. } => {
+                self.check_processor(*node, *run);
                 if self.is_placed_too_early() {
                     self.broken(format!("run {run} is placed while a former incarnation may run"));
                 }

@@ -30,6 +30,9 @@ pub(super) struct Daemon {
 
 impl World {
     pub(super) fn start_daemon(&mut self, node: usize) {
+        if self.waits_for_leader(node) {
+            return self.after(200 * MS, Event::Node(NodeEvent::DaemonStarts { node }));
+        }
         let at = &mut self.nodes[node];
         if at.daemon.is_some() {
             return;
@@ -41,7 +44,7 @@ impl World {
             name: format!("n{node}"),
             capacity: at.capacity,
             counted: Counted::default(),
-            tasks_max: None,
+            tasks_max: at.is_processor.then_some(at.capacity.cpu_milli / 1000),
             labels: vec![],
             children_env: vec![],
             version: "sim".to_owned(),

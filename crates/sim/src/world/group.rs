@@ -53,6 +53,7 @@ impl World {
     /// can reach them.
     pub(super) fn elect(&mut self, host: usize) -> u64 {
         self.settle_pending();
+        self.end_workers_of_processors();
         let life = self.hosts[host].life;
         self.journal.leader = (self.journal.leader.0 + 1, host as u64 + 1);
         self.journal.leader_life = life;

@@ -22,6 +22,7 @@ mod node;
 mod oracle;
 mod plan_checks;
 mod process;
+mod processors;
 mod profile;
 mod request;
 mod retry_checks;
@@ -92,6 +93,8 @@ struct World {
     compared: BTreeMap<u64, String>,
     /// The number of lost nodes.
     lost: u64,
+    /// The number of placements on processors.
+    on_processors: u64,
     /// The first violated invariant.
     broken: Option<String>,
 }
@@ -157,6 +160,7 @@ impl World {
             crashes: 0,
             compared: BTreeMap::new(),
             lost: 0,
+            on_processors: 0,
             broken: None,
         }
     }
@@ -173,6 +177,7 @@ impl World {
             let delay = self.rng.below(100 * MS);
             self.after(delay, Event::Node(NodeEvent::DaemonStarts { node }));
         }
+        self.add_processors();
         self.after(10 * MS, Event::Client(ClientEvent::Act));
         self.after(self.profile.chaos_every_us, Event::Chaos);
     }
@@ -248,6 +253,7 @@ impl World {
             processes: self.processes.started(),
             crashes: self.crashes,
             lost: self.lost,
+            on_processors: self.on_processors,
             restores: self.incarnations.restores,
             recoveries: self.incarnations.recoveries,
             ticks: self.schedules.ticks,

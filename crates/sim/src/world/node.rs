@@ -16,6 +16,7 @@ use crate::rng::Rng;
 pub(super) struct Node {
     pub(super) id: NodeId,
     pub(super) capacity: Resources,
+    pub(super) is_processor: bool,
     /// The rate of its clock, in millionths.
     rate: u64,
     /// Until then, no message reaches the node.
@@ -54,6 +55,7 @@ impl Node {
         Node {
             id: NodeId::from_bytes(&[at as u8 + 1; 16]).expect("16 bytes are an id"),
             capacity: Resources { cpu_milli: rng.within(1, 4) * 1000, memory_bytes },
+            is_processor: profile.processors && at % 2 == 1,
             rate: draw_rate(profile, rng),
             cut_until_us: 0,
             incarnation: 1,

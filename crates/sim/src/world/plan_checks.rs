@@ -9,6 +9,8 @@ use model::{NodeId, Policy, Resources, RunId, TaskSpec, WhenFull};
 use proto::record::{Pick, RejectUnplaceable};
 use reactor::placement::{PlacementInput, Plan};
 
+use super::processors::{is_processor, may_run};
+
 /// The connected nodes that take work, and whether each has made an offer.
 type Takers = BTreeMap<NodeId, bool>;
 
@@ -31,6 +33,12 @@ pub(super) fn fault(state: &State, input: &PlacementInput, plan: &Plan) -> Optio
             if !has_offer && spec.placement.policy == Policy::Pull {
                 return Some(format!(
                     "node {id} is given work of run {} without an offer",
+                    pick.run
+                ));
+            }
+            if is_processor(state, id) && !may_run(&state.run(RunId(pick.run))?.spec) {
+                return Some(format!(
+                    "processor {id} is given run {}, which it cannot run",
                     pick.run
                 ));
             }
@@ -78,7 +86,8 @@ fn rejected(
         return Some(format!("{turn:?} although the elements may wait"));
     }
     let has_room = |id: &NodeId| {
-        let node = state.node(*id)?;
+        // A processor may lack a slot, which tasks take whatever they reserve.
+        let node = state.node(*id).filter(|_| !is_processor(state, *id))?;
         let used = allocated.get(id).copied().unwrap_or(node.allocated);
         Some(spec.placement.limit(node.capacity).has_room(used, spec.resources))
     };

@@ -59,6 +59,8 @@ pub(super) struct Profile {
     pub(super) schedules: bool,
     /// Half of the jobs are graphs.
     pub(super) graphs: bool,
+    /// Every second node is a processor, and some jobs name a user.
+    pub(super) processors: bool,
 }
 
 impl Profile {
@@ -86,6 +88,10 @@ impl Profile {
             && rng.clone().below(4) == 2;
         // The older version has no graphs.
         profile.graphs = !profile.upgrades && !profile.schedules && copy.chance(200);
+        // Nothing stops the jobs on a processor when the cluster loses data, and the older version
+        // places too much there.
+        profile.processors =
+            profile.nodes > 1 && !profile.forgets && !profile.upgrades && copy.chance(300);
         profile
     }
 
@@ -136,6 +142,7 @@ impl Profile {
             forgets: false,
             schedules: false,
             graphs: false,
+            processors: false,
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use model::{Cause, JobSpec, NodeId, RunId};
+use model::{Cause, JobSpec, NodeId, Resources, RunId};
 use proto::record::{self, command::Kind};
 use reactor::control::RequestId;
 
@@ -19,6 +19,11 @@ pub(super) enum ClientRequest {
         run: RunId,
         task: Option<u32>,
         ordinals: Option<(u32, u32)>,
+    },
+    AddProcessor {
+        node: NodeId,
+        name: String,
+        capacity: Resources,
     },
     Drain {
         node: NodeId,
@@ -63,6 +68,9 @@ impl ClientRequest {
                 because: because(),
                 from: None,
             }),
+            ClientRequest::AddProcessor { node, name, capacity } => {
+                Kind::AddProcessor(add_processor(*node, name, *capacity, because()))
+            }
             ClientRequest::Drain { node, wait_ms } => Kind::DrainNode(record::DrainNode {
                 node_id: node.to_bytes(),
                 wait_ms: *wait_ms,
@@ -107,11 +115,24 @@ impl ClientRequest {
     }
 }
 
+fn add_processor(
+    node: NodeId,
+    name: &str,
+    Resources { cpu_milli, memory_bytes }: Resources,
+    because: Option<proto::job::Because>,
+) -> record::AddProcessor {
+    let slots = (cpu_milli / 1000) as u32;
+    let processor = Some(proto::job::Processor { slots, memory_bytes, ..Default::default() });
+    let (node_id, name) = (node.to_bytes(), name.to_owned());
+    record::AddProcessor { node_id, name, processor, because, ..Default::default() }
+}
+
 /// The id of the request behind a command. `None` if the control part made it itself.
 pub(super) fn request_id(command: &Kind) -> Option<RequestId> {
     let actor = match command {
         Kind::SubmitJob(submit) => &proto::decode_job(&submit.job).ok()?.actor,
         Kind::Cancel(cancel) => &cancel.because.as_ref()?.actor,
+        Kind::AddProcessor(add) => &add.because.as_ref()?.actor,
         Kind::DrainNode(drain) => &drain.because.as_ref()?.actor,
         Kind::ResumeNode(resume) => &resume.because.as_ref()?.actor,
         Kind::RemoveNode(remove) => &remove.because.as_ref()?.actor,
@@ -148,6 +169,7 @@ impl fmt::Display for ClientRequest {
             ClientRequest::Drain { node, wait_ms } => {
                 write!(f, "drain {node} within {wait_ms:?} ms")
             }
+            ClientRequest::AddProcessor { name, .. } => write!(f, "add the processor {name}"),
             ClientRequest::Resume { node } => write!(f, "resume {node}"),
             ClientRequest::Remove { node, force, .. } => {
                 write!(f, "remove {node}, by force: {force}")

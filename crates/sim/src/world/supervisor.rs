@@ -1,7 +1,7 @@
 //! A model of the supervisor, according to its protocol: it holds each attempt from its assignment
 //! until the end is committed, and starts it at most once.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::slots::Slots;
@@ -29,6 +29,9 @@ pub(super) struct Supervisor {
     down: bool,
     /// The last lease it was given.
     lease: Lease,
+    is_processor: bool,
+    /// The jobs on a processor that its current executor has not been given.
+    unfollowed: BTreeSet<Attempt>,
 }
 
 #[derive(Debug)]
@@ -59,14 +62,35 @@ pub(super) struct Frame {
 }
 
 impl Supervisor {
-    pub(super) fn new(id: SupervisorId, capacity: Resources) -> Supervisor {
+    pub(super) fn new(id: SupervisorId, capacity: Resources, is_processor: bool) -> Supervisor {
         let (slots, held) = (Slots::new(capacity), BTreeMap::new());
-        let lease = Lease::default();
-        Supervisor { id, connection: 0, seen: (0, 0), slots, held, down: false, lease }
+        let (lease, unfollowed) = (Lease::default(), BTreeSet::new());
+        Supervisor {
+            id,
+            connection: 0,
+            seen: (0, 0),
+            slots,
+            held,
+            down: false,
+            lease,
+            is_processor,
+            unfollowed,
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.held.is_empty()
+        self.followed().next().is_none()
+    }
+
+    fn followed(&self) -> impl Iterator<Item = (&Attempt, &Held)> {
+        self.held.iter().filter(|(attempt, _)| !self.unfollowed.contains(attempt))
+    }
+
+    /// A new executor knows nothing, and the processor only what it was asked to start.
+    fn replace_executor(&mut self) {
+        let waiting = self.held.extract_if(.., |_, held| matches!(held.phase, Phase::Waiting));
+        waiting.for_each(|(attempt, _)| _ = self.slots.remove(attempt));
+        (self.seen, self.unfollowed) = ((0, 0), self.held.keys().copied().collect());
     }
 
     fn hello(&self) -> Hello {
@@ -76,7 +100,7 @@ impl Supervisor {
             containment: "cgroup-v2".to_owned(),
             seen_epoch: self.seen.0,
             seen_seq: self.seen.1,
-            held: self.held.keys().map(|attempt| (*attempt).into()).collect(),
+            held: self.followed().map(|(attempt, _)| (*attempt).into()).collect(),
             lease: Some(self.lease),
             ..Hello::default()
         }
@@ -84,17 +108,13 @@ impl Supervisor {
 
     /// The messages that directly follow the hello.
     fn replay(&self) -> Vec<from_supervisor::Kind> {
-        let message = |(attempt, held): (&Attempt, &Held)| match &held.phase {
-            Phase::Running { started_us, pid } => Some(started(*attempt, *started_us, *pid)),
-            Phase::Ended(outcome) => Some(ended(*attempt, outcome)),
-            Phase::Waiting | Phase::Ending(_) => None,
-        };
-        self.held.iter().filter_map(message).collect()
+        self.followed().filter_map(|(attempt, held)| held.news(*attempt)).collect()
     }
 
-    /// Queues the attempts that it has not seen yet.
-    fn enqueue(&mut self, start: &Start) {
-        let Some(Ok(spec)) = start.spec.clone().map(TaskSpec::try_from) else { return };
+    /// Queues the attempts that it has not seen yet. Returns what a processor says of those that it has.
+    fn enqueue(&mut self, start: &Start) -> Vec<from_supervisor::Kind> {
+        let mut news = Vec::new();
+        let Some(Ok(spec)) = start.spec.clone().map(TaskSpec::try_from) else { return news };
         let spec = Arc::new(spec);
         for (seq, item) in (start.seq..).zip(&start.items) {
             if (start.epoch, seq) <= self.seen {
@@ -103,10 +123,25 @@ impl Supervisor {
             self.seen = (start.epoch, seq);
             let element = Element { run: RunId(start.run), task: start.task, index: item.index };
             let attempt = Attempt { element, number: item.attempt };
+            if self.unfollowed.remove(&attempt) {
+                news.extend(self.held[&attempt].news(attempt));
+                continue;
+            }
             self.slots.enqueue(attempt, seq, spec.priority, spec.resources);
             let held =
                 Held { spec: spec.clone(), fence: Fence(start.fence), phase: Phase::Waiting };
             self.held.insert(attempt, held);
+        }
+        news
+    }
+}
+
+impl Held {
+    fn news(&self, attempt: Attempt) -> Option<from_supervisor::Kind> {
+        match &self.phase {
+            Phase::Running { started_us, pid } => Some(started(attempt, *started_us, *pid)),
+            Phase::Ended(outcome) => Some(ended(attempt, outcome)),
+            Phase::Waiting | Phase::Ending(_) => None,
         }
     }
 }
@@ -121,10 +156,15 @@ impl World {
     ) {
         let Some(supervisor) = self.supervisor(node, id) else { return };
         match message.kind {
+            // That executor has ended with its worker part.
+            _ if supervisor.is_processor && connection < supervisor.connection => {}
             // The supervisor already knows that this older connection is closed.
             Some(to_supervisor::Kind::Greeting(_)) if connection < supervisor.connection => {}
             Some(to_supervisor::Kind::Greeting(greeting)) => {
                 supervisor.connection = connection;
+                if supervisor.is_processor {
+                    supervisor.replace_executor();
+                }
                 let capacity = greeting.capacity.unwrap_or_default();
                 supervisor.slots.set_capacity(capacity.into());
                 let hello = from_supervisor::Kind::Hello(supervisor.hello());
@@ -134,7 +174,8 @@ impl World {
             }
             Some(to_supervisor::Kind::Start(start)) => {
                 let (first, count, seen) = (start.seq, start.items.len(), supervisor.seen);
-                supervisor.enqueue(&start);
+                let news = supervisor.enqueue(&start);
+                news.into_iter().for_each(|kind| self.notify_daemon(node, kind));
                 note!(self, "node {node}: {count} to start from {first}, seen {seen:?}");
                 if self.is_lease_over(node) {
                     self.stop_for_lease(node, id);
@@ -330,7 +371,9 @@ impl World {
         self.nodes[node].disk.insert(attempt, frame);
         let delay = self.rng.skewed(MS, 500 * MS);
         self.after(delay, Event::Process(ProcessEvent::EndSynced { node, attempt }));
-        self.notify_daemon(node, ended(attempt, &outcome));
+        if self.supervisor(node, id).is_some_and(|of| !of.unfollowed.contains(&attempt)) {
+            self.notify_daemon(node, ended(attempt, &outcome));
+        }
     }
 
     fn forget(&mut self, node: usize, id: SupervisorId, attempt: Attempt) {

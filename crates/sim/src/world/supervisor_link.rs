@@ -40,10 +40,12 @@ impl World {
             let mut bytes = self.rng.next().to_be_bytes().to_vec();
             bytes.extend(self.rng.next().to_be_bytes());
             let id = SupervisorId::from_bytes(&bytes).expect("16 bytes are an id");
+            let (capacity, is_processor) =
+                (self.nodes[node].capacity, self.nodes[node].is_processor);
+            let id = if is_processor { SupervisorId(self.nodes[node].id.0) } else { id };
             note!(self, "node {node}: supervisor {id} begins");
-            let capacity = self.nodes[node].capacity;
             self.nodes[node].supervisors.push(id);
-            self.nodes[node].supervisor = Some(Supervisor::new(id, capacity));
+            self.nodes[node].supervisor = Some(Supervisor::new(id, capacity, is_processor));
         }
         self.greet(node, life);
     }
