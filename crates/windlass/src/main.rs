@@ -14,7 +14,6 @@ mod process;
 mod register;
 mod settings;
 mod show;
-mod size;
 mod transfer;
 mod working_dir;
 mod zone;

@@ -88,7 +88,7 @@ fn commands_of_other_programs_are_translated() {
     check!(no_node, ["run", "--memory", "2GB", "--", "make"], @r"
     exit code: 2
     --- stderr ---
-    error: invalid value '2GB' for '--memory <SIZE>': `2GB` is not a size such as `512MiB`, `4GiB` or `1000` (bytes); write `2G`, or `2GiB`, which is the same
+    error: invalid value '2GB' for '--memory <SIZE>': `2GB` is not a size such as `512MiB`, `4GiB` or `1000` (bytes); write `2G`, whose unit is a power of 1024
 
     For more information, try '--help'.
     ");

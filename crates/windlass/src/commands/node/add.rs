@@ -8,10 +8,10 @@ use proto::job::{Processor, SecretRef};
 
 use crate::client::{self, Client, Target};
 use crate::commands::filter;
+use crate::complete;
 use crate::failure::Failure;
 use crate::job_file::read_text;
 use crate::show::out;
-use crate::{complete, size};
 
 const CA_BYTES_MAX: usize = 64 << 10;
 
@@ -36,7 +36,7 @@ pub(super) struct Args {
     #[arg(long, value_name = "N", default_value_t = 1)]
     slots: u32,
     /// Offer SIZE of memory to tasks that reserve any
-    #[arg(long, value_name = "SIZE", value_parser = size::parse)]
+    #[arg(long, value_name = "SIZE", value_parser = model::text::parse_size)]
     memory: Option<u64>,
     /// Add a label to the node (can be repeated)
     #[arg(long = "label", value_name = "KEY=VALUE", value_parser = filter::label)]

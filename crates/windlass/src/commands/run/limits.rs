@@ -11,7 +11,7 @@ pub(super) struct LimitArgs {
     #[arg(long, value_name = "N", value_parser = text::parse_cpus, allow_negative_numbers = true)]
     cpus: Option<u64>,
     /// Reserve SIZE of memory for each element: `256MiB` (default: 0)
-    #[arg(long, value_name = "SIZE", value_parser = crate::size::parse, allow_negative_numbers = true)]
+    #[arg(long, value_name = "SIZE", value_parser = model::text::parse_size, allow_negative_numbers = true)]
     memory: Option<u64>,
     /// Reserve N of a resource for each element: `gpu=1`, `license=1`
     ///
@@ -76,7 +76,7 @@ impl LimitArgs {
 }
 
 fn size(text: &str) -> Result<u64, String> {
-    crate::size::parse(text).and_then(above_zero)
+    model::text::parse_size(text).map_err(|error| error.to_string()).and_then(above_zero)
 }
 
 fn cpus(text: &str) -> Result<u64, String> {

@@ -290,7 +290,11 @@ fn cpus(text: &str) -> Result<u64, String> {
 }
 
 fn memory(text: &str) -> Result<u64, String> {
-    if text == ALL { Ok(0) } else { crate::size::parse(text) }
+    if text == ALL {
+        Ok(0)
+    } else {
+        model::text::parse_size(text).map_err(|error| error.to_string())
+    }
 }
 
 fn resource(text: &str) -> Result<(String, u64), String> {
