@@ -24,13 +24,17 @@ pub struct Incomplete {
 pub(super) fn needed_trees(state: &State, history: &SnapshotHistory) -> BTreeSet<Hash> {
     let mut trees = state.trees();
     trees.extend(trees_of_attempts(history).map(|(_, tree)| tree));
-    trees.extend(query::snapshot::artifacts(history).filter_map(|(_, left)| left.attributes));
     trees
 }
 
-/// The trees of artifacts, each with the run of its attempt.
+/// The trees of artifacts and of their times and modes, each with the run of its attempt.
 pub(super) fn trees_of_attempts(history: &SnapshotHistory) -> impl Iterator<Item = (RunId, Hash)> {
-    query::snapshot::artifacts(history).map(|(run, artifacts)| (run, artifacts.tree))
+    query::snapshot::artifacts(history).flat_map(|(run, artifacts)| {
+        [Some(artifacts.tree), artifacts.attributes]
+            .into_iter()
+            .flatten()
+            .map(move |tree| (run, tree))
+    })
 }
 
 impl Incomplete {
@@ -45,7 +49,8 @@ impl Incomplete {
         }
         let lacks_uploads = |job: &JobSpec| {
             job.tasks.iter().any(|task| {
-                let trees = task.files.uploads.iter().filter_map(|upload| upload.tree);
+                let uploads = task.files.uploads.iter();
+                let trees = uploads.flat_map(|upload| [upload.tree, upload.attributes]).flatten();
                 let lists = task.uploads().map(|items| items.blob_sha256);
                 trees.chain(lists).any(|hash| missing.contains(&hash))
             })

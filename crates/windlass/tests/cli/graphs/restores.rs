@@ -1,5 +1,7 @@
 //! What jobs and unfinished runs have after a restore: their files, results and children.
 
+use std::os::unix::fs::PermissionsExt;
+
 use proto::api::TakeSnapshotRequest;
 
 use super::{GATE, reach, states, submit};
@@ -38,7 +40,7 @@ fn with_files() -> Node {
     apply(&node, "name: plain\ntasks: [{script: 'true'}]");
     let job = "tasks:
 - {name: make, script: echo made > out, artifacts: [out]}
-- {name: aside, script: echo aside > report; echo 7 > $WINDLASS_RESULT, artifacts: [report]}
+- {name: aside, script: echo aside > report; chmod 600 report; echo 7 > $WINDLASS_RESULT, artifacts: [report]}
 - {name: ask, needs: [make], approval: true}
 - {name: use, needs: [make, ask], script: cat needs/make/out}";
     submit(&node, job);
@@ -58,6 +60,8 @@ fn a_snapshot_has_the_files_of_jobs_and_runs() {
     assert_eq!(done(node.windlass(&["run", "nightly"])), "uploaded\n");
     done(node.windlass(&["artifact", "get", "g/aside"]));
     assert_eq!(read(&node, "report"), "aside\n");
+    let mode = node.home().path().join("report").metadata().unwrap().permissions().mode();
+    assert_eq!(mode & 0o777, 0o600);
     let aside = node.windlass(&["status", "--json", "g/aside"]).json();
     assert_eq!(aside["elements"][0]["result"], "7", "{aside:#}");
     done(node.windlass(&["approve", "g"]));
