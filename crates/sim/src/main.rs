@@ -88,6 +88,7 @@ fn add(a: Summary, b: Summary) -> Summary {
         processes: a.processes + b.processes,
         crashes: a.crashes + b.crashes,
         lost: a.lost + b.lost,
+        on_processors: a.on_processors + b.on_processors,
         restores: a.restores + b.restores,
         recoveries: a.recoveries + b.recoveries,
         ticks: Ticks {
