@@ -51,7 +51,7 @@ struct SetArgs {
     /// What follows the name
     #[arg(value_name = "WORD", hide = true)]
     value: Vec<String>,
-    /// Read the value from FILE, without its final line break
+    /// Read the value from FILE; a single line loses its line break
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
     /// Owner of a new secret (default: you)
@@ -110,8 +110,7 @@ async fn set(args: SetArgs, target: &Target) -> Result<(), Failure> {
             .1
         }
     };
-    let value =
-        value.strip_suffix('\n').map_or(&*value, |line| line.strip_suffix('\r').unwrap_or(line));
+    let value = self::value(value.as_bytes());
     if value.is_empty() {
         // A command before the pipe may have failed.
         return Err(Failure::usage(format!("the value for `{name}` is empty, so it is not set")));
@@ -123,6 +122,12 @@ async fn set(args: SetArgs, target: &Target) -> Result<(), Failure> {
     let secret =
         client.jobs().set_secret(request).await.map_err(|status| client.failure(&what, &status))?;
     print(secret.get_ref(), "set", json)
+}
+
+/// The secret in a text. A password is meant without the end of its line, but a key of several lines needs all of them.
+pub(crate) fn value(text: &[u8]) -> &[u8] {
+    let line = text.strip_suffix(b"\r\n").or_else(|| text.strip_suffix(b"\n"));
+    line.filter(|line| !line.contains(&b'\n')).unwrap_or(text)
 }
 
 async fn remove(
@@ -159,4 +164,19 @@ async fn list(client: &Client, json: bool) -> Result<(), Failure> {
         table.row(vec![name, owner, time::ago(time::now_ms(), set_ms), author]);
     }
     out::data(table.render())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_single_line_loses_its_line_break() {
+        for line in ["sesame", "sesame\n", "sesame\r\n"] {
+            assert_eq!(value(line.as_bytes()), b"sesame");
+        }
+        for lines in ["BEGIN\nEND\n", "BEGIN\r\nEND\r\n", "BEGIN\nEND", "key\n\n"] {
+            assert_eq!(value(lines.as_bytes()), lines.as_bytes());
+        }
+    }
 }

@@ -5,6 +5,7 @@ use std::io::Read;
 
 use model::{Secret, SecretRef};
 
+use crate::commands::secret;
 use crate::failure::Failure;
 use crate::input;
 
@@ -60,7 +61,6 @@ fn variable(name: &str) -> Result<Secret, Failure> {
     Ok(Secret { name: name.to_owned(), key: 0, value: value.into() })
 }
 
-/// Reads a file without its final line break.
 fn read(name: &str, file: &str) -> Result<Secret, Failure> {
     let mut value = Vec::new();
     let text = File::open(file).and_then(input::text);
@@ -68,8 +68,5 @@ fn read(name: &str, file: &str) -> Result<Secret, Failure> {
     text.map_err(|error| {
         Failure::usage(format!("cannot read the secret `{name}` from `{file}`: {error}"))
     })?;
-    if value.pop_if(|last| *last == b'\n').is_some() {
-        value.pop_if(|last| *last == b'\r');
-    }
-    Ok(Secret { name: name.to_owned(), key: 0, value })
+    Ok(Secret { name: name.to_owned(), key: 0, value: secret::value(&value).into() })
 }

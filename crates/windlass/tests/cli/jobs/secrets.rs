@@ -31,3 +31,17 @@ fn a_job_gets_the_current_value_and_nobody_else_sees_it() {
     done(node.windlass(&["secret", "rm", "db"]));
     refused(node.windlass(&["run", "--secret", "PW=db", "--", "true"]), "secret set db");
 }
+
+#[test]
+fn a_secret_of_several_lines_arrives_whole() {
+    let node = Home::new().up();
+    for (text, expected) in [("BEGIN\nEND\n", "BEGIN\nEND\n"), ("word\r\n", "word")] {
+        write(&node, "value", text);
+        done(node.windlass(&["secret", "set", "key", "--file", "value"]));
+        let run =
+            ["run", "--secret", "A=key", "--secret-file", "B=value", "--secret-env", "C=@value"];
+        let shown =
+            node.windlass(&[&run[..], &["--", "sh", "-c", r#"printf %s "$A$B$C""#]].concat());
+        assert_eq!(done(shown), expected.repeat(3));
+    }
+}
