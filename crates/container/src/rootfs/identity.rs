@@ -1,12 +1,13 @@
 //! The user in a container. Without root, it is only another name for the task's user.
 
 use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io::{self, IsTerminal, Read};
+use std::os::fd::AsFd;
 use std::path::Path;
 
 use model::NotStarted;
 use proto::supervisor::Launch;
-use rustix::fs::{Mode, OFlags, ResolveFlags};
+use rustix::fs::{FileType, Mode, OFlags, ResolveFlags, Stat};
 use rustix::process::{DumpableBehavior, Gid, Signal, Uid, getegid, geteuid};
 use rustix::thread::{self, UnshareFlags};
 
@@ -67,12 +68,20 @@ fn find(root: &Path, table: &str, name: &str) -> Option<Vec<String>> {
     lines.find(|fields| fields.len() > 2 && (fields[0] == name || fields[2] == name))
 }
 
-/// Changes the ids of this process, which has a single thread.
+/// Changes the ids of this process, which has a single thread, and takes its standard streams along.
 pub fn set_ids(uid: u32, gid: u32, groups: &[u32]) -> io::Result<()> {
     let (uid, gid) = (Uid::from_raw_unchecked(uid), Gid::from_raw_unchecked(gid));
     if uid.as_raw() == u32::MAX || gid.as_raw() == u32::MAX {
         // The kernel would leave the id as it is.
         return Err(io::ErrorKind::InvalidInput.into());
+    }
+    let streams = (io::stdin(), io::stdout(), io::stderr());
+    for stream in [streams.0.as_fd(), streams.1.as_fd(), streams.2.as_fd()] {
+        let is_pipe = |found: Stat| FileType::from_raw_mode(found.st_mode).is_fifo();
+        // Only its owner can open it again, as `/dev/stdout`. Files such as `/dev/null` are not this process's alone.
+        if rustix::fs::fstat(stream).is_ok_and(is_pipe) || stream.is_terminal() {
+            let _ = rustix::fs::fchown(stream, Some(uid), None);
+        }
     }
     thread::set_thread_groups(
         &groups.iter().copied().map(Gid::from_raw_unchecked).collect::<Vec<_>>(),

@@ -173,7 +173,8 @@ impl Spawner {
         entry: CgroupEntry<'_>,
         limiting: [RawFd; 4],
     ) -> Result<Spawned, SpawnFailure> {
-        let streams = Streams::open(template.stdin.as_deref(), template.merge_output)
+        let owner = template.user.as_ref().map(|user| user.uid);
+        let streams = Streams::open(template.stdin.as_deref(), template.merge_output, owner)
             .map_err(|error| SpawnFailure { step: Step::Descriptors, error, pid: None })?;
         let [stdin, stdout, stderr] = streams.descriptors(self.null.as_raw_fd());
         self.pointers.point(template, start.attempt, start.item.as_deref());

@@ -23,19 +23,28 @@ struct Pipe {
 }
 
 impl Pipe {
-    fn new() -> io::Result<Pipe> {
+    fn new(owner: Option<u32>) -> io::Result<Pipe> {
         let (read, write) = pipe_with(PipeFlags::CLOEXEC)?;
+        if owner.is_some() {
+            // Only its owner can open it again, as `/dev/stdout`. Most tasks do without, so a refusal does not stop one.
+            let _ = std::os::unix::fs::fchown(&write, owner, None);
+        }
         Ok(Pipe { read, write })
     }
 }
 
 impl Streams {
     /// Opens them. `merge_output`: whether standard output and standard error share a pipe.
-    pub(super) fn open(stdin: Option<&StdinFile>, merge_output: bool) -> io::Result<Streams> {
+    /// `owner` is the user of the process, if that is another one.
+    pub(super) fn open(
+        stdin: Option<&StdinFile>,
+        merge_output: bool,
+        owner: Option<u32>,
+    ) -> io::Result<Streams> {
         Ok(Streams {
             stdin: stdin.map(StdinFile::open).transpose()?,
-            stdout: Pipe::new()?,
-            stderr: if merge_output { None } else { Some(Pipe::new()?) },
+            stdout: Pipe::new(owner)?,
+            stderr: if merge_output { None } else { Some(Pipe::new(owner)?) },
         })
     }
 

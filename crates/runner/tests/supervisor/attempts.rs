@@ -207,6 +207,12 @@ fn a_task_runs_as_the_user_it_is_told_to() {
     assert!(env.contains(&format!("HOME={}\0", nobody.home)) && env.contains("USER=nobody\0"));
     node.stop(1, StopCause::Cancel);
     assert_eq!(node.end(1).stopped, Some(StopCause::Cancel));
+
+    let opens = shell("cat /dev/stdin && echo a > /dev/stdout && echo b > /dev/stderr");
+    let mut start = node.start_message(&opens, &[2]);
+    start.run_as = "nobody".into();
+    node.send(Request::Start(start));
+    assert_eq!(node.end(2).ending, Ending::Exited { code: 0 }, "its streams are its own");
 }
 
 #[test]

@@ -60,7 +60,7 @@ fn a_command_runs_as_its_task_does() {
     let node = Home::new().up();
     a_command_runs_inside(&node, "");
     start(&node, "--run-as nobody --memory-max 32M --get made");
-    assert_eq!(done(sh(&node, "id -un; nice")), "nobody\n3\n");
+    assert_eq!(done(sh(&node, "id -un; nice > /dev/stdout")), "nobody\n3\n");
     let eats = sh(&node, "exec dd if=/dev/zero of=/dev/null bs=64M count=1");
     assert!(!eats.0.status.success(), "{eats}");
 }
