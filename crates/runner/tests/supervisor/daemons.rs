@@ -67,6 +67,27 @@ fn an_idle_supervisor_exits() {
 }
 
 #[test]
+fn a_supervisor_whose_directory_is_gone_exits_once_nothing_runs() {
+    let (mut node, elsewhere) = (Node::new(), tempfile::tempdir().unwrap());
+    let gate = elsewhere.path().join("gate");
+    node.run(&task(&["true"]), 1);
+    let pid =
+        node.started(&shell(&format!("until [ -e {} ]; do sleep 0.1; done", gate.display())), 2);
+    let base = node.base().unwrap();
+    node.hang_up();
+    wait_until("it is removed", || std::fs::remove_dir_all(node.dir.path()).is_ok());
+    let begin = Instant::now();
+    wait_until("it would have left", || {
+        assert!(is_alive(pid));
+        begin.elapsed() > Duration::from_secs(3)
+    });
+    std::fs::write(gate, "").unwrap();
+    wait_until("it leaves", || node.supervisor.try_wait().unwrap().is_some());
+    assert!(node.supervisor.wait().unwrap().success() && !base.exists());
+    node.checks_leftovers = false;
+}
+
+#[test]
 fn a_directory_has_one_supervisor_which_ignores_signals() {
     let mut node = Node::new();
     let pid = node.supervisor.id() as i32;

@@ -1,7 +1,7 @@
 //! The event loop's state: every process, pipe, deadline, and the connection to the daemon.
 //!
 //! The loop never blocks. It never opens, reads or writes a file on a disk, except `/etc/passwd`
-//! when a job names a user.
+//! when a job names a user. While nothing runs and no daemon is there, it also looks whether its socket still exists.
 
 mod attended;
 mod describe;
@@ -99,6 +99,7 @@ pub(super) struct EventLoop {
     remaining: VecDeque<Token>,
     buffer: Vec<u8>,
     exiting: bool,
+    /// When to exit, or with attempts that wait for a daemon, when to look whether one can come.
     exit_at: Option<u64>,
     /// When to look for orphans next; used only without cgroups, where reaping any child could reap
     /// a main process.
@@ -322,12 +323,30 @@ impl EventLoop {
             let now = clock::boot_us();
             return self.shutting_down || now >= *self.exit_at.get_or_insert(now + NEXT_DAEMON_US);
         }
-        self.exit_at = None;
+        if self.is_abandoned() {
+            log::line(format_args!("no daemon can reach it: its socket has been removed"));
+            return true;
+        }
         // The daemon may be gone for good, but these outcomes are on disk.
         let ended = |state: &State| matches!(state, State::Ended(_));
         self.shutting_down
             && (self.held.is_empty()
                 || !self.daemon.is_connected() && self.held.values().all(ended))
+    }
+
+    /// Whether it only holds attempts for a daemon that cannot come, because the data directory has been removed.
+    fn is_abandoned(&mut self) -> bool {
+        if self.daemon.is_connected() || self.running.len() + self.pending_starts.len() > 0 {
+            self.exit_at = None;
+            return false;
+        }
+        let now = clock::boot_us();
+        if now < *self.exit_at.get_or_insert(now + NEXT_DAEMON_US) {
+            return false;
+        }
+        self.exit_at = Some(now + NEXT_DAEMON_US);
+        // The path leads through the open directory, so one that was only renamed is found.
+        self.socket.try_exists().is_ok_and(|exists| !exists)
     }
 
     /// Removes the socket and the cgroups, so that only files on disk remain.
