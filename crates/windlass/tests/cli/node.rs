@@ -11,6 +11,9 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
+/// The id of the user `nobody`, and of its group.
+pub(crate) const NOBODY: u32 = 65_534;
+
 /// A loopback address that no other test uses, so that its port stays free during restarts.
 pub(crate) fn unique_addr() -> SocketAddr {
     static LAST: AtomicU8 = AtomicU8::new(0);
@@ -95,6 +98,22 @@ impl Home {
     ) -> Node {
         let command = self.up_command(api, (name, cpus), args, variables);
         self.spawn(command)
+    }
+
+    /// As the user `nobody`, who gets this directory.
+    pub(crate) fn up_as_nobody(self, args: &[&str]) -> Node {
+        use std::os::unix::process::CommandExt;
+        let (built, program) = (env!("CARGO_BIN_EXE_windlass"), self.path().join("windlass"));
+        let linked = std::fs::hard_link(built, &program);
+        linked.or_else(|_| std::fs::copy(built, &program).map(drop)).unwrap();
+        std::os::unix::fs::chown(self.path(), Some(NOBODY), Some(NOBODY)).unwrap();
+        self.up_changed(|usual| {
+            let mut command = Command::new(&program);
+            command.args(usual.get_args()).args(args).env_clear();
+            command.envs(usual.get_envs().filter_map(|(name, value)| Some((name, value?))));
+            command.uid(NOBODY).gid(NOBODY).current_dir(usual.get_current_dir().unwrap());
+            command
+        })
     }
 
     /// With a command that is derived from the usual one.

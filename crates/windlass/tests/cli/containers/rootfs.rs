@@ -1,6 +1,5 @@
 //! Root file systems in namespaces of Windlass's own, with and without root.
 
-use std::os::unix::process::CommandExt;
 use std::time::{Duration, SystemTime};
 
 use serde_json::json;
@@ -52,20 +51,7 @@ fn a_rootfs_keeps_the_promises_of_a_process() {
 
 #[test]
 fn a_node_without_root_runs_a_rootfs() {
-    let home = home();
-    let program = home.path().join("windlass");
-    let built = env!("CARGO_BIN_EXE_windlass");
-    fs::hard_link(built, &program).or_else(|_| fs::copy(built, &program).map(drop)).unwrap();
-    std::os::unix::fs::chown(home.path(), Some(65_534), Some(65_534)).unwrap();
-    let node = home.up_changed(|usual| {
-        let mut command = Command::new(&program);
-        command
-            .args(usual.get_args())
-            .env_clear()
-            .envs(usual.get_envs().filter_map(|(name, value)| Some((name, value?))));
-        command.uid(65_534).gid(65_534).current_dir(usual.get_current_dir().unwrap());
-        command
-    });
+    let node = home().up_as_nobody(&[]);
     let kind = "--rootfs root.tar";
     streams_and_codes_pass_through(&node, kind);
     files_and_results_come_back(&node, kind);

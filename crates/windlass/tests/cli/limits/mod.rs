@@ -3,7 +3,6 @@
 #[cfg(target_arch = "x86_64")]
 mod cgroup_v2;
 
-use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 use rustix::process::Signal;
@@ -122,20 +121,7 @@ fn a_disk_is_written_no_faster_than_its_limit() {
 #[test]
 fn a_node_without_the_rights_says_so() {
     let home = Home::new();
-    let program = home.path().join("windlass");
-    std::fs::hard_link(env!("CARGO_BIN_EXE_windlass"), &program)
-        .or_else(|_| std::fs::copy(env!("CARGO_BIN_EXE_windlass"), &program).map(drop))
-        .unwrap();
-    std::os::unix::fs::chown(home.path(), Some(65_534), Some(65_534)).unwrap();
-    let node = home.up_changed(|usual| {
-        let mut command = Command::new(&program);
-        command
-            .args(usual.get_args())
-            .env_clear()
-            .envs(usual.get_envs().filter_map(|(name, value)| Some((name, value?))));
-        command.uid(65_534).gid(65_534).current_dir(usual.get_current_dir().unwrap());
-        command
-    });
+    let node = home.up_as_nobody(&[]);
     let says = |args: &[&str], text: &str| {
         let shown =
             node.windlass(args).to_string().split_whitespace().collect::<Vec<_>>().join(" ");
