@@ -94,6 +94,13 @@ impl Task {
         Task { launch, container, command, env, dir }
     }
 
+    #[cfg(test)]
+    pub(crate) fn of_test(launch: Launch, env: &[(&str, &str)]) -> Task {
+        let attempt = Attempt { element: Element { run: RunId(1), task: 0, index: 0 }, number: 1 };
+        let env = env.iter().map(|(name, value)| (name.into(), value.into()));
+        Task::new(launch, attempt, Vec::new(), env.collect())
+    }
+
     pub(crate) fn variable(&self, name: &str) -> Option<&OsStr> {
         self.env.iter().find(|(own, _)| own == name).map(|(_, value)| value.as_os_str())
     }

@@ -6,8 +6,8 @@ use anyhow::{Context as _, Result, bail};
 
 /// Programs and their packages: `curl` for the REST examples, `ip` and `nft` for simulated networks, `faketime` for
 /// wrong clocks, btrfs for the journal, QEMU with busybox for cgroup v2, Docker with a registry and
-/// Podman with its init for containers, and Chromium and npm for the dashboard.
-const PROGRAMS: [(&str, &str); 13] = [
+/// Podman with its init for containers, compressors for root file systems, and Chromium and npm for the dashboard.
+const PROGRAMS: [(&str, &str); 16] = [
     ("podman", "podman"),
     ("catatonit", "catatonit"),
     ("chromedriver", "chromium-driver"),
@@ -15,6 +15,9 @@ const PROGRAMS: [(&str, &str); 13] = [
     ("dockerd", "docker.io"),
     ("docker-registry", "docker-registry"),
     ("busybox", "busybox-static"),
+    ("zstd", "zstd"),
+    ("xz", "xz-utils"),
+    ("bzip2", "bzip2"),
     ("qemu-system-x86_64", "qemu-system-x86"),
     ("curl", "curl"),
     ("ip", "iproute2"),

@@ -17,6 +17,8 @@ use super::unpack;
 use crate::state::{self, StateDir};
 
 const UNPACKED: &str = "unpacked";
+/// Raised when the same file is unpacked to something else, so that what an older version has left is not used.
+const EDITION: u32 = 2;
 /// How long one is kept after its last use, if the disk is low and otherwise.
 const KEPT: (Duration, Duration) = (Duration::from_secs(3600), Duration::from_secs(7 * 86_400));
 
@@ -29,6 +31,7 @@ pub(super) struct Image {
 
 /// Opens what a task names as its `rootfs`. The current directory is that of the task's user.
 pub(super) fn open(rootfs: &str) -> io::Result<Image> {
+    let has_whiteouts = matches!(Rootfs::parse(rootfs), Rootfs::Oci { .. });
     let (key, layers, config) = match Rootfs::parse(rootfs) {
         Rootfs::Oci { dir, tag } => {
             let manifest = oci::read(Path::new(dir), tag)?;
@@ -51,7 +54,7 @@ pub(super) fn open(rootfs: &str) -> io::Result<Image> {
         }
     };
     state::make_dir(Path::new(UNPACKED))?;
-    let dir = Path::new(UNPACKED).join(key);
+    let dir = Path::new(UNPACKED).join(format!("{EDITION}-{key}"));
     let lock = File::create(dir.with_extension("lock"))?;
     lock.lock_shared()?;
     lock.set_modified(SystemTime::now())?;
@@ -62,7 +65,8 @@ pub(super) fn open(rootfs: &str) -> io::Result<Image> {
         if !dir.exists() {
             let partial = dir.with_extension("partial");
             state::remove_tree(&partial);
-            unpack::layers(&layers, &partial).inspect_err(|_| state::remove_tree(&partial))?;
+            unpack::layers(&layers, has_whiteouts, &partial)
+                .inspect_err(|_| state::remove_tree(&partial))?;
             rustix::fs::syncfs(&turn)?;
             fs::rename(partial, &dir)?;
         }

@@ -47,25 +47,42 @@ impl User {
                 group.parse().ok().or_else(found).ok_or_else(|| unknown(group))?
             }
         };
-        let groups = if task.keeps_user() { launch.groups.clone() } else { vec![gid] };
+        let mut groups = if task.keeps_user() { launch.groups.clone() } else { vec![gid] };
+        // As the OCI specifies, a group that is named is the only one.
+        if let Some(name) = field(0).filter(|_| group.is_none()) {
+            groups.extend(memberships(root, name).filter(|other| *other != gid));
+        }
         Ok(User { uid, gid, groups, home: field(5).cloned().unwrap_or_else(|| "/".to_owned()) })
     }
 }
 
 /// The fields of the line for a name or a number, in a table of the root file system.
-fn find(root: &Path, table: &str, name: &str) -> Option<Vec<String>> {
+fn find(root: &Path, name_of_table: &str, name: &str) -> Option<Vec<String>> {
+    table(root, name_of_table).into_iter().find(|fields| fields[0] == name || fields[2] == name)
+}
+
+/// The groups that list a user.
+fn memberships(root: &Path, user: &str) -> impl Iterator<Item = u32> {
+    let lists = move |members: &String| members.split(',').any(|member| member.trim() == user);
+    let groups = table(root, "etc/group").into_iter();
+    groups
+        .filter(move |fields| fields.get(3).is_some_and(lists))
+        .filter_map(|fields| fields[2].parse().ok())
+}
+
+/// The lines of a table that have at least three fields.
+fn table(root: &Path, name: &str) -> Vec<Vec<String>> {
     let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
-    let file = rustix::fs::openat2(
-        File::open(root).ok()?,
-        table,
-        flags,
-        Mode::empty(),
-        ResolveFlags::IN_ROOT,
-    );
-    let mut text = String::new();
-    File::from(file.ok()?).take(TABLE_BYTES_MAX).read_to_string(&mut text).ok()?;
-    let mut lines = text.lines().map(|line| line.split(':').map(str::to_owned).collect::<Vec<_>>());
-    lines.find(|fields| fields.len() > 2 && (fields[0] == name || fields[2] == name))
+    let mut bytes = Vec::new();
+    // Without the table, only numbers are known.
+    let _ = File::open(root).and_then(|root| {
+        let file = rustix::fs::openat2(root, name, flags, Mode::empty(), ResolveFlags::IN_ROOT)?;
+        File::from(file).take(TABLE_BYTES_MAX).read_to_end(&mut bytes)
+    });
+    let text = String::from_utf8_lossy(&bytes);
+    let lines = text.lines().filter(|line| !line.starts_with('#'));
+    let lines = lines.map(|line| line.split(':').map(str::to_owned).collect::<Vec<_>>());
+    lines.filter(|fields| fields.len() > 2).collect()
 }
 
 /// Changes the ids of this process, which has a single thread, and takes its standard streams along.
@@ -128,4 +145,22 @@ pub(super) fn enter_user_namespace(uid: u32, gid: u32) -> Result<(), NotStarted>
             why => why,
         }
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_user_has_the_groups_that_list_it_unless_one_is_named() {
+        let root = tempfile::tempdir().unwrap();
+        fs::create_dir(root.path().join("etc")).unwrap();
+        fs::write(root.path().join("etc/passwd"), b"app:x:700:701:J\xfcrgen:/srv:\n").unwrap();
+        let groups = "app:x:701:app\nvideo:x:44:bob,app\n#old:x:45:app\nother:x:46:apple\n";
+        fs::write(root.path().join("etc/group"), groups).unwrap();
+        let task = Task::of_test(Launch::default(), &[]);
+        let groups = |user| User::of(&task, root.path(), user).unwrap().groups;
+        assert_eq!([groups("app"), groups("700")], [[701, 44], [701, 44]]);
+        assert_eq!([groups("app:other"), groups("700:701"), groups("9")], [[46], [701], [0]]);
+    }
 }

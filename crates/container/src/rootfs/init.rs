@@ -16,7 +16,7 @@ use crate::launch::{Task, cannot};
 use crate::signals::{self, Signals};
 use crate::state::EndNote;
 
-const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+pub(super) const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// The command of the task, completed from its image as Docker does it.
 pub(super) fn command(

@@ -4,6 +4,7 @@
 //! The shim becomes the task's user before it opens anything that the task names, so the kernel decides what that may be.
 
 mod cache;
+mod compression;
 mod enter;
 mod fork;
 mod identity;
@@ -11,7 +12,9 @@ mod init;
 mod mounts;
 mod oci;
 mod prepare;
+mod sparse;
 mod unpack;
+mod writable;
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -40,7 +43,8 @@ pub(crate) fn run(task: &Task, umask: Mode, end: &EndNote) -> Result<Ending, Not
     let first = fork::spawn(|| {
         // The node's `/proc` has the pid under which the node knows this process.
         let pid = std::fs::read_link("/proc/self").unwrap_or_default();
-        let entered = mounts::enter(task, &image.dir, Path::new(&task.dir.name));
+        let cwd = command.get_current_dir().unwrap_or(Path::new("/"));
+        let entered = mounts::enter(task, &image.dir, Path::new(&task.dir.name), cwd);
         let entered = entered.inspect(|()| _ = note.write_all(pid.as_os_str().as_encoded_bytes()));
         let ended = entered.and_then(|()| init::run(task, command, &signals, end, linger));
         signals::exit_code(&ended.unwrap_or_else(|why| {

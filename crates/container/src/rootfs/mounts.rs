@@ -14,13 +14,15 @@ use rustix::mount::{
 };
 use rustix::thread::UnshareFlags;
 
-use super::fork;
+use super::{fork, writable};
 use crate::launch::{RESULTS_DIR, Task, cannot};
 use crate::state;
 
 const DEVICES: [&str; 6] = ["null", "zero", "full", "random", "urandom", "tty"];
 /// Copied from the node, so that names resolve as they do there.
 const NETWORK_FILES: [&str; 2] = ["/etc/resolv.conf", "/etc/hosts"];
+/// Where every program expects that it can write.
+const SHARED_DIRS: [&str; 2] = ["/tmp", "/var/tmp"];
 /// Where the node's root is for a moment.
 const OLD_ROOT: &str = ".windlass-node";
 
@@ -31,7 +33,13 @@ struct Detached {
 }
 
 /// Makes an overlay of `lower` the root of this process, which is the first of its namespace. Changes go to `scratch`.
-pub(super) fn enter(task: &Task, lower: &Path, scratch: &Path) -> Result<(), NotStarted> {
+/// The command will run in `cwd`.
+pub(super) fn enter(
+    task: &Task,
+    lower: &Path,
+    scratch: &Path,
+    cwd: &Path,
+) -> Result<(), NotStarted> {
     let has_network = task.container.network != "none";
     let network = if has_network { UnshareFlags::empty() } else { UnshareFlags::NEWNET };
     fork::unshare(UnshareFlags::NEWNS | UnshareFlags::NEWIPC | network)
@@ -57,11 +65,14 @@ pub(super) fn enter(task: &Task, lower: &Path, scratch: &Path) -> Result<(), Not
     );
     let copies = NETWORK_FILES
         .map(|path| fs::read(path).ok().filter(|_| has_network).map(|content| (path, content)));
-    let root =
-        overlay(lower, scratch).map_err(cannot("lay a writable copy over its root file system"))?;
+    let targets = parts.iter().filter_map(|part| part.target.parent());
+    let dirs: Vec<_> = targets.chain(SHARED_DIRS.map(Path::new)).chain([cwd]).collect();
+    let files: Vec<_> = copies.iter().flatten().map(|(path, _)| Path::new(path)).collect();
+    let root = overlay(lower, scratch, &dirs, &files)
+        .map_err(cannot("lay a writable copy over its root file system"))?;
     pivot(&root).map_err(cannot("enter its root file system"))?;
     for (path, content) in copies.into_iter().flatten() {
-        // The task may not own `/etc`, and may well do without.
+        // There may be no `/etc`, and the task may well do without.
         let _ = fs::remove_file(path);
         let _ = fs::write(path, content);
     }
@@ -120,12 +131,16 @@ fn attach(Detached { tree, target }: &Detached) -> io::Result<()> {
 }
 
 /// Mounts the overlay, and returns where. A disk that cannot take its changes is replaced by memory.
-fn overlay(lower: &Path, scratch: &Path) -> io::Result<PathBuf> {
+/// Whoever owns `lower`, files can be added to `dirs`, and `files` can be replaced.
+fn overlay(lower: &Path, scratch: &Path, dirs: &[&Path], files: &[&Path]) -> io::Result<PathBuf> {
     // The path may have the commas and colons that separate options.
     let lower = File::open(lower)?;
     let is_root = fs::read_to_string("/proc/self/uid_map")?.contains("4294967295");
     let at = |dir: &Path| {
         ["upper", "work", "root"].iter().try_for_each(|name| fs::create_dir(dir.join(name)))?;
+        if !is_root {
+            writable::prepare(&lower, &dir.join("upper"), dirs, files)?;
+        }
         let (fd, path, rights) =
             (lower.as_raw_fd(), dir.display(), if is_root { "" } else { ",userxattr" });
         // Without `volatile`, the end of each container would sync the whole disk.

@@ -2,16 +2,19 @@
 //! link in a layer leads out of it.
 
 use std::collections::BTreeSet;
-use std::fs::{self, File};
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::ffi::OsStr;
+use std::fs::{self, File, Permissions};
+use std::io::{self, Read, Write};
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use flate2::bufread::MultiGzDecoder;
 use model::Ending;
-use rustix::fs::Mode;
-use tar::{Archive, EntryType};
+use rustix::fs::{AtFlags, CWD, FileType, Mode, Timespec, Timestamps};
+use tar::{Archive, Entry, Header};
 
+use super::compression::{Source, first_block, is_tar};
+use super::sparse::Sparse;
 use super::{fork, identity};
 
 /// A file with this before its name removes one of a lower layer.
@@ -20,14 +23,20 @@ const WHITEOUT: &[u8] = b".wh.";
 const OPAQUE: &[u8] = b".wh..opq";
 const MESSAGE_CHARS_MAX: usize = 500;
 
-/// Unpacks tar files, plain or with gzip, over each other into an empty directory.
-pub(super) fn layers(paths: &[PathBuf], target: &Path) -> io::Result<()> {
+/// Unpacks tar files over each other into an empty directory.
+pub(super) fn layers(paths: &[PathBuf], has_whiteouts: bool, target: &Path) -> io::Result<()> {
     let files = paths.iter().map(File::open).collect::<io::Result<Vec<_>>>()?;
     let (mut errors, mut report) = io::pipe()?;
     let child = fork::spawn(move || {
         let keeps_owners = rustix::process::geteuid().is_root();
-        let unpacked = enter(target)
-            .and_then(|()| files.into_iter().try_for_each(|file| layer(file, keeps_owners)));
+        let sources = files.into_iter().map(Source::new).collect::<io::Result<Vec<_>>>();
+        let unpacked = sources.and_then(|sources| {
+            enter(target)?;
+            sources.into_iter().try_for_each(|source| {
+                let layer = Layer { keeps_owners, has_whiteouts, ..Layer::default() };
+                source.read(|content| layer.unpack(content))
+            })
+        });
         unpacked.map_or_else(
             |error| write!(report, "{}", with_sources(&error)).map_or(2, |()| 1),
             |()| 0,
@@ -60,48 +69,146 @@ fn enter(target: &Path) -> io::Result<()> {
     std::env::set_current_dir("/")
 }
 
-fn layer(file: File, keeps_owners: bool) -> io::Result<()> {
-    let mut file = BufReader::with_capacity(256 << 10, file);
-    let mut content: Box<dyn BufRead> = match file.fill_buf()? {
-        [0x1f, 0x8b, ..] => {
-            Box::new(BufReader::with_capacity(256 << 10, MultiGzDecoder::new(file)))
+/// One tar file, while it is unpacked.
+#[derive(Default)]
+struct Layer {
+    keeps_owners: bool,
+    has_whiteouts: bool,
+    /// What it has added so far, with the directories above.
+    added: BTreeSet<PathBuf>,
+    /// Its devices, which are left out.
+    devices: BTreeSet<PathBuf>,
+    /// Its directories, whose times are set last.
+    dirs: Vec<(PathBuf, u64)>,
+}
+
+impl Layer {
+    fn unpack(mut self, content: &mut dyn Read) -> io::Result<()> {
+        let mut start = first_block(&mut *content)?;
+        if !is_tar(&start) {
+            return Err(io::Error::other(
+                "it is not a directory, nor a tar file, plain or compressed",
+            ));
         }
-        _ => Box::new(file),
-    };
-    // A tar file names its format after the first name, unless it is empty.
-    let start = content.fill_buf()?;
-    if start.get(257..262) != Some(b"ustar")
-        && (start.is_empty() || start.iter().any(|byte| *byte != 0))
-    {
-        return Err(io::Error::other(
-            "it is not a directory, nor a tar file that is plain or packed with gzip",
-        ));
+        // The library cannot read a label.
+        if Header::from_byte_slice(&start).entry_type().as_byte() == b'V' {
+            start.clear();
+        }
+        let mut archive = Archive::new(start.as_slice().chain(content));
+        archive.set_preserve_permissions(true);
+        archive.set_preserve_ownerships(self.keeps_owners);
+        for entry in archive.entries()? {
+            self.apply(entry?)?;
+        }
+        // A later entry may have removed one.
+        self.dirs.iter().for_each(|(dir, seconds)| _ = set_time(dir, *seconds));
+        Ok(())
     }
-    let mut archive = Archive::new(content);
-    archive.set_preserve_permissions(true);
-    archive.set_preserve_ownerships(keeps_owners);
-    let mut added = BTreeSet::new();
-    for entry in archive.entries()? {
-        let mut entry = entry?;
-        let path: PathBuf = Path::new("/").join(entry.path()?).components().collect();
-        let (Some(dir), Some(name)) = (path.parent(), path.file_name()) else { continue };
-        let kind = entry.header().entry_type();
-        match name.as_bytes().strip_prefix(WHITEOUT) {
-            Some(OPAQUE) => remove_older(dir, &added)?,
-            Some(name) => remove(&dir.join(std::ffi::OsStr::from_bytes(name)))?,
-            None if matches!(kind, EntryType::Char | EntryType::Block | EntryType::Fifo) => {}
+
+    fn apply(&mut self, mut entry: Entry<'_, impl Read>) -> io::Result<()> {
+        match entry.header().entry_type().as_byte() {
+            b'g' | b'V' => return Ok(()),
+            b'M' => {
+                return Err(io::Error::other("it is one of several volumes; pack it as one file"));
+            }
+            _ => {}
+        }
+        let mut sparse = Sparse::of(&mut entry)?;
+        let path = match sparse.as_mut().and_then(|sparse| sparse.name.take()) {
+            Some(name) => absolute(&name),
+            None => absolute(&entry.path()?),
+        };
+        let (Some(dir), Some(name)) = (path.parent(), path.file_name()) else { return Ok(()) };
+        match name.as_bytes().strip_prefix(WHITEOUT).filter(|_| self.has_whiteouts) {
+            Some(OPAQUE) => self.hide_within(dir),
+            Some(b"" | b"." | b"..") => Err(io::Error::other("it has a whiteout without a name")),
+            Some(name) => self.hide(&dir.join(OsStr::from_bytes(name))),
             None => {
-                if !(kind.is_dir() && fs::symlink_metadata(&path).is_ok_and(|found| found.is_dir()))
-                {
-                    remove(&path)?;
-                }
                 fs::create_dir_all(dir)?;
-                entry.unpack(&path)?;
-                added.extend(path.ancestors().map(Path::to_owned));
+                self.added.extend(path.ancestors().map(Path::to_owned));
+                self.add(entry, sparse, path)
             }
         }
     }
-    Ok(())
+
+    fn add(
+        &mut self,
+        mut entry: Entry<'_, impl Read>,
+        sparse: Option<Sparse>,
+        path: PathBuf,
+    ) -> io::Result<()> {
+        let kind = entry.header().entry_type();
+        // An incremental archive has a kind of its own for directories, and the oldest has none.
+        if kind.is_dir()
+            || kind.as_byte() == b'D'
+            || (kind.is_file() && entry.path_bytes().ends_with(b"/"))
+        {
+            if !is_dir(&path) {
+                remove(&path)?;
+                fs::create_dir(&path)?;
+            }
+            self.set_rights(&path, entry.header())?;
+            self.dirs.extend(entry.header().mtime().ok().map(|seconds| (path, seconds)));
+            return Ok(());
+        }
+        let original =
+            entry.link_name()?.filter(|_| kind.is_hard_link()).map(|name| absolute(&name));
+        // A file that was named twice is a link to itself the second time.
+        if original.as_ref() == Some(&path) {
+            return Ok(());
+        }
+        remove(&path)?;
+        self.devices.remove(&path);
+        let is_device = kind.is_character_special() || kind.is_block_special();
+        if is_device || original.is_some_and(|original| self.devices.contains(&original)) {
+            self.devices.insert(path);
+            return Ok(());
+        }
+        match sparse {
+            Some(sparse) => sparse.unpack(&mut entry, &path)?,
+            None if kind.is_fifo() => {
+                rustix::fs::mknodat(CWD, &path, FileType::Fifo, Mode::empty(), 0)?
+            }
+            None => return entry.unpack(&path).map(drop),
+        }
+        self.set_rights(&path, entry.header())?;
+        set_time(&path, entry.header().mtime()?)
+    }
+
+    fn set_rights(&self, path: &Path, header: &Header) -> io::Result<()> {
+        if self.keeps_owners {
+            let id = |id: u64| u32::try_from(id).map(Some).map_err(io::Error::other);
+            std::os::unix::fs::lchown(path, id(header.uid()?)?, id(header.gid()?)?)?;
+        }
+        fs::set_permissions(path, Permissions::from_mode(header.mode()?))
+    }
+
+    /// Removes what lower layers have at a path. A whiteout never applies to its own layer, wherever it stands in it.
+    fn hide(&self, path: &Path) -> io::Result<()> {
+        match self.added.contains(path) {
+            true if is_dir(path) => self.hide_within(path),
+            true => Ok(()),
+            false => remove(path),
+        }
+    }
+
+    fn hide_within(&self, dir: &Path) -> io::Result<()> {
+        fs::read_dir(dir).into_iter().flatten().try_for_each(|entry| self.hide(&entry?.path()))
+    }
+}
+
+fn absolute(name: &Path) -> PathBuf {
+    Path::new("/").join(name).components().collect()
+}
+
+fn is_dir(path: &Path) -> bool {
+    fs::symlink_metadata(path).is_ok_and(|found| found.is_dir())
+}
+
+fn set_time(path: &Path, seconds: u64) -> io::Result<()> {
+    let time = Timespec { tv_sec: seconds.cast_signed(), tv_nsec: 0 };
+    let times = Timestamps { last_access: time, last_modification: time };
+    Ok(rustix::fs::utimensat(CWD, path, &times, AtFlags::SYMLINK_NOFOLLOW)?)
 }
 
 fn remove(path: &Path) -> io::Result<()> {
@@ -112,15 +219,5 @@ fn remove(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Removes all from a directory that the current layer has not added.
-fn remove_older(dir: &Path, added: &BTreeSet<PathBuf>) -> io::Result<()> {
-    for entry in fs::read_dir(dir).into_iter().flatten() {
-        let entry = entry?;
-        if !added.contains(&entry.path()) {
-            remove(&entry.path())?;
-        } else if entry.file_type()?.is_dir() {
-            remove_older(&entry.path(), added)?;
-        }
-    }
-    Ok(())
-}
+#[cfg(test)]
+mod tests;

@@ -31,6 +31,7 @@ pub(crate) fn make_root(dir: &Path) {
     }
     fs::write(dir.join("etc/passwd"), "root:x:0:0::/root:/bin/sh\napp:x:700:701::/srv:/bin/sh\n")
         .unwrap();
+    fs::write(dir.join("etc/group"), "root:x:0:\nvideo:x:44:app\n").unwrap();
     pack(dir, &dir.with_extension("tar"), "-cf");
 }
 

@@ -24,8 +24,12 @@ fn a_rootfs_keeps_the_promises_of_a_process() {
     crate::exec::a_command_runs_inside(&node, kind);
     assert!(!node.home().path().join("root/left").exists());
     assert_eq!(
-        done(sh(&node, "--rootfs root --container-user app", "id -u; id -g; echo $HOME")),
-        "700\n701\n/srv\n"
+        done(sh(
+            &node,
+            "--rootfs root --container-user app",
+            "id -u; id -G; echo $HOME > /dev/stdout"
+        )),
+        "700\n701 44\n/srv\n"
     );
     assert_eq!(
         done(sh(
@@ -66,7 +70,10 @@ fn a_node_without_root_runs_a_rootfs() {
 #[test]
 fn another_user_reaches_only_what_it_could_reach_anyway() {
     let (node, nobody) = (home().up(), "--run-as nobody --rootfs root.tar");
-    assert_eq!(done(sh(&node, nobody, "id -u; echo 1 > $WINDLASS_RESULT")), "65534\n");
+    assert_eq!(
+        done(sh(&node, nobody, "id -u > /dev/stdout; echo 1 > $WINDLASS_RESULT")),
+        "65534\n"
+    );
     assert_eq!(element(&node)["result"], "1");
     refused(
         sh(&node, &format!("{nobody} --volume ./data/token:/token"), "true"),
@@ -79,6 +86,28 @@ fn another_user_reaches_only_what_it_could_reach_anyway() {
     fs::rename(node.home().path().join("root.tar"), node.home().path().join("data/root.tar"))
         .unwrap();
     refused(sh(&node, "--run-as nobody --rootfs data/root.tar", "true"), "Permission denied");
+}
+
+#[test]
+fn another_user_runs_in_a_directory_of_root() {
+    let node = home().up();
+    let root = node.home().path().join("root");
+    ["run", "var/tmp", "srv", "secret"]
+        .iter()
+        .for_each(|dir| fs::create_dir_all(root.join(dir)).unwrap());
+    symlink("/run", root.join("var/run")).unwrap();
+    fs::write(root.join("etc/hosts"), "of the image").unwrap();
+    fs::write(root.join("secret/key"), "hidden").unwrap();
+    fs::set_permissions(root.join("secret"), fs::Permissions::from_mode(0o700)).unwrap();
+    write(&node, "word", "hello\n");
+    let flags = "--run-as nobody --rootfs root --volume ./word:/var/run/in/word:ro";
+    let script =
+        "touch here /tmp/a /var/tmp/b && echo 1 > $WINDLASS_RESULT && cat /run/in/word /etc/hosts";
+    let shown = done(sh(&node, &format!("{flags} --cwd /srv/new"), script));
+    assert_eq!(shown, format!("hello\n{}", fs::read_to_string("/etc/hosts").unwrap()));
+    assert_eq!(element(&node)["result"], "1");
+    refused(sh(&node, &format!("{flags} --cwd /secret"), "cat key"), "Permission denied");
+    assert_eq!(fs::read_dir(root.join("run")).unwrap().count(), 0);
 }
 
 /// Adds a file to the layout, and returns its descriptor.
@@ -98,7 +127,7 @@ fn an_oci_image_has_its_layers_and_its_settings() {
         fs::write(home.join("blob"), value.to_string()).unwrap();
         blob(&layout, &home.join("blob"))
     };
-    let layer = |name: &str, script: &str| {
+    let layer = |name: &str, compression: &str, script: &str| {
         fs::create_dir(home.join(name)).unwrap();
         assert!(
             Command::new("sh")
@@ -108,13 +137,19 @@ fn an_oci_image_has_its_layers_and_its_settings() {
                 .unwrap()
                 .success()
         );
-        pack(&home.join(name), &home.join("blob"), "-czf");
+        let packed = home.join(format!("blob.tar.{compression}"));
+        pack(&home.join(name), &packed, "-caf");
+        fs::rename(packed, home.join("blob")).unwrap();
         blob(&layout, &home.join("blob"))
     };
     let layers = [
         blob(&layout, &home.join("root.tar")),
-        layer("one", "mkdir -p srv/dir; touch srv/gone srv/kept srv/dir/old"),
-        layer("two", "mkdir -p srv/dir; touch srv/.wh.gone srv/dir/new srv/dir/.wh..wh..opq"),
+        layer("one", "gz", "mkdir -p srv/dir; touch srv/gone srv/kept srv/dir/old"),
+        layer(
+            "two",
+            "zst",
+            "mkdir -p srv/dir; touch srv/.wh.gone srv/dir/new srv/dir/.wh..wh..opq",
+        ),
     ];
     let settings = json!({ "Env": ["A=image", "B=image"], "Entrypoint": ["sh", "-c"], "Cmd": ["echo $A $B * */*; id -u"], "WorkingDir": "/srv", "User": "app" });
     let mut manifest =
