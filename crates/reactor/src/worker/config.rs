@@ -34,4 +34,6 @@ pub struct Gpus {
     pub ids: Vec<String>,
     /// Whether they are AMD's.
     pub is_amd: bool,
+    /// How CUDA numbers them, if not by their place on the bus as NVIDIA's other tools do.
+    pub order: Option<String>,
 }

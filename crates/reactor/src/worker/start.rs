@@ -1,6 +1,6 @@
 //! Turns an assignment into the message that starts it, with the variables that the node adds.
 
-use model::GpuSet;
+use model::{GpuSet, gpus};
 use proto::job::Variable;
 use proto::session::Assignment;
 use proto::supervisor::Start;
@@ -48,16 +48,22 @@ fn variable(name: &str, value: &str) -> Variable {
     Variable { name: name.to_owned(), value: value.to_owned() }
 }
 
-fn gpu_variables(gpus: &Gpus, own: GpuSet) -> [Variable; 3] {
+fn gpu_variables(gpus: &Gpus, own: GpuSet) -> Vec<Variable> {
     let id = |at: usize| gpus.ids.get(at).cloned().unwrap_or_else(|| at.to_string());
     let ids = own.iter().map(id).collect::<Vec<_>>().join(",");
     // AMD's HIP applies CUDA's variable to what that of ROCr has left.
     let from_zero = (0..own.iter().count()).map(|at| at.to_string()).collect::<Vec<_>>().join(",");
-    [
+    let mut all = vec![
         variable("WINDLASS_GPU", &ids),
         variable("ROCR_VISIBLE_DEVICES", &ids),
         variable("CUDA_VISIBLE_DEVICES", if gpus.is_amd { &from_zero } else { &ids }),
-    ]
+        variable(gpus::VENDOR_VARIABLE, if gpus.is_amd { gpus::AMD } else { gpus::NVIDIA }),
+    ];
+    if !gpus.is_amd {
+        // A number names the same GPU only for tasks that count in the same order.
+        all.push(variable("CUDA_DEVICE_ORDER", gpus.order.as_deref().unwrap_or("PCI_BUS_ID")));
+    }
+    all
 }
 
 #[cfg(test)]
@@ -66,10 +72,13 @@ mod tests {
 
     #[test]
     fn a_task_is_told_its_gpus_as_their_driver_counts() {
-        let told = |gpus: Gpus| gpu_variables(&gpus, GpuSet(0b110)).map(|variable| variable.value);
-        assert_eq!(told(Gpus::default()), ["1,2", "1,2", "1,2"]);
-        assert_eq!(told(Gpus { is_amd: true, ..Gpus::default() }), ["1,2", "1,2", "0,1"]);
+        let told = |gpus: Gpus| -> Vec<_> {
+            gpu_variables(&gpus, GpuSet(0b110)).into_iter().map(|one| one.value).collect()
+        };
+        assert_eq!(told(Gpus::default()), ["1,2", "1,2", "1,2", "nvidia", "PCI_BUS_ID"]);
+        assert_eq!(told(Gpus { is_amd: true, ..Gpus::default() }), ["1,2", "1,2", "0,1", "amd"]);
         let ids = ["3", "5", "GPU-8f"].map(str::to_owned).to_vec();
-        assert_eq!(told(Gpus { ids, is_amd: false })[2], "5,GPU-8f");
+        let chosen = Gpus { ids, is_amd: false, order: Some("FASTEST_FIRST".to_owned()) };
+        assert_eq!(told(chosen)[2..], ["5,GPU-8f", "nvidia", "FASTEST_FIRST"]);
     }
 }

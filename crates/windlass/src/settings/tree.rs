@@ -4,7 +4,7 @@ use clap::{Arg, ArgAction, Command};
 
 /// Variables that are set for tasks or have a special meaning, and so cannot set a flag.
 /// `docs/reference/environment.md` lists those set for tasks.
-pub(super) const RESERVED: [&str; 17] = [
+pub(super) const RESERVED: [&str; 18] = [
     "WINDLASS_JOB",
     "WINDLASS_RUN",
     "WINDLASS_TASK",
@@ -20,6 +20,7 @@ pub(super) const RESERVED: [&str; 17] = [
     "WINDLASS_ITEMS",
     "WINDLASS_WORKDIR",
     "WINDLASS_GPU",
+    model::gpus::VENDOR_VARIABLE,
     "WINDLASS_NODE_CERT",
     "WINDLASS_TOKEN",
 ];

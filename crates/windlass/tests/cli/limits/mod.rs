@@ -173,6 +173,24 @@ fn a_task_is_told_only_its_own_gpus() {
 }
 
 #[test]
+fn a_task_gets_a_slice_of_a_gpu_and_the_order_of_its_node() {
+    let home = Home::new();
+    let (dir, tool) = (home.path().display().to_string(), home.path().join("nvidia-smi"));
+    let listed = "GPU 0: A100 (UUID: GPU-a)\n  MIG 1g Device 0: (UUID: MIG-b)\n  MIG 1g Device 1: (UUID: MIG-c)";
+    std::fs::write(&tool, format!("#!/bin/sh\necho '{listed}'")).unwrap();
+    std::fs::set_permissions(tool, std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+    std::fs::write(home.path().join("nvidia0"), "").unwrap();
+    let node = home.up_with_env(&[
+        ("PATH", &format!("{dir}:/usr/bin:/bin")),
+        ("WINDLASS_UP_DEVICE_DIR", &dir),
+        ("CUDA_DEVICE_ORDER", "FASTEST_FIRST"),
+    ]);
+    let script = "echo $CUDA_VISIBLE_DEVICES $CUDA_DEVICE_ORDER $WINDLASS_GPU_VENDOR";
+    let ran = node.windlass(&["run", "--reserve", "gpu=2", "--", "sh", "-c", script]);
+    assert_eq!(done(ran), "MIG-b,MIG-c FASTEST_FIRST nvidia\n");
+}
+
+#[test]
 fn a_node_reports_the_load_of_its_machine() {
     let node = Home::new().up();
     let load =
