@@ -239,6 +239,6 @@ pub(crate) fn page_limit(wanted: u32) -> usize {
 }
 
 fn submit_response(submitted: Submitted) -> SubmitResponse {
-    let Submitted { run, already_existed } = submitted;
-    SubmitResponse { run: run.0, repeated: already_existed }
+    let Submitted { run, already_existed, warnings } = submitted;
+    SubmitResponse { run: run.0, repeated: already_existed, warnings }
 }

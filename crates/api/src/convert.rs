@@ -223,10 +223,7 @@ pub(crate) fn node(node: query::NodeStatus) -> api::NodeStatus {
         }),
         elements: Vec::new(),
         load: node.connection.as_ref().and_then(|connection| connection.load).map(Into::into),
-        enforcement: node.connection.map(|connection| job::Enforcement {
-            controllers: connection.limits.enforced.bits(),
-            reason: connection.unenforced_reason,
-        }),
+        enforcement: node.connection.map(|connection| connection.enforcement),
     }
 }
 

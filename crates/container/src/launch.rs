@@ -9,9 +9,9 @@ use std::os::unix::ffi::OsStrExt;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use model::{Attempt, Container, Element, NotStarted, RunId, Volume};
+use model::{Attempt, Container, Element, Limits, NotStarted, RunId, Volume};
 use prost::Message;
-use proto::supervisor::Launch;
+use proto::supervisor::{EngineTraits, Launch};
 
 use crate::state::{AttemptDir, StateDir};
 
@@ -99,6 +99,15 @@ impl Task {
         let attempt = Attempt { element: Element { run: RunId(1), task: 0, index: 0 }, number: 1 };
         let env = env.iter().map(|(name, value)| (name.into(), value.into()));
         Task::new(launch, attempt, Vec::new(), env.collect())
+    }
+
+    /// Those of its engine.
+    pub(crate) fn traits(&self) -> EngineTraits {
+        self.launch.traits.clone().unwrap_or_default()
+    }
+
+    pub(crate) fn limits(&self) -> Limits {
+        self.launch.limits.as_ref().map(Limits::from).unwrap_or_default()
     }
 
     pub(crate) fn variable(&self, name: &str) -> Option<&OsStr> {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use model::{Attempt, Ending, Outcome};
 
 use crate::engine::{Engine, Error};
-use crate::processes;
+use crate::processes::Processes;
 use crate::state::{self, AttemptDir, StateDir};
 
 /// How long an engine may take to remove a container before its processes are looked for again.
@@ -46,7 +46,7 @@ impl Remains {
     pub fn kill(&self) -> bool {
         let has_exited = |end: &Outcome| matches!(end.ending, Ending::Exited { .. });
         self.end.as_ref().is_some_and(has_exited)
-            || self.container.as_ref().is_none_or(|(_, id)| processes::kill(id))
+            || self.container.as_ref().is_none_or(|(_, id)| Processes::of(&self.dir, id).kill())
     }
 
     /// Returns when the container has no process and can get none, however long that takes. An engine that is down

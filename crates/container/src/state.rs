@@ -24,6 +24,8 @@ pub(crate) const ENGINE: &str = "engine";
 pub(crate) const ID: &str = "id";
 /// The note with the pid of the first process in namespaces of our own, once they are complete.
 pub(crate) const FIRST: &str = "first";
+/// The note with the pid and the start time of process 1 in a container that may have no cgroup.
+pub(crate) const INIT: &str = "init";
 const USER: &str = "user";
 const END: &str = "end";
 const NOTE_BYTES_MAX: u64 = 8 << 10;

@@ -12,11 +12,15 @@ pub struct Submitted {
     pub run: u64,
     /// Whether the idempotency key had been used before; `run` is then the run that it created.
     pub repeated: bool,
+    /// What may not go as the job says, such as limits that a node does not enforce. Left out if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    pub warnings: Vec<String>,
 }
 
 impl From<&api::SubmitResponse> for Submitted {
     fn from(answer: &api::SubmitResponse) -> Submitted {
-        Submitted { run: answer.run, repeated: answer.repeated }
+        Submitted { run: answer.run, repeated: answer.repeated, warnings: answer.warnings.clone() }
     }
 }
 

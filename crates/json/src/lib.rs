@@ -68,7 +68,7 @@ pub use ledger::{
     Backfill, Backfilled, Ledger, RequestedTick, RunSchedule, Schedule, Schedules, TickRecord,
     UndeliveredAlert,
 };
-pub use limits::{Enforce, Enforcement, IoRates, Limits, Load, OnOom, Usage};
+pub use limits::{Enforce, Enforcement, EngineEnforcement, IoRates, Limits, Load, OnOom, Usage};
 pub use lock::{Lock, Locks, SetLock};
 pub use login::{CreateTicket, Link, Login, Ticket};
 pub use members::{ClusterStatus, CreateJoinToken, JoinToken, Member};

@@ -156,12 +156,28 @@ pub struct Enforcement {
     pub enforced: Vec<&'static str>,
     /// Why it does not enforce the others.
     pub reason: Option<String>,
+    /// The same for tasks with an image. Left out if it has no container engine.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub engine: Option<EngineEnforcement>,
+}
+
+/// Which limits the container engine of a node enforces.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct EngineEnforcement {
+    /// Some of `memory`, `cpu`, `pids` and `io`.
+    pub enforced: Vec<&'static str>,
+    /// Why it does not enforce the others.
+    pub reason: Option<String>,
 }
 
 impl From<&proto::job::Enforcement> for Enforcement {
     fn from(enforcement: &proto::job::Enforcement) -> Enforcement {
         let enforced = Controllers::from_bits(enforcement.controllers).names();
-        Enforcement { enforced, reason: crate::format::text(&enforcement.reason) }
+        let engine = enforcement.engine.as_ref().map(|engine| EngineEnforcement {
+            enforced: Controllers::from_bits(engine.controllers).names(),
+            reason: crate::format::text(&engine.reason),
+        });
+        Enforcement { enforced, reason: crate::format::text(&enforcement.reason), engine }
     }
 }
 

@@ -244,7 +244,7 @@ fn the_documentation_matches_the_types() {
         value(ReleasedRuns::from(&[api::ReleasedRun::default()][..])),
         value(PrioritySet::from(api::SetPriorityResponse::default())),
         value(Nodes::from(&[node][..])),
-        value(Submitted { run: 1, repeated: false }),
+        value(Submitted { run: 1, repeated: false, warnings: Vec::new() }),
         value(Purged::new(&Default::default(), true)),
     ];
     let documented = documented();

@@ -49,6 +49,8 @@ pub struct NodeLimits {
     pub task_level: u32,
     /// The limits of tasks that it enforces.
     pub enforced: Controllers,
+    /// Those that its container engine enforces.
+    pub enforced_by_engine: Controllers,
     /// The part of its capacity that other things than its tasks were measured to use.
     pub foreign: Resources,
 }
@@ -125,8 +127,16 @@ impl Default for NodeLimits {
             tasks_max: u64::MAX,
             task_level: u32::MAX,
             enforced: Controllers::ALL,
+            enforced_by_engine: Controllers::ALL,
             foreign: Resources::default(),
         }
+    }
+}
+
+impl NodeLimits {
+    /// The limits that hold for a task with or without an image.
+    pub fn enforced_for(&self, has_image: bool) -> Controllers {
+        if has_image { self.enforced_by_engine } else { self.enforced }
     }
 }
 
@@ -194,7 +204,8 @@ impl<'a> Room<'a> {
         if requirements.level > self.limits.task_level {
             return Err(Misfit::Version);
         }
-        let unenforced = requirements.enforced.without(self.limits.enforced);
+        let enforced = self.limits.enforced_for(requirements.is_enforced_by_engine);
+        let unenforced = requirements.enforced.without(enforced);
         if !unenforced.is_empty() {
             return Err(Misfit::NotEnforced(unenforced));
         }

@@ -181,8 +181,8 @@ pub fn task_nodes(view: &View, job: &model::JobSpec, task: &TaskSpec) -> api::Ta
     let demand = Demand::new(job, task, requirements.as_deref());
     let nodes = view.state.nodes().values();
     let suitable = nodes.filter(|node| {
-        let limits =
-            machine::NodeLimits { enforced: view.limits(node.id).enforced, ..Default::default() };
+        let machine::NodeLimits { enforced, enforced_by_engine, .. } = view.limits(node.id);
+        let limits = machine::NodeLimits { enforced, enforced_by_engine, ..Default::default() };
         node.takes_work() && Room { limits, ..Room::empty(node) }.fit(&demand, 1).is_ok()
     });
     let (free, busy): (Vec<_>, Vec<_>) = suitable.partition(|node| {
@@ -194,7 +194,7 @@ pub fn task_nodes(view: &View, job: &model::JobSpec, task: &TaskSpec) -> api::Ta
         busy: busy.len() as u32,
         names: free.iter().chain(&busy).take(NAMES_MAX).map(|node| node.name.clone()).collect(),
         unenforced: (free.iter().chain(&busy))
-            .filter(|node| !view.limits(node.id).enforced.contains(task.limits.controllers()))
+            .filter(|node| !crate::limits::unenforced(view, node.id, task).is_empty())
             .take(NAMES_MAX)
             .map(|node| node.name.clone())
             .collect(),

@@ -14,6 +14,7 @@ mod graph;
 mod history_reader;
 pub mod jobs;
 pub mod ledger;
+pub mod limits;
 mod list;
 mod live;
 pub mod locks;

@@ -99,7 +99,7 @@ impl Service {
             view.state.run_by_idempotency_key(&owner, key),
         ) {
             // The job was removed between a request and its repetition.
-            (Err(_), Some(run)) => return Ok(node::Submitted { run, already_existed: true }),
+            (Err(_), Some(run)) => return Ok(node::Submitted::before(run)),
             (found, _) => found?,
         };
         rights::authorize_start(caller, &found)?;

@@ -13,8 +13,9 @@ use serde_json::{Value, json};
 use super::client::{Engine, Error};
 use super::streams::Streams;
 use crate::launch::Task;
+use crate::processes::Processes;
 use crate::signals::Signals;
-use crate::{processes, state};
+use crate::state;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// How often a container is looked for that its shim is still starting.
@@ -61,7 +62,7 @@ fn run(task: &Task) -> Result<Ending, Error> {
             } else if signal == libc::SIGHUP {
                 // An engine has no call that ends it.
                 let pid = inspect()?["Pid"].as_i64().and_then(|pid| Pid::from_raw(pid as i32));
-                pid.inspect(|pid| processes::signal(*pid, &container, Signal::KILL));
+                pid.inspect(|pid| Processes::of(&task.dir, &container).signal(*pid, Signal::KILL));
             }
         }
         if has_output && !streams.copy() {

@@ -4,12 +4,15 @@ mod client;
 mod enter;
 mod images;
 mod kernel_log;
+mod libpod;
 mod parts;
+mod progress;
 mod pull;
 mod request;
 mod rights;
 mod session;
 mod streams;
+mod traits;
 mod usage;
 
 use std::path::{Path, PathBuf};
@@ -20,6 +23,10 @@ pub use images::Images;
 pub use pull::PullError;
 use rustix::fs::{Access, access};
 pub(crate) use session::run;
+pub use traits::enforcement;
+
+/// The usual sockets, below `/run` or the same directory of a user.
+const NAMES: [&str; 2] = ["docker.sock", "podman/podman.sock"];
 
 /// The socket of this machine's engine, if there is one that this user may call.
 pub fn find() -> Option<PathBuf> {
@@ -27,12 +34,17 @@ pub fn find() -> Option<PathBuf> {
     let named = named.as_deref().and_then(|host| host.strip_prefix("unix://")).map(PathBuf::from);
     let dirs =
         std::env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from).into_iter().chain(["/run".into()]);
-    let usual =
-        dirs.flat_map(|dir| ["docker.sock", "podman/podman.sock"].map(|name| dir.join(name)));
+    let usual = dirs.flat_map(|dir| NAMES.map(|name| dir.join(name)));
     named.into_iter().chain(usual).find(|socket| access(socket, Access::WRITE_OK).is_ok())
 }
 
 /// The kind of engine that a socket is named after.
 pub fn kind(socket: &Path) -> &'static str {
     if socket.to_string_lossy().contains("podman") { "podman" } else { "docker" }
+}
+
+/// Whether a socket is that of the machine's own engine, which runs as root and may be started by the first call.
+pub fn is_of_system(socket: &Path) -> bool {
+    let within = socket.strip_prefix("/run").or_else(|_| socket.strip_prefix("/var/run"));
+    within.is_ok_and(|within| NAMES.iter().any(|name| within == Path::new(name)))
 }

@@ -1,17 +1,21 @@
 //! Pulls one image, for as long as that makes progress.
 
-use std::collections::BTreeMap;
 use std::io::{BufRead, Read};
 use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE;
 use model::text;
+use proto::supervisor::EngineTraits;
 use serde_json::{Value, json};
 
 use super::client::{Engine, Error, escape, shorten};
+use super::progress::{Phase, Progress};
 
 const LINE_BYTES_MAX: u64 = 1 << 20;
+const REPORT_INTERVAL: Duration = Duration::from_millis(500);
+/// How many times as long a pull may be silent while the engine has other things to do than to download it.
+const BUSY_FACTOR: u32 = 60;
 /// What registries and engines say if trying again cannot help. Engines answer most of it with status 500.
 const FINAL: [(&str, &[&str]); 2] = [
     (
@@ -68,23 +72,15 @@ fn refused(message: &str) -> PullError {
     }
 }
 
-/// How far one layer is.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-struct Layer {
-    downloaded: u64,
-    extracted: u64,
-    size: u64,
-    is_complete: bool,
-}
-
 impl Engine {
-    /// Pulls an image. It fails if there is no progress for `stall`. `login` is `USER:PASSWORD`.
+    /// Pulls an image. It fails if a download makes no progress for `stall`. `login` is `USER:PASSWORD`.
     pub fn pull(
         &self,
         image: &str,
         login: Option<&str>,
+        traits: &EngineTraits,
         stall: Duration,
-        mut progress: impl FnMut(String),
+        mut report: impl FnMut(String),
     ) -> Result<(), PullError> {
         // Without a tag, an engine pulls all of them.
         let has_tag = image.rsplit('/').next().is_some_and(|last| last.contains(':'));
@@ -92,22 +88,24 @@ impl Engine {
         let request = format!("POST /images/create?fromImage={}{tag}", escape(image));
         let header =
             login.map(|login| authorization(image, login)).transpose()?.unwrap_or_default();
-        let stalled = || {
-            let time = text::duration_ms(stall.as_millis() as u64);
+        let stalled = |after: Duration| {
+            let time = text::duration_ms(after.as_millis() as u64);
             PullError::Transient(format!("it has made no progress for {time}"))
         };
-        let mut changed = Instant::now();
-        let failed = |error: Error, since: Instant| match since.elapsed() >= stall {
-            true => stalled(),
+        let (mut changed, mut patience) = (Instant::now(), stall);
+        let failed = |error: Error, since: Instant, patience| match since.elapsed() >= patience {
+            true => stalled(patience),
             false => PullError::from(error),
         };
         let opened = self.with_timeout(stall).open(&request, &header, &Value::Null);
-        let mut body = opened.map_err(|error| failed(error, changed))?;
-        let (mut layers, mut line) = (BTreeMap::new(), Vec::new());
-        while changed.elapsed() < stall {
+        let mut body = opened.map_err(|error| failed(error, changed, stall))?;
+        let mut progress = Progress::new(!traits.podman_version.is_empty());
+        let (mut line, mut reported) = (Vec::new(), None::<(Instant, Phase)>);
+        while changed.elapsed() < patience {
             line.clear();
-            let read = body.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut line);
-            if read.map_err(|error| failed(error.into(), changed))? == 0 {
+            let read = (body.get_ref().set_read_timeout(Some(patience)))
+                .and_then(|()| body.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut line));
+            if read.map_err(|error| failed(error.into(), changed, patience))? == 0 {
                 return Ok(());
             }
             let event: Value = serde_json::from_slice(&line).unwrap_or_default();
@@ -116,39 +114,20 @@ impl Engine {
             {
                 return Err(refused(&shorten(message)));
             }
-            if advance(&mut layers, &event) {
+            if progress.advance(&event) {
+                let phase = progress.phase();
                 changed = Instant::now();
-                progress(describe(&layers));
+                patience = if phase == Phase::Downloading { stall } else { stall * BUSY_FACTOR };
+                if reported
+                    .is_none_or(|(at, last)| last != phase || at.elapsed() >= REPORT_INTERVAL)
+                {
+                    reported = Some((changed, phase));
+                    report(progress.to_string());
+                }
             }
         }
-        Err(stalled())
+        Err(stalled(patience))
     }
-}
-
-/// Returns whether the event is progress. An engine also reports that it waits, or tries again.
-fn advance(layers: &mut BTreeMap<String, Layer>, event: &Value) -> bool {
-    let (Some(id), Some(status)) = (event["id"].as_str(), event["status"].as_str()) else {
-        return false;
-    };
-    let number = |name: &str| event["progressDetail"][name].as_u64().unwrap_or(0);
-    let before = layers.get(id).copied();
-    let mut layer = before.unwrap_or_default();
-    match status {
-        "Pulling fs layer" => {}
-        "Downloading" => (layer.downloaded, layer.size) = (number("current"), number("total")),
-        "Download complete" => layer.downloaded = layer.size,
-        "Extracting" => layer.extracted = number("current"),
-        "Pull complete" | "Already exists" => layer.is_complete = true,
-        _ => return false,
-    }
-    layers.insert(id.to_owned(), layer);
-    before != Some(layer)
-}
-
-fn describe(layers: &BTreeMap<String, Layer>) -> String {
-    let complete = layers.values().filter(|layer| layer.is_complete).count();
-    let bytes = layers.values().fold(0, |sum: u64, layer| sum.saturating_add(layer.downloaded));
-    format!("{complete} of {} layers are complete, {} downloaded", layers.len(), text::size(bytes))
 }
 
 fn authorization(image: &str, login: &str) -> Result<String, PullError> {
@@ -170,7 +149,7 @@ mod tests {
     use super::*;
 
     /// Pulls from an engine that sends `first`, and then `again` until the connection is closed.
-    fn pull(first: &str, again: &str) -> (Result<(), PullError>, Vec<String>) {
+    fn pull(first: &str, again: &str, stall_ms: u64) -> (Result<(), PullError>, Vec<String>) {
         let dir = tempfile::tempdir().unwrap();
         let listener = UnixListener::bind(dir.path().join("sock")).unwrap();
         let mut told = Vec::new();
@@ -182,7 +161,13 @@ mod tests {
                 let _ = std::io::copy(&mut stream, &mut std::io::sink());
             });
             let engine = Engine::new(dir.path().join("sock"));
-            engine.pull("tool", None, Duration::from_millis(300), |text| told.push(text))
+            engine.pull(
+                "tool",
+                None,
+                &EngineTraits::default(),
+                Duration::from_millis(stall_ms),
+                |text| told.push(text),
+            )
         });
         (pulled, told)
     }
@@ -192,13 +177,26 @@ mod tests {
         let begun =
             r#"{"id":"a","status":"Downloading","progressDetail":{"current":2048,"total":9000}}"#;
         for again in ["", begun, r#"{"id":"a","status":"Retrying in 5 seconds"}"#] {
-            let (pulled, told) = pull(begun, again);
+            let (pulled, told) = pull(begun, again, 300);
             assert_eq!(
                 pulled,
                 Err(PullError::Transient("it has made no progress for 300ms".into()))
             );
             assert!(told.iter().all(|text| text == "0 of 1 layers are complete, 2 KiB downloaded"));
         }
+    }
+
+    #[test]
+    fn a_pull_that_waits_for_its_engine_is_given_far_longer() {
+        // On a busy machine, the engine may not even answer in this time.
+        let answered = std::iter::repeat_with(|| pull(r#"{"id":"a","status":"Waiting"}"#, "", 25));
+        let (pulled, told) = answered.take(100).find(|(_, told)| !told.is_empty()).unwrap();
+        let time = text::duration_ms(25 * u64::from(BUSY_FACTOR));
+        assert_eq!(
+            pulled,
+            Err(PullError::Transient(format!("it has made no progress for {time}")))
+        );
+        assert!(told[0].ends_with("; it waits for other pulls of the engine"), "{told:?}");
     }
 
     #[test]

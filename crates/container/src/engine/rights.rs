@@ -15,6 +15,9 @@ pub(super) fn check(task: &Task) -> Result<(), String> {
         return Ok(());
     }
     let only = |what: &str| Err(format!("only a task of the node's own user may {what}"));
+    if task.traits().is_rootless {
+        return only("use a rootless engine");
+    }
     if !container.user.is_empty() {
         return only("choose the user in an image");
     }

@@ -5,7 +5,7 @@ use std::os::fd::AsFd;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use model::{Ending, NotStarted, Oom, Outcome, Usage};
+use model::{Controllers, Ending, NotStarted, Oom, Outcome, Usage};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, Signal};
 use serde_json::{Value, json};
@@ -14,9 +14,9 @@ use super::client::{Body, Engine, Error, escape};
 use super::kernel_log::KernelLog;
 use super::streams::Streams;
 use super::usage::Samples;
-use super::{parts, request, rights};
+use super::{libpod, parts, request, rights, traits};
 use crate::launch::{Task, cannot};
-use crate::processes;
+use crate::processes::Processes;
 use crate::signals::Signals;
 use crate::state::{self, EndNote};
 
@@ -29,6 +29,8 @@ struct Session<'a> {
     task: &'a Task,
     engine: Engine,
     id: String,
+    /// The limits of the task that the engine has dropped.
+    unenforced: Controllers,
     signals: Signals,
     pid: Option<Pid>,
     samples: Samples,
@@ -49,11 +51,25 @@ pub(crate) fn run(task: &Task, end: &EndNote) -> Result<Ending, NotStarted> {
     rights::check(task).map_err(NotStarted::Refused)?;
     parts::prepare(task)?;
     let engine = Engine::new(&task.launch.engine);
-    let id = create(task, &engine)?;
+    let (id, unenforced) = create(task, &engine)?;
+    if task.limits().is_required && !unenforced.is_empty() {
+        return Err(NotStarted::Transient(format!(
+            "the container engine does not enforce its limits of {unenforced}"
+        )));
+    }
     let signals = Signals::block().map_err(cannot("watch for signals"))?;
     let (samples, kernel_log) = (Samples::default(), KernelLog::open());
-    let mut session =
-        Session { task, engine, id, signals, pid: None, samples, kernel_log, has_gap: false };
+    let mut session = Session {
+        task,
+        engine,
+        id,
+        unenforced,
+        signals,
+        pid: None,
+        samples,
+        kernel_log,
+        has_gap: false,
+    };
     let attached = session.attach(task.launch.has_stdin).map_err(not_started)?;
     let outcome = match session.call("POST", "start") {
         // The program may have run.
@@ -65,7 +81,8 @@ pub(crate) fn run(task: &Task, end: &EndNote) -> Result<Ending, NotStarted> {
     Ok(outcome.ending)
 }
 
-fn create(task: &Task, engine: &Engine) -> Result<String, NotStarted> {
+/// Returns the id of the container, and the limits that it lacks.
+fn create(task: &Task, engine: &Engine) -> Result<(String, Controllers), NotStarted> {
     // Podman would create it.
     let mut paths = task.container.volumes.iter().filter(|volume| volume.is_path());
     if let Some(volume) = paths.find(|one| Path::new(&one.source).try_exists().is_ok_and(|is| !is))
@@ -78,15 +95,20 @@ fn create(task: &Task, engine: &Engine) -> Result<String, NotStarted> {
     let home = task.dir.make_home(rustix::process::geteuid().as_raw());
     let results = home.and_then(|home| state::make_results_dir(&home.join(&task.dir.name)));
     let results = results.map_err(cannot("make a directory for its results"))?;
-    let body = request::create(task, &results, Path::new("/dev/kfd").exists());
+    let body = request::create(task, &results);
     let body = body.ok_or_else(|| {
         NotStarted::Refused("an engine takes only items that are UTF-8".to_owned())
     })?;
-    let name = request::name(task);
-    let request = format!("POST /containers/create?name={name}");
+    let (name, traits) = (request::name(task), task.traits());
+    let (request, body) = match libpod::is_needed(&traits.podman_version, &body) {
+        true => (libpod::CREATE.to_owned(), libpod::translate(&name, &body)),
+        false => (format!("POST /containers/create?name={name}"), body),
+    };
     let created = match engine.call(&request, &body) {
         // A cluster that was restored uses the numbers of runs again.
-        Err(Error::Refused { status: 409, .. }) => {
+        Err(Error::Refused { status, message })
+            if status == 409 || message.contains("already in use") =>
+        {
             engine.remove_container(&name).and_then(|()| engine.call(&request, &body))
         }
         created => created,
@@ -98,7 +120,8 @@ fn create(task: &Task, engine: &Engine) -> Result<String, NotStarted> {
         .write(state::ENGINE, &task.launch.engine)
         .and_then(|()| task.dir.write(state::ID, id));
     noted.map_err(cannot("note its container"))?;
-    Ok(id.to_owned())
+    let enforced = Controllers::ALL.without(traits::dropped(&traits, &created));
+    Ok((id.to_owned(), task.limits().controllers().without(enforced)))
 }
 
 fn not_started(error: Error) -> NotStarted {
@@ -110,7 +133,9 @@ fn not_started(error: Error) -> NotStarted {
     let is_of_task = status < 500
         || has(&["unable to find", "mount", "chdir", "device driver", "rlimit", "too low"]);
     let why = format!("the container engine refuses: {message}");
-    if is_of_program && has(&["not found", "no such file"]) {
+    if has(&["cdi devices"]) {
+        NotStarted::Refused(format!("{why}; `nvidia-ctk cdi generate` describes the GPUs to it"))
+    } else if is_of_program && has(&["not found", "no such file"]) {
         NotStarted::NotFound(why)
     } else if is_of_program {
         NotStarted::NotExecutable(why)
@@ -124,6 +149,10 @@ fn not_started(error: Error) -> NotStarted {
 impl Session<'_> {
     fn call(&self, method: &str, what: &str) -> Result<Value, Error> {
         self.engine.call(&format!("{method} /containers/{}/{what}", self.id), &Value::Null)
+    }
+
+    fn processes(&self) -> Processes {
+        Processes::of(&self.task.dir, &self.id)
     }
 
     fn attach(&self, with_stdin: bool) -> Result<Attached, Error> {
@@ -171,6 +200,9 @@ impl Session<'_> {
         let pid =
             self.call("GET", "json").map(|found| found["State"]["Pid"].as_i64().unwrap_or(0))?;
         (self.pid, self.samples) = (Pid::from_raw(pid as i32), Samples::new(pid, &self.id));
+        if let Some(pid) = self.pid.filter(|_| self.task.traits().is_rootless) {
+            Processes::note_init(&self.task.dir, pid);
+        }
         let wait =
             self.engine.send(&format!("POST /containers/{}/wait", self.id), "", &Value::Null)?;
         let (mut streams, mut wait, mut sampled) = (Some(streams), Some(wait), Instant::now());
@@ -205,7 +237,7 @@ impl Session<'_> {
             if self.engine.with_timeout(SIGNAL_TIMEOUT).call(&request, &Value::Null).is_err()
                 && let Some((pid, signal)) = self.pid.zip(Signal::from_named_raw(signal))
             {
-                processes::signal(pid, &self.id, signal);
+                self.processes().signal(pid, signal);
             }
         }
         [0, 1].map(|at| sources[at].is_some() && !all[at].revents().is_empty())
@@ -222,14 +254,17 @@ impl Session<'_> {
                     }
                 }
                 Ok(_) | Err(Error::Refused { status: 404, .. }) => return None,
-                Err(_) if processes::of(&self.id).is_empty() => return None,
+                Err(_) if self.processes().all().is_empty() => return None,
                 Err(_) => {}
             }
         }
     }
 
     fn outcome(&self, state: &Value) -> Outcome {
-        let limits = self.task.launch.limits.clone().unwrap_or_default();
+        let mut limits = self.task.limits();
+        if self.unenforced.contains(Controllers::MEMORY) {
+            limits.memory_bytes = 0;
+        }
         let cause = if limits.memory_bytes > 0 { Oom::Limit } else { Oom::Machine };
         let is_logged = || self.kernel_log.as_ref().is_some_and(|log| log.has_kill(&self.id));
         let oom = (state["OOMKilled"] == true || is_logged()).then_some(cause);
@@ -239,6 +274,7 @@ impl Session<'_> {
             memory_limit_bytes: limits.memory_bytes,
             oom,
             pids_limit_reached: if self.samples.has_refused_forks { limits.pids } else { 0 },
+            unenforced: self.unenforced,
             ..Usage::default()
         };
         let code = state["ExitCode"].as_u64().and_then(|code| u8::try_from(code).ok());

@@ -414,6 +414,7 @@ impl TaskSpec {
                     true => self.limits.controllers(),
                     false => Controllers::default(),
                 },
+                is_enforced_by_engine: self.limits.is_required && !self.container.image.is_empty(),
             })
         })
     }

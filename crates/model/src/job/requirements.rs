@@ -47,6 +47,8 @@ pub struct Requirements {
     pub has_files: bool,
     /// The limits that the node has to enforce.
     pub enforced: Controllers,
+    /// Whether it is the node's container engine that has to enforce them.
+    pub is_enforced_by_engine: bool,
 }
 
 impl Requirements {

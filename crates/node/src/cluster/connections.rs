@@ -4,7 +4,7 @@
 use std::sync::{Mutex, PoisonError};
 
 use machine::NodeLimits;
-use model::{Controllers, NodeId};
+use model::NodeId;
 use proto::peer::Confirmed;
 use reactor::control::{Connection, Connections};
 
@@ -30,23 +30,18 @@ impl LeaderConnections {
             let each = confirmed.connections.into_iter().filter_map(|one| {
                 let node = NodeId::from_bytes(&one.node_id)?;
                 let enforcement = one.enforcement.unwrap_or_default();
+                let [enforced, enforced_by_engine] = enforcement.controllers();
                 let limits = NodeLimits {
                     tasks_max: one.tasks_max.unwrap_or(u64::MAX),
                     task_level: one.task_level.max(machine::FIRST_LEVEL),
-                    enforced: Controllers::from_bits(enforcement.controllers),
+                    enforced,
+                    enforced_by_engine,
                     foreign: one.foreign.map(Into::into).unwrap_or_default(),
                 };
                 let (ready, degraded, load) = (one.ready, one.degraded, one.load.map(Into::into));
                 Some((
                     node,
-                    Connection {
-                        ready,
-                        degraded,
-                        limits,
-                        unenforced_reason: enforcement.reason,
-                        load,
-                        pulls: one.pulls,
-                    },
+                    Connection { ready, degraded, limits, enforcement, load, pulls: one.pulls },
                 ))
             });
             *known = (confirmed.version, each.collect());

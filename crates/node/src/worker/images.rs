@@ -1,6 +1,7 @@
 //! Provides the images that attempts wait for, and clears away what containers have left.
 
 use std::collections::HashMap;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant, SystemTime};
@@ -8,10 +9,11 @@ use std::time::{Duration, Instant, SystemTime};
 use container::StateDir;
 use container::engine::{self, Engine, PullError};
 use model::{Container, NodeId, Pull};
-use proto::job::ImagePull;
+use proto::job::{EngineEnforcement, ImagePull};
+use proto::supervisor::EngineTraits;
 use tokio::sync::watch;
 
-/// A pull without progress for this long is given up.
+/// A download without progress for this long is given up.
 const STALL: Duration = Duration::from_secs(60);
 /// The pauses before a pull is tried again.
 const PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(4)];
@@ -19,7 +21,8 @@ const PAUSES: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(4)];
 const FINAL_FOR: Duration = Duration::from_secs(60);
 /// For how many tasks of an image the last pull is remembered.
 const TASKS_MAX: usize = 1_000;
-const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
+/// How long the start of a node waits for the traits of its engine.
+const FIRST_LOOK_TIMEOUT: Duration = Duration::from_secs(2);
 const UPKEEP_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A run and the position of a task in it.
@@ -34,6 +37,19 @@ pub(crate) struct Images {
     /// Each image is pulled by one attempt at a time.
     turns: Mutex<HashMap<String, Arc<tokio::sync::Mutex<Pulls>>>>,
     progress: watch::Sender<Vec<ImagePull>>,
+    /// What the engine has last said about itself.
+    traits: Mutex<Option<EngineTraits>>,
+    /// Which limits it enforces.
+    enforcement: watch::Sender<Option<EngineEnforcement>>,
+    /// Whether it has been asked since the start of the node, or need not be.
+    has_looked: watch::Sender<bool>,
+}
+
+/// An image that is in an engine.
+pub(super) struct Provided {
+    pub(super) socket: String,
+    pub(super) traits: EngineTraits,
+    pub(super) image_id: String,
 }
 
 /// What an attempt waits for.
@@ -50,7 +66,11 @@ impl Images {
         let engine = socket.map(|socket| {
             (socket.clone(), engine::Images::new(Engine::new(socket), state.clone()))
         });
+        let enforcement = engine.as_ref().map(|(socket, _)| presumed_enforcement(socket));
         let images = Arc::new(Images {
+            traits: Mutex::default(),
+            enforcement: watch::Sender::new(enforcement),
+            has_looked: watch::Sender::new(engine.is_none()),
             engine,
             turns: Mutex::default(),
             progress: watch::Sender::default(),
@@ -64,11 +84,19 @@ impl Images {
         self.progress.subscribe()
     }
 
-    /// The socket of the engine and the id of the image, once that is there.
-    pub(super) async fn provide(
-        self: Arc<Self>,
-        wanted: Wanted,
-    ) -> Result<(String, String), PullError> {
+    /// Which limits the engine enforces.
+    pub(crate) fn enforcement(&self) -> watch::Receiver<Option<EngineEnforcement>> {
+        self.enforcement.subscribe()
+    }
+
+    /// Waits a moment for the engine's first answer, so that the first job is not accepted on a guess.
+    pub(crate) async fn first_look(&self) {
+        let mut has_looked = self.has_looked.subscribe();
+        let _ = tokio::time::timeout(FIRST_LOOK_TIMEOUT, has_looked.wait_for(|has| *has)).await;
+    }
+
+    /// Returns once the image is there.
+    pub(super) async fn provide(self: Arc<Self>, wanted: Wanted) -> Result<Provided, PullError> {
         let asked = Instant::now();
         let turn = {
             let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
@@ -89,7 +117,7 @@ impl Images {
         wanted: &Wanted,
         pulls: &mut Pulls,
         asked: Instant,
-    ) -> Result<(String, String), PullError> {
+    ) -> Result<Provided, PullError> {
         let no_engine = || PullError::Transient("this node has no container engine".to_owned());
         let (socket, images) = self.engine.as_ref().ok_or_else(no_engine)?;
         let (image, policy) = (&wanted.container.image, wanted.container.pull);
@@ -101,6 +129,8 @@ impl Images {
             last => last.is_some_and(|(_, pulled)| pulled.is_ok()),
         };
         let found = self.with_retries(image, || Ok(images.find(image, false)?))?;
+        let known = self.traits.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let traits = known.map_or_else(|| self.ask_traits(&images.engine), Ok)?;
         let id = match (found, policy) {
             (Some(id), _) if has_pulled || policy != Pull::Always => Some(id),
             (_, Pull::Never) => {
@@ -109,7 +139,8 @@ impl Images {
                 ));
             }
             (before, _) => {
-                let pulled = self.with_retries(image, || self.pull(&images.engine, wanted));
+                let pulled =
+                    self.with_retries(image, || self.pull(&images.engine, &traits, wanted));
                 if pulls.len() >= TASKS_MAX {
                     pulls.clear();
                 }
@@ -119,19 +150,27 @@ impl Images {
                 if after == before { after } else { images.find(image, true)? }
             }
         };
-        let id = id.ok_or_else(|| PullError::Transient("its pull has ended early".to_owned()))?;
-        Ok((socket.to_string_lossy().into_owned(), id))
+        let image_id =
+            id.ok_or_else(|| PullError::Transient("its pull has ended early".to_owned()))?;
+        Ok(Provided { socket: socket.to_string_lossy().into_owned(), traits, image_id })
     }
 
-    fn pull(&self, engine: &Engine, wanted: &Wanted) -> Result<(), PullError> {
-        let (image, mut reported) = (&wanted.container.image, None::<Instant>);
+    fn ask_traits(&self, engine: &Engine) -> Result<EngineTraits, engine::Error> {
+        let traits = engine.traits()?;
+        *self.traits.lock().unwrap_or_else(PoisonError::into_inner) = Some(traits.clone());
+        self.enforcement.send_replace(Some(engine::enforcement(&traits)));
+        Ok(traits)
+    }
+
+    fn pull(
+        &self,
+        engine: &Engine,
+        traits: &EngineTraits,
+        wanted: &Wanted,
+    ) -> Result<(), PullError> {
+        let (image, login) = (&wanted.container.image, wanted.login.as_deref());
         self.report(image, Some("it waits for the registry".to_owned()));
-        engine.pull(image, wanted.login.as_deref(), STALL, |progress| {
-            if reported.is_none_or(|at| at.elapsed() >= PROGRESS_INTERVAL) {
-                reported = Some(Instant::now());
-                self.report(image, Some(progress));
-            }
-        })
+        engine.pull(image, login, traits, STALL, |progress| self.report(image, Some(progress)))
     }
 
     fn with_retries<T>(
@@ -159,8 +198,18 @@ impl Images {
         });
     }
 
-    fn clear_engine(&self, node: NodeId) -> Result<(), engine::Error> {
-        let Some((_, images)) = &self.engine else { return Ok(()) };
+    /// A node that has never run a container leaves its engine alone, except to ask once what a user's own can do.
+    fn look_after_engine(&self, node: NodeId, is_used: bool) -> Result<(), engine::Error> {
+        let Some((socket, images)) = &self.engine else { return Ok(()) };
+        let is_known = self.traits.lock().unwrap_or_else(PoisonError::into_inner).is_some();
+        if is_used || !(is_known || engine::is_of_system(socket)) {
+            // The next attempt asks again, and reports the error.
+            let _ = self.ask_traits(&images.engine);
+        }
+        self.has_looked.send_replace(true);
+        if !is_used {
+            return Ok(());
+        }
         let containers = images.remove_leftovers(node)?;
         let removed = images.remove_unused()?;
         if containers > 0 || !removed.is_empty() {
@@ -170,13 +219,22 @@ impl Images {
     }
 }
 
+/// Until an engine has answered, one of root is taken to enforce all limits, and one of another user none.
+fn presumed_enforcement(socket: &Path) -> EngineEnforcement {
+    if socket.metadata().is_ok_and(|socket| socket.uid() != 0) && !engine::is_of_system(socket) {
+        let reason = "its container engine has not yet said which it enforces".to_owned();
+        return EngineEnforcement { controllers: 0, reason };
+    }
+    engine::enforcement(&EngineTraits::default())
+}
+
 async fn upkeep(images: Weak<Images>, state: StateDir, node: NodeId) {
     while let Some(images) = images.upgrade() {
         let state = state.clone();
         let cleared = on_thread(move || {
+            let cleared = images.look_after_engine(node, state.path().exists());
             container::remove_unused_rootfs(&state, SystemTime::now());
-            // A node that has never run a container leaves its engine alone.
-            if state.path().exists() { images.clear_engine(node) } else { Ok(()) }
+            cleared
         });
         if let Some(Err(error)) = cleared.await {
             tracing::debug!(%error, "the container engine could not be cleared");

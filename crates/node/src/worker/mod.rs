@@ -118,6 +118,9 @@ impl<C: Connector> Task<C> {
 
     /// Runs until the node is shut down or stops. An error says why no supervisor can be used.
     pub(crate) async fn run(mut self) -> Result<(), String> {
+        if let Some(images) = self.local.as_ref().map(|local| local.staging.images.clone()) {
+            images.first_look().await;
+        }
         loop {
             let Some(connection) = self.connect().await? else { return Ok(()) };
             if let Some(local) = &self.local {
@@ -162,6 +165,8 @@ impl<C: Connector> Task<C> {
             recovered = local.connected(connection, self.signals.down.clone()).await;
             hello = local.host_change.filter_hello(hello);
             local.record_contact();
+            let engine = local.staging.images.enforcement().borrow().clone();
+            self.step(Event::EngineEnforces(engine), &mut Vec::new());
         }
         let mut out = Vec::new();
         self.step(Event::SupervisorUp { hello, recovered }, &mut out);
@@ -171,6 +176,7 @@ impl<C: Connector> Task<C> {
     async fn serve(&mut self, mut connection: C::Connection) -> ConnectionEnd<C::Connection> {
         let mut down = self.signals.down.clone();
         down.mark_changed();
+        let mut engine = self.local.as_ref().map(|local| local.staging.images.enforcement());
         let mut out = self.supervisor_up(&connection).await;
         let mut ended_at = None;
         let mut loads = self.local.as_ref().map(|local| local.loads.clone());
@@ -211,6 +217,7 @@ impl<C: Connector> Task<C> {
                 },
                 load = next_value(&mut loads) => Event::Measured(load),
                 pulls = next_value(&mut pulls) => Event::Pulling(pulls),
+                engine = next_value(&mut engine) => Event::EngineEnforces(engine),
                 Ok(()) = down.changed() => {
                     if !*down.borrow_and_update() {
                         continue;

@@ -19,7 +19,7 @@ use tokio::sync::{Mutex, Semaphore};
 use tokio::task::JoinSet;
 
 use super::directory::{Collected, Directories};
-use super::images::{Images, Wanted};
+use super::images::{Images, Provided, Wanted};
 use crate::cluster::files::{Files, on_thread};
 
 /// How many directories are filled at once, and how many are searched or removed.
@@ -196,7 +196,10 @@ impl Staging {
             if let Some(wanted) = wanted.filter(|_| staged.fault.is_empty()) {
                 let image = wanted.container.image.clone();
                 match images.provide(wanted).await {
-                    Ok(provided) => (staged.engine, staged.image_id) = provided,
+                    Ok(Provided { socket, traits, image_id }) => {
+                        (staged.engine, staged.traits, staged.image_id) =
+                            (socket, Some(traits), image_id);
+                    }
                     Err(error) => {
                         staged.is_transient = matches!(error, PullError::Transient(_));
                         staged.fault = format!("cannot get the image `{image}`: {error}");

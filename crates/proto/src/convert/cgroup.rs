@@ -4,6 +4,14 @@ use model::{Controllers, IoLimit, Limits, Load, OnOom, Oom, Usage};
 
 use crate::job;
 
+impl job::Enforcement {
+    /// The limits that hold for tasks without an image, and for those with one. Older nodes report only the first.
+    pub fn controllers(&self) -> [Controllers; 2] {
+        let of_engine = self.engine.as_ref().map_or(self.controllers, |engine| engine.controllers);
+        [self.controllers, of_engine].map(Controllers::from_bits)
+    }
+}
+
 impl From<&Limits> for job::Limits {
     fn from(limits: &Limits) -> Self {
         let io = |limit: &IoLimit| {

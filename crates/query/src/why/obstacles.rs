@@ -142,7 +142,7 @@ impl Context<'_> {
                 format!("node {name} has an older version, which lacks an option of this task"),
                 "upgrade the node; after an upgrade it takes the task once its other tasks have ended",
             ),
-            Misfit::NotEnforced(limits) => self.not_enforced(node.id, limits),
+            Misfit::NotEnforced(_) => self.not_enforced(node.id, task),
             Misfit::Busy => busy(name, self.view.limits(node.id).foreign),
             Misfit::TooSmall => Reason::new(
                 ReasonCode::NodeTooSmall,

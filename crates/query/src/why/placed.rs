@@ -69,11 +69,9 @@ pub(super) fn groups(
         };
         reason.node = name;
         group.reasons.push(reason);
-        let unenforced =
-            context.spec(task).limits.controllers().without(context.view.limits(node).enforced);
-        group
-            .reasons
-            .extend((!unenforced.is_empty()).then(|| context.not_enforced(node, unenforced)));
+        let spec = context.spec(task);
+        let is_enforced = crate::limits::unenforced(context.view, node, spec).is_empty();
+        group.reasons.extend((!is_enforced).then(|| context.not_enforced(node, spec)));
         if state != TaskState::Stopping {
             group.usual = context.usual(task, None);
         }

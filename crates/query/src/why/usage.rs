@@ -1,6 +1,6 @@
 //! Explains limits that a node does not enforce, and reservations that are far from what was used.
 
-use model::{Controllers, NodeId, Outcome, TaskSpec, Usage, text};
+use model::{NodeId, Outcome, TaskSpec, Usage, text};
 
 use super::answer::{Reason, ReasonCode};
 use super::context::Context;
@@ -15,12 +15,11 @@ const CPU_MILLI_MIN: u64 = 1_500;
 const RUN_US_MIN: u64 = 5_000_000;
 
 impl Context<'_> {
-    /// The reason for a node that does not enforce these limits.
-    pub(super) fn not_enforced(&self, node: NodeId, limits: Controllers) -> Reason {
+    /// The reason for a node that does not enforce all limits of a task.
+    pub(super) fn not_enforced(&self, node: NodeId, task: &TaskSpec) -> Reason {
         let name = self.view.node_name(node);
-        let why = self.view.connections.get(&node).map(|connection| &connection.unenforced_reason);
-        let why =
-            why.filter(|why| !why.is_empty()).map(|why| format!(": {why}")).unwrap_or_default();
+        let limits = crate::limits::unenforced(self.view, node, task);
+        let why = crate::limits::reason(self.view, node, task);
         let text = format!("node {name} cannot enforce its limits of {limits}{why}");
         let change = "the node gets cgroups of its own, as `windlass help limits` describes";
         Reason { node: name, ..Reason::new(ReasonCode::NotEnforced, text, change) }

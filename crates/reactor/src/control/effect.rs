@@ -156,8 +156,8 @@ pub struct Connection {
     pub degraded: String,
     /// What the node has reported about itself.
     pub limits: NodeLimits,
-    /// Why it does not enforce all limits of tasks.
-    pub unenforced_reason: String,
+    /// Which limits of tasks it enforces, and why not the others.
+    pub enforcement: proto::job::Enforcement,
     /// How busy its machine is, if it has reported that.
     pub load: Option<model::Load>,
     /// The images that it is pulling.

@@ -16,7 +16,7 @@ pub use config::{Config, Gpus};
 use lease::{Lease, LeaseRequest};
 use model::{Attempt, Element, Load, Resources, RunId};
 use offer::OfferTimer;
-use proto::job::{ImagePull, Label};
+use proto::job::{Enforcement, EngineEnforcement, ImagePull, Label};
 use proto::session::{
     Assignment, Condition, Heartbeat, Hello, Offer, SupervisorLost, ToControl, ToWorker, Welcome,
     to_control, to_worker,
@@ -53,6 +53,8 @@ pub enum Event {
     Measured(Load),
     /// The images that the node is pulling have changed, or their progress.
     Pulling(Vec<ImagePull>),
+    /// Which limits the container engine enforces, if there is one.
+    EngineEnforces(Option<EngineEnforcement>),
     /// The time of the last [`Effect::Timer`] has come.
     Timer,
     /// The node is shutting down, so its tasks have to end.
@@ -93,6 +95,8 @@ pub struct Worker {
     leaving: bool,
     load: Option<Load>,
     pulls: Vec<ImagePull>,
+    /// Which limits the container engine enforces.
+    engine: Option<EngineEnforcement>,
     /// The time of the current timer, on the monotonic clock.
     timer_at_ms: Option<u64>,
 }
@@ -116,6 +120,7 @@ impl Worker {
             leaving: false,
             load: None,
             pulls: Vec::new(),
+            engine: None,
             timer_at_ms: None,
         }
     }
@@ -178,6 +183,11 @@ impl Worker {
                 self.load = Some(load);
                 self.condition(effects);
             }
+            Event::EngineEnforces(engine) if engine == self.engine => {}
+            Event::EngineEnforces(engine) => {
+                self.engine = engine;
+                self.condition(effects);
+            }
             Event::Pulling(pulls) if pulls == self.pulls => {}
             Event::Pulling(pulls) => {
                 self.pulls = pulls;
@@ -227,7 +237,8 @@ impl Worker {
             leaving: self.leaving,
             tasks_max: config.tasks_max,
             task_level: proto::task_level(supervisor.level),
-            enforcement: supervisor.enforcement.clone(),
+            enforcement: (supervisor.enforcement.clone())
+                .map(|own| Enforcement { engine: self.engine.clone(), ..own }),
             load: self.load.map(Into::into),
             pulls: self.pulls.clone(),
         };
@@ -245,8 +256,8 @@ impl Worker {
             return; // It is part of the next hello.
         };
         let (degraded, load) = (supervisor.degraded.clone(), self.load.map(Into::into));
-        let condition =
-            Condition { degraded, leaving: self.leaving, load, pulls: self.pulls.clone() };
+        let (pulls, engine) = (self.pulls.clone(), self.engine.clone());
+        let condition = Condition { degraded, leaving: self.leaving, load, pulls, engine };
         effects.push(to_control(to_control::Kind::Condition(condition)));
     }
 

@@ -71,6 +71,7 @@ impl ContainerTask {
             work_dir: staged.dir,
             engine: staged.engine,
             image_id: staged.image_id,
+            traits: staged.traits,
             uid: user.uid,
             gid: user.gid,
             groups: user.groups.clone(),

@@ -81,6 +81,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
             Err(status) => backoff.wait(&mut client, &what, &status).await?,
         }
     };
+    answer.warnings.iter().for_each(out::note);
     if args.json {
         out::json(&Submitted::from(&answer))?;
     } else {

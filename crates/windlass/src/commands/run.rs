@@ -263,6 +263,7 @@ async fn submit(
             Err(status) => backoff.wait(client, "submit", &status).await?,
         }
     };
+    answer.warnings.iter().for_each(out::note);
     if json {
         out::json(&Submitted::from(&answer))?;
     } else {

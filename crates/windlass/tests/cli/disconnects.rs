@@ -117,7 +117,7 @@ impl ClientTest {
 }
 
 fn submitted() -> RunEvent {
-    let kind = run_event::Kind::Submitted(SubmitResponse { run: 7, repeated: false });
+    let kind = run_event::Kind::Submitted(SubmitResponse { run: 7, ..SubmitResponse::default() });
     RunEvent { kind: Some(kind) }
 }
 

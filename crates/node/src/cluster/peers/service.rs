@@ -163,10 +163,7 @@ fn connection((node, connection): (&NodeId, &reactor::control::Connection)) -> C
         degraded: connection.degraded.clone(),
         tasks_max: Some(connection.limits.tasks_max).filter(|most| *most < u64::MAX),
         task_level: connection.limits.task_level,
-        enforcement: Some(proto::job::Enforcement {
-            controllers: connection.limits.enforced.bits(),
-            reason: connection.unenforced_reason.clone(),
-        }),
+        enforcement: Some(connection.enforcement.clone()),
         load: connection.load.map(Into::into),
         pulls: connection.pulls.clone(),
         foreign: Some(connection.limits.foreign.into()),

@@ -38,7 +38,7 @@ impl Reruns<'_> {
         if view.state.run_by_idempotency_key(&resolved.spec.owner, key) == Some(run) {
             // This is a retry with a name or `last`, which now resolves to the run created by the
             // first attempt.
-            return Ok(Submitted { run, already_existed: true });
+            return Ok(Submitted::before(run));
         }
         if let Some(number) = resolved.attempt {
             return Err(Refused::Invalid(format!(

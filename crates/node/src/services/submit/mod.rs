@@ -39,12 +39,21 @@ const PART_BYTES_MAX: usize = 512 << 10;
 const TASKS_MANY_MIN: usize = 20_000;
 
 /// The answer to a submit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Submitted {
     /// The run.
     pub run: RunId,
     /// The idempotency key was used before, and this is the run that it created.
     pub already_existed: bool,
+    /// What may not go as the job says.
+    pub warnings: Vec<String>,
+}
+
+impl Submitted {
+    /// The answer to a repetition of the submit that created `run`.
+    pub fn before(run: RunId) -> Submitted {
+        Submitted { run, already_existed: true, warnings: Vec::new() }
+    }
 }
 
 /// What a submitted job was made from.
@@ -103,6 +112,14 @@ impl Submissions<'_> {
         Ok(faults)
     }
 
+    /// Only a job with limits pays for asking the leader about the nodes.
+    async fn warnings(&self, spec: &JobSpec) -> Result<Vec<String>, Refused> {
+        if spec.tasks.iter().all(|task| task.limits.controllers().is_empty()) {
+            return Ok(Vec::new());
+        }
+        Ok(query::limits::warnings(&*self.state.view().await?, spec))
+    }
+
     pub(crate) async fn submit_with(
         &self,
         spec: JobSpec,
@@ -125,6 +142,7 @@ impl Submissions<'_> {
             return Err(Refused::InvalidJob(faults));
         }
         self.committer.require_level(level).await?;
+        let warnings = self.warnings(&spec).await?;
         let files = FileService(self.files.clone());
         files.keep_uploads(tasks, "").await?;
         let gone = files.keep_attributes(tasks, self.state.applied_view().state.level()).await?;
@@ -172,7 +190,9 @@ impl Submissions<'_> {
             tokio::task::spawn_blocking(memory::trim);
         }
         match answer? {
-            Answer::Submitted { run, already_existed } => Ok(Submitted { run, already_existed }),
+            Answer::Submitted { run, already_existed } => {
+                Ok(Submitted { run, already_existed, warnings })
+            }
             other => Err(unexpected(other)),
         }
     }

@@ -24,12 +24,7 @@ impl Session {
             ready: self.epoch.is_some(),
             degraded: degraded.to_owned(),
             limits: self.limits(),
-            unenforced_reason: self
-                .hello
-                .enforcement
-                .iter()
-                .map(|one| one.reason.as_str())
-                .collect(),
+            enforcement: self.hello.enforcement.clone().unwrap_or_default(),
             load: self.hello.load.map(Into::into),
             pulls: self.hello.pulls.clone(),
         }

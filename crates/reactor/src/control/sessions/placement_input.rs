@@ -2,7 +2,8 @@
 
 use imbl::OrdMap;
 use machine::{NodeLimits, State};
-use model::{Controllers, NodeId, Resources};
+use model::{NodeId, Resources};
+use proto::job::Enforcement;
 use proto::session::{ToControl, to_control};
 
 use super::{Session, Sessions};
@@ -67,12 +68,13 @@ impl Session {
 
     /// What the node has reported about itself.
     pub(super) fn limits(&self) -> NodeLimits {
+        let [enforced, enforced_by_engine] =
+            self.hello.enforcement.as_ref().map(Enforcement::controllers).unwrap_or_default();
         NodeLimits {
             tasks_max: self.hello.tasks_max.unwrap_or(u64::MAX),
             task_level: self.hello.task_level.max(machine::FIRST_LEVEL),
-            enforced: Controllers::from_bits(
-                self.hello.enforcement.as_ref().map_or(0, |one| one.controllers),
-            ),
+            enforced,
+            enforced_by_engine,
             foreign: self.foreign,
         }
     }

@@ -121,6 +121,26 @@ fn only_required_limits_exclude_a_node_that_cannot_enforce_them() {
 }
 
 #[test]
+fn the_limits_of_an_image_are_required_of_the_engine_alone() {
+    let (all, none) = (Controllers::ALL, Controllers::default());
+    let mut task = TaskSpec::new(vec!["true".into()]);
+    (task.limits.pids, task.limits.is_required) = (10, true);
+    let labels = [(model::Container::ENGINE_LABEL.to_owned(), "podman".to_owned())].into();
+    let capacity = Resources { cpu_milli: 2_000, memory_bytes: 1 << 30 };
+    let node = machine::Node { labels, capacity, ..Default::default() };
+    for (image, expected) in [("", [true, false]), ("tool", [false, true])] {
+        task.container.image = image.to_owned();
+        let requirements = task.requirements();
+        let fits = [(all, none), (none, all)].map(|(enforced, enforced_by_engine)| {
+            let limits = NodeLimits { enforced, enforced_by_engine, ..NodeLimits::default() };
+            let demand = machine::Demand::new(&JobSpec::default(), &task, requirements.as_deref());
+            machine::Room::now(&node, limits).fit(&demand, 1).is_ok()
+        });
+        assert_eq!(fits, expected, "{image}");
+    }
+}
+
+#[test]
 fn by_measured_load_a_busy_machine_is_spared() {
     let busy = |cpu_milli| NodeLimits {
         foreign: Resources { cpu_milli, memory_bytes: 0 },

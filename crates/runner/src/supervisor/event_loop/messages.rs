@@ -83,8 +83,11 @@ impl EventLoop {
     /// Answers a greeting with everything that the daemon may have missed.
     fn send_hello(&mut self, version: u32) {
         let (controllers, reason) = self.containment().enforcement();
-        let enforcement =
-            Enforcement { controllers: controllers.bits(), reason: reason.to_owned() };
+        let enforcement = Enforcement {
+            controllers: controllers.bits(),
+            reason: reason.to_owned(),
+            engine: None,
+        };
         let hello = Hello {
             enforcement: Some(enforcement),
             version: SUPERVISOR_VERSION,

@@ -3,7 +3,7 @@
 use model::counted::{shown_amount, shown_name};
 use model::{Controllers, Counted, text};
 use proto::api::{Drain, GetNodeRequest, GetServerRequest, NodeStatus};
-use proto::job::{Enforcement, Load, Resources};
+use proto::job::{Load, Resources};
 
 use crate::client::{Client, Target};
 use crate::commands::status::attempt_took;
@@ -113,7 +113,15 @@ fn facts(node: &NodeStatus, now_ms: u64) -> Vec<(&'static str, String)> {
         ("version", printable(&node.version)),
         ("epoch", node.epoch.to_string()),
     ];
-    facts.splice(7..7, node.enforcement.iter().map(|enforcement| ("limits", limits(enforcement))));
+    let engine = node.enforcement.iter().filter_map(|own| own.engine.as_ref());
+    facts.splice(
+        7..7,
+        engine.map(|engine| ("with images", limits(engine.controllers, &engine.reason))),
+    );
+    facts.splice(
+        7..7,
+        node.enforcement.iter().map(|own| ("limits", limits(own.controllers, &own.reason))),
+    );
     facts.splice(5..5, node.load.iter().map(|load| ("machine", machine(load))));
     facts.splice(5..5, counted(&has, &taken).map(|text| ("counted", text)));
     facts.splice(3..3, node.processor.iter().map(|processor| ("url", printable(&processor.url))));
@@ -122,10 +130,9 @@ fn facts(node: &NodeStatus, now_ms: u64) -> Vec<(&'static str, String)> {
 }
 
 /// Which limits of tasks the node enforces, and why not the others.
-fn limits(enforcement: &Enforcement) -> String {
-    let enforced = Controllers::from_bits(enforcement.controllers);
-    let reason = Some(&enforcement.reason).filter(|reason| !reason.is_empty());
-    let reason = reason.map_or("its version has none".to_owned(), |reason| printable(reason));
+fn limits(controllers: u32, reason: &str) -> String {
+    let enforced = Controllers::from_bits(controllers);
+    let reason = printable(if reason.is_empty() { "its version has none" } else { reason });
     match Controllers::ALL.without(enforced) {
         others if others.is_empty() => enforced.to_string(),
         Controllers::ALL => format!("not enforced: {reason}"),

@@ -160,7 +160,7 @@ impl Follow {
 
     fn event(&mut self, event: RunEvent) -> Option<Stop> {
         match event.kind {
-            Some(Kind::Submitted(answer)) => self.submitted(answer.run),
+            Some(Kind::Submitted(answer)) => self.submitted(answer.run, &answer.warnings),
             Some(Kind::Output(chunk)) => {
                 let shown = progress::suspend_bar(|| self.output.show(chunk));
                 shown.err().map(|error| Stop::Failed(self.cannot_show(&error)))
@@ -170,7 +170,7 @@ impl Follow {
         }
     }
 
-    fn submitted(&mut self, run: u64) -> Option<Stop> {
+    fn submitted(&mut self, run: u64, warnings: &[String]) -> Option<Stop> {
         self.bar.begin(&self.client, run);
         self.queue_reporter.begin(&self.client, &run.to_string());
         self.stdin_warning.check();
@@ -178,6 +178,7 @@ impl Follow {
             return None;
         }
         self.output.set_run(run);
+        warnings.iter().for_each(out::note);
         if self.verbose {
             out::note(format!("run {run} is submitted"));
         }

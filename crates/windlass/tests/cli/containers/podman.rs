@@ -1,9 +1,14 @@
 //! Images, run by Podman.
 
+use std::os::unix::process::CommandExt;
 use std::process::{Child, Stdio};
 
+use rustix::process::{Pid, Signal, kill_process, kill_process_group};
+use serde_json::json;
+use tempfile::TempDir;
+
 use super::*;
-use crate::node::Home;
+use crate::node::{Home, NOBODY};
 
 /// Its own limits are above those that some machines allow.
 const SETTINGS: &str = r#"
@@ -15,38 +20,141 @@ events_logger = "none"
 runtime = "runc"
 "#;
 
-struct Service(Child);
+const KIND: &str = "--image tool --network none";
 
-impl Drop for Service {
+/// A Podman of the test's own that has the image `tool`.
+struct Podman {
+    dir: TempDir,
+    is_rootless: bool,
+    service: Option<Child>,
+}
+
+impl Podman {
+    fn start(is_rootless: bool) -> Podman {
+        let mut podman = Podman { dir: tempfile::tempdir().unwrap(), is_rootless, service: None };
+        let dir = podman.dir.path();
+        make_root(&dir.join("image"));
+        fs::write(dir.join("settings"), SETTINGS).unwrap();
+        ["etc/cdi", "work"].iter().for_each(|name| fs::create_dir_all(dir.join(name)).unwrap());
+        let device = json!({ "path": "/dev/nvidia0", "hostPath": "/dev/zero" });
+        let devices = [json!({ "name": "0", "containerEdits": { "deviceNodes": [device] } })];
+        let described =
+            json!({ "cdiVersion": "0.5.0", "kind": "nvidia.com/gpu", "devices": devices });
+        fs::write(dir.join("etc/cdi/nvidia.json"), described.to_string()).unwrap();
+        std::os::unix::fs::chown(dir, is_rootless.then_some(NOBODY), None).unwrap();
+        assert!(podman.spawn(&["import", "image.tar", "tool"]).wait().unwrap().success());
+        let socket = podman.socket();
+        podman.service =
+            Some(podman.spawn(&["system", "service", "--time=0", &format!("unix://{socket}")]));
+        until(|| std::os::unix::net::UnixStream::connect(&socket).ok());
+        podman
+    }
+
+    fn socket(&self) -> String {
+        self.dir.path().join("sock").display().to_string()
+    }
+
+    fn spawn(&self, args: &[&str]) -> Child {
+        let dir = self.dir.path();
+        let mut command = Command::new(if self.is_rootless { "podman" } else { "unshare" });
+        if self.is_rootless {
+            command.uid(NOBODY).gid(NOBODY).env("HOME", dir).env("XDG_RUNTIME_DIR", dir);
+        } else {
+            // It looks for descriptions of devices only in places that belong to the machine.
+            let script = r#"mount -t overlay -o lowerdir=/etc,upperdir=etc,workdir=work etc /etc && exec podman "$@""#;
+            command.args(["--mount", "sh", "-c", script, "sh"]);
+        }
+        for name in ["root", "runroot", "tmpdir"] {
+            command.arg(format!("--{name}")).arg(dir.join(name));
+        }
+        command.arg("--storage-driver=vfs").args(args).current_dir(dir).process_group(0);
+        command.env("CONTAINERS_CONF", dir.join("settings"));
+        command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
+    }
+
+    fn kill_service(&mut self) {
+        if let Some(mut service) = self.service.take() {
+            let _ = kill_process_group(Pid::from_child(&service), Signal::KILL);
+            let _ = service.wait();
+        }
+    }
+}
+
+impl Drop for Podman {
     fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        self.kill_service();
+        // Without root, a process stays to keep its namespaces.
+        let pause =
+            fs::read_to_string(self.dir.path().join("tmpdir/pause.pid")).unwrap_or_default();
+        if let Some(pid) = pause.trim().parse().ok().and_then(Pid::from_raw) {
+            let _ = kill_process(pid, Signal::KILL);
+        }
     }
 }
 
 #[test]
 fn podman_runs_a_task_once_and_stops_it() {
-    let dir = tempfile::tempdir().unwrap();
-    make_root(&dir.path().join("image"));
-    fs::write(dir.path().join("settings"), SETTINGS).unwrap();
-    let podman = |args: &[&str]| {
-        let mut command = Command::new("podman");
-        for name in ["root", "runroot", "tmpdir"] {
-            command.arg(format!("--{name}")).arg(dir.path().join(name));
-        }
-        command.arg("--storage-driver=vfs").args(args).current_dir(&dir);
-        command.env("CONTAINERS_CONF", dir.path().join("settings"));
-        command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
-    };
-    assert!(podman(&["import", "image.tar", "tool"]).wait().unwrap().success());
-    let socket = dir.path().join("sock").display().to_string();
-    let _service = Service(podman(&["system", "service", "--time=0", &format!("unix://{socket}")]));
-    until(|| std::os::unix::net::UnixStream::connect(&socket).ok());
-
-    let (node, kind) =
-        (Home::new().up_with(&["--container-engine", &socket]), "--image tool --network none");
-    let ran = sh(&node, kind, "echo once; exit 3");
+    let podman = Podman::start(false);
+    let node = Home::new().up_with(&["--container-engine", &podman.socket()]);
+    let ran = sh(&node, KIND, "echo once; exit 3");
     assert_eq!((ran.0.status.code(), ran.stdout().as_str()), (Some(3), "once\n"), "{ran}");
-    files_and_results_come_back(&node, kind);
-    a_stop_ends_all_of_it(&node, kind);
+    files_and_results_come_back(&node, KIND);
+    a_stop_ends_all_of_it(&node, KIND);
+}
+
+#[test]
+fn podman_passes_a_gpu_by_its_cdi_name_or_refuses_the_task() {
+    let podman = Podman::start(false);
+    let node =
+        Home::new().up_with(&["--container-engine", &podman.socket(), "--resource", "gpu=2"]);
+    let kind = format!("{KIND} --reserve gpu=1");
+    write(&node, "in", "input\n");
+    let flags = format!(
+        "{kind} --stdin=in --ulimit nofile=77 --ulimit nproc=4096 --container-user app --cwd /new --env A=b=c"
+    );
+    let script = "ls /dev/nvidia*; cat; ulimit -n; id -u; echo $PWD $A; echo $$ | grep -cx 1; grep -c : /proc/net/dev";
+    assert_eq!(done(sh(&node, &flags, script)), "/dev/nvidia0\ninput\n77\n700\n/new b=c\n0\n1\n");
+    files_and_results_come_back(&node, &kind);
+    let limited = format!("{kind} --memory-max 32M --pids-max 50 --cpus-max 0.5");
+    let script = "cd /sys/fs/cgroup; cat memory.max pids.max cpu.max memory/memory.limit_in_bytes pids/pids.max cpu/cpu.cfs_quota_us";
+    let shown = sh(&node, &limited, script);
+    assert!(shown.stdout().starts_with("33554432\n50\n50000"), "{shown}");
+    refused(sh(&node, &format!("{KIND} --reserve gpu=2"), "true"), "nvidia-ctk cdi generate");
+}
+
+#[test]
+fn a_rootless_podman_writes_as_the_nodes_user_and_admits_the_limits_that_it_drops() {
+    let mut podman = Podman::start(true);
+    let node = Home::new().up_as_nobody(&["--container-engine", &podman.socket()]);
+    let says = |shown: CommandOutput, text: &str| {
+        let shown = shown.to_string().split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(shown.contains(text), "{shown}");
+    };
+    says(
+        sh(&node, &format!("{KIND} --memory-max 32M"), "true"),
+        "limits of memory are not enforced on node alpha: its container engine",
+    );
+    let usage = attempts(&node)[0]["outcome"]["usage"].clone();
+    assert_eq!(
+        [&usage["unenforced"], &usage["memory_limit_bytes"]],
+        [&json!(["memory"]), &Value::Null]
+    );
+    let reason = "its container engine is rootless";
+    until(|| node.windlass(&["node", "status"]).stdout().contains(reason).then_some(()));
+    says(node.windlass(&["node", "status"]), &format!("with images not enforced: {reason}"));
+    done(sh(&node, &format!("-d {KIND} --pids-max 9 --enforce required"), "true"));
+    says(
+        node.windlass(&["why", "last"]),
+        "cannot enforce its limits of pids: its container engine",
+    );
+    done(node.windlass(&["cancel", "last"]));
+    files_and_results_come_back(&node, KIND);
+
+    let mark = start_stubborn(&node, &format!("{KIND} --grace 0s"));
+    let notes = node.home().path().join("data/containers/attempts");
+    until(|| fs::read_dir(&notes).unwrap().flatten().find(|dir| dir.path().join("init").exists()));
+    podman.kill_service();
+    done(node.windlass(&["cancel", "last"]));
+    node.windlass(&["wait", "last"]);
+    assert_eq!(processes_with(&mark), [0; 0], "it has no cgroup, and is killed without its engine");
 }

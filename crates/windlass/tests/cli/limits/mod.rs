@@ -130,8 +130,13 @@ fn a_node_without_the_rights_says_so() {
     says(&["node", "status"], "limits not enforced: it may not create cgroups");
     write(&node, "job.yaml", "name: j\ntasks:\n- {command: ['true'], limits: {memory: 16MiB}}");
     says(&["plan", "job.yaml"], "its limits are not enforced on");
-    done(node.windlass(&["run", "--memory-max", "16M", "--", "sh", "-c", EAT]));
-    says(&["why", "last"], "it ran without its limits of memory");
+    let warning = "limits of memory are not enforced on node alpha: it may not create cgroups";
+    let ran = node.windlass(&["run", "--memory-max", "16M", "--", "sh", "-c", EAT]);
+    assert!(ran.0.status.success() && ran.to_string().contains(warning), "{ran}");
+    says(&["rerun", "last"], warning);
+    let submitted = node.windlass(&["run", "-d", "--json", "--file", "job.yaml"]).json();
+    assert_eq!(submitted["warnings"], serde_json::json!([warning]));
+    says(&["why", "1"], "it ran without its limits of memory");
     done(node.windlass(&["run", "-d", "--pids-max", "9", "--enforce", "required", "--", "true"]));
     says(&["why", "last"], "cannot enforce its limits of pids: it may not create cgroups");
 }
