@@ -61,7 +61,8 @@ impl Needs {
             missing_lists.retain(|list| !lists.store.touch(&list.blob_sha256));
             files.store.sweep(SystemTime::now())?;
             lists.store.sweep(SystemTime::now())?;
-            if let Some(error) = trees.into_iter().filter_map(|id| files.fetch(id).err()).last() {
+            let fetch = |failure, id| files.fetch(id).err().or(failure);
+            if let Some(error) = trees.into_iter().fold(None, fetch) {
                 tracing::warn!(%error, "files that jobs need could not be fetched");
             }
             Ok(missing_lists)
@@ -86,7 +87,7 @@ fn artifacts_of_unfinished_runs(state: &State, history: &History) -> BTreeSet<Ha
         let last: BTreeMap<_, _> = attempts
             .filter_map(|one| Some(((one.task, one.ordinal), one.outcome.results.artifacts?)))
             .collect();
-        trees.extend(last.into_values().map(|artifacts| artifacts.tree));
+        trees.extend(last.into_values().flat_map(|of| of.attributes.into_iter().chain([of.tree])));
     }
     trees
 }
