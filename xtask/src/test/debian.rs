@@ -6,8 +6,11 @@ use anyhow::{Context as _, Result, bail};
 
 /// Programs and their packages: `curl` for the REST examples, `ip` and `nft` for simulated networks, `faketime` for
 /// wrong clocks, btrfs for the journal, QEMU with busybox for cgroup v2, Docker with a registry and
-/// Podman with its init for containers, compressors for root file systems, and Chromium and npm for the dashboard.
-const PROGRAMS: [(&str, &str); 16] = [
+/// Podman with its init and its id maps for containers, compressors for root file systems, `git` for uploads, and
+/// Chromium and npm for the dashboard.
+const PROGRAMS: [(&str, &str); 18] = [
+    ("git", "git"),
+    ("newuidmap", "uidmap"),
     ("podman", "podman"),
     ("catatonit", "catatonit"),
     ("chromedriver", "chromium-driver"),
