@@ -30,7 +30,7 @@ fn make(work_dir: &Path, part: &str) -> io::Result<PathBuf> {
         match fs::symlink_metadata(&path) {
             Ok(found) if found.is_symlink() => return Err(io::Error::other("it is a link")),
             Err(error) if error.kind() == io::ErrorKind::NotFound => fs::create_dir(&path)?,
-            found => drop(found?),
+            found => _ = found?,
         }
     }
     Ok(path)

@@ -11,7 +11,7 @@ fn import(files: &[(&str, &str)], is_of_user: bool, context: Context<'_>) -> Imp
     let context = Context { disk: &Files(files), ..context };
     let timer = UnitFile { path: files[0].0, text: files[0].1 };
     let path = import::service_of_timer(timer, is_of_user, &context);
-    let text = context.disk.read(&path).unwrap().expect(&path).text;
+    let text = context.disk.read(&path).expect("it can be imported").expect(&path).text;
     import::systemd(timer, UnitFile { path: &path, text: &text }, is_of_user, &context)
 }
 

@@ -247,7 +247,9 @@ fn spawn_files_upkeep(parts: &Parts) {
 fn spawn_repair(parts: &Parts) {
     let publish = parts.publish.clone();
     // If the publisher is busy, this is called again later.
-    let copy_history = move || _ = publish.upgrade().map(|to| to.try_send(Publish::CopyHistory));
+    let copy_history = move || {
+        publish.upgrade().into_iter().for_each(|to| _ = to.try_send(Publish::CopyHistory));
+    };
     spawn_until_stopped(parts, parts.peers.copies.repair.clone().run(copy_history));
 }
 

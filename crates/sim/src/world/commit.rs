@@ -111,6 +111,17 @@ impl World {
         registers
     }
 
+    /// Checks that something of this run may be placed on the node now.
+    fn check_node(&mut self, node: NodeId, run: RunId) {
+        self.check_processor(node, run);
+        if self.is_placed_too_early() {
+            self.broken(format!("run {run} is placed while a former incarnation may run"));
+        }
+        if self.oracle.drained.contains(&node) {
+            self.broken(format!("run {run} is placed on {node}, which is drained"));
+        }
+    }
+
     /// Records an event of a committed entry and checks it.
     fn apply_event(
         &mut self,
@@ -123,13 +134,7 @@ impl World {
         let broken = match event {
             Event::RunCreated { run } => self.run_created(*run, all, reruns.get(run).copied(), now),
             Event::Assigned { node, run, task, items, fence, .. } => {
-                self.check_processor(*node, *run);
-                if self.is_placed_too_early() {
-                    self.broken(format!("run {run} is placed while a former incarnation may run"));
-                }
-                if self.oracle.drained.contains(node) {
-                    self.broken(format!("run {run} is placed on {node}, which is drained"));
-                }
+                self.check_node(*node, *run);
                 items.iter().find_map(|&(index, number)| {
                     let element = Element { run: *run, task: *task, index };
                     let attempt = Attempt { element, number };

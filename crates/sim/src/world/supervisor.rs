@@ -89,7 +89,7 @@ impl Supervisor {
     /// A new executor knows nothing, and the processor only what it was asked to start.
     fn replace_executor(&mut self) {
         let waiting = self.held.extract_if(.., |_, held| matches!(held.phase, Phase::Waiting));
-        waiting.for_each(|(attempt, _)| _ = self.slots.remove(attempt));
+        waiting.for_each(|(attempt, _)| self.slots.remove(attempt));
         (self.seen, self.unfollowed) = ((0, 0), self.held.keys().copied().collect());
     }
 

@@ -134,10 +134,7 @@ impl Submissions<'_> {
         if faults.is_empty() {
             faults = self.cluster_faults(tasks).await?;
         }
-        if key.len() > 255 {
-            let problem = "must be at most 255 bytes".to_owned();
-            faults.push(Fault { field: "idempotency_key".to_owned(), problem });
-        }
+        faults.extend(key_fault(key));
         if !faults.is_empty() {
             return Err(Refused::InvalidJob(faults));
         }
@@ -234,4 +231,11 @@ impl Submissions<'_> {
         }
         Ok(staged)
     }
+}
+
+fn key_fault(key: &str) -> Option<Fault> {
+    (key.len() > 255).then(|| Fault {
+        field: "idempotency_key".to_owned(),
+        problem: "must be at most 255 bytes".to_owned(),
+    })
 }
