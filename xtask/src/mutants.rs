@@ -20,7 +20,7 @@ use rules::{RULES, Rule};
 use crate::workspace;
 
 /// The directories of workspace members. Cargo needs all of them, whichever is built.
-const MEMBERS: [&str; 3] = ["crates", "fuzz", "xtask"];
+const MEMBERS: [&str; 4] = ["crates", "dev", "fuzz", "xtask"];
 
 /// A package with the rules it checks.
 struct Checker {

@@ -1,5 +1,5 @@
 //! The CPU time of a leader with 10 to 10,000 nodes. Only the deterministic part runs, with workers that respond
-//! immediately, in virtual time (`crates/sim/src/bin/scale.rs`).
+//! immediately, in virtual time (`dev/sim/src/bin/scale.rs`).
 
 use std::process::Command;
 

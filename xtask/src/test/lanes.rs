@@ -206,8 +206,8 @@ mod tests {
             "reason": "compiler-artifact",
             "profile": { "test": test },
             "executable": "/t/debug/deps/all-0a1b",
-            "manifest_path": format!("/w/crates/{package}/Cargo.toml"),
-            "target": { "src_path": format!("/w/crates/{package}/tests/all/main.rs") },
+            "manifest_path": format!("/w/dev/{package}/Cargo.toml"),
+            "target": { "src_path": format!("/w/dev/{package}/tests/all/main.rs") },
         })
     }
 
@@ -215,7 +215,7 @@ mod tests {
     fn test_binaries_are_found_in_cargo_messages() {
         let found = binary(&message("sim", true)).unwrap();
         assert_eq!(found.title(), "     Running tests/all/main.rs (/t/debug/deps/all-0a1b)");
-        assert_eq!(found.directory, PathBuf::from("/w/crates/sim"));
+        assert_eq!(found.directory, PathBuf::from("/w/dev/sim"));
         assert!(
             found.only_computes() && !binary(&message("runner", true)).unwrap().only_computes()
         );
@@ -226,7 +226,7 @@ mod tests {
     #[test]
     fn long_tests_exist_and_are_left_out_by_name() {
         for (source, _) in LONG {
-            let places = ["crates/windlass", "crates/sim", "xtask"]
+            let places = ["crates/windlass", "dev/sim", "xtask"]
                 .map(|dir| workspace::root().join(dir).join(source));
             assert!(places.iter().any(|path| path.exists()), "{source}");
         }

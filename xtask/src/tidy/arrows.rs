@@ -3,9 +3,12 @@
 //! The list below defines the architecture. A new crate or dependency is a design decision: change the list first, in
 //! its own commit that explains the reason.
 
+use std::path::Path;
+
 use serde_json::Value;
 
 use super::fault::Fault;
+use crate::workspace;
 
 /// A crate and the workspace crates it may use.
 struct CrateRule {
@@ -126,8 +129,8 @@ const CRATES: &[CrateRule] = &[
     CrateRule { name: "xtask", may_use: &["browser"] },
 ];
 
-/// Crates that only tests may use.
-const ONLY_FOR_TESTS: &[&str] = &["conformance"];
+/// The directory of the crates that are not part of the program. Those in `crates` may use them only in tests.
+const DEVELOPMENT: &str = "dev";
 
 /// Crates for decisions, which must not use clocks, files, sockets, threads or random numbers.
 pub(super) const PURE: &[&str] = &["model", "calendar", "timetable", "machine", "reactor"];
@@ -158,7 +161,7 @@ pub(super) fn check(metadata: &Value) -> Vec<Fault> {
 
 fn check_package(package: &Value) -> Vec<Fault> {
     let name = package["name"].as_str().unwrap_or_default();
-    let manifest = manifest_of(name);
+    let manifest = manifest_of(package);
     let Some(rule) = CRATES.iter().find(|rule| rule.name == name) else {
         let what = format!("crate `{name}` is not listed");
         return vec![Fault::new(
@@ -186,7 +189,10 @@ fn check_arrow(rule: &CrateRule, dependency: &Value, manifest: &str) -> Option<F
         ));
     }
     let ships = dependency["kind"] != "dev";
-    if ships && ONLY_FOR_TESTS.contains(&to) {
+    let is_for_development = dependency["path"].as_str().is_some_and(|path| {
+        Path::new(path).parent().is_some_and(|parent| parent.ends_with(DEVELOPMENT))
+    });
+    if ships && is_for_development && manifest.starts_with("crates/") {
         let what = format!("`{from}` may use `{to}` only in its tests");
         return Some(Fault::new(manifest, 1, what, "move it to `[dev-dependencies]`"));
     }
@@ -202,11 +208,10 @@ fn check_arrow(rule: &CrateRule, dependency: &Value, manifest: &str) -> Option<F
     None
 }
 
-fn manifest_of(name: &str) -> String {
-    match name {
-        "xtask" => "xtask/Cargo.toml".to_owned(),
-        _ => format!("crates/{name}/Cargo.toml"),
-    }
+/// The path of the manifest, relative to the workspace.
+fn manifest_of(package: &Value) -> String {
+    let path = Path::new(package["manifest_path"].as_str().unwrap_or_default());
+    path.strip_prefix(workspace::root()).unwrap_or(path).display().to_string()
 }
 
 #[cfg(test)]
@@ -217,7 +222,15 @@ mod tests {
 
     /// The faults of a crate that uses another one.
     fn check_one(from: &str, kind: Option<&str>, to: &str) -> Vec<String> {
-        let package = json!({ "name": from, "dependencies": [{ "name": to, "kind": kind }] });
+        let directory = |name: &str| {
+            let parent = if name == "conformance" { DEVELOPMENT } else { "crates" };
+            workspace::root().join(parent).join(name)
+        };
+        let package = json!({
+            "name": from,
+            "manifest_path": directory(from).join("Cargo.toml"),
+            "dependencies": [{ "name": to, "kind": kind, "path": directory(to) }],
+        });
         check_package(&package).iter().map(Fault::to_string).collect()
     }
 

@@ -27,7 +27,7 @@ fn check_manifest(file: &File) -> Option<Fault> {
 }
 
 fn tree_of_crates(path: &str) -> bool {
-    ["crates/", "fuzz/", "xtask/"].iter().any(|directory| path.starts_with(directory))
+    ["crates/", "dev/", "fuzz/", "xtask/"].iter().any(|directory| path.starts_with(directory))
 }
 
 fn check_link(tree: &Tree, name: &str) -> Option<Fault> {

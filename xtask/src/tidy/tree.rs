@@ -94,8 +94,8 @@ impl File {
     /// The directory of the crate (`crates/model`, `xtask`) and the remaining path, if this is source code of a crate.
     pub(crate) fn source_of(&self) -> Option<(&str, &str)> {
         let (package, rest) = self.path.split_once("/src/")?;
-        let is_crate = package == "xtask"
-            || package.strip_prefix("crates/").is_some_and(|name| !name.contains('/'));
+        let name = package.strip_prefix("crates/").or_else(|| package.strip_prefix("dev/"));
+        let is_crate = package == "xtask" || name.is_some_and(|name| !name.contains('/'));
         is_crate.then_some((package, rest))
     }
 
