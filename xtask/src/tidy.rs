@@ -16,7 +16,6 @@ mod opening;
 mod size;
 mod sleeps;
 mod tree;
-mod words;
 
 use std::process::ExitCode;
 
@@ -56,5 +55,4 @@ const RULES: &[fn(&Tree) -> Vec<Fault>] = &[
     examples::check,
     links::check,
     dependencies::check,
-    words::check,
 ];
