@@ -11,7 +11,7 @@ pub(super) const RULES: &[Rule] = &[
     },
     Rule {
         name: "closed session still accepted",
-        file: "crates/reactor/src/control/sessions.rs",
+        file: "crates/reactor/src/control/sessions/mod.rs",
         from: "session.hello.number == hello && !session.needs_hello",
         to: "session.hello.number == hello || session.needs_hello",
     },

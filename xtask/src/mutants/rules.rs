@@ -258,7 +258,7 @@ pub(super) const RULES: &[Rule] = &[
     },
     Rule {
         name: "catch-up window halved",
-        file: "crates/timetable/src/due.rs",
+        file: "crates/timetable/src/due/mod.rs",
         from: "self.timetable.window_ms(latest) + 1",
         to: "self.timetable.window_ms(latest) / 2",
     },

@@ -5,13 +5,13 @@ use super::rules::Rule;
 pub(super) const RULES: &[Rule] = &[
     Rule {
         name: "acknowledged before sync",
-        file: "crates/journal/src/log/writer.rs",
+        file: "crates/journal/src/log/writer/mod.rs",
         from: "        last.sync(&disk)?;\n        self.options.sync_observer",
         to: "        self.options.sync_observer",
     },
     Rule {
         name: "vote not persisted",
-        file: "crates/journal/src/log/writer.rs",
+        file: "crates/journal/src/log/writer/mod.rs",
         from: "        self.files.state.save(&self.options.disk, &self.options.dir)?;\n        self.memory().set_vote(vote);",
         to: "        self.memory().set_vote(vote);",
     },
