@@ -1,7 +1,5 @@
 //! Applies one batch: first the checks that cover the whole batch, then each command in order.
 
-use std::sync::Arc;
-
 use proto::record::{Batch, command::Kind};
 
 use crate::answer::{Answer, Refusal};
@@ -10,7 +8,6 @@ use crate::context::Context;
 use crate::event::Event;
 use crate::fire;
 use crate::graph;
-use crate::prepared::PreparedJob;
 use crate::record::{
     LEVEL_ALERTS, LEVEL_APPROVAL_LIMITS, LEVEL_GRAPHS, LEVEL_JOBS, LEVEL_PROCESSORS,
 };
@@ -42,17 +39,6 @@ impl State {
     /// Applies the batch at `index`, written by the leader `(term, node)`. This cannot fail: a
     /// command that does not hold is refused in its answer.
     pub fn apply(&mut self, index: u64, leader: (u64, u64), batch: &Batch) -> Applied {
-        self.apply_prepared(index, leader, batch, None)
-    }
-
-    /// The same as [`State::apply`], and faster if the batch submits the prepared job.
-    pub fn apply_prepared(
-        &mut self,
-        index: u64,
-        leader: (u64, u64),
-        batch: &Batch,
-        prepared: Option<Arc<PreparedJob>>,
-    ) -> Applied {
         debug_assert!(index > self.applied, "every batch is applied once, in order");
         self.applied = index;
         let header = batch.header.unwrap_or_default();
@@ -67,7 +53,7 @@ impl State {
         self.raise_level(header.level);
         self.time_ms = self.time_ms.max(header.time_ms);
         let (level, now_ms) = (header.level, self.time_ms);
-        let mut context = Context { index, level, now_ms, prepared, ..Context::default() };
+        let mut context = Context { index, level, now_ms, ..Context::default() };
         self.staged.remove_expired(now_ms);
         fire::due(self, &mut context);
         graph::settle(self, &mut context);

@@ -1,13 +1,11 @@
 //! State shared by the commands of one batch.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use model::RunId;
 
 use crate::change::Change;
 use crate::event::Event;
-use crate::prepared::PreparedJob;
 
 /// The position and time of the batch being applied, and the events it has produced so far.
 #[derive(Default)]
@@ -24,8 +22,6 @@ pub(crate) struct Context {
     pub(crate) settled: usize,
     /// The graphs in which something has happened that is still to be followed up.
     pub(crate) unsettled: BTreeSet<RunId>,
-    /// A job that the batch may submit.
-    pub(crate) prepared: Option<Arc<PreparedJob>>,
 }
 
 impl Context {

@@ -28,7 +28,6 @@ pub mod locks;
 pub mod members;
 mod new_run;
 pub mod node;
-mod prepared;
 pub mod queue;
 mod record;
 pub mod run;
@@ -52,7 +51,6 @@ pub use jobs::{JobVersion, Jobs, RegisteredJob, Schedule, Sparse, Succession};
 pub use locks::Locks;
 pub use members::{JoinToken, Member, Members};
 pub use node::{Assigned, Drain, Loan, Node};
-pub use prepared::{PreparedJob, PreparedRun};
 pub use queue::{Queue, Shape};
 pub use record::LEVEL_ALERTS;
 pub use record::{

@@ -1,8 +1,6 @@
 //! What the other parts of a node send to its control part.
 
-use std::sync::Weak;
-
-use machine::{Answer, PreparedJob};
+use machine::Answer;
 use model::NodeId;
 use proto::record::command::Kind;
 use proto::session::{ToControl, ToWorker};
@@ -19,8 +17,6 @@ pub(crate) enum Input {
         reply: oneshot::Sender<Result<Answer, Unavailable>>,
         submit: Option<Box<traces::Submitted>>,
     },
-    /// This job is about to be submitted.
-    Prepared(Weak<PreparedJob>),
     /// A worker opened a session.
     SessionOpened { session: SessionId, send: SendToWorker },
     /// A message from a worker.

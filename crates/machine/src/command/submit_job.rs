@@ -21,13 +21,7 @@ pub(crate) fn apply(
     submit: &SubmitJob,
 ) -> Result<Answer, Refusal> {
     let now_ms = context.now_ms;
-    let prepared =
-        |staged: Option<&[u8]>| context.prepared.as_ref()?.run_for(&submit.job, staged, now_ms);
-    let mut new = submit.staged.is_none().then(|| prepared(None)).flatten();
-    let mut spec = match &new {
-        Some(run) => run.spec.clone(),
-        None => Arc::new(proto::decode_job(&submit.job)?),
-    };
+    let mut spec = proto::decode_job(&submit.job)?;
     let staged = submit.staged.map(|staged| state.staged.take(staged));
     if staged.is_none() && !spec.has_elements() {
         return Err(proto::InvalidField("tasks").into());
@@ -49,16 +43,15 @@ pub(crate) fn apply(
         }
     }
     let mut staged = staged.map(|job| job.ok_or(proto::InvalidField("staged"))).transpose()?;
-    new = new.or_else(|| prepared(Some(staged.as_deref()?)));
-    if let (Some(job), None) = (&mut staged, &new) {
-        Arc::make_mut(&mut spec).tasks = proto::decode_job(job)?.tasks;
+    if let Some(job) = &mut staged {
+        spec.tasks = proto::decode_job(job)?.tasks;
         // A large job is staged as its head followed by its tasks, and need not be encoded again.
         if !job.starts_with(&submit.job) {
             *job = proto::encode_job(&spec).into();
         }
     }
-    let mut new = new.or_else(|| Run::new(spec, now_ms)).ok_or(proto::InvalidField("tasks"))?;
-    let spec = new.spec.clone();
+    let spec = Arc::new(spec);
+    let mut new = Run::new(spec.clone(), now_ms).ok_or(proto::InvalidField("tasks"))?;
     submit.rerun.iter().try_for_each(|rerun| carry_over(&mut new, rerun))?;
     admission::note_after(state, &mut new, &submit.after)?;
     let found = admission::find_child(state, &mut new, &submit.digest)?;

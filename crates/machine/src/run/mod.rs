@@ -218,15 +218,6 @@ impl Run {
     /// A new run; `None` if its job is not one that the state machine can run.
     pub(crate) fn new(spec: Arc<JobSpec>, submitted_ms: u64) -> Option<Run> {
         let topology = spec.is_graph().then(|| Topology::new(&spec)).transpose().ok()?;
-        Run::with_topology(spec, topology, submitted_ms)
-    }
-
-    /// The same, for a caller that already has the edges of the job, if it is a graph.
-    pub(crate) fn with_topology(
-        spec: Arc<JobSpec>,
-        topology: Option<Topology>,
-        submitted_ms: u64,
-    ) -> Option<Run> {
         spec.has_elements().then_some(())?;
         let task = |count: &u32| {
             let all = RangeSet::from_iter([0..=count - 1]);

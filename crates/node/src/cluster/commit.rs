@@ -94,12 +94,6 @@ impl Committer {
         self.commit_traced(command, None).await
     }
 
-    /// Lets this node's state use a job that is submitted next, for as long as the caller keeps it.
-    pub(crate) async fn share_prepared(&self, job: &Arc<machine::PreparedJob>) {
-        // If the node stops, the submit says so.
-        let _ = self.requests.send(Input::Prepared(Arc::downgrade(job))).await;
-    }
-
     /// Commits a command that has nothing to answer.
     pub(crate) async fn commit_done(&self, command: Kind) -> Result<(), Refused> {
         match self.commit(command).await? {

@@ -246,7 +246,6 @@ impl<J: Journal> Task<J> {
                 self.replies.insert(self.last_request, reply);
                 Event::Request { id: self.last_request, command }
             }
-            Input::Prepared(job) => Event::Prepared(job),
             Input::SessionOpened { session, send } => {
                 self.sessions.insert(session, send);
                 return None;

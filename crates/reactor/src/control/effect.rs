@@ -1,9 +1,7 @@
 //! The events and effects of the control part.
 
-use std::sync::Weak;
-
 use bytes::Bytes;
-use machine::{Answer, DecodeError, NodeLimits, PreparedJob, State};
+use machine::{Answer, DecodeError, NodeLimits, State};
 use model::NodeId;
 use proto::record::command::Kind;
 use proto::session::{ToControl, ToWorker};
@@ -30,8 +28,6 @@ pub enum Event {
         /// The command to commit.
         command: Kind,
     },
-    /// This job is about to be submitted. Its submitter keeps it until it has the answer.
-    Prepared(Weak<PreparedJob>),
     /// The journal delivered its next entry. Entries of the journal itself have an empty record.
     Delivered {
         /// The entry's index.

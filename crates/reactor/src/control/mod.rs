@@ -14,8 +14,6 @@ mod leases;
 mod sessions;
 mod ticker;
 
-use std::sync::Weak;
-
 use machine::{Answer, Node, Refusal, State};
 use model::{ClusterId, NodeId};
 use proto::record::{self, Batch, Header, command::Kind};
@@ -64,7 +62,6 @@ pub struct Control {
     /// All entries of earlier leaders are applied.
     caught_up: bool,
     batcher: Batcher,
-    prepared: Weak<machine::PreparedJob>,
     sessions: Sessions,
     leases: Leases,
     ticker: Ticker,
@@ -97,7 +94,6 @@ impl Control {
             elected_at: Now::default(),
             caught_up: false,
             batcher: Batcher::default(),
-            prepared: Weak::new(),
             sessions: Sessions::new(config.lease_ms, config.sole_voter),
             leases: Leases::default(),
             ticker: Ticker::default(),
@@ -129,7 +125,6 @@ impl Control {
         match event {
             Event::Leadership(leader) => self.leadership(now, leader, &mut effects),
             Event::Request { id, command } => self.request(now, id, command, &mut effects),
-            Event::Prepared(job) => self.prepared = job,
             Event::Delivered { index, leader, record } => {
                 self.delivered(now, index, leader, &record, &mut effects);
             }
@@ -264,7 +259,7 @@ impl Control {
                 Err(error) => return effects.push(Effect::Stop(error)),
             };
             let (was_recovering, level) = (self.state.is_recovering(), self.state.level());
-            let applied = self.state.apply_prepared(index, leader, &batch, self.prepared.upgrade());
+            let applied = self.state.apply(index, leader, &batch);
             if self.state.is_recovering() && !was_recovering && self.caught_up {
                 // Earlier leaders acknowledged only heartbeats that arrived before this entry.
                 self.leases.begin(now.steady_ms);

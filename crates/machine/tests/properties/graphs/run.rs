@@ -1,8 +1,6 @@
 //! Runs a graph in the machine and in the reference, and compares them after each command.
 
-use std::sync::Arc;
-
-use machine::{Answer, Event, PreparedJob, State, TaskResults};
+use machine::{Answer, Event, State, TaskResults};
 use model::{ArraySpec, JobSpec, RangeSet, RunId, TaskSpec, TaskState};
 use proto::record::{self, Batch, Command, Header, command::Kind};
 
@@ -65,14 +63,6 @@ fn spec(at: usize, task: &Task) -> TaskSpec {
 
 /// Applies a command, and checks the invariants.
 pub(crate) fn execute(state: &mut State, kind: Kind) -> machine::Applied {
-    execute_prepared(state, kind, None)
-}
-
-pub(super) fn execute_prepared(
-    state: &mut State,
-    kind: Kind,
-    prepared: Option<Arc<PreparedJob>>,
-) -> machine::Applied {
     let index = state.applied() + 1;
     let header = Header {
         leader_term: 1,
@@ -83,7 +73,7 @@ pub(super) fn execute_prepared(
         number: index,
     };
     let batch = Batch { header: Some(header), commands: vec![Command { kind: Some(kind) }] };
-    let applied = state.apply_prepared(index, (1, 1), &batch, prepared);
+    let applied = state.apply(index, (1, 1), &batch);
     assert_eq!(state.check_invariants(), Vec::<String>::new());
     applied
 }

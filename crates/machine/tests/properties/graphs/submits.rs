@@ -1,14 +1,12 @@
 //! What is checked in the step that commits a child, or a job that has come in parts.
 
-use std::sync::Arc;
-
-use machine::{Answer, PreparedJob, PreparedRun, Refusal, State};
-use model::{JobSpec, Parent, RunId, TaskSpec, Topology};
+use machine::{Answer, Refusal, State};
+use model::{JobSpec, Parent, RunId, TaskSpec};
 use proto::record::{self, command::Kind};
 
-use super::run::{execute, execute_prepared};
+use super::run::execute;
 use crate::steps::{place, register, report};
-use crate::world::{rendered, restored};
+use crate::world::restored;
 
 fn job() -> JobSpec {
     let mut task = TaskSpec::new(vec!["true".into()]);
@@ -90,36 +88,4 @@ fn only_the_tasks_are_taken_from_what_is_staged() {
     let submit = record::SubmitJob { job: head, staged: staged(1), ..Default::default() };
     answer(&mut state, Kind::SubmitJob(submit));
     assert_eq!(*restored(&state, 64).run(RunId(1)).unwrap().spec, job);
-}
-
-#[test]
-fn a_prepared_job_changes_no_result_and_is_used_for_its_own_submit() {
-    let own = Arc::new(job());
-    let run = PreparedRun::new(&own, Topology::new(&own).unwrap()).unwrap();
-    let prepared = Arc::new(PreparedJob::new(run, proto::encode_job(&own)));
-    let renamed = JobSpec { name: "other".to_owned(), ..job() };
-    let mut changed = job();
-    changed.tasks[0].command = vec!["false".to_owned()];
-    let staged = |parts| Some(record::StagedTasks { id: 7, parts });
-    let in_parts = |head: &JobSpec, tasks: &JobSpec| {
-        let stage = record::StageTasks { before: staged(0), part: proto::encode_job(tasks) };
-        let job = proto::encode_head(head).into();
-        let submit = record::SubmitJob { job, staged: staged(1), ..Default::default() };
-        vec![Kind::StageTasks(stage), Kind::SubmitJob(submit)]
-    };
-    for (commands, is_used) in [
-        (vec![submit(&own)], true),
-        (vec![submit(&changed)], false),
-        (in_parts(&own, &own), true),
-        (in_parts(&own, &changed), false),
-        (in_parts(&renamed, &own), false),
-    ] {
-        let [mut with, mut without] = [(); 2].map(|()| crate::new_cluster().state);
-        for command in commands {
-            execute_prepared(&mut with, command.clone(), Some(prepared.clone()));
-            execute(&mut without, command);
-        }
-        assert_eq!(rendered(&with), rendered(&without));
-        assert_eq!(Arc::ptr_eq(&with.run(RunId(1)).unwrap().spec, &own), is_used);
-    }
 }

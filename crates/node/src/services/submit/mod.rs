@@ -1,14 +1,12 @@
 //! Submitting a job: it is validated, admitted, and committed with its secrets sealed.
 
 mod admission;
-mod encoding;
 mod feasibility;
 mod links;
 mod payload;
 
 pub(crate) use admission::Admission;
 use bytes::Bytes;
-use encoding::Encoded;
 use machine::{Answer, LEVEL_GRAPHS};
 use std::sync::Arc;
 
@@ -35,7 +33,8 @@ use crate::traces::{self, SpanRef};
 /// but small ones stay in its cache, and reuse the memory of those before them.
 const RECORD_BYTES_MAX: usize = 7 << 20;
 const PART_BYTES_MAX: usize = 512 << 10;
-/// After a job with this many tasks, the memory of its copies is returned to the system.
+/// A job with this many tasks is checked without holding up other requests, and the memory of its
+/// copies is returned to the system afterwards.
 const TASKS_MANY_MIN: usize = 20_000;
 
 /// The answer to a submit.
@@ -122,13 +121,15 @@ impl Submissions<'_> {
 
     pub(crate) async fn submit_with(
         &self,
-        spec: JobSpec,
+        mut spec: JobSpec,
         key: &str,
         origin: Origin<'_>,
     ) -> Result<Submitted, Refused> {
         let begun_us = self.is_traced.then(traces::now_us);
-        let mut spec = Arc::new(spec);
-        let (mut faults, level, mut job) = encoding::check_and_encode(&spec);
+        let has_many_tasks = spec.tasks.len() >= TASKS_MANY_MIN;
+        let check = || (spec.faults(), spec.level(), proto::encode_job(&spec));
+        let (mut faults, level, mut job) =
+            if has_many_tasks { query::blocking::in_place(check) } else { check() };
         let rerun = if let Origin::Rerun(rerun) = &origin { Some(rerun) } else { None };
         let tasks = TasksToRun { spec: &spec, rerun };
         if faults.is_empty() {
@@ -153,20 +154,19 @@ impl Submissions<'_> {
         let payload_hash = match (key, request) {
             ("", _) => Vec::new(),
             (_, Some(request)) => payload::hash(request, None, keys),
-            _ => payload::hash(&payload::of(&spec, &job.bytes), rerun.as_ref(), keys),
+            _ => payload::hash(&payload::of(&spec, &job), rerun.as_ref(), keys),
         };
         if has_secrets || !gone.is_empty() {
             drop(job);
-            let changed = Arc::make_mut(&mut spec);
             if has_secrets {
-                self.secrets.seal(changed)?;
+                self.secrets.seal(&mut spec)?;
             }
-            changed.remove_attributes(|id| gone.contains(id));
-            job = Encoded::new(&spec);
+            spec.remove_attributes(|id| gone.contains(id));
+            job = proto::encode_job(&spec);
         }
-        debug_assert_eq!(proto::decode_job(&job.bytes).ok().as_ref(), Some(&*spec));
+        debug_assert_eq!(proto::decode_job(&job).ok().as_ref(), Some(&spec));
         let submit = record::SubmitJob {
-            job: job.bytes,
+            job,
             idempotency_key: key.to_owned(),
             payload_hash,
             rerun,
@@ -177,12 +177,8 @@ impl Submissions<'_> {
         self.admission.check(&self.state.applied_view(), &spec, &submit)?;
         let traced =
             begun_us.map(|from_us| traces::Submitted::new(from_us, self.span, &spec, &submit));
-        let has_many_tasks = spec.tasks.len() >= TASKS_MANY_MIN;
-        if let Some(prepared) = &job.prepared {
-            self.committer.share_prepared(prepared).await;
-        }
         let answer = self.commit(&spec, submit, traced.map(Box::new)).await;
-        drop((spec, job.prepared));
+        drop(spec);
         if has_many_tasks {
             tokio::task::spawn_blocking(memory::trim);
         }
