@@ -1,7 +1,6 @@
 //! Converts the node's types to the messages of the public API.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::OnceLock;
 
 use model::{JobDefinition, JobGraph, JobSpec, TaskSpec, TaskState};
 use node::{Refused, query};
@@ -10,24 +9,20 @@ use proto::{api, job};
 use crate::caller::Caller;
 use crate::refusal::invalid;
 
-/// From this many tasks on, a job is decoded on two threads.
-const TASKS_HALVED_MIN: usize = 5_000;
+/// A job with this many tasks is decoded without holding up other requests.
+const TASKS_MANY_MIN: usize = 5_000;
 
 /// A submitted job, completed with the defaults for what the caller left out.
 pub(crate) fn job(encoded: &[u8]) -> Result<JobSpec, proto::InvalidField> {
-    let (head, tasks) = proto::split_job(encoded)?;
-    let invalid = OnceLock::new();
-    let decode = |encoded: &&[u8]| {
-        submitted_task(encoded).unwrap_or_else(|field| {
-            invalid.get_or_init(|| field);
-            TaskSpec::new(Vec::new())
-        })
+    let (mut job, tasks) = proto::split_job(encoded)?;
+    let decode = || {
+        job.tasks.reserve_exact(tasks.len());
+        for task in &tasks {
+            job.tasks.push(submitted_task(task)?);
+        }
+        Ok(job)
     };
-    let tasks = match tasks.len() >= TASKS_HALVED_MIN {
-        true => query::blocking::map_halves(&tasks, decode),
-        false => tasks.iter().map(decode).collect(),
-    };
-    invalid.into_inner().map_or(Ok(JobSpec { tasks, ..head }), Err)
+    if tasks.len() >= TASKS_MANY_MIN { query::blocking::in_place(decode) } else { decode() }
 }
 
 fn submitted_task(encoded: &[u8]) -> Result<TaskSpec, proto::InvalidField> {

@@ -1,7 +1,7 @@
 //! Jobs as bytes, without a message for all of their tasks at once.
 
+use model::JobSpec;
 use model::job::limits;
-use model::{JobSpec, TaskSpec};
 use prost::Message;
 use prost::bytes::Bytes;
 use prost::encoding::WireType;
@@ -21,15 +21,11 @@ pub fn encode_job(spec: &JobSpec) -> Bytes {
     if spec.tasks.len() <= TASKS_AT_ONCE_MAX {
         return job::Job::from(spec).encode_to_vec().into();
     }
-    append_tasks(encode_head(spec), &spec.tasks).into()
-}
-
-/// Adds tasks to the encoding of a job. They are converted one by one, which saves the memory for all.
-pub fn append_tasks(mut bytes: Vec<u8>, tasks: &[TaskSpec]) -> Vec<u8> {
-    for task in tasks {
+    let mut bytes = encode_head(spec);
+    for task in &spec.tasks {
         prost::encoding::message::encode(TASKS_TAG, &job::Task::from(task), &mut bytes);
     }
-    bytes
+    bytes.into()
 }
 
 /// A job without its tasks.
@@ -78,6 +74,8 @@ pub fn decode_task(bytes: &[u8]) -> Result<job::Task, InvalidField> {
 
 #[cfg(test)]
 mod tests {
+    use model::TaskSpec;
+
     use super::*;
 
     #[test]

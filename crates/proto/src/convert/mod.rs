@@ -17,9 +17,7 @@ use std::ops::RangeInclusive;
 pub use definition::{
     count_tasks, decode_definition, encode_definition, public_definition, split_definition,
 };
-pub use job_bytes::{
-    append_tasks, decode_job, decode_task, encode_head, encode_job, encoded_job_len, split_job,
-};
+pub use job_bytes::{decode_job, decode_task, encode_head, encode_job, encoded_job_len, split_job};
 pub use jobs::public_job;
 use model::{Cause, Element, Ending, NotStarted, Outcome, OutputRef, RangeSet, RunId, StopCause};
 

@@ -2,7 +2,6 @@
 
 mod after;
 mod container;
-mod encode;
 mod env;
 mod file;
 mod files;
@@ -203,14 +202,10 @@ async fn start(
     match work {
         Work::Job(mut job) => {
             job.graph.after.extend(after);
-            request.job = Some(encode::job(&job));
+            request.job = Some(proto::encode_job(&job));
             let tasks = &job.tasks;
             bar_wanted =
                 !args.raw && (tasks.len() > 1 || tasks.iter().any(|task| task.array.is_some()));
-            // The process is about to end, and freeing many tasks takes longer than encoding them.
-            if args.detach {
-                std::mem::forget(job);
-            }
         }
         Work::Registered(run) => {
             let after = after.iter().map(Into::into).collect();
