@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{Faults, limits, script_position};
 use crate::ids::TaskPosition;
 use crate::job::graph::reference::{self, Part};
-use crate::job::graph::{Edge, Names, Rule, Topology, TopologyError, condition};
+use crate::job::graph::{Edge, Rule, Topology, TopologyError, condition};
 use crate::job::{JobSpec, TaskSpec};
 
 /// How many tasks of a cycle are named.
@@ -21,7 +21,7 @@ struct Node<'a> {
 }
 
 impl Faults {
-    pub(super) fn graph(&mut self, job: &JobSpec, names: Names) -> Option<Topology> {
+    pub(super) fn graph(&mut self, job: &JobSpec) {
         for (field, ms) in
             [("timeout", job.graph.timeout_ms), ("finally_timeout", job.graph.finally_timeout_ms)]
         {
@@ -43,16 +43,17 @@ impl Faults {
         self.check(fan_outs <= limits::FAN_OUTS_MAX, "tasks", "more than 1,000 have `each`");
         if edges > limits::EDGES_MAX {
             self.check(false, "tasks", "have more than 2,000,000 `needs` together");
-            return None;
+            return;
         }
-        let topology =
-            Topology::with_names(job, names).map_err(|error| self.topology(job, error)).ok()?;
+        let topology = match Topology::new(job) {
+            Ok(topology) => topology,
+            Err(error) => return self.topology(job, error),
+        };
         let mut last_child = vec![None; job.tasks.len()];
         for (task, position) in job.tasks.iter().zip(0..) {
             let node = Node { job, topology: &topology, first_finally, position, task };
             self.node(&node, &mut last_child);
         }
-        Some(topology)
     }
 
     fn topology(&mut self, job: &JobSpec, error: TopologyError) {

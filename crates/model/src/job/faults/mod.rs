@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 pub use process::script_position;
 
-use super::graph::{Names, Topology, reference};
+use super::graph::reference;
 use super::{By, JobSpec, MaxFailed, Placement, Policy, Runner, TaskSpec};
 use crate::text::abridged;
 
@@ -88,7 +88,7 @@ impl JobSpec {
     /// All faults of the job, at most [`limits::FAULTS_MAX`]; empty if it is valid.
     pub fn faults(&self) -> Vec<Fault> {
         let mut faults = self.faults_of_values();
-        faults.extend(self.faults_between_tasks().0);
+        faults.extend(self.faults_between_tasks());
         faults.truncate(limits::FAULTS_MAX);
         faults
     }
@@ -126,20 +126,21 @@ impl JobSpec {
         faults.0
     }
 
-    /// The second part: repeated names and wrong dependencies. Also returns the edges of a graph,
-    /// which checking them has found.
-    pub fn faults_between_tasks(&self) -> (Vec<Fault>, Option<Topology>) {
+    /// The second part: repeated names and wrong dependencies.
+    fn faults_between_tasks(&self) -> Vec<Fault> {
         if self.tasks.len() > limits::TASKS_MAX {
-            return (Vec::new(), None);
+            return Vec::new();
         }
-        let (mut faults, names) = (Faults::default(), Names::new(&self.tasks));
-        let repeated: BTreeSet<_> = names.repeated().collect();
-        for at in repeated.into_iter().take(limits::FAULTS_MAX).map(|at| at as usize) {
-            let problem = format!("`{}` is the name of an earlier task", self.tasks[at].name);
+        let (mut faults, mut names) = (Faults::default(), BTreeSet::new());
+        let repeated = self.tasks.iter().enumerate().filter(|(_, task)| !names.insert(&task.name));
+        for (at, task) in repeated.take(limits::FAULTS_MAX) {
+            let problem = format!("`{}` is the name of an earlier task", task.name);
             faults.check(false, &format!("{}.name", self.task_field(at)), &problem);
         }
-        let topology = self.is_graph().then(|| faults.graph(self, names)).flatten();
-        (faults.0, topology)
+        if self.is_graph() {
+            faults.graph(self);
+        }
+        faults.0
     }
 }
 

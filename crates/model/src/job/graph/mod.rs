@@ -1,13 +1,11 @@
 //! How the tasks of a job depend on each other, and a run on other runs.
 
 pub mod condition;
-mod names;
 mod needs;
 pub mod reference;
 mod rule;
 mod topology;
 
-pub(crate) use names::Names;
 pub use needs::Needs;
 pub use rule::{Decision, ParentEnd, Rule, Tally};
 pub use topology::{Edge, Topology, TopologyError};

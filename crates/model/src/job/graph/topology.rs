@@ -1,12 +1,11 @@
 //! The edges of a job by position, in both directions, and an order in which parents come first.
 
+use std::collections::BTreeMap;
+
 use super::reference::{self, Part};
-use super::{Names, TaskGraph, condition};
+use super::{TaskGraph, condition};
 use crate::ids::TaskPosition;
 use crate::job::{JobSpec, TaskSpec};
-
-/// The parents of this many tasks are looked up together.
-const TASKS_AT_ONCE: usize = 64;
 
 /// One end of a dependency.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -20,7 +19,8 @@ pub struct Edge {
 /// The graph of a job.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Topology {
-    names: Names,
+    /// The first task with each name.
+    positions: BTreeMap<Box<str>, TaskPosition>,
     parents: Edges,
     children: Edges,
     /// The place of each task in an order in which parents come first.
@@ -50,11 +50,6 @@ impl Edges {
         &self.all[self.starts[task as usize] as usize..self.starts[task as usize + 1] as usize]
     }
 
-    /// The task that has the edge at this index of `all`.
-    fn owner(&self, edge: usize) -> TaskPosition {
-        self.starts.partition_point(|start| *start as usize <= edge) as u32 - 1
-    }
-
     fn reversed(&self) -> Edges {
         let mut starts = vec![0; self.starts.len()];
         self.all.iter().for_each(|edge| starts[edge.task as usize + 1] += 1);
@@ -73,31 +68,19 @@ impl Edges {
 impl Topology {
     /// The graph of a job.
     pub fn new(job: &JobSpec) -> Result<Topology, TopologyError> {
-        Topology::with_names(job, Names::new(&job.tasks))
-    }
-
-    /// The same, for a caller that has already made the table of its names.
-    pub(crate) fn with_names(job: &JobSpec, names: Names) -> Result<Topology, TopologyError> {
-        let mut parents = Edges { starts: vec![0], all: Vec::new() };
-        let (mut unknown, mut readers) = (Vec::new(), Vec::new());
-        for tasks in job.tasks.chunks(TASKS_AT_ONCE) {
-            let (known, mut wanted) = (parents.all.len(), Vec::new());
-            for task in tasks {
-                for (name, is_element_wise) in task.graph.parents() {
-                    parents.all.push(Edge { task: 0, is_element_wise });
-                    wanted.push(name);
-                }
-                parents.starts.push(parents.all.len() as u32);
-                readers.extend(task.may_have_references().then_some(task));
-            }
-            for ((found, name), edge) in
-                names.positions(&wanted).into_iter().zip(wanted).zip(known..)
-            {
-                match found {
-                    Some(task) => parents.all[edge].task = task,
-                    None => unknown.push((parents.owner(edge), name.to_owned())),
+        let mut positions = BTreeMap::new();
+        for (task, position) in job.tasks.iter().zip(0..) {
+            positions.entry(Box::from(task.name.as_str())).or_insert(position);
+        }
+        let (mut parents, mut unknown) = (Edges { starts: vec![0], all: Vec::new() }, Vec::new());
+        for (child, position) in job.tasks.iter().zip(0..) {
+            for (name, is_element_wise) in child.graph.parents() {
+                match positions.get(name) {
+                    Some(&task) => parents.all.push(Edge { task, is_element_wise }),
+                    None => unknown.push((position, name.to_owned())),
                 }
             }
+            parents.starts.push(parents.all.len() as u32);
         }
         if !unknown.is_empty() {
             return Err(TopologyError::Unknown(unknown));
@@ -105,9 +88,10 @@ impl Topology {
         parents.all.shrink_to_fit();
         let children = parents.reversed();
         let ranks = ranks(&parents, &children)?;
-        let mut topology = Topology { names, parents, children, ranks, is_read: Vec::new() };
+        let mut topology = Topology { positions, parents, children, ranks, is_read: Vec::new() };
         let mut is_read = vec![false; job.tasks.len()];
-        for reference in readers.into_iter().flat_map(TaskSpec::references) {
+        let readers = job.tasks.iter().filter(|task| task.may_have_references());
+        for reference in readers.flat_map(TaskSpec::references) {
             if let Some((task, Part::Result(_))) = topology.resolve(&reference) {
                 is_read[task as usize] = true;
             }
@@ -118,7 +102,7 @@ impl Topology {
 
     /// The task with this name.
     pub fn position(&self, name: &str) -> Option<TaskPosition> {
-        self.names.position(name)
+        self.positions.get(name).copied()
     }
 
     /// The task and the part that a reference such as `fetch.result.path` names.
