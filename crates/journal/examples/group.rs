@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use journal::raft::{Config, Raft, ResponseFuture, Start, Transport, Unreachable};
-use journal::{Journal, LeaderId, Leadership};
+use journal::{Consensus, Group, Journal, LeaderId, Leadership};
 use tokio::sync::mpsc;
 
 /// All journals, by node.

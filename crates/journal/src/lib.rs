@@ -4,6 +4,9 @@
 //! on a majority of voters, and every control node receives the same records in the same order. It is a crate
 //! of its own so that consensus and disk handling can be tested, and replaced, in isolation.
 //!
+//! [`Journal`] is the sequence itself, [`Group`] the control nodes that share it, and [`Consensus`] what they
+//! need to replicate it themselves. [`raft`] implements all three.
+//!
 //! The journal never looks into a record, never delivers one that could still be lost, and never skips an
 //! index. After its disk or its Raft core has failed it stops for good and reports [`Leadership::Dead`] with
 //! the reason.
@@ -17,6 +20,7 @@ mod follow;
 mod free_space;
 #[doc(hidden)]
 pub mod fuzz;
+mod group;
 mod leader;
 mod log;
 pub mod mem;
@@ -32,6 +36,7 @@ mod conformance;
 use std::future::Future;
 use std::io;
 use std::path::Path;
+use std::pin::Pin;
 
 use bytes::Bytes;
 use tokio::sync::watch;
@@ -39,6 +44,7 @@ use tokio::sync::watch;
 pub use entry::{CommittedEntry, Index, LeaderId, RECORD_BYTES_MAX};
 pub use error::{JournalError, ProposeError};
 pub use follow::{Delivery, Subscription};
+pub use group::{ChangeError, Consensus, Group, GroupMember, Membership, Progress};
 pub use leader::Leadership;
 pub use log::{DiskError, OpenError, SyncObserver, UnusableSnapshot};
 pub use member::Member;
@@ -49,6 +55,9 @@ pub use snapshot::{Snapshot, SnapshotReader};
 pub fn release_spare(dir: &Path) -> io::Result<()> {
     log::release_spare(dir)
 }
+
+/// What the traits of this crate return in place of `impl Future`, so that they can be trait objects.
+pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// One ordered, durable sequence of opaque records.
 pub trait Journal: Send + Sync + 'static {
@@ -61,7 +70,7 @@ pub trait Journal: Send + Sync + 'static {
         &self,
         leader: LeaderId,
         record: Bytes,
-    ) -> impl Future<Output = Result<Index, ProposeError>> + Send;
+    ) -> BoxFuture<'_, Result<Index, ProposeError>>;
 
     /// Delivers every committed entry after `after`, in order and without gaps: first the existing ones, then
     /// new ones as they are committed.
@@ -83,7 +92,7 @@ pub trait Journal: Send + Sync + 'static {
     /// Has a majority confirm that this node leads.
     ///
     /// A linearizable read may answer once the returned index is applied.
-    fn barrier(&self) -> impl Future<Output = Result<Index, JournalError>> + Send;
+    fn barrier(&self) -> BoxFuture<'_, Result<Index, JournalError>>;
 
     /// Stores a snapshot of the state after entry `upto`, and trims the log.
     ///
@@ -96,7 +105,7 @@ pub trait Journal: Send + Sync + 'static {
         &self,
         upto: Index,
         snapshot: Snapshot,
-    ) -> impl Future<Output = Result<(), JournalError>> + Send;
+    ) -> BoxFuture<'_, Result<(), JournalError>>;
 
     /// The size of the log after the newest snapshot, in bytes: what a restart has to read.
     fn log_bytes(&self) -> u64;
@@ -110,5 +119,5 @@ pub trait Journal: Send + Sync + 'static {
     fn free_bytes(&self) -> u64;
 
     /// Shuts the journal down: subscriptions end, proposals fail, and the files are closed.
-    fn shutdown(&self) -> impl Future<Output = ()> + Send;
+    fn shutdown(&self) -> BoxFuture<'_, ()>;
 }

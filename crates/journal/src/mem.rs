@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use crate::blocking::Blocking;
 use crate::follow::{CommitState, EntrySource, LoadResult, READ_LIMIT};
 use crate::{
-    CommittedEntry, Index, Journal, JournalError, LeaderId, Leadership, ProposeError,
+    BoxFuture, CommittedEntry, Index, Journal, JournalError, LeaderId, Leadership, ProposeError,
     RECORD_BYTES_MAX, Snapshot, SnapshotReader, Subscription,
 };
 
@@ -175,13 +175,19 @@ impl EntrySource for Shared {
 }
 
 impl Journal for MemoryJournal {
-    async fn propose(&self, leader: LeaderId, record: Bytes) -> Result<Index, ProposeError> {
-        if record.len() > RECORD_BYTES_MAX {
-            return Err(ProposeError::TooLarge { bytes: record.len() });
-        }
-        let mut log = self.shared.log();
-        self.shared.leadership.borrow().admit(leader)?;
-        Ok(self.shared.push(&mut log, leader, record))
+    fn propose(
+        &self,
+        leader: LeaderId,
+        record: Bytes,
+    ) -> BoxFuture<'_, Result<Index, ProposeError>> {
+        Box::pin(async move {
+            if record.len() > RECORD_BYTES_MAX {
+                return Err(ProposeError::TooLarge { bytes: record.len() });
+            }
+            let mut log = self.shared.log();
+            self.shared.leadership.borrow().admit(leader)?;
+            Ok(self.shared.push(&mut log, leader, record))
+        })
     }
 
     fn follow(&self, after: Index) -> Subscription {
@@ -200,33 +206,43 @@ impl Journal for MemoryJournal {
         self.shared.leadership.subscribe()
     }
 
-    async fn barrier(&self) -> Result<Index, JournalError> {
-        let log = self.shared.log();
-        match &*self.shared.leadership.borrow() {
-            Leadership::Leader(_) => Ok(log.last()),
-            Leadership::Dead(reason) => Err(JournalError::Dead { reason: reason.clone() }),
-            other => Err(JournalError::NotLeader { current: other.leader() }),
-        }
+    fn barrier(&self) -> BoxFuture<'_, Result<Index, JournalError>> {
+        Box::pin(async move {
+            let log = self.shared.log();
+            match &*self.shared.leadership.borrow() {
+                Leadership::Leader(_) => Ok(log.last()),
+                Leadership::Dead(reason) => Err(JournalError::Dead { reason: reason.clone() }),
+                other => Err(JournalError::NotLeader { current: other.leader() }),
+            }
+        })
     }
 
-    async fn checkpoint(&self, upto: Index, snapshot: Snapshot) -> Result<(), JournalError> {
-        self.shared.alive()?;
-        let in_progress = self.shared.checkpoint.clone().try_lock_owned();
-        let in_progress = in_progress.map_err(|_| JournalError::CheckpointUnderWay)?;
-        self.shared.admit(upto)?;
-        let shared = self.shared.clone();
-        let write = move || {
-            let _guard = in_progress;
-            let mut content = Vec::new();
-            snapshot(&mut content).map_err(|error| error.to_string())?;
-            shared.log().add_snapshot(upto, content.into());
-            Ok(())
-        };
-        let written = tokio::task::spawn_blocking(write).await;
-        self.shared.alive()?;
-        let failed =
-            |reason: String| JournalError::Checkpoint { requested: upto, reason: reason.into() };
-        written.map_err(|error| failed(error.to_string()))?.map_err(failed)
+    fn checkpoint(
+        &self,
+        upto: Index,
+        snapshot: Snapshot,
+    ) -> BoxFuture<'_, Result<(), JournalError>> {
+        Box::pin(async move {
+            self.shared.alive()?;
+            let in_progress = self.shared.checkpoint.clone().try_lock_owned();
+            let in_progress = in_progress.map_err(|_| JournalError::CheckpointUnderWay)?;
+            self.shared.admit(upto)?;
+            let shared = self.shared.clone();
+            let write = move || {
+                let _guard = in_progress;
+                let mut content = Vec::new();
+                snapshot(&mut content).map_err(|error| error.to_string())?;
+                shared.log().add_snapshot(upto, content.into());
+                Ok(())
+            };
+            let written = tokio::task::spawn_blocking(write).await;
+            self.shared.alive()?;
+            let failed = |reason: String| JournalError::Checkpoint {
+                requested: upto,
+                reason: reason.into(),
+            };
+            written.map_err(|error| failed(error.to_string()))?.map_err(failed)
+        })
     }
 
     fn log_bytes(&self) -> u64 {
@@ -239,7 +255,9 @@ impl Journal for MemoryJournal {
         u64::MAX
     }
 
-    async fn shutdown(&self) {
-        self.kill("the journal was shut down");
+    fn shutdown(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.kill("the journal was shut down");
+        })
     }
 }

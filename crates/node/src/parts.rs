@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use journal::raft::Raft;
+use journal::Group;
 use output::OutputSources;
 use query::events::Ring;
 use query::{HistoryReader, View, Watchers};
@@ -29,7 +29,7 @@ use crate::traces::Traces;
 pub(crate) struct Parts {
     /// This node's identity, credentials and connections to its peers.
     pub(crate) this_node: Arc<NodeIdentity>,
-    pub(crate) journal: Arc<Raft>,
+    pub(crate) journal: Arc<dyn Group>,
     pub(crate) leader: LeaderClient,
     /// Clock and disk health of the voters.
     pub(crate) health: watch::Receiver<HealthReport>,

@@ -91,11 +91,11 @@ impl CheckpointSchedule {
 }
 
 /// The maintenance task.
-pub(crate) struct Task<J> {
+pub(crate) struct Task {
     pub(crate) storage: StorageConfig,
     pub(crate) node: NodeId,
     pub(crate) disk: Arc<Disk>,
-    pub(crate) journal: Arc<J>,
+    pub(crate) journal: Arc<dyn Journal>,
     pub(crate) output: Arc<Store>,
     pub(crate) tails: Arc<Tails>,
     pub(crate) views: watch::Receiver<Arc<View>>,
@@ -104,7 +104,7 @@ pub(crate) struct Task<J> {
     pub(crate) metrics: Arc<Metrics>,
 }
 
-impl<J: Journal> Task<J> {
+impl Task {
     /// Runs until the node stops.
     pub(crate) async fn run(self) {
         let mut held = false;

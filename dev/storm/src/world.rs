@@ -19,6 +19,7 @@ use crate::history::Tally;
 use crate::host::{HostSpec, host_of, job_name, name};
 use crate::rng::{Rng, seed_process};
 use crate::shared::{Counts, Phase, Shared};
+use journal::Group;
 
 /// The duration of the hostile phase.
 const HOSTILE: Duration = Duration::from_secs(20);

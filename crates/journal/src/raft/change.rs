@@ -5,7 +5,6 @@
 //! and the new set have to agree.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
@@ -13,72 +12,12 @@ use openraft::{BasicNode, ChangeMembers};
 
 use super::raft_core::Core;
 use super::types::Metrics;
-use crate::{Leadership, Member};
+use crate::{ChangeError, Leadership, Member, Progress};
 
 /// How many entries a member may lag behind to become a voter.
 const BEHIND_MAX: u64 = 1000;
 /// How long a change may wait for its majorities.
 const CHANGES_WITHIN: Duration = Duration::from_secs(20);
-
-/// The replication state of another member, as seen by the leader.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Progress {
-    /// The number of the member.
-    pub number: u64,
-    /// How many entries it lags behind; `None` until it has reported its position to this leader.
-    pub behind: Option<u64>,
-    /// The time since it last answered this leader; before its first answer, the time since this leader was
-    /// elected.
-    pub silent: Duration,
-    /// It has lost entries that it had acknowledged, and no longer counts towards a majority.
-    pub lost: bool,
-}
-
-/// Why the membership was not changed.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum ChangeError {
-    /// Ask the leader instead.
-    #[error("this node does not lead the journal's group, so it cannot change who takes part")]
-    NotLeader,
-    /// Only one change can run at a time.
-    #[error("another change of who takes part is under way; ask again when it has ended")]
-    UnderWay,
-    /// There is no such member.
-    #[error("member {number:x} takes no part in the journal's group; add it first")]
-    Unknown {
-        /// The number that was given.
-        number: u64,
-    },
-    /// A voter cannot be removed directly.
-    #[error("member {number:x} votes; promote others in its place first")]
-    Votes {
-        /// The number that was given.
-        number: u64,
-    },
-    /// This number of voters is not allowed.
-    #[error("a group has 1, 3 or 5 voters, not {count}")]
-    Count {
-        /// The number of voters that were given.
-        count: usize,
-    },
-    /// As a voter, this member would delay every commit.
-    #[error("member {number:x} is {behind} entries behind; it can vote when it has caught up")]
-    Behind {
-        /// The number that was given.
-        number: u64,
-        /// How many entries it lags behind.
-        behind: u64,
-    },
-    /// The change may or may not take effect; the membership will show it.
-    #[error("the change is not confirmed by a majority yet: it may still come about")]
-    Unconfirmed,
-    /// The journal has stopped.
-    #[error("the journal is dead: {reason}")]
-    Dead {
-        /// Why, for the operator.
-        reason: Arc<str>,
-    },
-}
 
 /// Changes the membership, and reports how far the members have got.
 pub(crate) struct Members {

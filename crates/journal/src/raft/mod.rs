@@ -11,9 +11,10 @@
 //! ```
 //!
 //! Openraft makes the decisions, `crate::log` stores the data, and this module connects the two behind the
-//! [`Journal`] trait. Snapshots are made by the caller, through checkpoints; openraft is informed of them and
-//! then allows the log to be trimmed. The module knows no addresses, certificates or protocols: see
-//! [`Transport`].
+//! [`Journal`], [`crate::Group`] and [`crate::Consensus`] traits.
+//!
+//! Snapshots are made by the caller, through checkpoints; openraft is informed of them and then allows the
+//! log to be trimmed. The module knows no addresses, certificates or protocols: see [`Transport`].
 //!
 //! It never hangs on a dead Raft core, and never answers in its place: any failure, be it of the disk or a
 //! panic, results in [`Leadership::Dead`].
@@ -24,6 +25,7 @@ mod change;
 mod checkpoint;
 mod config;
 mod election;
+mod group;
 mod membership;
 mod network;
 mod offline;
@@ -42,8 +44,7 @@ mod wire;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::pin::Pin;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -52,11 +53,9 @@ use age::Age;
 use barrier::{Barriers, Unconfirmed};
 use bytes::Bytes;
 use change::Members;
-pub use change::{ChangeError, Progress};
 use checkpoint::Checkpoints;
 pub use config::{Cluster, Config, Start, Timing};
 use election::{Elections, LeaderContact};
-pub use membership::{GroupMember, Membership};
 pub use offline::{Recovered, recover_as_only_voter, restore, set_aside};
 use open::{open_files, options, refused, settings};
 use openraft::BasicNode;
@@ -64,7 +63,7 @@ use openraft::error::{ClientWriteError, RaftError};
 use raft_core::Core;
 use receive::MessageHandler;
 use source::JournalFiles;
-use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::sync::{Semaphore, watch};
 use transport::{Link, NoTransport};
 pub use transport::{MESSAGE_BYTES_MAX, ResponseFuture, Transport, Unreachable};
 use types::Record;
@@ -72,7 +71,7 @@ use types::Record;
 use crate::free_space::FreeSpace;
 use crate::log::Disk;
 use crate::{
-    Index, Journal, JournalError, LeaderId, Leadership, Member, OpenError, ProposeError,
+    BoxFuture, Index, Journal, JournalError, LeaderId, Leadership, OpenError, ProposeError,
     RECORD_BYTES_MAX, Snapshot, Subscription, simulated,
 };
 
@@ -128,7 +127,7 @@ impl Raft {
         disk: Disk,
         config: Config,
         transport: Arc<dyn Transport>,
-    ) -> Pin<Box<dyn Future<Output = Result<Self, OpenError>> + Send>> {
+    ) -> BoxFuture<'static, Result<Self, OpenError>> {
         Box::pin(Self::start(disk, config, transport))
     }
 
@@ -190,91 +189,6 @@ impl Raft {
         self.core.raft.initialize(only_member).await.map_err(|error| refused(&error))
     }
 
-    /// The identity of this journal within its group.
-    pub fn member(&self) -> Member {
-        self.core.link.me
-    }
-
-    /// The members of the group, as far as this member knows.
-    pub fn membership(&self) -> watch::Receiver<Membership> {
-        self.core.shared.membership.subscribe()
-    }
-
-    /// Adds a learner, which receives all entries but does not vote. Does nothing if it is already a member.
-    pub async fn add_learner(&self, member: Member) -> Result<(), ChangeError> {
-        self.members.add_learner(member).await
-    }
-
-    /// Makes exactly these members the voters. Previous voters that are not among them become learners.
-    pub async fn promote(&self, voters: BTreeSet<u64>) -> Result<(), ChangeError> {
-        self.members.promote(voters).await
-    }
-
-    /// Removes a learner. A voter has to be replaced first, with `promote`.
-    pub async fn remove(&self, number: u64) -> Result<(), ChangeError> {
-        self.members.remove(number).await
-    }
-
-    /// The replication state of the other members; empty if this member does not lead.
-    pub fn progress(&self) -> Vec<Progress> {
-        self.members.progress()
-    }
-
-    /// Whether this member is the only voter, so that it can continue without any other.
-    pub fn is_only_voter(&self) -> bool {
-        let metrics = self.core.raft.metrics();
-        let metrics = metrics.borrow();
-        metrics.membership_config.voter_ids().eq([self.core.link.me.number()])
-    }
-
-    /// Handles a message from another member and returns the answer, which also reports invalid messages.
-    /// `from` is the node named in the sender's certificate.
-    pub async fn receive(&self, from: u64, message: Bytes) -> Bytes {
-        self.handler.receive(from, message).await
-    }
-
-    /// Receives and installs a snapshot from another member: its head, then chunks until the channel closes.
-    pub async fn receive_snapshot(
-        &self,
-        from: u64,
-        head: Bytes,
-        chunks: mpsc::Receiver<Bytes>,
-    ) -> Bytes {
-        self.handler.receive_snapshot(from, head, chunks).await
-    }
-
-    /// Steps down and lets other members go first. Does nothing if this member does not lead.
-    ///
-    /// Proposals in flight may or may not be committed by the next leader. The only voter of a group becomes
-    /// the leader again immediately.
-    pub async fn resign(&self) {
-        self.elections.resign().await;
-    }
-
-    /// Starts no election for at least this long; this member still votes.
-    pub fn defer_elections(&self, longer: Duration) {
-        self.elections.defer_elections(longer);
-    }
-
-    /// Sets how to look up the last applied entry. Until this is called, committed entries count as applied.
-    pub fn track_applied(&self, applied: impl Fn() -> Index + Send + Sync + 'static) {
-        self.elections.age.track_applied(applied);
-    }
-
-    /// How stale the applied state is: it may lack changes acknowledged within this time, but no older ones.
-    /// `None` if no leader has been heard from since the journal was opened.
-    ///
-    /// A leader that is partitioned from the majority together with this member is believed until it steps
-    /// down.
-    pub fn age(&self) -> Option<Duration> {
-        self.elections.age()
-    }
-
-    /// Switches to another incarnation of the cluster. Messages of all others are rejected from now on.
-    pub fn set_incarnation(&self, incarnation: u64) {
-        self.core.link.set_incarnation(incarnation);
-    }
-
     async fn write(&self, leader: LeaderId, record: Bytes) -> Result<Index, ProposeError> {
         let permits = (record.len() as u32 >> 10) + 1;
         let permit = self.in_flight.acquire_many(permits.min(self.in_flight_max)).await;
@@ -331,16 +245,22 @@ impl Raft {
 }
 
 impl Journal for Raft {
-    async fn propose(&self, leader: LeaderId, record: Bytes) -> Result<Index, ProposeError> {
-        if record.len() > RECORD_BYTES_MAX {
-            return Err(ProposeError::TooLarge { bytes: record.len() });
-        }
-        tokio::select! {
-            biased;
-            written = self.write(leader, record) => written,
-            () = self.deposed(leader) => Err(ProposeError::Unknown),
-            reason = self.core.shared.dead() => Err(ProposeError::Dead { reason }),
-        }
+    fn propose(
+        &self,
+        leader: LeaderId,
+        record: Bytes,
+    ) -> BoxFuture<'_, Result<Index, ProposeError>> {
+        Box::pin(async move {
+            if record.len() > RECORD_BYTES_MAX {
+                return Err(ProposeError::TooLarge { bytes: record.len() });
+            }
+            tokio::select! {
+                biased;
+                written = self.write(leader, record) => written,
+                () = self.deposed(leader) => Err(ProposeError::Unknown),
+                reason = self.core.shared.dead() => Err(ProposeError::Dead { reason }),
+            }
+        })
     }
 
     fn follow(&self, after: Index) -> Subscription {
@@ -359,20 +279,26 @@ impl Journal for Raft {
         self.core.shared.leadership.subscribe()
     }
 
-    async fn barrier(&self) -> Result<Index, JournalError> {
-        let leads = self.core.shared.leadership.borrow().clone();
-        if let Some(reason) = leads.dead() {
-            return Err(JournalError::Dead { reason });
-        }
-        tokio::select! {
-            biased;
-            confirmed = self.confirm() => confirmed,
-            reason = self.core.shared.dead() => Err(JournalError::Dead { reason }),
-        }
+    fn barrier(&self) -> BoxFuture<'_, Result<Index, JournalError>> {
+        Box::pin(async move {
+            let leads = self.core.shared.leadership.borrow().clone();
+            if let Some(reason) = leads.dead() {
+                return Err(JournalError::Dead { reason });
+            }
+            tokio::select! {
+                biased;
+                confirmed = self.confirm() => confirmed,
+                reason = self.core.shared.dead() => Err(JournalError::Dead { reason }),
+            }
+        })
     }
 
-    async fn checkpoint(&self, upto: Index, snapshot: Snapshot) -> Result<(), JournalError> {
-        self.checkpoints.make(upto, snapshot).await
+    fn checkpoint(
+        &self,
+        upto: Index,
+        snapshot: Snapshot,
+    ) -> BoxFuture<'_, Result<(), JournalError>> {
+        Box::pin(self.checkpoints.make(upto, snapshot))
     }
 
     fn log_bytes(&self) -> u64 {
@@ -383,10 +309,12 @@ impl Journal for Raft {
         self.free_space.free_bytes()
     }
 
-    async fn shutdown(&self) {
-        self.core.shared.publish(Leadership::Dead("the journal was shut down".into()));
-        self.ended.store(true, Ordering::Relaxed);
-        end(self.checkpoints.clone()).await;
+    fn shutdown(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.core.shared.publish(Leadership::Dead("the journal was shut down".into()));
+            self.ended.store(true, Ordering::Relaxed);
+            end(self.checkpoints.clone()).await;
+        })
     }
 }
 

@@ -10,12 +10,12 @@ use std::sync::{Arc, mpsc};
 use openraft::BasicNode;
 
 use super::config::Config;
-use super::membership::{GroupMember, group_members};
+use super::membership::group_members;
 use super::open::{Opened, open_files, options};
 use super::types::{RaftMembership, StoredMembership, encode_membership, log_id};
 use crate::log::{Disk, DiskError, Entry, EntryId, Kind, OpenError, Vote, lock};
 use crate::snapshot::SnapshotHeader;
-use crate::{Index, LeaderId, Member, Snapshot};
+use crate::{GroupMember, Index, LeaderId, Member, Snapshot};
 
 /// The result of a recovery.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -8,10 +8,10 @@ use openraft::error::Fatal;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
-use super::membership::{self, Membership};
+use super::membership;
 use super::types::{Metrics, StoredMembership};
 use crate::follow::CommitState;
-use crate::{Index, LeaderId, Leadership};
+use crate::{Index, LeaderId, Leadership, Membership};
 
 /// How long to wait for the Raft core's own reason after it has ended.
 const FINAL_ERROR_WITHIN: Duration = Duration::from_secs(1);

@@ -2,8 +2,6 @@
 //! transports the journal's messages as opaque bytes, and authenticates their senders.
 
 use std::collections::BTreeMap;
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -21,7 +19,7 @@ use crate::blocking::Blocking;
 pub const MESSAGE_BYTES_MAX: usize = crate::RECORD_BYTES_MAX + (64 << 10);
 
 /// The future answer to a message.
-pub type ResponseFuture<'a> = Pin<Box<dyn Future<Output = Result<Bytes, Unreachable>> + Send + 'a>>;
+pub type ResponseFuture<'a> = crate::BoxFuture<'a, Result<Bytes, Unreachable>>;
 
 /// Transports messages to other nodes.
 ///

@@ -17,8 +17,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use journal::raft::Raft;
-use journal::{Journal, Leadership};
+use journal::Group;
+use journal::Leadership;
 use model::NodeId;
 use peer::journal_number;
 use proto::peer::{HealthRequest, request, response};
@@ -98,7 +98,7 @@ struct Answers {
 /// The task that checks the voters.
 pub(crate) struct HealthMonitor {
     pub(crate) node: NodeId,
-    pub(crate) journal: Arc<Raft>,
+    pub(crate) journal: Arc<dyn Group>,
     pub(crate) leader: LeaderClient,
     pub(crate) contacts: Arc<Contacts>,
     pub(crate) clock: Clock,

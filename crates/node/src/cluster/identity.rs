@@ -16,7 +16,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use journal::raft;
 use model::{ClusterId, NodeId, Roles};
 use peer::files::{IdentityFiles, OwnCertificate};
 use peer::{
@@ -27,6 +26,7 @@ use uuid::Uuid;
 
 use super::config::{ClusterConfig, Join, advertised_address};
 use super::contacts::Contacts;
+use super::recovery::set_journal_aside;
 use crate::data_dir::{DataDir, Identity, write_durably};
 use crate::error::StartError;
 
@@ -114,7 +114,7 @@ async fn join_again(
                 _ => return load(data_dir, files, identity, config),
             },
         };
-        set_aside(data_dir)?;
+        set_journal_aside(&data_dir.path)?;
         return finish_join(data_dir, files, joined, config, &joining);
     };
     // After a restore or recovery the cluster has forgotten its nodes, which the directory cannot
@@ -315,25 +315,6 @@ pub(crate) const TEMPORARILY_UNAVAILABLE: &str = "not just now: ";
 
 fn is_temporary(why: &str) -> bool {
     why.starts_with(TEMPORARILY_UNAVAILABLE)
-}
-
-/// Moves the journal and history of another incarnation aside, where an operator can inspect them.
-fn set_aside(data_dir: &DataDir) -> Result<(), StartError> {
-    let journal = data_dir.path.join("journal");
-    if journal.exists() {
-        raft::set_aside(&journal)?;
-    }
-    let history = data_dir.path.join("history");
-    let aside = (1..).map(|number| data_dir.path.join(format!("history-aside-{number}")));
-    let mut aside = aside;
-    let aside = aside.find(|path| !path.exists()).unwrap_or_default();
-    match std::fs::rename(&history, &aside) {
-        Ok(()) => Ok(()),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
-        Err(source) => {
-            Err(StartError::DataDir { path: history, what: "cannot set it aside", source })
-        }
-    }
 }
 
 impl NodeIdentity {

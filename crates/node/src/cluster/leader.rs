@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use journal::raft::Raft;
-use journal::{Journal, LeaderId, Leadership};
+use journal::Group;
+use journal::{LeaderId, Leadership};
 use model::{Attempt, NodeId, Refused};
 use peer::{CallError, Dialer, journal_number};
 use prost::Message;
@@ -37,7 +37,7 @@ pub(crate) enum LeaderLocation {
 #[derive(Clone)]
 pub(crate) struct LeaderClient {
     pub(crate) node: NodeId,
-    pub(crate) journal: Arc<Raft>,
+    pub(crate) journal: Arc<dyn Group>,
     pub(crate) dialer: Arc<Dialer>,
 }
 

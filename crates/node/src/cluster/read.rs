@@ -5,8 +5,8 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
 
-use journal::raft::Progress;
-use journal::{Journal, JournalError};
+use journal::JournalError;
+use journal::Progress;
 use model::{Refused, RunId};
 use proto::peer::{Barrier, request, response};
 use query::View;

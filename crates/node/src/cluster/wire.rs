@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use journal::raft::Progress;
+use journal::Progress;
 use machine::{Answer, AppliedJob};
 use model::{Refused, RunId};
 use proto::peer::committed::Plain;

@@ -40,9 +40,9 @@ const OLDEST_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
 const IDLE: Duration = Duration::from_secs(3600);
 
 /// The task of the control part.
-pub(crate) struct Task<J> {
+pub(crate) struct Task {
     control: Control,
-    journal: Arc<J>,
+    journal: Arc<dyn Journal>,
     follow: Subscription,
     leadership: watch::Receiver<Leadership>,
     /// Whether this node's clock is good enough to set the cluster's time.
@@ -86,15 +86,15 @@ pub(crate) struct PlanRequest {
     placement_input: PlacementInput,
 }
 
-impl<J: Journal> Task<J> {
+impl Task {
     pub(crate) fn new(
         config: Config,
-        journal: Arc<J>,
+        journal: Arc<dyn Journal>,
         follow: Subscription,
         channels: Channels,
         metrics: Arc<Metrics>,
         traces: Option<Arc<Traces>>,
-    ) -> Task<J> {
+    ) -> Task {
         let Channels { inputs, local_sessions, own_inputs, publish, planner, health } = channels;
         Task {
             control: Control::new(config),
@@ -120,7 +120,7 @@ impl<J: Journal> Task<J> {
     }
 
     /// Replaces the clock.
-    pub(crate) fn with_clock(self, clock: Clock) -> Task<J> {
+    pub(crate) fn with_clock(self, clock: Clock) -> Task {
         Task { clock, ..self }
     }
 

@@ -4,7 +4,7 @@ use std::sync::atomic::AtomicU32;
 
 use bytes::Bytes;
 use journal::mem::MemoryJournal;
-use journal::{Index, JournalError, Snapshot};
+use journal::{BoxFuture, Index, JournalError, Snapshot};
 use model::ClusterId;
 use proto::session::{Heartbeat, Hello, ToControl, to_control};
 
@@ -20,16 +20,22 @@ struct UnconfirmedJournal {
 }
 
 impl Journal for UnconfirmedJournal {
-    async fn barrier(&self) -> Result<Index, JournalError> {
-        let less = |left: u32| left.checked_sub(1);
-        match self.unconfirmed.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less) {
-            Ok(_) => Err(JournalError::NotLeader { current: None }),
-            Err(_) => self.journal.barrier().await,
-        }
+    fn barrier(&self) -> BoxFuture<'_, Result<Index, JournalError>> {
+        Box::pin(async move {
+            let less = |left: u32| left.checked_sub(1);
+            match self.unconfirmed.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less) {
+                Ok(_) => Err(JournalError::NotLeader { current: None }),
+                Err(_) => self.journal.barrier().await,
+            }
+        })
     }
 
-    async fn propose(&self, leader: LeaderId, record: Bytes) -> Result<Index, ProposeError> {
-        self.journal.propose(leader, record).await
+    fn propose(
+        &self,
+        leader: LeaderId,
+        record: Bytes,
+    ) -> BoxFuture<'_, Result<Index, ProposeError>> {
+        Box::pin(self.journal.propose(leader, record))
     }
 
     fn follow(&self, after: Index) -> Subscription {
@@ -48,8 +54,12 @@ impl Journal for UnconfirmedJournal {
         self.journal.leadership()
     }
 
-    async fn checkpoint(&self, upto: Index, snapshot: Snapshot) -> Result<(), JournalError> {
-        self.journal.checkpoint(upto, snapshot).await
+    fn checkpoint(
+        &self,
+        upto: Index,
+        snapshot: Snapshot,
+    ) -> BoxFuture<'_, Result<(), JournalError>> {
+        Box::pin(self.journal.checkpoint(upto, snapshot))
     }
 
     fn log_bytes(&self) -> u64 {
@@ -60,8 +70,8 @@ impl Journal for UnconfirmedJournal {
         self.journal.free_bytes()
     }
 
-    async fn shutdown(&self) {
-        self.journal.shutdown().await;
+    fn shutdown(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.journal.shutdown())
     }
 }
 
@@ -74,7 +84,7 @@ struct Harness {
 }
 
 /// A control part that leads its journal. The first `unconfirmed` barriers fail.
-fn task(unconfirmed: u32) -> (Task<UnconfirmedJournal>, Harness) {
+fn task(unconfirmed: u32) -> (Task, Harness) {
     let journal =
         UnconfirmedJournal { journal: MemoryJournal::new(1), unconfirmed: unconfirmed.into() };
     let (inputs, inbox) = mpsc::channel(100);

@@ -6,8 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use history::History;
-use journal::Journal;
-use journal::raft::Raft;
+use journal::Group;
 use model::NodeId;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
@@ -35,7 +34,7 @@ pub(crate) struct Gauges {
     pub(crate) heard: Arc<AtomicU64>,
     /// See [`super::Leases`].
     pub(crate) oldest_heartbeat_ms: Arc<AtomicU64>,
-    pub(crate) journal: Arc<Raft>,
+    pub(crate) journal: Arc<dyn Group>,
     pub(crate) history: Arc<History>,
     pub(crate) write_error: watch::Receiver<Option<String>>,
     pub(crate) supervisor_pid: watch::Receiver<u32>,

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use journal::raft::Progress;
+use journal::Progress;
 use model::{NodeId, Refused};
 use peer::journal_number;
 use query::{ElementStatus, NodeStatus, View};
@@ -51,7 +51,7 @@ impl Nodes<'_> {
 
     /// The nodes with a vote or leadership that other nodes could take over if they were drained.
     pub(crate) fn handing_over(&self, view: &View, progress: &[Progress]) -> BTreeSet<NodeId> {
-        voters::handing_over(&self.leader.journal, &view.state, progress)
+        voters::handing_over(&*self.leader.journal, &view.state, progress)
     }
 
     async fn statuses(&self, view: &View, progress: &[Progress]) -> Vec<NodeStatus> {
@@ -65,7 +65,7 @@ impl Nodes<'_> {
             return nodes;
         }
         let handing_over = self.handing_over(view, progress);
-        let silent = voters::silent(&self.leader.journal, progress);
+        let silent = voters::silent(&*self.leader.journal, progress);
         let coverage = self.repair.coverage(&view.state, &silent).await;
         for node in nodes.iter_mut().filter(|node| is_control(node.id)) {
             let Some(drain) = &mut node.drain else { continue };

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use journal::{Journal, Leadership};
+use journal::Leadership;
 use model::NodeId;
 use peer::renew;
 use proto::peer::{Keys, request, response};
@@ -280,7 +280,7 @@ fn spawn_cluster(config: &Config, data_dir: &DataDir, parts: &Parts, this_node: 
     tokio::spawn(announcement.run(parts.peers.committer.clone(), parts.views.clone()));
     let voters = VoterManager {
         node: this_node.node(),
-        journal: parts.journal.clone(),
+        journal: parts.peers.consensus.clone(),
         control: parts.inputs.clone(),
         views: parts.views.clone(),
         voter_timeout: config.cluster_config.voter_timeout,

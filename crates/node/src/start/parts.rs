@@ -7,7 +7,7 @@ use std::sync::Arc;
 use files::lists::Lists;
 use history::{History, Settings};
 use journal::raft::Raft;
-use journal::{Journal, Subscription, SyncObserver, raft};
+use journal::{Consensus, Group, Subscription, SyncObserver, raft};
 use model::NodeId;
 use peer::JournalTransport;
 use query::{HistoryReader, View};
@@ -63,7 +63,7 @@ pub(super) fn build_parts(
     config: &Config,
     data_dir: &Path,
     this_node: Arc<NodeIdentity>,
-    journal: Arc<Raft>,
+    journal: Arc<dyn Consensus>,
     metrics: Arc<Metrics>,
     clock: Clock,
 ) -> Result<(Arc<Parts>, BackgroundTasks, Option<TraceRecords>), StartError> {
@@ -74,13 +74,30 @@ pub(super) fn build_parts(
     let (traces, traced) = config.traced.map(|sample| Traces::new(sample, dropped.clone())).unzip();
     let (views_tx, views) = watch::channel(Arc::new(View::default()));
     let applied_views = views.clone();
-    journal.track_applied(move || applied_views.borrow().state.applied());
+    journal.track_applied(Box::new(move || applied_views.borrow().state.applied()));
     let (inputs, inbox) = mpsc::channel(INPUTS_MAX);
     let health = spawn_health_monitor(&this_node, &leader, &clock, &stores.disk);
     let (sessions, local_sessions) = session_server(&this_node, &leader, &inputs, &stores);
     let pace = Arc::new(Pace::default());
     let state = StateReader::new(leader.clone(), views.clone(), pace.clone());
-    let peers = peer_service(config, data_dir, &this_node, sessions, &stores, state, &clock);
+    let credentials = this_node.credentials.clone();
+    let peer_listener = PeerListener::new(data_dir, config.cluster_config.clone(), credentials);
+    let peers = PeerService {
+        this_node: this_node.clone(),
+        committer: Committer::new(leader.clone(), inputs.clone(), state.views()),
+        copies: copy_server(&this_node, &stores, &state),
+        state,
+        leader: leader.clone(),
+        consensus: journal.clone(),
+        sessions: Arc::new(sessions),
+        files: stores.files.clone(),
+        peer_listener: Arc::new(peer_listener),
+        certificate_life: config.cluster_config.certificate_life,
+        clock: clock.clone(),
+        disk: stores.disk.clone(),
+        is_started: Default::default(),
+        api_handler: Default::default(),
+    };
     let (sender, publish_inbox) = mpsc::channel(PUBLISH_MAX);
     let parts = Parts {
         this_node,
@@ -127,7 +144,7 @@ fn open_stores(
     let history = Arc::new(open_history(config, data_dir)?);
     let (history_writer, history_thread) = HistoryWriter::new(history.clone(), metrics.clone());
     let journal = leader.journal.clone();
-    let holders = Holders::new(this_node.contacts.clone(), move || copies_needed(&journal));
+    let holders = Holders::new(this_node.contacts.clone(), move || journal.copies_needed());
     let lists = ItemLists::new(open_lists(data_dir)?, holders.clone(), this_node.dialer.clone());
     let stores = Stores {
         disk: Arc::new(Disk::new(data_dir.to_owned())),
@@ -166,43 +183,18 @@ fn session_server(
     (server, received)
 }
 
-fn peer_service(
-    config: &Config,
-    data_dir: &Path,
-    this_node: &Arc<NodeIdentity>,
-    sessions: SessionServer,
-    stores: &Stores,
-    state: StateReader,
-    clock: &Clock,
-) -> PeerService {
-    let (leader, credentials) = (sessions.leader.clone(), this_node.credentials.clone());
-    let peer_listener = PeerListener::new(data_dir, config.cluster_config.clone(), credentials);
+fn copy_server(this_node: &Arc<NodeIdentity>, stores: &Stores, state: &StateReader) -> CopyServer {
     let kept = Kept {
         files: stores.files.clone(),
         lists: stores.lists.local.clone(),
         outputs: stores.outputs.clone(),
         history: stores.history.unlimited(),
     };
-    let repair = Arc::new(Repair::new(this_node.clone(), state.views(), kept));
-    PeerService {
-        this_node: this_node.clone(),
-        committer: Committer::new(leader.clone(), sessions.control.clone(), state.views()),
-        state,
-        leader,
-        sessions: Arc::new(sessions),
-        copies: CopyServer {
-            lists: stores.lists.clone(),
-            history: stores.history.unlimited(),
-            tails: stores.outputs.tails.clone(),
-            repair,
-        },
-        files: stores.files.clone(),
-        peer_listener: Arc::new(peer_listener),
-        certificate_life: config.cluster_config.certificate_life,
-        clock: clock.clone(),
-        disk: stores.disk.clone(),
-        is_started: Default::default(),
-        api_handler: Default::default(),
+    CopyServer {
+        lists: stores.lists.clone(),
+        history: stores.history.unlimited(),
+        tails: stores.outputs.tails.clone(),
+        repair: Arc::new(Repair::new(this_node.clone(), state.views(), kept)),
     }
 }
 
@@ -304,13 +296,13 @@ fn spawn_control(config: &Config, parts: &Parts, channels: control::Channels, cl
         // harm.
         sole_voter: (!this_node.identity.joined)
             .then(|| this_node.node())
-            .filter(|_| is_alone(&parts.journal)),
+            .filter(|_| is_alone(&*parts.journal)),
         level: machine::LEVEL,
     };
     let control = control::Task::new(
         reactor_config,
         parts.journal.clone(),
-        follow(&parts.stores.history.unlimited(), &parts.journal),
+        follow(&parts.stores.history.unlimited(), &*parts.journal),
         channels,
         parts.metrics.clone(),
         parts.traces.clone(),
@@ -326,25 +318,18 @@ fn spawn_control(config: &Config, parts: &Parts, channels: control::Channels, cl
     });
 }
 
-fn is_alone(journal: &Raft) -> bool {
+fn is_alone(journal: &dyn Group) -> bool {
     let membership = journal.membership();
     let membership = membership.borrow();
     !membership.voters().any(|role| role.number != journal.member().number())
 }
 
 /// Entries whose facts are missing in history are read again, as far as the journal still has them.
-fn follow(history: &History, journal: &Raft) -> Subscription {
+fn follow(history: &History, journal: &dyn Group) -> Subscription {
     match history.durable_index() >= journal.newest_snapshot_index() {
         true => journal.follow_from_snapshot(),
         false => journal.follow(0),
     }
-}
-
-/// On how many machines data has to be, so that it survives whatever the journal survives.
-fn copies_needed(journal: &Raft) -> usize {
-    let voters = journal.membership().borrow().sets.iter().map(|set| set.len()).max();
-    // A cluster survives the loss of any node but its only voter.
-    if journal.is_only_voter() { 1 } else { 2.max(voters.unwrap_or_default() / 2 + 1) }
 }
 
 fn open_lists(data_dir: &Path) -> Result<Arc<Lists>, StartError> {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use journal::raft::Raft;
+use journal::Group;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
@@ -18,7 +18,7 @@ const REMOVED: &str = "this node was removed from the cluster; what it runs ends
 /// again what the worker part stops. If there are other voters, one of them takes over the lead.
 pub(super) fn spawn_shutdown(
     mut down: watch::Receiver<bool>,
-    control: Option<(mpsc::Sender<Input>, Arc<Raft>)>,
+    control: Option<(mpsc::Sender<Input>, Arc<dyn Group>)>,
     closed: watch::Sender<bool>,
 ) {
     tokio::spawn(async move {

@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use journal::raft::{ChangeError, Cluster, Config, Raft, Start};
-use journal::{Delivery, Index, Journal, LeaderId, Leadership};
+use journal::ChangeError;
+use journal::raft::{Cluster, Config, Raft, Start};
+use journal::{Consensus, Delivery, Group as _, Index, Journal, LeaderId, Leadership};
 use peer::{JournalTransport, Roles, journal_number};
 use tempfile::TempDir;
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt;
 use http_body_util::BodyExt;
+use journal::Consensus;
 use journal::raft::Raft;
 use model::{ClusterId, NodeId};
 use peer::files::{IdentityFiles, OwnCertificate};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use journal::raft::Raft;
-use journal::{Journal, Leadership};
+use journal::{Consensus, Group as _, Journal, Leadership};
 use reactor::voters::{Group, Step, next_step};
 
 use super::names::name;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use journal::raft::Raft;
+use journal::{Consensus, Group};
 use tokio::sync::mpsc;
 
 use super::names::{host_of, name};

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use journal::raft::{Cluster, Config, Raft, Start, Timing};
-use journal::{Journal, Leadership};
+use journal::{Consensus, Group, Journal, Leadership};
 use model::ClusterId;
 use node::simulated::{Prepared, Running, Setup};
 use tokio::sync::{mpsc, watch};

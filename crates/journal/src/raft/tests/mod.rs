@@ -19,6 +19,7 @@ use super::*;
 use crate::conformance::{
     self, read_until, record, wait_for_leader, wait_until_dead, with_timeout,
 };
+use crate::{ChangeError, Consensus, Group as _, Member, Membership};
 
 fn config(dir: &Path) -> Config {
     Config { dir: dir.to_owned(), node: 7, segment_bytes: 64 << 10, ..Config::default() }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use journal::{Journal, Leadership};
+use journal::Leadership;
 use machine::Members;
 use model::{NodeId, Roles};
 use proto::peer::{Contacts, request, response};

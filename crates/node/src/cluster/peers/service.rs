@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use journal::Journal;
+use journal::Consensus;
 use model::{Items, NodeId, Refused, SupervisorId};
 use peer::service::{JoiningNode, Refused as ServiceRefusal, ResponseFuture};
 use peer::{CertificateDer, CertificateInfo, Identity, PublicKey, Service, journal_number};
@@ -41,6 +41,8 @@ use crate::disk::Disk;
 pub(crate) struct PeerService {
     pub(crate) this_node: Arc<NodeIdentity>,
     pub(crate) leader: LeaderClient,
+    /// Takes the messages of the other members of the journal's group.
+    pub(crate) consensus: Arc<dyn Consensus>,
     pub(crate) state: StateReader,
     pub(crate) committer: Committer,
     pub(crate) sessions: Arc<SessionServer>,
@@ -203,7 +205,7 @@ impl Service for PeerService {
         message: Bytes,
     ) -> ResponseFuture<'_, Result<Bytes, ServiceRefusal>> {
         Box::pin(async move {
-            Ok(self.leader.journal.receive(journal_number(from.identity.node), message).await)
+            Ok(self.consensus.receive(journal_number(from.identity.node), message).await)
         })
     }
 
@@ -215,7 +217,7 @@ impl Service for PeerService {
     ) -> ResponseFuture<'_, Result<Bytes, ServiceRefusal>> {
         Box::pin(async move {
             let from = journal_number(from.identity.node);
-            Ok(self.leader.journal.receive_snapshot(from, head, chunks).await)
+            Ok(self.consensus.receive_snapshot(from, head, chunks).await)
         })
     }
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use journal::raft::{Membership, Progress};
-use journal::{Journal, Leadership};
+use journal::Leadership;
+use journal::{Membership, Progress};
 use model::{ClusterId, NodeId, Refused, Roles};
 use peer::ca::fingerprint_text;
 use peer::files::certificate_pem;
@@ -228,7 +228,7 @@ impl Cluster<'_> {
         let is_gone =
             |one: &&Progress| one.lost || one.silent >= Duration::from_millis(REACHABLE_MS);
         let gone = progress.iter().filter(is_gone).map(|one| one.number).collect();
-        let silent = voters::silent(&self.leader.journal, progress);
+        let silent = voters::silent(&*self.leader.journal, progress);
         let coverage = self.repair.coverage(&view.state, &silent).await;
         let missing = coverage.missing();
         let copies = (!missing.is_empty()).then(|| coverage.complete());

@@ -7,8 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use journal::raft::{ChangeError, Membership, Progress, Raft};
-use journal::{Journal, Leadership, Member};
+use journal::{ChangeError, Consensus, Leadership, Member, Membership, Progress};
 use machine::State;
 use model::NodeId;
 use peer::journal_number;
@@ -29,7 +28,7 @@ const LEASE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The task that manages the voters.
 pub(crate) struct VoterManager {
     pub(crate) node: NodeId,
-    pub(crate) journal: Arc<Raft>,
+    pub(crate) journal: Arc<dyn Consensus>,
     pub(crate) control: mpsc::Sender<Input>,
     pub(crate) views: watch::Receiver<Arc<View>>,
     pub(crate) voter_timeout: Duration,
@@ -163,7 +162,7 @@ fn group(
 
 /// The nodes that the leader has not heard from for so long that they may be down, by their numbers
 /// in the journal.
-pub(crate) fn silent(journal: &Raft, progress: &[Progress]) -> BTreeSet<u64> {
+pub(crate) fn silent(journal: &dyn journal::Group, progress: &[Progress]) -> BTreeSet<u64> {
     let membership = journal.membership().borrow().clone();
     let silent = progress.iter().filter(|one| one.silent >= Duration::from_millis(REACHABLE_MS));
     let member = |one: &Progress| membership.members.iter().find(|role| role.number == one.number);
@@ -173,7 +172,7 @@ pub(crate) fn silent(journal: &Raft, progress: &[Progress]) -> BTreeSet<u64> {
 /// The drained nodes that still have to hand over their vote or the lead, and can do so. `progress`
 /// comes from the leader, whichever node that is.
 pub(crate) fn handing_over(
-    journal: &Raft,
+    journal: &dyn journal::Group,
     state: &State,
     progress: &[Progress],
 ) -> BTreeSet<NodeId> {

@@ -3,6 +3,8 @@
 use std::io;
 use std::path::Path;
 
+use journal::raft;
+
 use super::error::Error;
 use super::notes::Incarnations;
 use super::steps::set_aside;
@@ -50,4 +52,22 @@ pub(crate) async fn rejoin(dir: &Path, incarnation: u16) -> Result<(), StartErro
             source: io::Error::other(error),
         },
     })
+}
+
+/// Moves the journal and history of another incarnation aside, where an operator can inspect them.
+pub(crate) fn set_journal_aside(dir: &Path) -> Result<(), StartError> {
+    let journal = dir.join("journal");
+    if journal.exists() {
+        raft::set_aside(&journal)?;
+    }
+    let history = dir.join("history");
+    let mut aside = (1..).map(|number| dir.join(format!("history-aside-{number}")));
+    let aside = aside.find(|path| !path.exists()).unwrap_or_default();
+    match std::fs::rename(&history, &aside) {
+        Ok(()) => Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        Err(source) => {
+            Err(StartError::DataDir { path: history, what: "cannot set it aside", source })
+        }
+    }
 }

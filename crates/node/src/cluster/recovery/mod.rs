@@ -20,7 +20,7 @@ mod steps;
 mod tests;
 
 pub use error::Error;
-pub(crate) use incarnation::{begin_incarnation, highest, rejoin};
+pub(crate) use incarnation::{begin_incarnation, highest, rejoin, set_journal_aside};
 pub(crate) use notes::check_finished;
 pub use recover::{Recovered, recover};
 pub use restore::{Restore, Restored, restore};

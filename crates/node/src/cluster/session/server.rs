@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::StreamExt;
-use journal::{Journal, Leadership};
+use journal::Leadership;
 use model::{NodeId, Refused};
 use output::{Inbound, TailReplicator};
 use peer::service::Refused as ServiceRefusal;
