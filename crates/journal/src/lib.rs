@@ -45,7 +45,7 @@ pub use entry::{CommittedEntry, Index, LeaderId, RECORD_BYTES_MAX};
 pub use error::{JournalError, ProposeError};
 pub use follow::{Delivery, Subscription};
 pub use group::{ChangeError, Consensus, Group, GroupMember, Membership, Progress};
-pub use leader::Leadership;
+pub use leader::{Leadership, while_leading};
 pub use log::{DiskError, OpenError, SyncObserver, UnusableSnapshot};
 pub use member::Member;
 pub use snapshot::{Snapshot, SnapshotReader};

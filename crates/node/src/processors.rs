@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use journal::Leadership;
+use journal::{Leadership, while_leading};
 use machine::{Node, State};
 use model::{Attempt, Element, NodeId, RunId};
 use query::View;
@@ -36,17 +36,8 @@ pub(crate) struct Logs {
 
 impl Processors {
     /// Runs until the journal ends. The worker parts end when this node stops to lead, and their jobs go on.
-    pub(crate) async fn run(self, mut leadership: watch::Receiver<Leadership>) {
-        loop {
-            let leads = match &*leadership.borrow_and_update() {
-                Leadership::Dead(_) => return,
-                now => matches!(now, Leadership::Leader(_)),
-            };
-            tokio::select! {
-                changed = leadership.changed() => if changed.is_err() { return },
-                () = self.host_all(), if leads => return,
-            }
-        }
+    pub(crate) async fn run(self, leadership: watch::Receiver<Leadership>) {
+        while_leading(leadership, || self.host_all()).await;
     }
 
     async fn host_all(&self) {

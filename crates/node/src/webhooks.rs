@@ -8,7 +8,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use journal::Leadership;
+use journal::{Leadership, while_leading};
 use machine::LEVEL_ALERTS;
 use model::SecretRef;
 use model::instant::{rfc3339_ms, rfc3339_seconds};
@@ -56,17 +56,8 @@ impl Webhooks {
     }
 
     /// Runs until the journal ends. Deliveries are dropped when this node stops to lead.
-    pub(crate) async fn run(self: Arc<Self>, mut leadership: watch::Receiver<Leadership>) {
-        loop {
-            let leads = match &*leadership.borrow_and_update() {
-                Leadership::Dead(_) => return,
-                now => matches!(now, Leadership::Leader(_)),
-            };
-            tokio::select! {
-                changed = leadership.changed() => if changed.is_err() { return },
-                () = self.clone().deliver_all(), if leads => return,
-            }
-        }
+    pub(crate) async fn run(self: Arc<Self>, leadership: watch::Receiver<Leadership>) {
+        while_leading(leadership, || self.clone().deliver_all()).await;
     }
 
     /// Delivers what waits and what is added, until there are no more views.
