@@ -85,7 +85,7 @@ impl Modify for Common {
     }
 }
 
-/// Operations whose body is optional.
+/// Operations whose body is optional: it has only the author and the reason, or is a list that may be empty.
 const BODY_OPTIONAL: &[&str] = &[
     "cancel_run",
     "hold_run",
@@ -103,6 +103,7 @@ const BODY_OPTIONAL: &[&str] = &[
     "run_schedule",
     "remove_secret",
     "create_ticket",
+    "upload_list",
 ];
 
 fn refusals(path: &str, operation: &mut Operation) {
@@ -127,7 +128,6 @@ fn refusals(path: &str, operation: &mut Operation) {
     }
     if let Some(body) = &mut operation.request_body {
         let id = operation.operation_id.as_deref().unwrap_or_default();
-        // A body that has only the author and the reason is optional.
         if let (true, RefOr::T(body)) = (BODY_OPTIONAL.contains(&id), body) {
             body.required = Some(Required::False);
         }
