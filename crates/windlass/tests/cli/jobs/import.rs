@@ -115,7 +115,9 @@ fn a_disabled_job_is_paused_and_has_its_template() {
     refused(node.windlass(&["import", "nomad", "a.hcl"]), open);
     let import = || done(node.windlass(&["import", "nomad", "a.hcl", "--set", "var.word=hi"]));
     import();
-    assert!(import().ends_with("a: unchanged, version 2\n"));
+    let again = import();
+    let last = again.lines().last().unwrap();
+    assert!(last.starts_with("a: unchanged, version 2; a stays paused ("), "{again}");
     assert!(done(node.windlass(&["schedule", "ls"])).contains("paused"));
     assert_eq!(node.windlass(&["ps", "--all", "--json"]).json()["runs"], serde_json::json!([]));
     assert_eq!(done(node.windlass(&["run", "a"])), "a.sh\nhi\n");
