@@ -23,8 +23,9 @@ const USAGE: &str = "\
 usage: cargo xtask <chore>
 
   tidy                      check the rules for code and documentation
-  test [--all] [-- FILTER…] build the binary, run the tests, end with a count;
-                            `--all` includes those that take minutes
+  test [--all] [--no-skip] [-- FILTER…]
+                            build the binary, run the tests, end with a count; `--all` includes those that
+                            take minutes, and `--no-skip` fails if a test cannot run on this machine
   bench [--pairs N] [--scale SHARE] [--binary PATH] [WORK…]
                             build as for the packages and print the table of speeds; all works by default:
                             idle, array, latency; submit, durable, crowd, chain, noop, history,

@@ -87,7 +87,10 @@ mod tests {
         let place = std::env::temp_dir().join(format!("xtask-disk-{}", std::process::id()));
         let disk = Disk::make(&place, 16).unwrap();
         fs::write(disk.directory().join("file"), "text").unwrap();
-        assert!(disk.what().contains("16 MiB") || disk.what().contains("plain"));
+        if disk.kind.is_none() {
+            testkit::skip("needs root to mount a disk");
+        }
+        assert!(disk.what().contains(if disk.kind.is_some() { "16 MiB" } else { "plain" }));
         disk.remove().unwrap();
         assert!(!place.exists());
     }

@@ -24,11 +24,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Builds the binary, runs the tests that match `args`, and prints a summary.
 pub(crate) fn run(args: &[String]) -> Result<ExitCode> {
-    let (with_long, args) = match args.split_first() {
-        Some((first, rest)) if first == "--all" => (true, rest),
-        _ => (false, args),
-    };
-    let filter = filter(args)?;
+    let Options { with_long, may_skip, filter } = Options::parse(args)?;
     // A test that is asked for by name runs in any case.
     let long = if with_long || !filter.is_empty() { Long::Run } else { Long::LeaveOut };
     let binaries = std::thread::scope(|scope| {
@@ -43,8 +39,37 @@ pub(crate) fn run(args: &[String]) -> Result<ExitCode> {
             println!("    {source} {tests}");
         }
     }
+    let skips_fail = !may_skip && summary.has_skipped();
+    if skips_fail {
+        println!(
+            "\nerror: with `--no-skip` every test has to run: give the skipped ones what they need"
+        );
+    }
     print!("{summary}");
-    Ok(if summary.is_good() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(if summary.is_good() && !skips_fail { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// The arguments of `cargo xtask test`.
+#[derive(Debug, PartialEq, Eq)]
+struct Options<'a> {
+    with_long: bool,
+    may_skip: bool,
+    filter: &'a [String],
+}
+
+impl Options<'_> {
+    fn parse(args: &[String]) -> Result<Options<'_>> {
+        let mut options = Options { with_long: false, may_skip: true, filter: &[] };
+        for (at, arg) in args.iter().enumerate() {
+            match arg.as_str() {
+                "--all" => options.with_long = true,
+                "--no-skip" => options.may_skip = false,
+                "--" => return Ok(Options { filter: &args[at + 1..], ..options }),
+                _ => bail!("`{arg}` is not understood: a filter stands behind `--`"),
+            }
+        }
+        Ok(options)
+    }
 }
 
 /// What to do with tests that take minutes.
@@ -65,14 +90,6 @@ fn install() {
         if let Err(error) = done {
             eprintln!("warning: what the tests need is not all there, {what}: {error:#}");
         }
-    }
-}
-
-fn filter(args: &[String]) -> Result<&[String]> {
-    match args.split_first() {
-        None => Ok(args),
-        Some((first, rest)) if first == "--" => Ok(rest),
-        Some((first, _)) => bail!("`{first}` is not understood: a filter stands behind `--`"),
     }
 }
 
@@ -141,9 +158,16 @@ mod tests {
     #[test]
     fn a_filter_follows_two_dashes() {
         let args = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>();
-        assert!(filter(&args(&[])).unwrap().is_empty());
-        assert_eq!(filter(&args(&["--", "name"])).unwrap(), ["name"]);
-        assert!(filter(&args(&["name"])).is_err());
+        assert_eq!(
+            Options::parse(&[]).unwrap(),
+            Options { with_long: false, may_skip: true, filter: &[] }
+        );
+        let all = args(&["--no-skip", "--all", "--", "name"]);
+        assert_eq!(
+            Options::parse(&all).unwrap(),
+            Options { with_long: true, may_skip: false, filter: &all[3..] }
+        );
+        assert!(Options::parse(&args(&["name"])).is_err());
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //!
 //! Parses the output of the standard test harness. Anything that cannot be parsed counts as a failure.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::process::ExitStatus;
 
@@ -13,6 +14,10 @@ pub(super) struct Summary {
     /// The number of failures when the previous binary ended.
     failed_before: u64,
     failing: Vec<String>,
+    /// The tests that could not run, each with its reason.
+    skipped: Vec<String>,
+    /// Those of the current binary by name, until its `test result:` follows.
+    skipping: BTreeMap<String, String>,
     /// The current test binary, as named by cargo.
     running: String,
     /// The latest list under `failures:`, used when its `test result:` follows.
@@ -29,6 +34,10 @@ impl Summary {
             if let Some(package) = package_of(name) {
                 self.running = format!("{package}, {}", self.running);
             }
+        } else if let Some((name, reason)) =
+            line.strip_prefix(testkit::SKIPPED).and_then(|rest| rest.split_once(": "))
+        {
+            self.skipping.entry(name.to_owned()).or_insert_with(|| reason.to_owned());
         } else if line == "failures:" {
             // The heading appears twice: before the outputs and before the names. Only the second list matters.
             self.listed.clear();
@@ -48,6 +57,7 @@ impl Summary {
             self.failing.push(format!("{} ended without a failed test: {status}", self.running));
         }
         self.failed_before = self.failed;
+        self.skipping.clear();
     }
 
     /// Adds the counts of binaries that ran in parallel.
@@ -56,11 +66,17 @@ impl Summary {
         self.failed += other.failed;
         self.failed_before = self.failed;
         self.failing.extend(other.failing);
+        self.skipped.extend(other.skipped);
     }
 
     /// Whether tests ran and all of them passed.
     pub(super) fn is_good(&self) -> bool {
         self.failed == 0 && self.passed > 0
+    }
+
+    /// Whether a test could not run.
+    pub(super) fn has_skipped(&self) -> bool {
+        !self.skipped.is_empty()
     }
 
     fn read_result(&mut self, counts: &str) {
@@ -71,6 +87,13 @@ impl Summary {
             let running = &self.running;
             self.failing.extend(self.listed.iter().map(|name| format!("{name} ({running})")));
         }
+        // The harness has counted these as passed, unless they failed in the part that ran.
+        for (name, reason) in std::mem::take(&mut self.skipping) {
+            if !self.listed.contains(&name) {
+                self.passed = self.passed.saturating_sub(1);
+                self.skipped.push(format!("{name} ({}): {reason}", self.running));
+            }
+        }
         self.listed.clear();
         self.is_listing = false;
     }
@@ -79,16 +102,19 @@ impl Summary {
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f)?;
-        if !self.failing.is_empty() {
-            writeln!(f, "failing tests:")?;
+        for (title, tests) in [("skipped", &self.skipped), ("failing", &self.failing)] {
+            if !tests.is_empty() {
+                writeln!(f, "{title} tests:\n    {}", tests.join("\n    "))?;
+            }
         }
-        for name in &self.failing {
-            writeln!(f, "    {name}")?;
-        }
-        if self.passed + self.failed == 0 {
+        if self.passed + self.failed == 0 && !self.has_skipped() {
             writeln!(f, "no test ran: does the filter match any?")?;
         }
-        writeln!(f, "{} passed, {} failed", self.passed, self.failed)
+        write!(f, "{} passed, {} failed", self.passed, self.failed)?;
+        if self.has_skipped() {
+            write!(f, ", {} skipped", self.skipped.len())?;
+        }
+        writeln!(f)
     }
 }
 
@@ -169,6 +195,21 @@ test result: FAILED. 1 passed; 2 failed; 0 ignored; 0 measured; 0 filtered out; 
         assert!(summary.to_string().ends_with("10 passed, 1 failed\n"));
         summary.ended(ExitStatus::from_raw(9));
         assert!(summary.to_string().ends_with("10 passed, 2 failed\n"));
+    }
+
+    #[test]
+    fn skipped_tests_are_named_once_and_do_not_pass() {
+        let skip = format!("{}a::b: needs root: it mounts\n", testkit::SKIPPED);
+        let mut summary = Summary::default();
+        summary.add(read(&GOOD.replace("test a::b", &format!("{skip}{skip}test a::b")), true));
+        assert!(summary.is_good() && summary.has_skipped());
+        assert_eq!(
+            summary.to_string(),
+            "\nskipped tests:\n    a::b (model, unittests src/lib.rs): needs root: it mounts\n\
+             4 passed, 0 failed, 1 skipped\n"
+        );
+        let failed = read(&format!("{skip}{BAD}"), false);
+        assert!(failed.to_string().ends_with("\n1 passed, 2 failed\n"), "{failed}");
     }
 
     #[test]

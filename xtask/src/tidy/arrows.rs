@@ -24,12 +24,15 @@ const CRATES: &[CrateRule] = &[
     CrateRule { name: "proto", may_use: &["model"] },
     // Checks executors by their protocol alone, so that it fits those in every higher layer.
     CrateRule { name: "conformance", may_use: &["model", "proto"] },
-    CrateRule { name: "journal", may_use: &[] },
+    CrateRule { name: "journal", may_use: &["testkit"] },
     // Uses typed facts, which makes a million of them small, and searchable by state without decoding.
     CrateRule { name: "history", may_use: &["model"] },
     CrateRule { name: "machine", may_use: &["model", "proto"] },
     CrateRule { name: "container", may_use: &["model", "proto"] },
-    CrateRule { name: "runner", may_use: &["model", "proto", "conformance", "container"] },
+    CrateRule {
+        name: "runner",
+        may_use: &["model", "proto", "conformance", "container", "testkit"],
+    },
     CrateRule { name: "reactor", may_use: &["model", "timetable", "proto", "machine"] },
     // Transports messages between nodes without interpreting them; of the journal it only handles bytes.
     CrateRule { name: "peer", may_use: &["model", "proto", "journal"] },
@@ -38,6 +41,7 @@ const CRATES: &[CrateRule] = &[
     CrateRule { name: "webhook", may_use: &[] },
     CrateRule { name: "dashboard", may_use: &[] },
     CrateRule { name: "browser", may_use: &[] },
+    CrateRule { name: "testkit", may_use: &[] },
     // Uses `reactor` to explain placement by the rules that decide it.
     CrateRule {
         name: "query",
@@ -95,6 +99,7 @@ const CRATES: &[CrateRule] = &[
         may_use: &[
             "api",
             "browser",
+            "testkit",
             "container",
             "document",
             "files",
@@ -126,7 +131,7 @@ const CRATES: &[CrateRule] = &[
         ],
     },
     // Independent of the other crates, so that it builds in seconds. `bench` starts Windlass as a program.
-    CrateRule { name: "xtask", may_use: &["browser"] },
+    CrateRule { name: "xtask", may_use: &["browser", "testkit"] },
 ];
 
 /// The directory of the crates that are not part of the program. Those in `crates` may use them only in tests.

@@ -156,8 +156,12 @@ mod tests {
     use std::process::{Command, Stdio};
     use std::time::{Duration, Instant};
 
+    use testkit::skip;
+
     use super::super::mounts::Mounts;
     use super::*;
+
+    const NEEDS_ROOT: &str = "needs root to create a cgroup";
 
     /// Keeps moving between cgroups, and creates and removes some of them.
     const MOVES: &str = r#"sub enter { open F, ">", "$_[0]/cgroup.procs"; syswrite F, 0; close F }
@@ -166,8 +170,7 @@ mod tests {
 
     /// Checks a cgroup while a process moves around in it, and after that process has ended.
     fn check(base: PathBuf, freezes: bool) {
-        // Usually only root can create one.
-        let Ok(pool) = Cgroups::open(base.clone(), freezes) else { return };
+        let Ok(pool) = Cgroups::open(base.clone(), freezes) else { return skip(NEEDS_ROOT) };
         let cgroup = pool.make("1").unwrap();
         let mut command = Command::new("perl");
         command.args(["-e", MOVES]).current_dir(&cgroup.path).stdout(Stdio::piped());
@@ -189,20 +192,23 @@ mod tests {
 
     #[test]
     fn a_process_that_moves_between_cgroups_is_never_missed() {
-        let Some((own, true)) = Mounts::read().v1() else { return };
+        let Some((own, true)) = Mounts::read().v1() else {
+            return skip("needs the freezer of cgroup v1");
+        };
         let name = format!("windlass-test-{}", std::process::id());
         check(own.join(&name), true);
         let pids = own.to_string_lossy().replace("/freezer", "/pids");
-        if Path::new(&pids).is_dir() {
-            check(Path::new(&pids).join(name), false);
+        if !Path::new(&pids).is_dir() {
+            return skip("needs the controller `pids` of cgroup v1");
         }
+        check(Path::new(&pids).join(name), false);
     }
 
     #[test]
     fn a_cgroup_that_existed_briefly_is_noticed() {
-        let Some((own, freezes)) = Mounts::read().v1() else { return };
+        let Some((own, freezes)) = Mounts::read().v1() else { return skip("needs cgroup v1") };
         let base = own.join(format!("windlass-test-times-{}", std::process::id()));
-        let Ok(pool) = Cgroups::open(base, freezes) else { return };
+        let Ok(pool) = Cgroups::open(base, freezes) else { return skip(NEEDS_ROOT) };
         let cgroup = pool.make("1").unwrap();
         let before = fstat(&cgroup.dir).unwrap();
         assert!(is_same(&before, &fstat(&cgroup.dir).unwrap()));

@@ -189,7 +189,7 @@ fn a_failed_start_reports_the_reason() {
 #[test]
 fn a_task_runs_as_the_user_it_is_told_to() {
     if !rustix::process::getuid().is_root() {
-        return;
+        return testkit::skip("needs root to run a task as another user");
     }
     let mut node = Node::new();
     let mut start = node.start_message(&task(&["sleep", "1000"]), &[1]);

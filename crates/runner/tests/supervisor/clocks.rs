@@ -84,7 +84,7 @@ fn a_start_that_survives_sigkill_makes_the_node_degraded() {
     let freezer = Path::new("/sys/fs/cgroup/freezer");
     let mut node = Node::new();
     if node.hello.containment != "cgroup-v2" || !freezer.exists() {
-        return;
+        return testkit::skip("needs root, and cgroup v2 beside the freezer of v1");
     }
     let Some(hanging) = HangingProgram::new(&node, "hangs") else { return };
     let stuck = freezer.join(format!("stuck-{}", node.id));

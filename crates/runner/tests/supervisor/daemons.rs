@@ -143,7 +143,7 @@ fn a_task_that_survives_sigkill_makes_the_node_degraded() {
     let freezer = std::path::Path::new("/sys/fs/cgroup/freezer");
     let mut node = Node::new();
     if node.hello.containment != "cgroup-v2" || !freezer.exists() {
-        return;
+        return testkit::skip("needs root, and cgroup v2 beside the freezer of v1");
     }
     let stuck = freezer.join(format!("stuck-{}", node.id));
     std::fs::create_dir(&stuck).unwrap();

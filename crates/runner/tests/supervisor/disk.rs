@@ -87,8 +87,7 @@ fn read(node: &Node, index: u32, outcome: &Outcome) -> Vec<Chunk> {
 fn on_a_full_disk_tasks_go_on_and_output_resumes_with_free_space() {
     let mut node = Node::with(None, 8000);
     let Some(tmpfs) = Tmpfs::over(&node.path("output"), "4m") else {
-        eprintln!("mounting is refused here; the same is tested with a disk made up");
-        return;
+        return testkit::skip("needs root to mount a tmpfs");
     };
     let gate = node.path("gate").display().to_string();
     let flood = "head -c 3000000 /dev/zero";

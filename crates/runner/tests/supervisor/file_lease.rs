@@ -15,7 +15,7 @@ const F_SETSIG: i32 = 10;
 pub(crate) struct FileLease(File);
 
 impl FileLease {
-    /// Takes a lease on a file that is open nowhere else; `None` if the file system has no leases.
+    /// Takes a lease on a file that is open nowhere else. Skips the test if the file system has no leases.
     pub(crate) fn new(file: File) -> Option<FileLease> {
         // SAFETY: plain system calls. The signal for the holder is one that is ignored by default.
         let leased = unsafe {
@@ -23,7 +23,7 @@ impl FileLease {
             libc::fcntl(file.as_raw_fd(), libc::F_SETLEASE, libc::F_WRLCK)
         };
         if leased != 0 {
-            eprintln!("no leases on this file system: {}", std::io::Error::last_os_error());
+            testkit::skip(&format!("needs file leases: {}", std::io::Error::last_os_error()));
         }
         (leased == 0).then_some(FileLease(file))
     }

@@ -42,7 +42,7 @@ fn running_out_of_descriptors_is_temporary() {
 #[test]
 fn too_many_processes_of_a_user_is_temporary() {
     if !rustix::process::getuid().is_root() {
-        return;
+        return testkit::skip("needs root to run a task as another user");
     }
     let mut node = Node::new();
     let start = |node: &mut Node, index| {

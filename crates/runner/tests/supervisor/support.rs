@@ -134,11 +134,13 @@ impl Node {
         Node::start_by(GUARD, Some(kind), 4000)
     }
 
-    /// A node on a machine whose systemd reports `state`; `None` if there is no systemd, or without
-    /// root, which faking it takes.
+    /// A node on a machine whose systemd reports `state`. Skips the test if that cannot be faked.
     pub(crate) fn with_systemd_state(state: &str, kind: Kind) -> Option<Node> {
-        let there = Path::new("/usr/bin/systemctl").exists() && rustix::process::getuid().is_root();
-        let dir = there.then(|| tempfile::tempdir().unwrap())?;
+        if !Path::new("/usr/bin/systemctl").exists() || !rustix::process::getuid().is_root() {
+            testkit::skip("needs `/usr/bin/systemctl`, and root to mount a fake over it");
+            return None;
+        }
+        let dir = tempfile::tempdir().unwrap();
         let script = dir.path().join("systemctl");
         std::fs::write(&script, format!("#!/bin/sh\necho {state}\n")).unwrap();
         std::fs::set_permissions(&script, std::os::unix::fs::PermissionsExt::from_mode(0o755))

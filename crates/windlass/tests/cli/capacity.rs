@@ -150,8 +150,9 @@ fn capacity_respects_cgroups_and_cpu_affinity() {
     let beta = Joined::new(&alpha, &before, "worker", &[]);
     let capacity = node(&alpha, "beta")["capacity"].take();
     assert_eq!(capacity["cpu_milli"], 1_000);
-    if !cgroups.0.is_empty() {
-        assert_eq!(capacity["memory_bytes"], 128 << 20);
+    if cgroups.0.is_empty() {
+        return testkit::skip("needs root and the controller `memory` of cgroup v1");
     }
+    assert_eq!(capacity["memory_bytes"], 128 << 20);
     drop(beta);
 }

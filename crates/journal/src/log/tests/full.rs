@@ -120,8 +120,7 @@ impl Drop for Btrfs {
 #[test]
 fn allocated_space_survives_copy_on_write() {
     let Some(btrfs) = Btrfs::new() else {
-        eprintln!("a btrfs cannot be made here; that a full disk is waited for is tested without");
-        return;
+        return testkit::skip("needs `mkfs.btrfs`, and root to mount btrfs from a loop device");
     };
     let env = Env::new();
     let dir = btrfs.at.path().join("journal");

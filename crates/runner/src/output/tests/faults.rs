@@ -313,8 +313,7 @@ impl Drop for Tmpfs {
 #[test]
 fn on_a_full_file_system_every_lost_byte_is_counted() {
     let Some(tmpfs) = Tmpfs::new("128k") else {
-        eprintln!("mounting is refused here; the same is tested with a disk made up");
-        return;
+        return testkit::skip("needs root to mount a tmpfs");
     };
     let config = Config { own_file_bytes: 64 << 10, ..small_config(&tmpfs.0) };
     let mut harness = Harness::new(config);

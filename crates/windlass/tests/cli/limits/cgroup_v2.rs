@@ -7,6 +7,9 @@ use std::process::{Command, Stdio};
 
 #[test]
 fn limits_hold_on_a_machine_with_only_cgroup_v2() {
+    if !cfg!(target_arch = "x86_64") {
+        return testkit::skip("needs x86-64, as the emulated machine is one");
+    }
     let program = Path::new(env!("CARGO_BIN_EXE_windlass"));
     let kernel = program.ancestors().nth(2).unwrap().join("kernel");
     assert!(kernel.join("boot").exists(), "there is no kernel; `cargo xtask test` fetches one");

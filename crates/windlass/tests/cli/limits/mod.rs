@@ -1,6 +1,5 @@
 //! Limits, GPUs and measured load on real nodes. Limits need root.
 
-#[cfg(target_arch = "x86_64")]
 mod cgroup_v2;
 
 use std::process::Command;

@@ -1,6 +1,4 @@
 //! Simulates another machine by a network namespace with its own link.
-//!
-//! This needs root and `ip`. Without them the test is skipped, and the other tests in this directory have to suffice.
 
 use std::fs;
 use std::path::PathBuf;
@@ -78,8 +76,7 @@ impl Drop for Machine {
 #[test]
 fn a_client_on_another_machine_calls_by_name_and_by_address() {
     let Some(machine) = Machine::new() else {
-        println!("there are no network namespaces here");
-        return;
+        return testkit::skip("needs `ip`, and root to create a network namespace");
     };
     let api = format!("{}:0", machine.here);
     let node = Home::new().up_listening_at(&api, &["--api-name", "alpha.test"]);
