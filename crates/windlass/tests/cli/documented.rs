@@ -11,8 +11,7 @@ use crate::node::{Home, Node};
 
 const END: &str = "@@@ end of command ";
 /// Commands that are skipped, each with the reason.
-const LEFT_OUT: [(&str, &str); 5] = [
-    ("git clone ", "it is cloned already"),
+const LEFT_OUT: [(&str, &str); 4] = [
     ("cargo ", "the binary is built already"),
     ("windlass up", "the node is up already, and this would not end"),
     ("export PATH=", "the test has a path of its own"),
