@@ -12,9 +12,7 @@ use super::{install, version};
 use crate::workspace;
 
 /// For the program only, so that its dependencies can be shared with other builds.
-///
-/// Static and without relocations at startup (docs/adr/0026-fixed-addresses.md).
-const FLAGS: [&str; 3] = ["target-feature=+crt-static", "relocation-model=static", "strip=symbols"];
+const FLAGS: [&str; 2] = ["target-feature=+crt-static", "strip=symbols"];
 
 /// Crates that are optimized for the simulation only. A quick build for tests does not need that.
 const SIMULATED: [&str; 4] = ["machine", "model", "proto", "reactor"];

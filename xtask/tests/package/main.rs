@@ -46,7 +46,13 @@ fn the_binary_is_static_and_the_package_can_be_installed_and_removed() {
     let dir = tempfile::tempdir().unwrap();
     package(dir.path(), &["deb"], None);
     let binary = file(dir.path(), "-linux");
-    assert!(is_static(&std::fs::read(&binary).unwrap()));
+    let elf = std::fs::read(&binary).unwrap();
+    assert!(is_static(&elf));
+    assert_eq!(
+        elf[16..18],
+        3_u16.to_le_bytes(),
+        "its type is not `ET_DYN`: it has fixed addresses"
+    );
 
     let machine = Machine::new();
     let deb = file(dir.path(), ".deb");

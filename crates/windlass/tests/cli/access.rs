@@ -151,3 +151,11 @@ async fn the_older_reflection_protocol_is_supported() {
     let found = answer.message_response;
     assert!(matches!(found, Some(MessageResponse::FileDescriptorResponse(_))), "{found:?}");
 }
+
+#[test]
+fn the_program_is_loaded_at_a_random_address() {
+    /// The type of a position-independent program in the header of ELF.
+    const ET_DYN: u16 = 3;
+    let elf = std::fs::read(env!("CARGO_BIN_EXE_windlass")).unwrap();
+    assert_eq!(elf[16..18], ET_DYN.to_ne_bytes());
+}
