@@ -2,8 +2,8 @@
 //! validation of jobs and the explanations for users all ask here.
 
 use model::{
-    By, Constraint, Controllers, Counted, GpuUse, JobSpec, Placement, Requirements, Resources,
-    TaskSpec, gpus,
+    By, Capabilities, Constraint, Controllers, Counted, GpuUse, JobSpec, Placement, Requirements,
+    Resources, TaskSpec, gpus,
 };
 
 use crate::node::Node;
@@ -18,9 +18,9 @@ pub struct Demand<'a> {
     pub placement: Placement,
     /// Everything else; `None` for nothing, as for most tasks.
     pub requirements: Option<&'a Requirements>,
-    /// Whether a processor could run it. That depends on its job too, so nothing outside of this
+    /// What the node must be able to do. That depends on its job too, so nothing outside of this
     /// crate can make a demand without one.
-    pub(crate) is_plain: bool,
+    pub(crate) capabilities: Capabilities,
 }
 
 /// A node, and how much of it is taken.
@@ -62,8 +62,8 @@ pub enum Misfit {
     OtherNode,
     /// The labels of the node do not meet this constraint.
     Constraint(Constraint),
-    /// The node is a processor, and the task is more than a plain command.
-    NotPlain,
+    /// The task needs these capabilities, which the node lacks.
+    Unsupported(Capabilities),
     /// The node, or its supervisor, has a version that is too old for the task.
     Version,
     /// The task requires these limits to be enforced, and the node cannot do that.
@@ -93,7 +93,7 @@ impl<'a> Demand<'a> {
             wants: task.resources,
             placement: task.placement,
             requirements,
-            is_plain: job.is_plain() && task.is_plain(),
+            capabilities: Capabilities::needed_by(job, task),
         }
     }
 
@@ -109,7 +109,7 @@ impl<'a> Demand<'a> {
             wants: shape.wants,
             placement: shape.placement,
             requirements,
-            is_plain: shape.is_plain,
+            capabilities: shape.capabilities,
         }
     }
 
@@ -168,9 +168,10 @@ impl<'a> Room<'a> {
         let (capacity, wants) = (self.node.capacity, demand.wants);
         let limit = demand.placement.limit(capacity);
         let mut most = most;
-        if self.node.processor.is_some() && !demand.is_plain {
+        let lacking = demand.capabilities.without(self.node.capabilities());
+        if lacking != Capabilities::NONE {
             demand.requirements.map_or(Ok(()), |requirements| self.node.accepts(requirements))?;
-            return Err(Misfit::NotPlain);
+            return Err(Misfit::Unsupported(lacking));
         }
         if let Some(requirements) = demand.requirements {
             most = self.fit_requirements(requirements, most)?;

@@ -8,7 +8,10 @@
 use std::collections::BTreeMap;
 
 use imbl::{OrdMap, OrdSet};
-use model::{Cause, Counted, GpuSet, GpuUse, NodeId, Resources, RunId, SupervisorId, TaskPosition};
+use model::{
+    Capabilities, Cause, Counted, GpuSet, GpuUse, NodeId, Resources, RunId, SupervisorId,
+    TaskPosition,
+};
 
 /// A node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,7 +30,7 @@ pub struct Node {
     pub version: String,
     /// How the node tracks and ends a task's process tree.
     pub containment: String,
-    /// Where it is, if it is a plain HTTP service.
+    /// Where it is, if it is a processor.
     pub processor: Option<std::sync::Arc<proto::job::Processor>>,
     /// The supervisor process that this epoch belongs to.
     pub supervisor: SupervisorId,
@@ -126,6 +129,24 @@ impl Drain {
 impl Node {
     /// The maximum number of prefetched attempts per node.
     pub const PREFETCHED_MAX: u64 = 4096;
+
+    /// Whether its tasks run elsewhere, and the leader acts as its worker part through a driver.
+    pub fn has_driver(&self) -> bool {
+        self.processor.is_some()
+    }
+
+    /// What it can do beyond running a command with its variables.
+    pub fn capabilities(&self) -> Capabilities {
+        match self.processor {
+            Some(_) => Capabilities::NONE,
+            None => Capabilities::ALL,
+        }
+    }
+
+    /// The name of the secret that its driver authenticates with.
+    pub fn driver_secret(&self) -> Option<&str> {
+        Some(&self.processor.as_ref()?.secret.as_ref()?.name)
+    }
 
     /// Whether attempts may be placed on it, provided it is connected and has room.
     pub fn takes_work(&self) -> bool {

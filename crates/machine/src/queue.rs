@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
-use model::{Placement, Requirements, Resources, RunId, TaskPosition, TaskSpec};
+use model::{Capabilities, Placement, Requirements, Resources, RunId, TaskPosition, TaskSpec};
 
 /// The properties of a task that matter for placement.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -21,8 +21,8 @@ pub struct Shape {
     pub placement: Placement,
     /// What else each element requires of its node.
     pub requirements: Option<Arc<Requirements>>,
-    /// Whether a processor could run it.
-    pub is_plain: bool,
+    /// What its node must be able to do.
+    pub capabilities: Capabilities,
 }
 
 impl Shape {
@@ -33,7 +33,7 @@ impl Shape {
             wants: spec.resources,
             placement: spec.placement,
             requirements: spec.requirements(),
-            is_plain: job.is_plain() && spec.is_plain(),
+            capabilities: Capabilities::needed_by(job, spec),
         }
     }
 }

@@ -27,7 +27,7 @@ pub const LEVEL_ATTRIBUTES: u32 = 11;
 /// From this level on, a node may be a processor.
 pub const LEVEL_PROCESSORS: u32 = 10;
 /// From this level on, a pick for a processor is refused if its job names a user or has several tasks.
-pub(crate) const LEVEL_PLAIN_JOBS: u32 = 11;
+pub(crate) const LEVEL_NEEDS_OF_JOBS: u32 = 11;
 /// From this level on, commands can be run inside of tasks.
 pub const LEVEL_EXEC: u32 = 10;
 /// From this level on, a condition that orders a number and a text ends its element as `dead`.

@@ -43,8 +43,8 @@ pub(super) const RULES: &[Rule] = &[
     Rule {
         name: "processor gets any job",
         file: "crates/machine/src/fit.rs",
-        from: "is_plain: job.is_plain() && task.is_plain(),",
-        to: "is_plain: !job.tasks.is_empty() && task.is_plain(),",
+        from: "capabilities: Capabilities::needed_by(job, task),",
+        to: "capabilities: Capabilities::needed_by(&JobSpec { run_as: String::new(), ..job.clone() }, task),",
     },
     Rule {
         name: "no room check",

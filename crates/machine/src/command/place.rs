@@ -1,7 +1,7 @@
 //! `Place`: assigns elements to a node. The leader has chosen the node; every pick is checked again
 //! here, and picks that no longer hold are dropped.
 
-use model::{Fence, NodeId, Resources, RunId};
+use model::{Capabilities, Fence, NodeId, Resources, RunId};
 use proto::record::{Pick, Place};
 
 use super::node_in_epoch;
@@ -10,7 +10,7 @@ use crate::context::Context;
 use crate::event::{Event, PickRefusal};
 use crate::fit::{Demand, NodeLimits, Room};
 use crate::node::{Assigned, Loan, Node};
-use crate::record::{LEVEL_ALLOCATE_AT_ONCE, LEVEL_PLAIN_JOBS};
+use crate::record::{LEVEL_ALLOCATE_AT_ONCE, LEVEL_NEEDS_OF_JOBS};
 use crate::run::{ActiveAttempt, TaskRun};
 use crate::state::State;
 
@@ -85,8 +85,8 @@ fn check(
     }
     let requirements = spec.requirements();
     let mut demand = Demand::new(&run.spec, spec, requirements.as_deref());
-    if context.level < LEVEL_PLAIN_JOBS {
-        demand.is_plain = spec.is_plain();
+    if context.level < LEVEL_NEEDS_OF_JOBS {
+        demand.capabilities = Capabilities::needed_by_task(spec);
     }
     // What elements reserve beyond the others, because `on_oom` has raised their limit.
     let beyond = || {

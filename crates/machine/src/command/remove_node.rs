@@ -46,7 +46,7 @@ pub(crate) fn apply(
     if lives && state.members.is_revoked(node) {
         return Err(Refusal::NotRemovable { node, why: LEASED });
     }
-    let is_revoked = member.is_some() || node_entry.is_some_and(|node| node.processor.is_some());
+    let is_revoked = member.is_some() || node_entry.is_some_and(|node| node.has_driver());
     let full = (is_revoked && !state.members.can_revoke(context.now_ms)).then_some(FULL);
     if let Some(why) = full.or(node_entry.and_then(|node_entry| check(node_entry, remove))) {
         return Err(Refusal::NotRemovable { node, why });
@@ -112,9 +112,9 @@ fn take_out_of_work(
 /// Removes the node from the state, keeps its last epoch, and revokes the certificates of a member.
 fn forget(state: &mut State, node: NodeId, epoch: u64, now_ms: u64) {
     state.epoch_floor = state.epoch_floor.max(epoch);
-    // The worker part of a processor may say hello once more before it ends.
-    let is_processor = state.nodes.remove(&node).is_some_and(|node| node.processor.is_some());
-    if is_processor || state.members.get(node).is_some() {
+    // The worker part that the leader runs for it may say hello once more before it ends.
+    let has_driver = state.nodes.remove(&node).is_some_and(|node| node.has_driver());
+    if has_driver || state.members.get(node).is_some() {
         state.members.revoke(node, now_ms);
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use machine::timers::TaskTimer;
 use machine::{Shape, State, Timer};
-use model::{Placement, Requirements, Resources, RunId, TaskPosition};
+use model::{Capabilities, Placement, Requirements, Resources, RunId, TaskPosition};
 
 /// A queued task: priority, resources, placement, requirements, run and position.
 pub(crate) type QueuedTask =
@@ -29,8 +29,8 @@ pub(crate) fn queue(state: &State) -> Vec<QueuedTask> {
     }
     queue.sort_by_key(|(priority, wants, how, requirements, run, task)| {
         let job = state.run(*run).unwrap().spec.clone();
-        let is_plain = job.is_plain() && job.tasks[*task as usize].is_plain();
-        (Reverse(*priority), *wants, *how, requirements.clone(), is_plain, *run, *task)
+        let needs = Capabilities::needed_by(&job, &job.tasks[*task as usize]);
+        (Reverse(*priority), *wants, *how, requirements.clone(), needs, *run, *task)
     });
     queue
 }

@@ -4,6 +4,7 @@
 //! the rules may change between versions, but a job that was accepted stays accepted.
 
 mod array;
+mod capabilities;
 mod cgroup;
 mod container;
 mod faults;
@@ -12,7 +13,6 @@ pub mod graph;
 mod items;
 mod locks;
 mod placement;
-mod plain;
 mod process;
 mod requirements;
 mod retention;
@@ -31,6 +31,7 @@ use crate::resources::Resources;
 use crate::state::TaskState;
 
 pub use array::ArraySpec;
+pub use capabilities::Capabilities;
 pub use cgroup::{IoLimit, Limits, OnOom};
 pub use container::{Container, Pull, Rootfs, Volume};
 pub(crate) use faults::Faults;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use machine::{Action, LEVEL_EXEC};
-use model::{Attempt, Cause, Refused, TaskState};
+use model::{Attempt, Capabilities, Cause, Refused, TaskState};
 use proto::job::ExecCommand;
 use proto::peer::{OpenExecAt, request};
 use proto::session::OpenExec;
@@ -64,7 +64,8 @@ impl Execs<'_> {
         });
         let (node, number) = live.ok_or_else(not_running)?;
         let name = view.node_name(node);
-        if view.state.node(node).is_some_and(|node| node.processor.is_some()) {
+        let lacks_exec = |node: &machine::Node| !node.capabilities().contains(Capabilities::EXEC);
+        if view.state.node(node).is_some_and(|node| lacks_exec(node)) {
             return Err(Refused::Conflict(format!(
                 "it runs on the processor {name}, whose protocol has no such request"
             )));

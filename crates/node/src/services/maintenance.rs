@@ -270,7 +270,7 @@ fn removal_conflict(view: &View, node: &NodeStatus, force: bool) -> Option<Refus
     let NodeStatus { id, name, .. } = node;
     let worker = view.state.node(*id)?;
     let placed = worker.assigned.len();
-    let (why, hint) = if worker.processor.is_some() {
+    let (why, hint) = if worker.has_driver() {
         if placed == 0 || (force && !view.answers(*id)) {
             return None;
         }

@@ -84,13 +84,9 @@ impl NamedSecrets<'_> {
                 "the job `{id}` uses the secret `{name}`\nhint: change or remove that job first"
             )));
         }
-        let is_token = |node: &&std::sync::Arc<machine::Node>| {
-            node.processor
-                .as_ref()
-                .and_then(|it| it.secret.as_ref())
-                .is_some_and(|secret| secret.name == name)
-        };
-        if let Some(node) = view.state.nodes().values().find(is_token) {
+        if let Some(node) =
+            view.state.nodes().values().find(|node| node.driver_secret() == Some(name))
+        {
             return Err(Refused::Conflict(format!(
                 "the secret `{name}` is the token of node `{}`\nhint: remove that node first",
                 node.name

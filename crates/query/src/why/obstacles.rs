@@ -132,10 +132,10 @@ impl Context<'_> {
                 format!("node {name} does not meet the constraint `{constraint}`"),
                 "submit it again with another `--constraint`, or start the node with other labels",
             ),
-            Misfit::NotPlain => Reason::new(
+            Misfit::Unsupported(lacking) => Reason::new(
                 ReasonCode::NodeExcluded,
-                format!("node {name} is a processor, which runs only plain commands"),
-                "`windlass help processors` lists what a task must do without",
+                format!("node {name} does not support {lacking}"),
+                "submit it again without that; `windlass help processors` lists what a processor lacks",
             ),
             Misfit::Version => Reason::new(
                 ReasonCode::NodeTooOld,

@@ -52,7 +52,7 @@ pub(super) fn groups(
         let name = context.view.node_name(node);
         let mut reason = match state {
             TaskState::Scheduled | TaskState::Unknown
-                if !prefetched && context.is_processor(node) =>
+                if !prefetched && context.has_driver(node) =>
             {
                 at_processor(context, node, &name)
             }
@@ -87,8 +87,8 @@ impl Context<'_> {
         is_later && state.members().get(node).is_none()
     }
 
-    fn is_processor(&self, node: NodeId) -> bool {
-        self.view.state.node(node).is_some_and(|node| node.processor.is_some())
+    fn has_driver(&self, node: NodeId) -> bool {
+        self.view.state.node(node).is_some_and(|node| node.has_driver())
     }
 
     /// The reason for a task whose image is being pulled.

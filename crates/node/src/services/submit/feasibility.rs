@@ -84,9 +84,13 @@ fn fault(nodes: &[&Node], job: &JobSpec, task: &TaskSpec) -> Option<Fault> {
         let problem = format!("no node has {wants}; the most there is: {most}");
         return fault(&format!("resources{which}"), problem);
     }
-    if has(|misfit| *misfit == Misfit::NotPlain).is_some() {
-        let problem = "only processors could take it, and it is more than a plain command; see `windlass help processors`";
-        return fault("nodes", problem.to_owned());
+    if let Some(Misfit::Unsupported(lacking)) =
+        has(|misfit| matches!(misfit, Misfit::Unsupported(_)))
+    {
+        let problem = format!(
+            "the nodes that could take it do not support {lacking}; see `windlass help processors`"
+        );
+        return fault("nodes", problem);
     }
     if let Some(Misfit::Constraint(constraint)) =
         has(|misfit| matches!(misfit, Misfit::Constraint(_)))

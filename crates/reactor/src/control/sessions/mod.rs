@@ -14,7 +14,7 @@ mod placement_input;
 use std::collections::{BTreeMap, BTreeSet};
 
 use machine::{Answer, State};
-use model::{Attempt, Counted, NodeId, Outcome};
+use model::{Attempt, Capabilities, Counted, NodeId, Outcome};
 use proto::record::{self, command::Kind};
 use proto::session::{Hello, LeaseAck, ReportAck, ToControl, Welcome, to_control, to_worker};
 
@@ -131,10 +131,11 @@ impl Sessions {
         self.sole_voter = sole_voter;
     }
 
-    /// The lease that a node should have. 0 for none, as for a processor, which would not keep to it.
+    /// The lease that a node should have. 0 for none, as for one that could not keep to it.
     fn lease_ms(&self, state: &machine::State, node: NodeId) -> u64 {
-        let is_processor = state.node(node).is_some_and(|node| node.processor.is_some());
-        if is_processor || self.sole_voter == Some(node) { 0 } else { self.lease_ms }
+        let can_keep =
+            state.node(node).is_none_or(|node| node.capabilities().contains(Capabilities::LEASE));
+        if !can_keep || self.sole_voter == Some(node) { 0 } else { self.lease_ms }
     }
 
     /// Returns the heartbeat if the message is one.

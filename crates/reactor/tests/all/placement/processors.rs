@@ -1,4 +1,4 @@
-//! A processor gets only plain commands, from the planner and from the machine.
+//! A processor gets only what it supports, from the planner and from the machine.
 
 use machine::{Event, State};
 use model::{JobSpec, TaskSpec};

@@ -21,7 +21,7 @@ Examples:
   windlass node add https://other:7400/processor --name other --slots 100 \\
       --secret other-token --processor-ca other-ca.pem
 
-A processor is an HTTP service that runs plain commands, or another cluster.
+A processor is an HTTP service that runs commands, or another cluster.
 `windlass help processors` describes its protocol. `node rm` removes it.";
 
 #[derive(clap::Args, Debug)]

@@ -156,7 +156,7 @@ fn a_node_conforms() {
 }
 
 #[test]
-fn a_processor_is_a_node_for_plain_commands() {
+fn a_processor_is_a_node_for_the_tasks_that_it_supports() {
     let script = Script::new();
     let node = script.cluster();
     runs_tasks(&node);
@@ -173,15 +173,20 @@ fn a_processor_is_a_node_for_plain_commands() {
         "there is a node `alpha` already",
     );
     refused(line(&node, "secret rm n1"), "is the token of node `n1`");
-    for flags in ["--run-as nobody", "--secret n1", "--memory-max 1G", "--get out"] {
-        refused(sh(&node, &format!("--memory 0 {flags}"), "true"), "more than a plain command");
+    for (flags, need) in [
+        ("--run-as nobody", "`--run-as`"),
+        ("--secret n1", "secrets"),
+        ("--memory-max 1G", "limits"),
+        ("--get out", "files"),
+    ] {
+        refused(
+            sh(&node, &format!("--memory 0 {flags}"), "true"),
+            &format!("do not support {need};"),
+        );
     }
     done(line(&node, "node drain alpha"));
     done(line(&node, "run -d --run-as nobody -- true"));
-    assert!(
-        done(line(&node, "why last"))
-            .contains("node n1 is a processor, which runs only plain commands")
-    );
+    assert!(done(line(&node, "why last")).contains("node n1 does not support `--run-as`"));
     assert_eq!(
         done(line(&node, "run --constraint site=lab -- printenv WINDLASS_NODE_NAME")),
         "n1\n"

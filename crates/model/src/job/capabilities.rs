@@ -1,0 +1,236 @@
+//! What nodes can do beyond running a command with its variables, and what a task needs of that.
+//!
+//! The needs are found by destructuring without `..`. A new field of a job therefore does not compile
+//! until it is sorted in here, and is never sent to a node that would ignore it. The replicated state
+//! checks placements with them, so a change for an existing field needs a new level of records.
+
+use std::fmt;
+
+use super::graph::TaskGraph;
+use super::{JobSpec, ProcessOptions, Runner, TaskFiles, TaskSpec};
+
+/// A set of capabilities: those that a node has, or those that a task needs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Capabilities(u16);
+
+impl Capabilities {
+    /// It runs tasks as the user that their job names.
+    pub const RUN_AS: Self = Self(1);
+    /// It reports results, which the tasks of a job pass to each other.
+    pub const RESULTS: Self = Self(1 << 1);
+    /// It may be given secrets.
+    pub const SECRETS: Self = Self(1 << 2);
+    /// It gives attempts a directory, with uploads and artifacts.
+    pub const FILES: Self = Self(1 << 3);
+    /// It gives a file to a task as standard input.
+    pub const STDIN: Self = Self(1 << 4);
+    /// It runs containers.
+    pub const CONTAINERS: Self = Self(1 << 5);
+    /// It takes tasks with limits, whether or not it enforces them.
+    pub const LIMITS: Self = Self(1 << 6);
+    /// Its tasks can submit runs.
+    pub const CHILDREN: Self = Self(1 << 7);
+    /// It sends a signal before a timeout.
+    pub const WARN: Self = Self(1 << 8);
+    /// It sets the nice value, the umask and the resource limits of a process.
+    pub const PROCESS_OPTIONS: Self = Self(1 << 9);
+    /// It passes on words of a command that are not UTF-8.
+    pub const RAW_WORDS: Self = Self(1 << 10);
+    /// It takes tasks without a process.
+    pub const NOOP: Self = Self(1 << 11);
+    /// It runs commands inside of its tasks. No task needs this.
+    pub const EXEC: Self = Self(1 << 12);
+    /// It ends its tasks when its lease expires, even if it is cut off. No task needs this.
+    pub const LEASE: Self = Self(1 << 13);
+
+    /// Nothing but a command with its variables.
+    pub const NONE: Self = Self(0);
+    /// What a node with a supervisor has.
+    pub const ALL: Self = Self(u16::MAX);
+
+    /// Those that a task can need, as users know them.
+    const NAMES: [(Self, &str); 12] = [
+        (Self::RUN_AS, "`--run-as`"),
+        (Self::RESULTS, "jobs with several tasks"),
+        (Self::SECRETS, "secrets"),
+        (Self::FILES, "files"),
+        (Self::STDIN, "standard input"),
+        (Self::CONTAINERS, "containers"),
+        (Self::LIMITS, "limits"),
+        (Self::CHILDREN, "children"),
+        (Self::WARN, "`--warn`"),
+        (Self::PROCESS_OPTIONS, "options of the process such as `--nice`"),
+        (Self::RAW_WORDS, "commands that are not UTF-8"),
+        (Self::NOOP, "tasks without a process"),
+    ];
+
+    /// What a task of this job needs.
+    pub fn needed_by(job: &JobSpec, task: &TaskSpec) -> Self {
+        let JobSpec {
+            run_as,
+            tasks,
+            // The control part carries these out.
+            namespace: _,
+            owner: _,
+            actor: _,
+            origin: _,
+            name: _,
+            labels: _,
+            retention: _,
+            source: _,
+            graph: _,
+        } = job;
+        Self::needed_by_task(task)
+            .with(Self::RUN_AS, !run_as.is_empty())
+            .with(Self::RESULTS, tasks.len() != 1)
+    }
+
+    /// What a task needs, whatever its job is.
+    pub fn needed_by_task(task: &TaskSpec) -> Self {
+        let TaskSpec {
+            secrets,
+            named_secrets,
+            files,
+            runner,
+            container,
+            process,
+            limits,
+            warn,
+            graph,
+            // Every executor carries these out.
+            command: _,
+            env: _,
+            items: _,
+            resources: _,
+            priority: _,
+            start_timeout_ms: _,
+            timeout_ms: _,
+            grace_ms: _,
+            // The command line always sets it, so a node that chooses the directory ignores it.
+            cwd: _,
+            // The control part carries these out.
+            name: _,
+            array: _,
+            max_failed: _,
+            counted: _,
+            locks: _,
+            nodes: _,
+            placement: _,
+            pending_timeout_ms: _,
+            total_timeout_ms: _,
+            success_codes: _,
+            retries: _,
+            losses_max: _,
+            on_lost: _,
+            at_most_once: _,
+        } = task;
+        // Uploads and artifacts give it a directory.
+        let TaskFiles { has_directory, uploads: _, artifacts: _ } = &**files;
+        let needed = Self::needed_by_process(process)
+            .with(Self::SECRETS, !secrets.is_empty() || !named_secrets.is_empty())
+            .with(Self::FILES, *has_directory)
+            .with(Self::NOOP, *runner != Runner::Process)
+            .with(Self::CONTAINERS, container.get().is_some())
+            .with(Self::LIMITS, limits.get().is_some())
+            .with(Self::WARN, warn.is_some());
+        Self(needed.0 | Self::needed_by_graph(graph).0)
+    }
+
+    fn needed_by_process(process: &ProcessOptions) -> Self {
+        let ProcessOptions { stdin, umask, nice, ulimits, raw_words, merge_output: _, replace: _ } =
+            process;
+        Self::NONE
+            .with(Self::STDIN, stdin.is_some())
+            .with(Self::PROCESS_OPTIONS, umask.is_some() || nice.is_some() || !ulimits.is_empty())
+            .with(Self::RAW_WORDS, !raw_words.is_empty())
+    }
+
+    fn needed_by_graph(graph: &TaskGraph) -> Self {
+        let TaskGraph {
+            children,
+            // The control part carries these out.
+            needs: _,
+            rule: _,
+            condition: _,
+            allow_failure: _,
+            is_finally: _,
+            approval: _,
+            each: _,
+        } = graph;
+        Self::NONE.with(Self::CHILDREN, *children)
+    }
+
+    fn with(self, other: Self, applies: bool) -> Self {
+        if applies { Self(self.0 | other.0) } else { self }
+    }
+
+    /// Whether it has all of `other`.
+    pub fn contains(self, other: Self) -> bool {
+        other.without(self) == Self::NONE
+    }
+
+    /// Those that `other` does not have.
+    #[must_use]
+    pub fn without(self, other: Self) -> Self {
+        Self(self.0 & !other.0)
+    }
+}
+
+impl fmt::Display for Capabilities {
+    /// Names them as the end of "it does not support".
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let names = Self::NAMES.iter().filter(|(one, _)| self.contains(*one));
+        f.write_str(&names.map(|(_, name)| *name).collect::<Vec<_>>().join(" or "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::job::{RawWord, Ulimit, Warn};
+
+    fn needs(change: impl FnOnce(&mut JobSpec)) -> String {
+        let mut job =
+            JobSpec { tasks: vec![TaskSpec::new(vec!["true".into()])], ..JobSpec::default() };
+        change(&mut job);
+        Capabilities::needed_by(&job, &job.tasks[0]).to_string()
+    }
+
+    #[test]
+    fn a_command_needs_nothing() {
+        let needed = needs(|job| {
+            let task = &mut job.tasks[0];
+            (task.cwd, task.timeout_ms) = ("/tmp".into(), 1);
+            (task.process.merge_output, task.process.replace) = (true, "{}".into());
+        });
+        assert_eq!(needed, "");
+    }
+
+    #[test]
+    fn each_need_is_named() {
+        let check = |change: fn(&mut TaskSpec), name| {
+            assert_eq!(needs(|job| change(&mut job.tasks[0])), name);
+        };
+        let options = "options of the process such as `--nice`";
+        check(|task| task.named_secrets.push(Default::default()), "secrets");
+        check(|task| task.files.has_directory = true, "files");
+        check(|task| task.process.stdin = Some([0; 32]), "standard input");
+        check(|task| task.container.rootfs = "/root".into(), "containers");
+        check(|task| task.limits.memory_bytes = 1, "limits");
+        check(|task| task.graph.children = true, "children");
+        check(|task| task.warn = Some(Warn { signal: 10, before_ms: 1 }), "`--warn`");
+        check(|task| task.process.nice = Some(0), options);
+        check(|task| task.process.umask = Some(0), options);
+        check(|task| task.process.ulimits.extend(Ulimit::parse("core=0")), options);
+        check(
+            |task| task.process.raw_words.push(RawWord { position: 0, bytes: vec![255] }),
+            "commands that are not UTF-8",
+        );
+        check(|task| task.runner = Runner::Noop, "tasks without a process");
+        let of_job = needs(|job| {
+            job.run_as = "nobody".into();
+            job.tasks.push(job.tasks[0].clone());
+        });
+        assert_eq!(of_job, "`--run-as` or jobs with several tasks");
+    }
+}
