@@ -40,7 +40,6 @@ pub(crate) struct Webhooks {
     committer: Committer,
     secrets: Arc<Secrets>,
     metrics: Arc<Metrics>,
-    client: webhook::Client,
     requests: Semaphore,
 }
 
@@ -51,8 +50,8 @@ impl Webhooks {
         secrets: Arc<Secrets>,
         metrics: Arc<Metrics>,
     ) -> Arc<Webhooks> {
-        let (client, requests) = (webhook::Client::default(), Semaphore::new(REQUESTS_MAX));
-        Arc::new(Webhooks { views, committer, secrets, metrics, client, requests })
+        let requests = Semaphore::new(REQUESTS_MAX);
+        Arc::new(Webhooks { views, committer, secrets, metrics, requests })
     }
 
     /// Runs until the journal ends. Deliveries are dropped when this node stops to lead.
@@ -149,8 +148,7 @@ impl Webhooks {
 
     async fn post(&self, webhook: &Webhook) -> Result<(), webhook::Error> {
         let _permit = self.requests.acquire().await;
-        let request = self.request(webhook)?;
-        self.client.post(request).await
+        webhook::post(self.request(webhook)?).await
     }
 
     fn request(&self, webhook: &Webhook) -> Result<webhook::Request, webhook::Error> {

@@ -1,23 +1,13 @@
-//! Calls to one processor, each on a connection of its own.
+//! Calls to one processor.
 
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use bytes::Bytes;
 use http::{HeaderValue, Method, StatusCode, Uri, header};
-use http_body_util::{BodyExt, Full};
-use hyper_util::rt::TokioIo;
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, RootCertStore};
-use tokio::net::TcpStream;
-use tokio::time::timeout;
-use tokio_rustls::TlsConnector;
-use tokio_util::either::Either;
+use outbound::Authorities;
 
 use crate::protocol::{Job, PROBE_ID, Status};
 
-/// How long a connection may take, and how long a request on it.
+/// How long a request may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// How much of a response is read.
 const BODY_BYTES_MAX: usize = 1 << 20;
@@ -45,8 +35,9 @@ pub enum Error {
 /// Calls a processor.
 #[derive(Clone)]
 pub struct Client {
-    base: Uri,
-    tls: Option<Arc<ClientConfig>>,
+    /// Without a final slash.
+    base: String,
+    http: outbound::Client,
     authorization: Option<HeaderValue>,
 }
 
@@ -58,16 +49,19 @@ impl Client {
                 .to_owned()
         };
         let base: Uri = url.parse().map_err(|_| invalid())?;
-        let is_plain =
+        let is_valid =
             base.host().is_some_and(|host| !host.is_empty()) && !url.contains(['@', '?', '#']);
-        let tls = match base.scheme_str().filter(|_| is_plain) {
-            Some("http") if ca.is_empty() => None,
+        let mut http = outbound::Client::new(TIMEOUT, BODY_BYTES_MAX);
+        match base.scheme_str().filter(|_| is_valid) {
+            Some("http" | "https") if ca.is_empty() => {}
             Some("http") => return Err("an authority is for a URL with `https`".to_owned()),
-            Some("https") if ca.is_empty() => Some(system_tls()),
-            Some("https") => Some(own_tls(ca).ok_or("the authority is not a certificate in PEM")?),
+            Some("https") => {
+                http.authorities =
+                    Authorities::from_pem(ca).ok_or("the authority is not a certificate in PEM")?;
+            }
             _ => return Err(invalid()),
-        };
-        Ok(Client { base, tls, authorization: None })
+        }
+        Ok(Client { base: url.trim_end_matches('/').to_owned(), http, authorization: None })
     }
 
     /// The same client with a bearer token.
@@ -128,57 +122,26 @@ impl Client {
         path: &str,
         body: Vec<u8>,
     ) -> Result<(StatusCode, Vec<u8>), Error> {
-        let unknown = |_| Error::Unknown("its answer has broken off".to_owned());
-        let connected =
-            timeout(TIMEOUT, self.connect()).await.unwrap_or_else(|late| Err(late.into()));
-        let stream = connected.map_err(|error| Error::Unreachable(error.to_string()))?;
-        let (mut sender, connection) =
-            hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(unknown)?;
         let mut request = http::Request::builder()
             .method(method)
-            .uri(format!("{}/{path}", self.base.path().trim_end_matches('/')))
-            .header(header::HOST, self.base.authority().map_or("", |authority| authority.as_str()))
-            .header(header::CONNECTION, "close")
-            .header(header::CONTENT_TYPE, "application/json")
-            .header(header::CONTENT_LENGTH, body.len());
+            .uri(format!("{}/{path}", self.base))
+            .header(header::CONTENT_TYPE, "application/json");
         if let Some(authorization) = &self.authorization {
             request = request.header(header::AUTHORIZATION, authorization);
         }
-        let request = request
-            .body(Full::<Bytes>::from(body))
-            .map_err(|error| Error::Unreachable(error.to_string()))?;
-        let response = async {
-            let (head, mut body) = sender.send_request(request).await?.into_parts();
-            let mut bytes = Vec::new();
-            while bytes.len() < BODY_BYTES_MAX
-                && let Some(frame) = body.frame().await
-            {
-                bytes.extend_from_slice(&frame?.into_data().unwrap_or_default());
-            }
-            Ok((head.status, bytes))
-        };
-        let mut response = std::pin::pin!(response);
-        let both = async {
-            tokio::select! {
-                response = &mut response => response,
-                _ = connection => response.await,
-            }
-        };
-        let late =
-            |_| Error::Unknown(format!("it has not answered within {} s", TIMEOUT.as_secs()));
-        timeout(TIMEOUT, both).await.map_err(late)?.map_err(unknown)
+        let request = request.body(body).map_err(|error| Error::Unreachable(error.to_string()))?;
+        let response = self.http.send(request).await.map_err(failure)?;
+        Ok((response.status(), response.into_body()))
     }
+}
 
-    async fn connect(
-        &self,
-    ) -> std::io::Result<Either<tokio_rustls::client::TlsStream<TcpStream>, TcpStream>> {
-        let host = self.base.host().unwrap_or_default().trim_matches(['[', ']']);
-        let port = self.base.port_u16().unwrap_or(if self.tls.is_some() { 443 } else { 80 });
-        let stream = TcpStream::connect((host, port)).await?;
-        stream.set_nodelay(true)?;
-        let Some(tls) = self.tls.clone() else { return Ok(Either::Right(stream)) };
-        let name = ServerName::try_from(host.to_owned()).map_err(std::io::Error::other)?;
-        TlsConnector::from(tls).connect(name, stream).await.map(Either::Left)
+fn failure(error: outbound::Error) -> Error {
+    use outbound::Error::{Broken, Forbidden, InvalidUrl, Late, Unreachable};
+    match error {
+        InvalidUrl | Forbidden { .. } => Error::Unreachable(error.to_string()),
+        Unreachable { cause, .. } => Error::Unreachable(cause.to_string()),
+        Late(time) => Error::Unknown(format!("it has not answered within {} s", time.as_secs())),
+        Broken(_) => Error::Unknown("its answer has broken off".to_owned()),
     }
 }
 
@@ -198,25 +161,4 @@ fn accept((status, body): (StatusCode, Vec<u8>)) -> Result<Vec<u8>, Error> {
         .take(MESSAGE_CHARS_MAX)
         .collect();
     Err(Error::Refused { status: status.as_u16(), message })
-}
-
-fn system_tls() -> Arc<ClientConfig> {
-    static SHARED: OnceLock<Arc<ClientConfig>> = OnceLock::new();
-    SHARED.get_or_init(|| tls(rustls_native_certs::load_native_certs().certs).0).clone()
-}
-
-fn own_tls(pem: &str) -> Option<Arc<ClientConfig>> {
-    let (config, count) =
-        tls(CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<_, _>>().ok()?);
-    (count > 0).then_some(config)
-}
-
-/// The configuration, and how many of the authorities it trusts.
-fn tls(authorities: Vec<CertificateDer<'static>>) -> (Arc<ClientConfig>, usize) {
-    let mut roots = RootCertStore::empty();
-    let (count, _) = roots.add_parsable_certificates(authorities);
-    let builder =
-        ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
-    let builder = builder.with_safe_default_protocol_versions().expect("ring supports them");
-    (Arc::new(builder.with_root_certificates(roots).with_no_client_auth()), count)
 }

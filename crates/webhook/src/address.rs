@@ -5,30 +5,11 @@
 
 use std::net::{IpAddr, Ipv6Addr};
 
-use tokio::net::{TcpStream, lookup_host};
-
-use crate::Error;
-
 /// The metadata service of EC2 over IPv6, which is not link-local.
 const EC2_METADATA: Ipv6Addr = Ipv6Addr::new(0xfd00, 0xec2, 0, 0, 0, 0, 0, 0x254);
 
-/// Connects to the addresses that were checked, so that a second lookup cannot give another.
-pub(crate) async fn connect(
-    host: &str,
-    port: u16,
-    allow_loopback: bool,
-) -> Result<TcpStream, Error> {
-    let found = lookup_host((host, port)).await;
-    let addresses: Vec<_> =
-        found.map_err(|error| Error::Retry(format!("cannot look up `{host}`: {error}")))?.collect();
-    if let Some(why) = addresses.iter().find_map(|address| refusal(address.ip(), allow_loopback)) {
-        return Err(Error::Permanent(format!("`{host}` is {why}")));
-    }
-    let connected = TcpStream::connect(&addresses[..]).await;
-    connected.map_err(|error| Error::Retry(format!("cannot connect to `{host}`: {error}")))
-}
-
-fn refusal(address: IpAddr, allow_loopback: bool) -> Option<&'static str> {
+/// Says what an address is, if no webhook may go there.
+pub(crate) fn refusal(address: IpAddr, allow_loopback: bool) -> Option<&'static str> {
     let address = address.to_canonical();
     let is_link_local = match address {
         IpAddr::V4(address) => address.is_link_local(),

@@ -7,18 +7,9 @@
 mod address;
 mod signature;
 
-use std::pin::Pin;
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use bytes::Bytes;
-use http::{StatusCode, Uri, header};
-use http_body_util::Full;
-use hyper_util::rt::TokioIo;
-use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, RootCertStore};
-use tokio_rustls::TlsConnector;
-use tokio_util::either::Either;
+use http::{StatusCode, header};
 
 pub use signature::is_standard_secret;
 
@@ -52,86 +43,42 @@ pub enum Error {
     Retry(String),
 }
 
-/// Sends requests.
-#[derive(Default)]
-pub struct Client {
-    /// Made for the first `https` URL, since it reads the authorities of the system.
-    tls: OnceLock<Arc<ClientConfig>>,
-}
-
-impl Client {
-    /// Posts the message. It counts as delivered if the response has a status from 200 to 299.
-    pub fn post(
-        &self,
-        request: Request,
-    ) -> Pin<Box<dyn Future<Output = Result<(), Error>> + Send + '_>> {
-        Box::pin(async move {
-            let late = |_| Error::Retry(format!("no response within {} s", TIMEOUT.as_secs()));
-            match tokio::time::timeout(TIMEOUT, self.exchange(request)).await.map_err(late)?? {
-                status if status.is_success() => Ok(()),
-                StatusCode::GONE => Err(Error::Permanent("the response was 410 Gone".to_owned())),
-                status => Err(Error::Retry(format!("the response was {status}"))),
-            }
-        })
-    }
-
-    async fn exchange(&self, request: Request) -> Result<StatusCode, Error> {
-        let invalid = || Error::Permanent("the URL is not valid".to_owned());
-        let failed =
-            |error: &dyn std::error::Error| Error::Retry(format!("the request failed: {error}"));
-        let url: Uri = request.url.parse().map_err(|_| invalid())?;
-        let host = url.host().ok_or_else(invalid)?.trim_matches(['[', ']']).to_owned();
-        let is_tls = url.scheme_str() != Some("http");
-        let port = url.port_u16().unwrap_or(if is_tls { 443 } else { 80 });
-        let stream = address::connect(&host, port, request.allow_loopback).await?;
-        let stream = match is_tls {
-            true => {
-                let name = ServerName::try_from(host).map_err(|_| invalid())?;
-                let tls = self.tls.get_or_init(|| tls(system_authorities())).clone();
-                let secured = TlsConnector::from(tls).connect(name, stream).await;
-                Either::Left(secured.map_err(|error| failed(&error))?)
-            }
-            false => Either::Right(stream),
-        };
-        let handshake = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await;
-        let (mut sender, connection) = handshake.map_err(|error| failed(&error))?;
-        let response = sender.send_request(message(&url, request).ok_or_else(invalid)?);
-        let mut response = std::pin::pin!(response);
-        let response = tokio::select! {
-            response = &mut response => response,
-            _ = connection => response.await,
-        };
-        Ok(response.map_err(|error| failed(&error))?.status())
+/// Posts the message. It counts as delivered if the response has a status from 200 to 299.
+pub async fn post(request: Request) -> Result<(), Error> {
+    let mut client = outbound::Client::new(TIMEOUT, 0);
+    client.forbids = match request.allow_loopback {
+        true => |address| address::refusal(address, true),
+        false => |address| address::refusal(address, false),
+    };
+    let message = message(request).map_err(|_| outbound::Error::InvalidUrl)?;
+    match client.send(message).await?.status() {
+        status if status.is_success() => Ok(()),
+        StatusCode::GONE => Err(Error::Permanent("the response was 410 Gone".to_owned())),
+        status => Err(Error::Retry(format!("the response was {status}"))),
     }
 }
 
-fn message(url: &Uri, request: Request) -> Option<http::Request<Full<Bytes>>> {
-    let Request { id, timestamp_s, body, secret, .. } = request;
-    let path = url.query().map_or(url.path().to_owned(), |query| format!("{}?{query}", url.path()));
-    let mut message = http::Request::post(path)
-        .header(header::HOST, url.authority()?.as_str())
+fn message(request: Request) -> http::Result<http::Request<Vec<u8>>> {
+    let Request { url, id, timestamp_s, body, secret, .. } = request;
+    let mut message = http::Request::post(url)
         .header(header::CONTENT_TYPE, "application/json")
-        .header(header::USER_AGENT, concat!("windlass/", env!("CARGO_PKG_VERSION")))
         .header("webhook-id", &id)
         .header("webhook-timestamp", timestamp_s);
     if let Some(secret) = secret {
         message =
             message.header("webhook-signature", signature::sign(&secret, &id, timestamp_s, &body));
     }
-    message.body(Full::from(body)).ok()
+    message.body(body.into_bytes())
 }
 
-fn system_authorities() -> RootCertStore {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    roots
-}
-
-fn tls(roots: RootCertStore) -> Arc<ClientConfig> {
-    let config =
-        ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
-    let config = config.with_safe_default_protocol_versions().expect("ring supports them");
-    Arc::new(config.with_root_certificates(roots).with_no_client_auth())
+impl From<outbound::Error> for Error {
+    fn from(error: outbound::Error) -> Error {
+        use outbound::Error::{Broken, Forbidden, InvalidUrl, Late, Unreachable};
+        match error {
+            InvalidUrl | Forbidden { .. } => Error::Permanent(error.to_string()),
+            Unreachable { .. } | Late(_) | Broken(_) => Error::Retry(error.to_string()),
+        }
+    }
 }
 
 #[cfg(test)]

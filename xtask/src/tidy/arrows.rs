@@ -37,8 +37,9 @@ const CRATES: &[CrateRule] = &[
     // Transports messages between nodes without interpreting them; of the journal it only handles bytes.
     CrateRule { name: "peer", may_use: &["model", "proto", "journal"] },
     CrateRule { name: "files", may_use: &["model"] },
-    CrateRule { name: "processor", may_use: &[] },
-    CrateRule { name: "webhook", may_use: &[] },
+    CrateRule { name: "outbound", may_use: &[] },
+    CrateRule { name: "processor", may_use: &["outbound"] },
+    CrateRule { name: "webhook", may_use: &["outbound"] },
     CrateRule { name: "dashboard", may_use: &[] },
     CrateRule { name: "browser", may_use: &[] },
     CrateRule { name: "testkit", may_use: &[] },

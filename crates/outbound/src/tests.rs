@@ -1,0 +1,95 @@
+//! Calls servers on loopback that the tests start.
+
+use std::io::{Read, Write};
+use std::net::TcpListener;
+use std::thread::JoinHandle;
+
+use rustls::pki_types::PrivateKeyDer;
+use rustls::{ServerConfig, ServerConnection, StreamOwned};
+
+use super::*;
+
+const BODY: &str = "the end";
+const OK: &str = "HTTP/1.1 200 OK\r\ncontent-length: 6\r\n\r\nabcdef";
+
+/// Answers one request with this text, and returns the request.
+fn serve(response: &'static str, tls: Option<ServerConfig>) -> (SocketAddr, JoinHandle<String>) {
+    fn answer(mut stream: impl Read + Write, response: &str) -> String {
+        let (mut request, mut byte) = (Vec::new(), [0]);
+        while !request.ends_with(BODY.as_bytes()) && stream.read_exact(&mut byte).is_ok() {
+            request.push(byte[0]);
+        }
+        let _ = stream.write_all(response.as_bytes());
+        String::from_utf8(request).unwrap()
+    }
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    let server = std::thread::spawn(move || match (listener.accept().unwrap().0, tls) {
+        (stream, None) => answer(stream, response),
+        (stream, Some(tls)) => {
+            answer(StreamOwned::new(ServerConnection::new(tls.into()).unwrap(), stream), response)
+        }
+    });
+    (address, server)
+}
+
+fn client() -> Client {
+    Client::new(Duration::from_secs(60), 4)
+}
+
+async fn post(client: Client, url: String) -> Result<Response<Vec<u8>>, Error> {
+    client.send(Request::post(url).body(BODY.into()).unwrap()).await
+}
+
+#[tokio::test]
+async fn a_request_names_its_host_and_a_response_is_read_up_to_the_limit() {
+    let (address, server) = serve(OK, None);
+    assert_eq!(post(client(), format!("http://{address}?a=b")).await.unwrap().body(), b"abcd");
+    let received = server.join().unwrap();
+    assert!(received.starts_with("POST /?a=b HTTP/1.1\r\n"), "{received}");
+    assert!(received.contains(&format!("\r\nhost: {address}\r\n")), "{received}");
+}
+
+#[tokio::test]
+async fn a_request_that_may_have_arrived_is_not_called_unreachable() {
+    for response in ["", "HTTP/1.1 200 OK\r\ncontent-length: 3\r\n\r\na"] {
+        let (address, _) = serve(response, None);
+        let broken = post(client(), format!("http://{address}")).await;
+        assert!(matches!(broken, Err(Error::Broken(_))), "{broken:?}");
+    }
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let impatient = Client { timeout: Duration::from_secs(3), ..client() };
+    let late = post(impatient, format!("http://{}", silent.local_addr().unwrap())).await;
+    assert!(matches!(late, Err(Error::Late(_))), "{late:?}");
+}
+
+#[tokio::test]
+async fn nothing_connects_to_a_forbidden_address_or_for_another_scheme() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    listener.set_nonblocking(true).unwrap();
+    let address = listener.local_addr().unwrap();
+    let strict = Client { forbids: |_| Some("not allowed"), ..client() };
+    let refused = post(strict, format!("http://{address}")).await.unwrap_err();
+    assert_eq!(refused.to_string(), "`127.0.0.1` is not allowed");
+    assert!(matches!(post(client(), format!("ftp://{address}")).await, Err(Error::InvalidUrl)));
+    assert!(listener.accept().is_err());
+}
+
+#[tokio::test]
+async fn the_certificate_of_the_server_is_verified() {
+    let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+    for is_trusted in [true, false] {
+        let key = PrivateKeyDer::Pkcs8(made.signing_key.serialize_der().into());
+        let (chain, tls) = (vec![made.cert.der().clone()], ServerConfig::builder());
+        let tls = tls.with_no_client_auth().with_single_cert(chain.clone(), key).unwrap();
+        let (address, server) = serve(OK, Some(tls));
+        let authorities = Authorities::only(chain).filter(|_| is_trusted).unwrap_or_default();
+        let posted = post(Client { authorities, ..client() }, format!("https://{address}/")).await;
+        assert_eq!(matches!(posted, Err(Error::Unreachable { .. })), !is_trusted);
+        assert_eq!(
+            (posted.is_ok(), server.join().unwrap().ends_with(BODY)),
+            (is_trusted, is_trusted)
+        );
+    }
+    assert!(Authorities::from_pem("no certificate").is_none());
+}
