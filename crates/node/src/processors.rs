@@ -4,17 +4,19 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use driver::{Driver, Remote};
 use futures::future::BoxFuture;
 use journal::{Leadership, while_leading};
 use machine::{Node, State};
-use model::{Attempt, Element, NodeId, RunId};
+use model::{Attempt, Element, NodeId, RunId, SecretRef};
+use proto::job::Processor;
 use query::View;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::cluster::read::StateReader;
 use crate::cluster::session::{ControlEndpoints, SessionClient, SessionServer};
-use crate::executor::{Endpoint, ProcessorConnector};
+use crate::executor::RemoteConnector;
 use crate::secrets::Secrets;
 use crate::worker::{Signals, Task};
 
@@ -49,8 +51,7 @@ impl Processors {
                 .extract_if(|id, _| view.state.node(*id).is_none())
                 .for_each(|(_, task)| task.abort());
             while tasks.try_join_next().is_some() {}
-            let is_new =
-                |node: &&Arc<Node>| node.processor.is_some() && !hosted.contains_key(&node.id);
+            let is_new = |node: &&Arc<Node>| node.has_driver() && !hosted.contains_key(&node.id);
             let has_new = view.state.nodes().values().any(|node| is_new(&node));
             drop(view);
             if has_new {
@@ -86,12 +87,12 @@ impl Processors {
             life: (node.hello >> 32) as u32 + 1,
         };
         let (adopted, capacity) = (attempts(state, node).collect(), node.capacity);
-        let (endpoint, sessions) = (self.logs.endpoint(node.id), self.sessions.clone());
+        let (driver, sessions) = (self.logs.driver(node.id), self.sessions.clone());
         async move {
             let (node, name) = (config.node, config.name.clone());
             let served = async {
                 let connector =
-                    ProcessorConnector { endpoint: Arc::new(endpoint?), capacity, adopted };
+                    RemoteConnector(Remote { node, driver: driver?, adopted }, capacity);
                 let (session, _) = SessionClient::start(node, ControlEndpoints::Local(sessions));
                 Task::new(config, connector, session, Signals::unused(), None).run().await
             };
@@ -115,22 +116,35 @@ fn attempts<'a>(state: &'a State, node: &'a Node) -> impl Iterator<Item = (Attem
     })
 }
 
+/// The driver for a processor. Its token is read from the current state for each request.
+pub(crate) fn driver(
+    processor: &Processor,
+    views: watch::Receiver<Arc<View>>,
+    secrets: Arc<Secrets>,
+) -> Result<Arc<dyn Driver>, String> {
+    let client = processor::Client::new(&processor.url, &processor.ca)?;
+    let Some(secret) = processor.secret.clone().map(SecretRef::from) else {
+        return Ok(Arc::new(client));
+    };
+    Ok(Arc::new(client.with_token(move || {
+        let sealed = views.borrow().state.secrets().sealed(&secret.name, &secret);
+        let token = secrets.unseal(&sealed).ok().map(|token| token.value);
+        let missing = || format!("the secret `{}` is gone, or cannot be opened", secret.name);
+        token.filter(|token| !token.is_empty()).ok_or_else(missing)
+    })))
+}
+
 impl Logs {
-    fn endpoint(&self, node: NodeId) -> Result<Endpoint, String> {
+    fn driver(&self, node: NodeId) -> Result<Arc<dyn Driver>, String> {
         let processor =
             self.views.borrow().state.node(node).and_then(|node| node.processor.clone());
-        Endpoint::new(
-            node,
-            &*processor.ok_or("it was removed")?,
-            self.views.clone(),
-            self.secrets.clone(),
-        )
+        driver(&*processor.ok_or("it was removed")?, self.views.clone(), self.secrets.clone())
     }
 }
 
 impl output::ProcessorLogs for Logs {
     fn has(&self, node: NodeId) -> bool {
-        self.views.borrow().state.node(node).is_some_and(|node| node.processor.is_some())
+        self.views.borrow().state.node(node).is_some_and(|node| node.has_driver())
     }
 
     fn running(&self, node: NodeId, run: RunId) -> Vec<Attempt> {
@@ -147,11 +161,7 @@ impl output::ProcessorLogs for Logs {
         attempt: Attempt,
         offset: u64,
     ) -> BoxFuture<'static, Result<Vec<u8>, String>> {
-        let endpoint = self.endpoint(node);
-        Box::pin(async move {
-            let (endpoint, id) = (endpoint?, Endpoint::job_id(node, attempt));
-            let log = async { endpoint.client()?.log(&id, offset).await }.await;
-            log.map(Option::unwrap_or_default).map_err(|error| error.to_string())
-        })
+        let (driver, id) = (self.driver(node), driver::job_id(node, attempt));
+        Box::pin(async move { driver?.log(&id, offset).await.map_err(|error| error.to_string()) })
     }
 }

@@ -1,11 +1,13 @@
-//! Calls to one processor.
+//! The driver for processors.
 
 use std::time::Duration;
 
+use driver::{Call, Driver, Error};
 use http::{HeaderValue, Method, StatusCode, Uri, header};
+use model::{Ending, NotStarted, TaskSpec};
 use outbound::Authorities;
 
-use crate::protocol::{Job, PROBE_ID, Status};
+use crate::protocol::{Command, Job, PROBE_ID, State, Status, Verdict};
 
 /// How long a request may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -13,32 +15,15 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const BODY_BYTES_MAX: usize = 1 << 20;
 const MESSAGE_CHARS_MAX: usize = 300;
 
-/// Why a call has failed.
-#[derive(Clone, Debug, thiserror::Error)]
-pub enum Error {
-    /// Nothing was sent.
-    #[error("it cannot be reached: {0}")]
-    Unreachable(String),
-    /// The request may or may not have had its effect.
-    #[error("{0}")]
-    Unknown(String),
-    /// It, or a proxy before it, has answered with an error.
-    #[error("it answers with status {status}{}{message}", if message.is_empty() { "" } else { ": " })]
-    Refused {
-        /// The status of HTTP.
-        status: u16,
-        /// The explanation in the response, if it has one.
-        message: String,
-    },
-}
+/// Gives the current value of a token, or says why there is none.
+type Token = dyn Fn() -> Result<String, String> + Send + Sync;
 
 /// Calls a processor.
-#[derive(Clone)]
 pub struct Client {
     /// Without a final slash.
     base: String,
     http: outbound::Client,
-    authorization: Option<HeaderValue>,
+    token: Option<Box<Token>>,
 }
 
 impl Client {
@@ -61,47 +46,16 @@ impl Client {
             }
             _ => return Err(invalid()),
         }
-        Ok(Client { base: url.trim_end_matches('/').to_owned(), http, authorization: None })
+        Ok(Client { base: url.trim_end_matches('/').to_owned(), http, token: None })
     }
 
-    /// The same client with a bearer token.
-    pub fn with_token(&self, token: &str) -> Result<Client, Error> {
-        let mut value = HeaderValue::try_from(format!("Bearer {}", token.trim()))
-            .map_err(|_| Error::Unreachable("its token is not one line of text".to_owned()))?;
-        value.set_sensitive(true);
-        Ok(Client { authorization: Some(value), ..self.clone() })
-    }
-
-    /// Asks for a job. A processor that knows its id starts nothing.
-    pub async fn start(&self, job: &Job) -> Result<(), Error> {
-        let body = serde_json::to_vec(job).expect("a job is valid JSON");
-        self.call(Method::POST, "job/new", body).await.map(drop)
-    }
-
-    /// The status of a job; `None` if the processor, or a gateway before it, does not know it.
-    pub async fn status(&self, id: &str) -> Result<Option<Status>, Error> {
-        let Some(body) = self.find(Method::GET, &format!("job/{id}/status")).await? else {
-            return Ok(None);
-        };
-        serde_json::from_slice(&body)
-            .map(Some)
-            .map_err(|_| Error::Unknown("its answer is not the status of a job".to_owned()))
-    }
-
-    /// A part of a job's log from `offset` on; empty at its end.
-    pub async fn log(&self, id: &str, offset: u64) -> Result<Option<Vec<u8>>, Error> {
-        self.find(Method::GET, &format!("job/{id}/log?offset={offset}")).await
-    }
-
-    /// Ends a job, or keeps it from ever starting. Returns whether that was accepted: with a 404,
-    /// the request may not have reached the processor.
-    pub async fn kill(&self, id: &str) -> Result<bool, Error> {
-        Ok(self.find(Method::POST, &format!("job/{id}/kill")).await?.is_some())
-    }
-
-    /// Checks that a processor answers at the URL.
-    pub async fn probe(&self) -> Result<(), Error> {
-        self.status(PROBE_ID).await.map(drop)
+    /// The same client with a bearer token, which is read anew for each request.
+    #[must_use]
+    pub fn with_token(
+        self,
+        token: impl Fn() -> Result<String, String> + Send + Sync + 'static,
+    ) -> Client {
+        Client { token: Some(Box::new(token)), ..self }
     }
 
     /// A processor answers 404 with JSON, as do some gateways. Any other 404 says nothing of the job.
@@ -110,10 +64,6 @@ impl Client {
             (StatusCode::NOT_FOUND, body) if is_of_unknown_job(&body) => Ok(None),
             response => accept(response).map(Some),
         }
-    }
-
-    async fn call(&self, method: Method, path: &str, body: Vec<u8>) -> Result<Vec<u8>, Error> {
-        accept(self.exchange(method, path, body).await?)
     }
 
     async fn exchange(
@@ -126,12 +76,93 @@ impl Client {
             .method(method)
             .uri(format!("{}/{path}", self.base))
             .header(header::CONTENT_TYPE, "application/json");
-        if let Some(authorization) = &self.authorization {
-            request = request.header(header::AUTHORIZATION, authorization);
+        if let Some(token) = &self.token {
+            let token = token().map_err(Error::Unreachable)?;
+            let mut value = HeaderValue::try_from(format!("Bearer {}", token.trim()))
+                .map_err(|_| Error::Unreachable("its token is not one line of text".to_owned()))?;
+            value.set_sensitive(true);
+            request = request.header(header::AUTHORIZATION, value);
         }
         let request = request.body(body).map_err(|error| Error::Unreachable(error.to_string()))?;
         let response = self.http.send(request).await.map_err(failure)?;
         Ok((response.status(), response.into_body()))
+    }
+}
+
+impl Driver for Client {
+    fn start<'a>(&'a self, job: &'a driver::Job) -> Call<'a, Option<NotStarted>> {
+        Box::pin(async move {
+            let body = serde_json::to_vec(&new_job(job)).expect("a job is valid JSON");
+            let (status, body) = self.exchange(Method::POST, "job/new", body).await?;
+            let Err(error) = accept((status, body)) else { return Ok(None) };
+            let why = format!("its processor does not take it: {error}");
+            match status.as_u16() {
+                429 | 503 | 507 => Ok(Some(NotStarted::Transient(why))),
+                400 | 403 | 413 | 415 | 422 => Ok(Some(NotStarted::Refused(why))),
+                _ => Err(error),
+            }
+        })
+    }
+
+    fn status<'a>(&'a self, id: &'a str) -> Call<'a, driver::Status> {
+        Box::pin(async move {
+            let Some(body) = self.find(Method::GET, &format!("job/{id}/status")).await? else {
+                return Ok(driver::Status::NotFound(format!("it answers 404 for the job `{id}`")));
+            };
+            let status: Status = serde_json::from_slice(&body)
+                .map_err(|_| Error::Unknown("its answer is not the status of a job".to_owned()))?;
+            Ok(match status.state {
+                State::Queued => driver::Status::Queued,
+                State::Running => driver::Status::Running,
+                State::Stopped => {
+                    driver::Status::Stopped { ending: ending(&status), log_bytes: status.log_bytes }
+                }
+            })
+        })
+    }
+
+    fn kill<'a>(&'a self, id: &'a str) -> Call<'a, bool> {
+        Box::pin(
+            async move { Ok(self.find(Method::POST, &format!("job/{id}/kill")).await?.is_some()) },
+        )
+    }
+
+    fn log<'a>(&'a self, id: &'a str, offset: u64) -> Call<'a, Vec<u8>> {
+        Box::pin(async move {
+            let path = format!("job/{id}/log?offset={offset}");
+            Ok(self.find(Method::GET, &path).await?.unwrap_or_default())
+        })
+    }
+
+    fn probe(&self) -> Call<'_, ()> {
+        Box::pin(async move { self.status(PROBE_ID).await.map(drop) })
+    }
+}
+
+fn new_job(job: &driver::Job) -> Job {
+    let grace_ms = Some(job.grace_ms).filter(|ms| *ms != TaskSpec::GRACE_MS_DEFAULT);
+    Job {
+        commands: vec![Command { exec: job.command.clone() }],
+        environment: job.environment.clone(),
+        request_id: job.id.clone(),
+        grace_seconds: grace_ms.map(|ms| ms.div_ceil(1000).try_into().unwrap_or(u32::MAX)),
+    }
+}
+
+/// How a job that has stopped has ended.
+fn ending(status: &Status) -> Ending {
+    let code = status.exit_code.map(i32::from);
+    match status.status {
+        _ if status.started == Some(false) => {
+            let said = status.message.as_deref().unwrap_or("it gives no reason").chars();
+            let said: String = said.filter(|c| !c.is_control()).take(MESSAGE_CHARS_MAX).collect();
+            let why = format!("its processor has not started it: {said}");
+            Ending::NotStarted(NotStarted::Refused(why))
+        }
+        _ if status.lost => Ending::Gone,
+        Verdict::Good => Ending::Exited { code: code.unwrap_or(0) },
+        Verdict::Error => Ending::Exited { code: code.filter(|code| *code != 0).unwrap_or(1) },
+        Verdict::Unknown => code.map_or(Ending::Gone, |code| Ending::Exited { code }),
     }
 }
 
@@ -155,10 +186,11 @@ fn accept((status, body): (StatusCode, Vec<u8>)) -> Result<Vec<u8>, Error> {
     }
     let said: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
     let message = said["message"].as_str().or(said["detail"].as_str()).unwrap_or_default();
-    let message = message
+    let message: String = message
         .chars()
         .map(|c| if c.is_control() { ' ' } else { c })
         .take(MESSAGE_CHARS_MAX)
         .collect();
-    Err(Error::Refused { status: status.as_u16(), message })
+    let colon = if message.is_empty() { "" } else { ": " };
+    Err(Error::Unknown(format!("it answers with status {}{colon}{message}", status.as_u16())))
 }

@@ -1,4 +1,4 @@
-//! The protocol of processors, as `docs/reference/processor.md` specifies it, and a client for it.
+//! The protocol of processors, as `docs/reference/processor.md` specifies it, and the driver for it.
 //!
 //! A processor is an HTTP service that runs jobs. This crate must never retry, follow a redirect, or read more of a
 //! response than a stated limit.
@@ -6,5 +6,5 @@
 mod client;
 mod protocol;
 
-pub use client::{Client, Error};
+pub use client::Client;
 pub use protocol::{Command, Job, PROBE_ID, State, Status, Verdict, is_request_id};

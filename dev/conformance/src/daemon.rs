@@ -18,7 +18,7 @@ use crate::Executor;
 use crate::requests::{attempt, greeting, start};
 
 /// Longer than anything here takes on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(40);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(40);
 
 pub(crate) struct Daemon {
     stream: UnixStream,

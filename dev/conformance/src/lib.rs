@@ -2,24 +2,30 @@
 //! in `supervisor.proto` over a stream; that file lists the promises.
 //!
 //! Each promise is a function that needs nothing but the protocol and tasks without a process. The
-//! test of an executor implements [`Executor`] and calls [`check`]. This crate must know no executor,
-//! and is part of no program.
+//! test of an executor implements [`Executor`] and calls [`check`]. That of a driver calls
+//! [`check_driver`]. This crate must know no service, and is part of no program.
 
 // Clippy does not recognise these checks as tests.
 #![allow(clippy::unwrap_used)]
 
 mod connections;
 mod daemon;
+mod drivers;
 mod leases;
 mod queue;
+mod relay;
 mod requests;
 mod running;
 mod stops;
 
 use std::os::unix::net::UnixStream;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 
+use driver::Driver;
+use drivers::Service;
 use model::TaskSpec;
+use relay::Relay;
 
 /// An executor under test.
 pub trait Executor {
@@ -61,14 +67,35 @@ const PROMISES: &[(&str, Check)] = &[
     ("what runs ends with a shutdown", running::it_ends_with_a_shutdown),
 ];
 
+/// Checks one promise of a driver.
+type DriverCheck = fn(&Service);
+
+/// All promises of drivers, by name.
+const DRIVER_PROMISES: &[(&str, DriverCheck)] = &[
+    ("a job has output and an exit code", drivers::a_job_has_variables_output_and_an_exit_code),
+    ("an id starts one job", drivers::an_id_starts_one_job),
+    ("a kill uses up an unknown id", drivers::a_kill_uses_up_an_unknown_id),
+    ("a job outlives its executor", drivers::a_job_outlives_its_executor),
+    ("jobs wait for slots, and time out", drivers::jobs_wait_for_slots_and_time_out),
+];
+
 /// Checks every promise, each with a new executor, and fails with the names of those that are
 /// broken. The reasons are printed before.
 pub fn check<E: Executor>(mut start: impl FnMut() -> E) {
+    check_each(PROMISES, |promise| promise(&mut start()));
+}
+
+/// Checks the promises of a driver, whose service runs `sh`, and then those of an executor with it.
+pub fn check_driver(driver: Arc<dyn Driver>) {
+    check_each(DRIVER_PROMISES, |promise| promise(&Service::new(driver.clone())));
+    check(|| Relay::remote(Service::new(driver.clone()).remote));
+}
+
+fn check_each<P>(promises: &[(&str, P)], mut check: impl FnMut(&P)) {
     let mut broken = Vec::new();
-    for (name, promise) in PROMISES {
+    for (name, promise) in promises {
         println!("{name}");
-        let checked = catch_unwind(AssertUnwindSafe(|| promise(&mut start())));
-        if checked.is_err() {
+        if catch_unwind(AssertUnwindSafe(|| check(promise))).is_err() {
             broken.push(*name);
         }
     }

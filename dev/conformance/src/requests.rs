@@ -6,6 +6,13 @@ use model::{Attempt, Element, Resources, RunId, Runner, StopCause, TaskSpec};
 use proto::job::{AssignedElement, StopAttempts, WithdrawAttempts};
 use proto::supervisor::{Forget, Greeting, Lease, Start, to_supervisor::Kind as Request};
 
+/// A script that says that it has started, and runs until it is killed.
+pub(crate) const ENDLESS: &str = "echo up; exec sleep 600";
+
+pub(crate) fn sh(script: &str) -> Vec<String> {
+    ["sh", "-c", script].map(str::to_owned).into()
+}
+
 /// A task without a process, which needs so much of a processor.
 pub(crate) fn noop(cpu_milli: u64) -> TaskSpec {
     TaskSpec {

@@ -2,23 +2,20 @@
 //!
 //! An *executor* is whatever speaks the protocol in `supervisor.proto`. That file
 //! lists what an executor promises, and the crate `conformance` checks it. The supervisor of the
-//! data directory is one, benchmarks have one that runs nothing, and each processor has one.
+//! data directory is one, benchmarks have one that runs nothing, and each node with a driver has one.
 //!
 //! The worker part needs a [`Connector`] and the [`Connection`] that it makes, and no more. Nothing
 //! here may know of sessions with the control part, or decide what runs.
 
-// The feature is for the workers; the executor itself is tested in any case.
-#[cfg(any(test, feature = "noop-workers"))]
-mod noop;
-mod processor;
+mod in_process;
 mod socket;
 mod supervisor;
 
 use std::io;
 
 #[cfg(feature = "noop-workers")]
-pub(crate) use noop::NoopConnector;
-pub(crate) use processor::{Endpoint, ProcessorConnector};
+pub(crate) use in_process::NoopConnector;
+pub(crate) use in_process::RemoteConnector;
 use proto::supervisor::{FromSupervisor, Hello, ToSupervisor};
 pub(crate) use supervisor::{SupervisorConnector, stop_former_supervisor};
 

@@ -11,7 +11,7 @@ use proto::record::{AddProcessor, command::Kind};
 
 use crate::cluster::commit::Committer;
 use crate::cluster::read::StateReader;
-use crate::executor::Endpoint;
+use crate::processors::driver;
 use crate::secrets::Secrets;
 
 const SLOTS_MAX: u32 = 10_000;
@@ -55,9 +55,9 @@ impl Processors<'_> {
                 view.state.secrets().get(&secret.name).ok_or_else(unknown)?.owner.clone();
         }
         let node = NodeId(uuid::Uuid::new_v4());
-        let endpoint = Endpoint::new(node, &processor, self.state.views(), self.secrets.clone())
+        let driver = driver(&processor, self.state.views(), self.secrets.clone())
             .map_err(Refused::Invalid)?;
-        endpoint.probe().await.map_err(|why| {
+        driver.probe().await.map_err(|why| {
             let hint =
                 "check that it runs, that the URL is what comes before `/job/new`, and its token";
             Refused::Invalid(format!(

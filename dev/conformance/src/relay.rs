@@ -1,31 +1,48 @@
-//! The no-op executor keeps the promises of every executor.
+//! Offers an executor of the crate `driver` on streams, as the checks expect it.
 
+use std::io;
 use std::os::unix::net::UnixStream as BlockingStream;
 
-use conformance::Executor;
+use driver::Remote;
+use model::{Resources, TaskSpec};
 use proto::frame::{self, Decoder};
+use proto::supervisor::{ToSupervisor, to_supervisor};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
 
-use super::*;
+use crate::Executor;
+use crate::requests::{ENDLESS, sh};
 
-struct Noop {
+pub(crate) struct Relay {
     connections: mpsc::Sender<UnixStream>,
     runtime: Runtime,
+    endless_task: Option<TaskSpec>,
 }
 
-impl Noop {
-    fn start() -> Noop {
+impl Relay {
+    pub(crate) fn remote(remote: Remote) -> Relay {
+        let executor = driver::Executor::remote(remote, Resources::default());
+        Relay::start(executor, Some(TaskSpec::new(sh(ENDLESS))))
+    }
+
+    fn start(
+        executor: impl Future<Output = driver::Executor> + Send + 'static,
+        endless_task: Option<TaskSpec>,
+    ) -> Relay {
         let runtime = Runtime::new().unwrap();
         let (connections, accepted) = mpsc::channel(1);
-        runtime.spawn(run(accepted));
-        Noop { connections, runtime }
+        runtime.spawn(async { run(executor.await, accepted).await });
+        Relay { connections, runtime, endless_task }
     }
 }
 
-impl Executor for Noop {
+impl Executor for Relay {
+    fn endless_task(&self) -> Option<TaskSpec> {
+        self.endless_task.clone()
+    }
+
     fn connect(&mut self) -> BlockingStream {
         let (ours, theirs) = BlockingStream::pair().unwrap();
         theirs.set_nonblocking(true).unwrap();
@@ -39,8 +56,7 @@ impl Executor for Noop {
 }
 
 /// Offers one executor on the streams that the checks open, of which the newest counts.
-async fn run(mut streams: mpsc::Receiver<UnixStream>) {
-    let mut executor = NoopConnector(Resources::default()).connect().await.unwrap();
+async fn run(mut executor: driver::Executor, mut streams: mpsc::Receiver<UnixStream>) {
     let mut next = streams.recv().await;
     while let Some(stream) = next {
         next = tokio::select! {
@@ -51,13 +67,13 @@ async fn run(mut streams: mpsc::Receiver<UnixStream>) {
 }
 
 /// Passes messages on in both directions, from the greeting until one side is gone.
-async fn relay(mut stream: UnixStream, executor: &mut NoopConnection) -> io::Result<()> {
+async fn relay(mut stream: UnixStream, executor: &mut driver::Executor) -> io::Result<()> {
     let (mut decoder, mut buffer, mut greeted) = (Decoder::<ToSupervisor>::new(), [0; 4096], false);
     loop {
         tokio::select! {
             message = executor.receive(), if greeted => {
                 let mut bytes = Vec::new();
-                frame::encode_into(&message?, &mut bytes);
+                frame::encode_into(&message.ok_or(io::ErrorKind::UnexpectedEof)?, &mut bytes);
                 stream.write_all(&bytes).await?;
             }
             read = stream.read(&mut buffer) => {
@@ -66,7 +82,7 @@ async fn relay(mut stream: UnixStream, executor: &mut NoopConnection) -> io::Res
                 while let Some(message) = decoder.next_message().map_err(io::Error::other)? {
                     greeted |= matches!(message.kind, Some(to_supervisor::Kind::Greeting(_)));
                     if greeted {
-                        executor.send(vec![message]).await?;
+                        executor.send(vec![message]);
                     }
                 }
             }
@@ -76,5 +92,8 @@ async fn relay(mut stream: UnixStream, executor: &mut NoopConnection) -> io::Res
 
 #[test]
 fn the_no_op_executor_is_an_executor() {
-    conformance::check(Noop::start);
+    let id = model::SupervisorId(uuid::Uuid::new_v4());
+    crate::check(|| {
+        Relay::start(async move { driver::Executor::noop(id, Resources::default()) }, None)
+    });
 }

@@ -1,0 +1,253 @@
+//! Follows the job of one attempt, from the request for it to its end.
+//!
+//! An attempt ends only when the service has said that it does not run. "Not found" does not say that,
+//! since a gateway before the service answers the same while it has no route.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::now_us;
+use model::{Attempt, Ending, NotStarted, Outcome, StopCause};
+use tokio::sync::{mpsc, watch};
+use tokio::time::Instant;
+
+use crate::interface::{Driver, Error, Status};
+use crate::job::Job;
+
+/// The pause between two looks at a job: an eighth of the time since anything happened, within these bounds.
+const PAUSE: (Duration, Duration) = (Duration::from_millis(5), Duration::from_secs(2));
+/// How much of a log is fetched to learn its size, if its service does not say it.
+const COUNTED_BYTES_MAX: u64 = 64 << 20;
+/// How long a job that was known is looked for, before it is killed.
+const ASK_AGAIN: Duration = Duration::from_secs(30);
+/// How long it must stay missing after the kill was accepted.
+const AFTER_KILL: Duration = Duration::from_secs(5);
+
+/// What the executor is told.
+pub(super) enum News {
+    Started(Attempt, u64),
+    /// Whether the service answers for this attempt, or for `None` to the probe.
+    Answer(Option<Attempt>, Result<(), String>),
+    Ended(Attempt, Box<Outcome>),
+}
+
+/// What is known of a job on its service.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Knowledge {
+    Unsent,
+    /// The only request for it was refused.
+    Refused,
+    /// It may have been asked for.
+    MayExist,
+    Exists,
+    /// It was seen to run, at this time.
+    Started(u64),
+}
+
+pub(super) struct Follower {
+    attempt: Attempt,
+    job: Job,
+    /// Why it is not asked for, or not again.
+    refusal: Option<NotStarted>,
+    /// Through this the executor has it killed.
+    pub(super) stop: watch::Sender<Option<StopCause>>,
+    knowledge: Knowledge,
+    begun_us: u64,
+    stopped: Option<StopCause>,
+    /// The service has accepted the kill that `stopped` calls for.
+    is_killed: bool,
+    missing: Option<Missing>,
+    /// It was killed because it was missing, so its status does not tell how it would have ended.
+    is_given_up: bool,
+}
+
+/// A job has not been found since some time.
+struct Missing {
+    since: Instant,
+    /// When the service has accepted a kill since.
+    killed: Option<Instant>,
+}
+
+impl Follower {
+    pub(super) fn new(
+        attempt: Attempt,
+        job: Job,
+        refusal: Option<NotStarted>,
+        knowledge: Knowledge,
+    ) -> Follower {
+        Follower {
+            attempt,
+            job,
+            refusal,
+            stop: watch::Sender::new(None),
+            knowledge,
+            begun_us: 0,
+            stopped: None,
+            is_killed: false,
+            missing: None,
+            is_given_up: false,
+        }
+    }
+
+    /// Runs until the job has ended.
+    pub(super) async fn run(mut self, driver: Arc<dyn Driver>, news: mpsc::UnboundedSender<News>) {
+        let (attempt, mut stop) = (self.attempt, self.stop.subscribe());
+        let (mut changed, mut is_silent) = (Instant::now(), false);
+        self.begun_us = now_us();
+        loop {
+            let before = (self.knowledge, self.is_killed);
+            let timeout = self.is_overdue().then_some(StopCause::Timeout);
+            self.stopped = self.stopped.or(*stop.borrow_and_update()).or(timeout);
+            let step = self.step(&*driver).await;
+            if std::mem::replace(&mut is_silent, step.is_err()) != step.is_err() {
+                let answer = step.as_ref().map(drop).map_err(ToString::to_string);
+                let _ = news.send(News::Answer(Some(attempt), answer));
+                changed = Instant::now();
+            }
+            let outcome = match step {
+                Err(error) if self.knowledge == Knowledge::Unsent => {
+                    let why = NotStarted::Transient(format!("its node: {error}"));
+                    Some(self.outcome(Ending::NotStarted(why)))
+                }
+                step => step.ok().flatten(),
+            };
+            if let Some(outcome) = outcome {
+                return drop(news.send(News::Ended(attempt, Box::new(outcome))));
+            }
+            if before != (self.knowledge, self.is_killed) {
+                changed = Instant::now();
+            }
+            if let (Knowledge::Started(at_us), true) = (self.knowledge, before.0 != self.knowledge)
+            {
+                let _ = news.send(News::Started(attempt, at_us));
+            }
+            let pause = (changed.elapsed() / 8).clamp(PAUSE.0, PAUSE.1);
+            let _ = tokio::time::timeout(pause, stop.changed()).await;
+        }
+    }
+
+    fn is_overdue(&self) -> bool {
+        let (since_us, limit_ms) = match self.knowledge {
+            Knowledge::Started(at_us) => (at_us, self.job.timeout_ms),
+            _ => (self.begun_us, self.job.start_timeout_ms),
+        };
+        limit_ms > 0 && now_us().saturating_sub(since_us) / 1000 >= limit_ms
+    }
+
+    /// Sends what is due and looks at the job; returns its outcome once it has one.
+    async fn step(&mut self, driver: &dyn Driver) -> Result<Option<Outcome>, Error> {
+        if self.stopped.is_some() && self.knowledge == Knowledge::Unsent {
+            return Ok(Some(self.outcome(Ending::NotStarted(NotStarted::Withdrawn))));
+        }
+        if self.stopped.is_some() && !self.is_killed {
+            // It may have ended by itself while nobody looked.
+            if let Status::Stopped { ending, log_bytes } = driver.status(&self.job.id).await? {
+                self.stopped = None;
+                return self.ended(driver, ending, log_bytes).await.map(Some);
+            }
+            self.is_killed = driver.kill(&self.job.id).await?;
+        }
+        let is_unconfirmed = matches!(self.knowledge, Knowledge::Unsent | Knowledge::MayExist);
+        if is_unconfirmed && self.stopped.is_none() && self.refusal.is_none() {
+            self.ask(driver).await?;
+        }
+        self.knowledge = match (driver.status(&self.job.id).await?, self.knowledge) {
+            (Status::NotFound(said), _) => return self.not_found(driver, said).await.map(Some),
+            (Status::Stopped { ending, log_bytes }, _) => {
+                return self.ended(driver, ending, log_bytes).await.map(Some);
+            }
+            (_, started @ Knowledge::Started(_)) => started,
+            (Status::Running, _) => Knowledge::Started(now_us()),
+            (Status::Queued, _) => Knowledge::Exists,
+        };
+        self.missing = None;
+        Ok(None)
+    }
+
+    fn is_known(&self) -> bool {
+        matches!(self.knowledge, Knowledge::Exists | Knowledge::Started(_))
+    }
+
+    /// Handles a job that is not found. That counts as no answer for as long as the job may run.
+    async fn not_found(&mut self, driver: &dyn Driver, said: String) -> Result<Outcome, Error> {
+        let (id, is_known) = (&self.job.id, self.is_known());
+        if self.knowledge == Knowledge::Refused {
+            // A request that is still on its way must not start it after all.
+            driver.kill(id).await?;
+            return Ok(self.outcome(self.never_found()));
+        }
+        let missing = self.missing.get_or_insert(Missing { since: Instant::now(), killed: None });
+        let is_wanted = is_known && self.stopped.is_none() && missing.since.elapsed() < ASK_AGAIN;
+        if missing.killed.is_none() && !is_wanted && driver.kill(id).await? {
+            missing.killed = Some(Instant::now());
+            self.is_given_up |= self.stopped.is_none();
+        }
+        match missing.killed.is_some_and(|killed| killed.elapsed() >= AFTER_KILL) {
+            true => Ok(self.outcome(self.never_found())),
+            false => Err(Error::Unknown(said)),
+        }
+    }
+
+    /// The ending of a job of which the service has no trace.
+    fn never_found(&self) -> Ending {
+        let why = || self.refusal.clone().unwrap_or(NotStarted::Withdrawn);
+        if self.is_known() { Ending::Gone } else { Ending::NotStarted(why()) }
+    }
+
+    /// A refusal counts only once the service has confirmed that it does not know the job.
+    async fn ask(&mut self, driver: &dyn Driver) -> Result<(), Error> {
+        let answer = driver.start(&self.job).await;
+        self.knowledge = match &answer {
+            Ok(None) => Knowledge::Exists,
+            Err(Error::Unreachable(_)) => self.knowledge,
+            Ok(Some(_)) if self.knowledge == Knowledge::Unsent => Knowledge::Refused,
+            Ok(Some(_)) | Err(Error::Unknown(_)) => Knowledge::MayExist,
+        };
+        self.refusal = answer?;
+        Ok(())
+    }
+
+    async fn ended(
+        &mut self,
+        driver: &dyn Driver,
+        ending: Ending,
+        log_bytes: Option<u64>,
+    ) -> Result<Outcome, Error> {
+        let was_missing = self.missing.is_some() || matches!(self.knowledge, Knowledge::Started(_));
+        let ending = match ending {
+            // This is what a kill leaves of an id that is unknown, also the kill of an earlier leader.
+            Ending::NotStarted(_) if was_missing => self.never_found(),
+            Ending::NotStarted(_) if self.stopped.is_some() => {
+                Ending::NotStarted(NotStarted::Withdrawn)
+            }
+            Ending::NotStarted(_) => ending,
+            _ if self.is_given_up => Ending::Gone,
+            _ => ending,
+        };
+        let mut output_bytes = log_bytes.unwrap_or(0).min(1 << 50);
+        while log_bytes.is_none() && output_bytes < COUNTED_BYTES_MAX {
+            match driver.log(&self.job.id, output_bytes).await?.len() {
+                0 => break,
+                more => output_bytes += more as u64,
+            }
+        }
+        if !matches!(
+            (&ending, self.knowledge),
+            (Ending::NotStarted(_), _) | (_, Knowledge::Started(_))
+        ) {
+            self.knowledge = Knowledge::Started(self.begun_us);
+        }
+        let output_truncated = log_bytes.is_none() && output_bytes >= COUNTED_BYTES_MAX;
+        Ok(Outcome { output_bytes, output_truncated, ..self.outcome(ending) })
+    }
+
+    fn outcome(&self, ending: Ending) -> Outcome {
+        let started_us = if let Knowledge::Started(at_us) = self.knowledge { at_us } else { 0 };
+        Outcome {
+            stopped: self.stopped,
+            started_us,
+            ended_us: now_us().max(started_us),
+            ..Outcome::from_ending(ending)
+        }
+    }
+}

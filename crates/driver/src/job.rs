@@ -1,0 +1,81 @@
+//! What a service is asked to run for an attempt.
+
+use std::collections::BTreeMap;
+
+use model::{Attempt, Element, NodeId, NotStarted, TaskSpec};
+use proto::supervisor::Start;
+
+/// An attempt as a driver sees it. It is the same whichever leader makes it.
+#[derive(Clone, Debug, Default)]
+pub struct Job {
+    /// See [`job_id`].
+    pub id: String,
+    /// The program and its arguments.
+    pub command: Vec<String>,
+    /// Its variables.
+    pub environment: BTreeMap<String, String>,
+    /// The time between SIGTERM and SIGKILL when it is killed.
+    pub grace_ms: u64,
+    pub(crate) start_timeout_ms: u64,
+    pub(crate) timeout_ms: u64,
+}
+
+/// The id of the job for an attempt on a node. Every node knows it once the attempt is committed.
+pub fn job_id(node: NodeId, attempt: Attempt) -> String {
+    let Attempt { element: Element { run, task, index }, number } = attempt;
+    format!("{:.12}-{run}-{task}-{index}-{number}", node.0.simple().to_string())
+}
+
+impl Job {
+    /// A job without variables or timeouts.
+    pub fn new(id: String, command: Vec<String>) -> Job {
+        Job { id, command, grace_ms: TaskSpec::GRACE_MS_DEFAULT, ..Job::default() }
+    }
+
+    /// The job for an attempt of an assignment, or why there can be none.
+    pub(crate) fn of(
+        node: NodeId,
+        attempt: Attempt,
+        start: &Start,
+        item: Option<&[u8]>,
+    ) -> Result<Job, NotStarted> {
+        let refused = |why: &str| NotStarted::Refused(why.to_owned());
+        let transient = |why: &str| NotStarted::Transient(why.to_owned());
+        // An older leader may have placed it here.
+        if !start.run_as.is_empty() {
+            return Err(transient("its node cannot run it as its user"));
+        }
+        let spec = start.spec.clone().ok_or_else(|| refused("its assignment has no task"))?;
+        let item = item.map(|item| String::from_utf8(item.to_vec())).transpose();
+        let item = item.map_err(|_| refused("its node takes only items that are UTF-8"))?;
+        if spec.items.is_some() && item.is_none() {
+            return Err(transient("its item cannot be read: its list is damaged or gone"));
+        }
+        let index = attempt.element.index.to_string();
+        let replace = spec.process.unwrap_or_default().replace;
+        let fill = |word: String| match replace.is_empty() {
+            true => word,
+            false => word.replace(&replace, item.as_ref().unwrap_or(&index)),
+        };
+        let command = spec.command.into_iter().map(fill).collect();
+        let own = [
+            ("WINDLASS_NODE_ID", Some(node.to_string())),
+            ("WINDLASS_ELEMENT", Some(attempt.element.uuid().to_string())),
+            ("WINDLASS_INDEX", Some(index)),
+            ("WINDLASS_ATTEMPT", Some(attempt.number.to_string())),
+            ("WINDLASS_FENCE", Some(start.fence.to_string())),
+            ("WINDLASS_ITEM", item),
+            ("WINDLASS_RESULT", Some("/dev/null".to_owned())),
+        ];
+        let own = own.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
+        let given = spec.env.into_iter().chain(start.env.clone());
+        Ok(Job {
+            id: job_id(node, attempt),
+            command,
+            environment: given.map(|variable| (variable.name, variable.value)).chain(own).collect(),
+            grace_ms: spec.grace_ms.unwrap_or(TaskSpec::GRACE_MS_DEFAULT),
+            start_timeout_ms: spec.start_timeout_ms,
+            timeout_ms: spec.timeout_ms,
+        })
+    }
+}
