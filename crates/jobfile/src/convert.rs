@@ -29,7 +29,7 @@ pub(crate) fn job(document: &Node, faults: &mut Faults) -> Option<Value> {
 pub(crate) struct Converter<'a, 'b> {
     /// The path of the current value.
     path: String,
-    pub(crate) faults: &'a mut Faults<'b>,
+    faults: &'a mut Faults<'b>,
 }
 
 impl<'a, 'b> Converter<'a, 'b> {

@@ -43,10 +43,6 @@ impl<'a> Faults<'a> {
         Faults { top, noted }
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
-        self.noted.is_empty()
-    }
-
     pub(crate) fn is_full(&self) -> bool {
         self.noted.found.len() >= FAULTS_MAX
     }

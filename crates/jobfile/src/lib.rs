@@ -13,7 +13,6 @@ mod write;
 mod schema;
 mod spelling;
 
-mod alike;
 mod convert;
 mod faults;
 mod locate;
@@ -27,7 +26,7 @@ mod zone;
 mod options;
 
 pub use options::Options;
-pub use read::{JobFile, TASKS_CHECKED_MAX, locate, read, read_to_submit, read_while};
+pub use read::{locate, read, read_while};
 pub use schema::schema;
 pub use warnings::warnings;
 pub use write::{diff, to_value, to_yaml};

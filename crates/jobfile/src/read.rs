@@ -5,9 +5,8 @@
 
 use std::collections::BTreeSet;
 use std::mem::take;
-use std::sync::Mutex;
 
-use document::{Items, Limits, Node, Taken};
+use document::{Limits, Node, Taken};
 use model::JobDefinition;
 use model::job::Fault;
 use model::job::limits::{JOB_BYTES_MAX, PART_VALUES_MAX};
@@ -19,24 +18,12 @@ use crate::faults::{Faults, Noted};
 use crate::locate::{Place, find};
 use crate::options::Options;
 use crate::tasks::Tasks;
-use crate::{alike, convert, params, schedules};
+use crate::{convert, params, schedules};
 
 const LIMITS: Limits = Limits { bytes_max: JOB_BYTES_MAX, values_max: PART_VALUES_MAX };
 
-/// With more tasks, [`read_to_submit`] leaves it to the node to check the edges of a job.
-pub const TASKS_CHECKED_MAX: usize = 5_000;
-
-/// A job file that has been read.
-#[derive(Clone, Debug)]
-pub struct JobFile {
-    /// What it defines.
-    pub definition: JobDefinition,
-    /// Whether its edges are left for a node to check. Such a job has nothing to fill in.
-    pub has_unchecked_edges: bool,
-}
-
 /// Whether anybody still waits for the result. It is asked after each task.
-type IsWanted<'a> = &'a (dyn Fn() -> bool + Sync);
+type IsWanted<'a> = &'a dyn Fn() -> bool;
 
 /// What has been read, before the job is validated.
 #[derive(Default)]
@@ -48,7 +35,7 @@ struct Draft {
 }
 
 /// Reads a job file, or returns its faults: at most 100, in the order of their positions.
-pub fn read(text: &str, options: &Options) -> Result<JobFile, Vec<document::Fault>> {
+pub fn read(text: &str, options: &Options) -> Result<JobDefinition, Vec<document::Fault>> {
     read_while(text, options, &|| true)
 }
 
@@ -57,20 +44,18 @@ pub fn read_while(
     text: &str,
     options: &Options,
     is_wanted: IsWanted<'_>,
-) -> Result<JobFile, Vec<document::Fault>> {
-    read_trusting(text, options, is_wanted, |_| false)
-}
-
-/// Like [`read`], but a large job may still have [`model::JobSpec::faults_between_tasks`], which a
-/// node finds when it is submitted. If the node refuses it, [`read`] tells where they are.
-///
-/// Its values are checked here, because flags and defaults replace some before a node sees them.
-pub fn read_to_submit(text: &str, options: &Options) -> Result<JobFile, Vec<document::Fault>> {
-    read_trusting(text, options, &|| true, |definition| {
-        definition.job.tasks.len() > TASKS_CHECKED_MAX
-            && definition.is_only_job()
-            && definition.job.faults_of_values().is_empty()
-    })
+) -> Result<JobDefinition, Vec<document::Fault>> {
+    let Draft { definition, noted, mut unplaced } =
+        read_draft(text, options, is_wanted).map_err(|fault| vec![fault])?;
+    unplaced
+        .extend(definition.iter().flat_map(|read| timetable::faults(read, &mut Zones::default())));
+    if let Some(definition) = definition.filter(|_| noted.is_empty() && unplaced.is_empty()) {
+        return Ok(definition);
+    }
+    let document = (!unplaced.is_empty()).then(|| document_for(text, &unplaced, is_wanted));
+    let mut faults = Faults::new(Place::top(document.as_ref().unwrap_or(&Node::Empty)), noted);
+    faults.add_from_model(&unplaced);
+    Err(faults.into_noted().into_sorted())
 }
 
 /// Places faults of a definition at the closest positions in `text`, from which it was read. Their
@@ -84,38 +69,13 @@ pub fn locate(text: &str, faults: &[Fault]) -> Vec<document::Fault> {
     faults.iter().map(|fault| find(&top, &fault.field).fault(&fault.problem)).collect()
 }
 
-fn read_trusting(
-    text: &str,
-    options: &Options,
-    is_wanted: IsWanted<'_>,
-    is_trusted: impl Fn(&JobDefinition) -> bool,
-) -> Result<JobFile, Vec<document::Fault>> {
-    let Draft { definition, noted, mut unplaced } = match read_basic(text, options, is_wanted) {
-        Some(definition) if is_trusted(&definition) => {
-            return Ok(JobFile { definition, has_unchecked_edges: true });
-        }
-        Some(definition) => Draft { definition: Some(definition), ..Draft::default() },
-        None => read_any(text, options, is_wanted).map_err(|fault| vec![fault])?,
-    };
-    unplaced
-        .extend(definition.iter().flat_map(|read| timetable::faults(read, &mut Zones::default())));
-    if let Some(definition) = definition.filter(|_| noted.is_empty() && unplaced.is_empty()) {
-        return Ok(JobFile { definition, has_unchecked_edges: false });
-    }
-    let document = (!unplaced.is_empty()).then(|| document_for(text, &unplaced, is_wanted));
-    let mut faults = Faults::new(Place::top(document.as_ref().unwrap_or(&Node::Empty)), noted);
-    faults.add_from_model(&unplaced);
-    Err(faults.into_noted().into_sorted())
-}
-
-/// Reads any file, until it has enough faults or too many tasks.
-fn read_any(
+/// Reads a file, until it has enough faults or too many tasks.
+fn read_draft(
     text: &str,
     options: &Options,
     is_wanted: IsWanted<'_>,
 ) -> Result<Draft, document::Fault> {
-    let tally = Mutex::default();
-    let (mut tasks, mut noted) = (Tasks::new(options, &tally), Noted::default());
+    let (mut tasks, mut noted) = (Tasks::new(options), Noted::default());
     let rest = document::read_items(text, LIMITS, "tasks", |position, task| {
         let at = tasks.next_field();
         let mut faults = Faults::new(Place::item(&at, position, &task), take(&mut noted));
@@ -129,37 +89,6 @@ fn read_any(
         Some(rest) => draft(&rest, tasks, options, noted),
         None => Draft { noted, ..Draft::default() },
     })
-}
-
-/// Reads a large file in basic YAML faster. It gives up at the first fault, which it cannot locate.
-fn read_basic(text: &str, options: &Options, is_wanted: IsWanted<'_>) -> Option<JobDefinition> {
-    let tally = Mutex::default();
-    let take = |items: Items<'_>| read_tasks(items, Tasks::new(options, &tally), is_wanted);
-    let (rest, parts) = document::read_streamed(text, LIMITS, "tasks", take)?;
-    let tasks = parts.into_iter().reduce(Tasks::followed_by)?;
-    let Draft { definition, noted, unplaced } = draft(&rest, tasks, options, Noted::default());
-    definition.filter(|_| noted.is_empty() && unplaced.is_empty())
-}
-
-fn read_tasks<'a>(
-    items: Items<'_>,
-    mut tasks: Tasks<'a>,
-    is_wanted: IsWanted<'_>,
-) -> Option<Tasks<'a>> {
-    let mut faults = Faults::new(Place::top(&Node::Empty), Noted::default());
-    let mut converter = Converter::new("", &mut faults);
-    let mut converted = Node::Empty;
-    for task in items {
-        if alike::are_alike(&task, &converted) {
-            alike::set_own(tasks.repeat_last()?, task);
-            tasks.count_last(converter.faults);
-        } else {
-            tasks.add(converter.task(&task)?, converter.faults);
-            converted = task;
-        }
-        (converter.faults.is_empty() && is_wanted()).then_some(())?;
-    }
-    Some(tasks)
 }
 
 /// Completes the tasks that were taken out of a document with the rest of it.

@@ -2,7 +2,6 @@
 //! for all of them: its directory, files, secrets and locks.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 
 use model::definition::escape;
 use model::job::limits::{FAULTS_MAX, JOB_BYTES_MAX};
@@ -26,14 +25,13 @@ pub(crate) struct Tasks<'a> {
     directories: Vec<(Option<Box<Value>>, bool)>,
     /// Whether one could not be read at all.
     lacks_one: bool,
-    /// It also counts the tasks that another thread reads.
-    tally: &'a Mutex<Tally>,
+    tally: Tally,
     are_too_large: bool,
 }
 
 impl<'a> Tasks<'a> {
-    pub(crate) fn new(options: &'a Options, tally: &'a Mutex<Tally>) -> Tasks<'a> {
-        let (specs, directories) = (Vec::new(), Vec::new());
+    pub(crate) fn new(options: &'a Options) -> Tasks<'a> {
+        let (specs, directories, tally) = (Vec::new(), Vec::new(), Tally::default());
         Tasks { options, specs, directories, lacks_one: false, tally, are_too_large: false }
     }
 
@@ -49,9 +47,8 @@ impl<'a> Tasks<'a> {
     }
 
     /// Counts the last task towards the limits of a job.
-    pub(crate) fn count_last(&mut self, faults: &mut Faults) {
-        let mut tally = self.tally.lock().expect("counting does not panic");
-        if let Some(Err(limit)) = self.specs.last().map(|task| tally.add_task(task)) {
+    fn count_last(&mut self, faults: &mut Faults) {
+        if let Some(Err(limit)) = self.specs.last().map(|task| self.tally.add_task(task)) {
             faults.add("tasks", &limit.to_string());
             self.are_too_large = true;
         }
@@ -59,20 +56,6 @@ impl<'a> Tasks<'a> {
 
     pub(crate) fn are_too_large(&self) -> bool {
         self.are_too_large
-    }
-
-    /// Adds a copy of the last task, if there is one.
-    pub(crate) fn repeat_last(&mut self) -> Option<&mut TaskSpec> {
-        self.directories.push(self.directories.last()?.clone());
-        Some(self.specs.push_mut(self.specs.last()?.clone()))
-    }
-
-    /// These tasks, and then those of `later`.
-    pub(crate) fn followed_by(mut self, later: Tasks<'a>) -> Tasks<'a> {
-        self.specs.extend(later.specs);
-        self.directories.extend(later.directories);
-        self.lacks_one |= later.lacks_one;
-        self
     }
 
     fn add_at(&mut self, at: &str, mut task: Value, faults: &mut Faults) -> &mut TaskSpec {
@@ -119,12 +102,11 @@ impl<'a> Tasks<'a> {
     }
 
     /// Whether the job stays within its limits if each task gets a copy of these files and locks.
-    fn have_room_for(&self, shared: &TaskSpec, faults: &mut Faults) -> bool {
+    fn have_room_for(&mut self, shared: &TaskSpec, faults: &mut Faults) -> bool {
         let (count, uploads) = (self.specs.len(), &shared.files.uploads);
         let paths = uploads.iter().map(|upload| upload.path.len());
         let bytes: usize = paths.chain(shared.locks.iter().map(|(name, _)| name.len())).sum();
-        let mut tally = self.tally.lock().expect("counting does not panic");
-        let limit = match tally.add_values(shared.values() * count) {
+        let limit = match self.tally.add_values(shared.values() * count) {
             Err(limit) => limit.to_string(),
             Ok(()) if bytes * count > JOB_BYTES_MAX => "more than 32 MiB".to_owned(),
             Ok(()) => return true,

@@ -18,8 +18,7 @@ use crate::{input, working_dir};
 pub(crate) struct JobFile {
     name: String,
     text: String,
-    file: jobfile::JobFile,
-    options: jobfile::Options,
+    definition: JobDefinition,
     /// Where the relative paths of its `files` start.
     pub(crate) directory: PathBuf,
 }
@@ -49,18 +48,13 @@ pub(crate) fn read_text(path: &Path, bytes_max: usize) -> Result<(String, String
 }
 
 impl JobFile {
-    /// Reads a file whose job is submitted next. A large one may still have [`JobFile::faults`].
+    /// Reads a file whose job is submitted next.
     pub(crate) fn read_to_submit(path: &Path, secrets: Vec<Secret>) -> Result<JobFile, Failure> {
-        JobFile::read_with(jobfile::read_to_submit, path, false, secrets)
+        JobFile::read(path, false, secrets)
     }
 
     /// Reads a file. Its tasks run in its directory unless they name another.
-    fn read_with(
-        read: fn(&str, &jobfile::Options) -> Result<jobfile::JobFile, Vec<document::Fault>>,
-        path: &Path,
-        needs_name: bool,
-        secrets: Vec<Secret>,
-    ) -> Result<JobFile, Failure> {
+    fn read(path: &Path, needs_name: bool, secrets: Vec<Secret>) -> Result<JobFile, Failure> {
         let (name, text) = read_text(path, JOB_BYTES_MAX)?;
         // A pipe such as `/dev/fd/63` has no directory that a task could use.
         let parent = path.parent().filter(|dir| {
@@ -68,30 +62,19 @@ impl JobFile {
         });
         let directory = without_dots(&working_dir::directory(parent)?);
         let options = jobfile::Options { directory: Some(directory.clone()), secrets, needs_name };
-        let file = read(&text, &options).map_err(|faults| shown(&faults, &name, &text))?;
-        let file = JobFile { name, text, file, options, directory: directory.into() };
+        let definition = jobfile::read(&text, &options)
+            .map_err(|faults| failure(faults.iter().map(|fault| fault.show(&name, &text))))?;
+        let file = JobFile { name, text, definition, directory: directory.into() };
         let warnings = file.show(&jobfile::warnings(file.definition(), time::now_ms()));
         warnings.iter().for_each(|warning| out::note(format!("warning: {warning}")));
         Ok(file)
-    }
-
-    /// Whether its edges are left for the node to check. Such a job has nothing to fill in.
-    pub(crate) fn has_unchecked_edges(&self) -> bool {
-        self.file.has_unchecked_edges
-    }
-
-    /// The faults of a file whose edges were left unchecked.
-    pub(crate) fn faults(&self) -> Option<Failure> {
-        self.has_unchecked_edges().then_some(())?;
-        let faults = jobfile::read(&self.text, &self.options).err()?;
-        Some(shown(&faults, &self.name, &self.text))
     }
 
     /// Reads files to register, and reports the faults of all of them at once.
     pub(crate) fn read_all(paths: &[PathBuf]) -> Result<Vec<JobFile>, Failure> {
         let (mut files, mut failures) = (Vec::new(), Vec::new());
         for path in paths {
-            match JobFile::read_with(jobfile::read, path, true, Vec::new()) {
+            match JobFile::read(path, true, Vec::new()) {
                 Ok(file) => files.push(file),
                 Err(failure) => failures.push(failure.to_string().replacen("error: ", "", 1)),
             }
@@ -100,12 +83,12 @@ impl JobFile {
     }
 
     pub(crate) fn definition(&self) -> &JobDefinition {
-        &self.file.definition
+        &self.definition
     }
 
     /// Takes the definition out; its faults can still be shown.
     pub(crate) fn take_definition(&mut self) -> JobDefinition {
-        std::mem::take(&mut self.file.definition)
+        std::mem::take(&mut self.definition)
     }
 
     /// Shows faults of the job at their places in the file.
@@ -113,10 +96,6 @@ impl JobFile {
         let placed = jobfile::locate(&self.text, faults);
         placed.iter().map(|fault| fault.show(&self.name, &self.text)).collect()
     }
-}
-
-fn shown(faults: &[document::Fault], name: &str, text: &str) -> Failure {
-    failure(faults.iter().map(|fault| fault.show(name, text)))
 }
 
 /// One error with all these messages.

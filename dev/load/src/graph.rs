@@ -20,7 +20,7 @@ pub(super) async fn work(args: &Args, target: &Target) -> Result<Value> {
     let text = std::fs::read_to_string(&args.file).context("reading the job file")?;
     let directory = args.file.parent().map(|directory| directory.display().to_string());
     let file = jobfile::read(&text, &jobfile::Options { directory, ..Default::default() });
-    let job = file.map_err(|faults| anyhow!("the job file has faults: {faults:?}"))?.definition.job;
+    let job = file.map_err(|faults| anyhow!("the job file has faults: {faults:?}"))?.job;
     let mut client = target.connect().await?;
     let start = Instant::now();
     let request = SubmitRequest { job: Some(proto::encode_job(&job)), ..SubmitRequest::default() };

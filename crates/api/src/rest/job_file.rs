@@ -34,9 +34,9 @@ pub(super) async fn read(
     let text = request::job_file(&parts.headers, body, bytes_max).await?;
     let read = while_wanted(move |is_wanted| {
         let options = jobfile::Options { needs_name: is_registered, ..Default::default() };
-        let file = jobfile::read_while(&text, &options, is_wanted).map_err(problem)?;
-        let warnings = jobfile::locate(&text, &jobfile::warnings(&file.definition, now_ms()));
-        Ok::<_, Problem>((file.definition, text, warnings))
+        let definition = jobfile::read_while(&text, &options, is_wanted).map_err(problem)?;
+        let warnings = jobfile::locate(&text, &jobfile::warnings(&definition, now_ms()));
+        Ok::<_, Problem>((definition, text, warnings))
     });
     let (definition, text, warnings) = read.await?;
     warn(&parts.extensions, warnings.into_iter().map(|warning| with_place(warning).to_string()));

@@ -3,7 +3,7 @@
 use jobfile::Options;
 use model::job::Fault;
 
-use crate::helpers::{NIGHTLY, VALIDATOR, enlarged, job, task};
+use crate::helpers::{NIGHTLY, VALIDATOR, job, task};
 
 fn line(fault: &document::Fault) -> String {
     let document::Position { line, column, .. } = fault.position;
@@ -21,12 +21,6 @@ fn check(text: &str, expected: &[&str]) {
     };
     let good = found.len() == expected.len() && found.iter().zip(expected).all(matches);
     assert!(good, "{text}\nfound {found:#?}\nexpected {expected:#?}");
-    if !expected.is_empty() {
-        assert!(
-            jobfile::read(&enlarged(text), &Options::default()).is_err(),
-            "as a large file: {text}"
-        );
-    }
 }
 
 #[test]
@@ -165,7 +159,6 @@ fn faults_of_all_steps_are_reported_at_once_and_in_order() {
 
 #[test]
 fn faults_of_a_node_are_placed_in_the_file() {
-    let text = enlarged(NIGHTLY);
     for (field, problem, expected) in [
         ("name", "x", "1:7 name: x"),
         ("tasks[1].resources", "x", "45:5 tasks[1].resources: x"),
@@ -177,7 +170,7 @@ fn faults_of_a_node_are_placed_in_the_file() {
         ("", "x", "1:1 job: x"),
     ] {
         let fault = Fault { field: field.into(), problem: problem.into() };
-        let found = line(&jobfile::locate(&text, &[fault])[0]);
+        let found = line(&jobfile::locate(NIGHTLY, &[fault])[0]);
         assert!(found.starts_with(expected), "{field}: {found}");
     }
 }

@@ -51,7 +51,7 @@ pub(crate) fn read_with(text: &str, options: &Options) -> JobDefinition {
 
 #[track_caller]
 fn read_valid(text: &str, options: &Options) -> JobDefinition {
-    let file = jobfile::read(text, options).unwrap_or_else(|faults| {
+    let definition = jobfile::read(text, options).unwrap_or_else(|faults| {
         panic!("{}", faults.iter().map(|fault| fault.show("f", text) + "\n").collect::<String>())
     });
     let mut strict = serde_saphyr::Options::default();
@@ -62,12 +62,5 @@ fn read_valid(text: &str, options: &Options) -> JobDefinition {
     if let Err(error) = VALIDATOR.validate(&value) {
         panic!("{}: {error}\n{text}", error.instance_path());
     }
-    let large = jobfile::read(&enlarged(text), options).expect("it is valid when it is small");
-    assert_eq!(large.definition, file.definition, "as a large file: {text}");
-    file.definition
-}
-
-/// The same file, of a size from which on it is read task by task.
-pub(crate) fn enlarged(text: &str) -> String {
-    format!("{text}\n{}", "#\n".repeat(16 << 10))
+    definition
 }

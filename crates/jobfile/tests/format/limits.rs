@@ -1,6 +1,6 @@
 //! Reading ends at a limit, before the job is built.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::cell::Cell;
 
 use jobfile::Options;
 
@@ -42,8 +42,8 @@ fn a_fault_among_many_tasks_with_merge_keys_has_its_line() {
     let tasks: String = (1..3_000).map(task).collect();
     let text =
         format!("x-d: &d {{script: a, env: {{A: b}}}}\ntasks:\n- {{<<: *d, name: t0}}\n{tasks}");
-    let file = jobfile::read(&text, &Options::default()).unwrap();
-    assert_eq!(file.definition.job.tasks.len(), 3_000);
+    let definition = jobfile::read(&text, &Options::default()).unwrap();
+    assert_eq!(definition.job.tasks.len(), 3_000);
     let faults =
         jobfile::read(&text.replace("t2999, needs: [t", "z, needs: [u"), &Options::default());
     assert_eq!(
@@ -54,11 +54,8 @@ fn a_fault_among_many_tasks_with_merge_keys_has_its_line() {
 
 #[test]
 fn reading_ends_when_nobody_waits() {
-    for head in ["", "x-a: &a b\n"] {
-        let (text, asked) =
-            (format!("{head}tasks:\n{}", "- script: a\n".repeat(5_000)), AtomicUsize::new(0));
-        let is_wanted = || asked.fetch_add(1, Ordering::Relaxed) < 10;
-        assert!(jobfile::read_while(&text, &Options::default(), &is_wanted).is_err());
-        assert!(asked.into_inner() < 20);
-    }
+    let (text, asked) = (format!("tasks:\n{}", "- script: a\n".repeat(5_000)), Cell::new(0));
+    let is_wanted = || asked.replace(asked.get() + 1) < 10;
+    assert!(jobfile::read_while(&text, &Options::default(), &is_wanted).is_err());
+    assert!(asked.get() < 20);
 }

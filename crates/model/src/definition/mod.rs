@@ -83,12 +83,6 @@ impl JobDefinition {
         Ok(self.job)
     }
 
-    /// Whether it adds nothing to its job, and so has no other faults than that.
-    pub fn is_only_job(&self) -> bool {
-        let adds = !self.params.is_empty() || !self.schedules.is_empty();
-        !adds && !self.job.run_as.contains("${") && !self.has_blanks()
-    }
-
     /// Whether there may be anything to fill in. Otherwise each instance equals the job.
     fn has_blanks(&self) -> bool {
         self.has_references()

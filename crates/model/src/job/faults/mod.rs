@@ -93,9 +93,8 @@ impl JobSpec {
         faults
     }
 
-    /// The first part of [`JobSpec::faults`]: what is wrong with the job's own values, or with a
-    /// task by itself.
-    pub fn faults_of_values(&self) -> Vec<Fault> {
+    /// What is wrong with the job's own values, or with a task by itself.
+    fn faults_of_values(&self) -> Vec<Fault> {
         let mut faults = Faults::default();
         faults.name("name", &self.name, true);
         faults.name("namespace", &self.namespace, false);
@@ -126,7 +125,7 @@ impl JobSpec {
         faults.0
     }
 
-    /// The second part: repeated names and wrong dependencies.
+    /// Repeated names and wrong dependencies.
     fn faults_between_tasks(&self) -> Vec<Fault> {
         if self.tasks.len() > limits::TASKS_MAX {
             return Vec::new();

@@ -1,8 +1,7 @@
 //! `run --file`: runs the job of a job file without registering it.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use jobfile::TASKS_CHECKED_MAX;
 use model::JobSpec;
 
 use super::job::JobArgs;
@@ -11,33 +10,29 @@ use crate::failure::Failure;
 use crate::job_file::{self, JobFile};
 use crate::show::{out, time};
 
-/// The job of the file, with these parameters and with what the flags add, and the file.
+/// The job of the file, with these parameters and with what the flags add, and its directory.
 pub(super) fn job(
     path: &Path,
     params: &[(String, String)],
     flags: &JobArgs,
-) -> Result<(JobSpec, JobFile), Failure> {
+) -> Result<(JobSpec, PathBuf), Failure> {
     let mut file = JobFile::read_to_submit(path, flags.secrets()?)?;
     let definition = file.take_definition();
     let has_schedules = !definition.schedules.is_empty();
     let moment = timetable::moment(&definition, time::now_ms());
-    let job = match file.has_unchecked_edges() && params.is_empty() {
-        true => Ok(definition.job),
-        false => definition.into_instance(params, moment),
-    };
-    let mut job = job.map_err(|faults| {
+    let mut job = definition.into_instance(params, moment).map_err(|faults| {
         let by_flag =
             |fault: &model::job::Fault| fault.to_string().replacen("params.", "--param ", 1);
         job_file::failure(faults.iter().map(by_flag))
     })?;
     flags.add_to(&mut job)?;
     (job.owner, job.actor, job.origin) = (client::user(), client::actor(), "cli".to_owned());
-    let faults = if job.tasks.len() <= TASKS_CHECKED_MAX { job.faults() } else { Vec::new() };
+    let faults = job.faults();
     if !faults.is_empty() {
         return Err(job_file::failure(file.show(&faults).into_iter()));
     }
     if has_schedules {
         out::note("the job runs once; `windlass apply` registers it with its schedule");
     }
-    Ok((job, file))
+    Ok((job, file.directory))
 }

@@ -126,13 +126,10 @@ enum Work {
 
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     if let Some(path) = &args.file {
-        let (mut job, file) = file::job(path, &args.params, &args.job)?;
-        let started = async {
-            let mut client = Client::connect(&target).await?;
-            transfer::upload(&mut client, &mut job, &file.directory, false).await?;
-            start(&args, client, Work::Job(job), &target).await
-        };
-        return started.await.map_err(|failure| file.faults().unwrap_or(failure));
+        let (mut job, directory) = file::job(path, &args.params, &args.job)?;
+        let mut client = Client::connect(&target).await?;
+        transfer::upload(&mut client, &mut job, &directory, false).await?;
+        return start(&args, client, Work::Job(job), &target).await;
     }
     match args.job.registered() {
         Some(name) => registered(&args, name, &target).await,

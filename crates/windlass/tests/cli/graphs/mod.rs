@@ -98,7 +98,7 @@ fn a_job_larger_than_a_journal_entry_survives_a_restart() {
 fn a_large_file_is_checked_like_a_small_one() {
     let node = Home::new().up();
     let task = |at| format!("- {{name: t{at}, command: [echo]}}\n");
-    let tasks: String = (0..=jobfile::TASKS_CHECKED_MAX).map(task).collect();
+    let tasks: String = (0..=5_000).map(task).collect();
     let unknown = "tasks:\n- {name: a, needs: [b], command: [echo]}";
     let twice = "tasks:\n- {name: t0, command: [echo]}";
     let reference = "tasks:\n- {name: a, needs: [t0], env: {X: '${tasks.b.result}'}, command: [a]}";
