@@ -1,12 +1,12 @@
 //! Builds the tree of a document from the events of the library's parser, with anchors and merge keys.
 //!
-//! The library can do that through `serde`, but then drops unknown tags, and has built a value
-//! before anybody can count it.
+//! A reader for `serde` could do that, but drops unknown tags, and has built a value before anybody
+//! can count it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 
-use serde_saphyr::granit_parser::{Event, Options, Parser, ScalarStyle, Span, StrInput};
+use granit_parser::{Event, Options, Parser, ScalarStyle, Span, StrInput};
 
 use crate::fault::{Fault, Position};
 use crate::node::Node;

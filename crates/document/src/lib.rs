@@ -5,14 +5,12 @@
 //!
 //! This crate must never know what a document means, or read a file.
 
-mod basic;
 mod compose;
 mod encoding;
 mod fault;
 mod node;
 mod read;
 mod size;
-mod streamed;
 mod syntax;
 mod tag;
 #[cfg(test)]
@@ -22,6 +20,5 @@ pub use compose::Taken;
 pub use encoding::{MARK_BYTES_MAX, OtherEncoding, without_mark};
 pub use fault::{Fault, Position, closest};
 pub use node::Node;
-pub use read::{Limits, read, read_items, read_streamed};
+pub use read::{Limits, read, read_items};
 pub use size::MAP_VALUES;
-pub use streamed::Items;

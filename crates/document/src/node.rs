@@ -25,22 +25,4 @@ impl Node {
         };
         1 + deepest.unwrap_or(0)
     }
-
-    /// Whether two values are equal apart from their positions.
-    pub fn means_the_same(&self, other: &Node) -> bool {
-        match (self, other) {
-            (Node::List(items), Node::List(others)) => {
-                items.len() == others.len()
-                    && items.iter().zip(others).all(|(item, other)| item.1.means_the_same(&other.1))
-            }
-            (Node::Map(entries), Node::Map(others)) => {
-                let mut pairs = entries.iter().zip(others);
-                entries.len() == others.len()
-                    && pairs.all(|(entry, other)| {
-                        entry.1 == other.1 && entry.3.means_the_same(&other.3)
-                    })
-            }
-            _ => self == other,
-        }
-    }
 }

@@ -5,11 +5,8 @@ use std::borrow::Cow;
 use crate::compose::{Composer, Taken};
 use crate::fault::{Fault, Position};
 use crate::node::Node;
-use crate::streamed::{self, Items};
 use crate::syntax;
 
-/// From this size on, the faster reader is tried first.
-const LARGE_BYTES: usize = 32 << 10;
 /// The limit for a document that is read as a whole.
 const VALUES_MAX: usize = 1_000_000;
 
@@ -41,23 +38,6 @@ pub fn read_items(
 ) -> Result<Option<Node>, Fault> {
     let text = prepare(text, limits.bytes_max)?;
     Composer::new(&text, limits.values_max, Some((key, &mut take))).document()
-}
-
-/// Parses a large document that is a map, and passes the items of its list `key` to `take` instead
-/// of keeping them. Returns the rest of the document, in which that list is empty, and what `take`
-/// has made of each part of the list.
-///
-/// This is faster than [`read_items`], and the parts are read at the same time. Positions are not
-/// those in the text. It gives up with `None` if `take` does, and for a document that is small,
-/// faulty or more than basic YAML; [`read_items`] then tells what it means.
-pub fn read_streamed<T: Send>(
-    text: &str,
-    limits: Limits,
-    key: &str,
-    take: impl Fn(Items<'_>) -> Option<T> + Sync,
-) -> Option<(Node, Vec<T>)> {
-    (text.len() >= LARGE_BYTES).then_some(())?;
-    streamed::read(&prepare(text, limits.bytes_max).ok()?, limits.values_max, key, take)
 }
 
 /// The text as the parser needs it.

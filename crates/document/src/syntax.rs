@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use serde_saphyr::granit_parser::{ErrorKind, ScanError, Span};
+use granit_parser::{ErrorKind, ScanError, Span};
 
 use crate::fault::{Fault, Position, lines};
 use crate::size::too_deep;

@@ -2,17 +2,17 @@
 
 use proptest::prelude::*;
 
-use crate::{Limits, Node, Taken, read, read_items, read_streamed};
+use crate::{Limits, Node, Taken, read, read_items};
 
 const BYTES_MAX: usize = 4 << 20;
 
-pub(crate) fn same_seed() -> ProptestConfig {
+fn same_seed() -> ProptestConfig {
     let rng_seed = proptest::test_runner::RngSeed::Fixed(1);
     ProptestConfig { rng_seed, ..ProptestConfig::with_cases(2_000) }
 }
 
 /// One of these texts with one or two typos.
-pub(crate) fn mistyped(texts: &'static [&'static str]) -> impl Strategy<Value = String> {
+fn mistyped(texts: &'static [&'static str]) -> impl Strategy<Value = String> {
     let typo = (any::<prop::sample::Index>(), 0..3_usize, "[-:,?#&*!|>'\"\\[\\]{}a. \n\t]{0,2}");
     (prop::sample::select(texts), prop::collection::vec(typo, 1..3)).prop_map(|(text, typos)| {
         let mut text: Vec<char> = text.chars().collect();
@@ -140,10 +140,6 @@ fn the_items_of_the_long_list_have_a_budget_each() {
             read.map(|root| flat(&root.unwrap())).ok(),
             is_read.then(|| "{t=[] u=[b]}".into())
         );
-        assert_eq!(
-            read_streamed(&text, limits, "t", |items| Some(items.count())).is_some(),
-            is_read
-        );
     }
 }
 
@@ -162,6 +158,23 @@ fn items_are_kept_as_their_taker_wants() {
     assert_eq!(read("t: &t [drop]\nu: *t").unwrap(), "{t=[drop] u=[drop]}");
     assert_eq!(read("t:\n- stop\n- [what is not read"), None);
     assert!(read(&format!("t: [{}]", "a,".repeat(103))).unwrap().ends_with(" a - -]}"));
+}
+
+const WITH_LONG_LIST: [&str; 3] = [
+    "a: &a {b: ä}\nt:\n  - <<: *a\n    t: [b]\n  - &c\n    n: |\n      c\n  - *c\nf: {t: [g]}\n",
+    "t:\r\n- n: 1\r\n- n: 2\r\n  a:\r\n  - b\r\nc: d\r\n",
+    "{\"t\":[{\"n\":1},{\"n\":[2]}],\"a\":1}",
+];
+
+proptest! {
+    #![proptest_config(same_seed())]
+
+    #[test]
+    fn values_and_faults_are_the_same_item_by_item(text in mistyped(&WITH_LONG_LIST)) {
+        let limits = Limits { bytes_max: BYTES_MAX, values_max: 1_000 };
+        let by_items = read_items(&text, limits, "t", |_, item| Taken::Kept(item));
+        prop_assert_eq!(by_items, read(&text, BYTES_MAX).map(Some), "{:?}", text);
+    }
 }
 
 /// It has too many values for a quadratic search.
