@@ -20,6 +20,7 @@ mod live;
 pub mod locks;
 mod nodes;
 mod page;
+pub mod rerun;
 mod resolve;
 mod runs;
 mod select;

@@ -1,18 +1,25 @@
-//! Decides for each task what a rerun repeats and what it carries over.
+//! Works out for each task what a rerun repeats and what it carries over.
 
+mod past;
+
+use std::sync::Arc;
+
+use history::History;
 use machine::TaskResults;
 use model::{ItemList, JobGraph, JobSpec, RangeSet, Refused, TaskPosition, TaskState, Topology};
+use past::{FinalStates, Past};
 use proto::record;
-use query::Resolved;
 
-use super::past::{FinalStates, Past};
+use crate::Resolved;
 
 /// The job of a rerun and what it repeats; `None` if no selected element ended in one of `states`.
-pub(super) fn plan(
-    past: &Past,
+/// It reads history, which may take long.
+pub fn plan(
+    history: Arc<History>,
     resolved: &Resolved,
     states: &[TaskState],
 ) -> Result<Option<(JobSpec, record::Rerun)>, Refused> {
+    let past = &Past::new(history);
     let mut spec = JobSpec::clone(&resolved.spec);
     let tasks = 0..spec.tasks.len() as TaskPosition;
     let ends =

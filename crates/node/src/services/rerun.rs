@@ -2,13 +2,10 @@
 //!
 //! A finished run never changes. A rerun is a new run that refers to the old one and carries over
 //! the results of the elements it does not repeat, so that its own result covers all elements. Only
-//! history knows those results, so they are looked up here and committed with the new run.
-
-mod past;
-mod plan;
+//! history knows those results, so [`query::rerun`] looks them up, and they are committed with the
+//! new run.
 
 use model::{JobSpec, Refused, TaskState};
-use past::Past;
 use query::HistoryReader;
 
 use super::submit::{Origin, Submissions, Submitted};
@@ -50,8 +47,9 @@ impl Reruns<'_> {
                 "run {run} has not ended: wait for it with `windlass wait {run}`, or end it with `windlass cancel {run}`"
             )));
         }
-        let (past, chosen) = (Past::new(self.history.unlimited()), states.to_vec());
-        let read = tokio::task::spawn_blocking(move || plan::plan(&past, &resolved, &chosen));
+        let (history, chosen) = (self.history.unlimited(), states.to_vec());
+        let read =
+            tokio::task::spawn_blocking(move || query::rerun::plan(history, &resolved, &chosen));
         let Some((spec, rerun)) =
             read.await.map_err(|error| Refused::Failed(error.to_string()))??
         else {

@@ -9,7 +9,8 @@ use machine::TaskResults;
 use model::{Outcome, RangeSet, Refused, RunId, TaskPosition, TaskState};
 use prost::Message;
 use proto::record;
-use query::Resolved;
+
+use crate::Resolved;
 
 /// Maximum length of a chain of reruns that carried over results from one another.
 const RERUN_CHAIN_MAX: usize = 1_000;
@@ -111,7 +112,7 @@ impl Past {
                 }
                 Some(ElementRecord::Ended(_, end)) => {
                     let summary = format!("{state}: {}", end.because.reason);
-                    failure.exit_code = query::code_without_attempt(state);
+                    failure.exit_code = crate::code_without_attempt(state);
                     failure.summary = summary.trim_end_matches([':', ' ']).to_owned();
                 }
                 Some(ElementRecord::Damaged(_)) | None => {}
@@ -152,7 +153,7 @@ impl Past {
         mut visit: impl FnMut(RangeSet, TaskState, Option<&ElementRecord>),
     ) -> Result<Option<Gone>, Refused> {
         let mut run = resolved.run;
-        let mut older = resolved.ended.as_ref().and_then(query::rerun_of);
+        let mut older = resolved.ended.as_ref().and_then(crate::rerun_of);
         for _ in 0..RERUN_CHAIN_MAX {
             self.visit_run(
                 run,
@@ -162,10 +163,10 @@ impl Past {
                 &mut visit,
             )?;
             let Some(next) = older.filter(|_| !remaining.is_empty()) else { return Ok(None) };
-            let Some(head) = query::ended_run(&self.history, next)? else {
+            let Some(head) = crate::ended_run(&self.history, next)? else {
                 return Ok(Some(Gone { run: next, ordinals: remaining }));
             };
-            older = query::rerun_of(&head);
+            older = crate::rerun_of(&head);
             run = next;
         }
         let count = remaining.len();
