@@ -65,7 +65,7 @@ impl Execs<'_> {
         let (node, number) = live.ok_or_else(not_running)?;
         let name = view.node_name(node);
         let lacks_exec = |node: &machine::Node| !node.capabilities().contains(Capabilities::EXEC);
-        if view.state.node(node).is_some_and(|node| lacks_exec(node)) {
+        if view.state.node(node).is_some_and(lacks_exec) {
             return Err(Refused::Conflict(format!(
                 "it runs on the processor {name}, whose protocol has no such request"
             )));
