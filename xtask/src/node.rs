@@ -1,32 +1,27 @@
 //! Starts a node for the benchmarks and the soak test, in an empty directory.
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
+use testkit::{Daemon, PATIENCE};
 
 use crate::programs::Programs;
 
-const START_MAX: Duration = Duration::from_secs(60);
 const STOP_MAX: Duration = Duration::from_secs(30);
-const POLL_INTERVAL: Duration = Duration::from_millis(2);
 const ANY_PORT: &str = "127.0.0.1:0";
 
-/// A running node.
+/// A running node. Unlike those of the tests, it has the environment of the user, and with it a container engine.
 pub(crate) struct Node {
+    pub(crate) daemon: Daemon,
     programs: Programs,
-    directory: PathBuf,
     /// Additional flags of `up`.
     args: Vec<String>,
-    daemon: Child,
-    api: String,
-    /// The peer address; empty if there is none.
-    peer: String,
-    supervisor_pid: u32,
-    guard_pid: u32,
+    /// Daemon, supervisor and guard at the last start.
+    pids: [u32; 3],
     /// How long a start may take.
     start_max: Duration,
 }
@@ -34,61 +29,55 @@ pub(crate) struct Node {
 impl Node {
     /// Starts a node with its data in `directory`, and waits until it serves.
     pub(crate) fn start(programs: &Programs, directory: &Path, args: &[&str]) -> Result<Self> {
-        fs::create_dir_all(directory).with_context(|| format!("making {}", directory.display()))?;
-        let args: Vec<String> = args.iter().map(|arg| (*arg).to_owned()).collect();
-        Self::spawn(programs.clone(), directory.to_owned(), args, &["up"])
+        Self::new(programs, directory, &["up"], args)
     }
 
     /// Starts a node that joins the cluster of `first`, which must have a peer listener.
     pub(crate) fn join(first: &Node, directory: &Path, args: &[&str]) -> Result<Self> {
-        fs::create_dir_all(directory).with_context(|| format!("making {}", directory.display()))?;
         let token = first.ask(&["cluster", "token"])?;
-        let verb = ["join", &first.peer, "--token", token.trim()];
-        let args = args.iter().map(|arg| (*arg).to_owned()).collect();
-        Self::spawn(first.programs.clone(), directory.to_owned(), args, &verb)
+        let peer = first.daemon.ready["peer"].as_str().unwrap_or_default();
+        Self::new(&first.programs, directory, &["join", peer, "--token", token.trim()], args)
     }
 
-    fn spawn(
-        programs: Programs,
-        directory: PathBuf,
-        args: Vec<String>,
-        verb: &[&str],
-    ) -> Result<Self> {
-        let daemon = spawn(&programs.windlass, &directory, verb, ANY_PORT, &args)?;
-        let (api, peer) = (String::new(), String::new());
-        let (supervisor_pid, guard_pid, start_max) = (0, 0, START_MAX);
+    fn new(programs: &Programs, directory: &Path, verb: &[&str], args: &[&str]) -> Result<Self> {
+        fs::create_dir_all(directory).with_context(|| format!("making {}", directory.display()))?;
         let mut node = Self {
-            programs,
-            directory,
-            args,
-            daemon,
-            api,
-            peer,
-            supervisor_pid,
-            guard_pid,
-            start_max,
+            daemon: Daemon::new(directory.join("data")),
+            programs: programs.clone(),
+            args: args.iter().map(|arg| (*arg).to_owned()).collect(),
+            pids: [0; 3],
+            start_max: PATIENCE,
         };
-        node.wait_until_ready()?;
+        node.serve(verb, ANY_PORT)?;
         Ok(node)
+    }
+
+    fn serve(&mut self, verb: &[&str], api: &str) -> Result<()> {
+        let mut command = Command::new(&self.programs.windlass);
+        self.daemon.spawn(command.args(verb).args(["--api", api]).args(&self.args))?;
+        self.daemon.wait_ready(self.start_max)?;
+        let supervisor = self.daemon.supervisor_pid() as u32;
+        self.pids = [self.daemon.pid() as u32, supervisor, crate::proc::parent(supervisor)?];
+        Ok(())
     }
 
     /// Lets a restart take this many times as long as usual, as a debug build needs for its journal.
     pub(crate) fn allow_slow_starts(&mut self, slow: u32) {
-        self.start_max = START_MAX * slow.max(1);
+        self.start_max = PATIENCE * slow.max(1);
     }
 
     /// Restarts a daemon that has exited; returns the time until it served.
     pub(crate) fn start_again(&mut self) -> Result<Duration> {
-        let start = Instant::now();
-        self.daemon =
-            spawn(&self.programs.windlass, &self.directory, &["up"], &self.api, &self.args)?;
-        self.wait_until_ready()?;
+        // One that has exited by itself has not been waited for.
+        self.daemon.kill();
+        let (start, api) = (Instant::now(), self.api().to_owned());
+        self.serve(&["up"], &api)?;
         Ok(start.elapsed())
     }
 
     /// A client for other threads. It stays valid across restarts, which keep the address.
     pub(crate) fn node_client(&self) -> NodeClient {
-        NodeClient { binary: self.programs.windlass.clone(), api: self.api.clone() }
+        NodeClient { binary: self.programs.windlass.clone(), api: self.api().to_owned() }
     }
 
     /// Runs a client command to its end. An error contains the output of the command.
@@ -103,7 +92,7 @@ impl Node {
 
     /// The load generator for this node, without output: `load -N ADDR …`.
     pub(crate) fn load_command(&self, args: &[&str]) -> Command {
-        client(&self.programs.load, &self.api, &[&["-N", &self.api], args].concat())
+        client(&self.programs.load, self.api(), &[&["-N", self.api()], args].concat())
     }
 
     /// Runs the load generator to its end; returns its line of results.
@@ -115,79 +104,23 @@ impl Node {
 
     /// The processes of an idle node: daemon, supervisor and guard.
     pub(crate) fn pids(&self) -> [u32; 3] {
-        [self.daemon.id(), self.supervisor_pid, self.guard_pid]
+        self.pids
     }
 
     /// The address of its API.
     pub(crate) fn api(&self) -> &str {
-        &self.api
+        self.daemon.api()
     }
 
     /// The data directory.
     pub(crate) fn data(&self) -> PathBuf {
-        data_of(&self.directory)
-    }
-
-    /// Whether the daemon is running.
-    pub(crate) fn is_alive(&mut self) -> Result<bool> {
-        Ok(self.daemon.try_wait().context("looking at the daemon")?.is_none())
-    }
-
-    /// The last lines of the daemon's log.
-    pub(crate) fn log_tail(&self) -> String {
-        let log = fs::read(log_of(&self.directory)).unwrap_or_default();
-        let log = String::from_utf8_lossy(&log);
-        let lines: Vec<&str> = log.trim().lines().collect();
-        lines[lines.len().saturating_sub(5)..].join("\n")
-    }
-
-    /// Kills the daemon as in a crash; supervisor and tasks keep running.
-    pub(crate) fn kill(&mut self) -> Result<()> {
-        self.daemon.kill().context("killing the daemon")?;
-        self.daemon.wait().context("waiting for the daemon's end")?;
-        Ok(())
+        self.daemon.dir().to_owned()
     }
 
     /// Stops the node like a user.
     pub(crate) fn stop(&mut self) -> Result<()> {
         self.run(&["down"])?;
-        let deadline = Instant::now() + STOP_MAX;
-        while self.daemon.try_wait().context("waiting for the node to end")?.is_none() {
-            if Instant::now() > deadline {
-                bail!("the node did not end within {STOP_MAX:?} of `windlass down`");
-            }
-            std::thread::sleep(POLL_INTERVAL);
-        }
-        Ok(())
-    }
-
-    fn wait_until_ready(&mut self) -> Result<()> {
-        let ready = self.wait_for(&ready_file_of(&self.directory))?;
-        self.api = ready["api"].as_str().context("the ready file has no `api`")?.to_owned();
-        self.peer = ready["peer"].as_str().unwrap_or_default().to_owned();
-        let supervisor =
-            ready["supervisor_pid"].as_u64().context("the ready file has no `supervisor_pid`")?;
-        self.supervisor_pid =
-            u32::try_from(supervisor).context("`supervisor_pid` is no process id")?;
-        self.guard_pid = crate::proc::parent(self.supervisor_pid)?;
-        Ok(())
-    }
-
-    fn wait_for(&mut self, ready_file: &Path) -> Result<Value> {
-        let deadline = Instant::now() + self.start_max;
-        loop {
-            // A partially written file is not valid JSON.
-            if let Some(ready) =
-                fs::read(ready_file).ok().and_then(|bytes| serde_json::from_slice(&bytes).ok())
-            {
-                return Ok(ready);
-            }
-            let ended = self.daemon.try_wait().context("waiting for the node to serve")?;
-            if ended.is_some() || Instant::now() > deadline {
-                bail!("the node does not serve ({ended:?}):\n{}", self.log_tail());
-            }
-            std::thread::sleep(POLL_INTERVAL);
-        }
+        self.daemon.wait_exit(STOP_MAX).context("waiting for `windlass down`").map(drop)
     }
 }
 
@@ -232,46 +165,12 @@ fn output(mut command: Command, what: &str) -> Result<String> {
 }
 
 impl Drop for Node {
-    /// After a failure, tries to stop the node with its tasks, because a supervisor keeps running as long as it has
-    /// any.
+    /// After a failure, gives the node the chance to remove its containers and cgroups.
     fn drop(&mut self) {
-        if self.is_alive().is_ok_and(|alive| alive) && !self.api.is_empty() {
+        if self.daemon.is_running() && !self.daemon.ready.is_null() {
             let _ = self.stop();
         }
-        let _ = self.daemon.kill();
-        let _ = self.daemon.wait();
     }
-}
-
-fn spawn(
-    binary: &Path,
-    directory: &Path,
-    verb: &[&str],
-    api: &str,
-    args: &[String],
-) -> Result<Child> {
-    let ready_file = ready_file_of(directory);
-    // A file from an earlier start would be misleading.
-    let _ = fs::remove_file(&ready_file);
-    let log = File::options().create(true).append(true).open(log_of(directory));
-    let log = log.context("making the log of the node")?;
-    let mut up = Command::new(binary);
-    up.args(verb).arg("--data-dir").arg(data_of(directory)).args(["--api", api]);
-    up.args(args).arg("--ready-file").arg(&ready_file).stdin(Stdio::null());
-    up.stdout(log.try_clone().context("sharing the log of the node")?).stderr(log);
-    up.spawn().with_context(|| format!("starting {}", binary.display()))
-}
-
-fn data_of(directory: &Path) -> PathBuf {
-    directory.join("data")
-}
-
-fn log_of(directory: &Path) -> PathBuf {
-    directory.join("up.log")
-}
-
-fn ready_file_of(directory: &Path) -> PathBuf {
-    directory.join("ready.json")
 }
 
 #[cfg(test)]
@@ -295,8 +194,9 @@ mod tests {
     fn a_node_starts_responds_and_stops() {
         let directory = directory("node");
         let mut node = Node::start(&fake(), &directory, &[]).unwrap();
-        assert_eq!(node.api, node.daemon.id().to_string());
-        assert_eq!(node.pids(), [node.daemon.id(), node.daemon.id(), std::process::id()]);
+        let pid = node.daemon.pid() as u32;
+        assert_eq!(node.api(), pid.to_string());
+        assert_eq!(node.pids(), [pid, pid, std::process::id()]);
         node.run(&["run", "--", "/bin/true"]).unwrap();
         node.stop().unwrap();
         fs::remove_dir_all(directory).unwrap();

@@ -48,17 +48,6 @@ pub(crate) fn open_files(pid: u32) -> Result<usize> {
     Ok(fs::read_dir(&path).with_context(|| format!("listing {path}"))?.count())
 }
 
-/// The process whose command line contains all of these words.
-pub(crate) fn find(words: &[&str]) -> Option<u32> {
-    let entries = fs::read_dir("/proc").ok()?.flatten();
-    let mut pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
-    pids.find(|pid| {
-        let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-        let line = String::from_utf8_lossy(&line);
-        words.iter().all(|word| line.split('\0').any(|part| part == *word))
-    })
-}
-
 /// The total size of all files below the directory: their length, and their disk usage.
 ///
 /// Files that disappear meanwhile are not counted.
@@ -132,13 +121,6 @@ mod tests {
         assert!(threads(own).unwrap() >= 1.0 && open_files(own).unwrap() >= 3);
         assert_eq!(parent(own).unwrap(), std::os::unix::process::parent_id());
         assert!(cpu_seconds(&[own]).is_ok() && written_bytes(own).is_ok());
-    }
-
-    #[test]
-    fn a_process_is_found_by_its_arguments() {
-        let own = std::env::args().next().unwrap();
-        assert!(find(&[&own]).is_some());
-        assert_eq!(find(&["no process has such a word"]), None);
     }
 
     #[test]

@@ -1,7 +1,32 @@
-//! What the tests share.
+//! What the tests and benchmarks share to start the real program, wait for it, call it and clean up after it.
 //!
-//! It must never use a crate of the program, so that `xtask` builds in seconds.
+//! - [`Daemon`] is the process of a node with its files. Every suite starts its nodes with it.
+//! - [`Home`] is a temporary directory in which commands run, and [`Node`] a single node in one.
+//! - [`until`] and [`find`] poll for a condition.
+//! - [`skip`] reports a test that cannot run on this machine.
+//!
+//! It must never use a crate of the program: `xtask` has to build in seconds, and the tests see what a user sees.
+//! What a benchmark has to report is an error; what only tests call panics.
 
+// A panic is how a test fails.
+#![allow(clippy::unwrap_used)]
+
+mod command;
+mod daemon;
+mod home;
+mod mount;
+mod node;
+mod polling;
+pub mod processes;
+mod rng;
 mod skip;
 
+pub use command::{CommandOutput, binary, command, text, wrap};
+pub use daemon::Daemon;
+pub use home::{Home, unique_addr};
+pub use mount::Mount;
+pub use node::{NOBODY, Node};
+pub use polling::{Look, PATIENCE, find, find_within, pause, poll, until};
+pub use rng::Rng;
+pub use rustix::process::Signal;
 pub use skip::{SKIPPED, skip};

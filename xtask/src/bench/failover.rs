@@ -48,7 +48,7 @@ fn leader_rows(harness: &Harness) -> Result<Vec<Row>> {
     for round in 0..rounds {
         let leader = leader_of(&nodes)?;
         let survivor = (leader + 1 + round % 2) % nodes.len();
-        nodes[leader].kill()?;
+        nodes[leader].daemon.kill();
         let killed = Instant::now();
         retry(killed, || nodes[survivor].ask(&["run", "--detach", "--", "true"]))?;
         submits.push(killed.elapsed().as_secs_f64());
@@ -90,7 +90,7 @@ fn worker_row(harness: &Harness) -> Result<Row> {
         other.run(&["node", "resume", "other"])?;
         let (task, supervisor) = (fs::read_to_string(&file)?, dies.pids()[1].to_string());
         let killed = SystemTime::now();
-        dies.kill()?;
+        dies.daemon.kill();
         run_well(Command::new("kill").args(["-9", &supervisor, task.trim()]), "kill")?;
         other.run(&["wait", run.trim()])?;
         let started = fs::metadata(format!("{path}.again"))?.modified()?;

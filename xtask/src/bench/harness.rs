@@ -158,7 +158,7 @@ fn is_stable(seen: &[f64]) -> bool {
 /// Kills and restarts the daemon several times; returns the seconds until it served.
 pub(super) fn restarts(node: &mut Node, times: usize) -> Result<Vec<f64>> {
     let restart = |_| {
-        node.kill()?;
+        node.daemon.kill();
         Ok(node.start_again()?.as_secs_f64())
     };
     (0..times).map(restart).collect()

@@ -30,8 +30,8 @@ impl Damage {
 
     /// Injects a fault if one is due, and restarts a daemon that has exited.
     pub(super) fn step(&mut self, node: &mut Node, at: Duration, tally: &Tally) -> Result<()> {
-        if !node.is_alive()? {
-            tally.record_death(node.log_tail());
+        if !node.daemon.is_running() {
+            tally.record_death(node.daemon.log_tail());
             node.start_again().context("starting a daemon that ended by itself")?;
         }
         if at < self.next {
@@ -46,7 +46,7 @@ impl Damage {
         if self.kills.is_multiple_of(SUPERVISOR_EVERY) {
             return kill_supervisor(node);
         }
-        node.kill()?;
+        node.daemon.kill();
         node.start_again().context("starting a daemon that was killed").map(drop)
     }
 }

@@ -164,8 +164,7 @@ impl Samples {
 
 /// The current supervisor of the node's data directory.
 pub(super) fn supervisor(node: &Node) -> Option<u32> {
-    let data = node.data();
-    proc::find(&["__supervisor", &data.to_string_lossy()])
+    node.daemon.supervisors().first().map(|pid| *pid as u32)
 }
 
 fn show(column: Column, figure: f64) -> String {

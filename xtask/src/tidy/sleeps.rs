@@ -15,17 +15,11 @@ const MAY_SLEEP: &[(&str, &str)] = &[
     ("crates/journal/src/raft/tests/group/net.rs", "is a network with delays"),
     ("crates/peer/tests/peers/support.rs", "looks again until a deadline"),
     ("crates/runner/tests/supervisor/support.rs", "looks again until a deadline"),
-    ("xtask/tests/package/engine.rs", "looks again until a deadline"),
     (
         "crates/windlass/tests/cli/containers/engine.rs",
         "looks again until the engine serves or has failed",
     ),
     ("crates/windlass/tests/cli/jobs/schedules.rs", "is an outage of some seconds"),
-    ("crates/windlass/tests/cluster/harness.rs", "polls with a time limit"),
-    (
-        "crates/windlass/tests/crashes/polling.rs",
-        "polls with a time limit, and pauses for random times",
-    ),
 ];
 
 /// Searches all test code for calls of `sleep`.

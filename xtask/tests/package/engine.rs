@@ -2,15 +2,14 @@
 
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tempfile::TempDir;
 
 use crate::shown;
 
-/// The limit for everything that is waited for, and the polling interval.
+/// The limit for everything that is waited for.
 const PATIENCE: Duration = Duration::from_secs(90);
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The engine and its containers are stopped on drop.
 pub(crate) struct Engine {
@@ -113,14 +112,8 @@ pub(crate) fn until<T>(what: &str, found: impl FnMut() -> Option<T>) -> T {
     poll(found).unwrap_or_else(|| panic!("not within {PATIENCE:?}: {what}"))
 }
 
-pub(crate) fn poll<T>(mut found: impl FnMut() -> Option<T>) -> Option<T> {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        match found() {
-            None if Instant::now() < deadline => std::thread::sleep(POLL_INTERVAL),
-            found => return found,
-        }
-    }
+pub(crate) fn poll<T>(found: impl FnMut() -> Option<T>) -> Option<T> {
+    testkit::poll(PATIENCE, found).ok()
 }
 
 fn host_of(dir: &TempDir) -> String {

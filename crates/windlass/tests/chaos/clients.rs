@@ -7,11 +7,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use testkit::{Rng, pause};
 
 use crate::client::{Answer, Call};
 use crate::machine::Machine;
-use crate::polling::pass;
-use crate::rng::Rng;
 use crate::user::{Seen, run_random_command};
 use crate::work::{End, Work};
 
@@ -60,7 +59,7 @@ impl<'a> Clients<'a> {
                 scope.spawn(move || {
                     while !self.stopped.load(Ordering::Relaxed) {
                         self.submit(&mut rng);
-                        pass(rng.ms(300, 1_500));
+                        pause(rng.ms(300, 1_500));
                     }
                 });
             }
@@ -94,7 +93,7 @@ impl<'a> Clients<'a> {
             );
         }
         if work.end == End::Canceled {
-            pass(rng.ms(0, 3_000));
+            pause(rng.ms(0, 3_000));
             let reason = json!({ "reason": "the storm wants it" });
             let cancel = Call::post(format!("/v1/runs/{run}/cancel"), &reason);
             self.answer(&cancel, &[200], rng);
@@ -132,7 +131,7 @@ impl<'a> Clients<'a> {
             self.unanswered.fetch_add(1, Ordering::Relaxed);
             let took = begun.elapsed();
             assert!(took < ANSWERED_TIMEOUT, "no response to {call:?} after {took:?}: {instead}");
-            pass(rng.ms(20, 300));
+            pause(rng.ms(20, 300));
         }
     }
 }

@@ -7,12 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::time::{Duration, Instant};
 
+use testkit::{Rng, Signal, pause};
+
 use crate::clients::any;
 use crate::fault::Fault;
 use crate::machine::{LEASE, Machine};
 use crate::network::{Network, Wire};
-use crate::polling::pass;
-use crate::rng::Rng;
 use crate::task_log::{Freeze, boot_s};
 
 /// The most simultaneous faults.
@@ -62,7 +62,7 @@ impl<'a> Faults<'a> {
     pub(crate) fn storm(&mut self, length: Duration, rng: &mut Rng) {
         let mut replaced_at = Instant::now();
         while self.begun.elapsed() < length {
-            pass(rng.ms(300, 3_000));
+            pause(rng.ms(300, 3_000));
             self.end_expired(Instant::now());
             if replaced_at.elapsed() < REPLACE_INTERVAL {
                 if self.active.len() < ACTIVE_MAX {
@@ -129,17 +129,17 @@ impl<'a> Faults<'a> {
             Fault::Kill => first.kill(),
             Fault::Restart => {
                 // A daemon that does not serve yet cannot be stopped cleanly.
-                if first.is_ready() {
+                if first.daemon().read_ready().is_some() {
                     first.end()
                 } else {
                     first.kill()
                 }
                 until = Instant::now();
             }
-            Fault::Pause => first.pause(),
+            Fault::Pause => first.daemon().signal(Signal::STOP),
             Fault::Freeze => first.freeze(),
             Fault::PowerOff => first.power_off(),
-            Fault::SupervisorKill => first.kill_supervisor(),
+            Fault::SupervisorKill => first.daemon().kill_supervisor(),
             _ => {}
         }
         let addr = |place: &usize| self.machines[*place].host.addr;
@@ -160,7 +160,7 @@ impl<'a> Faults<'a> {
                     first.start();
                     self.restarts += 1;
                 }
-                Fault::Pause => first.resume(),
+                Fault::Pause => first.daemon().signal(Signal::CONT),
                 Fault::Freeze => {
                     first.thaw();
                     let (from_s, to_s) = (ended.from_s, boot_s());
@@ -205,7 +205,7 @@ impl<'a> Faults<'a> {
         let is_well = |place: &usize| !busy.contains(place) && self.machines[*place].is_control();
         let healthy = (0..self.machines.len()).find(is_well)?;
         let leader = self.machines[healthy].leader()?;
-        self.machines.iter().position(|machine| machine.node() == Some(leader))
+        self.machines.iter().position(|machine| machine.node().as_ref() == Some(&leader))
     }
 
     fn apply_cuts(&self) {

@@ -1,18 +1,15 @@
 //! A machine with one node, whose processes can be started, killed, paused and frozen.
 
-use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::sync::Mutex;
+use std::process::{Child, Command};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use model::NodeId;
-use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
+use testkit::processes::signal;
+use testkit::{Daemon, PATIENCE, Signal, find, text};
 
-use crate::leftovers;
 use crate::network::Host;
-use crate::polling::{find, find_within};
 
 /// The API address of every node; each machine has its own loopback interface.
 const API: &str = "127.0.0.1:7400";
@@ -29,9 +26,7 @@ pub(crate) struct Machine {
     pub(crate) host: Host,
     pub(crate) roles: &'static str,
     dir: PathBuf,
-    daemon: Mutex<Option<Child>>,
-    /// Known after the first start.
-    node: Mutex<Option<NodeId>>,
+    daemon: Mutex<Daemon>,
 }
 
 impl Machine {
@@ -39,7 +34,8 @@ impl Machine {
     pub(crate) fn new(name: &'static str, host: Host, roles: &'static str, dir: &Path) -> Machine {
         let dir = dir.join(name);
         std::fs::create_dir(&dir).unwrap();
-        Machine { name, host, roles, dir, daemon: Mutex::default(), node: Mutex::default() }
+        let daemon = Mutex::new(Daemon::new(dir.join("data")));
+        Machine { name, host, roles, dir, daemon }
     }
 
     /// The address for other nodes.
@@ -50,22 +46,16 @@ impl Machine {
     /// Starts the first node of a cluster.
     pub(crate) fn start_first(&self) {
         self.spawn(&["up", "--roles", self.roles]);
-        self.wait_first_start();
+        self.ready();
     }
 
     /// Starts a node that joins the cluster of another machine.
     pub(crate) fn join(&self, of: &Machine) {
         let made = of.windlass(&["cluster", "token", "--roles", self.roles]).output().unwrap();
-        assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
+        assert!(made.status.success(), "{}", text(&made.stderr));
         let token = String::from_utf8(made.stdout).unwrap();
         self.spawn(&["join", &of.peer(), "--token", token.trim()]);
-        self.wait_first_start();
-    }
-
-    fn wait_first_start(&self) {
-        let ready = self.ready();
-        let id = ready["node_id"].as_str().unwrap().parse().unwrap();
-        *self.node.lock().unwrap() = Some(NodeId(id));
+        self.ready();
     }
 
     /// Starts the daemon again without waiting for it.
@@ -74,10 +64,6 @@ impl Machine {
     }
 
     fn spawn(&self, words: &[&str]) {
-        let mut daemon = self.daemon.lock().unwrap();
-        assert!(daemon.is_none(), "the daemon of {} is already running", self.name);
-        let _ = std::fs::remove_file(self.ready_file());
-        let log = File::options().create(true).append(true).open(self.log_file()).unwrap();
         let mut command = self.binary();
         command.args(words).args(["--name", self.name, "--api", API, "--cpus", "2"]);
         command.args(["--memory", "1GiB", "--log", "info", "--lease"]);
@@ -85,31 +71,26 @@ impl Machine {
         if self.is_control() {
             command.args(["--peer", &self.peer()]);
         }
-        command.arg("--data-dir").arg(self.data_dir());
-        command.arg("--ready-file").arg(self.ready_file());
-        command.stdout(Stdio::null()).stderr(log);
-        *daemon = Some(self.host.within(|| command.spawn().unwrap()));
+        self.host.within(|| self.daemon().spawn(&mut command)).unwrap();
+    }
+
+    /// Also after a failure in another thread.
+    pub(crate) fn daemon(&self) -> MutexGuard<'_, Daemon> {
+        self.daemon.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Waits until the daemon serves.
     pub(crate) fn ready(&self) -> Value {
-        find(|| {
-            self.assert_alive();
-            let text = std::fs::read_to_string(self.ready_file()).unwrap_or_default();
-            serde_json::from_str(&text).map_err(|_| format!("{} does not serve", self.name))
-        })
-    }
-
-    /// Whether the daemon serves.
-    pub(crate) fn is_ready(&self) -> bool {
-        self.ready_file().exists()
+        let mut daemon = self.daemon();
+        daemon.wait_ready(PATIENCE).unwrap();
+        daemon.ready.clone()
     }
 
     /// The leader, according to this node.
-    pub(crate) fn leader(&self) -> Option<NodeId> {
+    pub(crate) fn leader(&self) -> Option<String> {
         let status = self.windlass(&["cluster", "status", "--json"]).output().unwrap();
         let status: Value = serde_json::from_slice(&status.stdout).ok()?;
-        status["leader"].as_str()?.parse().ok().map(NodeId)
+        status["leader"].as_str().map(str::to_owned)
     }
 
     /// Waits until the cluster has this many voters.
@@ -135,46 +116,27 @@ impl Machine {
 
     /// Fails if the daemon has exited by itself.
     pub(crate) fn assert_alive(&self) {
-        let mut daemon = self.daemon.lock().unwrap();
-        let ended = daemon.as_mut().and_then(|daemon| daemon.try_wait().unwrap());
-        assert!(ended.is_none(), "the daemon of {} exited by itself: {ended:?}", self.name);
+        self.daemon().assert_alive();
     }
 
     /// Kills the daemon as in a crash; supervisor and tasks keep running.
     pub(crate) fn kill(&self) {
         self.assert_alive();
-        let mut daemon = self.daemon.lock().unwrap().take().unwrap();
-        daemon.kill().unwrap();
-        daemon.wait().unwrap();
+        self.daemon().kill();
     }
 
     /// Stops the daemon like a service manager.
     pub(crate) fn end(&self) {
         self.assert_alive();
-        let mut daemon = self.daemon.lock().unwrap().take().unwrap();
-        signal(u64::from(daemon.id()), Signal::TERM);
-        let status = find_within(EXIT_TIMEOUT, || {
-            let ended = daemon.try_wait().unwrap();
-            ended.ok_or_else(|| format!("the daemon of {} goes on after SIGTERM", self.name))
-        });
+        self.daemon().signal(Signal::TERM);
+        let status = self.daemon().wait_exit(EXIT_TIMEOUT).unwrap();
         assert_eq!(status.code(), Some(0), "the exit status of the daemon of {}", self.name);
     }
 
     /// Kills all processes on the machine, as a power failure would. The disk is kept.
     pub(crate) fn power_off(&self) {
-        self.kill_supervisor_and_guard();
-        self.kill();
-        // The daemon may just have started another supervisor.
-        find(|| {
-            self.kill_supervisor_and_guard();
-            self.tasks().into_iter().for_each(|pid| signal(pid, Signal::KILL));
-            let leftovers = self.supervisors().len() + self.tasks().len();
-            if leftovers == 0 {
-                Ok(())
-            } else {
-                Err(format!("{leftovers} processes on {}", self.name))
-            }
-        });
+        self.assert_alive();
+        self.daemon().power_off().unwrap();
     }
 
     /// Replaces the machine by an empty one of the same name, which joins the cluster of another. Only the token
@@ -189,11 +151,11 @@ impl Machine {
                 std::fs::remove_file(path).unwrap();
             }
         }
-        let old = self.node().unwrap().to_string();
+        let old = self.node().unwrap();
         find(|| {
             let removed =
                 through.windlass(&["node", "rm", &old, "--force", "-y"]).output().unwrap();
-            let said = String::from_utf8_lossy(&removed.stderr).into_owned();
+            let said = text(&removed.stderr);
             // An answer may have been lost.
             let is_gone = removed.status.success() || said.contains("there is no node");
             is_gone.then_some(()).ok_or(said)
@@ -201,45 +163,23 @@ impl Machine {
         self.join(through);
     }
 
-    /// Kills the supervisor; its guard ends the remaining processes.
-    pub(crate) fn kill_supervisor(&self) {
-        let supervisors = self.node().map(leftovers::unguarded).unwrap_or_default();
-        supervisors.into_iter().for_each(|pid| signal(pid, Signal::KILL));
-    }
-
-    fn kill_supervisor_and_guard(&self) {
-        self.supervisors().into_iter().for_each(|pid| signal(pid, Signal::KILL));
-    }
-
-    /// Suspends only the daemon.
-    pub(crate) fn pause(&self) {
-        self.signal_daemon(Signal::STOP);
-    }
-
-    pub(crate) fn resume(&self) {
-        self.signal_daemon(Signal::CONT);
-    }
-
     /// Suspends all processes on the machine.
     pub(crate) fn freeze(&self) {
-        self.pause();
-        self.supervisors().into_iter().for_each(|pid| signal(pid, Signal::STOP));
+        let daemon = self.daemon();
+        daemon.signal(Signal::STOP);
+        daemon.supervisors_and_guards().into_iter().for_each(|pid| signal(pid, Signal::STOP));
         // The second pass finds processes that were just being started.
         for _ in 0..2 {
-            self.tasks().into_iter().for_each(|pid| signal(pid, Signal::STOP));
+            daemon.tasks().into_iter().for_each(|pid| signal(pid, Signal::STOP));
         }
     }
 
     /// Resumes the processes, tasks first: a test must notice if they run in parallel to their replacements.
     pub(crate) fn thaw(&self) {
-        self.tasks().into_iter().for_each(|pid| signal(pid, Signal::CONT));
-        self.supervisors().into_iter().for_each(|pid| signal(pid, Signal::CONT));
-        self.resume();
-    }
-
-    fn signal_daemon(&self, with: Signal) {
-        let daemon = self.daemon.lock().unwrap();
-        daemon.iter().for_each(|daemon| signal(u64::from(daemon.id()), with));
+        let daemon = self.daemon();
+        daemon.tasks().into_iter().for_each(|pid| signal(pid, Signal::CONT));
+        daemon.supervisors_and_guards().into_iter().for_each(|pid| signal(pid, Signal::CONT));
+        daemon.signal(Signal::CONT);
     }
 
     pub(crate) fn is_control(&self) -> bool {
@@ -250,25 +190,13 @@ impl Machine {
         self.roles.contains("worker")
     }
 
-    pub(crate) fn node(&self) -> Option<NodeId> {
-        *self.node.lock().unwrap()
+    /// The id of its node, known after the first start.
+    pub(crate) fn node(&self) -> Option<String> {
+        self.daemon().node_id().map(str::to_owned)
     }
 
-    fn supervisors(&self) -> Vec<u64> {
-        self.node().map(leftovers::supervisors).unwrap_or_default()
-    }
-
-    fn tasks(&self) -> Vec<u64> {
-        self.node().map(leftovers::task_processes).unwrap_or_default()
-    }
-
-    /// The binary, with a clean environment.
     fn binary(&self) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_windlass"));
-        command.env_clear().env("PATH", std::env::var_os("PATH").unwrap());
-        command.env("XDG_STATE_HOME", self.dir.join("state")).env("USER", "ann");
-        command.stdin(Stdio::null()).current_dir(&self.dir);
-        command
+        testkit::command(&testkit::binary(), &self.dir)
     }
 
     /// A command to this node that has to be run on this machine.
@@ -290,26 +218,6 @@ impl Machine {
     fn data_dir(&self) -> PathBuf {
         self.dir.join("data")
     }
-
-    fn ready_file(&self) -> PathBuf {
-        self.dir.join("ready")
-    }
-
-    fn log_file(&self) -> PathBuf {
-        self.dir.join("daemon.log")
-    }
-
-    /// The last lines logged by daemon and supervisor.
-    pub(crate) fn log_tail(&self) -> String {
-        let logs = [self.log_file(), self.data_dir().join("supervisor.log")];
-        let logs = logs.iter().map(|log| {
-            let text = std::fs::read_to_string(log).unwrap_or_default();
-            let lines: Vec<&str> = text.lines().collect();
-            let last = lines[lines.len().saturating_sub(25)..].join("\n");
-            format!("--- {} ---\n{last}\n", log.display())
-        });
-        logs.collect()
-    }
 }
 
 /// A command to be run on a machine.
@@ -328,21 +236,8 @@ impl OnMachine<'_> {
     }
 }
 
-/// Signals a process that may already have exited.
-fn signal(pid: u64, signal: Signal) {
-    let _ = Pid::from_raw(pid as i32).map(|pid| kill_process(pid, signal));
-}
-
 impl Drop for Machine {
     fn drop(&mut self) {
-        if std::thread::panicking() {
-            println!("{}", self.log_tail());
-        }
-        if let Some(mut daemon) = self.daemon.lock().unwrap().take() {
-            let _ = daemon.kill();
-            let _ = daemon.wait();
-        }
-        self.kill_supervisor_and_guard();
-        self.tasks().into_iter().for_each(|pid| signal(pid, Signal::KILL));
+        let _ = self.daemon().power_off();
     }
 }

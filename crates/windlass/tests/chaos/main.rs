@@ -8,17 +8,6 @@
 // The lint also applies to helpers outside of `#[test]` functions.
 #![allow(clippy::unwrap_used)]
 
-// Shared with the tests that kill a single node, which use more of these functions.
-#[allow(dead_code)]
-#[path = "../crashes/leftovers.rs"]
-mod leftovers;
-#[allow(dead_code)]
-#[path = "../crashes/polling.rs"]
-mod polling;
-#[allow(dead_code)]
-#[path = "../crashes/rng.rs"]
-mod rng;
-
 mod client;
 mod clients;
 mod fault;

@@ -7,11 +7,12 @@
 
 use std::time::{Duration, Instant};
 
+use testkit::Rng;
+
 use crate::clients::Clients;
 use crate::faults::Faults;
 use crate::machine::Machine;
 use crate::network::Network;
-use crate::rng::Rng;
 use crate::task_log::TaskLog;
 use crate::verdict::Verdict;
 

@@ -1,9 +1,10 @@
 //! A user who runs commands on the machine of any control node while faults occur.
 
+use testkit::{Rng, text};
+
 use crate::clients::any;
 use crate::machine::Machine;
 use crate::output::Outputs;
-use crate::rng::Rng;
 
 /// The exit code if no node or leader responded within the retry time of a command.
 const OWN_FAILURE: i32 = 125;
@@ -60,8 +61,4 @@ pub(crate) fn run_random_command(controls: &[&Machine], rng: &mut Rng, seen: &mu
         assert!(right && stderr.is_empty(), "{attempt:?}: {}", details());
     }
     assert!(last.is_some(), "{}", details());
-}
-
-fn text(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).into_owned()
 }

@@ -5,14 +5,13 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+use testkit::{Rng, find, find_within};
 
 use crate::client::{Answer, Call};
 use crate::clients::{Accepted, any};
 use crate::faults::Faults;
 use crate::machine::{LEASE, Machine};
 use crate::output::Outputs;
-use crate::polling::{find, find_within};
-use crate::rng::Rng;
 use crate::task_log::{Element, Freeze, LogEntry, TaskLog, overlaps};
 
 /// How many runs are also checked with commands, each of which starts a process.

@@ -7,8 +7,7 @@
 use std::path::Path;
 
 use serde_json::{Value, json};
-
-use crate::rng::Rng;
+use testkit::Rng;
 
 /// `SCRIPT LINES SECONDS HOW TERM`: writes LINES lines, sleeps halfway, and exits with a code, by a signal (`KILL`), or
 /// with a remainder of its index (`index`). With `deaf` it ignores SIGTERM.

@@ -156,7 +156,7 @@ fn elements_without_their_list_never_start() {
 #[test]
 fn ten_million_elements_need_no_more_memory_than_one() {
     let node = Home::new().up();
-    let pid = node.ready["pid"].as_u64().unwrap();
+    let pid = node.pid();
     let gate = node.home().path().join("gate");
     let script = format!("while ! test -e {}; do sleep 0.05; done", gate.display());
     let array = ["run", "-d", "--array", "1-10000000%2", "--cpus", "1", "--", "sh", "-c", &script];

@@ -2,60 +2,11 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::node::{Home, Node};
-
-/// A node that has joined the cluster of another one. It is killed on drop.
-pub(crate) struct Joined {
-    child: Child,
-    pub(crate) ready: Value,
-}
-
-impl Joined {
-    /// Joins the cluster of `of` with these roles and flags, from a shell that first runs `before`.
-    pub(crate) fn new(of: &Node, before: &str, roles: &str, flags: &[&str]) -> Joined {
-        let token = of.windlass(&["cluster", "token", "--roles", roles]);
-        assert!(token.0.status.success(), "{token}");
-        let peer = of.ready["peer"].as_str().unwrap();
-        let mut command = Command::new("sh");
-        let script = format!("{before}; exec \"$0\" \"$@\"");
-        command.args(["-c", &script, env!("CARGO_BIN_EXE_windlass"), "join", peer]);
-        command.args(["--token", token.stdout().trim(), "--roles", roles, "--name", "beta"]);
-        command.args(["--data-dir", "beta", "--api", "127.0.0.1:0", "--ready-file", "beta.ready"]);
-        command.args(flags).current_dir(of.home().path()).env("HOME", of.home().path());
-        let log = fs::File::create(of.home().path().join("beta.log")).unwrap();
-        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
-        let mut child = command.spawn().unwrap();
-        let deadline = Instant::now() + Duration::from_secs(60);
-        let ready = of.home().path().join("beta.ready");
-        loop {
-            let text = fs::read_to_string(&ready).unwrap_or_default();
-            if let Ok(ready) = serde_json::from_str(&text) {
-                return Joined { child, ready };
-            }
-            let log = || fs::read_to_string(of.home().path().join("beta.log")).unwrap();
-            assert!(child.try_wait().unwrap().is_none(), "it exited: {}", log());
-            assert!(Instant::now() < deadline, "it is not ready: {}", log());
-            std::thread::yield_now();
-        }
-    }
-}
-
-impl Drop for Joined {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-        let supervisor = self.ready["supervisor_pid"].as_u64().unwrap_or_default();
-        if let Some(supervisor) = Pid::from_raw(supervisor as i32) {
-            let _ = kill_process(supervisor, Signal::KILL);
-        }
-    }
-}
+use crate::node::{Home, Node, join};
 
 fn alpha() -> Node {
     Home::new().up_with(&["--peer", "127.0.0.1:0"])
@@ -69,9 +20,9 @@ fn node(of: &Node, name: &str) -> Value {
 fn tasks_a_node_cannot_start_move_to_another() {
     let alpha = alpha();
     let beta = ["--cpus", "1000", "--memory", "1GiB"];
-    let _beta = Joined::new(&alpha, "ulimit -n 256", "worker", &beta);
+    let beta = join(&alpha, "ulimit -n 256", "worker", &beta);
     assert_eq!(node(&alpha, "beta")["capacity"]["cpu_milli"], 32_000);
-    let log = fs::read_to_string(alpha.home().path().join("beta.log")).unwrap();
+    let log = beta.log();
     assert!(log.contains("32 processors instead of 1000") && log.contains("open files"), "{log}");
 
     let run = ["run", "-d", "--array", "1-36", "--", "sleep", "1000"];
@@ -84,7 +35,7 @@ fn tasks_a_node_cannot_start_move_to_another() {
 #[test]
 fn tasks_without_reservations_are_not_bound_too_early() {
     let alpha = alpha();
-    let _beta = Joined::new(&alpha, "ulimit -n 256", "worker", &["--cpus", "4"]);
+    let _beta = join(&alpha, "ulimit -n 256", "worker", &["--cpus", "4"]);
     let drain = ["node", "drain", "alpha", "--no-deadline", "-d"];
     assert!(alpha.windlass(&drain).0.status.success());
     // Without reservations a node never looks full.
@@ -132,12 +83,10 @@ fn remove_cgroup(dir: &std::path::Path) -> std::io::Result<()> {
 
 impl Drop for Cgroups {
     fn drop(&mut self) {
-        let deadline = Instant::now() + Duration::from_secs(10);
         // Killed processes may still be counted for a moment.
-        while self.0.iter().any(|dir| dir.exists() && remove_cgroup(dir).is_err()) {
-            assert!(Instant::now() < deadline || std::thread::panicking(), "{:?}", self.0);
-            std::thread::yield_now();
-        }
+        let is_gone = |dir: &PathBuf| !dir.exists() || remove_cgroup(dir).is_ok();
+        let removed = testkit::poll(Duration::from_secs(10), || self.0.iter().all(is_gone));
+        assert!(removed.is_ok() || std::thread::panicking(), "{:?}", self.0);
     }
 }
 
@@ -147,7 +96,7 @@ fn capacity_respects_cgroups_and_cpu_affinity() {
     let cgroups = Cgroups::new(&[memory]);
     let alpha = alpha();
     let before = format!("{}taskset -pc 0 $$ > /dev/null", cgroups.enter());
-    let beta = Joined::new(&alpha, &before, "worker", &[]);
+    let beta = join(&alpha, &before, "worker", &[]);
     let capacity = node(&alpha, "beta")["capacity"].take();
     assert_eq!(capacity["cpu_milli"], 1_000);
     if cgroups.0.is_empty() {

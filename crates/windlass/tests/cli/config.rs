@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::node::{CommandOutput, Home, filters};
+use crate::node::{CommandOutput, Filtered, Home, filters};
 
 /// A home directory with a configuration file.
 struct Configured(Home);
@@ -23,10 +23,6 @@ impl Configured {
         CommandOutput(command.env_remove("WINDLASS_UP_CONTAINER_ENGINE").output().unwrap())
     }
 
-    fn filters(&self) -> insta::Settings {
-        filters(&self.0, "127.0.0.1:7400")
-    }
-
     /// The effective value of a setting and its source.
     fn holds(&self, name: &str, args: &[&str], variables: &[(&str, &str)]) -> (String, String) {
         let mut command = self.0.command(&[&["config", "show", "--json"], args].concat());
@@ -37,6 +33,12 @@ impl Configured {
             setting["values"].as_array().unwrap().iter().filter_map(Value::as_str).collect();
         let home = self.0.path().display().to_string();
         (values.join(" "), setting["from"].as_str().unwrap().replace(&home, "~"))
+    }
+}
+
+impl Filtered for Configured {
+    fn filters(&self) -> insta::Settings {
+        filters(&self.0, "127.0.0.1:7400")
     }
 }
 

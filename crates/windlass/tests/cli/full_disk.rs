@@ -1,12 +1,6 @@
 //! A node with a full disk keeps its data, reports the problem, and recovers when space is freed.
 
-#[allow(dead_code)]
-#[path = "../crashes/mount.rs"]
-mod mount;
-
-use std::time::{Duration, Instant};
-
-use mount::Mount;
+use testkit::{Mount, until};
 
 use crate::node::{Home, Node};
 
@@ -27,13 +21,6 @@ fn end((disk, mut node): (Mount, Node)) {
     let home = node.into_home();
     drop(disk);
     drop(home);
-}
-
-fn until(what: &str, mut is_so: impl FnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while !is_so() {
-        assert!(Instant::now() < deadline, "waited for: {what}");
-    }
 }
 
 fn takes_work(node: &Node) -> bool {

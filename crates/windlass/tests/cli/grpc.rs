@@ -1,7 +1,5 @@
 //! gRPC with a client generated from the `.proto` files, as other programs would use it.
 
-use std::time::{Duration, Instant};
-
 use proto::api::windlass_client::WindlassClient;
 use proto::api::{
     Event, EventsRequest, GetNodeRequest, ListElementsRequest, ListNodesRequest, NodeStatus,
@@ -211,17 +209,12 @@ async fn events_lost_by_a_restart_are_reported() {
         let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
         line.unwrap().parse().unwrap()
     };
-    let deadline = Instant::now() + Duration::from_secs(60);
-    // Wait for a snapshot that includes the token.
-    while gauge("windlass_snapshot_index") <= token {
-        assert!(Instant::now() < deadline, "no snapshot was taken");
+    testkit::until("a snapshot includes the token", || {
         node.windlass(&["run", "--", "true"]);
-    }
-    // Events not yet stored in the history are restored from the journal. The requests take long enough to need no
-    // pause.
-    while gauge("windlass_history_pending_facts") > 0 {
-        assert!(Instant::now() < deadline, "the history was not written");
-    }
+        gauge("windlass_snapshot_index") > token
+    });
+    // Events not yet stored in the history are restored from the journal.
+    testkit::until("the history is written", || gauge("windlass_history_pending_facts") == 0);
     let node = node.crash().up_with(&small);
     let mut client = client(&node).await;
     let gone = events(&mut client, token).await.unwrap_err();

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::process::{Command, Stdio};
 
-use crate::node::{CommandOutput, Home, Node, filters};
+use crate::node::{CommandOutput, Filtered, Home, Node, filters};
 
 /// These mistakes are detected without a node.
 struct NoNode(Home);
@@ -13,7 +13,9 @@ impl NoNode {
     fn windlass(&self, args: &[&str]) -> CommandOutput {
         self.0.windlass(args)
     }
+}
 
+impl Filtered for NoNode {
     fn filters(&self) -> insta::Settings {
         filters(&self.0, "127.0.0.1:7400")
     }

@@ -5,13 +5,13 @@ use std::process::{Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::node::{Home, exists, filters, runs, until};
+use crate::node::{Filtered as _, Home, exists, filters, runs, until};
 
 #[test]
 fn a_node_prints_its_address() {
     let node = Home::new().up();
     node.filters().bind(|| {
-        insta::assert_snapshot!(node.banner, @r"
+        insta::assert_snapshot!(node.stdout(), @r"
     node alpha is ready
       api  [API]
       data  [DIR]/data
@@ -119,7 +119,7 @@ fn tasks_continue_across_a_restart() {
     node.until(&["ps", "--json"], |runs| runs["runs"][0]["state"] == "running");
     node.signal(Signal::INT);
     let (code, stderr) = node.ended();
-    let pid = node.ready["supervisor_pid"].as_u64().unwrap();
+    let pid = node.supervisor_pid();
     node.filters().bind(|| insta::assert_snapshot!(stderr, @r"windlass: 1 task continues without the node; `windlass up` on the same directory takes it over, and `windlass down` then stops it"));
     assert_eq!(code, Some(0));
     assert!(runs(pid), "the task kept running under its supervisor");

@@ -1,8 +1,6 @@
 //! The log of the daemon: levels, filters and formats.
 
 use std::collections::BTreeSet;
-use std::process::Stdio;
-use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
@@ -14,27 +12,14 @@ fn logged(args: &[&str], variables: &[(&str, &str)]) -> String {
 
 /// The complete log of a node, and its token.
 fn logged_with(args: &[&str], variables: &[(&str, &str)]) -> (String, String) {
-    let home = Home::new();
-    let words = ["up", "--data-dir", "data", "--api", "127.0.0.1:0", "--ready-file", "ready"];
-    let mut command = home.command(&[&words, args].concat());
-    // Log to a file: an unread pipe would block the node.
-    let log = home.path().join("log");
-    let stderr = std::fs::File::create(&log).unwrap();
-    command.envs(variables.iter().copied()).stdout(Stdio::null()).stderr(stderr);
-    let mut child = command.spawn().unwrap();
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while !home.path().join("ready").exists() {
-        assert!(Instant::now() < deadline, "the node is not ready");
-        std::thread::yield_now();
-    }
-    let ready = std::fs::read_to_string(home.path().join("ready")).unwrap();
-    let api = serde_json::from_str::<Value>(&ready).unwrap()["api"].as_str().unwrap().to_owned();
-    let run = home.windlass(&["-N", &api, "run", "--env", "SECRET=hunter2", "--", "true"]);
-    assert!(run.0.status.success());
-    assert!(home.windlass(&["-N", &api, "down"]).0.status.success());
-    assert!(child.wait().unwrap().success());
-    let token = std::fs::read_to_string(home.path().join("data/token")).unwrap();
-    (std::fs::read_to_string(log).unwrap(), token)
+    let up = ["up", "--api", "127.0.0.1:0"];
+    let mut node =
+        Home::new().up_by(|command| command.args(up).args(args).envs(variables.iter().copied()));
+    assert!(node.windlass(&["run", "--env", "SECRET=hunter2", "--", "true"]).0.status.success());
+    assert!(node.windlass(&["down"]).0.status.success());
+    let (code, log) = node.ended();
+    assert_eq!(code, Some(0));
+    (log, node.token())
 }
 
 #[test]

@@ -49,7 +49,7 @@ fn talking(node: &Node, on_lost: &str) -> Follower {
 }
 
 fn kill_supervisor(node: &Node) {
-    let pid = node.ready["supervisor_pid"].as_u64().unwrap();
+    let pid = node.supervisor_pid();
     kill_process(Pid::from_raw(pid as i32).unwrap(), Signal::KILL).unwrap();
 }
 
@@ -101,7 +101,7 @@ fn followers_get_the_message_before_the_next_attempt() {
 fn output_is_kept_if_the_daemon_is_killed_too() {
     let node = Home::new().up();
     drop(talking(&node, "fail"));
-    let supervisor = node.ready["supervisor_pid"].as_u64().unwrap();
+    let supervisor = node.supervisor_pid();
     let home = node.crash();
     kill_process(Pid::from_raw(supervisor as i32).unwrap(), Signal::KILL).unwrap();
     let node = home.up();

@@ -1,6 +1,7 @@
 //! Tests the binary from outside: its output on both streams and its exit code.
 //!
-//! `node` starts real nodes and runs commands, `scripted` is a fake node with scripted responses.
+//! `testkit` starts real nodes and runs commands, `node` compares their output with snapshots, and `scripted` is a
+//! fake node with scripted responses.
 
 // The lint also applies to helpers outside of `#[test]` functions.
 #![allow(clippy::unwrap_used)]

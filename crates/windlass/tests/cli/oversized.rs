@@ -18,7 +18,7 @@ fn post(node: &Node, path: &str, kind: &str, body: &str) -> Answer {
 
 #[track_caller]
 fn check_peak(node: &Node) {
-    let peak = peak_mib(node.ready["pid"].as_u64().unwrap());
+    let peak = peak_mib(node.pid());
     assert!(peak < 200, "the node has used {peak} MiB");
 }
 

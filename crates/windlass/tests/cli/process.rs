@@ -7,8 +7,7 @@ use std::os::unix::ffi::OsStrExt;
 use model::job::limits::STDIN_BYTES_MAX;
 
 use crate::arrays::with_stdin;
-use crate::capacity::Joined;
-use crate::node::{CommandOutput, Home, until};
+use crate::node::{CommandOutput, Home, join, until};
 
 #[test]
 fn a_process_gets_its_umask_nice_value_and_limits() {
@@ -105,7 +104,7 @@ fn names_of_files_may_have_any_bytes() {
 #[test]
 fn nodes_are_selected_by_label_and_name() {
     let alpha = Home::new().up_with(&["--peer", "127.0.0.1:0"]);
-    let _beta = Joined::new(&alpha, "true", "worker", &["--label", "disk=ssd"]);
+    let _beta = join(&alpha, "true", "worker", &["--label", "disk=ssd"]);
     let run = |flags: &[&str]| {
         let script = ["--", "sh", "-c", "echo $WINDLASS_NODE_NAME"];
         alpha.windlass(&[&["run"][..], flags, &script].concat())

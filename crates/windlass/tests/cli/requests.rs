@@ -11,9 +11,8 @@ use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 
-use crate::capacity::Joined;
 use crate::grpc::connected;
-use crate::node::{Home, Node};
+use crate::node::{Home, Node, join};
 use crate::rest::client::{Answer, Call};
 
 fn post(node: &Node, path: &str, body: &str) -> Answer {
@@ -112,7 +111,7 @@ async fn a_reason_has_the_same_limit_everywhere() {
 #[tokio::test]
 async fn health_is_the_same_by_grpc_and_rest() {
     let node = Home::new().up_with(&["--peer", "127.0.0.1:0"]);
-    let beta = Joined::new(&node, ":", "control", &["--peer", "127.0.0.1:0"]);
+    let beta = join(&node, ":", "control", &["--peer", "127.0.0.1:0"]);
     let api = beta.ready["api"].as_str().unwrap();
     let token = std::fs::read_to_string(node.home().path().join("beta/token")).unwrap();
     let ready = || {

@@ -1,22 +1,21 @@
 //! Secrets reach their task, but no file, response or log.
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::Command;
 
-use crate::node::{CommandOutput, Home};
+use crate::node::{CommandOutput, Home, Node};
 use crate::tokens::holding;
 
 pub(crate) const SECRET: &str = "marker-of-a-secret-5d1c90";
 /// Tasks print only the hash of the secret.
 const HASH: &str = "printf %s \"$KEY\" | sha256sum";
 
-/// A node that logs everything to a file.
+/// A node that logs everything, and whose clients have the secret in `KEY`.
 pub(crate) struct VerboseNode {
-    home: Home,
-    child: Child,
-    api: String,
+    node: Node,
+    /// The file that keeps its log beyond the next start.
+    log: PathBuf,
 }
 
 impl VerboseNode {
@@ -26,39 +25,23 @@ impl VerboseNode {
 
     /// With snapshots after this much of the journal.
     pub(crate) fn start(home: Home, log: &str, checkpoint: &str) -> VerboseNode {
-        let _ = fs::remove_file(home.path().join("ready"));
-        let log = File::create(home.path().join(log)).unwrap();
-        let args = "-vvv up --data-dir data --api 127.0.0.1:0 --cpus 4 --ready-file ready \
-            --checkpoint-size";
-        let args = args.split_whitespace().chain([checkpoint]);
-        let mut command = home.command(&args.collect::<Vec<_>>());
-        let child = command.stdout(Stdio::null()).stderr(log).spawn().unwrap();
-        let ready = home.path().join("ready");
-        let deadline = Instant::now() + Duration::from_secs(60);
-        let text = loop {
-            match fs::read_to_string(&ready) {
-                Ok(text) if text.ends_with('\n') || text.ends_with('}') => break text,
-                _ => assert!(Instant::now() < deadline, "the node does not serve"),
-            }
-            std::thread::yield_now();
-        };
-        let ready: serde_json::Value = serde_json::from_str(&text).unwrap();
-        VerboseNode { home, child, api: ready["api"].as_str().unwrap().to_owned() }
+        let log = home.path().join(log);
+        let up = ["-vvv", "up", "--api", "127.0.0.1:0", "--cpus", "4", "--checkpoint-size"];
+        VerboseNode { node: home.up_by(|command| command.args(up).arg(checkpoint)), log }
     }
 
     fn command(&self, args: &[&str]) -> Command {
-        let mut command = self.home.command(args);
-        command.env("WINDLASS_NODE", &self.api).env("KEY", SECRET);
+        let mut command = self.node.command(args);
+        command.env("KEY", SECRET);
         command
     }
 
     pub(crate) fn api(&self) -> &str {
-        &self.api
+        self.node.api()
     }
 
     pub(crate) fn token(&self) -> String {
-        let token = fs::read_to_string(self.file("data/token")).unwrap();
-        token.trim().to_owned()
+        self.node.token().trim().to_owned()
     }
 
     pub(crate) fn windlass(&self, args: &[&str]) -> CommandOutput {
@@ -66,20 +49,19 @@ impl VerboseNode {
     }
 
     pub(crate) fn file(&self, name: &str) -> PathBuf {
-        self.home.path().join(name)
+        self.node.home().path().join(name)
     }
 
-    pub(crate) fn crash(mut self) -> Home {
-        self.child.kill().unwrap();
-        self.child.wait().unwrap();
-        self.home
+    pub(crate) fn crash(self) -> Home {
+        fs::rename(self.file("data.log"), self.log).unwrap();
+        self.node.crash()
     }
 
     pub(crate) fn down(mut self) -> Home {
         let shown = self.windlass(&["down"]);
         assert!(shown.0.status.success(), "{shown}");
-        self.child.wait().unwrap();
-        self.home
+        self.node.ended();
+        self.crash()
     }
 }
 
@@ -124,10 +106,7 @@ fn only_the_task_sees_its_secret() {
 
     // Half of the elements start before the daemon is killed; the next daemon decrypts the secret for the others.
     let status = || node.windlass(&["status", "1", "--json"]);
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while status().json()["run"]["counts"]["running"] != 4 {
-        assert!(Instant::now() < deadline, "{}", status());
-    }
+    testkit::until("four elements run", || status().json()["run"]["counts"]["running"] == 4);
     let node = VerboseNode::up(node.crash(), "log-2");
     fs::write(node.file("go"), "").unwrap();
     assert!(node.windlass(&["wait", "1"]).0.status.success());

@@ -24,8 +24,8 @@ impl Drop for UnreadCommand {
 #[test]
 fn blocked_readers_affect_neither_tasks_nor_memory() {
     let node = Home::new().up();
-    let pid = node.ready["pid"].as_u64().unwrap();
-    let supervisor = node.ready["supervisor_pid"].as_u64().unwrap();
+    let pid = node.pid();
+    let supervisor = node.supervisor_pid();
     let before = (peak_mib(pid), peak_mib(supervisor));
     let writes = ["run", "--", "head", "-c", "1G", "/dev/zero"];
     let mut stuck = vec![UnreadCommand::start(&node, &writes)];

@@ -167,10 +167,9 @@ fn tokens_survive_a_crash_and_expire_on_an_idle_node() {
     let addr = node.api().parse().unwrap();
     let node = node.crash().up_at(addr);
     may(&node, &viewer, &["ps"]);
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while with(&node, &brief, &["ps"]).0.status.success() {
-        assert!(Instant::now() < deadline, "it did not expire");
-    }
+    testkit::find_within(Duration::from_secs(30), || {
+        !with(&node, &brief, &["ps"]).0.status.success()
+    });
     may(&node, &viewer, &["ps"]);
     // Only hashes are stored on disk.
     for text in [&viewer, &brief] {

@@ -1,6 +1,6 @@
 //! Usage errors and unreachable nodes: messages and exit codes.
 
-use crate::node::{CommandOutput, Home, filters};
+use crate::node::{CommandOutput, Filtered, Home, filters};
 
 /// A home without a node, and an address without a listener.
 struct NoNode {
@@ -18,7 +18,9 @@ impl NoNode {
     fn windlass(&self, args: &[&str]) -> CommandOutput {
         CommandOutput(self.home.command(args).env("WINDLASS_NODE", &self.api).output().unwrap())
     }
+}
 
+impl Filtered for NoNode {
     fn filters(&self) -> insta::Settings {
         filters(&self.home, &self.api)
     }

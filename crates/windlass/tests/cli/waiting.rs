@@ -3,16 +3,12 @@
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
-use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process};
+use testkit::{Daemon, PATIENCE, Signal};
 
 use crate::node::{Home, Node, until};
 use crate::rest::client::Call;
 use crate::terminal::Terminal;
-
-/// Longer than any command here takes.
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A command whose stderr is read as it appears.
 struct WaitingCommand {
@@ -115,57 +111,34 @@ fn a_run_continues_when_its_node_responds_again() {
 }
 
 /// A second node of the same user, reachable by the first one.
-struct Second {
-    child: Child,
-    api: String,
-    supervisor: Option<Pid>,
-    /// The token in its data directory.
-    token: String,
-}
+struct Second(Daemon);
 
 impl Second {
     fn join(first: &Node) -> Second {
         let token = first.windlass(&["cluster", "token"]).stdout();
         let peer = first.ready["peer"].as_str().unwrap();
         let mut command = first.command(&["join", peer, "--token", token.trim()]);
-        command.args(["--name", "beta", "--cpus", "1", "--memory", "1GiB", "--data-dir", "second"]);
-        command.args(["--peer", "127.0.0.1:0", "--api", "127.0.0.1:0", "--ready-file", "ready-2"]);
-        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
-        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        assert!(lines.any(|line| line.unwrap().contains("next: ")), "it joins");
-        let ready = std::fs::read_to_string(first.home().path().join("ready-2")).unwrap();
-        let ready: serde_json::Value = serde_json::from_str(&ready).unwrap();
-        let token = std::fs::read_to_string(first.home().path().join("second/token")).unwrap();
-        let supervisor = ready["supervisor_pid"].as_u64().and_then(|pid| Pid::from_raw(pid as i32));
-        Second { child, api: ready["api"].as_str().unwrap().to_owned(), supervisor, token }
+        command.args(["--name", "beta", "--cpus", "1", "--memory", "1GiB"]);
+        command.args(["--peer", "127.0.0.1:0", "--api", "127.0.0.1:0"]);
+        Second(Daemon::start(first.home().path().join("second"), &mut command))
     }
 
     /// Waits until a client has made this call, which every command does after a second to learn about other nodes.
     fn until_asked_for(&self, call: &str) {
-        let deadline = Instant::now() + PATIENCE;
         let metrics = || {
-            let metrics = ureq::get(format!("http://{}/metrics", self.api));
-            let metrics = metrics.header("authorization", format!("Bearer {}", self.token.trim()));
+            let metrics = ureq::get(format!("http://{}/metrics", self.0.api()));
+            let metrics =
+                metrics.header("authorization", format!("Bearer {}", self.0.token().trim()));
             metrics.call().unwrap().body_mut().read_to_string().unwrap()
         };
         let answered = format!("/{call}\",method=\"gRPC\",status=\"0\"");
-        while !metrics().contains(&answered) {
-            assert!(Instant::now() < deadline, "{call} was not called");
-        }
+        testkit::until(call, || metrics().contains(&answered));
         // A call is counted before it is answered, so the thread that has counted it must finish its work.
-        for thread in std::fs::read_dir(format!("/proc/{}/task", self.child.id())).unwrap() {
+        for thread in std::fs::read_dir(format!("/proc/{}/task", self.0.pid())).unwrap() {
             let stat = thread.unwrap().path().join("stat");
             let runs = || std::fs::read_to_string(&stat).is_ok_and(|stat| stat.contains(") R "));
             until(|| (!runs()).then_some(()));
         }
-    }
-}
-
-impl Drop for Second {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-        let _ = self.supervisor.map(|pid| kill_process(pid, Signal::KILL));
     }
 }
 
@@ -176,15 +149,15 @@ fn a_run_continues_at_another_node_of_the_cluster() {
     let first = Home::new().up_listening_at("0.0.0.0:0", &beyond);
     let second = Second::join(&first);
     let script = format!("until test -e asked; do sleep 0.05; done; echo later >&2; {UNTIL_GO}");
-    let args = ["run", "-N", &second.api, "--cpus", "2", "--", "sh", "-c", &script];
+    let args = ["run", "-N", second.0.api(), "--cpus", "2", "--", "sh", "-c", &script];
     let mut run = WaitingCommand::start(&mut first.command(&args));
     first.until(&["ps", "--json"], |ps| ps["runs"][0]["state"] == "running");
     second.until_asked_for("GetCluster");
     // Later output follows the answer on the same connection.
     std::fs::write(first.home().path().join("asked"), "").unwrap();
     run.until_printed("later");
-    kill_process(Pid::from_child(&second.child), Signal::STOP).unwrap();
-    run.until_printed(&format!("the node at {} does not answer", second.api));
+    second.0.signal(Signal::STOP);
+    run.until_printed(&format!("the node at {} does not answer", second.0.api()));
     run.until_printed("continuing at 127.0.0.1:");
     std::fs::write(first.home().path().join("go"), "").unwrap();
     let (code, stdout, stderr) = run.ended();

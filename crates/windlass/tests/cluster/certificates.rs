@@ -1,6 +1,8 @@
 //! Node certificates, which are valid for seconds here: renewed while a node runs, and expired after a longer absence.
 
-use crate::harness::{Harness, until};
+use testkit::until;
+
+use crate::harness::Harness;
 
 #[test]
 fn certificates_are_renewed_without_affecting_tasks() {

@@ -1,6 +1,8 @@
 //! A node with a wrong clock must not determine the time of the cluster.
 
-use crate::harness::{Harness, text, until};
+use testkit::{text, until};
+
+use crate::harness::Harness;
 
 #[test]
 fn a_leader_with_a_wrong_clock_steps_down() {

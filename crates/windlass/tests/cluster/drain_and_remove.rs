@@ -3,8 +3,9 @@
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+use testkit::{text, until};
 
-use crate::harness::{Harness, Node, text, until};
+use crate::harness::{Harness, Node};
 
 /// How long a drain that stops tasks immediately waits for the handover.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -76,7 +77,7 @@ fn a_control_node_without_worker_can_be_drained_and_resumed() {
     assert_eq!(member(&harness, &a, "spare").unwrap()["vote"], "voter");
     assert_eq!(state("b"), "drained");
     let status = text(&harness.ask(&a, &["node", "status", "b"]).stdout);
-    assert!(status.contains("drained by user:tester: new disk"), "{status}");
+    assert!(status.contains("drained by user:ann: new disk"), "{status}");
 
     let resumed = harness.ask(&a, &["node", "resume", "b"]);
     assert_eq!(text(&resumed.stdout), "b may vote and lead again\n", "{}", text(&resumed.stderr));
@@ -95,7 +96,7 @@ fn a_drained_leader_hands_over_before_stopping_tasks() {
     let harness = Harness::new();
     let [leaves, stays, _other] = harness.three();
     let (saved, state) = (harness.path("saved"), harness.path("state"));
-    let api = stays.ready["api"].as_str().unwrap();
+    let api = stays.api();
     let script = ["--", "sh", "-c", ASKS_WHO_LEADS, env!("CARGO_BIN_EXE_windlass"), api];
     let paths = [saved.to_str().unwrap(), state.to_str().unwrap()];
     let words = [&["run", "-d", "--array", "1-6", "--cpus", "1"][..], &script, &paths].concat();

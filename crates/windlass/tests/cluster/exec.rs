@@ -1,6 +1,8 @@
 //! Commands inside of a task on another node.
 
-use crate::harness::{Harness, text, until};
+use testkit::{text, until};
+
+use crate::harness::Harness;
 
 #[test]
 fn every_node_reaches_a_task_on_every_other() {

@@ -1,6 +1,8 @@
 //! Files and artifacts between nodes.
 
-use crate::harness::{Harness, PATIENCE, text, until};
+use testkit::{PATIENCE, text, until};
+
+use crate::harness::Harness;
 
 #[test]
 fn files_and_artifacts_survive_the_node_that_took_them() {

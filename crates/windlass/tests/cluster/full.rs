@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use serde_json::json;
+use testkit::{Mount, text, until};
 
-use crate::harness::{Harness, text, until};
-use crate::mount::Mount;
+use crate::harness::Harness;
 
 /// Two segments of the journal and some working space.
 const DISK_MIB: u32 = 320;

@@ -1,6 +1,8 @@
 //! Graphs and children on several nodes.
 
-use crate::harness::{Harness, PATIENCE, text, until};
+use testkit::{PATIENCE, text, until};
+
+use crate::harness::Harness;
 use crate::workflows::Workflow;
 
 #[test]

@@ -1,34 +1,28 @@
 //! Starts nodes as processes on loopback, each with its own directory, and runs commands against them.
 
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::ops::{Deref, DerefMut};
+use std::path::PathBuf;
+use std::process::{Command, Output};
+use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
-use tempfile::TempDir;
+use testkit::{Daemon, Home, PATIENCE, Signal, text, until};
 
-/// The limit for everything that is waited for.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 /// The default lease of the nodes.
 pub(crate) const LEASE: Duration = Duration::from_secs(5);
-/// How often conditions are checked.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The directory and the settings for a cluster.
 pub(crate) struct Harness {
-    dir: TempDir,
+    home: Home,
     lease: Duration,
     /// The binary for nodes and commands.
     binary: PathBuf,
 }
 
-/// The process of a node. It is killed with its tasks on drop.
+/// A node of a cluster. It is killed with its tasks on drop.
 pub(crate) struct Node {
     pub(crate) name: &'static str,
-    child: Child,
-    pub(crate) ready: Value,
-    dir: PathBuf,
+    daemon: Daemon,
 }
 
 impl Harness {
@@ -38,8 +32,7 @@ impl Harness {
 
     /// Uses a longer lease, for tests in which no lease may expire.
     pub(crate) fn with_lease(lease: Duration) -> Harness {
-        let binary = env!("CARGO_BIN_EXE_windlass").into();
-        Harness { dir: tempfile::tempdir().unwrap(), lease, binary }
+        Harness { home: Home::new(), lease, binary: testkit::binary() }
     }
 
     /// Uses another version from now on; returns the previous one.
@@ -48,23 +41,18 @@ impl Harness {
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
-        self.dir.path().join(name)
+        self.home.path().join(name)
     }
 
     /// The binary, with a clean environment.
     pub(crate) fn windlass(&self) -> Command {
-        let mut command = Command::new(&self.binary);
-        command.env_clear().env("PATH", std::env::var_os("PATH").unwrap());
-        command.env("XDG_STATE_HOME", self.path("state")).env("USER", "tester");
-        command
+        testkit::command(&self.binary, &self.home.path())
     }
 
     /// Starts the first node of a cluster with a clock that is off by `off`.
     pub(crate) fn start_first_with_clock(&self, name: &'static str, off: &str) -> Node {
-        let path = std::env::var_os("PATH").unwrap();
-        let mut command = Command::new("faketime");
-        command.env_clear().env("PATH", path).args(["--exclude-monotonic", "-f", off]);
-        command.arg(env!("CARGO_BIN_EXE_windlass")).env("XDG_STATE_HOME", self.path("state"));
+        let command =
+            testkit::wrap(&["faketime", "--exclude-monotonic", "-f", off], &self.windlass());
         self.start_with(command, name, &["up", "--peer", "127.0.0.1:0"])
     }
 
@@ -84,17 +72,7 @@ impl Harness {
 
     /// Starts a node with exactly this command and waits until it serves.
     pub(crate) fn start_command(&self, mut command: Command, name: &'static str) -> Node {
-        let (dir, ready) = (self.path(name), self.path(&format!("{name}.ready")));
-        let _ = std::fs::remove_file(&ready);
-        let log = std::fs::File::create(self.path(&format!("{name}.log"))).unwrap();
-        command.arg("--data-dir").arg(&dir).arg("--ready-file").arg(&ready);
-        let child = command.stdout(Stdio::null()).stderr(log).spawn().unwrap();
-        let mut node = Node { name, child, ready: Value::Null, dir };
-        node.ready = until(&format!("node {name} is ready"), || -> Option<Value> {
-            assert!(node.child.try_wait().unwrap().is_none(), "{}", self.log(name));
-            serde_json::from_str(&std::fs::read_to_string(&ready).ok()?).ok()
-        });
-        node
+        Node { name, daemon: Daemon::start(self.path(name), &mut command) }
     }
 
     /// Starts the first node of a cluster, which others can join.
@@ -129,7 +107,7 @@ impl Harness {
 
     /// Runs a command against the node.
     pub(crate) fn ask(&self, node: &Node, words: &[&str]) -> Output {
-        let api = node.ready["api"].as_str().unwrap();
+        let api = node.api();
         // The address has to precede the command of a task.
         let at = words.iter().position(|word| *word == "--").unwrap_or(words.len());
         let (verb, rest) = words.split_at(at);
@@ -164,11 +142,6 @@ impl Harness {
 }
 
 impl Node {
-    /// The data directory.
-    pub(crate) fn dir(&self) -> &Path {
-        &self.dir
-    }
-
     /// The response of the REST API, also for errors. This avoids the start time of a command.
     pub(crate) fn rest(&self, method: &str, path: &str, body: Option<Value>) -> Value {
         let mut answer = self.call(method, path, body, &[]);
@@ -191,8 +164,7 @@ impl Node {
         body: Option<Value>,
         hints: &[(&str, &str)],
     ) -> ureq::http::Response<ureq::Body> {
-        let api = self.ready["api"].as_str().unwrap();
-        let token = std::fs::read_to_string(self.dir.join("token")).unwrap();
+        let (api, token) = (self.api(), self.token());
         let request = ureq::http::Request::builder().method(method);
         let request = request.uri(format!("http://{api}{path}"));
         let request = request.header("authorization", format!("Bearer {}", token.trim()));
@@ -206,120 +178,55 @@ impl Node {
         agent.run(request.body(body).unwrap()).unwrap()
     }
 
-    /// Stops the node and all its tasks.
+    /// Kills the node and all its tasks.
     pub(crate) fn end(&mut self) {
         self.kill();
-        self.end_supervisor();
+        self.kill_supervisor();
     }
 
     /// Stops the daemon like a user or a package update; supervisor and tasks keep running.
     pub(crate) fn stop(&mut self) {
-        signal(self.child.id(), Signal::TERM);
+        self.signal(Signal::TERM);
         assert!(self.exits_cleanly());
     }
 
     /// Starts the daemon again on its directory, with new addresses.
     pub(crate) fn restart(&mut self, harness: &Harness) {
-        let again = harness.start(self.name, &["up", "--peer", "127.0.0.1:0"]);
-        self.replace_daemon(again);
+        self.replace_daemon(harness.start(self.name, &["up", "--peer", "127.0.0.1:0"]));
     }
 
     /// Continues with a new daemon for the same node.
-    pub(crate) fn replace_daemon(&mut self, mut again: Node) {
-        std::mem::swap(&mut self.child, &mut again.child);
-        std::mem::swap(&mut self.ready, &mut again.ready);
-        // Dropping it would kill the supervisor, too.
-        std::mem::forget(again);
+    pub(crate) fn replace_daemon(&mut self, again: Node) {
+        std::mem::replace(&mut self.daemon, again.daemon).hand_over();
     }
 
     /// Waits until the daemon has exited; returns whether it did so cleanly.
     pub(crate) fn exits_cleanly(&mut self) -> bool {
-        until("the daemon ends", || self.child.try_wait().unwrap()).success()
+        self.wait_exit(PATIENCE).unwrap().success()
     }
 
     /// Starts the node again and returns its error message; it must exit by itself.
     pub(crate) fn fails_to_start(&self, harness: &Harness) -> String {
-        let mut command = harness.windlass();
-        command.args(["up", "--api", "127.0.0.1:0", "--peer", "127.0.0.1:0", "--data-dir"]);
-        let mut child = command.arg(&self.dir).stderr(Stdio::piped()).spawn().unwrap();
-        let ended = until("it ends", || child.try_wait().unwrap());
-        assert!(!ended.success());
-        text(&child.wait_with_output().unwrap().stderr)
-    }
-
-    /// Suspends the daemon; its connections stay open.
-    pub(crate) fn freeze(&self) {
-        signal(self.child.id(), Signal::STOP);
-    }
-
-    /// Resumes the daemon.
-    pub(crate) fn thaw(&self) {
-        signal(self.child.id(), Signal::CONT);
-    }
-
-    /// Suspends the supervisor that the ready file names.
-    pub(crate) fn freeze_supervisor(&self) {
-        signal(self.supervisor_pid(), Signal::STOP);
-    }
-
-    /// Resumes the supervisor.
-    pub(crate) fn thaw_supervisor(&self) {
-        signal(self.supervisor_pid(), Signal::CONT);
-    }
-
-    fn supervisor_pid(&self) -> u32 {
-        self.ready["supervisor_pid"].as_u64().unwrap() as u32
-    }
-
-    /// Kills the daemon as a power failure would; supervisor and tasks keep running.
-    pub(crate) fn kill(&mut self) {
-        self.child.kill().unwrap();
-        self.child.wait().unwrap();
-    }
-
-    /// Kills the current supervisor.
-    pub(crate) fn end_supervisor(&self) {
-        let processes = std::fs::read_dir("/proc").unwrap().flatten();
-        let pids = processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-        for pid in pids.filter(|pid| is_supervisor_of(*pid, &self.dir)) {
-            let _ = kill_process(Pid::from_raw(pid).unwrap(), Signal::KILL);
-        }
+        let mut again = Daemon::new(self.dir().to_owned());
+        let up = ["up", "--api", "127.0.0.1:0", "--peer", "127.0.0.1:0"];
+        again.spawn(harness.windlass().args(up)).unwrap();
+        assert!(!again.wait_exit(PATIENCE).unwrap().success());
+        let message = again.log();
+        again.hand_over();
+        message
     }
 }
 
-impl Drop for Node {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-        self.end_supervisor();
+impl Deref for Node {
+    type Target = Daemon;
+
+    fn deref(&self) -> &Daemon {
+        &self.daemon
     }
 }
 
-/// Signals a process that has not been reaped yet.
-fn signal(pid: u32, signal: Signal) {
-    kill_process(Pid::from_raw(pid as i32).unwrap(), signal).unwrap();
-}
-
-/// Checks the command line, since the pid may have been reused.
-fn is_supervisor_of(pid: i32, dir: &Path) -> bool {
-    let line = std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-    let line = text(&line);
-    let mut words = line.split('\0').skip(1);
-    words.next() == Some("__supervisor") && words.any(|word| Path::new(word) == dir)
-}
-
-/// Polls until there is a result; fails with `what` after the time limit.
-pub(crate) fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let begun = Instant::now();
-    loop {
-        if let Some(found) = look() {
-            return found;
-        }
-        assert!(begun.elapsed() < PATIENCE, "not within {PATIENCE:?}: {what}");
-        std::thread::sleep(POLL_INTERVAL);
+impl DerefMut for Node {
+    fn deref_mut(&mut self) -> &mut Daemon {
+        &mut self.daemon
     }
-}
-
-pub(crate) fn text(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).into_owned()
 }

@@ -1,8 +1,9 @@
 //! The flags of `join` apply again when the node restarts.
 
 use serde_json::{Value, json};
+use testkit::{text, until};
 
-use crate::harness::{Harness, Node, text, until};
+use crate::harness::{Harness, Node};
 
 /// The name, processors and labels of the worker, as known to the cluster.
 fn known(harness: &Harness, first: &Node, worker: &Node) -> Option<(Value, Value, Value)> {

@@ -3,7 +3,9 @@
 
 use std::path::Path;
 
-use crate::harness::{Harness, Node, text, until};
+use testkit::{text, until};
+
+use crate::harness::{Harness, Node};
 
 /// The number of item lists on a node's disk.
 fn lists(node: &Node) -> usize {

@@ -13,9 +13,6 @@ mod graphs;
 mod harness;
 mod join_settings;
 mod local_copies;
-#[path = "../crashes/mount.rs"]
-#[allow(dead_code)]
-mod mount;
 mod permanent_loss;
 mod processors;
 mod rejoin;
@@ -30,8 +27,9 @@ mod workflows;
 
 use std::collections::BTreeMap;
 
-use harness::{Harness, LEASE, text, until};
+use harness::{Harness, LEASE};
 use serde_json::json;
+use testkit::{text, until};
 
 /// Tasks log their start and end with their fence outside of the cluster. They run longer than a lease, so those of a
 /// dead node are stopped before they finish.
@@ -136,7 +134,7 @@ fn a_worker_runs_tasks_without_a_peer_listener() {
     assert!(shown.contains("on w") && shown.contains("on a"), "{shown}");
     let secret = ["run", "--secret-env", "KEY", "--array", "1-4", "--cpus", "1", "--", "sh", "-c"];
     let words = [&secret[..], &["sleep 0.5; test \"$KEY\" = hidden && echo $WINDLASS_NODE_NAME"]];
-    let api = a.ready["api"].as_str().unwrap();
+    let api = a.api();
     let words = words.concat();
     let mut run = harness.windlass();
     let run = run.args(["run", "-N", api]).args(&words[1..]).env("KEY", "hidden").output().unwrap();
@@ -155,7 +153,7 @@ fn heartbeats_continue_after_the_supervisor_was_killed() {
         node["epoch"].as_u64().filter(|_| node["state"] == "ready")
     };
     let before = until("it is ready", epoch);
-    worker.end_supervisor();
+    worker.kill_supervisor();
     let after = until("it has another one", || epoch().filter(|epoch| *epoch > before));
     // An idle node only sends heartbeats; without them it would be lost by now.
     let begun = std::time::Instant::now();

@@ -5,9 +5,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use model::{LEASE_MARGIN_MS, LEASE_MS_MIN, lease_term_ms};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
+use testkit::{text, until};
 
 use crate::drain_and_remove::{member, spare};
-use crate::harness::{Harness, LEASE, Node, text, until};
+use crate::harness::{Harness, LEASE, Node};
 
 const LEASE_MS: u64 = LEASE.as_millis() as u64;
 /// How long after lease and margin a task must have started on another node.
@@ -156,7 +157,7 @@ fn moved_nodes_find_each_other_through_the_remaining_one() {
     let harness = Harness::new();
     let mut nodes = harness.three();
     let stays = nodes[0].ready["peer"].as_str().unwrap().to_owned();
-    nodes.iter_mut().for_each(Node::kill);
+    nodes.iter_mut().for_each(|node| node.kill());
     std::thread::scope(|scope| {
         for (node, peer) in nodes.iter_mut().zip([stays.as_str(), "127.0.0.1:0", "127.0.0.1:0"]) {
             let harness = &harness;

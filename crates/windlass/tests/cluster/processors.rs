@@ -3,7 +3,9 @@
 use std::net::{TcpListener, TcpStream};
 use std::process::{Child, Command};
 
-use crate::harness::{Harness, PATIENCE, text, until};
+use testkit::{PATIENCE, text, until};
+
+use crate::harness::Harness;
 
 struct Httpd(Child);
 

@@ -2,7 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use crate::harness::{Harness, LEASE, text, until};
+use testkit::{text, until};
+
+use crate::harness::{Harness, LEASE};
 
 /// How much longer than the lease the leader waits.
 const MARGIN: Duration = Duration::from_millis(model::LEASE_MARGIN_MS);

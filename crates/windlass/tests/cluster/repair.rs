@@ -4,8 +4,9 @@
 use std::time::{Duration, SystemTime};
 
 use serde_json::json;
+use testkit::{text, until};
 
-use crate::harness::{Harness, Node, text, until};
+use crate::harness::{Harness, Node};
 
 /// Runs a command that must succeed, and returns its output and its notes.
 fn succeed(harness: &Harness, node: &Node, words: &[&str]) -> (String, String) {

@@ -5,7 +5,9 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-use crate::harness::{Harness, Node, text, until};
+use testkit::{text, until};
+
+use crate::harness::{Harness, Node};
 
 /// Much longer than a daemon needs to restart.
 const LEASE: Duration = Duration::from_secs(60);

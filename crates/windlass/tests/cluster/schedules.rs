@@ -3,8 +3,9 @@
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use serde_json::Value;
+use testkit::{PATIENCE, text, until};
 
-use crate::harness::{Harness, Node, PATIENCE, text, until};
+use crate::harness::{Harness, Node};
 
 /// For how many ticks a leader leads before it is killed.
 const LEADING: usize = 3;

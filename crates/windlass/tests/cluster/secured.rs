@@ -3,10 +3,12 @@
 use std::path::{Path, PathBuf};
 use std::process::Output;
 
-use crate::harness::{Harness, Node, text, until};
+use testkit::{text, until};
+
+use crate::harness::{Harness, Node};
 
 fn port(node: &Node) -> &str {
-    node.ready["api"].as_str().unwrap().rsplit_once(':').unwrap().1
+    node.api().rsplit_once(':').unwrap().1
 }
 
 /// Starts or joins a cluster with a node that listens at all addresses.
@@ -70,9 +72,7 @@ fn a_revoked_token_is_soon_rejected_by_all_nodes() {
     let b = harness.join("b", &a, "control,worker");
     let made = harness.ask(&b, &["token", "create", "ci", "--role", "viewer"]);
     let token = text(&made.stdout).trim().to_owned();
-    let ps = |node: &Node| {
-        run_elsewhere(&harness, &token, &["ps", "-N", node.ready["api"].as_str().unwrap()])
-    };
+    let ps = |node: &Node| run_elsewhere(&harness, &token, &["ps", "-N", node.api()]);
     for node in [&a, &b] {
         until("the token is known", || ps(node).status.success().then_some(()));
     }
@@ -115,7 +115,7 @@ fn secrets_are_encrypted_on_disk_and_workers_have_no_key() {
     });
     // More elements than one node can run. The exit code proves that the value has arrived.
     let script = "sleep 0.5; test ${#KEY} = 22 && echo on $WINDLASS_NODE_NAME";
-    let api = b.ready["api"].as_str().unwrap();
+    let api = b.api();
     let mut run = harness.windlass();
     let words = ["run", "-N", api, "--secret-env", "KEY", "--array", "1-4", "--cpus", "1"];
     let run = run.args(words).args(["--", "sh", "-c", script]).env("KEY", SECRET).output().unwrap();
@@ -248,7 +248,7 @@ fn a_redirecting_node_only_answers_requests_about_itself() {
     let peer = a.ready["peer"].as_str().unwrap();
     let words = ["join", peer, "--token", &token, "--peer", "127.0.0.1:0", "--redirect"];
     let b = harness.start("b", &words);
-    let api = b.ready["api"].as_str().unwrap();
+    let api = b.api();
     let made = harness.ask(&b, &["token", "create", "ann", "--role", "viewer"]);
     let made = text(&made.stdout).trim().to_owned();
     let own = std::fs::read_to_string(b.dir().join("token")).unwrap().trim().to_owned();

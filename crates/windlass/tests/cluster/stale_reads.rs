@@ -3,8 +3,9 @@
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+use testkit::{Signal, text, until};
 
-use crate::harness::{Harness, text, until};
+use crate::harness::Harness;
 
 #[test]
 fn an_isolated_node_serves_stale_reads_with_their_age() {
@@ -58,7 +59,7 @@ fn an_isolated_node_serves_stale_reads_with_their_age() {
 fn a_resumed_leader_does_not_treat_old_data_as_current() {
     let harness = Harness::with_lease(Duration::from_secs(30));
     let [leader, other, _third] = harness.three();
-    leader.freeze();
+    leader.signal(Signal::STOP);
     let run = harness.ask(&other, &["run", "-d", "--json", "--name", "since", "--", "true"]);
     assert!(run.status.success(), "{run:?}");
     let run = serde_json::from_slice(&run.stdout).unwrap();
@@ -72,7 +73,7 @@ fn a_resumed_leader_does_not_treat_old_data_as_current() {
             (0..4).map(|_| scope.spawn(|| (acknowledged.elapsed(), leader.stale_runs())));
         let requests: Vec<_> = requests.collect();
         let answers = requests.into_iter().map(|requests| requests.join().unwrap());
-        leader.thaw();
+        leader.signal(Signal::CONT);
         answers.for_each(|(since, answer)| _ = covers(&run, since, &answer));
     });
     until("it knows what it has missed", || {

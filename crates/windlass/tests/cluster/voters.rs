@@ -1,8 +1,10 @@
 //! An interrupted change of voters is completed.
 
 use serde_json::Value;
+use testkit::processes::signal;
+use testkit::{Signal, until};
 
-use crate::harness::{Harness, Node, until};
+use crate::harness::{Harness, Node};
 
 /// The output of `cluster status` at this node.
 fn status(harness: &Harness, node: &Node) -> Option<Value> {
@@ -16,16 +18,16 @@ fn the_next_leader_completes_a_change_of_voters() {
     let harness = Harness::new();
     let mut first = harness.start_first("first");
     // The change starts only after the first node has a lease for its own tasks, which its supervisor has to confirm.
-    first.freeze_supervisor();
+    signal(first.supervisor_pid(), Signal::STOP);
     let others = [harness.join("b", &first, "control"), harness.join("c", &first, "control")];
     until("it is about to let them vote", || {
         harness.log(first.name).contains("Promote").then_some(())
     });
-    others.iter().for_each(Node::freeze);
-    first.thaw_supervisor();
+    others.iter().for_each(|node| node.signal(Signal::STOP));
+    signal(first.supervisor_pid(), Signal::CONT);
     until("the change has begun", || (status(&harness, &first)?["changing"] == true).then_some(()));
     first.kill();
-    others.iter().for_each(Node::thaw);
+    others.iter().for_each(|node| node.signal(Signal::CONT));
     first.restart(&harness);
 
     let [b, c] = &others;

@@ -4,7 +4,9 @@
 use std::path::{Path, PathBuf};
 use std::process::Output;
 
-use crate::harness::{Harness, LEASE, Node, text, until};
+use testkit::{text, until};
+
+use crate::harness::{Harness, LEASE, Node};
 
 /// Creates an API token and writes it to a file.
 fn create_token(harness: &Harness, at: &Node, name: &str, role: &str) -> PathBuf {
@@ -28,7 +30,7 @@ fn send(node: &Node, head: &str, token: &Path) -> (u16, String) {
 
 fn send_with(node: &Node, head: &str, token: &str, body: &str) -> (u16, String) {
     use std::io::{Read, Write};
-    let api = node.ready["api"].as_str().unwrap();
+    let api = node.api();
     let mut stream = std::net::TcpStream::connect(api).unwrap();
     let (head, token) = (head.replace("HOST", api), token.trim());
     write!(stream, "{head}authorization: Bearer {token}\r\nconnection: close\r\n\r\n{body}")

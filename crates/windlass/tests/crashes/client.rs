@@ -7,13 +7,12 @@ use prost::Message;
 use proto::api::windlass_client::WindlassClient;
 use proto::api::*;
 use proto::job::Job;
+use testkit::find;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
-
-use crate::polling::find;
 
 /// A running node answers such requests sooner; a node that hangs fails the test.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);

@@ -4,11 +4,9 @@ use std::collections::BTreeMap;
 
 use proto::api::{ElementStatus, OutputChunk};
 use proto::job::outcome::Ending;
+use testkit::{Home, Rng, pause};
 
 use crate::load::{Accepted, End, Kinds, Load};
-use crate::node::Home;
-use crate::polling::pass;
-use crate::rng::Rng;
 use crate::task_log::{self, LogEntry, TaskLog};
 use crate::victim::Victim;
 
@@ -22,7 +20,7 @@ fn nothing_is_lost_in_two_hundred_daemon_kills() {
     let mut rng = Rng::new();
     let task_log = TaskLog::new();
     let mut victim = Victim::new();
-    let supervisor = victim.supervisor();
+    let supervisor = victim.supervisor_pid();
     let load = Load::new(&task_log, Kinds::All);
     load.during(&mut victim, SUBMITTERS, &mut rng, |victim, rng| {
         for kills in 1..=KILLS {
@@ -34,7 +32,7 @@ fn nothing_is_lost_in_two_hundred_daemon_kills() {
         }
         victim.ready();
     });
-    assert_eq!(victim.supervisor(), supervisor, "the supervisor was never restarted");
+    assert_eq!(victim.supervisor_pid(), supervisor, "the supervisor was never restarted");
 
     let client = victim.client();
     client.until_all_ended();
@@ -68,11 +66,11 @@ fn a_node_killed_during_initialization_can_be_restarted() {
         let mut victim = Victim::not_started(Home::new());
         for _ in 0..KILLS {
             victim.start();
-            pass(rng.ms(0, 120));
+            pause(rng.ms(0, 120));
             victim.kill();
         }
         victim.start();
-        victim.wait_first_start();
+        victim.ready();
         let client = victim.client();
         let run = client.submit(&task_log::job(&["sh", "-c", "exit 3"]), "");
         assert_eq!(client.end(run).exit_code, 3);
@@ -83,11 +81,11 @@ fn a_node_killed_during_initialization_can_be_restarted() {
 /// Some daemons are killed before they serve, especially under load.
 fn live_for_a_random_time(victim: &mut Victim, rng: &mut Rng) {
     match rng.from(0, 4) {
-        0 => pass(rng.ms(0, 40)),
-        1 => pass(rng.ms(40, 200)),
+        0 => pause(rng.ms(0, 40)),
+        1 => pause(rng.ms(40, 200)),
         _ => {
             victim.ready();
-            pass(rng.ms(0, 250));
+            pause(rng.ms(0, 250));
         }
     }
 }

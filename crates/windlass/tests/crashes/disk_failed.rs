@@ -6,12 +6,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use prost::Message;
 use proto::api::ListRunsRequest;
+use testkit::processes::runs;
+use testkit::{Home, Mount, until};
 use tonic::Status;
 
 use crate::client::{RetryingClient, Rpc};
-use crate::mount::Mount;
-use crate::node::{Home, runs};
-use crate::polling::until;
 use crate::task_log::{TaskLog, job, task};
 use crate::victim::Victim;
 
@@ -82,7 +81,7 @@ fn a_write_error_stops_the_node_without_losing_runs() {
     let tasks = Tasks::start(&task_log, &victim, &client);
 
     // From now on every write of the daemon to a file fails.
-    let pid = victim.daemon().to_string();
+    let pid = victim.pid().to_string();
     let limit = || {
         let limited = Command::new("prlimit").args(["--pid", &pid, "--fsize=0"]).status();
         let limited = limited.expect("`prlimit` is missing: install util-linux");
@@ -203,7 +202,7 @@ impl Tasks {
         client.until_state(stays, "running");
         until("both have started", || {
             let known = task_log.entries().contains_key(&(stays, 0));
-            known && crate::leftovers::task_processes(victim.node).len() >= 3
+            known && victim.tasks().len() >= 3
         });
         Tasks { ends, stays, pid: task_log.entries()[&(stays, 0)][0].pid }
     }

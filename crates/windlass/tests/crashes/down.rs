@@ -1,8 +1,8 @@
 //! `down` with running tasks: each gets its grace period, and restarts later if its job allows it.
 
-use crate::leftovers::task_processes;
-use crate::node::runs;
-use crate::polling::until;
+use testkit::processes::runs;
+use testkit::until;
+
 use crate::task_log::{TaskLog, job, task};
 use crate::victim::Victim;
 
@@ -35,8 +35,14 @@ fn down_honors_the_grace_period_and_tasks_restart_later() {
         client.output(tidy).iter().any(|chunk| chunk.data.starts_with(b"waits"))
     });
     until("the array has started", || !task_log.entries().is_empty());
-    let orphans = task_processes(victim.node);
+    let orphans = victim.tasks();
     assert!(orphans.len() >= 4, "{orphans:?}");
+    // `down` checks that nothing is left, which shows something only if all is found while it exists.
+    assert!(victim.supervisors().contains(&victim.supervisor_pid()));
+    let id = model::NodeId(victim.node_id().unwrap().parse().unwrap());
+    for (_, cgroup) in runner::containment::cgroup_dirs(id) {
+        assert_eq!(victim.cgroups().contains(&cgroup), cgroup.exists(), "{cgroup:?}");
+    }
 
     let home = victim.down();
     assert!(home.path().join("tidied").exists(), "it had its grace period");
@@ -71,7 +77,7 @@ fn down_honors_the_grace_period_and_tasks_restart_later() {
 fn a_node_killed_during_down_resumes_at_the_next_start() {
     let task_log = TaskLog::new();
     let mut victim = Victim::new();
-    let supervisor = victim.supervisor();
+    let supervisor = victim.supervisor_pid();
     let client = victim.client();
     // It keeps the node from ending until the test lets it go.
     let gate = victim.home.path().join("gate");
@@ -101,6 +107,10 @@ fn a_node_killed_during_down_resumes_at_the_next_start() {
         let attempts = client.run(run).elements[0].attempts.len();
         assert_eq!(attempts, 2, "it was stopped only once");
     }
-    assert_eq!(victim.supervisor(), supervisor, "the new daemon does not continue the shutdown");
+    assert_eq!(
+        victim.supervisor_pid(),
+        supervisor,
+        "the new daemon does not continue the shutdown"
+    );
     victim.down();
 }

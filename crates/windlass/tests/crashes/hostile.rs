@@ -2,9 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use crate::leftovers::task_processes;
-use crate::mount::Mount;
-use crate::node::{CommandOutput, Home};
+use testkit::{CommandOutput, Home, Mount};
+
 use crate::victim::Victim;
 
 /// A node to run such tasks on.
@@ -23,7 +22,7 @@ impl TaskTest {
         let line = [&["run"], options, &["--", "sh", "-c", script]].concat();
         let shown = self.victim.windlass(&line);
         assert!(begin.elapsed() < Duration::from_secs(20), "it took {:?}", begin.elapsed());
-        assert_eq!(task_processes(self.victim.node), [0; 0], "processes are left");
+        assert_eq!(self.victim.tasks(), [0; 0], "processes are left");
         shown
     }
 
@@ -75,7 +74,7 @@ fn tasks_that_ignore_sigterm_are_killed() {
     let scene = TaskTest::new();
     let script = "trap '' TERM; echo here; sleep 600; echo never";
     // The timeout may expire before the shell has set its trap.
-    let shown = crate::polling::find(|| {
+    let shown = testkit::find(|| {
         let shown = scene.run(&["--timeout", "300ms", "--grace", "300ms"], script);
         if shown.stdout().is_empty() { Err(format!("no trap was set: {shown}")) } else { Ok(shown) }
     });

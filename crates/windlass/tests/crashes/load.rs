@@ -6,10 +6,9 @@ use std::time::Instant;
 
 use model::TaskState;
 use proto::job::{Array, Job};
+use testkit::{Rng, pause, until};
 
 use crate::client::RetryingClient;
-use crate::polling::{pass, until};
-use crate::rng::Rng;
 use crate::task_log::{TaskLog, task};
 use crate::user::User;
 use crate::victim::Victim;
@@ -140,7 +139,7 @@ impl<'a> Load<'a> {
                 assert_eq!(client.submit(&job, &key), wanted.run, "the same key is the same run");
             }
             if wanted.end == End::Canceled {
-                pass(rng.ms(0, 200));
+                pause(rng.ms(0, 200));
                 client.cancel(wanted.run, "the storm wants it");
             }
             self.look(client, &mut rng);

@@ -7,17 +7,8 @@
 // The lint also applies to helpers outside of `#[test]` functions.
 #![allow(clippy::unwrap_used)]
 
-// Shared with the tests of the command line, which use more of these functions.
-#[allow(dead_code, unused_macros)]
-#[path = "../cli/node.rs"]
-mod node;
-
 mod client;
-mod leftovers;
 mod load;
-mod mount;
-mod polling;
-mod rng;
 mod task_log;
 mod user;
 mod victim;

@@ -3,14 +3,13 @@
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
-use crate::mount::Mount;
-use crate::node::{CommandOutput, Home, filters};
+use testkit::{CommandOutput, Home, Mount};
 
 /// Compares exit code, stdout and stderr of a command with a snapshot.
 macro_rules! check {
     ($home:expr, $shown:expr, @$expected:literal) => {{
-        let shown = $shown;
-        filters(&$home, "127.0.0.1:0").bind(|| insta::assert_snapshot!(shown, @$expected));
+        let shown = $shown.to_string().replace($home.path().to_str().unwrap(), "[DIR]");
+        insta::assert_snapshot!(shown, @$expected);
     }};
 }
 

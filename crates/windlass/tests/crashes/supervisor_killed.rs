@@ -9,10 +9,9 @@ use proto::job::OnLost;
 use proto::job::outcome::Ending;
 use runner::output::Store;
 use rustix::fs::{FlockOperation, flock};
+use testkit::processes::runs;
+use testkit::{Signal, until};
 
-use crate::leftovers::{supervisors, task_processes};
-use crate::node::runs;
-use crate::polling::until;
 use crate::task_log::{OUTLIVES, TaskLog, task};
 use crate::victim::Victim;
 
@@ -29,11 +28,11 @@ fn orphans_are_unknown_until_proven_gone() {
     let orphan = started(&task_log, run);
 
     // With the daemon paused no other supervisor starts, so the orphan survives.
-    victim.pause();
-    victim.kill_supervisor();
+    victim.signal(Signal::STOP);
+    victim.kill_supervisor_and_guard();
     let lock = File::open(victim.home.path().join("data/supervisor.lock")).unwrap();
     until("the lock is free", || flock(&lock, FlockOperation::NonBlockingLockExclusive).is_ok());
-    victim.resume();
+    victim.signal(Signal::CONT);
     let shown = client.until_state(run, "unknown");
     assert_eq!(shown.elements[0].state, "unknown");
     assert_eq!(shown.elements[0].attempts.len(), 1);
@@ -66,9 +65,9 @@ fn no_process_survives_if_daemon_and_supervisor_are_killed() {
     let orphan = started(&task_log, run);
 
     victim.kill();
-    victim.kill_supervisor_alone();
+    victim.kill_supervisor();
     until("its guard ends all, and leaves", || {
-        task_processes(victim.node).is_empty() && supervisors(victim.node).is_empty()
+        victim.tasks().is_empty() && victim.supervisors_and_guards().is_empty()
     });
     assert!(!runs(orphan));
 
@@ -93,12 +92,12 @@ fn the_next_supervisor_finds_orphans_of_killed_processes() {
     let run = client.submit(&task_log.job(1, LONG, "first"), "");
     client.until_state(run, "running");
     let orphan = started(&task_log, run);
-    until("all of the other has started", || task_processes(victim.node).len() >= 5);
+    until("all of the other has started", || victim.tasks().len() >= 5);
 
-    victim.pause();
-    victim.kill_supervisor();
+    victim.signal(Signal::STOP);
+    victim.kill_supervisor_and_guard();
     victim.kill();
-    let orphans = task_processes(victim.node);
+    let orphans = victim.tasks();
     assert!(orphans.contains(&orphan) && orphans.len() >= 5, "{orphans:?}");
     assert!(orphans.iter().all(|pid| runs(*pid)), "the orphans are still running");
 
@@ -128,13 +127,13 @@ fn a_result_recorded_by_a_dead_supervisor_counts() {
     task(&mut job).command.splice(0..0, ["sh", "-c", gate, "gate"].map(str::to_owned));
     let run = client.submit(&job, "");
     client.until_state(run, "running");
-    victim.pause();
+    victim.signal(Signal::STOP);
     task_log.open_gate();
     let element = Element { run: RunId(run), task: 0, index: 0 };
     let wanted = BTreeSet::from([Attempt { element, number: 1 }]);
     let output = Store::open(victim.home.path().join("data/output"));
     until("its end is on disk", || !output.recover(&wanted).is_empty());
-    victim.kill_supervisor();
+    victim.kill_supervisor_and_guard();
     victim.kill();
 
     victim.start();
@@ -175,7 +174,7 @@ fn elements_are_lost_at_once_or_after_their_limit() {
             let lines = task_log.entries().remove(&(requeue, 0)).unwrap_or_default();
             lines.iter().any(|line| line.attempt == number)
         });
-        victim.kill_supervisor();
+        victim.kill_supervisor_and_guard();
     }
     for (run, tries) in [(fail, 1), (once, 1), (requeue, tries)] {
         let end = client.end(run);

@@ -5,10 +5,9 @@ use proto::api::{ElementStatus, OutputChunk};
 use proto::job::outcome::Ending;
 
 use model::TaskSpec;
+use testkit::{Rng, pause};
 
 use crate::load::{Accepted, Kinds, Load};
-use crate::polling::pass;
-use crate::rng::Rng;
 use crate::task_log::{self, LogEntry, TaskLog};
 use crate::victim::Victim;
 
@@ -22,16 +21,16 @@ fn twenty_supervisor_kills_cause_no_loss_and_no_overlap() {
     let load = Load::new(&task_log, Kinds::Short);
     load.during(&mut victim, 1, &mut rng, |victim, rng| {
         for _ in 0..KILLS {
-            pass(rng.ms(100, 900));
+            pause(rng.ms(100, 900));
             match rng.from(0, 3) {
                 0 => {
-                    victim.kill_supervisor();
+                    victim.kill_supervisor_and_guard();
                     victim.kill();
                     victim.start();
                     victim.ready();
                 }
-                1 => victim.kill_supervisor_alone(),
-                _ => victim.kill_supervisor(),
+                1 => victim.kill_supervisor(),
+                _ => victim.kill_supervisor_and_guard(),
             }
         }
     });

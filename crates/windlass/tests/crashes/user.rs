@@ -2,9 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use crate::node::{CommandOutput, Home};
-use crate::polling::find;
-use crate::rng::Rng;
+use testkit::{CommandOutput, Home, Rng, find};
+
 use crate::task_log;
 use crate::victim::Victim;
 

@@ -6,8 +6,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use super::engine::Engine;
 use super::*;
-use crate::capacity::Joined;
-use crate::node::Home;
+use crate::node::{Home, join};
 
 const TOOL: &str = "--image tool";
 
@@ -144,8 +143,7 @@ fn at_the_end_of_a_lease_a_container_is_killed_without_its_engine() {
     let engine = Engine::start(&[]);
     let alpha = Home::new().up_with(&["--peer", "127.0.0.1:0", "--lease", "8s"]);
     let socket = engine.dir.path().join("sock");
-    let _beta =
-        Joined::new(&alpha, "true", "worker", &["--container-engine", socket.to_str().unwrap()]);
+    let _beta = join(&alpha, "true", "worker", &["--container-engine", socket.to_str().unwrap()]);
     let mark = start_stubborn(&alpha, "--image tool --grace 0s --on-lost fail");
     engine.signal(Signal::STOP);
     alpha.signal(Signal::STOP);

@@ -160,7 +160,7 @@ fn an_oci_image_has_its_layers_and_its_settings() {
     let ran = node.windlass(&["run", "--rootfs", "oci:oci:v1", "--env", "B=job"]);
     assert_eq!(done(ran), "image job dir kept dir/new\n700\n");
     refused(node.windlass(&["run", "--rootfs", "oci:oci:v2"]), "it has `v1`");
-    refused(sh(&node, "--rootfs ready", "true"), "nor a tar file");
+    refused(sh(&node, "--rootfs data.ready", "true"), "nor a tar file");
 
     let state = container::StateDir::within(&home.join("data"));
     let removed = |days: u64| {

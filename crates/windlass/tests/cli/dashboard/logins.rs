@@ -1,8 +1,7 @@
 //! Tickets and logins, and what is served without either.
 
 use super::*;
-use crate::capacity::Joined;
-use crate::node::{Home, unique_addr, until};
+use crate::node::{Home, join, unique_addr, until};
 
 fn ticket(node: &Node, flags: &str) -> String {
     windlass(node, format!("ui {flags}").trim(), "").split_once("ticket=").unwrap().1.to_owned()
@@ -77,7 +76,7 @@ fn a_login_has_the_rights_of_its_token_until_either_ends() {
 #[test]
 fn a_node_that_only_works_serves_the_dashboard() -> Result<()> {
     let node = Home::new().up_with(&["--peer", "127.0.0.1:0"]);
-    let worker = Joined::new(&node, "true", "worker", &[]);
+    let worker = join(&node, "true", "worker", &[]);
     let api = worker.ready["api"].as_str().unwrap();
     let token = windlass(&node, "token create eve --role viewer", "");
     let link = node.command(&["ui", "--node", api]).env("WINDLASS_TOKEN", &token).output()?;

@@ -8,7 +8,7 @@ use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use rustix::process::Signal;
+use testkit::{Signal, until};
 
 use crate::node::{Home, Node};
 use crate::python::python;
@@ -38,21 +38,13 @@ fn curl(args: &[&str]) -> (u16, String, String) {
     (status, version.to_owned(), body)
 }
 
-/// Repeats until the condition holds. The attempts take long enough to need no pause.
-fn until(what: &str, mut so: impl FnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while !so() {
-        assert!(Instant::now() < deadline, "timed out: {what}");
-    }
-}
-
 #[test]
 fn local_clients_of_the_same_user_need_no_flags() {
     let node = listening_everywhere(&[]);
     assert!(
-        node.banner.contains(&format!("api   https://0.0.0.0:{}", port(&node))),
+        node.stdout().contains(&format!("api   https://0.0.0.0:{}", port(&node))),
         "{}",
-        node.banner
+        node.stdout()
     );
     assert_eq!(node.ready["tls"], true);
     let here = format!("127.0.0.1:{}", port(&node));

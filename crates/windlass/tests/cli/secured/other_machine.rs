@@ -51,11 +51,7 @@ impl Machine {
 
     /// Runs a command on the simulated machine.
     fn run(&self, command: &Command) -> CommandOutput {
-        let mut there = Command::new("ip");
-        there.args(["netns", "exec", &self.name]).arg(command.get_program());
-        there.args(command.get_args()).env_clear();
-        there.envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))));
-        there.current_dir(command.get_current_dir().unwrap());
+        let mut there = testkit::wrap(&["ip", "netns", "exec", &self.name], command);
         CommandOutput(there.output().unwrap())
     }
 }

@@ -226,10 +226,7 @@ fn an_unresponsive_collector_blocks_nothing() {
                 String::from_utf8(text).unwrap()
             };
             let failed = |text: &str| !text.contains("windlass_traces_export_failures_total 0\n");
-            let deadline = std::time::Instant::now() + std::time::Duration::from_secs(20);
-            while !failed(&metrics()) {
-                assert!(std::time::Instant::now() < deadline);
-            }
+            crate::node::until(|| failed(&metrics()));
         }
         assert!(node.windlass(&["down"]).0.status.success());
         let (code, stderr) = node.ended();
@@ -248,10 +245,7 @@ fn rejected_spans_do_not_block_others() {
         let node = up(&collector);
         assert!(node.windlass(&["run", "--name", "odd", "--", "true"]).0.status.success());
         let refused = |text: &str| !text.contains("windlass_traces_export_failures_total 0\n");
-        let deadline = std::time::Instant::now() + std::time::Duration::from_secs(20);
-        while !refused(&String::from_utf8(Call::get(&node, "/metrics").answer().body).unwrap()) {
-            assert!(std::time::Instant::now() < deadline);
-        }
+        crate::node::until(|| refused(&testkit::text(&Call::get(&node, "/metrics").answer().body)));
         assert!(node.windlass(&["run", "--name", "good", "--", "true"]).0.status.success());
         collector.run("2").check();
     }

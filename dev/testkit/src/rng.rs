@@ -4,11 +4,12 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// A random number generator; the same seed yields the same numbers.
 #[derive(Clone, Debug)]
-pub(crate) struct Rng(u64);
+pub struct Rng(u64);
 
 impl Rng {
     /// Seeded by `WINDLASS_TEST_SEED`, or by the clock. The seed is printed, and shown if the test fails.
-    pub(crate) fn new() -> Rng {
+    #[allow(clippy::new_without_default)]
+    pub fn new() -> Rng {
         let named = std::env::var("WINDLASS_TEST_SEED").ok().and_then(|seed| seed.parse().ok());
         let seed = named.unwrap_or_else(|| {
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
@@ -20,17 +21,17 @@ impl Rng {
     }
 
     /// An independent generator for another thread.
-    pub(crate) fn fork(&mut self) -> Rng {
+    pub fn fork(&mut self) -> Rng {
         Rng(self.next() | 1)
     }
 
     /// From `low` up to but excluding `high`.
-    pub(crate) fn from(&mut self, low: u64, high: u64) -> u64 {
+    pub fn from(&mut self, low: u64, high: u64) -> u64 {
         low + self.next() % (high - low)
     }
 
     /// A duration from `low` up to `high` milliseconds, with a resolution of microseconds.
-    pub(crate) fn ms(&mut self, low: u64, high: u64) -> Duration {
+    pub fn ms(&mut self, low: u64, high: u64) -> Duration {
         Duration::from_micros(self.from(low * 1000, high * 1000))
     }
 

@@ -6,26 +6,24 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// A mount point that is unmounted on drop.
-pub(crate) struct Mount(PathBuf);
+pub struct Mount(PathBuf);
 
 impl Mount {
     /// Creates the directory `at` and mounts a file system of `mib` MiB there.
-    pub(crate) fn small(at: &Path, mib: u32) -> Mount {
+    pub fn small(at: &Path, mib: u32) -> Mount {
         fs::create_dir_all(at).unwrap();
         let options = format!("size={mib}m,mode=0700");
         mount(&["-t", "tmpfs", "-o", &options, "tmpfs"], at)
     }
 
     /// A tmpfs without a size limit, which reports no capacity.
-    #[allow(dead_code)]
-    pub(crate) fn unlimited(at: &Path) -> Mount {
+    pub fn unlimited(at: &Path) -> Mount {
         fs::create_dir_all(at).unwrap();
         mount(&["-t", "tmpfs", "-o", "size=0,mode=0700", "tmpfs"], at)
     }
 
     /// A real file system, which frees deleted blocks late and delays writes.
-    #[allow(dead_code)]
-    pub(crate) fn ext4(at: &Path, mib: u32) -> Mount {
+    pub fn ext4(at: &Path, mib: u32) -> Mount {
         fs::create_dir_all(at).unwrap();
         let image = at.with_extension("ext4");
         File::create(&image).unwrap().set_len(u64::from(mib) << 20).unwrap();
@@ -36,14 +34,14 @@ impl Mount {
     }
 
     /// Remounts an existing directory read-only, even for root.
-    pub(crate) fn read_only(at: &Path) -> Mount {
+    pub fn read_only(at: &Path) -> Mount {
         let bound = mount(&["--bind", at.to_str().unwrap()], at);
         std::mem::forget(mount(&["-o", "remount,bind,ro", at.to_str().unwrap()], at));
         bound
     }
 
     /// Fills the file system completely; returns the file to delete to free it again.
-    pub(crate) fn fill(&self) -> PathBuf {
+    pub fn fill(&self) -> PathBuf {
         let path = self.0.join("filler");
         let mut file = File::create(&path).unwrap();
         for size in [1 << 20, 1] {
