@@ -22,7 +22,7 @@ pub(crate) fn job(encoded: &[u8]) -> Result<JobSpec, proto::InvalidField> {
         }
         Ok(job)
     };
-    if tasks.len() >= TASKS_MANY_MIN { query::blocking::in_place(decode) } else { decode() }
+    if tasks.len() >= TASKS_MANY_MIN { system::blocking::in_place(decode) } else { decode() }
 }
 
 fn submitted_task(encoded: &[u8]) -> Result<TaskSpec, proto::InvalidField> {

@@ -10,12 +10,12 @@
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use node::{Handle, Refused};
 use sha2::{Digest, Sha256};
+use system::now_ms;
 
 use crate::caller::{Caller, Login};
 use crate::token::TokenCheck;
@@ -43,10 +43,6 @@ struct Ticket {
     token: Option<String>,
     login: Login,
     expires_ms: u64,
-}
-
-pub(crate) fn now_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
 }
 
 impl Logins {

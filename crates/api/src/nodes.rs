@@ -1,7 +1,5 @@
 //! The calls about nodes: their status, and draining, resuming and removing them.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use model::Role;
 use node::{NodeDetail, Refused, query};
 use proto::api::*;
@@ -79,13 +77,8 @@ impl Service {
     /// The status of a node. Attempts that the node has not started for a long time count as
     /// waiting, even if it has room for them.
     fn node_status(&self, node: query::NodeStatus) -> NodeStatus {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let overdue = self
-            .handle
-            .state()
-            .applied_view()
-            .overdue(node.id, now.as_millis() as u64)
-            .min(node.running);
+        let overdue =
+            self.handle.state().applied_view().overdue(node.id, system::now_ms()).min(node.running);
         let mut node_status = convert::node(node);
         (node_status.running, node_status.waiting) =
             (node_status.running - overdue, node_status.waiting + overdue);

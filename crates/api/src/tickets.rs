@@ -3,11 +3,11 @@
 use node::Refused;
 use proto::api::logins_server::Logins;
 use proto::api::{CreateTicketRequest, CreateTicketResponse};
+use system::now_ms;
 use tonic::{Request, Response, Status};
 
 use crate::caller::{Caller, Login};
 use crate::calls::Service;
-use crate::logins::now_ms;
 use crate::refusal::invalid;
 use crate::unary::{respond, unpack};
 

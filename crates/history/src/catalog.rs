@@ -5,7 +5,6 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::OpenError;
 use crate::error::open_failed;
@@ -131,7 +130,7 @@ fn open_parts(dir: &Path) -> Result<Vec<Arc<Part>>, OpenError> {
 
 /// Renames a file that is damaged beyond reading, so that it can be examined but is not used.
 fn quarantine(path: &Path) -> io::Result<()> {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+    let now = system::now_s();
     let mut aside = path.as_os_str().to_owned();
     aside.push(format!(".damaged-{now}"));
     tracing::error!(

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use reactor::Now;
 use tokio::time::Instant;
@@ -23,8 +23,7 @@ impl Clock {
         if let Some(now) = &self.0 {
             return now();
         }
-        let unix = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        Now { unix_ms: unix.as_millis() as u64, steady_ms: since_boot().as_millis() as u64 }
+        Now { unix_ms: system::now_ms(), steady_ms: since_boot().as_millis() as u64 }
     }
 
     /// Converts a time of the steady clock to an [`Instant`].

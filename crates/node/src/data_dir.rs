@@ -4,7 +4,6 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use model::{ClusterId, NodeId};
 use runner::output::DiskSpace;
@@ -94,8 +93,7 @@ impl DataDir {
             Err(error) if error.kind() == io::ErrorKind::NotFound => 0,
             Err(error) => return Err(fault("cannot read it")(error)),
         };
-        let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let seconds = u32::try_from(since.as_secs()).unwrap_or_default();
+        let seconds = u32::try_from(system::now_s()).unwrap_or_default();
         let life = seconds.max(before.saturating_add(1));
         match write_durably(&self.path, LIFE, life.to_string().as_bytes()) {
             Err(error) if error.kind() != io::ErrorKind::StorageFull => {

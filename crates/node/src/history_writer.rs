@@ -8,9 +8,10 @@
 use std::collections::VecDeque;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, TrySendError, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use history::{Error, History, Purge, Purged, RunFilter};
+use system::now_ms;
 use tokio::sync::{oneshot, watch};
 
 use crate::memory;
@@ -291,10 +292,6 @@ impl WriterThread {
 
 fn lock(flush_timer: &Mutex<FlushTimer>) -> std::sync::MutexGuard<'_, FlushTimer> {
     flush_timer.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-fn now_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
 }
 
 #[cfg(test)]

@@ -7,7 +7,6 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use history::{Fact, History};
 use machine::{Event, State};
@@ -130,8 +129,7 @@ impl Publisher {
     pub(crate) async fn run(&self, inbox: &mut mpsc::Receiver<Publish>) -> Result<(), Failed> {
         // Versions start at the current time, so they never collide with those of another node or
         // an earlier process.
-        let started_at = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let connections_version = started_at.as_micros() as u64;
+        let connections_version = system::now_us();
         let mut view = View { connections_version, ..View::default() };
         let mut pending_facts: Option<PendingFacts> = None;
         let (mut purges, mut is_copying) = (Vec::new(), false);
@@ -238,8 +236,7 @@ impl Publisher {
             }
             Publish::Connections(connections) => {
                 let state = &view.state;
-                let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-                let now_ms = now.as_millis() as u64;
+                let now_ms = system::now_ms();
                 let events = events::connections(&view.connections, &connections, state, now_ms);
                 batch.events.push((state.applied(), events));
                 batch.runs.extend(state.runs().ids());

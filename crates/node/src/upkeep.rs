@@ -7,16 +7,16 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use history::{History, Lookup};
 use journal::{Journal, JournalError};
 use machine::{State, snapshot};
 use model::{Attempt, NodeId};
 use output::Tails;
-use query::blocking::blocking;
 use query::{View, assigned};
 use runner::output::{Limits, Store};
+use system::blocking::blocking;
 use tokio::sync::{mpsc, watch};
 
 use crate::control_input::Input;
@@ -221,8 +221,7 @@ impl Task {
 
 /// Output from before this time has expired, in Unix microseconds.
 fn oldest_us() -> u64 {
-    let oldest = SystemTime::now().checked_sub(OUTPUT_AGE_MAX).unwrap_or(UNIX_EPOCH);
-    oldest.duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as u64
+    system::now_us().saturating_sub(OUTPUT_AGE_MAX.as_micros() as u64)
 }
 
 fn write(state: &State, to: &mut dyn std::io::Write, bytes: &AtomicU64) -> std::io::Result<()> {

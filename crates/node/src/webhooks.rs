@@ -15,13 +15,13 @@ use model::instant::{rfc3339_ms, rfc3339_seconds};
 use proto::record::{EndWebhook, FailWebhook, Webhook, command::Kind};
 use query::View;
 use serde_json::json;
+use system::{now_ms, now_s};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 
 use crate::cluster::commit::Committer;
 use crate::metrics::Metrics;
 use crate::secrets::Secrets;
-use crate::traces::now_us;
 
 /// Requests at the same time.
 const REQUESTS_MAX: usize = 64;
@@ -109,7 +109,7 @@ impl Webhooks {
                 // An earlier leader has delivered it.
                 return (webhook.job.clone(), webhook.url.clone());
             }
-            let is_old = now_us() / 1_000 > webhook.raised_ms.saturating_add(AGE_MS_MAX);
+            let is_old = now_ms() > webhook.raised_ms.saturating_add(AGE_MS_MAX);
             let posted = self.post(&webhook).await;
             self.metrics.schedules.count_request(posted.is_ok());
             match posted {
@@ -167,7 +167,7 @@ impl Webhooks {
             url: webhook.url.clone(),
             // After a restore the same number may be used again, but not at the same time.
             id: format!("{cluster}_{}_{}", webhook.raised_ms, webhook.id),
-            timestamp_s: now_us() / 1_000_000,
+            timestamp_s: now_s(),
             body: body(webhook),
             secret: webhook.secret.as_ref().map(unseal).transpose()?,
             allow_loopback: webhook.allow_loopback,

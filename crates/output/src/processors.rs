@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use model::{Attempt, NodeId, RunId};
@@ -125,8 +125,7 @@ impl Reading {
             if part.is_empty() {
                 break;
             }
-            let now_us =
-                SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_micros() as u64);
+            let now_us = system::now_us();
             let chunks = part.chunks(CHUNK_BYTES_MAX).map(|data| {
                 offset += data.len() as u64;
                 let data = if self.has_stream { data.to_vec() } else { Vec::new() };

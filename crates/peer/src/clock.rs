@@ -2,7 +2,6 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Returns the current time.
 #[derive(Clone)]
@@ -11,8 +10,7 @@ pub struct Clock(Arc<dyn Fn() -> u64 + Send + Sync>);
 impl Clock {
     /// The system clock.
     pub fn wall() -> Clock {
-        let now = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-        Clock(Arc::new(now))
+        Clock(Arc::new(system::now_s))
     }
 
     /// A clock that returns the result of `now_s`, in seconds since 1970.

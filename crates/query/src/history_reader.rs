@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use history::History;
 use model::Refused;
+use system::blocking::in_place;
 use tokio::sync::Semaphore;
 
-use crate::blocking::in_place;
 use crate::resolve::{Resolved, copy_pending_error, ended_run, job, resolve, run_number};
 use crate::view::View;
 

@@ -6,7 +6,6 @@
 //! This crate must never change anything, or ask another node.
 
 mod assigned;
-pub mod blocking;
 mod element;
 pub mod events;
 pub mod facts;

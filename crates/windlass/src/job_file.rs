@@ -11,7 +11,7 @@ use tonic::Status;
 use tonic_types::StatusExt;
 
 use crate::failure::Failure;
-use crate::show::{out, time};
+use crate::show::out;
 use crate::{input, working_dir};
 
 /// A job file that has been read.
@@ -65,7 +65,7 @@ impl JobFile {
         let definition = jobfile::read(&text, &options)
             .map_err(|faults| failure(faults.iter().map(|fault| fault.show(&name, &text))))?;
         let file = JobFile { name, text, definition, directory: directory.into() };
-        let warnings = file.show(&jobfile::warnings(file.definition(), time::now_ms()));
+        let warnings = file.show(&jobfile::warnings(file.definition(), system::now_ms()));
         warnings.iter().for_each(|warning| out::note(format!("warning: {warning}")));
         Ok(file)
     }

@@ -105,7 +105,7 @@ impl Registration {
 pub(crate) fn print(applied: &[AppliedJob], json: bool) -> Result<(), Failure> {
     match json {
         true => out::json(&json::AppliedJobs::new(applied, jobfile::diff))?,
-        false => applied.iter().try_for_each(|job| out::line(line(job, time::now_ms())))?,
+        false => applied.iter().try_for_each(|job| out::line(line(job, system::now_ms())))?,
     }
     warn(applied);
     Ok(())

@@ -2,12 +2,13 @@
 //!
 //! Anything that stalls the node shows as a slow commit; `--all` prints when it happened.
 
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use model::{TaskSpec, text};
 use proto::api::{CancelRequest, SubmitRequest};
 use serde_json::{Value, json};
+use system::now_ms;
 use tonic::Status;
 
 use crate::client::{Client, Target};
@@ -71,8 +72,4 @@ async fn beat(client: &mut Client, payload: String) -> Result<[(u64, Duration); 
     let (at_ms, start) = (now_ms(), Instant::now());
     client.cancel(CancelRequest { ids, ..CancelRequest::default() }).await?;
     Ok([submit, (at_ms, start.elapsed())])
-}
-
-fn now_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_millis() as u64)
 }

@@ -18,6 +18,7 @@ struct CrateRule {
 
 /// All crates, from the lowest layer to the highest.
 const CRATES: &[CrateRule] = &[
+    CrateRule { name: "system", may_use: &[] },
     CrateRule { name: "model", may_use: &[] },
     CrateRule { name: "calendar", may_use: &[] },
     CrateRule { name: "timetable", may_use: &["model", "calendar"] },
@@ -27,7 +28,7 @@ const CRATES: &[CrateRule] = &[
     CrateRule { name: "conformance", may_use: &["model", "proto", "driver"] },
     CrateRule { name: "journal", may_use: &["testkit"] },
     // Uses typed facts, which makes a million of them small, and searchable by state without decoding.
-    CrateRule { name: "history", may_use: &["model"] },
+    CrateRule { name: "history", may_use: &["system", "model"] },
     CrateRule { name: "machine", may_use: &["model", "proto"] },
     CrateRule { name: "container", may_use: &["model", "proto"] },
     CrateRule {
@@ -36,7 +37,7 @@ const CRATES: &[CrateRule] = &[
     },
     CrateRule { name: "reactor", may_use: &["model", "timetable", "proto", "machine"] },
     // Transports messages between nodes without interpreting them; of the journal it only handles bytes.
-    CrateRule { name: "peer", may_use: &["model", "proto", "journal"] },
+    CrateRule { name: "peer", may_use: &["system", "model", "proto", "journal"] },
     CrateRule { name: "files", may_use: &["model"] },
     CrateRule { name: "outbound", may_use: &[] },
     CrateRule { name: "processor", may_use: &["model", "driver", "conformance", "outbound"] },
@@ -47,15 +48,16 @@ const CRATES: &[CrateRule] = &[
     // Uses `reactor` to explain placement by the rules that decide it.
     CrateRule {
         name: "query",
-        may_use: &["model", "timetable", "proto", "history", "machine", "reactor"],
+        may_use: &["system", "model", "timetable", "proto", "history", "machine", "reactor"],
     },
     CrateRule {
         name: "output",
-        may_use: &["model", "proto", "history", "machine", "runner", "peer", "query"],
+        may_use: &["system", "model", "proto", "history", "machine", "runner", "peer", "query"],
     },
     CrateRule {
         name: "node",
         may_use: &[
+            "system",
             "timetable",
             "container",
             "files",
@@ -82,6 +84,7 @@ const CRATES: &[CrateRule] = &[
     CrateRule {
         name: "api",
         may_use: &[
+            "system",
             "calendar",
             "dashboard",
             "document",
@@ -99,6 +102,7 @@ const CRATES: &[CrateRule] = &[
     CrateRule {
         name: "windlass",
         may_use: &[
+            "system",
             "api",
             "browser",
             "testkit",
@@ -124,7 +128,7 @@ const CRATES: &[CrateRule] = &[
         may_use: &["node", "peer", "reactor", "machine", "journal", "model"],
     },
     // Calls nodes as any other client does.
-    CrateRule { name: "load", may_use: &["jobfile", "model", "proto"] },
+    CrateRule { name: "load", may_use: &["system", "jobfile", "model", "proto"] },
     // Fuzzes the parsers of each of these crates.
     CrateRule {
         name: "fuzz",

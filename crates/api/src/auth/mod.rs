@@ -97,7 +97,7 @@ impl Authenticator {
 
     /// Whether a caller that was accepted would still be.
     fn still_accepts(&self, caller: &Caller) -> bool {
-        caller.login.as_ref().is_none_or(|login| login.expires_ms > logins::now_ms())
+        caller.login.as_ref().is_none_or(|login| login.expires_ms > system::now_ms())
             && (caller.token.is_none() || self.tokens.has(caller))
     }
 
@@ -210,7 +210,7 @@ async fn while_valid(
     let revoked = |auth: Arc<Authenticator>, caller: Caller| async move {
         loop {
             // At the same moments for all calls, so that the node wakes once for them.
-            let since_check_ms = logins::now_ms() % CHECK_INTERVAL_MS;
+            let since_check_ms = system::now_ms() % CHECK_INTERVAL_MS;
             tokio::time::sleep(Duration::from_millis(CHECK_INTERVAL_MS - since_check_ms)).await;
             if !auth.still_accepts(&caller) {
                 return;

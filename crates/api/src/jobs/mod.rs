@@ -7,8 +7,6 @@ mod rights;
 mod schedules;
 mod secrets;
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use model::{JobGraph, JobId, Role, ScheduleSpec, Source};
 use node::query::jobs::{self, FoundJob};
 use node::{Author, Refused};
@@ -105,8 +103,7 @@ impl Service {
         rights::authorize_start(caller, &found)?;
         let given: Vec<_> =
             request.params.iter().map(|one| (one.name.clone(), one.value.clone())).collect();
-        let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let now = timetable::moment(&found.definition, since_epoch.as_millis() as u64);
+        let now = timetable::moment(&found.definition, system::now_ms());
         let mut job = found.definition.instantiate(&given, now).map_err(Refused::InvalidJob)?;
         rights::authorize_secrets(caller, &view, job.named_secrets())?;
         job.origin =

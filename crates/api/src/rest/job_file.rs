@@ -8,15 +8,15 @@ use json::Plan;
 use model::job::Fault;
 use model::job::limits::JOB_BYTES_MAX;
 use model::{JobDefinition, JobSpec, Role};
-use node::query::blocking::in_place;
 use node::query::jobs::task_nodes;
+use system::blocking::in_place;
+use system::now_ms;
 
 use super::problem::Problem;
 use super::request::{self, while_wanted};
 use super::state::Rest;
 use super::warnings::warn;
 use crate::caller::Caller;
-use crate::logins::now_ms;
 
 /// Reads the job file of a submitter, and adds its warnings to the response. Also returns its text.
 pub(super) async fn read(

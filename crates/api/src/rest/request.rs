@@ -14,8 +14,8 @@ use json::{ParseError, Parsed, RequestBody};
 use model::JobSpec;
 use model::job::Fault;
 use model::job::limits::JOB_BYTES_MAX;
-use node::query::blocking::blocking;
 use serde::de::DeserializeOwned;
+use system::blocking::blocking;
 
 use super::problem::Problem;
 use super::warnings::warn;

@@ -17,7 +17,6 @@ use super::connections::LeaderConnections;
 use crate::cluster::leader::{AskError, LEADER_TIMEOUT, LeaderClient, LeaderLocation, no_leader};
 use crate::cluster::wire;
 use crate::publish_pace::Pace;
-use crate::traces;
 
 /// How long a read waits for this node's state to catch up.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -147,7 +146,7 @@ impl StateReader {
     /// this is the age of the last applied entry.
     pub fn age(&self) -> Duration {
         self.leader.journal.age().unwrap_or_else(|| {
-            let now = Duration::from_micros(traces::now_us());
+            let now = Duration::from_micros(system::now_us());
             now.saturating_sub(Duration::from_millis(self.applied_view().state.time_ms()))
         })
     }

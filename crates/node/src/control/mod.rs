@@ -16,9 +16,9 @@ use journal::{
 };
 use machine::Answer;
 use proto::session::to_worker;
-use query::blocking::in_place;
 use reactor::control::{Config, Control, Effect, Event, RequestId, SessionId, Unavailable};
 use reactor::placement::{PlacementInput, Planner};
+use system::blocking::in_place;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
@@ -359,7 +359,7 @@ pub(crate) async fn planner(
     let mut planner = Planner::default();
     while let Some(PlanRequest { state, placement_input }) = plans.recv().await {
         let begun = Instant::now();
-        let begun_us = traces.map_or(0, |_| traces::now_us());
+        let begun_us = traces.map_or(0, |_| system::now_us());
         let plan = planner.plan(&state, &placement_input);
         metrics.plan.took(begun.elapsed());
         let picks = plan.places.iter().flat_map(|place| &place.picks);

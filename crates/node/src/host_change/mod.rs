@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use model::LEASE_MARGIN_MS;
 use proto::supervisor::{Hello, Lease};
-use query::blocking::in_place;
+use system::blocking::in_place;
 use tokio::time::Instant;
 
 use crate::data_dir::write_durably;

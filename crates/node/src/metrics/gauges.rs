@@ -3,7 +3,6 @@
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use history::History;
 use journal::Group;
@@ -77,11 +76,11 @@ impl Gauges {
         let (shapes, tasks) = (state.queue().shapes().count(), state.queue().len());
         out.gauge("queue_shapes", "Different requests among the tasks that wait", shapes as u64)?;
         out.gauge("queue_tasks", "Tasks with elements that want a node", tasks as u64)?;
-        let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+        let now_ms = system::now_ms();
         let firsts = state.queue().shapes().take(SHAPES_MAX);
         let firsts = firsts.filter_map(|(_, tasks)| tasks.get_min().map(|(run, _)| *run));
         let oldest = firsts.min().and_then(|run| state.run(run));
-        let waits = oldest.map_or(0, |run| (now_ms as u64).saturating_sub(run.submitted_ms));
+        let waits = oldest.map_or(0, |run| (now_ms).saturating_sub(run.submitted_ms));
         let help = "How long the oldest run has lived of those that want a node";
         out.float("oldest_waiting_seconds", help, waits as f64 / 1e3)
     }

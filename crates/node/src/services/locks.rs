@@ -6,7 +6,7 @@ use model::job::limits::LOCK_SIZE_MAX;
 use model::{Cause, Refused};
 use proto::api::LockStatus;
 use proto::record::{SetLock, command::Kind};
-use query::blocking::in_place;
+use system::blocking::in_place;
 
 use crate::cluster::commit::Committer;
 use crate::cluster::read::StateReader;

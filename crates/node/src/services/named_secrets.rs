@@ -5,7 +5,7 @@ use model::job::is_plain_name;
 use model::job::limits::NAMED_SECRET_BYTES_MAX;
 use model::{Cause, Refused};
 use proto::record::{self, NamedSecret, command::Kind};
-use query::blocking::in_place;
+use system::blocking::in_place;
 
 use crate::cluster::commit::Committer;
 use crate::cluster::read::StateReader;

@@ -1,7 +1,6 @@
 //! Questions about runs: lists, details, output, the reasons for their state, and their end.
 
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use futures::FutureExt;
 use model::{JobSpec, Refused, RunId, RunSelector, Selector, TaskState};
@@ -185,12 +184,11 @@ impl Runs<'_> {
     /// up to [`query::GROUPS_MAX`] groups.
     pub async fn why(&self, id: &str) -> Result<Vec<Why>, Refused> {
         let view = self.state.view().await?;
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let disk = self.disk;
         let conditions = NodeConditions {
             full_disk: disk.is_critical().then(|| disk.path().to_string()),
             closing: *self.down.borrow(),
-            now_ms: now.as_millis() as u64,
+            now_ms: system::now_ms(),
         };
         let resolved = self.history.resolve(&view, id).await?;
         Ok(self.history.read(|history| query::why(&view, history, &resolved, &conditions)).await)

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use bytes::Bytes;
 use files::{Hash, Source};
@@ -70,19 +70,18 @@ impl Snapshots<'_> {
         }
         let founded = || Refused::Unavailable("the cluster is not founded yet".to_owned());
         let cluster = view.state.cluster().ok_or_else(founded)?;
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let head = Head {
             cluster_id: cluster.id.0,
             incarnation: cluster.incarnation,
             index: view.state.applied(),
-            taken_ms: now.as_millis() as u64,
+            taken_ms: system::now_ms(),
             version: self.version.to_owned(),
             level: view.state.level(),
         };
         let with_files = with_files && head.level >= LEVEL_SNAPSHOT_FILES;
         let left_out =
             || Incomplete::new(&view.state, &SnapshotHistory::default(), &view.state.trees());
-        let incomplete = (!with_files).then(|| query::blocking::in_place(left_out));
+        let incomplete = (!with_files).then(|| system::blocking::in_place(left_out));
         let warning = incomplete.filter(|of| !of.is_empty()).map(|of| of.to_string());
         let chunks =
             with_files.then(|| Chunks { files: self.files.clone(), is_alone: false.into() });

@@ -4,7 +4,6 @@
 //! bits. The text is returned once and never stored: the cluster only stores its hash.
 
 use std::hint::black_box;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use files::hex;
 use machine::{Answer, Token};
@@ -13,6 +12,7 @@ use model::{Cause, Refused, Role};
 use proto::record::command::Kind;
 use proto::record::{self};
 use sha2::{Digest, Sha256};
+use system::now_ms;
 
 use super::token_uses::TokenUses;
 use crate::cluster::commit::{Committer, check_lengths, unexpected};
@@ -253,10 +253,6 @@ fn id_of(text: &[u8]) -> Option<&str> {
 fn constant_time_eq(a: &[u8], b: &[u8]) -> bool {
     let different = a.iter().zip(b).fold(0, |different, (a, b)| black_box(different | (a ^ b)));
     a.len() == b.len() && different == 0
-}
-
-fn now_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
 }
 
 #[cfg(test)]

@@ -7,9 +7,10 @@ use bytes::Bytes;
 use machine::Answer;
 use model::RunId;
 use reactor::control::{Event, RequestId};
+use system::now_us;
 
 use super::record::{Commit, Record, Submitted, TimeRange};
-use super::sender::{Traces, now_us};
+use super::sender::Traces;
 
 /// Timing recorded by the control part. Does nothing if tracing is disabled.
 #[derive(Debug)]

@@ -19,4 +19,4 @@ pub use entry::{ATTEMPTS_MAX, ELEMENTS_MAX, TASKS_MAX};
 pub use record::{
     Commit, EndedAttempt, Placed, PlacedPart, Record, RunEnded, SpanRef, Submitted, TimeRange,
 };
-pub(crate) use sender::{Traces, now_us};
+pub(crate) use sender::Traces;

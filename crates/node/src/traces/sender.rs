@@ -1,7 +1,5 @@
 //! Sends records to whatever makes traces of them, and decides which runs are traced.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use model::RunId;
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::mpsc;
@@ -40,11 +38,6 @@ impl Traces {
             self.dropped.inc();
         }
     }
-}
-
-/// The current Unix time in microseconds.
-pub(crate) fn now_us() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as u64
 }
 
 /// The finalizer of splitmix64: a bijection that scatters consecutive numbers.

@@ -93,7 +93,7 @@ pub(crate) fn when(text: &str) -> Result<u64, String> {
         return Ok(ms);
     }
     match model::text::parse_duration_ms(text) {
-        Ok(age) => Ok(time::now_ms().saturating_sub(age).max(1)),
+        Ok(age) => Ok(system::now_ms().saturating_sub(age).max(1)),
         Err(_) => Err(format!(
             "`{text}` is not a time: give how long ago (`90s`, `2h`, `30d`) or when in UTC (`2026-11-20`, `2026-11-20T16:50`)"
         )),
@@ -111,7 +111,7 @@ mod tests {
     #[test]
     fn times_and_ages_are_parsed() {
         assert_eq!(when("1970-01-02"), Ok(86_400_000));
-        let ago = time::now_ms() - when("30d").unwrap();
+        let ago = system::now_ms() - when("30d").unwrap();
         assert!((30 * 86_400_000..30 * 86_400_000 + 60_000).contains(&ago), "{ago}");
         for bad in ["", "yesterday", "2026-13-01", "2026-11-20 16:50", "-1d"] {
             assert!(when(bad).is_err(), "{bad}");

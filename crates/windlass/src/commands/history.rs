@@ -74,8 +74,8 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         return Ok(0);
     }
     out::data(match args.attempts {
-        true => attempts_table(&shown.concat(), time::now_ms()),
-        false => table(&found.runs, &sums, time::now_ms()),
+        true => attempts_table(&shown.concat(), system::now_ms()),
+        false => table(&found.runs, &sums, system::now_ms()),
     })?;
     if found.damaged > 0 {
         let count = found.damaged;

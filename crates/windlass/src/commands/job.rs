@@ -118,7 +118,7 @@ async fn list(client: &Client, json: bool) -> Result<(), Failure> {
     if json {
         return out::json(&json::RegisteredJobs::from(&all));
     }
-    out::data(table(&all.jobs, time::now_ms()))?;
+    out::data(table(&all.jobs, system::now_ms()))?;
     all.jobs.iter().for_each(note_undelivered);
     if all.jobs.is_empty() {
         out::note("no job is registered; `windlass apply FILE` registers one");
@@ -127,7 +127,7 @@ async fn list(client: &Client, json: bool) -> Result<(), Failure> {
 }
 
 fn note_undelivered(job: &JobSummary) {
-    job.undelivered.iter().for_each(|one| out::note(undelivered::line(one, time::now_ms())));
+    job.undelivered.iter().for_each(|one| out::note(undelivered::line(one, system::now_ms())));
 }
 
 fn table(jobs: &[JobSummary], now_ms: u64) -> String {

@@ -8,7 +8,7 @@ use crate::client::{Client, Target};
 use crate::failure::{Failure, exit};
 use crate::job_file::JobFile;
 use crate::register::{self, Registration};
-use crate::show::{diff, out, time};
+use crate::show::{diff, out};
 
 const EXIT_CODES: &str = "\
 Exit codes: 0 if nothing would change, 1 if something would, 255 if a file has
@@ -70,7 +70,7 @@ fn text(job: &AppliedJob, shown: &json::AppliedJob) -> String {
     let mut text = format!(
         "{}: {what}{}\n{}",
         job.job,
-        register::outlook(job, time::now_ms()),
+        register::outlook(job, system::now_ms()),
         diff::colored(changes)
     );
     let mut places: Vec<(&str, usize, String)> = Vec::new();

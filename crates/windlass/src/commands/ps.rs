@@ -46,7 +46,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         out::json(&json::RunPage::new(&answer.runs, answer.next_before))?;
         return Ok(0);
     }
-    out::data(table(&answer.runs, time::now_ms()))?;
+    out::data(table(&answer.runs, system::now_ms()))?;
     if answer.damaged > 0 {
         out::note(damage_note(answer.damaged));
     }

@@ -6,7 +6,7 @@ use proto::api::{PurgeRequest, PurgeResponse, RunFilter};
 use crate::client::{self, Client, Target};
 use crate::commands::filter::FilterArgs;
 use crate::failure::Failure;
-use crate::show::{ask, out, time};
+use crate::show::{ask, out};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -67,7 +67,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     }
     let mut filter = args.filter.filter();
     filter.ended_before_ms =
-        args.older_than.map_or(0, |age| time::now_ms().saturating_sub(age).max(1));
+        args.older_than.map_or(0, |age| system::now_ms().saturating_sub(age).max(1));
     let mut client = Client::connect(&target).await?;
     let preview = match asks || args.dry_run {
         true => Some(purge(&mut client, &filter, &args.reason, true).await?),

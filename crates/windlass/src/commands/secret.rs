@@ -161,7 +161,7 @@ async fn list(client: &Client, json: bool) -> Result<(), Failure> {
     }
     let mut table = Table::new(&["NAME", "OWNER", "SET", "BY"].map(|name| (name, Align::Left)));
     for SecretStatus { name, owner, set_ms, author, .. } in answer.secrets {
-        table.row(vec![name, owner, time::ago(time::now_ms(), set_ms), author]);
+        table.row(vec![name, owner, time::ago(system::now_ms(), set_ms), author]);
     }
     out::data(table.render())
 }

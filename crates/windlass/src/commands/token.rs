@@ -163,7 +163,7 @@ async fn list(client: &mut Client, json: bool) -> Result<u8, Failure> {
         out::json(&json::Tokens::from(&tokens[..]))?;
         return Ok(0);
     }
-    out::data(table(&tokens, time::now_ms()))?;
+    out::data(table(&tokens, system::now_ms()))?;
     if tokens.is_empty() {
         out::note("there are no tokens besides those of the nodes' data directories");
     }

@@ -43,7 +43,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         return Ok(0);
     }
     let width = screen_width().clamp(WIDTH_MIN, WIDTH_MAX);
-    let page = Page { now_ms: time::now_ms(), width, colored: color::on_stdout() };
+    let page = Page { now_ms: system::now_ms(), width, colored: color::on_stdout() };
     let groups: Vec<String> = answer.groups.iter().map(|group| page.group(group)).collect();
     out::data(groups.join("\n"))?;
     Ok(0)

@@ -1,14 +1,7 @@
 //! Times and durations for people and programs, always in UTC.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 pub(crate) use model::instant::human_utc_ms;
 pub(crate) use model::instant::parse_ms as parse_utc_ms;
-
-/// Unix time in milliseconds.
-pub(crate) fn now_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64)
-}
 
 /// The age in a single unit: `now`, `12s`, `5m`, `3h`, `2d`.
 pub(crate) fn ago(now_ms: u64, then_ms: u64) -> String {

@@ -5,8 +5,8 @@ use axum::extract::State;
 use json::{Hour, Overview, Queue, QueueGroup, Resources};
 use model::instant::rfc3339_ms;
 use node::query::summary::{self, HOUR_MS, Request, Waiting};
+use system::now_ms;
 
-use crate::logins::now_ms;
 use crate::rest::problem::Problem;
 use crate::rest::state::Rest;
 

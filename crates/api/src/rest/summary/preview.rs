@@ -5,12 +5,12 @@ use axum::extract::State;
 use calendar::{Expression, SyntaxError, Zone};
 use json::SchedulePreview;
 use model::JobId;
-use node::query::blocking::in_place;
 use serde::Deserialize;
+use system::blocking::in_place;
+use system::now_ms;
 use timetable::{Preview, Zones};
 use utoipa::IntoParams;
 
-use crate::logins::now_ms;
 use crate::refusal::invalid;
 use crate::rest::problem::Problem;
 use crate::rest::query::limit;

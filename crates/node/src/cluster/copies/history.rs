@@ -14,7 +14,7 @@ use peer::Dialer;
 use peer::service::Refused as ServiceRefusal;
 use proto::peer::Piece;
 use proto::peer::copy_request::{History as Wanted, Wanted as Kind};
-use query::blocking::in_place;
+use system::blocking::in_place;
 use tokio::sync::mpsc;
 
 use crate::cluster::contacts::Contacts;

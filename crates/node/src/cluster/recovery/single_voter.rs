@@ -1,7 +1,5 @@
 //! A journal with a single voter, opened without a node to read its state and commit a command.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use bytes::Bytes;
 use journal::raft::{self, Raft};
 use journal::{Delivery, Journal, LeaderId, Leadership, Subscription};
@@ -40,14 +38,13 @@ impl SingleVoterJournal {
 
     /// Commits a command and applies it.
     pub(super) async fn commit(&mut self, command: Kind) -> Result<Answer, Error> {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let header = Header {
             leader_term: self.leader.term,
             leader_node: self.leader.node,
             // Other nodes may have an older version, and have to be able to join again.
             level: self.state.level(),
             incarnation: self.state.cluster().map_or(0, |cluster| cluster.incarnation.into()),
-            time_ms: self.state.time_ms().max(now.as_millis() as u64),
+            time_ms: self.state.time_ms().max(system::now_ms()),
             number: 1,
         };
         let commands = vec![Command { kind: Some(command) }];

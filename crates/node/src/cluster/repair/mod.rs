@@ -87,7 +87,7 @@ impl Repair {
 
     /// Runs for ever. It calls `copy_history` when another node has history that this one lacks.
     pub(crate) async fn run(self: Arc<Self>, copy_history: impl Fn()) {
-        self.progress().start = crate::traces::now_us();
+        self.progress().start = system::now_us();
         tokio::join!(self.follow_all(), self.keep_own_tails(), self.restore_history(copy_history));
     }
 

@@ -13,9 +13,10 @@ use model::{Cause, JobDefinition, JobId, Refused, SecretRef};
 use proto::api;
 use proto::record::{self, command::Kind};
 use query::View;
-use query::blocking::in_place;
 use query::jobs::{self, FoundJob};
 use sha2::{Digest, Sha256};
+use system::blocking::in_place;
+use system::now_ms;
 use timetable::Zones;
 
 pub(crate) use schedules::Schedules;
@@ -23,7 +24,6 @@ pub(crate) use schedules::Schedules;
 use super::submit::Submissions;
 use super::tasks_to_run::TasksToRun;
 use crate::cluster::commit::unexpected;
-use crate::traces::now_us;
 use crate::{secrets, webhooks};
 
 /// A job to register.
@@ -108,7 +108,7 @@ impl Jobs<'_> {
                 job: job.definition.id().to_string(),
                 version: version.version,
                 changed: version.changed,
-                ..outlook::outlook(&view, &job.definition, now_us() / 1_000, &mut zones)
+                ..outlook::outlook(&view, &job.definition, now_ms(), &mut zones)
             };
             applied.warnings.extend(self.secret_warnings(&view, &job.definition));
             if is_dry_run { with_plan(applied, &view, &job.definition) } else { applied }
@@ -244,7 +244,7 @@ fn past_times(view: &View, definition: &JobDefinition) -> Vec<Fault> {
         })
     };
     let fault = |(at, schedule): (usize, &model::ScheduleSpec)| match schedule.timing {
-        Timing::At(ms) if ms <= now_us() / 1_000 && !is_registered(&schedule.timing) => {
+        Timing::At(ms) if ms <= now_ms() && !is_registered(&schedule.timing) => {
             let problem = format!("{} has passed", model::instant::human_utc_ms(ms));
             Some(Fault { field: format!("schedule[{at}].at"), problem })
         }

@@ -8,11 +8,11 @@ use proto::record::{self, DueTick, command::Kind};
 use query::HistoryReader;
 use query::jobs::{FoundJob, tick_status};
 use query::ledger::ledger_page;
+use system::{now_ms, now_s};
 use timetable::Zones;
 
 use crate::cluster::commit::{Committer, unexpected};
 use crate::cluster::read::StateReader;
-use crate::traces::now_us;
 
 /// Reads and changes schedules.
 #[derive(Clone, Copy)]
@@ -119,7 +119,7 @@ impl Schedules<'_> {
         because: Cause,
     ) -> Result<Option<TickRecord>, Refused> {
         let position = found.position(name)?;
-        let at_ms = now_us() / 1_000_000 * 1_000;
+        let at_ms = now_s() * 1_000;
         let offset_s =
             found.timetable(position, &mut Zones::default())?.calendar().zone.offset_s(at_ms);
         let run = record::RunSchedule {
@@ -147,7 +147,7 @@ impl Schedules<'_> {
         to_ms: u64,
     ) -> Result<Vec<DueTick>, Refused> {
         let invalid = |why: &str| Err(Refused::Invalid(why.to_owned()));
-        let (position, now_ms) = (found.position(name)?, now_us() / 1_000);
+        let (position, now_ms) = (found.position(name)?, now_ms());
         if from_ms == 0 || from_ms > to_ms || from_ms > now_ms {
             return invalid("a backfill needs `from`, a time in the past that is not after `to`");
         }

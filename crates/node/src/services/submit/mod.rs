@@ -125,11 +125,11 @@ impl Submissions<'_> {
         key: &str,
         origin: Origin<'_>,
     ) -> Result<Submitted, Refused> {
-        let begun_us = self.is_traced.then(traces::now_us);
+        let begun_us = self.is_traced.then(system::now_us);
         let has_many_tasks = spec.tasks.len() >= TASKS_MANY_MIN;
         let check = || (spec.faults(), spec.level(), proto::encode_job(&spec));
         let (mut faults, level, mut job) =
-            if has_many_tasks { query::blocking::in_place(check) } else { check() };
+            if has_many_tasks { system::blocking::in_place(check) } else { check() };
         let rerun = if let Origin::Rerun(rerun) = &origin { Some(rerun) } else { None };
         let tasks = TasksToRun { spec: &spec, rerun };
         if faults.is_empty() {

@@ -18,7 +18,6 @@ use crate::client::{Client, Target};
 use crate::failure::Failure;
 use crate::job_file::read_text;
 use crate::register::Registration;
-use crate::show::time;
 use crate::{complete, zone};
 use crontab::Crontab;
 use disk::Disk;
@@ -284,7 +283,7 @@ impl CommonArgs {
             secrets: None,
             node: self.on.clone(),
             prefix: self.prefix.clone(),
-            now_ms: time::now_ms(),
+            now_ms: system::now_ms(),
         })
     }
 

@@ -10,9 +10,9 @@ use super::remaining::RemainingTasks;
 use crate::client::backoff::Backoff;
 use crate::client::{self, Client, Target};
 use crate::failure::Failure;
+use crate::show::out;
 use crate::show::progress::Progress;
 use crate::show::table::printable;
-use crate::show::{out, time};
 
 /// How often the node is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -73,7 +73,7 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     };
     let answer = client.rpc.drain_node(request).await;
     let mut node = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
-    out::note(started_message(&node, time::now_ms()));
+    out::note(started_message(&node, system::now_ms()));
     if !args.detach {
         node = wait(&mut client, &node.id).await?;
     }

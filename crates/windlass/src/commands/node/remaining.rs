@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use proto::api::{ElementStatus, NodeStatus};
 
 use crate::commands::status::attempt_took;
+use crate::show::out;
 use crate::show::table::printable;
-use crate::show::{out, time};
 
 /// The most elements listed at a time.
 const NAMED_MAX: usize = 10;
@@ -18,7 +18,7 @@ pub(crate) struct RemainingTasks(BTreeSet<String>);
 impl RemainingTasks {
     /// Prints the elements that have not been listed yet to stderr.
     pub(crate) fn print_new(&mut self, node: &NodeStatus) {
-        self.new_lines(node, time::now_ms()).iter().for_each(out::note);
+        self.new_lines(node, system::now_ms()).iter().for_each(out::note);
     }
 
     /// A line per new element, and one for the rest if there are many.

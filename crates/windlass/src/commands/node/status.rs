@@ -38,7 +38,7 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         out::json(&json::NodeDetail::from(&node))?;
         return Ok(0);
     }
-    out::data(page(&node, time::now_ms()))?;
+    out::data(page(&node, system::now_ms()))?;
     let (shown, placed) = (node.elements.len() as u64, node.running + node.waiting);
     if shown < placed {
         let note = format!("{shown} of {placed} elements there; `windlass ps` shows the runs");

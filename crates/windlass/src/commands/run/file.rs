@@ -8,7 +8,7 @@ use super::job::JobArgs;
 use crate::client;
 use crate::failure::Failure;
 use crate::job_file::{self, JobFile};
-use crate::show::{out, time};
+use crate::show::out;
 
 /// The job of the file, with these parameters and with what the flags add, and its directory.
 pub(super) fn job(
@@ -19,7 +19,7 @@ pub(super) fn job(
     let mut file = JobFile::read_to_submit(path, flags.secrets()?)?;
     let definition = file.take_definition();
     let has_schedules = !definition.schedules.is_empty();
-    let moment = timetable::moment(&definition, time::now_ms());
+    let moment = timetable::moment(&definition, system::now_ms());
     let mut job = definition.into_instance(params, moment).map_err(|faults| {
         let by_flag =
             |fault: &model::job::Fault| fault.to_string().replacen("params.", "--param ", 1);

@@ -34,7 +34,7 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
     if args.format.json {
         return out::json(&json::Schedules::new(&schedules, "")).map(|()| 0);
     }
-    out::data(table(&schedules, time::now_ms()))?;
+    out::data(table(&schedules, system::now_ms()))?;
     if schedules.is_empty() {
         out::note(
             "there are no schedules; `windlass run --cron` and `windlass apply` register them",

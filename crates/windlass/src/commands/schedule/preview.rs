@@ -10,8 +10,8 @@ use super::list;
 use crate::client::{Client, Target};
 use crate::commands::filter::when;
 use crate::failure::Failure;
+use crate::show::out;
 use crate::show::table::{Align, Table, printable, width};
-use crate::show::{out, time};
 use crate::{complete, zone};
 
 const EXAMPLES: &str = "\
@@ -70,7 +70,7 @@ pub(super) async fn execute(args: &Args, target: &Target) -> Result<u8, Failure>
         Ok((job, _)) => registered(args, &job, target).await?,
         Err(_) => written(args)?,
     };
-    let ticks = subject.ticks(args.from.unwrap_or_else(time::now_ms), args.limit as usize);
+    let ticks = subject.ticks(args.from.unwrap_or_else(system::now_ms), args.limit as usize);
     if !args.json {
         return out::data(format!("{}\n{}", facts(&subject), table(&ticks))).map(|()| 0);
     }

@@ -74,7 +74,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     if room.is_none() {
         elements::shrink(&mut answer.elements, end.len());
     }
-    out::data(text(&answer, time::now_ms()))?;
+    out::data(text(&answer, system::now_ms()))?;
     let (shown, total) = (answer.elements.len() as u64, answer.elements_total);
     let limit = u64::from(room.unwrap_or(u32::MAX));
     if !args.states.is_empty() {

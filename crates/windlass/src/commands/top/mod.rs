@@ -20,7 +20,6 @@ use tokio::time::Instant;
 
 use crate::client::{Client, Target};
 use crate::failure::Failure;
-use crate::show::time;
 use poller::NodePoller;
 use screen::Screen;
 use state::{Effect, Input, State};
@@ -106,7 +105,7 @@ impl Top {
                 }
                 _ = ticks.tick() => {
                     stale = true;
-                    self.state.handle(Input::Now(time::now_ms()));
+                    self.state.handle(Input::Now(system::now_ms()));
                     self.poller.poll(self.state.open_run());
                 }
                 () = tokio::time::sleep_until(next_frame), if stale => {

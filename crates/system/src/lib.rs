@@ -1,0 +1,8 @@
+//! What the pure crates must not use and most others need: the wall clock, and threads for blocking work.
+//!
+//! This crate must never know anything of Windlass, so that every layer can use it.
+
+pub mod blocking;
+mod clock;
+
+pub use clock::{now_ms, now_s, now_us};
