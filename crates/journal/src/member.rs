@@ -4,6 +4,8 @@ use std::collections::hash_map::RandomState;
 use std::fmt;
 use std::hash::{BuildHasher, Hasher};
 
+use splitmix::mix;
+
 /// One journal directory of one node. This is what votes, learns and leads.
 ///
 /// A forgotten vote, or an acknowledged entry that was lost, would break what the group has agreed on. So
@@ -56,14 +58,6 @@ impl fmt::Display for Member {
 /// A random number that is never 0.
 pub(crate) fn random_id() -> u64 {
     RandomState::new().build_hasher().finish().max(1)
-}
-
-/// Spreads a number over all 64 bits (the finalizer of SplitMix64).
-pub(crate) fn mix(number: u64) -> u64 {
-    let mut z = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    z ^ (z >> 31)
 }
 
 #[cfg(test)]

@@ -10,12 +10,7 @@ pub(crate) struct Rng([u64; 4]);
 impl Rng {
     pub(crate) fn new(seed: u64) -> Rng {
         let mut state = seed;
-        Rng([(); 4].map(|()| {
-            state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-            let z = (state ^ (state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-            let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-            z ^ (z >> 31)
-        }))
+        Rng([(); 4].map(|()| splitmix::next(&mut state)))
     }
 
     pub(crate) fn next(&mut self) -> u64 {

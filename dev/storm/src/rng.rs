@@ -12,6 +12,8 @@
 use std::ffi::{c_uint, c_void};
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use splitmix::mix;
+
 /// The state of the process-wide generator.
 static STATE: AtomicU64 = AtomicU64::new(0);
 
@@ -47,7 +49,7 @@ impl Rng {
     }
 
     fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        splitmix::next(&mut self.0);
         mix(self.0)
     }
 
@@ -73,14 +75,6 @@ impl Rng {
             len => Some(from[self.below(len as u64) as usize].clone()),
         }
     }
-}
-
-/// Mixes all 64 bits of a number.
-pub(crate) fn mix(number: u64) -> u64 {
-    let z = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    let z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    z ^ (z >> 31)
 }
 
 #[cfg(test)]

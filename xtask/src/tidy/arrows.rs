@@ -19,14 +19,15 @@ struct CrateRule {
 /// All crates, from the lowest layer to the highest.
 const CRATES: &[CrateRule] = &[
     CrateRule { name: "system", may_use: &[] },
-    CrateRule { name: "model", may_use: &[] },
+    CrateRule { name: "splitmix", may_use: &[] },
+    CrateRule { name: "model", may_use: &["splitmix"] },
     CrateRule { name: "calendar", may_use: &[] },
     CrateRule { name: "timetable", may_use: &["model", "calendar"] },
     CrateRule { name: "proto", may_use: &["model"] },
     CrateRule { name: "driver", may_use: &["model", "proto"] },
     // Checks executors by their protocol and drivers by their interface, so that it fits every higher layer.
     CrateRule { name: "conformance", may_use: &["model", "proto", "driver"] },
-    CrateRule { name: "journal", may_use: &["testkit"] },
+    CrateRule { name: "journal", may_use: &["splitmix", "testkit"] },
     // Uses typed facts, which makes a million of them small, and searchable by state without decoding.
     CrateRule { name: "history", may_use: &["system", "model"] },
     CrateRule { name: "machine", may_use: &["model", "proto"] },
@@ -35,7 +36,7 @@ const CRATES: &[CrateRule] = &[
         name: "runner",
         may_use: &["model", "proto", "conformance", "container", "testkit"],
     },
-    CrateRule { name: "reactor", may_use: &["model", "timetable", "proto", "machine"] },
+    CrateRule { name: "reactor", may_use: &["splitmix", "model", "timetable", "proto", "machine"] },
     // Transports messages between nodes without interpreting them; of the journal it only handles bytes.
     CrateRule { name: "peer", may_use: &["system", "model", "proto", "journal"] },
     CrateRule { name: "files", may_use: &["model"] },
@@ -57,6 +58,7 @@ const CRATES: &[CrateRule] = &[
     CrateRule {
         name: "node",
         may_use: &[
+            "splitmix",
             "system",
             "timetable",
             "container",
@@ -121,11 +123,11 @@ const CRATES: &[CrateRule] = &[
             "peer",
         ],
     },
-    CrateRule { name: "sim", may_use: &["reactor", "machine", "model", "proto"] },
+    CrateRule { name: "sim", may_use: &["splitmix", "reactor", "machine", "model", "proto"] },
     // Runs the real reactor on a real journal, with its own shell instead of the threaded one of `node`.
     CrateRule {
         name: "storm",
-        may_use: &["node", "peer", "reactor", "machine", "journal", "model"],
+        may_use: &["splitmix", "node", "peer", "reactor", "machine", "journal", "model"],
     },
     // Calls nodes as any other client does.
     CrateRule { name: "load", may_use: &["system", "jobfile", "model", "proto"] },
@@ -144,7 +146,8 @@ const CRATES: &[CrateRule] = &[
 const DEVELOPMENT: &str = "dev";
 
 /// Crates for decisions, which must not use clocks, files, sockets, threads or random numbers.
-pub(super) const PURE: &[&str] = &["model", "calendar", "timetable", "machine", "reactor"];
+pub(super) const PURE: &[&str] =
+    &["splitmix", "model", "calendar", "timetable", "machine", "reactor"];
 
 /// The external dependencies allowed in pure crates. None of them does I/O; a lint forbids the random ids of `uuid`, and
 /// `jiff` has neither a clock nor files without its feature `std`.

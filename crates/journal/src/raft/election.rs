@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use openraft::raft::VoteRequest;
 use openraft::{CommittedLeaderId, LogId, ServerState, Vote};
+use splitmix::mix;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -22,7 +23,6 @@ use super::raft_core::Core;
 use super::types::{Metrics, log_id};
 use super::wire::{Message, Opinion, PreVote, Reply};
 use crate::Member;
-use crate::member::mix;
 
 /// Receives this member's vote when it steps down.
 const NOBODY: u64 = u64::MAX;

@@ -157,21 +157,15 @@ impl Retries {
     }
 }
 
-/// Hashes an attempt to 64 bits with the finalizer of SplitMix64 (Steele, Lea, Flood 2014).
+/// Hashes an attempt to 64 bits.
 fn hash(attempt: Attempt) -> u64 {
     let element = attempt.element;
-    let mut mixed = 0;
-    for word in [
+    let words = [
         element.run.0,
         u64::from(element.task) << 32 | u64::from(element.index),
         u64::from(attempt.number),
-    ] {
-        mixed = word.wrapping_add(mixed).wrapping_add(0x9e37_79b9_7f4a_7c15);
-        mixed = (mixed ^ mixed >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^= mixed >> 31;
-    }
-    mixed
+    ];
+    words.into_iter().fold(0, |mixed, word| splitmix::mix(word.wrapping_add(mixed)))
 }
 
 #[cfg(test)]

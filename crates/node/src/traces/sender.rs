@@ -30,7 +30,7 @@ impl Traces {
     /// Whether a run is traced. This depends only on its number, so that all nodes and processes
     /// decide alike and a trace is either complete or absent.
     pub(crate) fn is_sampled(&self, run: RunId) -> bool {
-        splitmix64(run.0) <= self.threshold
+        splitmix::mix(run.0) <= self.threshold
     }
 
     pub(crate) fn send(&self, record: Record) {
@@ -38,14 +38,6 @@ impl Traces {
             self.dropped.inc();
         }
     }
-}
-
-/// The finalizer of splitmix64: a bijection that scatters consecutive numbers.
-fn splitmix64(number: u64) -> u64 {
-    let mut mixed = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    mixed ^ (mixed >> 31)
 }
 
 #[cfg(test)]

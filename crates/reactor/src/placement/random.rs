@@ -4,6 +4,8 @@
 //! The same plan therefore always chooses the same nodes, while a later attempt is likely to choose
 //! another one.
 
+use splitmix::mix;
+
 use super::candidates::{Candidates, Request};
 use super::ranked::Slot;
 
@@ -23,12 +25,4 @@ pub(super) fn next(candidates: &Candidates<'_>, request: &Request<'_>) -> Option
     let from = drawn(DRAWS_MAX);
     let slot = found.or_else(|| (from..ids.len()).chain(0..from).find_map(able))?;
     Some((slot, 1))
-}
-
-/// Mixes the bits of a number (the finalizer of SplitMix64).
-fn mix(word: u64) -> u64 {
-    let word = word.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    let word = (word ^ (word >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let word = (word ^ (word >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    word ^ (word >> 31)
 }

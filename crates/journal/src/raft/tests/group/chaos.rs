@@ -6,10 +6,11 @@
 
 use std::sync::Mutex;
 
+use splitmix::mix;
+
 use super::*;
 use crate::Delivery;
 use crate::log::tests::faults::SeededRandom;
-use crate::member::mix;
 use crate::simulated::Durable;
 
 const LASTS: Duration = Duration::from_secs(9);
