@@ -16,18 +16,6 @@ pub fn hash(chunk: &[u8]) -> Hash {
     Sha256::digest(chunk).into()
 }
 
-/// Hexadecimal digits of a hash.
-pub fn hex(bytes: &[u8]) -> String {
-    let digit = |nibble: u8| char::from(b"0123456789abcdef"[usize::from(nibble)]);
-    bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]).collect()
-}
-
-/// The hash with these digits.
-pub(crate) fn from_hex(digits: &str) -> Option<Hash> {
-    let byte = |at: usize| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
-    (0..digits.len()).step_by(2).map(byte).collect::<Option<Vec<u8>>>()?.try_into().ok()
-}
-
 /// The sizes of the chunks of a file.
 pub(crate) fn sizes(file_bytes: u64) -> impl Iterator<Item = usize> {
     (0..file_bytes)

@@ -25,7 +25,7 @@ mod transfer;
 mod tree;
 mod unpack;
 
-pub use chunk::{BATCH_BYTES, BATCH_CHUNKS_MAX, CHUNK_BYTES, Hash, Sink, Source, hash, hex};
+pub use chunk::{BATCH_BYTES, BATCH_CHUNKS_MAX, CHUNK_BYTES, Hash, Sink, Source, hash};
 pub use error::Error;
 pub use ignored::Ignored;
 pub use left_out::LeftOut;

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::format::text;
-use crate::shape::{hex, sha256};
+use crate::shape::sha256;
 
 /// A file or a directory that travels with a job.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -22,7 +22,8 @@ pub struct Upload {
 
 impl From<&model::Upload> for Upload {
     fn from(upload: &model::Upload) -> Upload {
-        let [tree, attributes] = [upload.tree, upload.attributes].map(|hash| Some(hex(&hash?)));
+        let [tree, attributes] =
+            [upload.tree, upload.attributes].map(|hash| Some(hex::encode(hash?)));
         Upload { path: upload.path.clone(), tree, attributes }
     }
 }
@@ -58,7 +59,12 @@ pub struct Tree {
 impl From<&proto::job::Artifacts> for Tree {
     fn from(artifacts: &proto::job::Artifacts) -> Tree {
         let proto::job::Artifacts { tree, attributes, files, bytes } = artifacts;
-        Tree { tree: hex(tree), attributes: text(&hex(attributes)), files: *files, bytes: *bytes }
+        Tree {
+            tree: hex::encode(tree),
+            attributes: text(&hex::encode(attributes)),
+            files: *files,
+            bytes: *bytes,
+        }
     }
 }
 

@@ -96,7 +96,6 @@ pub use schedule::{ClockChange, SchedulePreview, Tick};
 pub use schema::{CommandSchema, schemas};
 pub use secret::{Secret, Secrets, SetSecret};
 pub use settings::{Setting, Settings};
-pub use shape::hex;
 pub use shape::{Array, Items, ItemsKind, MaxFailed, OnLost, Resources, Runner, Warn};
 pub use summary::{
     ElementMap, Hour, Origin, Origins, Overview, Plan, Queue, QueueGroup, Span, TaskSpans, Timeline,

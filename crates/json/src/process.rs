@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::format::text;
-use crate::shape::{SHA256_EXPECTED, hex, sha256};
+use crate::shape::{SHA256_EXPECTED, sha256};
 
 /// How the process of a task is started. Responses leave out fields that have their default value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -81,7 +81,7 @@ impl From<&ProcessOptions> for Process {
             |ulimit: &model::Ulimit| (ulimit.resource.name().to_owned(), Ulimit::from(*ulimit));
         let raw_word = |word: &RawWord| (word.position.to_string(), BASE64.encode(&word.bytes));
         Process {
-            stdin: process.stdin.map(|file| hex(&file)),
+            stdin: process.stdin.map(hex::encode),
             merge_output: process.merge_output,
             umask: process.umask.map(|mask| format!("{mask:03o}")),
             nice: process.nice,

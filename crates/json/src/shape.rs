@@ -92,7 +92,7 @@ impl From<ItemsKind> for Kind {
 
 impl From<model::Items> for Items {
     fn from(items: model::Items) -> Items {
-        Items { blob: hex(&items.blob_sha256), kind: items.kind.into() }
+        Items { blob: hex::encode(items.blob_sha256), kind: items.kind.into() }
     }
 }
 
@@ -116,20 +116,7 @@ pub(crate) const SHA256_EXPECTED: &str = "must be 64 hexadecimal digits, as an u
 
 /// Parses the hash of an upload.
 pub(crate) fn sha256(text: &str) -> Option<[u8; 32]> {
-    let digits = text.as_bytes();
-    if digits.len() != 64 || !digits.iter().all(u8::is_ascii_hexdigit) {
-        return None;
-    }
-    let mut hash = [0; 32];
-    for (byte, two) in hash.iter_mut().zip(digits.chunks(2)) {
-        *byte = u8::from_str_radix(std::str::from_utf8(two).ok()?, 16).ok()?;
-    }
-    Some(hash)
-}
-
-/// Formats bytes as hexadecimal digits.
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::FromHex::from_hex(text).ok()
 }
 
 /// How many elements may fail. Exactly one of the fields is set.

@@ -13,7 +13,6 @@ use std::{fs, io};
 
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
 use chacha20poly1305::{XChaCha20Poly1305, XNonce};
-use files::hex;
 use hmac::{Hmac, Mac};
 use model::{JobSpec, Refused};
 use proto::job;
@@ -70,7 +69,7 @@ impl Secrets {
                     .map_err(fault("cannot make it"))?;
                 let number =
                     random_bytes::<4>().map_err(random_error).map_err(fault("cannot make it"))?;
-                let text = format!("{} {}\n", u32::from_le_bytes(number).max(1), hex(&key));
+                let text = format!("{} {}\n", u32::from_le_bytes(number).max(1), hex::encode(key));
                 write_durably(dir, FILE, text.as_bytes()).map_err(fault("cannot write it"))?;
                 text
             }
@@ -196,13 +195,7 @@ fn named_context(name: &str) -> Vec<u8> {
 
 fn key(line: &str) -> Option<(u32, [u8; KEY_BYTES])> {
     let (number, digits) = line.split_once(' ')?;
-    if digits.len() != 2 * KEY_BYTES || !digits.is_ascii() {
-        return None;
-    }
-    let mut key = [0; KEY_BYTES];
-    for (byte, at) in key.iter_mut().zip((0..).step_by(2)) {
-        *byte = u8::from_str_radix(&digits[at..at + 2], 16).ok()?;
-    }
+    let key = hex::FromHex::from_hex(digits).ok()?;
     Some((number.parse().ok().filter(|number| *number > 0)?, key))
 }
 

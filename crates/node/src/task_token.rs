@@ -3,7 +3,6 @@
 //! It is stored nowhere. It says which attempt it belongs to, under a MAC with the cluster's key, and
 //! is valid as long as that attempt is the current one.
 
-use files::hex;
 use machine::State;
 use model::{Fence, Parent};
 use prost::Message;
@@ -43,14 +42,17 @@ pub(crate) fn issue(secrets: &Secrets, message: &mut ToWorker) {
 }
 
 fn text(secrets: &Secrets, claims: &[u8]) -> String {
-    format!("{PREFIX}{}-{}", hex(claims), hex(&secrets.hash(&[CONTEXT, claims].concat())))
+    format!(
+        "{PREFIX}{}-{}",
+        hex::encode(claims),
+        hex::encode(secrets.hash(&[CONTEXT, claims].concat()))
+    )
 }
 
 /// What a token says, and the text that it has if this cluster has issued it.
 pub(crate) fn read(secrets: &Secrets, given: &[u8]) -> Option<(TaskCaller, String)> {
     let (digits, _) = std::str::from_utf8(given).ok()?.strip_prefix(PREFIX)?.split_once('-')?;
-    let byte = |at: usize| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
-    let claims: Vec<u8> = (0..digits.len()).step_by(2).map(byte).collect::<Option<_>>()?;
+    let claims = hex::decode(digits).ok()?;
     let TaskToken { attempt, fence, owner, run_as } = TaskToken::decode(&claims[..]).ok()?;
     let parent = Parent { attempt: attempt?.into(), fence: Fence(fence) };
     Some((TaskCaller { parent, owner, run_as }, text(secrets, &claims)))

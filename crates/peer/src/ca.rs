@@ -14,7 +14,6 @@ use rcgen::{
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use sha2::{Digest, Sha256};
 
-use crate::hex::hex;
 use crate::identity::{Identity, Serial, uri};
 use crate::random::random;
 use crate::{Error, NodeKey, PublicKey};
@@ -143,7 +142,7 @@ pub fn fingerprint(certificate: &CertificateDer<'_>) -> [u8; 32] {
 
 /// The same as hexadecimal digits, for people to compare.
 pub fn fingerprint_text(certificate: &CertificateDer<'_>) -> String {
-    hex(&fingerprint(certificate))
+    hex::encode(fingerprint(certificate))
 }
 
 /// The start and end of a certificate's validity.

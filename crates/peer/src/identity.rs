@@ -13,8 +13,6 @@ use model::{ClusterId, NodeId};
 use rustls::pki_types::CertificateDer;
 use uuid::Uuid;
 
-use crate::hex::hex;
-
 const SCHEME: &str = "windlass://";
 
 /// Identifies a node within its cluster.
@@ -36,7 +34,7 @@ pub struct Serial(pub [u8; 16]);
 
 impl fmt::Display for Serial {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(&hex(&self.0))
+        f.pad(&hex::encode(self.0))
     }
 }
 

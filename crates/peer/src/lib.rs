@@ -12,7 +12,6 @@
 #![deny(unsafe_code)]
 
 mod error;
-mod hex;
 mod random;
 
 mod adapter;

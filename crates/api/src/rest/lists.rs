@@ -8,7 +8,7 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
 use http_body_util::BodyExt;
-use json::{ItemsKind, List, hex};
+use json::{ItemsKind, List};
 use serde::Deserialize;
 use utoipa::IntoParams;
 
@@ -64,7 +64,7 @@ pub(super) async fn upload(
     upload.write(text.rest()?).await?;
     let stored = upload.finish().await?;
     let list = List {
-        blob: hex(&stored.items.blob_sha256),
+        blob: hex::encode(stored.items.blob_sha256),
         kind,
         items: stored.count,
         bytes: stored.bytes,

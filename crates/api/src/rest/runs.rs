@@ -7,7 +7,7 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use http::header::{CONTENT_TYPE, ETAG, IF_MATCH, IF_NONE_MATCH, LINK};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri};
-use json::{Ended, Run, RunDetail, RunList, Waited, hex};
+use json::{Ended, Run, RunDetail, RunList, Waited};
 use model::{Role, TaskState};
 use proto::api;
 use serde::Deserialize;
@@ -162,7 +162,7 @@ async fn render_run(
     let request = api::GetRunRequest { id, limit: 1, states: Vec::new() };
     let detail = RunDetail::from(&rest.service.get_run(caller, request).await?);
     let body = serde_json::to_vec(&detail).expect("the value is valid JSON");
-    let etag = format!("\"{}\"", hex(&Sha256::digest(&body)[..16]));
+    let etag = format!("\"{}\"", hex::encode(&Sha256::digest(&body)[..16]));
     Ok((body, etag))
 }
 

@@ -90,8 +90,8 @@ mod tests {
         let ids = Ids { cluster, incarnation: 1 };
         let trace = ids.trace(RunId(7));
         // Collectors have stored these ids: every version must compute the same.
-        assert_eq!(hex(&trace), "2e81f22f154a95165868c9216598ff71");
-        assert_eq!(hex(&of_run(trace, Stage::Run, 0)), "e204ac7e36359caf");
+        assert_eq!(hex::encode(trace), "2e81f22f154a95165868c9216598ff71");
+        assert_eq!(hex::encode(of_run(trace, Stage::Run, 0)), "e204ac7e36359caf");
         assert_ne!(trace, ids.trace(RunId(8)));
         assert_ne!(trace, Ids { incarnation: 2, ..ids }.trace(RunId(7)));
         let attempt = |index, number| {
@@ -101,9 +101,5 @@ mod tests {
         assert_ne!(attempt(1, 2), attempt(2, 1));
         assert_ne!(of_run(trace, Stage::Place, 4), of_run(trace, Stage::Place, 5));
         assert_ne!(of_run(trace, Stage::Run, 0), of_run(trace, Stage::Submit, 0));
-    }
-
-    fn hex(bytes: &[u8]) -> String {
-        bytes.iter().map(|byte| format!("{byte:02x}")).collect()
     }
 }

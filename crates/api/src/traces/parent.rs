@@ -28,16 +28,9 @@ fn read(text: &str) -> Option<SpanRef> {
 }
 
 fn bytes<const N: usize>(text: &str) -> Option<[u8; N]> {
-    let digits = text.as_bytes();
-    let small = |byte: &u8| byte.is_ascii_digit() || (b'a'..=b'f').contains(byte);
-    if digits.len() != 2 * N || !digits.iter().all(small) {
-        return None;
-    }
     let mut all = [0; N];
-    for (byte, two) in all.iter_mut().zip(digits.chunks(2)) {
-        *byte = u8::from_str_radix(std::str::from_utf8(two).ok()?, 16).ok()?;
-    }
-    Some(all)
+    hex::decode_to_slice(text, &mut all).ok()?;
+    (!text.bytes().any(|digit| digit.is_ascii_uppercase())).then_some(all)
 }
 
 #[cfg(test)]

@@ -8,8 +8,10 @@ use std::sync::{MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
+use hex::FromHex;
+
 use super::Store;
-use crate::chunk::{Hash, from_hex};
+use crate::chunk::Hash;
 
 /// How many arrivals are remembered. Whoever is further behind gets everything listed.
 const ARRIVALS_MAX: usize = 16_384;
@@ -62,7 +64,7 @@ impl Store {
             Some(new) => Box::new(new.into_iter()),
             None => Box::new(
                 fs::read_dir(&self.path)?
-                    .filter_map(|entry| from_hex(entry.ok()?.file_name().to_str()?)),
+                    .filter_map(|entry| Hash::from_hex(entry.ok()?.file_name().to_str()?).ok()),
             ),
         };
         Ok(hashes.filter_map(|hash| {

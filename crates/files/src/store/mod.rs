@@ -23,7 +23,7 @@ pub use inventory::Held;
 use removal::Removal;
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, UTIME_NOW, utimensat};
 
-use crate::chunk::{self, BATCH_BYTES, CHUNK_BYTES, Hash, Sink, Source, hex};
+use crate::chunk::{self, BATCH_BYTES, CHUNK_BYTES, Hash, Sink, Source};
 use crate::error::Error;
 
 /// How much a store keeps.
@@ -132,7 +132,7 @@ impl Store {
     }
 
     pub(crate) fn path_of(&self, hash: &Hash) -> PathBuf {
-        self.path.join(hex(hash))
+        self.path.join(hex::encode(hash))
     }
 
     fn failed(&self, what: &str, error: io::Error) -> Error {

@@ -42,7 +42,7 @@ pub(super) fn of(
         hash.update(part);
         hash.update([0]);
     }
-    let hash: String = hash.finalize()[..4].iter().map(|byte| format!("{byte:02x}")).collect();
+    let hash = hex::encode(&hash.finalize()[..4]);
     let program = shell::parse(&entry.command).commands.iter().find_map(program);
     let name = format!("{}-{hash}", program.as_deref().unwrap_or("job"));
     if prefix.is_empty() { name } else { format!("{prefix}-{name}") }

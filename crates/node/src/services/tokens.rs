@@ -5,7 +5,6 @@
 
 use std::hint::black_box;
 
-use files::hex;
 use machine::{Answer, Token};
 use model::job::limits::NAME_BYTES_MAX;
 use model::{Cause, Refused, Role};
@@ -110,8 +109,8 @@ impl Tokens<'_> {
             self.committer.require_level(machine::LEVEL_EXEC).await?;
         }
         let owner = if owner.is_empty() { name.clone() } else { owner };
-        let id = hex(&random_bytes::<ID_BYTES>()?);
-        let text = format!("{PREFIX}{id}_{}", hex(&random_bytes::<SECRET_BYTES>()?));
+        let id = hex::encode(random_bytes::<ID_BYTES>()?);
+        let text = format!("{PREFIX}{id}_{}", hex::encode(random_bytes::<SECRET_BYTES>()?));
         let token = record::Token {
             id: id.clone(),
             name,
@@ -189,7 +188,7 @@ impl Tokens<'_> {
 
     /// A text that nobody can guess.
     pub fn random_text(&self) -> Result<String, Refused> {
-        Ok(hex(&random_bytes::<SECRET_BYTES>()?))
+        Ok(hex::encode(random_bytes::<SECRET_BYTES>()?))
     }
 
     /// Authenticates the token of a task; `None` if it is not one, or no longer valid.

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use files::hex;
 use files::lists::{Fault, StoredList, Upload};
 use model::job::Fault as JobFault;
 use model::{Items, ItemsKind, Refused, TaskSpec};
@@ -77,7 +76,7 @@ impl Uploads<'_> {
                 Ok(Some(("array", format!("ends at {last}, and the list has {count} items"))))
             }
             Err(fault) => {
-                let name = hex(&items.blob_sha256);
+                let name = hex::encode(items.blob_sha256);
                 let problem = format!("the {what} {name} cannot be used: {fault}; upload it again");
                 Ok(Some((field, problem)))
             }

@@ -20,7 +20,6 @@ use uuid::Uuid;
 
 pub use stored::{Admission, AdmissionRequest, LIFE, LIFE_MAX, Refused, StoredToken, USES_MAX};
 
-use crate::hex::hex;
 use crate::random::random;
 use crate::{Error, Roles};
 
@@ -37,7 +36,7 @@ pub struct TokenId(pub [u8; 8]);
 
 impl fmt::Display for TokenId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(&hex(&self.0))
+        f.pad(&hex::encode(self.0))
     }
 }
 

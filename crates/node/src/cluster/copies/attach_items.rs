@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use files::hex;
 use files::lists::{Fault, Lists};
 use model::{Items, ItemsKind};
 use proto::job::AssignedElement;
@@ -180,7 +179,7 @@ fn fill(stored: &Lists, assign: Assign) -> Vec<ToWorker> {
     for (blob, (run, fault)) in faults {
         tracing::warn!(
             run,
-            list = hex(&blob),
+            list = hex::encode(blob),
             "elements are not started without their items or their standard input: {fault}"
         );
     }

@@ -179,7 +179,7 @@ mod tests {
         let mut listed = sent(|writer| Collection::list(&from, 0, writer), 0);
         let entries: Vec<Entry> = std::iter::from_fn(|| listed.entry().unwrap()).collect();
         assert_eq!(entries.len(), 4);
-        let path = |at: usize| dirs[0].path().join(files::hex(&hashes[at]));
+        let path = |at: usize| dirs[0].path().join(hex::encode(hashes[at]));
         std::fs::write(path(2), "DAMAGED").unwrap();
         std::fs::remove_file(path(3)).unwrap();
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::io::{self, Read};
 
 use bytes::Bytes;
-use files::{Hash, StoredTree, hex};
+use files::{Hash, StoredTree};
 use machine::State;
 use machine::snapshot::UnsuccessfulByTask;
 use model::ItemsKind;
@@ -104,7 +104,7 @@ pub(crate) fn read(
         serde_json::from_slice(&body).map_err(|error| parts.damaged(&error.to_string()))?;
     parts.expect_end()?;
     missing.extend(lists_missing.keys());
-    let lists_missing: Vec<String> = lists_missing.keys().map(|blob| hex(blob)).collect();
+    let lists_missing: Vec<String> = lists_missing.keys().map(hex::encode).collect();
     if end.lists != lists || end.missing != lists_missing {
         return Err(parts.damaged("lists are missing"));
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::io::Read;
 
 use files::lists::Fault;
-use files::{ChunkReader, Hash, Source, StoredTree, hex};
+use files::{ChunkReader, Hash, Source, StoredTree};
 use machine::snapshot::UnsuccessfulLookup;
 use machine::{LEVEL_SNAPSHOT_FILES, State};
 use model::{Items, ItemsKind};
@@ -60,7 +60,7 @@ pub(crate) fn write(
         match parts.list(lists, Items { blob_sha256: blob, kind })? {
             Ok(()) => end.lists += 1,
             Err(fault) => {
-                let list = hex(&blob);
+                let list = hex::encode(blob);
                 tracing::error!(%list, %fault, "a list of items that a run names is not in the snapshot");
                 end.missing.push(list);
             }
@@ -70,7 +70,7 @@ pub(crate) fn write(
         let mut written = HashSet::new();
         for tree in trees {
             if let Err(error) = parts.tree(chunks, tree, &mut written)? {
-                let tree = hex(&tree);
+                let tree = hex::encode(tree);
                 tracing::error!(%tree, %error, "files that a job needs are not in the snapshot");
             }
         }
@@ -155,7 +155,7 @@ impl Parts<'_> {
                 Ok(count) => count,
                 Err(error) => {
                     // Part of the list has been written already, so the snapshot ends here.
-                    tracing::error!(list = %hex(&items.blob_sha256), %error, "a list cannot be read on");
+                    tracing::error!(list = %hex::encode(items.blob_sha256), %error, "a list cannot be read on");
                     return Err(Aborted);
                 }
             };

@@ -32,7 +32,6 @@ pub(super) fn hash(job: &[u8], rerun: Option<&Rerun>, keys: Option<&Secrets>) ->
 
 #[cfg(test)]
 mod tests {
-    use files::hex;
     use model::job::{
         ArraySpec, Conditions, FailureClass, Items, ItemsKind, Keep, MaxFailed, OnLost, Placement,
         Policy, Retention, Retries, Runner, Warn, WhenFull,
@@ -42,7 +41,7 @@ mod tests {
     use super::*;
 
     fn hash_of(spec: &JobSpec, rerun: Option<&Rerun>) -> String {
-        hex(&hash(&proto::encode_job(spec), rerun, None))
+        hex::encode(hash(&proto::encode_job(spec), rerun, None))
     }
 
     /// A job with a non-default value in every field of the first release. Later fields have their

@@ -178,9 +178,9 @@ fn seen(requests: &[ExportTraceServiceRequest]) -> Vec<SpanView> {
     spans
         .map(|span| SpanView {
             name: span.name.clone(),
-            trace: hex(&span.trace_id),
-            id: hex(&span.span_id),
-            parent: hex(&span.parent_span_id),
+            trace: hex::encode(&span.trace_id),
+            id: hex::encode(&span.span_id),
+            parent: hex::encode(&span.parent_span_id),
             attributes: texts(&span.attributes),
             span: span.clone(),
         })
@@ -195,8 +195,4 @@ fn texts(attributes: &[KeyValue]) -> BTreeMap<String, String> {
         other => panic!("{}: {other:?}", one.key),
     };
     attributes.iter().map(|one| (one.key.clone(), text(one))).collect()
-}
-
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

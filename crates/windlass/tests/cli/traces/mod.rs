@@ -12,7 +12,7 @@ use tonic::{Code, Request};
 
 use crate::node::{Home, Node};
 use crate::rest::client::Call;
-use collector::{Collector, Trace, hex};
+use collector::{Collector, Trace};
 
 const CALLERS_TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
 const CALLERS_SPAN: &str = "00f067aa0ba902b7";
@@ -144,7 +144,7 @@ fn submissions_are_linked_to_the_span_of_the_caller() {
     let linked = |trace: &Trace| {
         let links = &trace.one("submit").span.links;
         assert_eq!(links.len(), 1);
-        assert_eq!((hex(&links[0].trace_id), hex(&links[0].span_id)), {
+        assert_eq!((hex::encode(&links[0].trace_id), hex::encode(&links[0].span_id)), {
             (CALLERS_TRACE.to_owned(), CALLERS_SPAN.to_owned())
         });
         assert_ne!(trace.one("submit").trace, CALLERS_TRACE, "it is a separate trace");

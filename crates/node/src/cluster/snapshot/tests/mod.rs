@@ -196,7 +196,7 @@ fn the_error_names_a_newer_version() {
 fn missing_and_damaged_lists_are_reported() {
     let (dir, stored_lists, items) = stored_lists();
     let state = state(items);
-    let name = ::files::hex(&items.blob_sha256);
+    let name = hex::encode(items.blob_sha256);
     let path = dir.path().join(&name);
     std::fs::write(&path, "one\nTWO\nthree\n").unwrap();
     let damaged = check(&bytes(&head(&state), &state, &stored_lists)[..]).unwrap();
