@@ -258,7 +258,7 @@ impl WriterThread {
         let begun = Instant::now();
         match self.history.flush() {
             Ok(()) => {
-                self.metrics.storage.flush.took(begun.elapsed());
+                self.metrics.storage.flush.observe(begun.elapsed().as_secs_f64());
                 if self.write_error.send_replace(None).is_some() {
                     tracing::info!("history is written again");
                 }

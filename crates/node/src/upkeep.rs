@@ -126,7 +126,7 @@ impl Task {
                     CheckpointResult::Made(bytes) => {
                         due.made(bytes);
                         self.metrics.storage.snapshots.inc();
-                        self.metrics.storage.snapshot.took(begun.elapsed());
+                        self.metrics.storage.snapshot.observe(begun.elapsed().as_secs_f64());
                     }
                     CheckpointResult::Failed => {
                         due.failed();

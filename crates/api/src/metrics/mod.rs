@@ -17,11 +17,12 @@ use http::header::CONTENT_TYPE;
 use http::{HeaderMap, StatusCode};
 use model::Role;
 use node::Refused;
-use node::metrics::{Histogram, Metrics, SECONDS};
+use node::metrics::{Metrics, SECONDS};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::metrics::histogram::Histogram;
 
 use crate::caller::Caller;
 use crate::calls::Service;
@@ -74,7 +75,7 @@ const REASONS: [&str; 6] = ["host", "origin", "token", "role", "too_many", "no_s
 
 impl RequestMetrics {
     pub(crate) fn new(metrics: &Metrics) -> RequestMetrics {
-        let seconds = || Histogram::seconds(SECONDS);
+        let seconds = || Histogram::new(SECONDS);
         let requests = metrics.register(|names| RequestMetrics {
             all: names.add(
                 "requests",
@@ -123,7 +124,9 @@ impl RequestMetrics {
         let unknown = grpc && status == UNIMPLEMENTED;
         let route = route.filter(|_| !unknown).unwrap_or_else(|| "other".to_owned());
         let method = if grpc { "gRPC" } else { method_label(method) };
-        self.seconds.get_or_create(&Route { route: route.clone() }).took(begun.elapsed());
+        self.seconds
+            .get_or_create(&Route { route: route.clone() })
+            .observe(begun.elapsed().as_secs_f64());
         let reason = match (answer.extensions().get::<RefusalReason>(), answer.status()) {
             (Some(RefusalReason(reason)), _) => Some(*reason),
             (None, StatusCode::TOO_MANY_REQUESTS) => Some("too_many"),

@@ -326,9 +326,9 @@ impl Task {
             let retry = match journal.propose(leader, record).await {
                 Ok(_) => {
                     let journal = &metrics.journal;
-                    journal.batch_bytes.count(bytes);
-                    journal.batch_commands.count(commands as u64);
-                    return journal.commit.took(begun.elapsed());
+                    journal.batch_bytes.observe(bytes as f64);
+                    journal.batch_commands.observe(commands as f64);
+                    return journal.commit.observe(begun.elapsed().as_secs_f64());
                 }
                 Err(ProposeError::Retry) => true,
                 Err(error) => {
@@ -361,10 +361,12 @@ pub(crate) async fn planner(
         let begun = Instant::now();
         let begun_us = traces.map_or(0, |_| system::now_us());
         let plan = planner.plan(&state, &placement_input);
-        metrics.plan.took(begun.elapsed());
+        metrics.plan.observe(begun.elapsed().as_secs_f64());
         let picks = plan.places.iter().flat_map(|place| &place.picks);
         let ranges = picks.flat_map(|pick| proto::element_ranges(&pick.ordinals));
-        metrics.planned.count(ranges.map(|range| u64::from(range.end() - range.start()) + 1).sum());
+        metrics
+            .planned
+            .observe(ranges.map(|range| f64::from(range.end() - range.start()) + 1.0).sum());
         traces::planned(traces, begun_us, plan.places.iter());
         drop(state);
         if done.send(Input::Planned(plan)).await.is_err() {

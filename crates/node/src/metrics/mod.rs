@@ -5,8 +5,8 @@
 //! read. Metrics must never take a lock on a hot path, nor use names chosen by users as labels: all
 //! label values are known in advance.
 
+mod buckets;
 mod gauges;
-mod histogram;
 mod registrar;
 mod schedules;
 mod work;
@@ -15,11 +15,12 @@ use std::fmt;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, PoisonError};
 
+pub use buckets::SECONDS;
+use buckets::SIZES;
 pub(crate) use gauges::Gauges;
-use histogram::SIZES;
-pub use histogram::{Histogram, SECONDS};
 use prometheus_client::encoding::text;
 use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 pub use registrar::Registrar;
 use schedules::Schedules;
@@ -129,7 +130,7 @@ impl Journal {
             commit: registrar.add(
                 "commit_seconds",
                 "From the proposal of a batch until it is durable",
-                Histogram::seconds(SECONDS),
+                Histogram::new(SECONDS),
             ),
             commit_failures: registrar.add(
                 "commit_failures",
@@ -139,17 +140,17 @@ impl Journal {
             batch_bytes: registrar.add(
                 "batch_bytes",
                 "Bytes of a batch of commands that was committed",
-                Histogram::plain(SIZES),
+                Histogram::new(SIZES),
             ),
             batch_commands: registrar.add(
                 "batch_commands",
                 "Commands of such a batch",
-                Histogram::plain(SIZES),
+                Histogram::new(SIZES),
             ),
             sync: registrar.add(
                 "journal_sync_seconds",
                 "Time that the disk took to make what was written to the journal durable",
-                Histogram::seconds(SECONDS),
+                Histogram::new(SECONDS),
             ),
         }
     }
@@ -181,11 +182,11 @@ impl Leases {
 impl Placement {
     fn new(registrar: &mut Registrar<'_>) -> Placement {
         Placement {
-            plan: registrar.add("plan_seconds", "Time to make a plan", Histogram::seconds(SECONDS)),
+            plan: registrar.add("plan_seconds", "Time to make a plan", Histogram::new(SECONDS)),
             planned: registrar.add(
                 "plan_elements",
                 "Elements that a plan places, without those placed with their submit; what the state then refuses is among them",
-                Histogram::plain(SIZES),
+                Histogram::new(SIZES),
             ),
         }
     }
@@ -203,12 +204,12 @@ impl Storage {
             snapshot: registrar.add(
                 "snapshot_seconds",
                 "Time to make and keep a snapshot",
-                Histogram::seconds(SECONDS),
+                Histogram::new(SECONDS),
             ),
             flush: registrar.add(
                 "history_flush_seconds",
                 "Time to make facts durable in history",
-                Histogram::seconds(SECONDS),
+                Histogram::new(SECONDS),
             ),
             flush_failures: registrar.add(
                 "history_flush_failures",

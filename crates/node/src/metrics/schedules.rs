@@ -5,8 +5,9 @@ use model::definition::AlertKind;
 use model::{TickOutcome, Trigger};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::histogram::Histogram;
 
-use super::histogram::{Histogram, SECONDS};
+use super::buckets::SECONDS;
 use super::registrar::Registrar;
 
 /// The names and values of labels.
@@ -44,7 +45,7 @@ impl Schedules {
             delay: registrar.add(
                 "tick_delay_seconds",
                 "From the time of a tick until its run was created, without those that were caught up or requested",
-                Histogram::seconds(SECONDS),
+                Histogram::new(SECONDS),
             ),
         }
     }
@@ -57,8 +58,9 @@ impl Schedules {
                     self.ticks[record.outcome as usize].inc_by(record.count);
                     let is_timed = matches!(record.trigger, Trigger::Schedule | Trigger::Failover);
                     if is_timed && record.outcome == TickOutcome::Ran {
-                        self.delay
-                            .count(record.decided_ms.saturating_sub(record.tick.at_ms) * 1_000);
+                        self.delay.observe(
+                            record.decided_ms.saturating_sub(record.tick.at_ms) as f64 / 1e3,
+                        );
                     }
                 }
                 Event::Alert(alert) => _ = self.alerts[alert.kind as usize].inc(),

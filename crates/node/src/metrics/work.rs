@@ -7,8 +7,9 @@ use model::{Ending, TaskState};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::histogram::Histogram;
 
-use super::histogram::{Histogram, LONG_SECONDS, SECONDS};
+use super::buckets::{LONG_SECONDS, SECONDS};
 use super::registrar::Registrar;
 
 /// A label with a task state.
@@ -90,12 +91,12 @@ impl Work {
             start: registrar.add(
                 "start_seconds",
                 "From the commit that gave an attempt its node until its process started",
-                Histogram::seconds(SECONDS),
+                Histogram::new(SECONDS),
             ),
             ran: registrar.add(
                 "attempt_seconds",
                 "From the start of an attempt's process to its end",
-                Histogram::seconds(LONG_SECONDS),
+                Histogram::new(LONG_SECONDS),
             ),
         }
     }
@@ -144,9 +145,10 @@ impl Work {
             self.refused_starts.inc();
         }
         if outcome.started_us > 0 {
-            self.start.count(outcome.started_us.saturating_sub(ended.placed_ms * 1000));
+            self.start
+                .observe(outcome.started_us.saturating_sub(ended.placed_ms * 1000) as f64 / 1e6);
             if outcome.ended_us > 0 {
-                self.ran.count(outcome.ended_us.saturating_sub(outcome.started_us));
+                self.ran.observe(outcome.ended_us.saturating_sub(outcome.started_us) as f64 / 1e6);
             }
         }
         if outcome.output_bytes > 0 {

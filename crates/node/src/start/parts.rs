@@ -355,7 +355,7 @@ pub(super) async fn open_journal(
         },
         cache_bytes: JOURNAL_CACHE_BYTES,
         segment_bytes: disk::segment_bytes(&data_dir.path),
-        sync_observer: SyncObserver::new(move |took| sync.took(took)),
+        sync_observer: SyncObserver::new(move |took| sync.observe(took.as_secs_f64())),
         ..raft::Config::default()
     };
     let transport = Arc::new(JournalTransport::new(this_node.dialer.clone()));
