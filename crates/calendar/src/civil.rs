@@ -4,6 +4,10 @@
 
 use std::fmt;
 
+use jiff::{SignedDuration, civil};
+
+const EPOCH: civil::Date = civil::date(1970, 1, 1);
+
 /// Seconds per day.
 pub(crate) const DAY: i64 = 86_400;
 
@@ -18,11 +22,12 @@ pub struct LocalTime(pub(crate) i64);
 /// What a calendar shows for a date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Day {
-    pub(crate) year: i64,
     /// 1 to 12.
     pub(crate) month: u32,
     /// 1 to 31.
     pub(crate) day: u32,
+    /// The number of days of the month.
+    pub(crate) month_length: u32,
     /// 0 is Sunday, 6 Saturday.
     pub(crate) weekday: u32,
 }
@@ -30,9 +35,8 @@ pub(crate) struct Day {
 impl Date {
     /// The date of a year, month and day; `None` if the month does not have this day.
     pub fn new(year: u16, month: u8, day: u8) -> Option<Date> {
-        let (year, month, day) = (i64::from(year), u32::from(month), u32::from(day));
-        let exists = (1..=12).contains(&month) && (1..=month_length(year, month)).contains(&day);
-        exists.then(|| Date(days_before(year, month) + i64::from(day) - 1))
+        let date = civil::Date::new(year.try_into().ok()?, month as i8, day as i8).ok()?;
+        Some(Date(date.duration_since(EPOCH).as_secs() / DAY))
     }
 
     /// Parses `2026-12-24`.
@@ -53,18 +57,18 @@ impl Date {
     }
 
     pub(crate) fn day(self) -> Day {
-        // Counts in 400-year cycles that begin on 1 March, so that the leap day comes last.
-        let shifted = self.0 + 719_468;
-        let (era, day_of_era) = (shifted.div_euclid(146_097), shifted.rem_euclid(146_097));
-        let leap_days = day_of_era / 1_460 - day_of_era / 36_524 + day_of_era / 146_096;
-        let year_of_era = (day_of_era - leap_days) / 365;
-        let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-        let month_from_march = (5 * day_of_year + 2) / 153;
-        let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-        let month = if month_from_march < 10 { month_from_march + 3 } else { month_from_march - 9 };
-        let year = era * 400 + year_of_era + i64::from(month <= 2);
-        let weekday = (self.0 + 4).rem_euclid(7);
-        Day { year, month: month as u32, day: day as u32, weekday: weekday as u32 }
+        let date = self.civil();
+        Day {
+            month: date.month() as u32,
+            day: date.day() as u32,
+            month_length: date.days_in_month() as u32,
+            weekday: date.weekday().to_sunday_zero_offset() as u32,
+        }
+    }
+
+    /// The nearest date that `jiff` can represent: it ends with the year 9999.
+    fn civil(self) -> civil::Date {
+        EPOCH.saturating_add(SignedDuration::from_secs(self.0 * DAY))
     }
 }
 
@@ -89,8 +93,7 @@ impl LocalTime {
 impl fmt::Display for Date {
     /// `2026-12-24`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Day { year, month, day, .. } = self.day();
-        write!(f, "{year:04}-{month:02}-{day:02}")
+        write!(f, "{}", self.civil())
     }
 }
 
@@ -102,25 +105,6 @@ impl fmt::Display for LocalTime {
     }
 }
 
-/// The number of days of a month.
-pub(crate) fn month_length(year: i64, month: u32) -> u32 {
-    match month {
-        2 if year % 4 == 0 && (year % 100 != 0 || year % 400 == 0) => 29,
-        2 => 28,
-        4 | 6 | 9 | 11 => 30,
-        _ => 31,
-    }
-}
-
-/// The days from 1970-01-01 to the first of a month.
-fn days_before(year: i64, month: u32) -> i64 {
-    let year_from_march = if month <= 2 { year - 1 } else { year };
-    let month_from_march = i64::from((month + 9) % 12);
-    let leap_days = year_from_march.div_euclid(4) - year_from_march.div_euclid(100)
-        + year_from_march.div_euclid(400);
-    365 * year_from_march + leap_days + (153 * month_from_march + 2) / 5 - 719_468
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -130,11 +114,14 @@ mod tests {
         let mut next = Date::new(1969, 1, 1).unwrap();
         for year in 1969..2405 {
             for month in 1..=12 {
-                for day in 1..=month_length(i64::from(year), month) {
+                for day in 1..=next.day().month_length {
                     let date = Date::new(year, month as u8, day as u8).unwrap();
                     assert_eq!(date, next);
                     let shown = date.day();
-                    assert_eq!((shown.year, shown.month, shown.day), (i64::from(year), month, day));
+                    assert_eq!(
+                        (date.civil().year(), shown.month, shown.day),
+                        (year as i16, month, day)
+                    );
                     next = Date(next.0 + 1);
                 }
             }

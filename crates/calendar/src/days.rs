@@ -1,7 +1,7 @@
 //! The days on which an expression runs: the fields for day of month, month and day of week.
 
 use crate::chooser::Choose;
-use crate::civil::{Date, Day, month_length};
+use crate::civil::{Date, Day};
 use crate::item::Item;
 use crate::syntax::{Field, SyntaxError, Word};
 
@@ -56,7 +56,7 @@ impl Days {
         if self.months & 1 << day.month == 0 {
             return false;
         }
-        let length = month_length(day.year, day.month);
+        let length = day.month_length;
         let (of_month, of_week) =
             (self.of_month.contains(day, length), self.of_week.contains(day, length));
         if self.needs_both { of_month && of_week } else { of_month || of_week }

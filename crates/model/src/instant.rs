@@ -1,5 +1,11 @@
 //! Formats and parses points in time, always in UTC.
 
+use jiff::SignedDuration;
+use jiff::civil::{self, DateTime};
+
+/// Unix time begins here. A `jiff::Timestamp` would not do, since it ends a day before the year 9999 does.
+const EPOCH: DateTime = civil::datetime(1970, 1, 1, 0, 0, 0, 0);
+
 /// `2026-11-20T16:50:03.123456Z`.
 pub fn rfc3339_us(us: u64) -> String {
     let (date, time) = civil(us / 1_000_000);
@@ -61,32 +67,16 @@ pub fn parse_ms(text: &str) -> Option<u64> {
     if date.next().is_some() || time.next().is_some() {
         return None;
     }
-    // The inverse of `civil`, also with years that begin in March.
-    let year_from_march = if month <= 2 { year - 1 } else { year };
-    let month_from_march = (month + 9) % 12;
-    let day_of_year = (153 * month_from_march + 2) / 5 + day - 1;
-    let leap_days = year_from_march / 4 - year_from_march / 100 + year_from_march / 400;
-    let days = (365 * year_from_march + leap_days + day_of_year).checked_sub(719_468)?;
-    let seconds = days * 86_400 + hour * 3_600 + minute * 60 + second;
-    // A day that the month does not have would end up in the next month.
-    civil(seconds).0.ends_with(&format!("-{month:02}-{day:02}")).then_some(seconds * 1000 + ms)
+    let date = civil::Date::new(year as i16, month as i8, day as i8).ok()?;
+    let time = date.at(hour as i8, minute as i8, second as i8, 0);
+    Some(time.duration_since(EPOCH).as_secs().unsigned_abs() * 1000 + ms)
 }
 
-/// The date and time of day of a Unix time in seconds.
-fn civil(seconds: u64) -> (String, String) {
-    let (days, second) = (seconds / 86_400, seconds % 86_400);
-    // Counts days in 400-year cycles that begin on 1 March, so that the leap day comes last.
-    let shifted = days + 719_468;
-    let (era, day_of_era) = (shifted / 146_097, shifted % 146_097);
-    let year_of_era =
-        (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month_from_march = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-    let month = if month_from_march < 10 { month_from_march + 3 } else { month_from_march - 9 };
-    let year = era * 400 + year_of_era + u64::from(month <= 2);
-    let time = format!("{:02}:{:02}:{:02}", second / 3_600, second / 60 % 60, second % 60);
-    (format!("{year:04}-{month:02}-{day:02}"), time)
+/// The date and time of day of a Unix time in seconds. RFC 3339 ends with the year 9999, so later times
+/// give its last second.
+fn civil(seconds: u64) -> (civil::Date, civil::Time) {
+    let at = EPOCH.saturating_add(SignedDuration::from_secs(seconds as i64));
+    (at.date(), civil::time(at.hour(), at.minute(), at.second(), 0))
 }
 
 #[cfg(test)]
@@ -99,6 +89,8 @@ mod tests {
         assert_eq!(rfc3339_ms(951_782_400_007), "2000-02-29T00:00:00.007Z");
         assert_eq!(human_utc_ms(1_795_193_403_000), "2026-11-20 16:50:03 UTC");
         assert_eq!(human_utc_ms(4_107_542_399_000), "2100-02-28 23:59:59 UTC");
+        assert_eq!(rfc3339_seconds(253_402_300_799_000), "9999-12-31T23:59:59Z");
+        assert_eq!(rfc3339_seconds(u64::MAX), "9999-12-31T23:59:59Z");
     }
 
     #[test]
