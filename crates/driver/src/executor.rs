@@ -161,7 +161,7 @@ async fn until(steady_ms: Option<u64>) {
 fn now() -> Now {
     let boot = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
     let steady_ms = boot.tv_sec.unsigned_abs() * 1000 + boot.tv_nsec.unsigned_abs() / 1_000_000;
-    Now { unix_us: crate::now_us(), steady_ms }
+    Now { unix_us: system::now_us(), steady_ms }
 }
 
 async fn probe(

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::now_us;
 use model::{Attempt, Ending, NotStarted, Outcome, StopCause};
+use system::now_us;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 

@@ -14,7 +14,3 @@ mod job;
 pub use executor::{Executor, Remote};
 pub use interface::{Call, Driver, Error, Status};
 pub use job::{Job, job_id};
-
-fn now_us() -> u64 {
-    std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64
-}
