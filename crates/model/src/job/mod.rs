@@ -257,12 +257,10 @@ impl JobSpec {
 
     /// The level that every control node has to support to accept it.
     pub fn level(&self) -> u32 {
-        if self.tasks.iter().any(|task| task.container.mounts_parts()) {
-            return level::MOUNTED_PARTS;
-        }
+        let of_tasks = self.tasks.iter().map(TaskSpec::level).max().unwrap_or(level::FIRST);
         let is_measured = |task: &TaskSpec| task.placement.by == By::Measured;
-        if self.tasks.iter().any(|task| task.level() > level::GRAPHS || is_measured(task)) {
-            return level::LIMITS_AND_FILES;
+        if of_tasks > level::GRAPHS || self.tasks.iter().any(is_measured) {
+            return of_tasks.max(level::LIMITS_AND_FILES);
         }
         // Older versions would take such a name for the number of a run.
         let mut names = [&self.namespace, &self.name].into_iter();
@@ -273,7 +271,7 @@ impl JobSpec {
         if self.source.is_some() || self.tasks.iter().any(names_any) {
             return level::REGISTERED_JOBS;
         }
-        self.tasks.iter().map(TaskSpec::level).max().unwrap_or(level::FIRST)
+        of_tasks
     }
 }
 
@@ -371,17 +369,17 @@ impl TaskSpec {
 
     /// The level that a node has to support to run it: see [`level`].
     pub fn level(&self) -> u32 {
-        if self.container.mounts_parts() {
-            return level::MOUNTED_PARTS;
-        }
         let has_gpus = self.counted.get(crate::gpus::NAME) > 0;
-        if self.limits.get().is_some() || self.has_own_files() || has_gpus {
-            return level::LIMITS_AND_FILES;
-        }
         let is_new_list = self.items.is_some_and(|items| items.kind == ItemsKind::NulSeparated);
-        let is_plain =
-            self.process.get().is_none() && self.counted.is_empty() && self.nodes.get().is_none();
-        if is_plain && !is_new_list { level::FIRST } else { level::PROCESS_OPTIONS }
+        let asks_of_node = !self.counted.is_empty() || self.nodes.get().is_some();
+        let levels = [
+            self.process.get().map(ProcessOptions::level),
+            self.limits.get().map(Limits::level),
+            (is_new_list || asks_of_node).then_some(level::PROCESS_OPTIONS),
+            (self.has_own_files() || has_gpus).then_some(level::LIMITS_AND_FILES),
+            self.container.mounts_parts().then_some(level::MOUNTED_PARTS),
+        ];
+        levels.into_iter().flatten().max().unwrap_or(level::FIRST)
     }
 
     /// Whether its attempts have a directory or a container of their own.

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use super::level;
 use crate::text::InvalidAmount;
 
 /// Options for the process of a task.
@@ -23,6 +24,22 @@ pub struct ProcessOptions {
     pub replace: String,
     /// The words of the command that are not UTF-8. The command itself has them in a readable form.
     pub raw_words: Vec<RawWord>,
+}
+
+impl ProcessOptions {
+    /// The record level that they need. It names every field, since an older node would ignore a new one.
+    pub(super) fn level(&self) -> u32 {
+        let Self {
+            stdin: _,
+            merge_output: _,
+            umask: _,
+            nice: _,
+            ulimits: _,
+            replace: _,
+            raw_words: _,
+        } = self;
+        level::PROCESS_OPTIONS
+    }
 }
 
 /// A word of the command that is not UTF-8, such as the name of a file.
