@@ -24,7 +24,7 @@ use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd, RawFd};
 use std::ptr::{null, null_mut};
 use std::sync::atomic::{AtomicI32, Ordering::Relaxed};
 
-use model::Attempt;
+use model::{Attempt, ProcessOptions};
 
 pub use child::Step;
 use child::{ChildContext, Credentials};
@@ -173,8 +173,18 @@ impl Spawner {
         entry: CgroupEntry<'_>,
         limiting: [RawFd; 4],
     ) -> Result<Spawned, SpawnFailure> {
+        // The template has prepared the others.
+        let ProcessOptions {
+            merge_output,
+            nice,
+            umask: _,
+            stdin: _,
+            ulimits: _,
+            replace: _,
+            raw_words: _,
+        } = template.options;
         let owner = template.user.as_ref().map(|user| user.uid);
-        let streams = Streams::open(template.stdin.as_deref(), template.merge_output, owner)
+        let streams = Streams::open(template.stdin.as_deref(), merge_output, owner)
             .map_err(|error| SpawnFailure { step: Step::Descriptors, error, pid: None })?;
         let [stdin, stdout, stderr] = streams.descriptors(self.null.as_raw_fd());
         self.pointers.point(template, start.attempt, start.item.as_deref());
@@ -186,9 +196,9 @@ impl Spawner {
         });
         let context = ChildContext {
             stdin,
-            umask: template.umask,
+            umask: template.umask(),
             user: ids,
-            nice: template.nice,
+            nice,
             ulimits: template.ulimits.as_ptr(),
             ulimits_count: template.ulimits.len(),
             cwd: template.cwd.as_ptr(),

@@ -30,10 +30,9 @@ pub struct ProcessTemplate {
     pub(super) env: Vec<CString>,
     pub(super) cwd: CString,
     pub(super) user: Option<User>,
-    pub(super) umask: u32,
-    pub(super) nice: Option<i32>,
+    pub(super) options: ProcessOptions,
+    /// Those of `options`, as the kernel takes them.
     pub(super) ulimits: Vec<RawUlimit>,
-    pub(super) merge_output: bool,
     pub(super) stdin: Option<Arc<StdinFile>>,
     /// Where its attempts write their results.
     pub results: Option<ResultFiles>,
@@ -72,10 +71,8 @@ impl ProcessTemplate {
             env: strings(variables.collect())?,
             cwd: CString::new(if cwd.is_empty() { "/" } else { cwd })?,
             user,
-            umask: options.umask.unwrap_or(UMASK),
-            nice: options.nice,
+            options: options.clone(),
             ulimits: options.ulimits.iter().map(RawUlimit::from).collect(),
-            merge_output: options.merge_output,
             stdin: None,
             results: None,
             fence,
@@ -89,7 +86,7 @@ impl ProcessTemplate {
         self.argv.splice(..0, [c"windlass".into(), CString::new(hidden)?]);
         self.replaced.iter_mut().for_each(|word| word.position += 2);
         // They are for the task, which may have fewer rights than the command.
-        (self.nice, self.ulimits) = (None, Vec::new());
+        (self.options.nice, self.ulimits) = (None, Vec::new());
         Ok(())
     }
 
@@ -100,7 +97,7 @@ impl ProcessTemplate {
 
     /// The nice value, if the task asks for one.
     pub fn nice(&self) -> Option<i32> {
-        self.nice
+        self.options.nice
     }
 
     /// The ulimits that the task asks for.
@@ -117,7 +114,7 @@ impl ProcessTemplate {
 
     /// The file mode creation mask.
     pub fn umask(&self) -> u32 {
-        self.umask
+        self.options.umask.unwrap_or(UMASK)
     }
 
     /// Sets the file for standard input, which is empty otherwise.

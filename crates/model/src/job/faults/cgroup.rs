@@ -7,7 +7,7 @@ use crate::text;
 impl Faults {
     pub(super) fn limits(&mut self, task: &TaskSpec) {
         let Some(limits) = task.limits.get() else { return };
-        let Limits { memory_bytes, cpu_milli, pids, .. } = *limits;
+        let Limits { memory_bytes, cpu_milli, pids, on_oom, io: _, is_required: _ } = *limits;
         let (memory, cpus) = ("limits.memory_bytes", "limits.cpu_milli");
         let is_size =
             memory_bytes == 0 || (Limits::MEMORY_BYTES_MIN..=1 << 60).contains(&memory_bytes);
@@ -25,7 +25,7 @@ impl Faults {
             self.check(false, cpus, &format!("is below the {reserved} that the task reserves"));
         }
         self.devices(limits);
-        let Some(OnOom { factor_milli, max_bytes }) = limits.on_oom else { return };
+        let Some(OnOom { factor_milli, max_bytes }) = on_oom else { return };
         self.check(memory_bytes > 0, "on_oom", "needs a limit of memory to raise");
         let grows = factor_milli >= OnOom::FACTOR_MILLI_MIN;
         self.check(grows, "on_oom", "the factor must be at least 1.1");

@@ -11,7 +11,8 @@ const SHELLS: [&str; 8] = ["sh", "ash", "bash", "dash", "fish", "ksh", "mksh", "
 
 impl Faults {
     pub(super) fn process(&mut self, task: &TaskSpec) {
-        let ProcessOptions { umask, nice, ulimits, replace, raw_words, .. } = &*task.process;
+        let ProcessOptions { umask, nice, ulimits, replace, raw_words, stdin: _, merge_output: _ } =
+            &*task.process;
         let masks = umask.is_none_or(|umask| umask <= 0o777);
         self.check(masks, "process.umask", "must be 0 to 0777");
         let is_nice = nice.is_none_or(|nice| (-20..=19).contains(&nice));

@@ -172,7 +172,7 @@ fn placement(requested: Placement) -> Vec<String> {
 }
 
 fn limits(limits: &Limits) -> Vec<String> {
-    let Limits { memory_bytes, cpu_milli, pids, .. } = *limits;
+    let Limits { memory_bytes, cpu_milli, pids, ref io, is_required, on_oom } = *limits;
     let raised = |on_oom: OnOom| {
         format!(
             "×{} up to {} if that is too little",
@@ -182,15 +182,15 @@ fn limits(limits: &Limits) -> Vec<String> {
     };
     let amounts = [
         (memory_bytes > 0).then(|| format!("memory {}", size(memory_bytes))),
-        limits.on_oom.map(raised),
+        on_oom.map(raised),
         (cpu_milli > 0).then(|| format!("cpus {}", cpus(cpu_milli))),
         (pids > 0).then(|| format!("{pids} processes")),
     ];
-    let required = limits.is_required.then(|| "only where enforced".to_owned());
+    let required = is_required.then(|| "only where enforced".to_owned());
     amounts
         .into_iter()
         .flatten()
-        .chain(limits.io.iter().map(ToString::to_string))
+        .chain(io.iter().map(ToString::to_string))
         .chain(required)
         .collect()
 }
@@ -203,12 +203,14 @@ fn nodes(nodes: &NodeSelection) -> Vec<String> {
 }
 
 fn process(process: &ProcessOptions) -> Vec<String> {
-    let stdin = process.stdin.map(|_| "reads an uploaded file".to_owned());
-    let merged = process.merge_output.then(|| "stderr in stdout".to_owned());
-    let replaced = (!process.replace.is_empty()).then(|| format!("replaces {}", process.replace));
-    let umask = process.umask.map(|umask| format!("umask {umask:03o}"));
-    let nice = process.nice.map(|nice| format!("nice {nice}"));
-    let ulimits = process.ulimits.iter().map(Ulimit::to_string);
+    let ProcessOptions { stdin, merge_output, umask, nice, ulimits, replace, raw_words: _ } =
+        process;
+    let stdin = stdin.map(|_| "reads an uploaded file".to_owned());
+    let merged = merge_output.then(|| "stderr in stdout".to_owned());
+    let replaced = (!replace.is_empty()).then(|| format!("replaces {replace}"));
+    let umask = umask.map(|umask| format!("umask {umask:03o}"));
+    let nice = nice.map(|nice| format!("nice {nice}"));
+    let ulimits = ulimits.iter().map(Ulimit::to_string);
     [stdin, merged, replaced, umask, nice].into_iter().flatten().chain(ulimits).collect()
 }
 
