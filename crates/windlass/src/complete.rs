@@ -8,12 +8,13 @@ use std::time::Duration;
 
 use clap::{Command, Parser};
 use clap_complete::{CompleteEnv, CompletionCandidate};
+use client::{Client, Target};
 use proto::api::{
     ListJobsRequest, ListLocksRequest, ListNodesRequest, ListRunsRequest, ListSchedulesRequest,
     ListSecretsRequest, ListTokensRequest, RunSummary,
 };
 
-use crate::client::{Client, Target};
+use crate::global_flags::GlobalFlags;
 
 /// Set by the script that `windlass completions` prints.
 pub(crate) const VARIABLE: &str = "WINDLASS_COMPLETE";
@@ -200,7 +201,7 @@ fn target() -> Option<Target> {
     #[derive(Parser)]
     struct Line {
         #[command(flatten)]
-        target: Target,
+        flags: GlobalFlags,
     }
     let words: Vec<_> = words().skip_while(|word| word != "--").skip(1).collect();
     let mut flags = target_flags(&words);
@@ -214,7 +215,7 @@ fn target() -> Option<Target> {
             flags.push(format!("{flag}={value}"));
         }
     }
-    Some(Line::try_parse_from(flags).ok()?.target)
+    Some(Line::try_parse_from(flags).ok()?.flags.target())
 }
 
 /// Extracts the flags that select a node and its token from a possibly incomplete command line.

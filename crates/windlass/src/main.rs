@@ -4,17 +4,19 @@
 //! together. Scheduling decisions do not belong here.
 
 mod cli;
-mod client;
 mod commands;
 mod complete;
 mod failure;
+mod global_flags;
 mod input;
 mod job_file;
+mod private_file;
 mod process;
 mod register;
 mod settings;
 mod show;
 mod transfer;
+mod user;
 mod working_dir;
 mod zone;
 
@@ -30,7 +32,7 @@ use commands::{
     purge, release, rerun, run, schedule, secret, status, synonyms, token, top, ui, up, version,
     wait, why,
 };
-use failure::Failure;
+use failure::{Failure, for_task_command};
 
 fn main() -> ExitCode {
     // The supervisor process must stay small, so branch off to it before allocating anything else.
@@ -55,13 +57,13 @@ fn main() -> ExitCode {
 /// Runs a command and returns the exit code of the process.
 fn execute(line: Cli) -> Result<u8, Failure> {
     show::color::set(line.color);
-    let target = line.target;
+    let (target, verbose) = (line.flags.target(), line.flags.verbose);
     match line.command {
-        Command::Up(args) => up::execute(args, target.verbose),
-        Command::Join(args) => join::execute(*args, target.verbose),
+        Command::Up(args) => up::execute(args, verbose),
+        Command::Join(args) => join::execute(*args, verbose),
         Command::Down(args) => client(down::execute(args, target)),
         Command::Run(args) => {
-            client(run::execute(*args, target)).map_err(Failure::for_task_command)
+            client(run::execute(*args, target, verbose > 0)).map_err(for_task_command)
         }
         Command::Ps(args) => client(ps::execute(args, target)),
         Command::Status(args) => client(status::execute(args, target)),
@@ -70,12 +72,8 @@ fn execute(line: Cli) -> Result<u8, Failure> {
         Command::History(args) => client(history::execute(args, target)),
         Command::Events(args) => client(events::execute(args, target)),
         Command::Logs(args) => client(logs::execute(args, target)),
-        Command::Exec(args) => {
-            client(exec::execute(args, target)).map_err(Failure::for_task_command)
-        }
-        Command::Wait(args) => {
-            client(wait::execute(args, target)).map_err(Failure::for_task_command)
-        }
+        Command::Exec(args) => client(exec::execute(args, target)).map_err(for_task_command),
+        Command::Wait(args) => client(wait::execute(args, target)).map_err(for_task_command),
         Command::Cancel(args) => client(cancel::execute(args, target)),
         Command::Approve(args) => client(approve::execute(args, target)),
         Command::Hold(args) => client(hold::execute(args, target)),
@@ -100,7 +98,7 @@ fn execute(line: Cli) -> Result<u8, Failure> {
         Command::Man(args) => man::execute(&args, Cli::command()),
         Command::Top(args) => client(top::execute(args, target)),
         Command::Ui(args) => client(ui::execute(args, target)),
-        Command::Config(args) => config::execute(&args, &target, &Cli::command()),
+        Command::Config(args) => config::execute(&args, &line.flags, &Cli::command()),
         Command::Version(args) => client(version::execute(args, target)),
         Command::Synonym(args) => synonyms::execute(&args),
     }

@@ -1,5 +1,6 @@
 //! Registers jobs: what `apply`, `plan`, `import` and `run --cron` have in common.
 
+use client::Client;
 use model::JobDefinition;
 use model::definition::limits::{BYTES_MAX, TOO_LARGE};
 use model::job::Fault;
@@ -7,12 +8,12 @@ use proto::api::{AppliedJob, ApplyJobsRequest, JobToRegister, PausedSchedule};
 use proto::job::Because;
 use tonic::{Code, Status};
 
-use crate::client::{self, Client};
 use crate::failure::Failure;
 use crate::job_file::{self, JobFile};
 use crate::show::table::printable;
 use crate::show::{out, time};
 use crate::transfer;
+use crate::user;
 
 /// A request to register jobs.
 #[derive(Clone, Default)]
@@ -51,7 +52,7 @@ impl Registration {
             jobs: self.definitions.iter().map(job).collect(),
             dry_run: self.dry_run,
             reason: self.reason.clone(),
-            actor: client::actor(),
+            actor: user::actor(),
         };
         match client.jobs().apply_jobs(request).await {
             Ok(answer) => Ok(answer.into_inner().jobs),

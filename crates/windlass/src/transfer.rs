@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 use bytes::Bytes;
+use client::Client;
+use client::backoff::Backoff;
 use files::{ChunkReader, Error, Hash, Modes, Scan, Sink, Source, StoredTree, Tree};
 use model::{JobSpec, Upload};
 use proto::api::{
@@ -13,8 +15,6 @@ use proto::api::{
 };
 use tonic::{Response, Status};
 
-use crate::client::Client;
-use crate::client::backoff::Backoff;
 use crate::failure::Failure;
 use crate::show::out;
 

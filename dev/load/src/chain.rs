@@ -3,13 +3,14 @@
 use std::time::Instant;
 
 use anyhow::{Context as _, Result, bail};
+use client::Rpc;
 use model::TaskSpec;
 use proto::api::{SubmitRequest, run_event::Kind};
 use serde_json::Value;
 use tonic::Status;
 
-use crate::client::{Client, Target};
 use crate::job_spec;
+use crate::target::Target;
 use crate::times::Times;
 
 #[derive(clap::Args, Debug)]
@@ -36,7 +37,7 @@ pub(super) async fn work(args: &Args, target: &Target) -> Result<Value> {
 }
 
 /// Runs a task; returns its exit code, if the node has reported its end.
-async fn run(client: &mut Client, priority: u32) -> Result<Option<i32>, Status> {
+async fn run(client: &mut Rpc, priority: u32) -> Result<Option<i32>, Status> {
     let mut task = TaskSpec::new(vec!["/bin/true".to_owned()]);
     task.cwd = "/".to_owned();
     task.priority = priority;

@@ -5,11 +5,12 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Error, Result};
+use client::Rpc;
 use serde_json::Value;
 use tokio::task::{JoinSet, LocalSet};
 use tonic::{Code, Status};
 
-use crate::client::{Client, Target};
+use crate::target::Target;
 use crate::times::Times;
 
 /// How long a node may reject a call as overloaded before that counts as a failure.
@@ -26,7 +27,7 @@ pub(super) struct ClientPool {
 /// A call to be measured.
 pub(super) trait Call: 'static {
     /// Makes the call with this number and waits for the response.
-    async fn make(&self, client: &mut Client, number: u64) -> Result<(), Status>;
+    async fn make(&self, client: &mut Rpc, number: u64) -> Result<(), Status>;
     /// The action for error messages: `submitting`.
     const WHAT: &str;
 }
@@ -69,7 +70,7 @@ impl ClientPool {
 }
 
 /// Runs one client, which takes the next call number until none is left.
-async fn run_client<C: Call>(mut client: Client, shared: Rc<Shared<C>>) -> Result<Times> {
+async fn run_client<C: Call>(mut client: Rpc, shared: Rc<Shared<C>>) -> Result<Times> {
     let mut times = Times::default();
     while let Some(number) = shared.take() {
         let start = Instant::now();

@@ -7,7 +7,7 @@ use model::text;
 use proto::api::GetServerRequest;
 use serde_json::{Value, json};
 
-use crate::client::Target;
+use crate::target::Target;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 

@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, anyhow};
 use proto::api::SubmitRequest;
 use serde_json::Value;
 
-use crate::client::Target;
+use crate::target::Target;
 use crate::times::Times;
 
 #[derive(clap::Args, Debug)]

@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use crate::client::Target;
+use crate::target::Target;
 use crate::times::Times;
 
 /// A slower response counts as a failure.

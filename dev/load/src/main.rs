@@ -5,7 +5,6 @@
 //! other client.
 
 mod chain;
-mod client;
 mod client_pool;
 mod drain;
 mod graph;
@@ -14,13 +13,14 @@ mod job_spec;
 mod ping;
 mod pulse;
 mod submit;
+mod target;
 mod times;
 
 use anyhow::{Context as _, Result};
 use clap::Parser;
 use serde_json::Value;
 
-use client::Target;
+use target::Target;
 
 /// Generate load on a node of this machine
 #[derive(Parser, Debug)]

@@ -1,12 +1,13 @@
 //! Calls without any effect: the cost of connections, HTTP/2 and authentication alone.
 
 use anyhow::Result;
+use client::Rpc;
 use proto::api::GetServerRequest;
 use serde_json::Value;
 use tonic::Status;
 
-use crate::client::{Client, Target};
 use crate::client_pool::{Call, ClientPool};
+use crate::target::Target;
 
 #[derive(clap::Args, Debug)]
 pub(super) struct Args {
@@ -27,7 +28,7 @@ struct Ping;
 impl Call for Ping {
     const WHAT: &str = "asking the node about itself";
 
-    async fn make(&self, client: &mut Client, _: u64) -> Result<(), Status> {
+    async fn make(&self, client: &mut Rpc, _: u64) -> Result<(), Status> {
         client.get_server(GetServerRequest {}).await.map(drop)
     }
 }

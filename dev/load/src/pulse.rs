@@ -5,14 +5,15 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
+use client::Rpc;
 use model::{TaskSpec, text};
 use proto::api::{CancelRequest, SubmitRequest};
 use serde_json::{Value, json};
 use system::now_ms;
 use tonic::Status;
 
-use crate::client::{Client, Target};
 use crate::job_spec;
+use crate::target::Target;
 use crate::times::Times;
 
 /// The most commits listed one by one; further ones are only counted.
@@ -59,7 +60,7 @@ pub(super) async fn work(args: &Args, target: &Target) -> Result<Value> {
 }
 
 /// Submits and cancels a job of the lowest priority. Returns the start and the duration of both commits.
-async fn beat(client: &mut Client, payload: String) -> Result<[(u64, Duration); 2], Status> {
+async fn beat(client: &mut Rpc, payload: String) -> Result<[(u64, Duration); 2], Status> {
     let mut task = TaskSpec::new(vec!["/bin/true".to_owned()]);
     task.cwd = "/".to_owned();
     task.priority = 0;

@@ -3,15 +3,16 @@
 //! All jobs differ, because the job number is an argument of the command.
 
 use anyhow::Result;
+use client::Rpc;
 use model::job::{ArraySpec, Runner};
 use model::{JobSpec, TaskSpec, text};
 use proto::api::SubmitRequest;
 use serde_json::Value;
 use tonic::Status;
 
-use crate::client::{Client, Target};
 use crate::client_pool::{Call, ClientPool};
 use crate::job_spec;
+use crate::target::Target;
 
 #[derive(clap::Args, Debug)]
 pub(super) struct Args {
@@ -74,7 +75,7 @@ struct Submit {
 impl Call for Submit {
     const WHAT: &str = "submitting";
 
-    async fn make(&self, client: &mut Client, number: u64) -> Result<(), Status> {
+    async fn make(&self, client: &mut Rpc, number: u64) -> Result<(), Status> {
         let key = self.keys.as_ref().map(|start| format!("{start}-{number}"));
         let request = SubmitRequest {
             job: Some(proto::encode_job(&self.job(number))),

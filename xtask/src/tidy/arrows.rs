@@ -80,6 +80,8 @@ const CRATES: &[CrateRule] = &[
     },
     CrateRule { name: "json", may_use: &["model", "calendar", "timetable", "proto"] },
     CrateRule { name: "document", may_use: &[] },
+    // Knows neither `node` nor `api`, so that it builds beside them and can use only the public API.
+    CrateRule { name: "client", may_use: &["model", "proto", "document"] },
     CrateRule { name: "import", may_use: &["model", "calendar", "timetable", "document"] },
     // Uses `json`, so that the JSON of a job is a valid file and its fields are defined only once.
     CrateRule { name: "jobfile", may_use: &["model", "calendar", "timetable", "json", "document"] },
@@ -108,6 +110,7 @@ const CRATES: &[CrateRule] = &[
             "api",
             "browser",
             "testkit",
+            "client",
             "container",
             "document",
             "files",
@@ -130,7 +133,7 @@ const CRATES: &[CrateRule] = &[
         may_use: &["splitmix", "node", "peer", "reactor", "machine", "journal", "model"],
     },
     // Calls nodes as any other client does.
-    CrateRule { name: "load", may_use: &["system", "jobfile", "model", "proto"] },
+    CrateRule { name: "load", may_use: &["system", "client", "jobfile", "model", "proto"] },
     // Fuzzes the parsers of each of these crates.
     CrateRule {
         name: "fuzz",

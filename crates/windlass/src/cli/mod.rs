@@ -4,13 +4,13 @@ use std::ffi::OsString;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
-use crate::client::Target;
 use crate::commands::{
     apply, approve, artifact, audit, cancel, cluster, completions, config, down, events, exec,
     graph, help, history, hold, import, job, join, lock, logs, man, node, plan, priority, ps,
     purge, release, rerun, run, schedule, secret, status, synonyms, token, top, ui, up, version,
     wait, why,
 };
+use crate::global_flags::GlobalFlags;
 use crate::settings::Node;
 use crate::show::color;
 
@@ -31,7 +31,7 @@ pub(crate) struct CommandLine<C: Subcommand> {
     #[command(subcommand)]
     pub(crate) command: C,
     #[command(flatten)]
-    pub(crate) target: Target,
+    pub(crate) flags: GlobalFlags,
     /// Use colors: `always`, `never` or `auto` (default)
     ///
     /// `auto` uses them only on a terminal.
@@ -57,16 +57,16 @@ pub(crate) fn parse_run_only(words: &[OsString], node: Option<Node>) -> Option<C
         return None;
     }
     if let Some(run) = without_flags(words) {
-        let node = node.map_or_else(|| Target::default().node, |Node(node)| node.to_owned());
-        let target = Target { node, ..Target::default() };
+        let node = node.map_or(client::addr::DEFAULT, |Node(node)| node).to_owned();
+        let flags = GlobalFlags { node, ..GlobalFlags::default() };
         let command = Command::Run(Box::new(run));
-        return Some(CommandLine { command, target, color: color::When::default() });
+        return Some(CommandLine { command, flags, color: color::When::default() });
     }
     let matches =
         Node::set(node, CommandLine::<RunOnly>::command()).try_get_matches_from(words).ok()?;
-    let CommandLine { command: RunOnly::Run(run), target, color } =
+    let CommandLine { command: RunOnly::Run(run), flags, color } =
         CommandLine::from_arg_matches(&matches).ok()?;
-    Some(CommandLine { command: Command::Run(run), target, color })
+    Some(CommandLine { command: Command::Run(run), flags, color })
 }
 
 /// `windlass run [-d] -- COMMAND…` needs no parser, which takes half a millisecond to prepare.

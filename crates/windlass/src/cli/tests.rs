@@ -57,7 +57,7 @@ fn the_node_of_the_environment_is_the_default() {
     let node = |line: &str| {
         let words: Vec<OsString> = line.split(' ').map(OsString::from).collect();
         let node = Node::new("beta:7400".to_owned());
-        parse_run_only(&words, Some(node)).map(|line| line.target.node).unwrap()
+        parse_run_only(&words, Some(node)).map(|line| line.flags.node).unwrap()
     };
     assert_eq!(node("windlass run -- -N alpha:7400"), "beta:7400");
     assert_eq!(node("windlass run -N alpha:7400 -- true"), "alpha:7400");

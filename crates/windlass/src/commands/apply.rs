@@ -2,7 +2,8 @@
 
 use std::path::PathBuf;
 
-use crate::client::{Client, Target};
+use client::{Client, Target};
+
 use crate::failure::Failure;
 use crate::job_file::JobFile;
 use crate::register::{self, Registration};

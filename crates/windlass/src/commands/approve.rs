@@ -1,10 +1,11 @@
 //! `windlass approve`: lets a task start that waits for a person.
 
+use client::{Client, Target};
 use proto::api::ApproveRequest;
 
-use crate::client::{self, Client, Target};
 use crate::failure::Failure;
 use crate::show::out;
+use crate::user;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -31,7 +32,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     client::check_id(&args.id)?;
     let mut client = Client::connect(&target).await?;
     let what = format!("approve `{}`", args.id);
-    let request = ApproveRequest { id: args.id, reason: args.reason, actor: client::actor() };
+    let request = ApproveRequest { id: args.id, reason: args.reason, actor: user::actor() };
     let answer = client.rpc.approve(request).await;
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
     if args.json {

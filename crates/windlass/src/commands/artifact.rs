@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
+use client::{Client, Target};
 use model::text::size;
 use proto::api::ElementArtifacts;
 
-use crate::client::{self, Client, Target};
 use crate::failure::Failure;
 use crate::show::out;
 use crate::show::table::{Align, Table};

@@ -1,8 +1,8 @@
 //! `windlass audit`: who changed what, when, why and by which means.
 
+use client::{Client, Target};
 use proto::api::{AuditRequest, Change, FollowAuditRequest};
 
-use crate::client::{Client, Target};
 use crate::commands::filter::when;
 use crate::failure::Failure;
 use crate::show::table::{Align, Table, printable};

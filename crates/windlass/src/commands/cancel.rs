@@ -1,10 +1,11 @@
 //! `windlass cancel`: cancels runs or parts of them.
 
+use client::{Client, Target};
 use proto::api::{CancelRequest, Canceled};
 
-use crate::client::{self, Client, Target};
 use crate::failure::Failure;
 use crate::show::out;
+use crate::user;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -38,7 +39,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     }
     let mut client = Client::connect(&target).await?;
     let what = format!("cancel `{}`", args.ids.join(" "));
-    let actor = client::actor();
+    let actor = user::actor();
     let request = CancelRequest { ids: args.ids, reason: args.reason, actor, force: args.force };
     let answer = client.rpc.cancel(request).await;
     let canceled = answer.map_err(|status| client.failure(&what, &status))?.into_inner().canceled;

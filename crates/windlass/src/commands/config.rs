@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use clap::Subcommand;
 use json::{Setting, Settings};
 
-use crate::client::Target;
 use crate::failure::{Failure, exit};
+use crate::global_flags::GlobalFlags;
 use crate::settings::paths::{self, File};
 use crate::settings::tree::Tree;
 use crate::settings::{self, layers::Layers};
@@ -61,9 +61,13 @@ struct ShowArgs {
 }
 
 /// `line` is the complete command line, from which the settings are derived.
-pub(crate) fn execute(args: &Args, target: &Target, line: &clap::Command) -> Result<u8, Failure> {
+pub(crate) fn execute(
+    args: &Args,
+    flags: &GlobalFlags,
+    line: &clap::Command,
+) -> Result<u8, Failure> {
     let tree = Tree::of(line);
-    let named = target.config.as_ref().map(|path| path.to_string_lossy().into_owned());
+    let named = flags.config.as_ref().map(|path| path.to_string_lossy().into_owned());
     let layers = match &args.command {
         Command::Check(CheckArgs { file: Some(path) }) => {
             let mut layers = Layers::empty(&tree);

@@ -3,11 +3,11 @@
 use std::collections::VecDeque;
 use std::io::IsTerminal;
 
+use client::{Client, Target};
 use proto::api::{Event, EventBatch, EventFilter, EventsRequest, GetNodeRequest};
 use proto::job::Variable;
 use tonic::Streaming;
 
-use crate::client::{Client, Target};
 use crate::commands::filter;
 use crate::failure::Failure;
 use crate::show::table::{printable, screen_width};

@@ -5,6 +5,7 @@ use std::io::{self, IsTerminal, Read, Write};
 use std::os::unix::ffi::OsStringExt;
 
 use clap_complete::ArgValueCandidates;
+use client::{Client, Target};
 use crossterm::terminal;
 use proto::api::{ExecRequest, ExecStart, exec_request};
 use proto::job::{ExecCommand, ExecInput, TerminalSize, exec_input, exec_output::Kind};
@@ -12,10 +13,10 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::client::{self, Client, Target};
 use crate::complete;
 use crate::failure::Failure;
 use crate::show::out;
+use crate::user;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -63,7 +64,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         term: std::env::var("TERM").unwrap_or_default(),
     };
     let (what, (requests, sent)) = (format!("run a command in `{id}`"), mpsc::channel(4));
-    let start = ExecStart { id, command: Some(command), actor: client::actor() };
+    let start = ExecStart { id, command: Some(command), actor: user::actor() };
     let _ = requests.try_send(ExecRequest { kind: Some(exec_request::Kind::Start(start)) });
     let called = client.exec().exec(ReceiverStream::new(sent)).await;
     let mut outputs = called.map_err(|status| client.failure(&what, &status))?.into_inner();

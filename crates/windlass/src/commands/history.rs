@@ -1,11 +1,11 @@
 //! `windlass history`: runs that have ended, with their result and duration.
 
+use client::{Client, Target};
 use json::{History, PastRun};
 use proto::api::{
     AttemptStatus, ElementStatus, GetRunRequest, ListRunsRequest, ListRunsResponse, RunSummary,
 };
 
-use crate::client::{Client, Target};
 use crate::commands::filter::FilterArgs;
 use crate::commands::status::attempt_took;
 use crate::failure::Failure;

@@ -1,10 +1,11 @@
 //! `windlass hold`: keeps the waiting elements of runs from starting.
 
+use client::{Client, Target};
 use proto::api::{HeldRun, HoldRunsRequest};
 
-use crate::client::{self, Client, Target};
 use crate::failure::Failure;
 use crate::show::out;
+use crate::user;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -34,7 +35,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     }
     let mut client = Client::connect(&target).await?;
     let what = format!("hold `{}`", args.ids.join(" "));
-    let actor = client::actor();
+    let actor = user::actor();
     let request = HoldRunsRequest { ids: args.ids, reason: args.reason, actor };
     let answer = client.rpc.hold_runs(request).await;
     let held = answer.map_err(|status| client.failure(&what, &status))?.into_inner().held;

@@ -1,16 +1,17 @@
 //! `windlass job`: registered jobs and their versions.
 
 use clap_complete::ArgValueCandidates;
+use client::{Client, Target};
 use model::{JobDefinition, JobId};
 use proto::api::{
     GetJobRequest, GetJobResponse, JobSummary, JobVersion, ListJobsRequest, RemoveJobRequest,
 };
 
-use crate::client::{self, Client, Target};
 use crate::complete;
 use crate::failure::Failure;
 use crate::show::table::{Align, Table, printable};
 use crate::show::{diff, out, time, undelivered};
+use crate::user;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -230,7 +231,7 @@ async fn versions(client: &Client, args: VersionsArgs) -> Result<(), Failure> {
 
 async fn remove(client: &Client, args: RemoveArgs) -> Result<(), Failure> {
     let request =
-        RemoveJobRequest { job: args.job.to_string(), reason: args.reason, actor: client::actor() };
+        RemoveJobRequest { job: args.job.to_string(), reason: args.reason, actor: user::actor() };
     let answer = client.jobs().remove_job(request).await;
     let answer =
         answer.map_err(|status| client.failure(&format!("remove `{}`", args.job), &status))?;

@@ -1,14 +1,15 @@
 //! `windlass lock`: limits on how many attempts in the cluster use something at once.
 
 use clap_complete::ArgValueCandidates;
+use client::{Client, Target};
 use model::job::limits::LOCK_SIZE_MAX;
 use proto::api::{ListLocksRequest, LockStatus, SetLockRequest};
 
-use crate::client::{self, Client, Target};
 use crate::complete;
 use crate::failure::Failure;
 use crate::show::out;
 use crate::show::table::{Align, Table};
+use crate::user;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -75,7 +76,7 @@ async fn set(
 ) -> Result<(), Failure> {
     let what = format!("set the lock `{name}`");
     let lock =
-        client.jobs().set_lock(SetLockRequest { name, size, reason, actor: client::actor() }).await;
+        client.jobs().set_lock(SetLockRequest { name, size, reason, actor: user::actor() }).await;
     let lock = lock.map_err(|status| client.failure(&what, &status))?.into_inner();
     match json {
         true => out::json(&json::Lock::from(&lock)),

@@ -1,11 +1,11 @@
 //! `windlass logs`: the output of a run or some of its elements, merged by time.
 
+use client::backoff::Backoff;
+use client::{Client, Target};
 use proto::api::logs_request::Streams;
 use proto::api::{GetGraphRequest, GetRunRequest, LogsRequest};
 use tonic::{Code, Status};
 
-use crate::client::backoff::Backoff;
-use crate::client::{self, Client, Target};
 use crate::commands::filter;
 use crate::commands::queue_reporter::QueueReporter;
 use crate::failure::Failure;

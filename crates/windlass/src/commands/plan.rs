@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
+use client::{Client, Target};
 use proto::api::AppliedJob;
 
-use crate::client::{Client, Target};
 use crate::failure::{Failure, exit};
 use crate::job_file::JobFile;
 use crate::register::{self, Registration};

@@ -1,10 +1,11 @@
 //! `windlass priority`: changes how soon the waiting elements of runs start.
 
+use client::{Client, Target};
 use proto::api::SetPriorityRequest;
 
-use crate::client::{self, Client, Target};
 use crate::failure::Failure;
 use crate::show::out;
+use crate::user;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -38,7 +39,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     }
     let mut client = Client::connect(&target).await?;
     let what = format!("change the priority of `{}`", args.ids.join(" "));
-    let actor = client::actor();
+    let actor = user::actor();
     let Args { priority, ids, reason, json } = args;
     let answer = client.rpc.set_priority(SetPriorityRequest { ids, priority, reason, actor }).await;
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();

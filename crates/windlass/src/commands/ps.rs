@@ -1,8 +1,8 @@
 //! `windlass ps`: lists runs, latest first.
 
+use client::{Client, Target};
 use proto::api::{ListRunsRequest, ListRunsResponse, RunSummary};
 
-use crate::client::{Client, Target};
 use crate::commands::filter::FilterArgs;
 use crate::commands::synonyms::UnsupportedFollow;
 use crate::failure::Failure;

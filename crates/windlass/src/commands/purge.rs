@@ -1,12 +1,13 @@
 //! `windlass purge`: deletes runs that have ended.
 
+use client::{Client, Target};
 use json::Purged;
 use proto::api::{PurgeRequest, PurgeResponse, RunFilter};
 
-use crate::client::{self, Client, Target};
 use crate::commands::filter::FilterArgs;
 use crate::failure::Failure;
 use crate::show::{ask, out};
+use crate::user;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -100,7 +101,7 @@ async fn purge(
     reason: &str,
     dry_run: bool,
 ) -> Result<PurgeResponse, Failure> {
-    let actor = client::actor();
+    let actor = user::actor();
     let filter = Some(filter.clone());
     let request = PurgeRequest { filter, dry_run, reason: reason.to_owned(), actor };
     let answer = client.rpc.purge(request).await;

@@ -5,12 +5,12 @@
 use std::io::IsTerminal;
 use std::time::Duration;
 
+use client::Client;
 use model::words::shell_line;
 use proto::api::{Reason, Why, WhyRequest};
 use tokio::sync::mpsc::{self, Receiver};
 use tokio::task::JoinHandle;
 
-use crate::client::Client;
 use crate::show::out;
 use crate::show::table::printable;
 

@@ -1,10 +1,11 @@
 //! `windlass release`: lets held runs continue.
 
+use client::{Client, Target};
 use proto::api::{ReleaseRunsRequest, ReleasedRun};
 
-use crate::client::{self, Client, Target};
 use crate::failure::Failure;
 use crate::show::out;
+use crate::user;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -31,7 +32,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     }
     let mut client = Client::connect(&target).await?;
     let what = format!("release `{}`", args.ids.join(" "));
-    let actor = client::actor();
+    let actor = user::actor();
     let request = ReleaseRunsRequest { ids: args.ids, reason: args.reason, actor };
     let answer = client.rpc.release_runs(request).await;
     let released = answer.map_err(|status| client.failure(&what, &status))?.into_inner().released;

@@ -1,15 +1,16 @@
 //! `windlass rerun`: repeats runs that have ended, or parts of them, as a new run.
 
+use client::backoff::Backoff;
+use client::{Client, Target};
 use json::Submitted;
 use model::selector::{Selector, TaskSelector};
 use proto::api::RerunRequest;
 use uuid::Uuid;
 
-use crate::client::backoff::Backoff;
-use crate::client::{self, Client, Target};
 use crate::commands::filter;
 use crate::failure::Failure;
 use crate::show::out;
+use crate::user;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -70,7 +71,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         failed: args.failed,
         states: args.states,
         idempotency_key: key,
-        actor: client::actor(),
+        actor: user::actor(),
     };
     let what = format!("repeat `{}`", args.id);
     let mut backoff = Backoff::new();

@@ -4,13 +4,14 @@ use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
 use clap_complete::ArgValueCandidates;
+use client::{Client, Target};
 use model::job::limits::NAMED_SECRET_BYTES_MAX;
 use proto::api::{ListSecretsRequest, RemoveSecretRequest, SecretStatus, SetSecretRequest};
 
-use crate::client::{self, Client, Target};
 use crate::failure::Failure;
 use crate::show::table::{Align, Table};
 use crate::show::{ask, out, time};
+use crate::user;
 use crate::{complete, job_file};
 
 const EXAMPLES: &str = "\
@@ -118,7 +119,7 @@ async fn set(args: SetArgs, target: &Target) -> Result<(), Failure> {
     let client = Client::connect(target).await?;
     let what = format!("set the secret `{name}`");
     let request =
-        SetSecretRequest { name, value: value.into(), owner, reason, actor: client::actor() };
+        SetSecretRequest { name, value: value.into(), owner, reason, actor: user::actor() };
     let secret =
         client.jobs().set_secret(request).await.map_err(|status| client.failure(&what, &status))?;
     print(secret.get_ref(), "set", json)
@@ -137,7 +138,7 @@ async fn remove(
     let what = format!("remove the secret `{name}`");
     let secret = client
         .jobs()
-        .remove_secret(RemoveSecretRequest { name, reason, actor: client::actor() })
+        .remove_secret(RemoveSecretRequest { name, reason, actor: user::actor() })
         .await;
     print(secret.map_err(|status| client.failure(&what, &status))?.get_ref(), "removed", json)
 }

@@ -1,14 +1,15 @@
 //! `windlass token`: manages API tokens and their roles.
 
+use client::{Client, Target};
 use model::Role;
 use proto::api::{
     CreateTokenRequest, CreateTokenResponse, ListTokensRequest, RevokeTokenRequest, Token,
 };
 
-use crate::client::{self, Client, Target};
 use crate::failure::Failure;
 use crate::show::table::{Align, Table};
 use crate::show::{out, time};
+use crate::user;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -111,7 +112,7 @@ async fn create(client: &mut Client, args: CreateArgs) -> Result<u8, Failure> {
         allow_exec,
         lasts_ms: expires.unwrap_or(0),
         reason,
-        actor: client::actor(),
+        actor: user::actor(),
     };
     let made = client.rpc.create_token(request).await;
     let made = made.map_err(|status| client.failure("create a token", &status))?.into_inner();
@@ -147,7 +148,7 @@ fn root_hint(made: &CreateTokenResponse) -> String {
 async fn revoke(client: &mut Client, args: RevokeArgs) -> Result<u8, Failure> {
     let RevokeArgs { token, reason } = args;
     let what = format!("revoke `{token}`");
-    let request = RevokeTokenRequest { token, reason, actor: client::actor() };
+    let request = RevokeTokenRequest { token, reason, actor: user::actor() };
     let gone = client.rpc.revoke_token(request).await;
     let gone = gone.map_err(|status| client.failure(&what, &status))?.into_inner();
     let token = gone.token.unwrap_or_default();

@@ -4,12 +4,14 @@ use std::io;
 use std::process::{Command, Stdio};
 
 use clap_complete::ArgValueCandidates;
+use client::{Client, Target};
 use proto::api::CreateTicketRequest;
 
-use crate::client::{self, Client, Target};
 use crate::complete;
 use crate::failure::Failure;
+use crate::private_file::{make_private_dir, write_atomic};
 use crate::show::out;
+use crate::user;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -46,7 +48,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         None => String::new(),
     };
     let lasts_ms = args.expires.map_or(0, |ms| ms.max(1));
-    let request = CreateTicketRequest { lasts_ms, actor: client::actor() };
+    let request = CreateTicketRequest { lasts_ms, actor: user::actor() };
     let link = async || {
         let made = client.logins().create_ticket(request.clone()).await;
         let made = made.map_err(|status| client.failure("create a ticket", &status))?.into_inner();
@@ -73,10 +75,10 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 /// Other users can read the arguments of a browser, so it gets a private file that leads to the link.
 fn open(url: &str) -> io::Result<()> {
     let dir = client::token::state_home().ok_or(io::ErrorKind::NotFound)?.join("windlass");
-    client::token::make_private_dir(&dir)?;
+    make_private_dir(&dir)?;
     let (page, url) = (dir.join("dashboard.html"), url.replace('&', "&amp;").replace('"', "%22"));
     let text = format!("<!doctype html><meta http-equiv=\"refresh\" content=\"0; url={url}\">\n");
-    client::token::write_atomic(&page, text.as_bytes())?;
+    write_atomic(&page, text.as_bytes())?;
     let browser = std::env::var_os("BROWSER").filter(|name| !name.is_empty());
     let mut browser = Command::new(browser.unwrap_or_else(|| "xdg-open".into()));
     // It may run for as long as its window is open.

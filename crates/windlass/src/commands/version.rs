@@ -1,9 +1,9 @@
 //! `windlass version`: the versions of this client and of the node it calls.
 
+use client::{Client, Target};
 use json::{ServerVersion, Versions};
 use proto::api::{GetServerRequest, GetServerResponse};
 
-use crate::client::{Client, Target};
 use crate::failure::Failure;
 use crate::show::out;
 

@@ -1,12 +1,12 @@
 //! `windlass wait`: waits until runs, or parts of them, have ended.
 
+use client::backoff::Backoff;
+use client::{Client, Target};
 use json::{EndedOf, Ends};
 use model::Selector;
 use proto::api::{ListRunsRequest, RunEnd, WaitEvent, WaitRequest, wait_event::Kind};
 use tonic::{Code, Status};
 
-use crate::client::backoff::Backoff;
-use crate::client::{Client, Target};
 use crate::commands::queue_reporter::QueueReporter;
 use crate::commands::synonyms::UnsupportedFollow;
 use crate::failure::Failure;

@@ -1,9 +1,9 @@
 //! `windlass why`: explains the state of elements, and what would change it.
 
+use client::{Client, Target};
 use model::{Counted, Resources};
 use proto::api::{AttemptStatus, Holder, Reason, Usual, Why, WhyRequest};
 
-use crate::client::{self, Client, Target};
 use crate::failure::Failure;
 use crate::show::table::{printable, screen_width};
 use crate::show::{color, fold, out, time};

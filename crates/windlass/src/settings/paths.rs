@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::client::token;
+use client::token;
 
 /// The system-wide file.
 pub(crate) const SYSTEM: &str = "/etc/windlass/windlass.yaml";

@@ -1,8 +1,8 @@
 //! `windlass cluster ca`: prints the certificate of the cluster's authority, for clients on other machines.
 
+use client::{Client, Target};
 use proto::api::GetAuthorityRequest;
 
-use crate::client::{Client, Target};
 use crate::failure::Failure;
 use crate::show::out;
 

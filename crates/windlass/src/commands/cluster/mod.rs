@@ -6,8 +6,9 @@ mod snapshot;
 mod status;
 mod token;
 
+use client::Target;
+
 use super::node::rm;
-use crate::client::Target;
 use crate::failure::Failure;
 
 #[derive(clap::Args, Debug)]

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 
 use node::recovery::{Recovered, RequestedBy, recover};
 
-use crate::client;
 use crate::commands::up::dirs;
 use crate::failure::{Failure, chain};
 use crate::show::out;
+use crate::user;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -40,7 +40,7 @@ pub(super) async fn execute(args: Args) -> Result<u8, Failure> {
     if !args.yes && !is_confirmed()? {
         return Ok(1);
     }
-    let by = RequestedBy { actor: client::actor(), reason: args.reason };
+    let by = RequestedBy { actor: user::actor(), reason: args.reason };
     let recovered = recover(&dir, &by).await.map_err(|error| Failure::new(chain(&error)))?;
     out::data(words(&recovered, &dir))?;
     Ok(0)

@@ -1,10 +1,10 @@
 //! `windlass cluster status`: the members of the cluster, their votes, the leader, and which failures the cluster
 //! survives.
 
+use client::{Client, Target};
 use model::text;
 use proto::api::{ClusterMember, GetClusterRequest, GetClusterResponse};
 
-use crate::client::{Client, Target};
 use crate::failure::Failure;
 use crate::show::out;
 use crate::show::table::{Align, Table, printable};

@@ -1,12 +1,13 @@
 //! `windlass cluster token`: prints a token that lets a machine join the cluster.
 
+use client::{Client, Target};
 use model::{Roles, text};
 use proto::api::CreateJoinTokenRequest;
 
-use crate::client::{self, Client, Target};
 use crate::commands::up::peer_args::roles;
 use crate::failure::Failure;
 use crate::show::{out, time};
+use crate::user;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -43,7 +44,7 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         lasts_ms: args.expires,
         uses_max: args.uses,
         reason: args.reason,
-        actor: client::actor(),
+        actor: user::actor(),
     };
     let made = client.rpc.create_join_token(request).await;
     let made = made.map_err(|status| client.failure("create a join token", &status))?.into_inner();

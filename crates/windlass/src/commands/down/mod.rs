@@ -5,14 +5,15 @@ mod listener;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use client::{Client, Target, is_disconnected};
 use proto::api::{DownRequest, GetNodeRequest, GetServerRequest};
 
-use crate::client::{self, Client, Target, is_disconnected};
 use crate::commands::node::remaining::RemainingTasks;
 use crate::commands::up::ready;
 use crate::failure::Failure;
 use crate::show::out;
 use crate::show::progress::Progress;
+use crate::user;
 
 /// From the end of the last task until the process has exited, which it does after its supervisor.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -55,7 +56,7 @@ pub(crate) async fn execute(args: Args, mut target: Target) -> Result<u8, Failur
     let process = listener::listener(&client.addr, server.pid).await;
 
     list_remaining(&mut client, &server.node_name).await;
-    let request = DownRequest { reason: args.reason, actor: client::actor() };
+    let request = DownRequest { reason: args.reason, actor: user::actor() };
     let events = client.rpc.down(request).await;
     let mut events = events.map_err(|status| fail(&client, status))?.into_inner();
     let mut progress = Progress::new();

@@ -3,10 +3,10 @@
 mod diagram;
 mod tree;
 
+use client::{Client, Target};
 use json::{Graph, GraphTask, Run};
 use proto::api::GetGraphRequest;
 
-use crate::client::{self, Client, Target};
 use crate::failure::Failure;
 use crate::show::out;
 

@@ -9,12 +9,12 @@ use std::path::{Path, PathBuf};
 
 use calendar::Zone;
 use clap_complete::ArgValueCandidates;
+use client::{Client, Target};
 use import::{Choices, Context, Cron, Flag, UnitFile};
 use proto::api::ListSecretsRequest;
 use runner::user::User;
 use tonic::Code;
 
-use crate::client::{Client, Target};
 use crate::failure::Failure;
 use crate::job_file::read_text;
 use crate::register::Registration;

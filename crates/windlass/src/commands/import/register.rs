@@ -1,14 +1,15 @@
 //! Registers imported jobs with what only a cluster can give them: uploads, a node and a pause.
 
+use client::Client;
 use import::{Entry, ImportedJob, Note, Verdict};
 use model::JobDefinition;
 use proto::api::{AppliedJob, PauseScheduleRequest, UploadRequest, upload_request::Part};
 
 use super::report::Report;
-use crate::client::{self, Client};
 use crate::failure::Failure;
 use crate::register::Registration;
 use crate::transfer;
+use crate::user;
 
 /// Registers the jobs of an import.
 pub(super) async fn all(
@@ -145,7 +146,7 @@ async fn pause(client: &Client, report: &Report) -> Result<(), Failure> {
             first.send(client).await.map_err(failed)?;
         }
         let reason = "it was suspended when it was imported".to_owned();
-        let request = PauseScheduleRequest { schedule: id.clone(), reason, actor: client::actor() };
+        let request = PauseScheduleRequest { schedule: id.clone(), reason, actor: user::actor() };
         client.jobs().pause_schedule(request).await.map_err(failed)?;
     }
     Ok(())

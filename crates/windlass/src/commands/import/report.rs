@@ -1,10 +1,10 @@
 //! Shows what was made of each line of an imported file.
 
+use client::Client;
 use import::{Entry, Import, Note, Verdict};
 use proto::api::AppliedJob;
 use tonic::Status;
 
-use crate::client::Client;
 use crate::failure::{Failure, exit};
 use crate::register::{self, Registration};
 use crate::show::out;

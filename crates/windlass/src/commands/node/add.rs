@@ -3,15 +3,16 @@
 use std::path::PathBuf;
 
 use clap_complete::ArgValueCandidates;
+use client::{Client, Target};
 use proto::api::AddProcessorRequest;
 use proto::job::{Processor, SecretRef};
 
-use crate::client::{self, Client, Target};
 use crate::commands::filter;
 use crate::complete;
 use crate::failure::Failure;
 use crate::job_file::read_text;
 use crate::show::out;
+use crate::user;
 
 const CA_BYTES_MAX: usize = 64 << 10;
 
@@ -75,7 +76,7 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         processor: Some(processor),
         labels,
         reason: args.reason,
-        actor: client::actor(),
+        actor: user::actor(),
     };
     let answer = client.processors().add_processor(request).await;
     let node = answer.map_err(|status| client.failure(&what, &status))?.into_inner();

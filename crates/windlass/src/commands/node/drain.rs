@@ -3,16 +3,17 @@
 
 use std::time::{Duration, Instant};
 
+use client::backoff::Backoff;
+use client::{Client, Target};
 use model::text;
 use proto::api::{DrainNodeRequest, GetNodeRequest, NodeStatus};
 
 use super::remaining::RemainingTasks;
-use crate::client::backoff::Backoff;
-use crate::client::{self, Client, Target};
 use crate::failure::Failure;
 use crate::show::out;
 use crate::show::progress::Progress;
 use crate::show::table::printable;
+use crate::user;
 
 /// How often the node is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -69,7 +70,7 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         id: args.name,
         wait_ms: (!args.no_deadline).then_some(args.deadline),
         reason: args.reason,
-        actor: client::actor(),
+        actor: user::actor(),
     };
     let answer = client.rpc.drain_node(request).await;
     let mut node = answer.map_err(|status| client.failure(&what, &status))?.into_inner();

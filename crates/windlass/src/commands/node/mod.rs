@@ -7,13 +7,13 @@ mod resume;
 pub(super) mod rm;
 mod status;
 
+use client::{Client, Target};
 use model::counted::{shown_amount, shown_name};
 use model::{Counted, text};
 use proto::api::{ListNodesRequest, NodeStatus};
 use proto::job::Resources;
 use status::has_worker;
 
-use crate::client::{Client, Target};
 use crate::failure::Failure;
 use crate::show::out;
 use crate::show::table::{Align, Table};

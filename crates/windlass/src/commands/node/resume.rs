@@ -1,12 +1,13 @@
 //! `windlass node resume`: puts a drained node back into service.
 
+use client::{Client, Target};
 use proto::api::ResumeNodeRequest;
 
 use super::status::has_worker;
-use crate::client::{self, Client, Target};
 use crate::failure::Failure;
 use crate::show::out;
 use crate::show::table::printable;
+use crate::user;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -31,7 +32,7 @@ pub(super) struct Args {
 pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let mut client = Client::connect(&target).await?;
     let what = format!("resume `{}`", args.name);
-    let actor = client::actor();
+    let actor = user::actor();
     let request = ResumeNodeRequest { id: args.name, reason: args.reason, actor };
     let answer = client.rpc.resume_node(request).await;
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();

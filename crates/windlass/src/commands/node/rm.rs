@@ -1,11 +1,12 @@
 //! `windlass node rm`: removes a node from the cluster.
 
+use client::{Client, Target};
 use proto::api::{GetNodeRequest, NodeStatus, RemoveNodeRequest};
 
-use crate::client::{self, Client, Target};
 use crate::failure::Failure;
 use crate::show::table::printable;
 use crate::show::{ask, out};
+use crate::user;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -67,7 +68,7 @@ pub(in crate::commands) async fn execute(args: Args, target: Target) -> Result<u
             return Ok(1);
         }
     }
-    let actor = client::actor();
+    let actor = user::actor();
     let request = RemoveNodeRequest { id: name, force, reason, actor };
     let answer = client.rpc.remove_node(request).await;
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();

@@ -1,11 +1,11 @@
 //! `windlass node status`: the details of a node and the tasks placed on it.
 
+use client::{Client, Target};
 use model::counted::{shown_amount, shown_name};
 use model::{Controllers, Counted, text};
 use proto::api::{Drain, GetNodeRequest, GetServerRequest, NodeStatus};
 use proto::job::{Load, Resources};
 
-use crate::client::{Client, Target};
 use crate::commands::status::attempt_took;
 use crate::failure::Failure;
 use crate::show::table::{Align, Table, printable};

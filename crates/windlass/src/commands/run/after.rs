@@ -1,9 +1,9 @@
 //! `run --after`: the runs that a new run waits for.
 
+use client::Client;
 use model::Rule;
 use model::selector::RunSelector;
 
-use crate::client::{self, Client};
 use crate::failure::Failure;
 
 /// A run as the user has named it, and how it must have ended.

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use model::JobSpec;
 
 use super::job::JobArgs;
-use crate::client;
 use crate::failure::Failure;
 use crate::job_file::{self, JobFile};
 use crate::show::out;
+use crate::user;
 
 /// The job of the file, with these parameters and with what the flags add, and its directory.
 pub(super) fn job(
@@ -26,7 +26,7 @@ pub(super) fn job(
         job_file::failure(faults.iter().map(by_flag))
     })?;
     flags.add_to(&mut job)?;
-    (job.owner, job.actor, job.origin) = (client::user(), client::actor(), "cli".to_owned());
+    (job.owner, job.actor, job.origin) = (user::name(), user::actor(), "cli".to_owned());
     let faults = job.faults();
     if !faults.is_empty() {
         return Err(job_file::failure(file.show(&faults).into_iter()));

@@ -4,11 +4,11 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
+use client::Client;
 use files::{Error, Tree};
 use model::job::plain_path;
 use model::{TaskFiles, Upload};
 
-use crate::client::Client;
 use crate::failure::{Failure, exit};
 use crate::show::out;
 use crate::transfer;

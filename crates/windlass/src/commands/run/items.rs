@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
+use client::Client;
 use model::job::limits::STDIN_BYTES_MAX;
 use model::{Items, ItemsKind};
 use proto::api::{UploadRequest, upload_request::Part};
@@ -11,7 +12,6 @@ use proto::job::items::Kind;
 use tokio::sync::mpsc::{self, Receiver, Sender};
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::client::Client;
 use crate::failure::Failure;
 use crate::input;
 use crate::show::progress::Progress;

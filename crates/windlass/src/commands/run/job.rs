@@ -21,6 +21,7 @@ use crate::commands::filter;
 use crate::commands::synonyms::UnsupportedRunFlags;
 use crate::failure::Failure;
 use crate::show::command;
+use crate::user;
 use crate::{complete, job_file, working_dir};
 
 #[derive(clap::Args, Debug, Default)]
@@ -237,7 +238,7 @@ impl JobArgs {
             OnLostArg::Fail => OnLost::Fail,
             OnLostArg::Wait => OnLost::Wait,
         };
-        let user = crate::client::user();
+        let user = user::name();
         Ok(JobSpec {
             namespace: "default".to_owned(),
             owner: user.clone(),

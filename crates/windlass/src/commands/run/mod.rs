@@ -22,6 +22,8 @@ pub(crate) mod words;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
+use client::backoff::Backoff;
+use client::{Client, Target};
 use json::Submitted;
 use model::JobSpec;
 use proto::api::{RegisteredRun, SubmitRequest};
@@ -30,11 +32,10 @@ use stdin::StdinWarning;
 use tonic::Code;
 use uuid::Uuid;
 
-use crate::client::backoff::Backoff;
-use crate::client::{self, Client, Target};
 use crate::failure::Failure;
 use crate::show::out;
 use crate::show::output::{Output, OutputFormat};
+use crate::user;
 use crate::{transfer, working_dir};
 
 const EXIT_CODES: &str = "\
@@ -124,31 +125,36 @@ enum Work {
     Registered(RegisteredRun),
 }
 
-pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
+pub(crate) async fn execute(args: Args, target: Target, verbose: bool) -> Result<u8, Failure> {
     if let Some(path) = &args.file {
         let (mut job, directory) = file::job(path, &args.params, &args.job)?;
         let mut client = Client::connect(&target).await?;
         transfer::upload(&mut client, &mut job, &directory, false).await?;
-        return start(&args, client, Work::Job(job), &target).await;
+        return start(&args, client, Work::Job(job), verbose).await;
     }
     match args.job.registered() {
-        Some(name) => registered(&args, name, &target).await,
-        None => command(&args, &target).await.map_err(flag_names::with_flags),
+        Some(name) => registered(&args, name, &target, verbose).await,
+        None => command(&args, &target, verbose).await.map_err(flag_names::with_flags),
     }
 }
 
 /// Starts the registered job with this name.
-async fn registered(args: &Args, name: &str, target: &Target) -> Result<u8, Failure> {
+async fn registered(
+    args: &Args,
+    name: &str,
+    target: &Target,
+    verbose: bool,
+) -> Result<u8, Failure> {
     let params =
         args.params.iter().cloned().map(|(name, value)| Variable { name, value }).collect();
     let run = RegisteredRun {
         job: name.to_owned(),
         params,
-        actor: client::actor(),
+        actor: user::actor(),
         origin: "cli".to_owned(),
         after: Vec::new(),
     };
-    let started = start(args, Client::connect(target).await?, Work::Registered(run), target).await;
+    let started = start(args, Client::connect(target).await?, Work::Registered(run), verbose).await;
     started.map_err(|failure| match failure.message.starts_with("cannot submit: there is no job") {
         true => words::no_job(&[], &[name]),
         false => Failure { message: failure.message.replace("params.", "--param "), ..failure },
@@ -156,7 +162,7 @@ async fn registered(args: &Args, name: &str, target: &Target) -> Result<u8, Fail
 }
 
 /// Runs the command of the command line, or registers it with a schedule.
-async fn command(args: &Args, target: &Target) -> Result<u8, Failure> {
+async fn command(args: &Args, target: &Target, verbose: bool) -> Result<u8, Failure> {
     let mut job = args.job.job()?;
     let schedule = args.schedule.schedule()?;
     let scheduled = |job: &JobSpec| {
@@ -180,17 +186,12 @@ async fn command(args: &Args, target: &Target) -> Result<u8, Failure> {
     args.job.memory_warning().iter().for_each(out::note);
     match definition {
         Some(definition) => schedule::register(&client, definition, args.json).await,
-        None => start(args, client, Work::Job(job), target).await,
+        None => start(args, client, Work::Job(job), verbose).await,
     }
 }
 
 /// Submits the work, and follows its run unless the flags say otherwise.
-async fn start(
-    args: &Args,
-    mut client: Client,
-    work: Work,
-    target: &Target,
-) -> Result<u8, Failure> {
+async fn start(args: &Args, mut client: Client, work: Work, verbose: bool) -> Result<u8, Failure> {
     let idempotency_key =
         args.idempotency_key.clone().unwrap_or_else(|| format!("cli-{}", Uuid::new_v4()));
     let mut request = SubmitRequest { idempotency_key, ..SubmitRequest::default() };
@@ -221,7 +222,6 @@ async fn start(
         (_, true) => OutputFormat::Raw,
         _ => OutputFormat::Plain,
     });
-    let verbose = target.verbose > 0;
     let follow = follow::Follow::new(
         client,
         request,

@@ -9,11 +9,10 @@ use std::io::Read;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
+use client::addr::Address;
 use model::words::shell_line;
 use proto::job::Task;
 use runner::env::PATH;
-
-use crate::client::addr::Address;
 
 /// How much of a script's first line is read.
 const FIRST_LINE_BYTES: usize = 256;

@@ -2,13 +2,13 @@
 
 use calendar::Zone;
 use clap_complete::ArgValueCandidates;
+use client::Client;
 use model::definition::{CatchUp, CatchUpPolicy, Overlap, Timing};
 use model::job::Fault;
 use model::{JobDefinition, JobSpec, ScheduleSpec, text};
 use timetable::{Timetable, Zones};
 
 use super::flag_names;
-use crate::client::Client;
 use crate::failure::Failure;
 use crate::register::{self, Registration};
 use crate::show::out;

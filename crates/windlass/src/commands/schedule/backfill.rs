@@ -2,14 +2,15 @@
 
 use calendar::Zone;
 use clap_complete::ArgValueCandidates;
+use client::{Client, Target};
 use model::instant;
 use proto::api::BackfillScheduleRequest;
 
 use super::list;
-use crate::client::{self, Client, Target};
 use crate::commands::filter::when;
 use crate::failure::Failure;
 use crate::show::{out, time};
+use crate::user;
 use crate::{complete, zone};
 
 const DAY_MS: u64 = 86_400_000;
@@ -84,7 +85,7 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
         dry_run,
         cancel,
         reason,
-        actor: client::actor(),
+        actor: user::actor(),
     };
     let answer = client.jobs().backfill_schedule(request).await;
     let answer = answer

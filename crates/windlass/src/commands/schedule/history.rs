@@ -1,12 +1,12 @@
 //! `windlass schedule history`: the ledger, which tells what became of each tick.
 
 use clap_complete::ArgValueCandidates;
+use client::{Client, Target};
 use model::instant::{rfc3339_local, rfc3339_seconds};
 use model::{ScheduleId, TickOutcome, Trigger};
 use proto::api::{ListTicksRequest, ListTicksResponse, TickStatus};
 use proto::job::TickRecord;
 
-use crate::client::{Client, Target};
 use crate::complete;
 use crate::failure::Failure;
 use crate::show::out;

@@ -1,11 +1,11 @@
 //! `windlass schedule ls`: schedules with their last and their next tick.
 
 use clap_complete::ArgValueCandidates;
+use client::{Client, Target};
 use proto::api::{ListSchedulesRequest, ScheduleStatus};
 use proto::job::schedule::Timing;
 
 use super::history::result;
-use crate::client::{Client, Target};
 use crate::commands::job::PAGE;
 use crate::complete;
 use crate::failure::Failure;

@@ -7,7 +7,8 @@ mod pause;
 mod preview;
 mod run;
 
-use crate::client::Target;
+use client::Target;
+
 use crate::failure::Failure;
 
 const EXAMPLES: &str = "\

@@ -1,12 +1,13 @@
 //! `windlass schedule pause` and `windlass schedule resume`.
 
 use clap_complete::ArgValueCandidates;
+use client::{Client, Target};
 use proto::api::PauseScheduleRequest;
 
-use crate::client::{self, Client, Target};
 use crate::complete;
 use crate::failure::Failure;
 use crate::show::{out, time};
+use crate::user;
 
 #[derive(clap::Args, Debug)]
 pub(super) struct Args {
@@ -24,11 +25,8 @@ pub(super) struct Args {
 pub(super) async fn execute(args: Args, resume: bool, target: &Target) -> Result<u8, Failure> {
     let client = Client::connect(target).await?;
     let what = format!("{} `{}`", if resume { "resume" } else { "pause" }, args.schedule);
-    let request = PauseScheduleRequest {
-        schedule: args.schedule,
-        reason: args.reason,
-        actor: client::actor(),
-    };
+    let request =
+        PauseScheduleRequest { schedule: args.schedule, reason: args.reason, actor: user::actor() };
     let answer = match resume {
         true => client.jobs().resume_schedule(request).await,
         false => client.jobs().pause_schedule(request).await,

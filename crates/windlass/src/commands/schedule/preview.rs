@@ -2,12 +2,12 @@
 
 use calendar::{ClockChange, Expression, SyntaxError, Tick, Zone};
 use clap_complete::ArgValueCandidates;
+use client::{Client, Target};
 use json::SchedulePreview;
 use model::{JobId, ScheduleSpec};
 use timetable::{Preview, Timetable, Zones};
 
 use super::list;
-use crate::client::{Client, Target};
 use crate::commands::filter::when;
 use crate::failure::Failure;
 use crate::show::out;

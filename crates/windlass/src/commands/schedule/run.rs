@@ -1,14 +1,15 @@
 //! `windlass schedule run`: starts a tick now.
 
 use clap_complete::ArgValueCandidates;
+use client::{Client, Target};
 use model::TickOutcome;
 use proto::api::RunScheduleRequest;
 
 use super::history::notes;
-use crate::client::{self, Client, Target};
 use crate::complete;
 use crate::failure::{Failure, exit};
 use crate::show::out;
+use crate::user;
 
 const DETAILS: &str = "\
 It prints the number of the run, and does not wait for it. The tick has the
@@ -38,7 +39,7 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
     let what = format!("run `{schedule}`");
     let answer = client
         .jobs()
-        .run_schedule(RunScheduleRequest { schedule, force, reason, actor: client::actor() })
+        .run_schedule(RunScheduleRequest { schedule, force, reason, actor: user::actor() })
         .await;
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
     let not_run = answer.record.as_ref().filter(|record| record.outcome != TickOutcome::Ran.name());

@@ -3,9 +3,9 @@
 //! A node returns elements by task and index. For an array larger than the screen the important states are requested
 //! first, so that responses stay small.
 
+use client::Client;
 use proto::api::{ElementStatus, GetRunRequest, GetRunResponse};
 
-use crate::client::Client;
 use crate::failure::Failure;
 use crate::show::table::screen_height;
 

@@ -9,13 +9,13 @@ mod tasks;
 
 pub(crate) use attempt::attempt_took;
 use attempt::{because, result};
+use client::{Client, Target};
 use proto::api::{ElementStatus, GetRunResponse, RunSummary};
 use proto::job::{Because, Task};
 
 use super::filter;
 use super::ps::took;
 use super::synonyms::UnsupportedFollow;
-use crate::client::{self, Client, Target};
 use crate::failure::Failure;
 use crate::show::table::{Align, Table, printable};
 use crate::show::{color, command, out, time};

@@ -3,11 +3,11 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use client::Client;
 use model::words::shell_line;
 use proto::api::logs_request::Streams;
 use proto::api::{ElementStatus, GetRunResponse, LogsRequest};
 
-use crate::client::Client;
 use crate::commands::ps::is_failure;
 use crate::show::table::{screen_width, truncate};
 

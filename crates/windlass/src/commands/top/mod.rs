@@ -14,11 +14,11 @@ use std::ffi::OsStr;
 use std::io::IsTerminal;
 use std::time::Duration;
 
+use client::{Client, Target};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use crate::client::{Client, Target};
 use crate::failure::Failure;
 use poller::NodePoller;
 use screen::Screen;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use client::Client;
 use proto::api::{
     CancelRequest, GetRunRequest, GetServerRequest, ListNodesRequest, ListRunsRequest, LogsRequest,
 };
@@ -10,7 +11,7 @@ use tokio::task::JoinHandle;
 use tonic::Status;
 
 use super::state::{Effect, Input, Snapshot};
-use crate::client::{self, Client};
+use crate::user;
 
 /// The most runs fetched of active ones and of all, and the most elements of a run.
 const RUNS_MAX: u32 = 200;
@@ -95,7 +96,7 @@ impl NodePoller {
     fn cancel(&self, id: String) {
         let (mut client, sender) = (self.client.clone(), self.sender.clone());
         tokio::spawn(async move {
-            let (reason, actor) = ("asked for in top".to_owned(), client::actor());
+            let (reason, actor) = ("asked for in top".to_owned(), user::actor());
             let request = CancelRequest { ids: vec![id.clone()], reason, actor, force: false };
             let message = match client.rpc.cancel(request).await {
                 Ok(_) => format!("`{id}` is being canceled"),

@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 use tokio::task::{JoinError, JoinHandle};
 
 use super::tls::{Tls, TlsMode};
-use crate::client::token::{self, PublishedToken, load_or_create};
+use super::token::{PublishedToken, load_or_create};
 use crate::failure::{Failure, chain};
 
 /// A bound address and the TLS mode for it.
@@ -51,7 +51,7 @@ impl ApiListener {
         })?;
         let addr = listener.local_addr().map_err(|error| Failure::new(error.to_string()))?;
         // Publish the token early, so that clients calling during the start wait instead of lacking a token.
-        let token = token::read(&data_dir.join("token")).ok();
+        let token = client::token::read(&data_dir.join("token")).ok();
         let published_tokens = token.map_or_else(Vec::new, |token| publish(&local(addr), &token));
         Ok(ApiListener { listener, addr, mode, published_tokens })
     }

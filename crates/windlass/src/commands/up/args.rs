@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use client::addr;
 use model::job::limits::{LABELS_MAX, NAME_BYTES_MAX};
 use model::{Container, Counted, Keep, Resources, Retention, counted, gpus, text};
 use node::{ClusterConfig, Config, StorageConfig};
@@ -11,7 +12,6 @@ use super::logging::Format;
 use super::names::machine_name;
 use super::peer_args::PeerArgs;
 use super::tls::TlsArgs;
-use crate::client::addr;
 use crate::commands::run::policy::keep;
 use crate::failure::Failure;
 

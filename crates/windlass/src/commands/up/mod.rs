@@ -9,14 +9,15 @@ pub(in crate::commands) mod peer_args;
 pub(super) mod ready;
 mod serving;
 mod tls;
+mod token;
 mod traces;
 
 use std::net::SocketAddr;
 
 use api_listener::ApiListener;
 pub(crate) use args::Args;
+use client::addr;
 
-use crate::client::addr;
 use crate::failure::Failure;
 use crate::show::out;
 

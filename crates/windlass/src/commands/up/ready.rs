@@ -4,11 +4,11 @@ use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use client::addr;
 use serde_json::{Value, json};
 
-use crate::client::addr;
-use crate::client::token::write_atomic;
 use crate::failure::Failure;
+use crate::private_file::write_atomic;
 
 /// The copy of the ready file in the data directory.
 const NAME: &str = "ready.json";

@@ -8,10 +8,10 @@ use std::fs::File;
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
 
+use client::Target;
 use node::cluster_snapshot::{Fault, check};
 use summary::{warn_of_missing_files, words};
 
-use crate::client::Target;
 use crate::failure::{Failure, chain};
 use crate::show::out;
 

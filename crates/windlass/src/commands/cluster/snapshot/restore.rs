@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use node::recovery::{RequestedBy, Restore, Restored, restore};
 
 use super::summary::warn_of_missing_files;
-use crate::client;
 use crate::commands::up::dirs;
 use crate::failure::{Failure, chain};
 use crate::show::out;
+use crate::user;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -45,7 +45,7 @@ pub(super) struct Args {
 pub(super) async fn execute(args: Args) -> Result<u8, Failure> {
     let Args { file, data_dir, replace, incarnation, reason } = args;
     let data_dir = dirs::data_dir(data_dir)?;
-    let by = RequestedBy { actor: client::actor(), reason };
+    let by = RequestedBy { actor: user::actor(), reason };
     let wanted = Restore { file, data_dir: data_dir.clone(), replace, incarnation, by };
     let restored = restore(wanted).await.map_err(|error| Failure::new(chain(&error)))?;
     out::data(words(&restored, &data_dir))?;

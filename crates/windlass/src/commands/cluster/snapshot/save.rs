@@ -6,11 +6,11 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
+use client::{Client, Target};
 use node::cluster_snapshot::{FILES_LEVEL, Fault, SnapshotSummary, check};
 use proto::api::{SnapshotPiece, TakeSnapshotRequest};
 
 use super::summary::warn_of_missing_files;
-use crate::client::{Client, Target};
 use crate::failure::{Failure, chain};
 use crate::show::out;
 

@@ -1,11 +1,11 @@
 //! The progress of an array, queried next to its output and only for users at a terminal.
 
+use client::Client;
 use proto::api::wait_event::Kind;
 use proto::api::{WaitProgress, WaitRequest};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use crate::client::Client;
 use crate::show::progress::Progress;
 
 /// The progress bar below the output. It is optional: if the node does not report progress, there is none.

@@ -7,6 +7,8 @@ mod bar;
 mod interrupt;
 
 use bar::Bar;
+use client::Client;
+use client::backoff::Backoff;
 use interrupt::Answer;
 use json::Line;
 use proto::api::run_event::Kind;
@@ -15,13 +17,12 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tonic::{Code, Status};
 
 use super::stdin::StdinWarning;
-use crate::client::backoff::Backoff;
-use crate::client::{self, Client};
 use crate::commands::queue_reporter::QueueReporter;
 use crate::commands::wait::exit_code;
 use crate::failure::{Failure, exit};
 use crate::show::output::Output;
 use crate::show::{out, progress};
+use crate::user;
 use crate::working_dir;
 
 /// A run that is followed.
@@ -212,7 +213,7 @@ impl Follow {
     async fn send_cancel(&mut self) -> Option<Stop> {
         let (Cancel::Wanted, Some(run)) = (self.cancel, self.run) else { return None };
         let mut rpc = self.client.rpc.clone();
-        let (reason, actor) = ("Ctrl-C".to_owned(), client::actor());
+        let (reason, actor) = ("Ctrl-C".to_owned(), user::actor());
         let call =
             rpc.cancel(CancelRequest { ids: vec![run.to_string()], reason, actor, force: false });
         tokio::select! {

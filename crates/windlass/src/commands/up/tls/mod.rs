@@ -8,6 +8,7 @@
 mod certificate_files;
 mod issued;
 mod mode;
+mod pins;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -19,12 +20,12 @@ use api::tls::{Certificate, SharedCertificate};
 use peer::{Authority, Clock};
 use rustls::pki_types::ServerName;
 
-use crate::client::pin::Pins;
 use crate::failure::Failure;
 use certificate_files::CertificateFiles;
 use issued::IssuedCertificate;
 use mode::no_authority;
 pub(super) use mode::{TlsArgs, TlsMode};
+use pins::Pins;
 
 /// The source of certificates.
 enum Source {

@@ -31,7 +31,7 @@ impl OtherNodes {
     }
 
     /// All other addresses, starting with the one after `addr` in the list.
-    pub(super) fn except(&self, addr: &str) -> Vec<String> {
+    pub(crate) fn except(&self, addr: &str) -> Vec<String> {
         let list = self.list();
         let at = list.iter().position(|other| other == addr);
         let (before, behind) = list.split_at(at.map_or(0, |at| at + 1));
@@ -59,10 +59,10 @@ impl OtherNodes {
 }
 
 /// Refreshes the addresses in the background until it is dropped.
-pub(super) struct Discovery(JoinHandle<()>);
+pub(crate) struct Discovery(JoinHandle<()>);
 
 impl Discovery {
-    pub(super) fn begin(
+    pub(crate) fn begin(
         mut rpc: WindlassClient<AuthorizedChannel>,
         own: String,
         other_nodes: OtherNodes,

@@ -4,10 +4,10 @@ use std::path::PathBuf;
 
 use rustls::pki_types::ServerName;
 
-use crate::client::addr::{Address, Scheme};
-use crate::client::target::Target;
-use crate::client::{pin, token};
+use crate::addr::{Address, Scheme};
 use crate::failure::Failure;
+use crate::target::Target;
+use crate::{pin, token};
 
 /// The transport of a connection.
 #[derive(Clone, Debug)]

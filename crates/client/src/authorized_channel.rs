@@ -11,23 +11,29 @@ use tonic::body::Body;
 use tonic::transport::Channel;
 use tower::Service;
 
-use crate::show::out;
+use crate::target::{Notify, Target};
 
 const STALE: &str = "windlass-stale";
 const AGE: &str = "windlass-age-ms";
 
 /// A channel to a node that adds these headers.
 #[derive(Clone)]
-pub(crate) struct AuthorizedChannel {
+pub struct AuthorizedChannel {
     channel: Channel,
     token: HeaderValue,
     /// Set if stale responses are accepted; holds whether their age has been reported.
     stale: Option<Arc<AtomicBool>>,
+    notify: Notify,
 }
 
 impl AuthorizedChannel {
-    pub(super) fn new(channel: Channel, token: HeaderValue, stale: bool) -> AuthorizedChannel {
-        AuthorizedChannel { channel, token, stale: stale.then(Arc::default) }
+    pub(crate) fn new(channel: Channel, token: HeaderValue, target: &Target) -> AuthorizedChannel {
+        AuthorizedChannel {
+            channel,
+            token,
+            stale: target.stale.then(Arc::default),
+            notify: target.notify,
+        }
     }
 }
 
@@ -42,7 +48,7 @@ impl Service<Request<Body>> for AuthorizedChannel {
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         request.headers_mut().insert(AUTHORIZATION, self.token.clone());
-        let stale = self.stale.clone();
+        let (stale, notify) = (self.stale.clone(), self.notify);
         if stale.is_some() {
             request.headers_mut().insert(STALE, HeaderValue::from_static("true"));
         }
@@ -53,7 +59,7 @@ impl Service<Request<Body>> for AuthorizedChannel {
                 && let Some(age_ms) = answer.headers().get(AGE).and_then(|age| age.to_str().ok())
                 && !announced.swap(true, Ordering::Relaxed)
             {
-                out::note(format!("as of {} ago", age(age_ms)));
+                notify(&format!("as of {} ago", age(age_ms)));
             }
             Ok(answer)
         })

@@ -19,7 +19,7 @@ use rustls::{
 };
 
 use super::connection_error::ConnectionError;
-use crate::client::pin;
+use crate::pin;
 
 /// The TLS configuration for the node at this address.
 pub(super) fn config(addr: &str, ca: Option<&Path>) -> io::Result<Arc<ClientConfig>> {
@@ -140,14 +140,21 @@ fn is_validity_error(error: &Error) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use base64::prelude::{BASE64_STANDARD, Engine};
+
     use super::*;
+
+    fn pem(certificate: &[u8]) -> String {
+        let text = BASE64_STANDARD.encode(certificate);
+        format!("-----BEGIN CERTIFICATE-----\n{text}\n-----END CERTIFICATE-----\n")
+    }
 
     #[test]
     fn a_certificate_that_is_renewed_during_the_handshake_is_accepted() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("127.0.0.1_7400.crt");
         let [first, second] = [1, 2].map(|byte| CertificateDer::from(vec![byte; 100]));
-        std::fs::write(&path, peer::files::certificate_pem(&first)).unwrap();
+        std::fs::write(&path, pem(&first)).unwrap();
         let verifier = NodeVerifier {
             published: Some(path.clone()),
             of_node: Vec::new(),
@@ -160,7 +167,7 @@ mod tests {
             verifier.verify_server_cert(certificate, &[], &name, &[], UnixTime::now()).is_ok()
         };
         assert!(accepts(&first) && !accepts(&second));
-        std::fs::write(&path, peer::files::certificate_pem(&second)).unwrap();
+        std::fs::write(&path, pem(&second)).unwrap();
         assert!(accepts(&second) && !accepts(&first));
     }
 }

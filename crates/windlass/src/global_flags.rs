@@ -1,14 +1,15 @@
-//! The global flags: which node to call, and how.
+//! The flags of every command: which node to call, and how.
 
 use std::path::PathBuf;
 
-use super::{addr, token};
-use crate::failure::Failure;
+use client::{Target, addr};
+
+use crate::show::out;
 
 /// Selects the node and the verbosity; accepted by every command, before or after its name.
-#[derive(clap::Args, Clone, Debug)]
+#[derive(clap::Args, Clone, Debug, Default)]
 #[command(next_help_heading = "Every command")]
-pub(crate) struct Target {
+pub(crate) struct GlobalFlags {
     /// Connect to the node at ADDR (or set WINDLASS_NODE)
     // Settings provide WINDLASS_NODE. clap's `env` would repeat the flag in every usage line.
     #[arg(short = 'N', long = "node", value_name = "ADDR")]
@@ -39,32 +40,15 @@ pub(crate) struct Target {
     pub(crate) verbose: u8,
 }
 
-impl Default for Target {
-    fn default() -> Target {
+impl GlobalFlags {
+    /// The node that these flags select.
+    pub(crate) fn target(&self) -> Target {
         Target {
-            node: addr::DEFAULT.to_owned(),
-            ca: None,
-            token_file: None,
-            config: None,
-            stale: false,
-            verbose: 0,
+            node: self.node.clone(),
+            ca: self.ca.clone(),
+            token_file: self.token_file.clone(),
+            stale: self.stale,
+            notify: |text| out::note(text),
         }
-    }
-}
-
-/// The token for the node at `addr`: from the flag, the environment, or as published by a local node.
-pub(super) fn find_token(target: &Target, addr: &str) -> Result<String, Failure> {
-    if let Some(path) = &target.token_file {
-        return token::read(path);
-    }
-    match std::env::var("WINDLASS_TOKEN") {
-        Ok(token) if !token.is_empty() => return Ok(token),
-        _ => {}
-    }
-    match token::published_path(addr) {
-        Some(path) if path.exists() => token::read(&path),
-        _ => Err(Failure::new(format!("no token for the node at {addr}")).hint(
-            "another user may have started it: give `--token-file DATA_DIR/token` or WINDLASS_TOKEN",
-        )),
     }
 }

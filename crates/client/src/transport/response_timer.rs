@@ -17,8 +17,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep};
 
 use super::connection_error::ConnectionError;
-use crate::client::other_nodes::OtherNodes;
-use crate::show::out;
+use crate::other_nodes::OtherNodes;
+use crate::target::Notify;
 
 /// HTTP/2 sends a ping after this time without data.
 pub(crate) const PING_INTERVAL: Duration = Duration::from_secs(2);
@@ -42,11 +42,12 @@ pub(crate) struct WatchedNode {
     other_nodes: OtherNodes,
     /// Whether the user has been notified that the node does not respond.
     notified: Arc<AtomicBool>,
+    notify: Notify,
 }
 
 impl WatchedNode {
-    pub(crate) fn new(addr: &str, other_nodes: OtherNodes) -> WatchedNode {
-        WatchedNode { addr: addr.into(), other_nodes, notified: Arc::default() }
+    pub(crate) fn new(addr: &str, other_nodes: OtherNodes, notify: Notify) -> WatchedNode {
+        WatchedNode { addr: addr.into(), other_nodes, notified: Arc::default(), notify }
     }
 }
 
@@ -84,7 +85,10 @@ impl<S> WatchedStream<S> {
                 Action::Notify => {
                     self.response_timer.notified = true;
                     if !self.node.notified.swap(true, Ordering::Relaxed) {
-                        out::note(format!("the node at {} does not answer", self.node.addr));
+                        (self.node.notify)(&format!(
+                            "the node at {} does not answer",
+                            self.node.addr
+                        ));
                     }
                     if self.node.other_nodes.are_known() {
                         return Err(io::Error::other(ConnectionError::Unresponsive));

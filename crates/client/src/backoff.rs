@@ -12,8 +12,6 @@ use tonic::{Code, Status};
 
 use super::{Client, is_disconnected, is_permanent, is_unresponsive};
 use crate::failure::Failure;
-use crate::show::out;
-use crate::show::table::printable;
 
 /// Counted from the first failed attempt.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(30);
@@ -27,25 +25,32 @@ const DELAY_NOTICE: Duration = Duration::from_millis(800);
 const STREAM_STEADY: Duration = Duration::from_secs(2);
 
 /// How long the node has been failing, and the delay before the next attempt.
-pub(crate) struct Backoff {
+pub struct Backoff {
     failing_since: Option<Instant>,
     stream_since: Option<Instant>,
     delay: Duration,
     notified: bool,
 }
 
+impl Default for Backoff {
+    fn default() -> Backoff {
+        Backoff::new()
+    }
+}
+
 impl Backoff {
-    pub(crate) fn new() -> Backoff {
+    /// For a node that has not failed yet.
+    pub fn new() -> Backoff {
         Backoff { failing_since: None, stream_since: None, delay: DELAY_FIRST, notified: false }
     }
 
     /// Call this when the node has responded.
-    pub(crate) fn reset(&mut self) {
+    pub fn reset(&mut self) {
         *self = Backoff::new();
     }
 
     /// Call this when the node has opened a stream that may stay silent.
-    pub(crate) fn stream_opened(&mut self) {
+    pub fn stream_opened(&mut self) {
         self.stream_since = Some(Instant::now());
     }
 
@@ -59,7 +64,7 @@ impl Backoff {
 
     /// Waits before the next attempt, or returns the failure if there should be none. `what` names the action for
     /// messages: `wait for 812`.
-    pub(crate) async fn wait(
+    pub async fn wait(
         &mut self,
         client: &mut Client,
         what: &str,
@@ -71,14 +76,14 @@ impl Backoff {
             return Err(client.failure(what, status));
         }
         if overloaded {
-            self.overloaded(what, status).await;
+            self.overloaded(client, what, status).await;
             return Ok(());
         }
         // An unresponsive node has already been waited for.
         if is_disconnected(status) && (is_unresponsive(status) || self.delay >= DELAY_NOTICE) {
             let away = client.addr.clone();
             if client.switch_node().await {
-                out::note(format!("no node answers at {away}; continuing at {}", client.addr));
+                client.note(&format!("no node answers at {away}; continuing at {}", client.addr));
                 self.delay = DELAY_FIRST;
                 return Ok(());
             }
@@ -89,10 +94,10 @@ impl Backoff {
                 true => format!("no node answers at {}", client.addr),
                 false => {
                     let why = status.message().lines().next().unwrap_or_default();
-                    format!("cannot {what} yet: {}", printable(why))
+                    format!("cannot {what} yet: {why}")
                 }
             };
-            out::note(format!("{why}; trying for {seconds} s"));
+            client.note(&format!("{why}; trying for {seconds} s"));
         }
         tokio::time::sleep(self.delay).await;
         self.delay = (self.delay * 2).min(DELAY_MAX);
@@ -100,11 +105,11 @@ impl Backoff {
     }
 
     /// Waits for the delay requested by the node.
-    async fn overloaded(&mut self, what: &str, status: &Status) {
+    async fn overloaded(&mut self, client: &Client, what: &str, status: &Status) {
         let again = retry_after(status).unwrap_or(DELAY_MAX).clamp(DELAY_FIRST, RETRY_AFTER_MAX);
         if !std::mem::replace(&mut self.notified, true) && std::io::stderr().is_terminal() {
             let (seconds, why) = (GIVE_UP_AFTER.as_secs(), status.message());
-            out::note(format!("cannot {what} yet: {why}; trying for {seconds} s"));
+            client.note(&format!("cannot {what} yet: {why}; trying for {seconds} s"));
         }
         tokio::time::sleep(again).await;
     }

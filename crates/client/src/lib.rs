@@ -1,15 +1,17 @@
-//! The connection to the node that a command calls.
+//! The client of a node's public API, for the command line and every other program that calls one.
 //!
-//! It turns connection errors into messages for users, but never prints anything except notes.
+//! It finds the token, chooses between plain text and TLS, retries, switches to another node, and turns errors into
+//! messages for users. It must never print, exit, or know more of a node than its API.
 
-pub(crate) mod addr;
+pub mod addr;
 mod authorized_channel;
-pub(crate) mod backoff;
+pub mod backoff;
+pub mod failure;
 mod other_nodes;
-pub(crate) mod pin;
+pub mod pin;
 mod target;
-pub(crate) mod token;
-pub(crate) mod transport;
+pub mod token;
+mod transport;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -29,13 +31,11 @@ use tonic::transport::Endpoint;
 use tonic::{Code, Status};
 
 use addr::Address;
-use authorized_channel::AuthorizedChannel;
+pub use authorized_channel::AuthorizedChannel;
+use failure::{Failure, chain, exit};
 use other_nodes::{Discovery, OtherNodes};
-pub(crate) use target::Target;
-use target::find_token;
+pub use target::{Notify, Target};
 use transport::{Connector, Transport, WatchedNode};
-
-use crate::failure::{Failure, chain, exit};
 
 /// A node on this machine connects much faster.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -47,13 +47,17 @@ const RESPONSE_BYTES_MAX: usize = 64 << 20;
 /// Part of a node's error message for an index outside of the run; the run itself exists.
 const SELECTS_NOTHING: &str = "selects no element of run";
 
+/// The main service of a node.
+pub type Rpc = WindlassClient<AuthorizedChannel>;
+
 /// A connection to a node.
 #[derive(Clone)]
-pub(crate) struct Client {
-    pub(crate) rpc: WindlassClient<AuthorizedChannel>,
+pub struct Client {
+    /// The calls for runs, nodes and the cluster.
+    pub rpc: Rpc,
     channel: AuthorizedChannel,
     /// Canonical, always with a port.
-    pub(crate) addr: String,
+    pub addr: String,
     scheme: &'static str,
     target: Arc<Target>,
     other_nodes: OtherNodes,
@@ -62,7 +66,7 @@ pub(crate) struct Client {
 
 impl Client {
     /// Connects eagerly, so that an unreachable node is reported at once.
-    pub(crate) async fn connect(target: &Target) -> Result<Client, Failure> {
+    pub async fn connect(target: &Target) -> Result<Client, Failure> {
         Client::connect_with(target, OtherNodes::default()).await
     }
 
@@ -78,9 +82,9 @@ impl Client {
             .http2_keep_alive_interval(transport::PING_INTERVAL)
             .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
             .keep_alive_while_idle(true);
-        let token = find_token(target, &addr);
+        let token = target.token();
         // Report a missing token only after connecting: without a node there is no token either.
-        let watch = WatchedNode::new(&addr, other_nodes.clone());
+        let watch = WatchedNode::new(&addr, other_nodes.clone(), target.notify);
         let connector = Connector { addr: addr.clone(), transport, watch };
         let channel = endpoint.connect_with_connector(connector).await;
         let channel = channel.map_err(|error| unreachable(&addr, target.ca.as_deref(), &error))?;
@@ -89,7 +93,7 @@ impl Client {
             Failure::new("the token contains characters that cannot be sent")
                 .hint("copy it from the file `token` in the node's data directory")
         })?;
-        let channel = AuthorizedChannel::new(channel, bearer, target.stale);
+        let channel = AuthorizedChannel::new(channel, bearer, target);
         let rpc =
             WindlassClient::new(channel.clone()).max_decoding_message_size(RESPONSE_BYTES_MAX);
         Ok(Client {
@@ -104,40 +108,45 @@ impl Client {
     }
 
     /// The calls for registered jobs, schedules, secrets and locks.
-    pub(crate) fn jobs(&self) -> JobsClient<AuthorizedChannel> {
+    pub fn jobs(&self) -> JobsClient<AuthorizedChannel> {
         JobsClient::new(self.channel.clone()).max_decoding_message_size(RESPONSE_BYTES_MAX)
     }
 
     /// The call for commands inside of tasks.
-    pub(crate) fn exec(&self) -> ExecClient<AuthorizedChannel> {
+    pub fn exec(&self) -> ExecClient<AuthorizedChannel> {
         ExecClient::new(self.channel.clone())
     }
 
     /// The call for tickets of the dashboard.
-    pub(crate) fn logins(&self) -> LoginsClient<AuthorizedChannel> {
+    pub fn logins(&self) -> LoginsClient<AuthorizedChannel> {
         LoginsClient::new(self.channel.clone())
     }
 
     /// The node's address with its scheme.
-    pub(crate) fn url(&self) -> String {
+    pub fn url(&self) -> String {
         format!("{}://{}", self.scheme, self.addr)
     }
 
     /// The calls for processors.
-    pub(crate) fn processors(&self) -> ProcessorsClient<AuthorizedChannel> {
+    pub fn processors(&self) -> ProcessorsClient<AuthorizedChannel> {
         ProcessorsClient::new(self.channel.clone())
     }
 
     /// The calls for files and artifacts.
-    pub(crate) fn files(&self) -> FilesClient<AuthorizedChannel> {
+    pub fn files(&self) -> FilesClient<AuthorizedChannel> {
         FilesClient::new(self.channel.clone()).max_decoding_message_size(RESPONSE_BYTES_MAX)
     }
 
     /// Call this before a wait that may take long: the client then learns the addresses of the other nodes in the
     /// background.
-    pub(crate) fn discover_other_nodes(&mut self) {
+    pub fn discover_other_nodes(&mut self) {
         let (rpc, own) = (self.rpc.clone(), self.addr.clone());
         self.discovery = Some(Discovery::begin(rpc, own, self.other_nodes.clone()));
+    }
+
+    /// Tells the user of something that is not a failure.
+    fn note(&self, text: &str) {
+        (self.target.notify)(text);
     }
 
     /// Connects to another node of the cluster, if one is known and accepts connections.
@@ -155,7 +164,7 @@ impl Client {
     }
 
     /// Resolves an id to one with a run number, so that `last` and names keep their meaning in later calls.
-    pub(crate) async fn resolve_id(&mut self, id: &str) -> Result<String, Failure> {
+    pub async fn resolve_id(&mut self, id: &str) -> Result<String, Failure> {
         let selector = check_id(id)?;
         if matches!(selector.run, RunSelector::Id(_)) {
             return Ok(id.to_owned());
@@ -170,7 +179,7 @@ impl Client {
     }
 
     /// Turns an error status into a failure; `what` names the attempted action: `cancel 812`.
-    pub(crate) fn failure(&self, what: &str, status: &Status) -> Failure {
+    pub fn failure(&self, what: &str, status: &Status) -> Failure {
         if is_disconnected(status) {
             return unreachable(&self.addr, self.target.ca.as_deref(), status);
         }
@@ -198,28 +207,17 @@ impl Client {
 }
 
 /// Validates an id locally, since an invalid one is a usage error.
-pub(crate) fn check_id(id: &str) -> Result<Selector, Failure> {
+pub fn check_id(id: &str) -> Result<Selector, Failure> {
     Selector::parse(id).map_err(|error| Failure::usage(error.to_string()))
 }
 
-/// The name of the local user. It is not verified: the token alone grants access.
-pub(crate) fn user() -> String {
-    let named = |name| std::env::var(name).ok().filter(|user| !user.is_empty());
-    named("USER").or_else(|| named("LOGNAME")).unwrap_or_else(|| runner::user::User::own().name)
-}
-
-/// The local user as the author of a change.
-pub(crate) fn actor() -> String {
-    format!("user:{}", user())
-}
-
 /// Whether the connection failed, as opposed to an error returned by the node. Only then does a status have a source.
-pub(crate) fn is_disconnected(status: &Status) -> bool {
+pub fn is_disconnected(status: &Status) -> bool {
     std::error::Error::source(status).is_some()
 }
 
 /// Whether retrying cannot help.
-pub(crate) fn is_permanent(status: &Status) -> bool {
+pub fn is_permanent(status: &Status) -> bool {
     transport::is_permanent(status)
 }
 

@@ -5,27 +5,30 @@ use std::net::SocketAddr;
 use crate::failure::Failure;
 
 /// The default address of the API.
-pub(crate) const DEFAULT: &str = "127.0.0.1:7400";
+pub const DEFAULT: &str = "127.0.0.1:7400";
 const DEFAULT_PORT: u16 = 7400;
 
 /// The URL scheme of an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Scheme {
+pub enum Scheme {
+    /// Plain text.
     Http,
+    /// TLS.
     Https,
 }
 
 /// A node address and its optional scheme.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Address {
+pub struct Address {
     /// Canonical `HOST:PORT`.
-    pub(crate) text: String,
-    pub(crate) scheme: Option<Scheme>,
+    pub text: String,
+    /// `None` if the address does not name one.
+    pub scheme: Option<Scheme>,
 }
 
 impl Address {
     /// Parses `HOST:PORT`, `http://HOST:PORT` or `https://HOST:PORT`.
-    pub(crate) fn parse(text: &str) -> Result<Address, Failure> {
+    pub fn parse(text: &str) -> Result<Address, Failure> {
         let text = text.trim();
         let (scheme, rest) = match text.split_once("://") {
             None => (None, text),
@@ -40,19 +43,19 @@ impl Address {
     }
 
     /// The host without the port, and without the brackets of an IPv6 address.
-    pub(crate) fn host(&self) -> &str {
+    pub fn host(&self) -> &str {
         let host = self.text.rsplit_once(':').map_or(&*self.text, |(host, _)| host);
         host.trim_matches(['[', ']'])
     }
 
     /// Whether this is a loopback address. Names are never treated as loopback, since they may resolve to any machine.
-    pub(crate) fn is_loopback(&self) -> bool {
+    pub fn is_loopback(&self) -> bool {
         self.host().parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_loopback())
     }
 }
 
 /// The canonical `HOST:PORT`: `localhost` becomes `127.0.0.1:7400`.
-pub(crate) fn normalize(text: &str) -> Result<String, Failure> {
+pub fn normalize(text: &str) -> Result<String, Failure> {
     let text = text.trim().trim_start_matches("http://").trim_end_matches('/');
     if let Ok(addr) = text.parse::<SocketAddr>() {
         return Ok(addr.to_string());

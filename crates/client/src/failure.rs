@@ -1,0 +1,92 @@
+//! Errors shown to the user, and the exit code of the process.
+//!
+//! A message names the attempted action and its object; `hint:` suggests what to do next.
+
+use std::fmt;
+
+/// The exit codes of failures.
+pub mod exit {
+    /// The command failed.
+    pub const FAILED: u8 = 1;
+    /// The command line was invalid.
+    pub const USAGE: u8 = 2;
+    /// No node responded.
+    pub const UNREACHABLE: u8 = 3;
+}
+
+/// Why a command failed.
+#[derive(Debug)]
+pub struct Failure {
+    /// One of [`exit`].
+    pub exit: u8,
+    /// What was attempted and what went wrong; a second line may already contain a hint.
+    pub message: String,
+    /// What the user can do next.
+    pub hint: Option<String>,
+}
+
+impl Failure {
+    /// A failure with the code [`exit::FAILED`].
+    pub fn new(message: impl Into<String>) -> Failure {
+        Failure { exit: exit::FAILED, message: message.into(), hint: None }
+    }
+
+    /// A failure with the code [`exit::USAGE`].
+    pub fn usage(message: impl Into<String>) -> Failure {
+        Failure { exit: exit::USAGE, ..Failure::new(message) }
+    }
+
+    /// Adds what the user can do next.
+    pub fn hint(self, hint: impl Into<String>) -> Failure {
+        Failure { hint: Some(hint.into()), ..self }
+    }
+
+    /// An error with its source, unless the message repeats that. The message may end with a line `hint: …`.
+    pub fn from_error(error: &dyn std::error::Error) -> Failure {
+        let text = error.to_string();
+        let (what, hint) = text.split_once("\nhint: ").unwrap_or((&text, ""));
+        let message = match error.source().map(chain) {
+            Some(source) if !what.ends_with(&source) => format!("{what}: {source}"),
+            _ => what.to_owned(),
+        };
+        let failure = Failure::new(message);
+        if hint.is_empty() { failure } else { failure.hint(hint) }
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "error: {}", self.message)?;
+        match &self.hint {
+            Some(hint) => write!(f, "\nhint: {hint}"),
+            None => Ok(()),
+        }
+    }
+}
+
+/// An error and all its sources on one line.
+pub fn chain(error: &dyn std::error::Error) -> String {
+    let mut text = error.to_string();
+    let mut source = error.source();
+    while let Some(error) = source {
+        let more = error.to_string();
+        // Some libraries repeat their source in their own message.
+        if !text.ends_with(&more) {
+            text.push_str(": ");
+            text.push_str(&more);
+        }
+        source = error.source();
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hint_stands_on_its_own_line() {
+        let failure = Failure::new("cannot x").hint("do y");
+        assert_eq!(failure.to_string(), "error: cannot x\nhint: do y");
+    }
+}

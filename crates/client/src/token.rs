@@ -1,0 +1,75 @@
+//! Where the API token is stored, and how clients find it.
+//!
+//! A node keeps its token in `DATA_DIR/token`. While it serves, it also publishes a copy in the user's state directory,
+//! named after its address, so that `--node ADDR` is enough whatever the data directory. Only the owner can read these
+//! files.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use crate::failure::Failure;
+
+/// The largest token file that is read.
+const FILE_BYTES_MAX: u64 = 4096;
+
+/// Reads a token file.
+pub fn read(path: &Path) -> Result<String, Failure> {
+    let text = read_text(path).map_err(|error| {
+        Failure::new(format!("cannot read the token `{}`: {error}", path.display()))
+            .hint("a node stores its own as `token` in its data directory")
+    })?;
+    let token = text.trim();
+    if token.is_empty() {
+        return Err(Failure::new(format!("the token file `{}` is empty", path.display()))
+            .hint("delete it and restart the node, which then creates a new one"));
+    }
+    Ok(token.to_owned())
+}
+
+/// The text without the byte-order mark that an editor may have added.
+fn read_text(path: &Path) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
+    io::read_to_string(document::without_mark(&bytes).map_err(io::Error::other)?)
+}
+
+/// The file for the node at `addr`; `None` if the user has no state directory.
+pub fn published_path(addr: &str) -> Option<PathBuf> {
+    let name = addr.replace([':', '/'], "_");
+    Some(state_home()?.join("windlass/nodes").join(format!("{name}.token")))
+}
+
+/// `$XDG_STATE_HOME`, or `~/.local/state`.
+pub fn state_home() -> Option<PathBuf> {
+    let absolute = |name| {
+        std::env::var_os(name).map(PathBuf::from).filter(|path: &PathBuf| path.is_absolute())
+    };
+    absolute("XDG_STATE_HOME").or_else(|| absolute("HOME").map(|home| home.join(".local/state")))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn a_token_is_read_without_mark_and_line_end() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("token");
+        for text in ["secret\n", "\u{feff}secret\r\n"] {
+            fs::write(&path, text).unwrap();
+            assert_eq!(read(&path).unwrap(), "secret");
+        }
+        fs::write(&path, b"\xff\xfes\0e\0").unwrap();
+        assert!(read(&path).unwrap_err().message.contains("UTF-16"));
+    }
+
+    #[test]
+    fn an_empty_token_file_is_refused() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("token"), "\n").unwrap();
+        assert!(read(&dir.path().join("token")).unwrap_err().message.contains("is empty"));
+    }
+}
