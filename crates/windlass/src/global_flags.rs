@@ -7,24 +7,24 @@ use client::{Target, addr};
 use crate::show::out;
 
 /// Selects the node and the verbosity; accepted by every command, before or after its name.
-#[derive(clap::Args, Clone, Debug, Default)]
+#[derive(clap::Args, Clone, Debug)]
 #[command(next_help_heading = "Every command")]
 pub(crate) struct GlobalFlags {
     /// Connect to the node at ADDR (or set WINDLASS_NODE)
     // Settings provide WINDLASS_NODE. clap's `env` would repeat the flag in every usage line.
     #[arg(short = 'N', long = "node", value_name = "ADDR")]
     #[arg(default_value = addr::DEFAULT, global = true)]
-    pub(crate) node: String,
+    node: String,
     /// Use TLS and trust the certificate authority in FILE
     ///
     /// Default: the file in WINDLASS_CA, or else the system's authorities.
     #[arg(long, value_name = "FILE", global = true, hide_short_help = true)]
-    pub(crate) ca: Option<PathBuf>,
+    ca: Option<PathBuf>,
     /// Read the token from FILE (or set WINDLASS_TOKEN)
     ///
     /// Default: the token in WINDLASS_TOKEN, or else the one that `up` has saved.
     #[arg(long, value_name = "FILE", global = true)]
-    pub(crate) token_file: Option<PathBuf>,
+    token_file: Option<PathBuf>,
     /// Read settings from FILE, and from no other file
     ///
     /// Default: the file in WINDLASS_CONFIG, or else those listed in `windlass help config`.
@@ -34,7 +34,7 @@ pub(crate) struct GlobalFlags {
     ///
     /// The node answers from its own state, and the command reports how old that may be.
     #[arg(long, global = true, hide_short_help = true)]
-    pub(crate) stale: bool,
+    stale: bool,
     /// Print more details on stderr
     #[arg(short, long, action = clap::ArgAction::Count, global = true)]
     pub(crate) verbose: u8,

@@ -43,7 +43,7 @@ fn main() -> ExitCode {
     let words: Vec<_> = std::env::args_os().collect();
     let line = match run::words::check(&words, Cli::command) {
         Some(failure) => Err(failure),
-        None => settings::command_line::<Cli>(cli::parse_run_only),
+        None => settings::command_line::<Cli>(),
     };
     match line.and_then(execute) {
         Ok(code) => ExitCode::from(code),

@@ -1,8 +1,6 @@
 //! The subcommands. The flags of each are defined next to its implementation.
 
-use std::ffi::OsString;
-
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{Parser, Subcommand};
 
 use crate::commands::{
     apply, approve, artifact, audit, cancel, cluster, completions, config, down, events, exec,
@@ -11,7 +9,6 @@ use crate::commands::{
     wait, why,
 };
 use crate::global_flags::GlobalFlags;
-use crate::settings::Node;
 use crate::show::color;
 
 const EXIT_CODES: &str = "\
@@ -27,9 +24,9 @@ Exit codes: 0 success, 1 failure, 2 incorrect usage, 3 no node answers.
     subcommand_required = true,
     disable_help_subcommand = true
 )]
-pub(crate) struct CommandLine<C: Subcommand> {
+pub(crate) struct Cli {
     #[command(subcommand)]
-    pub(crate) command: C,
+    pub(crate) command: Command,
     #[command(flatten)]
     pub(crate) flags: GlobalFlags,
     /// Use colors: `always`, `never` or `auto` (default)
@@ -38,47 +35,6 @@ pub(crate) struct CommandLine<C: Subcommand> {
     #[arg(long, value_name = "WHEN", value_enum, default_value_t, global = true)]
     #[arg(hide_default_value = true, hide_possible_values = true, help_heading = "Every command")]
     pub(crate) color: color::When,
-}
-
-/// The command line with all subcommands.
-pub(crate) type Cli = CommandLine<Command>;
-
-/// Only `run`, which scripts call very often. Building the flags of all other commands takes as long as everything else
-/// the client does.
-#[derive(Debug, Subcommand)]
-enum RunOnly {
-    Run(Box<run::Args>),
-}
-
-/// Parses a command line that can only be `run`. Returns `None` for any other command, on errors and for `--help`; the
-/// full parser handles those and reports them.
-pub(crate) fn parse_run_only(words: &[OsString], node: Option<Node>) -> Option<Cli> {
-    if !words.iter().skip(1).any(|word| word == "run") {
-        return None;
-    }
-    if let Some(run) = without_flags(words) {
-        let node = node.map_or(client::addr::DEFAULT, |Node(node)| node).to_owned();
-        let flags = GlobalFlags { node, ..GlobalFlags::default() };
-        let command = Command::Run(Box::new(run));
-        return Some(CommandLine { command, flags, color: color::When::default() });
-    }
-    let matches =
-        Node::set(node, CommandLine::<RunOnly>::command()).try_get_matches_from(words).ok()?;
-    let CommandLine { command: RunOnly::Run(run), flags, color } =
-        CommandLine::from_arg_matches(&matches).ok()?;
-    Some(CommandLine { command: Command::Run(run), flags, color })
-}
-
-/// `windlass run [-d] -- COMMAND…` needs no parser, which takes half a millisecond to prepare.
-fn without_flags(words: &[OsString]) -> Option<run::Args> {
-    let (at, detach) = match words.get(2)?.to_str()? {
-        "--" => (2, false),
-        "-d" | "--detach" if words.get(3)? == "--" => (3, true),
-        _ => return None,
-    };
-    let command = &words[at + 1..];
-    let is_run = words[1] == "run" && !command.is_empty();
-    is_run.then(|| run::Args::without_flags(command, detach))
 }
 
 #[derive(Debug, Subcommand)]

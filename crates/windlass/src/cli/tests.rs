@@ -2,12 +2,10 @@
 //!
 //! `INSTA_UPDATE=always cargo test -p windlass --bins` regenerates the page and the snapshots.
 
-use std::ffi::OsString;
+use clap::{Command, CommandFactory};
 
-use clap::{Command, CommandFactory, Parser};
-
-use super::{Cli, parse_run_only};
-use crate::settings::Node;
+use super::Cli;
+use crate::settings::with_node;
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/command-line.md");
 
@@ -34,30 +32,11 @@ fn help_lines_are_short_and_have_no_period() {
 }
 
 #[test]
-fn the_fast_path_parses_run_like_the_full_command_line() {
-    let words = |line: &str| line.split(' ').map(OsString::from).collect::<Vec<_>>();
-    for line in [
-        "windlass run -- /bin/true",
-        "windlass run -d -- ps -- run",
-        "windlass run --detach -- --help",
-        "windlass -N 10.0.0.1:7400 run -d --array 1-4%2 --label a=b --cpus 0.5 -- ps run",
-        "windlass --color never -v -N alpha:7400 run -d --json -- sh --help",
-    ] {
-        let read = parse_run_only(&words(line), None).unwrap_or_else(|| panic!("{line}"));
-        let all = Cli::try_parse_from(words(line)).unwrap();
-        assert_eq!(format!("{read:?}"), format!("{all:?}"), "{line}");
-    }
-    for line in ["windlass ps", "windlass logs run", "windlass run --what", "windlass run --help"] {
-        assert!(parse_run_only(&words(line), None).is_none(), "{line}");
-    }
-}
-
-#[test]
 fn the_node_of_the_environment_is_the_default() {
     let node = |line: &str| {
-        let words: Vec<OsString> = line.split(' ').map(OsString::from).collect();
-        let node = Node::new("beta:7400".to_owned());
-        parse_run_only(&words, Some(node)).map(|line| line.flags.node).unwrap()
+        let command = with_node(Cli::command(), Some("beta:7400".to_owned()));
+        let matches = command.try_get_matches_from(line.split(' ')).unwrap();
+        matches.get_one::<String>("node").unwrap().clone()
     };
     assert_eq!(node("windlass run -- -N alpha:7400"), "beta:7400");
     assert_eq!(node("windlass run -N alpha:7400 -- true"), "alpha:7400");

@@ -24,21 +24,14 @@ use crate::show::out;
 use layers::Layers;
 use tree::Tree;
 
-/// Parses the command line with settings applied. Exits like clap on usage errors and for help. `fast_path` may parse
-/// the line quickly when no settings can apply.
-pub(crate) fn command_line<C: CommandFactory + FromArgMatches>(
-    fast_path: fn(&[OsString], Option<Node>) -> Option<C>,
-) -> Result<C, Failure> {
+/// Parses the command line with settings applied. Exits like clap on usage errors and for help.
+pub(crate) fn command_line<C: CommandFactory + FromArgMatches>() -> Result<C, Failure> {
     let words: Vec<OsString> = std::env::args_os().collect();
-    let node = std::env::var(NODE).ok().filter(|node| !node.is_empty()).map(Node::new);
+    let node = std::env::var(NODE).ok().filter(|node| !node.is_empty());
     let variables = std::env::vars_os().map(|(name, _)| name);
     let variables = variables.filter(|name| node.is_none() || name != NODE);
-    let command_line_only = is_command_line_only(&words, variables, &paths::files(None));
-    if let Some(line) = command_line_only.then(|| fast_path(&words, node)).flatten() {
-        return Ok(line);
-    }
-    if command_line_only {
-        let read = Node::set(node, C::command()).try_get_matches_from(&words);
+    if is_command_line_only(&words, variables, &paths::files(None)) {
+        let read = with_node(C::command(), node).try_get_matches_from(&words);
         // Parse again without the environment, so that help and errors do not mention it.
         let matches = read.unwrap_or_else(|_| C::command().get_matches_from(&words));
         return Ok(C::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()));
@@ -80,22 +73,11 @@ pub(crate) fn read_layers(command: &Command, tree: &Tree, named: Option<&str>) -
 /// The most common variable, and often the only one set: the node to call.
 const NODE: &str = "WINDLASS_NODE";
 
-/// The value of [`NODE`].
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Node(pub(crate) &'static str);
-
-impl Node {
-    /// clap wants a `'static` value. It is read once per process, so leaking it is fine.
-    pub(crate) fn new(node: String) -> Node {
-        Node(Box::leak(node.into_boxed_str()))
-    }
-
-    /// Makes this node the default of `--node`.
-    pub(crate) fn set(node: Option<Node>, command: Command) -> Command {
-        match node {
-            Some(Node(node)) => command.mut_arg("node", |arg| arg.default_value(node)),
-            None => command,
-        }
+/// Makes the value of [`NODE`] the default of `--node`.
+pub(crate) fn with_node(command: Command, node: Option<String>) -> Command {
+    match node {
+        Some(node) => command.mut_arg("node", |arg| arg.default_value(node)),
+        None => command,
     }
 }
 

@@ -120,11 +120,6 @@ enum RunnerArg {
 }
 
 impl JobArgs {
-    /// The arguments for a command alone.
-    pub(super) fn without_flags(command: &[OsString]) -> JobArgs {
-        JobArgs { command: command.to_vec(), ..JobArgs::default() }
-    }
-
     /// The registered job that the line names. With `--` its words are a command.
     pub(super) fn registered(&self) -> Option<&str> {
         let [word] = &self.words[..] else { return None };

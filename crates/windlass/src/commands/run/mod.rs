@@ -19,7 +19,6 @@ mod secret;
 mod stdin;
 pub(crate) mod words;
 
-use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use client::backoff::Backoff;
@@ -105,13 +104,6 @@ pub(crate) struct Args {
     /// Print one JSON object per line, or a single one with `--detach`
     #[arg(long, conflicts_with = "raw")]
     json: bool,
-}
-
-impl Args {
-    /// What `run -- COMMAND` is parsed to, or `run --detach -- COMMAND`.
-    pub(crate) fn without_flags(command: &[OsString], detach: bool) -> Args {
-        Args { detach, job: job::JobArgs::without_flags(command), ..Args::default() }
-    }
 }
 
 fn param(text: &str) -> Result<(String, String), String> {
