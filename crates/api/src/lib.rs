@@ -6,8 +6,6 @@
 //! It must never make decisions that belong to the node, hold state of jobs, or let an
 //! unauthenticated call through. Only the files of the dashboard are public.
 
-pub mod lines;
-
 #[doc(hidden)]
 pub mod fuzz;
 

@@ -33,6 +33,7 @@ pub mod roles;
 
 pub mod instant;
 pub mod lease;
+pub mod lines;
 pub mod text;
 pub mod words;
 

@@ -14,6 +14,7 @@ use http::HeaderMap;
 use http::header::CONTENT_TYPE;
 use json::{Line as JsonLine, Output};
 use model::Role;
+use model::lines::{Line, LineAssembler};
 use node::{Logs, LogsRequest, Refused, Streams};
 use proto::api::OutputChunk;
 use serde::Deserialize;
@@ -28,7 +29,6 @@ use super::request::{Id, Params};
 use super::sse;
 use super::state::Rest;
 use crate::caller::Caller;
-use crate::lines::{Line, LineAssembler};
 use crate::output::{Offsets, is_since};
 
 /// The output to return.

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal, Write};
 
-use api::lines::{Line, LineAssembler, StreamKey};
+use model::lines::{Line, LineAssembler, StreamKey};
 use proto::api::OutputChunk;
 
 const STDOUT: u32 = 1;

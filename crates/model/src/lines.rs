@@ -75,7 +75,7 @@ impl LineAssembler {
     }
 
     /// For a client of a node.
-    pub(crate) fn for_server() -> LineAssembler {
+    pub fn for_server() -> LineAssembler {
         LineAssembler::within(FOR_SERVER, [false; 2])
     }
 
