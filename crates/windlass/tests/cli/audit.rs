@@ -6,7 +6,7 @@ use std::process::Stdio;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use crate::node::{CommandOutput, Home, Node, unique_addr};
+use crate::node::{CommandOutput, Home, Node, exists, unique_addr, until};
 use crate::rest::client::Call;
 
 /// `ACTOR ACTION ON: REASON` of each change, oldest first.
@@ -75,15 +75,29 @@ fn every_change_is_listed_once_with_actor_and_reason() {
     let next = next["next_before"].as_str().unwrap().to_owned();
     assert_eq!(listed_changes(&node, &["--before", &next]), expected[..5]);
 
+    check_restarts(node, expected.to_vec());
+}
+
+/// The changes so far are still listed after a crash and after `down`.
+fn check_restarts(node: Node, mut expected: Vec<String>) {
+    // A supervisor without tasks may exit before the next daemon is up, which would be one more change.
+    let started = node.home().path().join("started");
+    let task = format!("touch {}; sleep 1000", started.display());
+    node.windlass(&["run", "-d", "--", "sh", "-c", &task]);
+    until(|| exists(&started));
+    expected.push("user:ann submit 3: ".to_owned());
+
     let addr = node.api().parse().unwrap();
     let node = node.crash().up_at(addr);
     assert_eq!(listed_changes(&node, &["--since", "1h"]), expected);
+    node.windlass(&["cancel", "3"]);
+    node.windlass(&["wait", "3"]);
     node.windlass(&["down", "--reason", "enough"]);
+    expected.extend(["user:ann cancel 3: ", "user:ann down alpha: enough"].map(str::to_owned));
     let node = node.into_home().up_at(addr);
     let after = listed_changes(&node, &[]);
-    assert_eq!(after[..9], expected);
-    assert_eq!(after[9], "user:ann down alpha: enough");
-    assert!(after[10].starts_with("node register-node alpha: a new supervisor"), "{after:?}");
+    assert_eq!(after[..12], expected);
+    assert!(after[12].starts_with("node register-node alpha: a new supervisor"), "{after:?}");
 }
 
 /// A user who follows submissions until Ctrl-C.
