@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::error::Error;
 
-/// Enough to keep a disk, a connection and a processor busy at once.
+/// Enough to keep a disk, a connection and a CPU busy at once.
 const THREADS: usize = 4;
 
 /// Does `work` for each item, with a buffer that its thread keeps. Stops at the first error.

@@ -7,13 +7,13 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// The most that an attempt may use, with all its processes. Where a task reserves no memory or no
-/// processors itself, it reserves as much as its limit.
+/// CPUs itself, it reserves as much as its limit.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Limits {
     /// Memory without any swap, in bytes; `null` for no limit.
     pub memory_bytes: Option<u64>,
-    /// CPU, in thousandths of a processor; `null` for no limit.
+    /// CPUs, in thousandths; `null` for no limit.
     pub cpu_milli: Option<u64>,
     /// Processes and threads; `null` for no limit.
     pub pids: Option<u64>,
@@ -184,7 +184,7 @@ impl From<&proto::job::Enforcement> for Enforcement {
 /// How busy a machine is with everything that runs on it, whether it is a task or not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct Load {
-    /// The processors that were busy lately, in thousandths.
+    /// The CPUs that were busy lately, in thousandths.
     pub busy_cpu_milli: u64,
     /// Those that were idle, in thousandths.
     pub idle_cpu_milli: u64,

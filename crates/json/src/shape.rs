@@ -145,7 +145,7 @@ impl From<model::MaxFailed> for MaxFailed {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Resources {
-    /// CPU, in thousandths of a processor.
+    /// CPUs, in thousandths.
     #[schema(value_type = u64)]
     pub cpu_milli: Amount,
     /// Memory, in bytes.

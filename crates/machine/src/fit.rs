@@ -12,7 +12,7 @@ use crate::queue::Shape;
 /// What a task asks of a node, for each of its elements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Demand<'a> {
-    /// The processors and the memory.
+    /// The CPUs and the memory.
     pub wants: Resources,
     /// How much has to stay free.
     pub placement: Placement,
@@ -28,7 +28,7 @@ pub struct Demand<'a> {
 pub struct Room<'a> {
     /// The node.
     pub node: &'a Node,
-    /// The processors and the memory that are allocated.
+    /// The CPUs and the memory that are allocated.
     pub allocated: Resources,
     /// The counted resources that are reserved.
     pub counted: &'a Counted,

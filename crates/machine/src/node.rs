@@ -83,11 +83,11 @@ pub struct Assigned {
     pub gpus: GpuSet,
     /// Whether it is prefetched, that is, no resources are allocated to it yet.
     pub prefetched: bool,
-    /// The processors that it uses of the task that has submitted its run.
+    /// The CPUs that it uses of the task that has submitted its run.
     pub loan: Option<Loan>,
 }
 
-/// Processors that an attempt lends to an attempt of its child.
+/// CPUs that an attempt lends to an attempt of its child.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Loan {
     /// The assignment number of the attempt that lends them.
@@ -175,7 +175,7 @@ impl Node {
             .then_some("it is lost but has new assignments")
     }
 
-    /// How much of its processors an attempt has not lent, in thousandths.
+    /// How much of its CPUs an attempt has not lent, in thousandths.
     pub fn lendable_cpu_milli(&self, lender: u64) -> u64 {
         let loans = self.borrowers_of(lender).filter_map(|seq| self.assigned.get(&seq)?.loan);
         let all = self.assigned.get(&lender).map_or(0, |assigned| assigned.wants.cpu_milli);
@@ -223,7 +223,7 @@ impl Node {
         self.allocate();
     }
 
-    /// Those that have borrowed from an attempt that has ended keep the processors: as their own, or
+    /// Those that have borrowed from an attempt that has ended keep the CPUs: as their own, or
     /// from the attempt that had lent them first.
     fn end_loans(&mut self, seq: u64, mut own_loan: Option<Loan>) {
         own_loan.iter().for_each(|loan| _ = self.borrowers.remove(&(loan.lender, seq)));

@@ -9,7 +9,7 @@ pub struct Controllers(u8);
 impl Controllers {
     /// The limit of memory.
     pub const MEMORY: Controllers = Controllers(1);
-    /// The limit of processors.
+    /// The limit of CPUs.
     pub const CPU: Controllers = Controllers(2);
     /// The limit of processes.
     pub const PIDS: Controllers = Controllers(4);

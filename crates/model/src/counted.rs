@@ -124,7 +124,7 @@ pub fn shown_amount(name: &str, amount: u64) -> String {
     }
 }
 
-/// Whether this can be the name of a counted resource. Processors and memory have options of their
+/// Whether this can be the name of a counted resource. CPUs and memory have options of their
 /// own.
 pub fn is_name(name: &str) -> bool {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);

@@ -81,7 +81,7 @@ pub struct Outcome {
     pub started_us: u64,
     /// When all its processes had ended, Unix microseconds; 0 if this was not observed.
     pub ended_us: u64,
-    /// The processor time of the process and its reaped children, in microseconds.
+    /// The CPU time of the process and its reaped children, in microseconds.
     pub cpu_us: u64,
     /// The largest resident set size of any of its processes, in bytes.
     pub memory_peak_bytes: u64,

@@ -5,7 +5,7 @@ use std::fmt;
 /// An amount of each resource.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Resources {
-    /// Processors, in thousandths.
+    /// CPUs, in thousandths.
     pub cpu_milli: u64,
     /// Memory in bytes.
     pub memory_bytes: u64,

@@ -4,7 +4,7 @@ use crate::controllers::Controllers;
 use crate::rare::shared_default;
 use crate::text;
 
-/// What the kernel has counted for an attempt, beyond processor time and its largest process.
+/// What the kernel has counted for an attempt, beyond CPU time and its largest process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
     /// The peak memory of its cgroup, including page cache, and at least
@@ -36,7 +36,7 @@ pub enum Oom {
 }
 
 impl Usage {
-    /// Lower peaks are not told apart: the kernel charges memory in batches for each processor.
+    /// Lower peaks are not told apart: the kernel charges memory in batches for each CPU.
     pub const MEMORY_PEAK_BYTES_MIN: u64 = 4 << 20;
 
     /// A peak of memory in words: `31 MiB`, or `under 4 MiB`.
@@ -60,7 +60,7 @@ impl Usage {
 /// How busy a machine is with everything that runs on it, whether it is a task or not.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Load {
-    /// The processors that were busy lately, in thousandths.
+    /// The CPUs that were busy lately, in thousandths.
     pub busy_cpu_milli: u64,
     /// Those that were idle.
     pub idle_cpu_milli: u64,

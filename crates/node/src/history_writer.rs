@@ -31,7 +31,7 @@ const DISK_FULL_RETRY: Duration = Duration::from_secs(1);
 const CALLER_FLUSH_BYTES: usize = 64 << 20;
 /// Above this size, with the disk full, the node cannot continue.
 const PENDING_BYTES_MAX: usize = 256 << 20;
-/// The pause between two steps of maintenance, so that it never occupies a whole processor.
+/// The pause between two steps of maintenance, so that it never occupies a whole CPU.
 const STEP_PAUSE: Duration = Duration::from_millis(10);
 /// How often an idle node checks for runs that have expired.
 const IDLE: Duration = Duration::from_secs(600);

@@ -1,7 +1,7 @@
 //! Lets entries that nobody waits for be published together.
 //!
 //! Each view wakes the publisher and every task that watches views. In a chain of short tasks, that
-//! would happen just when the next task needs the processor to start.
+//! would happen just when the next task needs the CPU to start.
 
 use std::time::Duration;
 

@@ -32,7 +32,7 @@ pub trait Executor {
     /// Opens another connection, as a daemon does that was started again.
     fn connect(&mut self) -> UnixStream;
 
-    /// A task that runs until it is stopped and needs one processor. `None` if the executor runs no
+    /// A task that runs until it is stopped and needs one CPU. `None` if the executor runs no
     /// such tasks, so that promises about them do not concern it.
     fn endless_task(&self) -> Option<TaskSpec> {
         None

@@ -13,7 +13,7 @@ pub(crate) fn sh(script: &str) -> Vec<String> {
     ["sh", "-c", script].map(str::to_owned).into()
 }
 
-/// A task without a process, which needs so much of a processor.
+/// A task without a process, which needs so much of a CPU.
 pub(crate) fn noop(cpu_milli: u64) -> TaskSpec {
     TaskSpec {
         runner: Runner::Noop,

@@ -25,10 +25,10 @@ pub(super) struct Args {
     /// Make each job an array
     #[arg(long, value_name = "FIRST-LAST", value_parser = ArraySpec::parse)]
     array: Option<ArraySpec>,
-    /// Ask for N different amounts of memory and processors, in turn
+    /// Ask for N different amounts of memory and CPUs, in turn
     #[arg(long, value_name = "N", default_value_t = 1)]
     shapes: u64,
-    /// The processors of the largest shape
+    /// The CPUs of the largest shape
     #[arg(long, value_name = "N", value_parser = text::parse_cpus, default_value = "1")]
     cpus: u64,
     #[arg(long, value_name = "N", default_value_t = TaskSpec::PRIORITY_DEFAULT)]

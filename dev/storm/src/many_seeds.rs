@@ -1,4 +1,4 @@
-//! Runs many seeds, each in its own process, with as many in parallel as there are processors.
+//! Runs many seeds, each in its own process, with as many in parallel as there are CPUs.
 
 use std::ops::RangeInclusive;
 use std::process::{Command, ExitCode};

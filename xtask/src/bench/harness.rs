@@ -46,7 +46,7 @@ impl Harness {
         Ok(nodes)
     }
 
-    /// Starts a node with one processor, which a task of the highest priority occupies, so that everything else stays
+    /// Starts a node with one CPU, which a task of the highest priority occupies, so that everything else stays
     /// queued. `args` are additional flags of `up`.
     pub(super) fn held_node(&self, name: &str, args: &[&str]) -> Result<Node> {
         let node = self.node(name, &[&["--cpus", "1"], args].concat())?;
@@ -55,7 +55,7 @@ impl Harness {
         let deadline = Instant::now() + HOLD_TIMEOUT;
         while pending_work(&node)?.running == 0 {
             if Instant::now() > deadline {
-                bail!("the task that keeps the processor for itself does not start");
+                bail!("the task that keeps the CPU for itself does not start");
             }
             std::thread::sleep(POLL_INTERVAL);
         }

@@ -30,7 +30,7 @@ pub(super) fn rows(when: &str, node: &Node) -> Result<Vec<Row>> {
             mib <= RESIDENT_MIB_MAX,
         ),
         row(
-            format!("idle, {when}: processor"),
+            format!("idle, {when}: CPU"),
             format!("{percent:.2} % of a core"),
             format!("under {CORE_PERCENT_MAX} %"),
             percent < CORE_PERCENT_MAX,

@@ -50,7 +50,7 @@ pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
                 format!("at least {PER_SECOND_MIN:.0}/s"),
                 harness.verdict(pace >= PER_SECOND_MIN),
             ),
-        Row::new(format!("{work}: processor"), format!("{:.1} µs a task", first.cpu_us)),
+        Row::new(format!("{work}: CPU"), format!("{:.1} µs a task", first.cpu_us)),
         Row::new(format!("{work}: memory at its peak"), format!("{:.0} MiB", first.peak_mib)),
         Row::new(format!("{work}: written to disk"), format!("{:.0} bytes a task", first.written)),
         Row::new(format!("{left}: history on disk"), format!("{history:.1} bytes each")).target(

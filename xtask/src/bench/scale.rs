@@ -46,7 +46,7 @@ fn read(line: &str) -> Result<Measured> {
 /// Compares with n log n, starting from the first size.
 fn row(this: &Measured, first: Option<&Measured>) -> Row {
     let Measured { nodes, connect_us, heartbeat_us, task_us } = this;
-    let work = format!("{nodes} nodes, simulated: the leader's processor");
+    let work = format!("{nodes} nodes, simulated: the leader's CPU");
     let figure = format!(
         "{task_us:.1} µs a task, {heartbeat_us:.1} µs a heartbeat, {connect_us:.0} µs a hello"
     );

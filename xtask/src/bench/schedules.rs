@@ -78,7 +78,7 @@ fn idle(harness: &Harness) -> Result<Vec<Row>> {
         Row::new(format!("{work}: memory over idle"), format!("{grown:.1} MiB"))
             .beside(format!("{without:.1} MiB (idle)"))
             .target(format!("at most {IDLE_MIB_MAX} MiB"), harness.verdict(grown <= IDLE_MIB_MAX)),
-        Row::new(format!("{work}: processor"), format!("{percent:.2} % of a core")).target(
+        Row::new(format!("{work}: CPU"), format!("{percent:.2} % of a core")).target(
             format!("at most {IDLE_PERCENT_MAX} %"),
             harness.verdict(percent <= IDLE_PERCENT_MAX),
         ),

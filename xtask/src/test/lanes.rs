@@ -1,7 +1,7 @@
 //! Runs the test binaries in a suitable order.
 //!
 //! Binaries whose tests use real processes, sockets and timing run one after the other, each with more tests at once than
-//! there are processors, because such tests mostly wait. Tests that only compute run next to them at the lowest
+//! there are CPUs, because such tests mostly wait. Tests that only compute run next to them at the lowest
 //! priority. A binary that is not known to be of the second kind belongs to the first.
 
 use std::io::{BufRead as _, BufReader};
@@ -43,8 +43,8 @@ pub(super) const LONG: [(&str, &str); 5] = [
     ("tests/package/main.rs", ""),
 ];
 
-/// How many tests with real processes run at once for each processor. They use about a third of one.
-const WAITING_TESTS_PER_PROCESSOR: usize = 3;
+/// How many tests with real processes run at once for each CPU. They use about a third of one.
+const WAITING_TESTS_PER_CPU: usize = 3;
 
 /// A test binary.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -115,8 +115,8 @@ impl Binary {
             return with_lowest_priority(&command);
         }
         // An argument `--test-threads` takes precedence.
-        let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        command.env("RUST_TEST_THREADS", (WAITING_TESTS_PER_PROCESSOR * processors).to_string());
+        let cpus = std::thread::available_parallelism().map_or(1, usize::from);
+        command.env("RUST_TEST_THREADS", (WAITING_TESTS_PER_CPU * cpus).to_string());
         command
     }
 

@@ -21,8 +21,8 @@ use crate::report::{Import, Place};
 /// The blocks whose fields are in the table `BLOCKS`.
 const DETAILED: [&str; 5] = ["periodic", "config", "resources", "restart", "reschedule"];
 
-/// Nomad measures processors in MHz, and the speed of the node is not known.
-const MHZ_PER_PROCESSOR: u64 = 2_000;
+/// Nomad measures CPUs in MHz, and the speed of the node is not known.
+const MHZ_PER_CPU: u64 = 2_000;
 
 pub(super) struct Reader<'a> {
     context: &'a Context<'a>,
@@ -223,7 +223,7 @@ impl<'a> Reader<'a> {
             },
             "config.work_dir" => self.draft.task.cwd = self.word(value.text()?)?,
             "resources.cpu" => {
-                task.resources.cpu_milli = u64::from(value.number()?) * 1_000 / MHZ_PER_PROCESSOR
+                task.resources.cpu_milli = u64::from(value.number()?) * 1_000 / MHZ_PER_CPU
             }
             "resources.cores" => task.resources.cpu_milli = u64::from(value.number()?) * 1_000,
             "resources.memory" => task.resources.memory_bytes = u64::from(value.number()?) << 20,

@@ -79,7 +79,7 @@ pub(super) const BLOCKS: Table = Table(&[
         "resources.memory_max",
         "with `docker`, limits the memory; otherwise `resources.memory` does",
     ),
-    taken("resources.cores", "reserves this many processors"),
+    taken("resources.cores", "reserves this many CPUs"),
     taken("resources.memory", "reserves this many MiB"),
     taken("restart.attempts reschedule.attempts", "counts towards the retries"),
     taken("restart.delay", "becomes the delay between retries"),
@@ -88,7 +88,7 @@ pub(super) const BLOCKS: Table = Table(&[
         "restart.interval restart.render_templates reschedule.interval reschedule.delay reschedule.delay_function reschedule.max_delay",
         "is not needed: retries are counted for each run, and have one delay",
     ),
-    warned("resources.cpu", "reserves one processor for each 2,000 MHz, which is an estimate"),
+    warned("resources.cpu", "reserves one CPU for each 2,000 MHz, which is an estimate"),
     warned("resources.disk resources.secrets resources.numa", "is not applied"),
     warned(
         "config.pid_mode config.ipc_mode config.cap_add config.cap_drop config.oom_score_adj config.cgroup*",

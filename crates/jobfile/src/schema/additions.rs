@@ -39,7 +39,7 @@ pub(super) fn short_description(spelling: &Spelling, of_long: &Value) -> String 
             "Environment variables that only the task may see. A list refers to named secrets of the \
              cluster, as `NAME` or `VARIABLE=NAME`. A map gives the values themselves."
         }
-        Form::Cpus => "The number of processors, with at most three decimals.",
+        Form::Cpus => "The number of CPUs, with at most three decimals.",
         Form::Factor => "The factor by which the limit grows each time: `x1.5`.",
         Form::Signal => "The signal, by name or number.",
         Form::Attempts => {

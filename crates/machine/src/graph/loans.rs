@@ -1,4 +1,4 @@
-//! Lets a child use the processors of the task that has submitted it, on that task's node.
+//! Lets a child use the CPUs of the task that has submitted it, on that task's node.
 //!
 //! Otherwise tasks that wait for their children could fill the cluster, and wait for ever.
 

@@ -9,7 +9,7 @@ use crate::steps::{
 };
 use crate::world::World;
 
-/// A node with three processors and a task with `elements` elements placed on it.
+/// A node with three CPUs and a task with `elements` elements placed on it.
 fn busy(elements: u8, flavor: u16) -> World {
     let mut world = crate::new_cluster();
     world.apply(register(0, 0, 3), (1, 1));

@@ -46,7 +46,7 @@ fn stale_picks_are_refused_with_their_reason_and_the_rest_is_placed() {
         pick(1, 0, 0, 1),  // The first element has just been placed.
         pick(1, 7, 1, 1),  // No such task.
         pick(1, 0, 2, 1),  // An inverted range.
-        pick(1, 0, 1, 8),  // Too few processors.
+        pick(1, 0, 1, 8),  // Too few CPUs.
         pick(2, 0, 0, 2),  // Above the parallel limit.
         pick(99, 0, 0, 0), // No such run.
         pick(2, 0, 0, 1),  // Valid.

@@ -13,7 +13,7 @@ use crate::text::{self, InvalidAmount};
 pub struct Limits {
     /// Memory, including page cache and files in tmpfs. It gets no swap.
     pub memory_bytes: u64,
-    /// Processors, in thousandths.
+    /// CPUs, in thousandths.
     pub cpu_milli: u64,
     /// Processes and threads.
     pub pids: u64,
@@ -48,7 +48,7 @@ pub struct OnOom {
 impl Limits {
     /// The lowest limit of memory. With less, the kernel cannot even start a process.
     pub const MEMORY_BYTES_MIN: u64 = 4 << 20;
-    /// The lowest limit of processors: the kernel's shortest quota in its default period.
+    /// The lowest limit of CPUs: the kernel's shortest quota in its default period.
     pub const CPU_MILLI_MIN: u64 = 10;
     /// The highest limit of processes that the kernel takes.
     pub const PIDS_MAX: u64 = 1 << 22;

@@ -394,7 +394,7 @@ impl TaskSpec {
         self.items.into_iter().chain(stdin)
     }
 
-    /// What it requires of its node apart from free processors and memory; `None` for nothing, as
+    /// What it requires of its node apart from free CPUs and memory; `None` for nothing, as
     /// for most tasks.
     pub fn requirements(&self) -> Option<Arc<Requirements>> {
         let level = self.level();

@@ -1,4 +1,4 @@
-//! What a task requires of its node, apart from free processors and memory.
+//! What a task requires of its node, apart from free CPUs and memory.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -52,7 +52,7 @@ pub struct Requirements {
 }
 
 impl Requirements {
-    /// Whether its elements may wait on a node for free processors and memory. Counted resources
+    /// Whether its elements may wait on a node for free CPUs and memory. Counted resources
     /// and locks are taken when an element is placed, and files would take up the node's memory or
     /// disk.
     pub fn allow_prefetch(&self) -> bool {

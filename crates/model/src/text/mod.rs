@@ -1,4 +1,4 @@
-//! Parses and formats amounts: durations, sizes and processors.
+//! Parses and formats amounts: durations, sizes and CPUs.
 
 mod respell;
 
@@ -32,7 +32,7 @@ const DURATION: &str = "a duration such as `90s`, `1h30m` or `250ms`";
 const DURATION_WITH_UNIT: &str =
     "a duration with a unit: write `s`, `m`, `h`, `d` or `ms` after the number, as in `90s`";
 const SIZE: &str = "a size such as `512MiB`, `4GiB` or `1000` (bytes)";
-const CPUS: &str = "a number of processors such as `2` or `0.5` (three decimals at most)";
+const CPUS: &str = "a number of CPUs such as `2` or `0.5` (three decimals at most)";
 
 /// Parses a duration into milliseconds: `90s`, `1h30m`, `250ms`, `2d`. A number without a unit is
 /// refused, except for 0, because other programs interpret it as seconds, minutes or milliseconds.
@@ -81,7 +81,7 @@ pub fn parse_size(text: &str) -> Result<u64, InvalidAmount> {
     u64::try_from(bytes).map_err(|_| fault())
 }
 
-/// Parses a number of processors into thousandths: `2`, `0.5`.
+/// Parses a number of CPUs into thousandths: `2`, `0.5`.
 pub fn parse_cpus(text: &str) -> Result<u64, InvalidAmount> {
     parse_milli(text).ok_or_else(|| InvalidAmount { text: text.to_owned(), expected: CPUS })
 }
@@ -150,7 +150,7 @@ pub fn exact_size(bytes: u64) -> String {
     exact.map_or(bytes.to_string(), |(unit, shift)| format!("{}{unit}", bytes >> shift))
 }
 
-/// Formats thousandths of processors: `0.5`.
+/// Formats thousandths of CPUs: `0.5`.
 pub fn cpus(milli: u64) -> String {
     let text = format!("{}.{:03}", milli / 1000, milli % 1000);
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_and_processors_are_parsed() {
+    fn sizes_and_cpus_are_parsed() {
         assert_eq!(parse_size("512MiB"), Ok(512 << 20));
         assert_eq!(parse_size("1.5G"), Ok(3 << 29));
         assert_eq!(parse_size("1000"), Ok(1000));

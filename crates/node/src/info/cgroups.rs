@@ -48,7 +48,7 @@ impl Cgroups {
         Cgroups { own: own.flatten().collect() }
     }
 
-    /// Processors, in thousandths.
+    /// CPUs, in thousandths.
     pub(super) fn cpu_milli(&self) -> Option<u64> {
         let v2 = |dir: &Path| {
             let text = read(dir, "cpu.max")?;
@@ -121,7 +121,7 @@ fn number(dir: &Path, file: &str) -> Option<u64> {
     read(dir, file).filter(|text| text != NO_LIMIT)?.parse().ok()
 }
 
-/// Converts a quota per period to thousandths of a processor.
+/// Converts a quota per period to thousandths of a CPU.
 fn quota_milli(quota: &str, period: &str) -> Option<u64> {
     let (quota, period): (u64, u64) = (quota.parse().ok()?, period.parse().ok()?);
     quota.saturating_mul(1000).checked_div(period)
@@ -131,7 +131,7 @@ fn quota_milli(quota: &str, period: &str) -> Option<u64> {
 mod tests {
     use super::*;
 
-    /// The limits for processors, memory and processes, given these files.
+    /// The limits for CPUs, memory and processes, given these files.
     fn allowed(files: &[(&str, &str)]) -> [Option<u64>; 3] {
         let root = tempfile::tempdir().unwrap();
         for (path, text) in files {

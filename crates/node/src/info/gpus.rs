@@ -81,7 +81,7 @@ fn visible_ids(list: &str) -> Vec<String> {
 }
 
 /// The GPUs that have device files in `dir`, or that `nvidia-smi` has `listed`. Beside those of NVIDIA, one of AMD is
-/// most likely a part of the processor.
+/// most likely a part of the CPU.
 fn find(dir: &Path, listed: &str) -> Found {
     let mut cards = cards(listed);
     let count =
@@ -199,7 +199,7 @@ GPU 1: NVIDIA A100 (UUID: GPU-bb)
         };
         let with = |partitions| {
             let gpus = (0..partitions).map(|at| node(at + 2, 152, 128 + at));
-            // The first is the processor, and the second was not passed into the node's container.
+            // The first is the CPU, and the second was not passed into the node's container.
             let files = mi300().into_iter().chain([node(0, 0, 0), node(1, 152, 200)]).chain(gpus);
             counted(&files.collect::<Vec<_>>(), "")
         };

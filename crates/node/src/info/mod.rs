@@ -98,7 +98,7 @@ impl Default for StorageConfig {
 pub struct NoopWorkers {
     /// Number of workers; 0 for none.
     pub count: u32,
-    /// Slots per worker, in whole processors.
+    /// Slots per worker, in whole CPUs.
     pub slots: u32,
 }
 

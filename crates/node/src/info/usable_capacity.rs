@@ -2,12 +2,12 @@
 //! can start.
 //!
 //! Tasks run under the limits of the node that starts them. Capacity beyond those of its container,
-//! cgroup or affinity would leave tasks waiting for processors or killed for memory. An explicit
+//! cgroup or affinity would leave tasks waiting for CPUs or killed for memory. An explicit
 //! `--cpus` or `--memory` takes precedence.
 //!
 //! The number of concurrent tasks is limited in any case: each needs open files in the supervisor,
-//! and a process. A task reserves one processor by default, so a node that can start few tasks
-//! offers as few processors. Since tasks may reserve less, the node also reports the number.
+//! and a process. A task reserves one CPU by default, so a node that can start few tasks
+//! offers as few CPUs. Since tasks may reserve less, the node also reports the number.
 //! Further tasks then go to other nodes.
 
 use std::fs;
@@ -19,7 +19,7 @@ use rustix::thread::sched_getaffinity;
 
 use super::cgroups::Cgroups;
 
-/// The processors that a task reserves by default, in thousandths.
+/// The CPUs that a task reserves by default, in thousandths.
 const TASK_MILLI: u64 = 1_000;
 /// Processes and threads of the node itself: the daemon, its supervisor and the guard.
 const PROCESSES: u64 = 64;
@@ -31,7 +31,7 @@ pub(crate) fn usable_capacity(wanted: Resources) -> Resources {
     let cgroups = Cgroups::own();
     let or = |wanted: u64, here: &dyn Fn() -> u64| if wanted > 0 { wanted } else { here() };
     let usable_capacity = Resources {
-        cpu_milli: or(wanted.cpu_milli, &|| processors(cgroups.cpu_milli())),
+        cpu_milli: or(wanted.cpu_milli, &|| cpus(cgroups.cpu_milli())),
         memory_bytes: or(wanted.memory_bytes, &|| memory(cgroups.memory_bytes())),
     };
     match tightest_limit(&cgroups) {
@@ -45,12 +45,12 @@ pub(crate) fn tasks_max() -> Option<u64> {
     tightest_limit(&Cgroups::own()).map(|limit| limit.tasks)
 }
 
-/// The processors of the process's affinity, which a cpuset restricts, or fewer. At least one,
+/// The CPUs of the process's affinity, which a cpuset restricts, or fewer. At least one,
 /// since most tasks need one.
-fn processors(allowed_milli: Option<u64>) -> u64 {
-    // Of the process, because its first thread is never bound to a single processor.
+fn cpus(allowed_milli: Option<u64>) -> u64 {
+    // Of the process, because its first thread is never bound to a single CPU.
     let own = sched_getaffinity(Pid::from_raw(std::process::id() as i32));
-    // The call fails on machines with more than 1,024 processors.
+    // The call fails on machines with more than 1,024 CPUs.
     let all = |_| std::thread::available_parallelism().map_or(1, |all| all.get() as u64);
     let count = own.map_or_else(all, |set| u64::from(set.count()));
     (count * 1_000).min(allowed_milli.unwrap_or(u64::MAX)).max(TASK_MILLI)
@@ -85,7 +85,7 @@ impl Limit {
         let most_milli = self.tasks.saturating_mul(TASK_MILLI);
         if usable_capacity.cpu_milli > most_milli {
             tracing::warn!(
-                "this node offers {} processors instead of {}, for it can run no more tasks at once: its limit of {} is {}",
+                "this node offers {} CPUs instead of {}, for it can run no more tasks at once: its limit of {} is {}",
                 self.tasks,
                 model::text::cpus(usable_capacity.cpu_milli),
                 self.what,
@@ -135,10 +135,10 @@ mod tests {
     }
 
     #[test]
-    fn at_least_one_processor_is_offered() {
-        assert_eq!(processors(Some(1)), 1_000);
-        assert_eq!(processors(Some(1_000)), 1_000);
-        assert!(processors(None) >= 1_000 && processors(None).is_multiple_of(1_000));
+    fn at_least_one_cpu_is_offered() {
+        assert_eq!(cpus(Some(1)), 1_000);
+        assert_eq!(cpus(Some(1_000)), 1_000);
+        assert!(cpus(None) >= 1_000 && cpus(None).is_multiple_of(1_000));
         assert_eq!(memory(Some(128 << 20)), 128 << 20);
         assert!(memory(None) > 128 << 20);
     }

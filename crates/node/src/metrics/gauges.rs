@@ -128,8 +128,8 @@ impl Gauges {
             out.float("supervisor_silent_seconds", help, silent_ms as f64 / 1e3)?;
         }
         let cpus = |milli: u64| milli as f64 / 1e3;
-        out.float("cpus", "Processors that the nodes offer", cpus(capacity))?;
-        out.float("cpus_reserved", "Processors that placed elements reserve", cpus(reserved))?;
+        out.float("cpus", "CPUs that the nodes offer", cpus(capacity))?;
+        out.float("cpus_reserved", "CPUs that placed elements reserve", cpus(reserved))?;
         out.gauge("memory_bytes", "Memory that the nodes offer", memory)?;
         let help = "Memory that placed elements reserve";
         out.gauge("memory_reserved_bytes", help, memory_reserved)

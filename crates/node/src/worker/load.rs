@@ -15,10 +15,10 @@ const INTERVALS: (Duration, Duration) = (Duration::from_millis(200), Duration::f
 /// reserved may have changed.
 const SAME_MAX: u32 = 10;
 
-/// The time that the processors of this node have spent, in ticks.
+/// The time that the CPUs of this node have spent, in ticks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Ticks {
-    processors: u64,
+    cpus: u64,
     idle: u64,
     all: u64,
 }
@@ -46,7 +46,7 @@ pub(crate) fn watch(data_dir: PathBuf) -> watch::Receiver<Load> {
 
 fn measure(before: Ticks, data_dir: &Path) -> (Ticks, Load) {
     let now = ticks();
-    let all_milli = now.processors * 1000;
+    let all_milli = now.cpus * 1000;
     let idle = (now.idle.saturating_sub(before.idle) * all_milli)
         .checked_div(now.all.saturating_sub(before.all));
     let idle_cpu_milli = idle.unwrap_or(all_milli).min(all_milli);
@@ -78,7 +78,7 @@ fn parse(stat: &str, is_own: impl Fn(usize) -> bool) -> Ticks {
         if cpu.parse().is_ok_and(&is_own) {
             let times: Vec<u64> =
                 times.split(' ').filter_map(|time| time.parse().ok()).take(8).collect();
-            ticks.processors += 1;
+            ticks.cpus += 1;
             ticks.idle += times.iter().skip(3).take(2).sum::<u64>();
             ticks.all += times.iter().sum::<u64>();
         }
@@ -91,8 +91,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_processors_of_the_node_count() {
+    fn only_the_cpus_of_the_node_count() {
         let stat = "cpu  9 9 9 9 9 9 9 9 9 9\ncpu0 1 1 1 50 5 1 1 1 7 7\ncpu1 99 0 0 1 0 0 0 0 0 0\nintr 5\n";
-        assert_eq!(parse(stat, |cpu| cpu == 0), Ticks { processors: 1, idle: 55, all: 61 });
+        assert_eq!(parse(stat, |cpu| cpu == 0), Ticks { cpus: 1, idle: 55, all: 61 });
     }
 }

@@ -1,4 +1,4 @@
-//! Conversions of resources. The model keeps processors and memory apart from counted resources,
+//! Conversions of resources. The model keeps CPUs and memory apart from counted resources,
 //! which few nodes and tasks have.
 
 use model::{Counted, Resources};

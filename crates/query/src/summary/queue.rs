@@ -19,7 +19,7 @@ pub struct Request {
     pub is_held: bool,
     /// Its priority.
     pub priority: Reverse<u32>,
-    /// Processors and memory.
+    /// CPUs and memory.
     pub resources: Resources,
     /// Other resources.
     pub counted: Counted,

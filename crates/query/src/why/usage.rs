@@ -9,9 +9,9 @@ use super::context::Context;
 const FAR: u64 = 4;
 /// Smaller differences in memory are not worth changing a job for, in bytes.
 const MEMORY_BYTES_MIN: u64 = 128 << 20;
-/// The same for processors, in thousandths.
+/// The same for CPUs, in thousandths.
 const CPU_MILLI_MIN: u64 = 1_500;
-/// Shorter attempts say little about the processors that a task needs, in microseconds.
+/// Shorter attempts say little about the CPUs that a task needs, in microseconds.
 const RUN_US_MIN: u64 = 5_000_000;
 
 impl Context<'_> {
@@ -34,7 +34,7 @@ pub(super) fn reasons(task: &TaskSpec, outcome: &Outcome) -> Vec<Reason> {
             format!("it ran without its limits of {unenforced}, which its node cannot enforce");
         Reason::new(ReasonCode::NotEnforced, text, "`--enforce required` keeps it from such nodes")
     });
-    [unenforced, memory(task, outcome), processors(task, outcome)].into_iter().flatten().collect()
+    [unenforced, memory(task, outcome), cpus(task, outcome)].into_iter().flatten().collect()
 }
 
 fn memory(task: &TaskSpec, outcome: &Outcome) -> Option<Reason> {
@@ -64,14 +64,14 @@ fn memory(task: &TaskSpec, outcome: &Outcome) -> Option<Reason> {
     ))
 }
 
-fn processors(task: &TaskSpec, outcome: &Outcome) -> Option<Reason> {
+fn cpus(task: &TaskSpec, outcome: &Outcome) -> Option<Reason> {
     let ran_us = outcome.ended_us.saturating_sub(outcome.started_us);
     (outcome.started_us > 0 && ran_us >= RUN_US_MIN && outcome.stopped.is_none()).then_some(())?;
     let (reserved, used) = (task.resources.cpu_milli, outcome.cpu_us.saturating_mul(1000) / ran_us);
     let is_far = reserved >= used.saturating_mul(FAR) || used >= reserved.saturating_mul(2);
     (is_far && reserved.abs_diff(used) >= CPU_MILLI_MIN).then(|| {
         let (reserved, used) = (text::cpus(reserved), text::cpus(used / 100 * 100));
-        let text = format!("it reserved {reserved} of the processors, and used {used} on average");
+        let text = format!("it reserved {reserved} of the CPUs, and used {used} on average");
         Reason::new(
             ReasonCode::Reservation,
             text,
@@ -115,11 +115,7 @@ mod tests {
             (9, 900, 950),
             &["it reserved 100 MiB of memory, and one process used 900 MiB"],
         );
-        check((8_000, 0), (9, 1, 4), &["it reserved 8 of the processors, and used 0.9 on average"]);
-        check(
-            (1_000, 0),
-            (75, 1, 4),
-            &["it reserved 1 of the processors, and used 7.5 on average"],
-        );
+        check((8_000, 0), (9, 1, 4), &["it reserved 8 of the CPUs, and used 0.9 on average"]);
+        check((1_000, 0), (75, 1, 4), &["it reserved 1 of the CPUs, and used 7.5 on average"]);
     }
 }

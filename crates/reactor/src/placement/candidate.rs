@@ -17,7 +17,7 @@ const URGENT_PREFETCHED: u64 = 16;
 /// An element that has waited this long is no longer passed by others, in milliseconds.
 pub(super) const STARVED_AFTER_MS: u64 = 10_000;
 
-/// Sort key: most free processors first, then most free memory, then fewest allocated elements.
+/// Sort key: most free CPUs first, then most free memory, then fewest allocated elements.
 pub(super) type Free = (Reverse<u64>, Reverse<u64>, u64);
 
 #[derive(Debug, Default)]

@@ -123,7 +123,7 @@ impl<'a> Candidates<'a> {
         request: &Request<'_>,
         node_filter: NodeFilter,
     ) -> impl Iterator<Item = Fit> {
-        // The ranking starts with the most free processors, so the first node with too few ends the
+        // The ranking starts with the most free CPUs, so the first node with too few ends the
         // search.
         let enough = move |((free, ..), ..): &&(Free, NodeId, Slot)| {
             free.0 >= request.demand.wants.cpu_milli

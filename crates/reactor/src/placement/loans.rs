@@ -1,4 +1,4 @@
-//! Places elements of children on the processors of the tasks that have submitted them.
+//! Places elements of children on the CPUs of the tasks that have submitted them.
 //!
 //! This comes before all other placement, and takes nothing from it but memory. Each task lends to
 //! one element per plan; the next plan follows as soon as this one is applied.
@@ -14,7 +14,7 @@ const EXAMINED_MAX: usize = 1024;
 /// The most loans of one plan.
 const LOANS_MAX: usize = 1024;
 
-/// A placement for each running task that has processors left, and a child that can use them.
+/// A placement for each running task that has CPUs left, and a child that can use them.
 pub(super) fn plan(state: &State, input: &PlacementInput) -> Vec<Place> {
     let mut places = Vec::new();
     for parent in state.parents().iter().filter_map(|id| state.run(*id)) {

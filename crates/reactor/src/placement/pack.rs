@@ -6,7 +6,7 @@ use super::candidates::{Candidates, Request};
 use super::ranked::Slot;
 
 pub(super) fn next(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<(Slot, u64)> {
-    // Nodes with too few processors all rank after those with enough, so start at that boundary.
+    // Nodes with too few CPUs all rank after those with enough, so start at that boundary.
     let too_few = request.demand.wants.cpu_milli.checked_sub(1);
     let enough = too_few.map(|too_few| (Reverse(too_few), Reverse(u64::MAX), 0));
     let able = candidates.nodes.by_free.descending(enough);

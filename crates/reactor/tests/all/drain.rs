@@ -24,7 +24,7 @@ struct World {
 }
 
 impl World {
-    /// With a node that has one processor.
+    /// With a node that has one CPU.
     fn new() -> World {
         let control = Control::new(Config {
             create_cluster: ClusterId::from_bytes(&[7; 16]),

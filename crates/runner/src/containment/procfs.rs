@@ -52,7 +52,7 @@ fn parse(stat: &str) -> Option<Process> {
     Some(Process { parent, group, session, ended })
 }
 
-/// The processor time of a process and the children it has reaped, in microseconds.
+/// The CPU time of a process and the children it has reaped, in microseconds.
 pub(super) fn cpu_us(pid: Pid) -> u64 {
     let stat = fs::read(format!("/proc/{pid}/stat")).unwrap_or_default();
     let stat = String::from_utf8_lossy(&stat);

@@ -144,7 +144,7 @@ impl Tree {
         }
     }
 
-    /// The processor time of all processes, in microseconds. Only differences are meaningful,
+    /// The CPU time of all processes, in microseconds. Only differences are meaningful,
     /// because the time of ended processes may be missing.
     pub fn cpu_us(&self) -> u64 {
         let told = match self {

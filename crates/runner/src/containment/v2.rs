@@ -114,7 +114,7 @@ impl AttemptCgroup {
         cgroupfs::has_line(self.events.as_fd(), b"populated 0")
     }
 
-    /// The processor time of all processes that were ever in it. Available without any controller.
+    /// The CPU time of all processes that were ever in it. Available without any controller.
     pub(super) fn cpu_us(&self) -> Option<u64> {
         let text = cgroupfs::read(&self.dir, "cpu.stat").ok()?;
         text.lines().find_map(|line| line.strip_prefix("usage_usec ")?.parse().ok())

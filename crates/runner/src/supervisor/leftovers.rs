@@ -1,15 +1,15 @@
 //! How long processes may go on after the main process of their task has ended: pure time-keeping.
 //! Log filters, `tee` and `gzip` still read their last input then, and end by themselves.
 //!
-//! There is no way to ask a process whether it is about to end. So one that uses the processor is
+//! There is no way to ask a process whether it is about to end. So one that uses the CPU is
 //! assumed to finish, and an idle one to be a service that was left running.
 
 /// Leftover processes may go on for this long, and for as long again after they last worked.
 pub(super) const IDLE_US: u64 = 2_000_000;
-/// Processor time that counts as work; also the resolution of the kernel's figures. A service that
+/// CPU time that counts as work; also the resolution of the kernel's figures. A service that
 /// only wakes up now and then uses less within [`IDLE_US`].
 const BUSY_CPU_US: u64 = 10_000;
-/// How often their processor time is sampled.
+/// How often their CPU time is sampled.
 const SAMPLE_US: u64 = 250_000;
 
 /// The time that is left to them.
@@ -18,7 +18,7 @@ pub(super) struct LeftoverGrace {
     until: u64,
     /// The latest end, however busy they are.
     until_max: u64,
-    /// Their processor time when they were last seen working.
+    /// Their CPU time when they were last seen working.
     cpu_us: u64,
     sample_at: u64,
 }
@@ -36,7 +36,7 @@ impl LeftoverGrace {
         now >= self.sample_at || now >= self.until
     }
 
-    /// Records how much processor time they have used. The figure can also drop, when that of an
+    /// Records how much CPU time they have used. The figure can also drop, when that of an
     /// ended process is no longer included; that counts as work too.
     pub(super) fn sample(&mut self, now: u64, cpu_us: u64) {
         self.sample_at = now + SAMPLE_US;

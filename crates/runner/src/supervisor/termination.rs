@@ -16,7 +16,7 @@
 use super::leftovers::{IDLE_US, LeftoverGrace};
 
 /// How long a tree may take to become empty after its main process exited: the kernel counts the
-/// last process until the processor has switched away from it.
+/// last process until the CPU has switched away from it.
 const LINGER_US: u64 = 2_000;
 /// How long to wait for a freeze; a process may be stuck in the kernel.
 const FREEZE_US: u64 = 200_000;
@@ -30,7 +30,7 @@ pub(super) struct TreeStatus {
     /// No process is left; checked only once the main process has ended.
     pub(super) empty: bool,
     pub(super) frozen: bool,
-    /// The processor time it has used; read only if [`Termination::needs_cpu_time`].
+    /// The CPU time it has used; read only if [`Termination::needs_cpu_time`].
     pub(super) cpu_us: u64,
     /// A single kill reaches every process.
     pub(super) kills_atomically: bool,

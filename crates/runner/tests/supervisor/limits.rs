@@ -59,7 +59,7 @@ fn a_task_that_forks_without_end_is_stopped_at_its_limit() {
 }
 
 #[test]
-fn a_busy_task_gets_no_more_than_its_processors() {
+fn a_busy_task_gets_no_more_than_its_cpus() {
     let mut node = node(None);
     let mut spec = task(&["perl", "-e", "1 while (times)[0] + (times)[1] < 0.2"]);
     spec.limits.cpu_milli = 100;

@@ -36,7 +36,7 @@ const TOPICS: &[Topic] = &[
     topic!("selectors", "how runs, elements and attempts are named", "reference/selectors.md"),
     topic!("states", "the states of a task, and what they mean", "concepts/states.md"),
     topic!("placement", "how the node for a task is chosen", "concepts/placement.md"),
-    topic!("limits", "limits of memory, processors and disks", "concepts/limits.md"),
+    topic!("limits", "limits of memory, CPUs and disks", "concepts/limits.md"),
     topic!("files", "files that travel with a job, and artifacts", "concepts/files.md"),
     topic!("containers", "images, and root file systems", "concepts/containers.md"),
     topic!("processors", "nodes that are plain HTTP services", "reference/processor.md"),

@@ -15,7 +15,7 @@ use crate::network::Host;
 const API: &str = "127.0.0.1:7400";
 /// The port for other nodes.
 pub(crate) const PEER_PORT: u16 = 7401;
-/// Long enough for six nodes on two processors, and short enough to expire often.
+/// Long enough for six nodes on two CPUs, and short enough to expire often.
 pub(crate) const LEASE: Duration = Duration::from_secs(10);
 /// How long a daemon may take to close its files when it is stopped.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(30);

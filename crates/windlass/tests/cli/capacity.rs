@@ -23,7 +23,7 @@ fn tasks_a_node_cannot_start_move_to_another() {
     let beta = join(&alpha, "ulimit -n 256", "worker", &beta);
     assert_eq!(node(&alpha, "beta")["capacity"]["cpu_milli"], 32_000);
     let log = beta.log();
-    assert!(log.contains("32 processors instead of 1000") && log.contains("open files"), "{log}");
+    assert!(log.contains("32 CPUs instead of 1000") && log.contains("open files"), "{log}");
 
     let run = ["run", "-d", "--array", "1-36", "--", "sleep", "1000"];
     assert!(alpha.windlass(&run).0.status.success());

@@ -94,7 +94,7 @@ fn nothing_starts_with_a_faulty_file() {
       2 |  data-dri: data
       |  ^^^^^^^^
     hint: did you mean `data-dir`?
-    [DIR]/.config/windlass/windlass.yaml:3:9: cpus: `many` is not a number of processors such as `2` or `0.5` (three decimals at most)
+    [DIR]/.config/windlass/windlass.yaml:3:9: cpus: `many` is not a number of CPUs such as `2` or `0.5` (three decimals at most)
       3 |  cpus: many
       |  ^^^^
     hint: nothing was done; `windlass config check` checks it again
@@ -108,7 +108,7 @@ fn nothing_starts_with_a_faulty_file() {
       2 |  data-dri: data
       |  ^^^^^^^^
     hint: did you mean `data-dir`?
-    [DIR]/.config/windlass/windlass.yaml:3:9: cpus: `many` is not a number of processors such as `2` or `0.5` (three decimals at most)
+    [DIR]/.config/windlass/windlass.yaml:3:9: cpus: `many` is not a number of CPUs such as `2` or `0.5` (three decimals at most)
       3 |  cpus: many
       |  ^^^^
     hint: nothing was done; `windlass config check` checks it again
@@ -120,7 +120,7 @@ fn nothing_starts_with_a_faulty_file() {
       2 |  data-dri: data
       |  ^^^^^^^^
     hint: did you mean `data-dir`?
-    [DIR]/.config/windlass/windlass.yaml:3:9: cpus: `many` is not a number of processors such as `2` or `0.5` (three decimals at most)
+    [DIR]/.config/windlass/windlass.yaml:3:9: cpus: `many` is not a number of CPUs such as `2` or `0.5` (three decimals at most)
       3 |  cpus: many
       |  ^^^^
     ");

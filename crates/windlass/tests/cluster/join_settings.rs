@@ -5,7 +5,7 @@ use testkit::{text, until};
 
 use crate::harness::{Harness, Node};
 
-/// The name, processors and labels of the worker, as known to the cluster.
+/// The name, CPUs and labels of the worker, as known to the cluster.
 fn known(harness: &Harness, first: &Node, worker: &Node) -> Option<(Value, Value, Value)> {
     let nodes = harness.json(first, &["node", "ls"])?;
     let is_it = |node: &&Value| node["id"] == worker.ready["node_id"] && node["state"] == "ready";

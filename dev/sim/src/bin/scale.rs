@@ -1,4 +1,4 @@
-//! Measures the processor time of a leader with 10 to 10,000 nodes: the real control reactor, planner
+//! Measures the CPU time of a leader with 10 to 10,000 nodes: the real control reactor, planner
 //! and machine, with workers that answer at once, on virtual time.
 //!
 //! ```text
@@ -53,7 +53,7 @@ fn main() -> ExitCode {
 }
 
 /// Measures a cluster with `nodes` nodes and returns a JSON document, in microseconds of the
-/// leader's processor time.
+/// leader's CPU time.
 fn measure(nodes: u64) -> String {
     let mut leader = Leader::new();
     let connect = leader.timed(|leader| (1..=nodes).for_each(|node| leader.connect(node)));

@@ -12,7 +12,7 @@ use crate::rng::Rng;
 
 /// Exit codes from here on stand for signals.
 const SIGNAL: i32 = 1000;
-/// More processors than any node has.
+/// More CPUs than any node has.
 const TOO_MANY_CPUS: u64 = 64_000;
 
 /// What a process does.

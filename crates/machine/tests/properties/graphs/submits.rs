@@ -28,7 +28,7 @@ fn answer(state: &mut State, kind: Kind) -> Answer {
 }
 
 #[test]
-fn only_the_current_attempt_submits_a_child_which_borrows_its_processor() {
+fn only_the_current_attempt_submits_a_child_which_borrows_its_cpu() {
     let mut state = crate::new_cluster().state;
     answer(&mut state, register(0, 0, 1));
     answer(&mut state, submit(&job()));

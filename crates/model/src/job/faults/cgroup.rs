@@ -13,7 +13,7 @@ impl Faults {
             memory_bytes == 0 || (Limits::MEMORY_BYTES_MIN..=1 << 60).contains(&memory_bytes);
         self.check(is_size, memory, "must be at least 4 MiB; a number without a unit counts bytes");
         let is_count = cpu_milli == 0 || (Limits::CPU_MILLI_MIN..=1 << 26).contains(&cpu_milli);
-        self.check(is_count, cpus, "must be 0.01 to 65,536 processors");
+        self.check(is_count, cpus, "must be 0.01 to 65,536 CPUs");
         self.check(pids <= Limits::PIDS_MAX, "limits.pids", "must be at most 4,194,304");
         let reserved = task.resources;
         if is_size && (1..reserved.memory_bytes).contains(&memory_bytes) {

@@ -54,7 +54,7 @@ impl Sessions {
 
 impl Session {
     /// Derives from the latest load how much of the capacity is used by other things than tasks,
-    /// which are taken to use what they have reserved. Processors count in halves, so that an idle
+    /// which are taken to use what they have reserved. CPUs count in halves, so that an idle
     /// machine has all of them.
     pub(super) fn note_load(&mut self, state: &State) {
         let (Some(load), Some(capacity)) = (self.hello.load, &self.hello.capacity) else { return };

@@ -9,7 +9,7 @@ use reactor::placement::plan;
 
 use super::support::{NOW_MS, apply, cluster, commit, input, node_id, placed};
 
-/// One node with ten processors, and the lock `db` with this size.
+/// One node with ten CPUs, and the lock `db` with this size.
 fn with_lock(size: u64) -> State {
     let mut state = cluster(&[(10_000, 0)]);
     let set = record::SetLock { name: "db".into(), size, ..Default::default() };

@@ -6,14 +6,14 @@ use reactor::placement::{Plan, plan};
 
 use super::support::{NOW_MS, Task, apply, by_node, cluster, commit, input, node_id, submit};
 
-/// Nodes with four processors each, and the submitted tasks.
+/// Nodes with four CPUs each, and the submitted tasks.
 fn world(nodes: usize, tasks: &[Task]) -> State {
     let mut state = cluster(&vec![(4_000, 0); nodes]);
     tasks.iter().for_each(|task| _ = submit(&mut state, NOW_MS, task));
     state
 }
 
-/// How many of `elements` with one processor each go to each node.
+/// How many of `elements` with one CPU each go to each node.
 fn share(nodes: usize, elements: u32, policy: &str) -> Vec<u64> {
     let state = world(nodes, &[Task::of(elements, 1_000, policy)]);
     by_node(&plan(&state, &input(nodes, 0)), nodes, false)

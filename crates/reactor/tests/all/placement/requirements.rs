@@ -8,7 +8,7 @@ use reactor::placement::plan;
 
 use super::support::{NOW_MS, apply, by_node, commit, input, node_id};
 
-/// Three nodes with two processors and a license each. The second and the third have a fast disk.
+/// Three nodes with two CPUs and a license each. The second and the third have a fast disk.
 fn nodes() -> State {
     let mut state = State::new();
     let create = record::CreateCluster { cluster_id: vec![1; 16], incarnation: 1 };

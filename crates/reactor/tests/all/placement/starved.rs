@@ -8,7 +8,7 @@ use reactor::placement::plan;
 
 use super::support::{NOW_MS, Task, apply, cluster, commit, input, submit};
 
-/// Submits one big task during an endless stream of small ones, on nodes with `cpu` processors
+/// Submits one big task during an endless stream of small ones, on nodes with `cpu` CPUs
 /// each. Returns after how many milliseconds the big one has its resources.
 fn big_waits_ms(
     (nodes, cpu, small_ms): (usize, u64, u64),

@@ -20,7 +20,7 @@ pub(crate) struct Task {
 }
 
 impl Task {
-    /// Elements that reserve `cpu` processors each, with a placement as on the command line.
+    /// Elements that reserve `cpu` CPUs each, with a placement as on the command line.
     pub(crate) fn of(elements: u32, cpu: u64, placement: &str) -> Task {
         let placement = Placement::parse(placement).expect("it is a policy");
         Task { elements, cpu, memory: 0, priority: 50, parallel_max: 0, placement }
@@ -42,7 +42,7 @@ pub(crate) fn apply(state: &mut State, time_ms: u64, kind: Kind) -> Vec<Event> {
     state.apply(state.applied() + 1, (0, 0), &batch).events
 }
 
-/// A cluster with one node for each pair of processors and memory.
+/// A cluster with one node for each pair of CPUs and memory.
 pub(crate) fn cluster(nodes: &[(u64, u64)]) -> State {
     let mut state = State::new();
     let found = record::CreateCluster { cluster_id: vec![1; 16], incarnation: 1 };

@@ -48,7 +48,7 @@ fn all_tasks_are_examined_and_those_that_may_wait_stay() {
     let state = world(&[&waits[..], &short_ones].concat());
     let plan = plan(&state, &input(2, 0));
     let expected: Vec<(u64, u64)> = (3..=8).map(|run| (run, 1)).collect();
-    assert_eq!(rejected(&plan), expected, "the first of them gets the last free processor");
+    assert_eq!(rejected(&plan), expected, "the first of them gets the last free CPU");
 }
 
 #[test]

@@ -52,7 +52,7 @@ enum Event {
 }
 
 impl World {
-    /// Starts equal nodes with four processors each, and registers them.
+    /// Starts equal nodes with four CPUs each, and registers them.
     pub(crate) fn new(nodes: usize, lasts_us: fn(u32) -> u64, sends_no_offers: bool) -> World {
         let create_cluster = ClusterId::from_bytes(&[7; 16]);
         let control = Control::new(Config {
@@ -96,7 +96,7 @@ impl World {
         self.control.state()
     }
 
-    /// Submits an array of tasks that reserve one processor each.
+    /// Submits an array of tasks that reserve one CPU each.
     pub(crate) fn submit(&mut self, elements: u32, placement: Placement) -> RunId {
         let mut task = TaskSpec::new(vec!["true".into()]);
         task.array = Some(ArraySpec { first: 0, last: elements - 1, step: 1, parallel_max: 0 });

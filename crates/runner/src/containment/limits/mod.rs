@@ -72,14 +72,14 @@ impl Limiter {
         limiter
     }
 
-    /// Against other programs, the tasks together count as one process for each processor, as they
+    /// Against other programs, the tasks together count as one process for each CPU, as they
     /// would without a cgroup.
     fn weigh_node(&self) {
-        let processors = std::thread::available_parallelism().map_or(1, |count| count.get() as u64);
+        let cpus = std::thread::available_parallelism().map_or(1, |count| count.get() as u64);
         let nice = rustix::process::getpriority_process(None).ok();
         for cpu in self.hierarchies.iter().filter(|one| one.controller == Controllers::CPU) {
             let (file, weight) =
-                settings::weight_file(settings::weight(processors * 1000, nice), cpu.is_v2);
+                settings::weight_file(settings::weight(cpus * 1000, nice), cpu.is_v2);
             // With the default weight, tasks still run.
             let _ = std::fs::write(cpu.base.join(file), weight);
         }

@@ -5,7 +5,7 @@ use std::os::unix::fs::{FileTypeExt, MetadataExt};
 
 use model::{Controllers, IoLimit, Limits};
 
-/// The period in which a quota of processor time applies, in microseconds: the kernel's default.
+/// The period in which a quota of CPU time applies, in microseconds: the kernel's default.
 const PERIOD_US: u64 = 100_000;
 /// The files of v1 for [`IoLimit::RATES`].
 const IO_FILES: [&str; 4] = [
@@ -19,7 +19,7 @@ const IO_FILES: [&str; 4] = [
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     pub(super) limits: Limits,
-    /// Its share of contended processors, in thousandths of that of one process.
+    /// Its share of contended CPUs, in thousandths of that of one process.
     pub weight: u64,
 }
 
@@ -31,7 +31,7 @@ pub(super) struct Write {
 }
 
 impl Default for Settings {
-    /// Those of a task that reserves one processor.
+    /// Those of a task that reserves one CPU.
     fn default() -> Settings {
         Settings { limits: Limits::default(), weight: 1000 }
     }
@@ -53,7 +53,7 @@ impl Settings {
         Ok(Settings { limits, weight: weight(reserved, nice) })
     }
 
-    /// Whether an attempt needs a cgroup of this controller. Memory is measured, and processors are
+    /// Whether an attempt needs a cgroup of this controller. Memory is measured, and CPUs are
     /// shared by weight, also without a limit.
     pub(super) fn uses(&self, controller: Controllers) -> bool {
         [Controllers::MEMORY, Controllers::CPU].contains(&controller)

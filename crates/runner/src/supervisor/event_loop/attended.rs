@@ -1,8 +1,8 @@
 //! Short tasks: the thread that has started a process waits for its end for a moment.
 //!
 //! Most short tasks end within that time. Their thread then starts the next one at once, on the
-//! processor that has become free. If the ends were left to whichever thread waits for events, it
-//! would first have to wake up, often on another processor.
+//! CPU that has become free. If the ends were left to whichever thread waits for events, it
+//! would first have to wake up, often on another CPU.
 //!
 //! One thread always waits for all other events, so this is only done while as few attempts run as
 //! there are other threads.

@@ -7,7 +7,7 @@ const SMALL_BYTES: u64 = 1 << 20;
 
 #[derive(clap::Args, Debug, Default)]
 pub(super) struct LimitArgs {
-    /// Reserve N processors for each element (default: 1)
+    /// Reserve N CPUs for each element (default: 1)
     #[arg(long, value_name = "N", value_parser = text::parse_cpus, allow_negative_numbers = true)]
     cpus: Option<u64>,
     /// Reserve SIZE of memory for each element: `256MiB` (default: 0)
@@ -24,7 +24,7 @@ pub(super) struct LimitArgs {
     /// Without `--memory`, as much is reserved. See `windlass help limits`.
     #[arg(long, value_name = "SIZE", value_parser = size, hide_short_help = true)]
     memory_max: Option<u64>,
-    /// Slow an element down to N processors
+    /// Slow an element down to N CPUs
     ///
     /// Without `--cpus`, as many are reserved.
     #[arg(long, value_name = "N", value_parser = cpus, hide_short_help = true)]

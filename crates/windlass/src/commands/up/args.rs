@@ -65,7 +65,7 @@ pub(crate) struct Args {
     /// A label that `join` has saved; `--label` overrides it
     #[arg(long = "joined-label", value_name = "KEY=VALUE", hide = true, value_parser = label)]
     joined_labels: Vec<(String, String)>,
-    /// Offer N processors to tasks, or `all` (default)
+    /// Offer N CPUs to tasks, or `all` (default)
     #[arg(long, value_name = "N", value_parser = cpus)]
     cpus: Option<u64>,
     /// Offer SIZE of memory to tasks, or `all` (default)
@@ -97,7 +97,7 @@ pub(crate) struct Args {
     #[cfg(feature = "noop-workers")]
     #[arg(long, value_name = "N", hide = true, default_value_t = 0)]
     noop_workers: u32,
-    /// Processors of each simulated worker
+    /// CPUs of each simulated worker
     #[cfg(feature = "noop-workers")]
     #[arg(long, value_name = "N", hide = true, default_value_t = 64)]
     noop_slots: u32,

@@ -9,7 +9,7 @@ fn parent(node: &Node, flags: &[&str], script: &str) -> crate::node::CommandOutp
 }
 
 #[test]
-fn waiting_parents_do_not_block_their_children_on_one_processor() {
+fn waiting_parents_do_not_block_their_children_on_one_cpu() {
     let node = Home::new().up_as("alpha", "1", &[]);
     let script = "windlass run --children -- windlass run -- echo deep $WINDLASS_INDEX";
     let shown = done(parent(&node, &["--array", "1-3", "--raw"], script));

@@ -201,6 +201,6 @@ fn a_node_reports_the_load_of_its_machine() {
         until(|| node.windlass(&["node", "ls", "--json"]).json()["nodes"][0].get("load").cloned());
     let number = |name: &str| load[name].as_u64().unwrap();
     assert!(number("free_memory_bytes") > 1 << 20 && number("free_disk_bytes") > 1 << 20, "{load}");
-    let processors = rustix::thread::sched_getaffinity(None).unwrap().count();
-    assert_eq!(number("busy_cpu_milli") + number("idle_cpu_milli"), u64::from(processors) * 1000);
+    let cpus = rustix::thread::sched_getaffinity(None).unwrap().count();
+    assert_eq!(number("busy_cpu_milli") + number("idle_cpu_milli"), u64::from(cpus) * 1000);
 }
