@@ -3,7 +3,7 @@
 //! Control parts on a modelled journal, and several workers with modelled supervisors, run in one
 //! thread on virtual time. In the hostile phase everything that can fail does, and invariants are
 //! checked after every step. Some clusters lose part of their journal and continue from a snapshot,
-//! or from what a single control part has. Then the faults stop, and every element of every run
+//! or from what a single control part has. Then the disruptions stop, and every element of every run
 //! must end exactly once.
 //!
 //! The reactors are the real ones. Everything else is a model that follows the wire protocols. The

@@ -19,7 +19,7 @@ fn check(
     held.into_iter().filter_map(Result::ok).collect()
 }
 
-/// Runs fixed worlds, which include all kinds of faults. Every fifth runs twice to check that it is
+/// Runs fixed worlds, which include all kinds of disruptions. Every fifth runs twice to check that it is
 /// reproducible. Anything that breaks this, such as an unspecified order, affects nearly all
 /// worlds.
 fn check_fixed(seeds: impl IntoIterator<Item = u64>) {

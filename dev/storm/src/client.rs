@@ -47,10 +47,10 @@ pub(crate) async fn run_clients(clients: Vec<Client>) -> turmoil::Result {
 impl Client {
     /// Sends random requests in the hostile phase, and queries everything afterwards.
     async fn work(mut self) {
-        while self.shared.phase() < Phase::FaultInjection {
+        while self.shared.phase() < Phase::Disruptions {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-        while self.shared.phase() == Phase::FaultInjection {
+        while self.shared.phase() == Phase::Disruptions {
             let (name, request) = self.draw();
             let host = self.rng.within(1, self.hosts);
             self.request(host, name, request).await;

@@ -14,7 +14,7 @@ mod client;
 mod clock;
 mod command;
 mod disk;
-mod fault_injector;
+mod disruptor;
 mod history;
 mod host;
 mod many_seeds;
@@ -68,9 +68,9 @@ fn one(seed: u64, prints: bool) -> ExitCode {
     }
     match world::run(seed, prints) {
         Ok(Summary { hosts, counts, tally, trace: (trace, lines) }) => {
-            let shared::Counts { messages, leaders, snapshots, faults, crashes } = counts;
+            let shared::Counts { messages, leaders, snapshots, disruptions, crashes } = counts;
             println!(
-                "seed {seed}: {hosts} hosts, {tally}; {faults} faults, {crashes} crashes, {leaders} leaders, {snapshots} snapshots, {messages} messages; trace {trace:016x} of {lines} lines"
+                "seed {seed}: {hosts} hosts, {tally}; {disruptions} disruptions, {crashes} crashes, {leaders} leaders, {snapshots} snapshots, {messages} messages; trace {trace:016x} of {lines} lines"
             );
             ExitCode::SUCCESS
         }

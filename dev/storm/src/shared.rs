@@ -22,12 +22,12 @@ use crate::trace::{Trace, hash_of};
 /// The phase of the run.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Phase {
-    /// The group is formed without any faults.
+    /// The group is formed without any disruptions.
     #[default]
     Forming,
-    /// Faults are injected while clients work.
-    FaultInjection,
-    /// There are no more faults, and clients query everything.
+    /// Disruptions are injected while clients work.
+    Disruptions,
+    /// There are no more disruptions, and clients query everything.
     Healed,
 }
 
@@ -77,7 +77,7 @@ pub(crate) struct Counts {
     /// Leaders that have committed an entry.
     pub(crate) leaders: u64,
     pub(crate) snapshots: u64,
-    pub(crate) faults: u64,
+    pub(crate) disruptions: u64,
     pub(crate) crashes: u64,
 }
 

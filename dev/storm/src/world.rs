@@ -14,7 +14,7 @@ use turmoil::{Builder, Sim};
 use crate::client::{Client, client_machine, run_clients};
 use crate::clock::{EPOCH, set_elapsed};
 use crate::disk::{Storage, enter_own_directory};
-use crate::fault_injector::FaultInjector;
+use crate::disruptor::Disruptor;
 use crate::history::Tally;
 use crate::host::{HostSpec, host_of, job_name, name};
 use crate::rng::{Rng, seed_process};
@@ -25,7 +25,7 @@ use journal::Group;
 const HOSTILE: Duration = Duration::from_secs(20);
 /// How long it may take to form the group.
 const FOUNDED_WITHIN: Duration = Duration::from_secs(30);
-/// How long it may take, after the last fault, until all queries are answered and all hosts have
+/// How long it may take, after the last disruption, until all queries are answered and all hosts have
 /// the same state.
 const HEALED_WITHIN: Duration = Duration::from_secs(120);
 /// The length of a simulation step. Messages are delivered at its start. Most of the running time
@@ -63,20 +63,20 @@ pub(crate) fn run(seed: u64, prints: bool) -> Result<Summary> {
     let specs = specs(seed, &shared)?;
     let hosts = specs.len() as u64;
     let mut sim = build(seed, &specs, &shared);
-    let mut fault_injector = FaultInjector::new(seed, specs.clone(), CLIENT_MACHINES);
+    let mut disruptor = Disruptor::new(seed, specs.clone(), CLIENT_MACHINES);
 
     let founded = || specs.iter().all(is_founded);
     step_until(&mut sim, &shared, FOUNDED_WITHIN, "come together", |_, _| Ok(founded()))?;
-    shared.enter(Phase::FaultInjection);
+    shared.enter(Phase::Disruptions);
     let end = sim.elapsed() + HOSTILE;
     while sim.elapsed() < end {
         step(&mut sim, &shared)?;
-        fault_injector.tick(&mut sim)?;
+        disruptor.tick(&mut sim)?;
     }
-    fault_injector.heal(&mut sim);
+    disruptor.heal(&mut sim);
     shared.enter(Phase::Healed);
     step_until(&mut sim, &shared, HEALED_WITHIN, "heal", |sim, clients_done| {
-        fault_injector.tick_without_faults(sim)?;
+        disruptor.tick_without_disruptions(sim)?;
         Ok(clients_done
             && same_everywhere(&shared, hosts)
             && specs.iter().all(has_one_set_of_voters))
@@ -198,16 +198,16 @@ fn check(shared: &Shared, hosts: u64) -> Result<()> {
         shared.ensure_no_violation().map_err(|violation| anyhow!("{violation}"))?;
     }
     let Some(state) = states.first() else { bail!("no host has a state") };
-    let faults = shared.with_history(|history| {
-        let mut faults = history.faults();
+    let violations = shared.with_history(|history| {
+        let mut violations = history.violations();
         for (run, of) in history.runs() {
-            faults.extend(lost(state, run, of, history.may_be_canceled(of, run)));
+            violations.extend(lost(state, run, of, history.may_be_canceled(of, run)));
         }
-        faults.extend(doubles(state));
-        faults
+        violations.extend(doubles(state));
+        violations
     });
-    if let Some(first) = faults.first() {
-        bail!("{} faults; the first: {first}", faults.len());
+    if let Some(first) = violations.first() {
+        bail!("{} violations; the first: {first}", violations.len());
     }
     Ok(())
 }

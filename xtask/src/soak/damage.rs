@@ -1,4 +1,4 @@
-//! Faults injected during the soak test: the daemon is killed and restarted, and sometimes its supervisor, too.
+//! Disruptions injected during the soak test: the daemon is killed and restarted, and sometimes its supervisor, too.
 //!
 //! Nothing is killed between the first and the last sixth of the time.
 
@@ -28,7 +28,7 @@ impl Damage {
         Damage { length, next: pause(length), kills: 0 }
     }
 
-    /// Injects a fault if one is due, and restarts a daemon that has exited.
+    /// Injects a disruption if one is due, and restarts a daemon that has exited.
     pub(super) fn step(&mut self, node: &mut Node, at: Duration, tally: &Tally) -> Result<()> {
         if !node.daemon.is_running() {
             tally.record_death(node.daemon.log_tail());

@@ -83,7 +83,7 @@ pub(crate) fn run(args: &[String]) -> Result<ExitCode> {
     Ok(if verdict.is_good() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// Submits, reads, injects faults and takes samples until the time is over.
+/// Submits, reads, injects disruptions and takes samples until the time is over.
 fn soak(
     node: &mut Node,
     options: &Options,

@@ -24,7 +24,7 @@ const SHRINK_PAUSE: Duration = Duration::from_millis(2);
 pub(crate) struct Disk {
     simulated: Option<Arc<dyn simulated::Disk>>,
     #[cfg(test)]
-    pub(crate) faults: std::sync::Arc<super::tests::faults::Faults>,
+    pub(crate) disruptions: std::sync::Arc<super::tests::disruptions::Disruptions>,
 }
 
 impl Disk {
@@ -32,7 +32,7 @@ impl Disk {
         Self {
             simulated: Some(disk),
             #[cfg(test)]
-            faults: Arc::default(),
+            disruptions: Arc::default(),
         }
     }
 
@@ -53,7 +53,7 @@ impl Disk {
     /// not advance meanwhile.
     pub(crate) fn waits_for_space(&self) -> bool {
         #[cfg(test)]
-        if !self.faults.room_comes.load(std::sync::atomic::Ordering::SeqCst) {
+        if !self.disruptions.room_comes.load(std::sync::atomic::Ordering::SeqCst) {
             return false;
         }
         self.simulated.is_none()
@@ -66,13 +66,13 @@ impl Disk {
         bytes: &[u8],
         at: u64,
     ) -> Result<(), DiskError> {
-        self.check_faults(Operation::Write)
+        self.check_disruptions(Operation::Write)
             .and_then(|()| file.write_all_at(bytes, at))
             .map_err(DiskError::on("write to", path))
     }
 
     pub(crate) fn sync(&self, file: &File, path: &Path) -> Result<(), DiskError> {
-        self.check_faults(Operation::Sync(file))
+        self.check_disruptions(Operation::Sync(file))
             .and_then(|()| match self.skips_sync() {
                 true => Ok(()),
                 false => file.sync_data(),
@@ -82,7 +82,7 @@ impl Disk {
 
     /// Reserves `len` bytes of disk space for the file.
     pub(crate) fn allocate(&self, file: &File, path: &Path, len: u64) -> Result<(), DiskError> {
-        self.check_faults(Operation::Allocate)
+        self.check_disruptions(Operation::Allocate)
             .and_then(|()| match fallocate(file, FallocateFlags::empty(), 0, len) {
                 // The file system cannot preallocate, so a lack of space shows only when the file is written.
                 Err(rustix::io::Errno::OPNOTSUPP) => file.set_len(len.max(file.metadata()?.len())),
@@ -119,13 +119,13 @@ impl Disk {
             Err(rustix::io::Errno::OPNOTSUPP) => write_zeros(file, from, to),
             done => Ok(done?),
         };
-        let wiped = self.check_faults(Operation::Write).and_then(|()| zero());
+        let wiped = self.check_disruptions(Operation::Write).and_then(|()| zero());
         wiped.map_err(DiskError::on("wipe the tail of", path))
     }
 
     /// Makes created, renamed and deleted names in the directory durable.
     pub(crate) fn sync_dir(&self, dir: &Path) -> Result<(), DiskError> {
-        self.check_faults(Operation::SyncDir(dir))
+        self.check_disruptions(Operation::SyncDir(dir))
             .and_then(|()| match self.skips_sync() {
                 true => Ok(()),
                 false => File::open(dir)?.sync_all(),
@@ -150,7 +150,7 @@ impl Disk {
 
     /// Creates or truncates the file, accessible only to its owner.
     pub(crate) fn create(&self, path: &Path) -> Result<File, DiskError> {
-        self.check_faults(Operation::Create).map_err(DiskError::on("create", path))?;
+        self.check_disruptions(Operation::Create).map_err(DiskError::on("create", path))?;
         create(path)
     }
 
@@ -164,7 +164,7 @@ impl Disk {
             let mut len = file.metadata().map_err(DiskError::on("look at", path))?.len();
             while len > SHRINK_BYTES {
                 len -= SHRINK_BYTES;
-                self.check_faults(Operation::Write)
+                self.check_disruptions(Operation::Write)
                     .and_then(|()| file.set_len(len))
                     .map_err(DiskError::on("shorten", path))?;
                 std::thread::sleep(SHRINK_PAUSE);
@@ -174,14 +174,14 @@ impl Disk {
     }
 
     pub(crate) fn remove(&self, path: &Path) -> Result<(), DiskError> {
-        self.check_faults(Operation::Remove)
+        self.check_disruptions(Operation::Remove)
             .and_then(|()| fs::remove_file(path))
             .map_err(DiskError::on("remove", path))
     }
 
     /// Renames the file, replacing an existing one. Durable after the next sync of the directory.
     pub(crate) fn rename(&self, old: &Path, new: &Path) -> Result<(), DiskError> {
-        self.check_faults(Operation::Write)
+        self.check_disruptions(Operation::Write)
             .and_then(|()| fs::rename(old, new))
             .map_err(DiskError::on("replace", new))
     }
@@ -200,15 +200,15 @@ impl Disk {
     /// Whether syncs are only simulated.
     fn skips_sync(&self) -> bool {
         #[cfg(test)]
-        if self.faults.pretend_sync.load(std::sync::atomic::Ordering::SeqCst) {
+        if self.disruptions.pretend_sync.load(std::sync::atomic::Ordering::SeqCst) {
             return true;
         }
         self.simulated.is_some()
     }
 
-    fn check_faults(&self, operation: Operation<'_>) -> io::Result<()> {
+    fn check_disruptions(&self, operation: Operation<'_>) -> io::Result<()> {
         #[cfg(test)]
-        self.faults.inject(operation)?;
+        self.disruptions.inject(operation)?;
         self.simulated.as_ref().map_or(Ok(()), |disk| disk.before(operation))
     }
 }

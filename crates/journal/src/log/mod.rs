@@ -67,7 +67,7 @@ pub(crate) struct Log {
     thread: Mutex<Option<JoinHandle<()>>>,
     disk: Disk,
     #[cfg(test)]
-    faults: Arc<tests::faults::Faults>,
+    disruptions: Arc<tests::disruptions::Disruptions>,
 }
 
 impl Log {
@@ -80,7 +80,7 @@ impl Log {
         let failure = watch::Sender::new(None);
         let disk = options.disk.clone();
         #[cfg(test)]
-        let faults = options.disk.faults.clone();
+        let disruptions = options.disk.disruptions.clone();
         let disk_full_retry = Arc::new(DiskFullRetry::default());
         let (files, failure_sender) = (recovered.files, failure.clone());
         let writer = writer::Writer::new(
@@ -112,7 +112,7 @@ impl Log {
             thread: Mutex::new(thread),
             disk,
             #[cfg(test)]
-            faults,
+            disruptions,
         })
     }
 
@@ -137,7 +137,10 @@ impl Log {
     /// The queue needs no limit of its own, because openraft runs only one append at a time.
     pub(crate) fn append(&self, entries: Vec<Entry>, done: Callback) {
         #[cfg(test)]
-        assert!(!self.faults.panic_append.load(std::sync::atomic::Ordering::SeqCst), "injected");
+        assert!(
+            !self.disruptions.panic_append.load(std::sync::atomic::Ordering::SeqCst),
+            "injected"
+        );
         let mut memory = self.memory();
         match memory.extend(&entries) {
             Ok(()) => self.send(WriteRequest::Append { entries, done }),

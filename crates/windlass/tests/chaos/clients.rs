@@ -14,7 +14,7 @@ use crate::machine::Machine;
 use crate::user::{Seen, run_random_command};
 use crate::work::{End, Work};
 
-/// Even during the storm a request finds a responding node sooner: most faults last seconds, and the longest a bit more
+/// Even during the storm a request finds a responding node sooner: most disruptions last seconds, and the longest a bit more
 /// than a lease.
 const ANSWERED_TIMEOUT: Duration = Duration::from_secs(180);
 

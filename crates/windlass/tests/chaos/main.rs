@@ -10,8 +10,8 @@
 
 mod client;
 mod clients;
-mod fault;
-mod faults;
+mod disruption;
+mod disruptions;
 mod machine;
 mod network;
 mod output;

@@ -1,8 +1,8 @@
-//! Three control nodes and three workers, one of them behind NAT, under random faults: acknowledged runs are never
+//! Three control nodes and three workers, one of them behind NAT, under random disruptions: acknowledged runs are never
 //! lost, attempts of an element never overlap, and everything reported is true. Artifacts and the ends of output
 //! outlive the machines that had them.
 //!
-//! The seed determines which faults occur where, when and for how long. The timing of the processes still varies, so a
+//! The seed determines which disruptions occur where, when and for how long. The timing of the processes still varies, so a
 //! seed does not reproduce a run exactly.
 
 use std::time::{Duration, Instant};
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use testkit::Rng;
 
 use crate::clients::Clients;
-use crate::faults::Faults;
+use crate::disruptions::Disruptions;
 use crate::machine::Machine;
 use crate::network::Network;
 use crate::task_log::TaskLog;
@@ -34,16 +34,16 @@ fn acknowledged_runs_survive_and_attempts_never_overlap() {
     let network = Network::new();
     let machines = cluster(&network, task_log);
     let clients = Clients::new(&machines, task_log.path());
-    let mut faults = Faults::new(&network, &machines);
+    let mut disruptions = Disruptions::new(&network, &machines);
     let begun = Instant::now();
     clients.during(CLIENTS, &mut rng, |rng| {
-        faults.storm(Duration::from_secs_f64(minutes * 60.0), rng);
+        disruptions.storm(Duration::from_secs_f64(minutes * 60.0), rng);
     });
     let calm = Instant::now();
-    println!("{}", faults.summary());
-    let verdict = Verdict::once_all_ended(&machines, task_log, &faults);
-    assert!(!faults.replaced.is_empty() || minutes < MINUTES, "no machine was replaced");
-    println!("all has ended {:.1} s after the last fault", calm.elapsed().as_secs_f64());
+    println!("{}", disruptions.summary());
+    let verdict = Verdict::once_all_ended(&machines, task_log, &disruptions);
+    assert!(!disruptions.replaced.is_empty() || minutes < MINUTES, "no machine was replaced");
+    println!("all has ended {:.1} s after the last disruption", calm.elapsed().as_secs_f64());
     verdict.assert_no_node_lost();
     let unanswered = clients.unanswered.into_inner();
     let accepted = clients.accepted.into_inner().unwrap();

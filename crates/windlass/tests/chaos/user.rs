@@ -1,4 +1,4 @@
-//! A user who runs commands on the machine of any control node while faults occur.
+//! A user who runs commands on the machine of any control node while disruptions occur.
 
 use testkit::{Rng, text};
 

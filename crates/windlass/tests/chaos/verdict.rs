@@ -9,7 +9,7 @@ use testkit::{Rng, find, find_within};
 
 use crate::client::{Answer, Call};
 use crate::clients::{Accepted, any};
-use crate::faults::Faults;
+use crate::disruptions::Disruptions;
 use crate::machine::{LEASE, Machine};
 use crate::output::Outputs;
 use crate::task_log::{Element, Freeze, LogEntry, TaskLog, overlaps};
@@ -18,7 +18,7 @@ use crate::task_log::{Element, Freeze, LogEntry, TaskLog, overlaps};
 const BY_COMMAND: usize = 40;
 /// How much of the output of an attempt outlives its machine.
 const TAIL_BYTES: usize = 64 << 10;
-/// Counted from the last fault: leases have to expire, and queued runs have to finish.
+/// Counted from the last disruption: leases have to expire, and queued runs have to finish.
 const ENDED_WITHIN: Duration = LEASE.saturating_mul(30);
 
 /// Compares runs with the task log.
@@ -39,7 +39,7 @@ impl<'a> Verdict<'a> {
     pub(crate) fn once_all_ended(
         machines: &'a [Machine],
         task_log: &TaskLog,
-        faults: &'a Faults<'_>,
+        disruptions: &'a Disruptions<'_>,
     ) -> Verdict<'a> {
         let controls: Vec<_> = machines.iter().filter(|machine| machine.is_control()).collect();
         for control in &controls {
@@ -54,7 +54,7 @@ impl<'a> Verdict<'a> {
             });
         }
         let task_log = task_log.read();
-        let (freezes, replaced) = (&faults.freezes, &faults.replaced);
+        let (freezes, replaced) = (&disruptions.freezes, &disruptions.replaced);
         Verdict {
             controls,
             freezes,
@@ -268,7 +268,7 @@ fn epoch(node: &Value) -> (String, u64) {
     (node["name"].as_str().unwrap().to_owned(), node["epoch"].as_u64().unwrap())
 }
 
-/// Retries until there is a response, since all faults are over.
+/// Retries until there is a response, since all disruptions are over.
 fn answer(machine: &Machine, call: &Call<'_>) -> Answer {
     find(|| match call.at(machine)? {
         answer if answer.status == 200 => Ok(answer),

@@ -1,4 +1,4 @@
-//! Injects faults, and ends them.
+//! Injects disruptions, and ends them.
 
 use super::event::{ClientEvent, Event};
 use super::{MS, SECOND, World, note};
@@ -7,7 +7,7 @@ use super::{MS, SECOND, World, note};
 const LAST_STEPS_MAX: u64 = 1_000;
 
 impl World {
-    /// Injects a fault and schedules the next one.
+    /// Injects a disruption and schedules the next one.
     pub(super) fn chaos(&mut self) {
         if !self.hostile {
             return;
@@ -17,18 +17,18 @@ impl World {
         if self.profile.splits {
             if self.rng.chance(900) {
                 self.split();
-                return self.next_fault();
+                return self.next_disruption();
             }
         } else if self.hosts.len() > 1 && self.rng.chance(250) {
             self.cut_hosts();
         }
-        let fault = self.rng.below(32);
-        let fault = if self.profile.isolates_nodes && self.rng.chance(700) {
-            27 + fault % 5
+        let disruption = self.rng.below(32);
+        let disruption = if self.profile.isolates_nodes && self.rng.chance(700) {
+            27 + disruption % 5
         } else {
-            fault
+            disruption
         };
-        match fault {
+        match disruption {
             19 if self.nodes[node].is_processor => self.crash_daemon(node),
             0..3 => self.crash_control(host, 0),
             3..7 => self.crash_daemon(node),
@@ -63,10 +63,10 @@ impl World {
                 self.crash_daemon(node);
             }
         }
-        self.next_fault();
+        self.next_disruption();
     }
 
-    fn next_fault(&mut self) {
+    fn next_disruption(&mut self) {
         let delay = self.rng.skewed(MS, 4 * self.profile.chaos_every_us);
         self.after(delay, Event::Chaos);
     }
@@ -160,7 +160,7 @@ impl World {
         note!(self, "journal: the leader changes, nothing more for {} ms", delay / MS);
     }
 
-    /// In some worlds the last fault is a change of leader while a report is in flight. No later
+    /// In some worlds the last disruption is a change of leader while a report is in flight. No later
     /// event can make up for a report that is lost this way.
     pub(super) fn change_leader_last(&mut self) -> Result<(), String> {
         if !self.rng.chance(300) {
@@ -176,10 +176,10 @@ impl World {
         Ok(())
     }
 
-    /// Ends all faults. Sessions are reliable streams again, and endless tasks are cancelled.
+    /// Ends all disruptions. Sessions are reliable streams again, and endless tasks are cancelled.
     pub(super) fn heal(&mut self) {
         self.hostile = false;
-        note!(self, "no more faults");
+        note!(self, "no more disruptions");
         self.heal_partition();
         self.all_join_again();
         let muted = self.muted_links();

@@ -18,7 +18,7 @@ pub(super) const HOUR_MS: i64 = 3_600_000;
 const STEP_MS: u64 = 2_000;
 /// The most suspends in one world, so that idempotency keys do not expire.
 const SUSPENDS_MAX: u32 = 4;
-/// The longest delay of a timer without faults.
+/// The longest delay of a timer without disruptions.
 const LATE_US_MAX: u64 = 30 * SECOND;
 /// The rounding error of two stamps.
 const ROUNDING_MS: u64 = 3;
@@ -227,7 +227,7 @@ impl World {
         stamp_ms
     }
 
-    /// Checks that due timers fire after the faults have ended, even if nothing else happens.
+    /// Checks that due timers fire after the disruptions have ended, even if nothing else happens.
     pub(super) fn check_timers(&mut self) {
         let due = self.oracle.state.timers().next_timer_ms();
         if due.is_none_or(|due_ms| due_ms > self.clock.stamp_ms(self.now_us)) {

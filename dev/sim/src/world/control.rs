@@ -147,7 +147,7 @@ impl World {
         if plan != reactor::placement::plan(state, placement_input) {
             self.broken("a plan depends on the plans before it".to_owned());
         }
-        if let Some(what) = plan_checks::fault(state, placement_input, &plan) {
+        if let Some(what) = plan_checks::violation(state, placement_input, &plan) {
             self.broken(what);
         }
         plan

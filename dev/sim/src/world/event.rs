@@ -186,7 +186,7 @@ pub(super) enum ClientEvent {
     },
     /// The connection was closed before an answer arrived.
     Lost(RequestId),
-    /// Cancels endless tasks after the faults have ended.
+    /// Cancels endless tasks after the disruptions have ended.
     Sweep,
 }
 

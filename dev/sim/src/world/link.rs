@@ -2,7 +2,7 @@
 //!
 //! A session is a reliable stream until it breaks. Then the messages in flight are lost, and each
 //! side notices at a different time. In some worlds, sessions also lose, duplicate and reorder
-//! single messages, and are replaced when the faults end.
+//! single messages, and are replaced when the disruptions end.
 
 use std::collections::BTreeMap;
 

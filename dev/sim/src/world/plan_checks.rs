@@ -18,7 +18,7 @@ type Takers = BTreeMap<NodeId, bool>;
 const STARVED_AFTER_MS: u64 = 10_000;
 
 /// Returns a description if a plan is wrong.
-pub(super) fn fault(state: &State, input: &PlacementInput, plan: &Plan) -> Option<String> {
+pub(super) fn violation(state: &State, input: &PlacementInput, plan: &Plan) -> Option<String> {
     let takers = takers(state, input);
     let mut allocated: BTreeMap<NodeId, Resources> = BTreeMap::new();
     for place in &plan.places {

@@ -1,4 +1,4 @@
-//! The profile of a world: which faults occur and how often. Each seed has its own, so that some
+//! The profile of a world: which disruptions occur and how often. Each seed has its own, so that some
 //! worlds fail constantly, while others run long enough for rare sequences of events.
 
 use super::{MS, SECOND};
@@ -13,15 +13,15 @@ pub(super) struct Profile {
     pub(super) nodes: usize,
     /// Sessions lose, duplicate and reorder single messages.
     pub(super) loses_messages: bool,
-    /// Sessions are replaced when the faults end. Always the case if messages are lost.
+    /// Sessions are replaced when the disruptions end. Always the case if messages are lost.
     pub(super) reopen: bool,
     /// The lease of nodes.
     pub(super) lease_ms: u64,
     /// The first node runs the only voter, so it has no lease.
     pub(super) sole_voter: bool,
-    /// Most faults cut off nodes, and control parts rarely crash, so that leases expire.
+    /// Most disruptions cut off nodes, and control parts rarely crash, so that leases expire.
     pub(super) isolates_nodes: bool,
-    /// The mean time between two faults.
+    /// The mean time between two disruptions.
     pub(super) chaos_every_us: u64,
     /// The mean time between two actions of clients.
     pub(super) act_every_us: u64,
@@ -49,7 +49,7 @@ pub(super) struct Profile {
     pub(super) slow: bool,
     /// Ends with a steady stream of small tasks and one big task.
     pub(super) stream: bool,
-    /// Most faults isolate the leader together with some of the nodes.
+    /// Most disruptions isolate the leader together with some of the nodes.
     pub(super) splits: bool,
     /// There are control parts of two versions.
     pub(super) upgrades: bool,
@@ -65,7 +65,7 @@ pub(super) struct Profile {
 
 impl Profile {
     pub(super) fn draw(rng: &mut Rng) -> Profile {
-        let mut profile = Profile::draw_faults(rng);
+        let mut profile = Profile::draw_disruptions(rng);
         // Drawn from a copy of the generator, so that it does not change the other parameters of
         // existing seeds.
         let mut copy = rng.clone();
@@ -106,7 +106,7 @@ impl Profile {
         self.act_every_us = 500 * MS;
     }
 
-    fn draw_faults(rng: &mut Rng) -> Profile {
+    fn draw_disruptions(rng: &mut Rng) -> Profile {
         let mut of = |choices: &[u64]| *rng.pick(choices).expect("there are choices");
         let loses_messages = of(&[0, 0, 1]) == 1;
         let isolates_nodes = of(&[0, 0, 1]) == 1;

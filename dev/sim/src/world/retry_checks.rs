@@ -88,24 +88,25 @@ impl Oracle {
         let stopping = run.is_stopping(element, now);
         let tries = self.tries.entry(element).or_default();
         let again = may_be_tried_again(spec, *tries, outcome) && !stopping;
-        let fault = || Some(format!("{attempt} ended as {outcome:?}, now {state:?}, {tries:?}"));
+        let violation =
+            || Some(format!("{attempt} ended as {outcome:?}, now {state:?}, {tries:?}"));
         let Some(state) = *state else {
             if !again {
-                return fault();
+                return violation();
             }
             tries.count(spec, outcome, now);
             return None;
         };
         if again {
-            return fault();
+            return violation();
         }
         if state == TaskState::Succeeded
             && outcome.state(&spec.success_codes) != Some(TaskState::Succeeded)
         {
-            return fault();
+            return violation();
         }
         if state == TaskState::Canceled && !stopping {
-            return fault();
+            return violation();
         }
         self.note_failed(element.run, element.task, state, 1);
         None

@@ -1,6 +1,6 @@
 //! Splits the cluster in two parts: the leader with some of the nodes, and everything else.
 //!
-//! Only in this situation does a deposed leader keep workers that reach no other host. Other faults
+//! Only in this situation does a deposed leader keep workers that reach no other host. Other disruptions
 //! would end it before a lease expires, so some worlds have only this one.
 
 use std::collections::BTreeSet;

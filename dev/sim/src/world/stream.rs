@@ -1,4 +1,4 @@
-//! A steady stream of small tasks without any faults, and one task that needs a whole node. It must
+//! A steady stream of small tasks without any disruptions, and one task that needs a whole node. It must
 //! not have to wait for the stream to end.
 
 use model::{ArraySpec, JobSpec, Policy, Resources, TaskSpec};

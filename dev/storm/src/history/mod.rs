@@ -93,24 +93,24 @@ impl History {
     }
 
     /// Replies that no correct cluster can give.
-    pub(crate) fn faults(&self) -> Vec<String> {
-        let mut faults = Vec::new();
+    pub(crate) fn violations(&self) -> Vec<String> {
+        let mut violations = Vec::new();
         let mut names = BTreeMap::new();
         for (run, name) in self.runs() {
             let first = *names.entry(run).or_insert(name);
             if first != name {
-                faults.push(format!("run {run} belongs to both job {first} and job {name}"));
+                violations.push(format!("run {run} belongs to both job {first} and job {name}"));
             }
         }
         for (name, events) in &self.names {
             if !is_linearizable(events) {
                 let lines: Vec<String> = events.iter().map(Event::line).collect();
                 let lines = lines.join("\n  ");
-                faults
+                violations
                     .push(format!("the replies about job {name} are not linearizable:\n  {lines}"));
             }
         }
-        faults
+        violations
     }
 }
 

@@ -14,13 +14,13 @@ const GOES_ON: Reply = Reply::Run { run: 7, status: Status::GoesOn };
 const ENDED: Reply = Reply::Run { run: 7, status: Status::Ended };
 
 /// Checks a history without concurrent requests.
-fn faults(steps: &[(Request, Reply)]) -> usize {
+fn violations(steps: &[(Request, Reply)]) -> usize {
     let mut history = History::default();
     for (request, reply) in steps {
         let open_request = history.record_request(1, *request);
         history.record_reply(open_request, *reply);
     }
-    history.faults().len()
+    history.violations().len()
 }
 
 #[test]
@@ -37,26 +37,33 @@ fn a_run_exists_until_it_is_canceled() {
         (CANCEL, Reply::HadEnded),
         (SUBMIT, AGAIN),
     ];
-    assert_eq!(faults(&all), 0);
-    assert_eq!(faults(&[(SUBMIT, FIRST), (NAMED, Reply::NotThere)]), 1, "a stale reply");
-    assert_eq!(faults(&[(SUBMIT, FIRST), (STATUS, Reply::NotThere)]), 1, "it is lost");
-    assert_eq!(faults(&[(SUBMIT, FIRST), (CANCEL, Reply::Canceled), (STATUS, GOES_ON)]), 1);
-    assert_eq!(faults(&[(SUBMIT, FIRST), (CANCEL, Reply::Canceled), (STATUS, Reply::NotThere)]), 1);
-    assert_eq!(faults(&[(SUBMIT, FIRST), (SUBMIT, FIRST)]), 1, "a key makes one run");
-    assert_eq!(faults(&[(SUBMIT, FIRST), (STATUS, ENDED)]), 1, "it was not canceled");
+    assert_eq!(violations(&all), 0);
+    assert_eq!(violations(&[(SUBMIT, FIRST), (NAMED, Reply::NotThere)]), 1, "a stale reply");
+    assert_eq!(violations(&[(SUBMIT, FIRST), (STATUS, Reply::NotThere)]), 1, "it is lost");
+    assert_eq!(violations(&[(SUBMIT, FIRST), (CANCEL, Reply::Canceled), (STATUS, GOES_ON)]), 1);
+    assert_eq!(
+        violations(&[(SUBMIT, FIRST), (CANCEL, Reply::Canceled), (STATUS, Reply::NotThere)]),
+        1
+    );
+    assert_eq!(violations(&[(SUBMIT, FIRST), (SUBMIT, FIRST)]), 1, "a key makes one run");
+    assert_eq!(violations(&[(SUBMIT, FIRST), (STATUS, ENDED)]), 1, "it was not canceled");
     let twice = [(SUBMIT, FIRST), (CANCEL, Reply::Canceled), (CANCEL, Reply::Canceled)];
-    assert_eq!(faults(&twice), 1, "it ends once");
+    assert_eq!(violations(&twice), 1, "it ends once");
 }
 
 #[test]
 fn an_open_request_may_take_effect_at_any_time_or_never() {
     let (there, none) = ((NAMED, GOES_ON), (NAMED, Reply::NotThere));
-    assert_eq!(faults(&[(SUBMIT, OPEN), none, there]), 0);
-    assert_eq!(faults(&[(SUBMIT, OPEN), none, none]), 0);
-    assert_eq!(faults(&[(SUBMIT, OPEN), there, none]), 1);
+    assert_eq!(violations(&[(SUBMIT, OPEN), none, there]), 0);
+    assert_eq!(violations(&[(SUBMIT, OPEN), none, none]), 0);
+    assert_eq!(violations(&[(SUBMIT, OPEN), there, none]), 1);
     let canceled = [(SUBMIT, OPEN), there, (CANCEL, OPEN), there, (NAMED, ENDED), (SUBMIT, AGAIN)];
-    assert_eq!(faults(&canceled), 0);
-    assert_eq!(faults(&[(SUBMIT, Reply::NotDone), there]), 1, "a refused request has no effect");
+    assert_eq!(violations(&canceled), 0);
+    assert_eq!(
+        violations(&[(SUBMIT, Reply::NotDone), there]),
+        1,
+        "a refused request has no effect"
+    );
 }
 
 #[test]
@@ -67,7 +74,7 @@ fn concurrent_requests_may_take_effect_in_either_order() {
         let named = history.record_request(1, NAMED);
         history.record_reply(named, reply);
         history.record_reply(submit, FIRST);
-        history.faults().len()
+        history.violations().len()
     };
     assert_eq!(overlap(Reply::NotThere), 0);
     assert_eq!(overlap(GOES_ON), 0);
@@ -81,7 +88,7 @@ fn a_run_number_belongs_to_one_job() {
         let open_request = history.record_request(name, Request::Submit { name });
         history.record_reply(open_request, FIRST);
     }
-    assert_eq!(history.faults().len(), 1);
+    assert_eq!(history.violations().len(), 1);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Completes interrupted changes of the voters, as a node does. In this simulation the fault
+//! Completes interrupted changes of the voters, as a node does. In this simulation the disruption
 //! injector chooses the voters, and it would not complete a change whose leader has crashed.
 
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Crash tests: a script of writes is interrupted at each disk operation in turn. When the log is opened
 //! again, everything acknowledged must be there; unacknowledged writes may or may not be.
 
-use super::faults::SeededRandom;
+use super::disruptions::SeededRandom;
 use super::*;
 
 /// A write to the log.
@@ -105,7 +105,7 @@ fn is_between(found: &Content, acknowledged: &Content, next: &Content) -> bool {
 fn interrupt_everywhere(leave: impl Fn(&Env, u64) -> Env) {
     for operations in 0.. {
         let env = Env::without_sync();
-        env.disk.faults.operations.store(operations, SeqCst);
+        env.disk.disruptions.operations.store(operations, SeqCst);
         let (acknowledged, next) = run(&env);
         check(&leave(&env, operations as u64 + 1), &acknowledged, next.as_ref(), operations);
         if next.is_none() {
@@ -139,7 +139,13 @@ fn process_crashes_lose_nothing_acknowledged() {
 
 pub(crate) fn lose_power(env: &Env, keeps: impl FnMut() -> bool) -> Env {
     let left = Env::without_sync();
-    env.disk.faults.durable.lock().unwrap().lose_power(env.path(), left.path(), keeps).unwrap();
+    env.disk
+        .disruptions
+        .durable
+        .lock()
+        .unwrap()
+        .lose_power(env.path(), left.path(), keeps)
+        .unwrap();
     left
 }
 
@@ -160,9 +166,9 @@ fn crashes_during_recovery_lose_nothing_acknowledged() {
     for again in 0..12 {
         for operations in (again..150).step_by(9) {
             let env = Env::without_sync();
-            env.disk.faults.operations.store(operations, SeqCst);
+            env.disk.disruptions.operations.store(operations, SeqCst);
             let (acknowledged, next) = run(&env);
-            env.disk.faults.operations.store(again, SeqCst);
+            env.disk.disruptions.operations.store(again, SeqCst);
             if let Ok(log) = env.open() {
                 log.close();
             }
@@ -189,9 +195,9 @@ fn missing_last_segment_is_detected_after_power_loss() {
 fn interrupted_opening_loses_nothing() {
     for operations in 0.. {
         let env = Env::crashed(12);
-        env.disk.faults.operations.store(operations, SeqCst);
+        env.disk.disruptions.operations.store(operations, SeqCst);
         let refused = env.open().map(|log| log.close()).is_err();
-        env.disk.faults.operations.store(i64::MAX, SeqCst);
+        env.disk.disruptions.operations.store(i64::MAX, SeqCst);
         assert_eq!(indices(&env.open().unwrap()), Vec::from_iter(0..12), "after {operations}");
         if !refused {
             return;
@@ -204,12 +210,12 @@ fn full_disk_uses_the_spare_segment_then_fails() {
     let env = Env::new();
     let log = env.open().unwrap();
     append(&log, [entry(0)]).unwrap();
-    env.disk.faults.allocate.store(true, SeqCst);
+    env.disk.disruptions.allocate.store(true, SeqCst);
     append(&log, (1..10).map(entry)).unwrap();
     let reason = append(&log, [entry(10)]).unwrap_err();
     assert!(reason.contains("the disk is full") && reason.contains("free space on"), "{reason}");
     log.close();
-    env.disk.faults.allocate.store(false, SeqCst);
+    env.disk.disruptions.allocate.store(false, SeqCst);
     assert_eq!(indices(&env.open().unwrap()), Vec::from_iter(0..10));
 }
 
@@ -217,9 +223,9 @@ fn full_disk_uses_the_spare_segment_then_fails() {
 fn freed_space_is_used_again() {
     let env = Env::new();
     let log = env.open().unwrap();
-    env.disk.faults.allocate.store(true, SeqCst);
+    env.disk.disruptions.allocate.store(true, SeqCst);
     append(&log, (0..10).map(entry)).unwrap();
-    env.disk.faults.allocate.store(false, SeqCst);
+    env.disk.disruptions.allocate.store(false, SeqCst);
     append(&log, (10..30).map(entry)).unwrap();
     assert_eq!(indices(&log), Vec::from_iter(0..30));
 }
@@ -230,7 +236,7 @@ fn log_on_a_full_disk_is_trimmed_using_the_spare_segment() {
     let env = Env::new();
     let log = env.open().unwrap();
     append(&log, (0..17).map(entry)).unwrap();
-    env.disk.faults.full.store(true, SeqCst);
+    env.disk.disruptions.full.store(true, SeqCst);
     purge(&log, 12).unwrap();
     assert_eq!(indices(&log), [13, 14, 15, 16]);
     log.close();
@@ -245,14 +251,14 @@ fn failed_trim_on_a_full_disk_loses_nothing() {
     // After this write there is a spare segment again.
     vote(&log, 1).unwrap();
     // From here on there is neither a spare segment nor space for a new one.
-    env.disk.faults.allocate.store(true, SeqCst);
+    env.disk.disruptions.allocate.store(true, SeqCst);
     append(&log, (17..22).map(entry)).unwrap();
-    env.disk.faults.full.store(true, SeqCst);
+    env.disk.disruptions.full.store(true, SeqCst);
     purge(&log, 12).unwrap();
     assert_eq!(indices(&log), Vec::from_iter(0..22));
     append(&log, [entry(22)]).unwrap();
-    env.disk.faults.full.store(false, SeqCst);
-    env.disk.faults.allocate.store(false, SeqCst);
+    env.disk.disruptions.full.store(false, SeqCst);
+    env.disk.disruptions.allocate.store(false, SeqCst);
     purge(&log, 12).unwrap();
     assert_eq!(indices(&log), Vec::from_iter(13..23));
 }
@@ -283,10 +289,10 @@ fn failed_sync_closes_the_log() {
     let env = Env::new();
     let log = env.open().unwrap();
     append(&log, [entry(0)]).unwrap();
-    env.disk.faults.sync.store(true, SeqCst);
+    env.disk.disruptions.sync.store(true, SeqCst);
     let reason = append(&log, [entry(1)]).unwrap_err();
     assert!(reason.contains("cannot sync"), "{reason}");
-    env.disk.faults.sync.store(false, SeqCst);
+    env.disk.disruptions.sync.store(false, SeqCst);
     assert_eq!(append(&log, [entry(2)]).unwrap_err(), reason, "the disk is not used again");
     assert_eq!(vote(&log, 1).unwrap_err(), reason);
     assert_eq!(log.failure().borrow().clone(), Some(reason));

@@ -10,7 +10,7 @@ use super::*;
 /// A log that waits for space when the disk is full.
 fn patient() -> (Env, Log) {
     let env = Env::new();
-    env.disk.faults.room_comes.store(true, SeqCst);
+    env.disk.disruptions.room_comes.store(true, SeqCst);
     let log = env.open().unwrap();
     append(&log, [entry(0)]).unwrap();
     (env, log)
@@ -18,19 +18,19 @@ fn patient() -> (Env, Log) {
 
 /// Runs `work` while the disk is full, and frees space after it has been rejected for a while.
 fn without_room(env: &Env, work: impl FnOnce() -> Result<(), Arc<str>> + Send) {
-    let faults = &env.disk.faults;
-    faults.no_room.store(true, SeqCst);
+    let disruptions = &env.disk.disruptions;
+    disruptions.no_room.store(true, SeqCst);
     std::thread::scope(|scope| {
         let work = scope.spawn(work);
         until_refused(env);
         assert!(!work.is_finished(), "no answer before the write is on disk");
-        faults.no_room.store(false, SeqCst);
+        disruptions.no_room.store(false, SeqCst);
         work.join().unwrap().unwrap();
     });
 }
 
 fn until_refused(env: &Env) {
-    let refused = || env.disk.faults.refused.load(SeqCst);
+    let refused = || env.disk.disruptions.refused.load(SeqCst);
     let (before, deadline) = (refused(), Instant::now() + Duration::from_secs(60));
     while refused() < before + 2 {
         assert!(Instant::now() < deadline, "the disk is not used again");
@@ -58,14 +58,14 @@ fn requests_wait_for_free_space() {
 #[test]
 fn log_waiting_for_free_space_can_be_closed() {
     let (env, log) = patient();
-    env.disk.faults.no_room.store(true, SeqCst);
+    env.disk.disruptions.no_room.store(true, SeqCst);
     let (sender, receiver) = mpsc::channel();
     log.append(vec![entry(1)], Box::new(move |done| sender.send(done).unwrap()));
     until_refused(&env);
     log.close();
     let reason = receiver.recv().unwrap().unwrap_err();
     assert!(reason.contains("the disk is full"), "{reason}");
-    env.disk.faults.no_room.store(false, SeqCst);
+    env.disk.disruptions.no_room.store(false, SeqCst);
     assert_eq!(indices(&env.open().unwrap()), [0]);
 }
 
@@ -76,7 +76,7 @@ fn log_opens_without_space_for_another_segment() {
     append(&log, (0..3).map(entry)).unwrap();
     log.close();
     std::fs::remove_file(env.path().join("spare.segment")).unwrap();
-    env.disk.faults.allocate.store(true, SeqCst);
+    env.disk.disruptions.allocate.store(true, SeqCst);
     let log = env.open().unwrap();
     append(&log, [entry(3)]).unwrap();
     assert_eq!(indices(&log), [0, 1, 2, 3]);
@@ -86,7 +86,7 @@ fn log_opens_without_space_for_another_segment() {
 #[test]
 fn new_log_without_free_space_is_refused() {
     let env = Env::new();
-    env.disk.faults.allocate.store(true, SeqCst);
+    env.disk.disruptions.allocate.store(true, SeqCst);
     let error = env.open().map(|_| ()).unwrap_err();
     assert!(matches!(error, OpenError::Full { bytes: SEGMENT, .. }), "{error}");
     assert!(error.to_string().contains("free space on the file system of"), "{error}");

@@ -2,7 +2,7 @@
 
 pub(crate) mod crash;
 mod damage;
-pub(crate) mod faults;
+pub(crate) mod disruptions;
 mod full;
 mod segments;
 
@@ -37,7 +37,7 @@ impl Env {
     /// For tests that open a log thousands of times and do not depend on syncing.
     pub(crate) fn without_sync() -> Self {
         let env = Self::new();
-        env.disk.faults.pretend_sync.store(true, SeqCst);
+        env.disk.disruptions.pretend_sync.store(true, SeqCst);
         env
     }
 

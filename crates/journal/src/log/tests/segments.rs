@@ -188,7 +188,7 @@ fn observer_sees_each_sync_before_the_caller() {
         assert!(receiver.try_recv().is_ok(), "the sync was reported before the answer");
         assert!(receiver.try_recv().is_err(), "exactly one sync per append");
     }
-    env.disk.faults.sync.store(true, SeqCst);
+    env.disk.disruptions.sync.store(true, SeqCst);
     append(&log, [entry(3)]).unwrap_err();
     assert!(receiver.try_recv().is_err(), "failed syncs are not reported");
 }

@@ -46,28 +46,28 @@ async fn dies_of_a_proposal(dying: Dying, part: &str) {
 #[tokio::test]
 async fn failed_sync_is_fatal() {
     let dying = Dying::new().await;
-    dying.disk.faults.sync.store(true, SeqCst);
+    dying.disk.disruptions.sync.store(true, SeqCst);
     dies_of_a_proposal(dying, "cannot sync").await;
 }
 
 #[tokio::test]
 async fn failed_write_is_fatal() {
     let dying = Dying::new().await;
-    dying.disk.faults.write.store(true, SeqCst);
+    dying.disk.disruptions.write.store(true, SeqCst);
     dies_of_a_proposal(dying, "cannot write to").await;
 }
 
 #[tokio::test]
 async fn panic_in_the_writer_is_fatal() {
     let dying = Dying::new().await;
-    dying.disk.faults.panic.store(true, SeqCst);
+    dying.disk.disruptions.panic.store(true, SeqCst);
     dies_of_a_proposal(dying, "writer has panicked").await;
 }
 
 #[tokio::test]
 async fn panic_in_the_raft_core_is_fatal() {
     let dying = Dying::new().await;
-    dying.disk.faults.panic_append.store(true, SeqCst);
+    dying.disk.disruptions.panic_append.store(true, SeqCst);
     dies_of_a_proposal(dying, "raft core has panicked").await;
 }
 

@@ -27,7 +27,7 @@ fn stall(disk: &Disk) -> mpsc::Sender<()> {
     let (begin, begun) = mpsc::channel();
     let disk = disk.clone();
     std::thread::spawn(move || {
-        let _stall = disk.faults.stall.lock().unwrap();
+        let _stall = disk.disruptions.stall.lock().unwrap();
         begin.send(()).unwrap();
         ended.recv().unwrap();
     });
@@ -82,13 +82,13 @@ async fn single_failure_only_fails_the_checkpoint() {
     let leader = wait_for_leader(&journal).await;
     let upto = journal.propose(leader, record(1)).await.unwrap();
     for operation in 0.. {
-        disk.faults.once.store(operation, SeqCst);
+        disk.disruptions.once.store(operation, SeqCst);
         let (requested, reason) = match with_timeout(journal.checkpoint(upto, content(upto))).await
         {
             Err(JournalError::Checkpoint { requested, reason }) => (requested, reason),
             Err(error) => panic!("operation {operation} failed: {error}"),
             Ok(()) => {
-                disk.faults.once.store(i64::MAX, SeqCst);
+                disk.disruptions.once.store(i64::MAX, SeqCst);
                 assert!(operation > 8, "create, header, three chunks, footer, sync, rename");
                 break;
             }
@@ -109,14 +109,14 @@ async fn checkpoint_on_a_full_disk_fails_with_a_remedy() {
     let journal = open_on(&disk, config(dir.path())).await;
     let leader = wait_for_leader(&journal).await;
     let upto = journal.propose(leader, record(1)).await.unwrap();
-    disk.faults.full.store(true, SeqCst);
+    disk.disruptions.full.store(true, SeqCst);
     let refused =
         with_timeout(journal.checkpoint(upto, content(upto))).await.unwrap_err().to_string();
     for part in ["the disk is full", "free space on", "goes on with its log"] {
         assert!(refused.contains(part), "`{part}` in: {refused}");
     }
     journal.propose(leader, "and on".into()).await.unwrap();
-    disk.faults.full.store(false, SeqCst);
+    disk.disruptions.full.store(false, SeqCst);
     goes_on(&journal, leader, upto).await;
 }
 

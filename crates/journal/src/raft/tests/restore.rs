@@ -87,9 +87,9 @@ async fn disk_failures_are_reported_at_every_operation() {
     for operations in 0.. {
         let (dir, config) = begins();
         let disk = Disk::default();
-        disk.faults.operations.store(operations, Ordering::SeqCst);
+        disk.disruptions.operations.store(operations, Ordering::SeqCst);
         let made = offline::restore_on(disk.clone(), &config, UPTO, TERM, content(UPTO));
-        let failed = disk.faults.operations.load(Ordering::SeqCst) < 0;
+        let failed = disk.disruptions.operations.load(Ordering::SeqCst) < 0;
         if !failed {
             made.unwrap();
             assert!(operations > 8, "it was interrupted {operations} times");

@@ -1,7 +1,7 @@
 //! Messages are decoded as they were encoded, and invalid ones are refused.
 
 use super::*;
-use crate::log::tests::faults::SeededRandom;
+use crate::log::tests::disruptions::SeededRandom;
 
 fn envelope() -> Envelope {
     let cluster = Cluster { id: u128::MAX - 5, incarnation: 3 };

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::SeqCst;
 
 use super::*;
 use crate::log::tests::crash::lose_power;
-use crate::log::tests::faults::SeededRandom;
+use crate::log::tests::disruptions::SeededRandom;
 use crate::log::tests::{append, copy_dir, entry, purge};
 
 /// A write to the journal.
@@ -109,7 +109,7 @@ fn check(env: &Env, acknowledged: Index, possible: Index, what: &str) -> Option<
 fn interrupt_everywhere(leave: impl Fn(&Env, u64) -> Env) {
     for operations in 0.. {
         let env = Env::without_sync();
-        env.disk.faults.operations.store(operations, SeqCst);
+        env.disk.disruptions.operations.store(operations, SeqCst);
         let (acknowledged, possible, whole) = run(&env);
         let what = format!("after {operations}");
         let left = leave(&env, operations as u64);
@@ -155,13 +155,13 @@ fn single_failures_lose_nothing() {
     let mut failed_snapshots = 0;
     for operation in 0.. {
         let env = Env::without_sync();
-        env.disk.faults.once.store(operation, SeqCst);
+        env.disk.disruptions.once.store(operation, SeqCst);
         let (acknowledged, possible, whole) = run(&env);
         let died = acknowledged < 27;
         failed_snapshots += u64::from(!whole && !died);
-        env.disk.faults.once.store(i64::MAX, SeqCst);
+        env.disk.disruptions.once.store(i64::MAX, SeqCst);
         check(&env, acknowledged, possible, &format!("without operation {operation}"));
-        if env.disk.faults.once.load(SeqCst) > 0 && whole && operation > 250 {
+        if env.disk.disruptions.once.load(SeqCst) > 0 && whole && operation > 250 {
             break;
         }
     }

@@ -1,7 +1,7 @@
 //! Random bytes, and slightly altered valid files, must neither cause a panic nor unbounded memory use.
 
 use crate::fuzz;
-use crate::log::tests::faults::SeededRandom;
+use crate::log::tests::disruptions::SeededRandom;
 use crate::log::tests::{Env, append, entry};
 
 use super::*;

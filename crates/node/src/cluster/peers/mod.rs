@@ -8,17 +8,17 @@
 //!  announce         announces this node to the cluster
 //!  voters           manages the voters, on the leader
 //!  status           the status of the cluster
-//!  fault_tolerance  the failures that the cluster survives
+//!  survival  the failures that the cluster survives
 //! ```
 //!
 //! No node may be admitted before the use of its token is committed.
 
 pub(crate) mod admit;
 pub(crate) mod announce;
-mod fault_tolerance;
 pub(crate) mod member_watcher;
 pub(crate) mod service;
 pub(crate) mod status;
+mod survival;
 pub(crate) mod voters;
 
 pub use admit::NewJoinToken;

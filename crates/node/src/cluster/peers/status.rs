@@ -15,7 +15,7 @@ use tokio::sync::watch;
 use crate::cluster::health::HealthReport;
 use crate::cluster::identity::NodeIdentity;
 use crate::cluster::leader::{LeaderClient, LeaderLocation};
-use crate::cluster::peers::fault_tolerance::Voting;
+use crate::cluster::peers::survival::Voting;
 use crate::cluster::peers::voters;
 use crate::cluster::read::StateReader;
 use crate::cluster::repair::Repair;

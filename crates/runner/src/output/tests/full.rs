@@ -1,20 +1,20 @@
 //! Full disks: earlier output is still shown, and each gap has a single mark.
 
-use super::faults::{marks, write_words_and_wait};
+use super::disruptions::{marks, write_words_and_wait};
 use super::*;
 use crate::output::{Limits, SpaceShortage};
 
 /// The outcome and the chunks of an attempt whose end finds no space.
 fn ended_without_room(
-    disk: &FaultyDisk,
+    disk: &FailingDisk,
     harness: &mut Harness,
     dir: &TempDir,
 ) -> (Outcome, Vec<Chunk>) {
-    disk.set(|faults| faults.write = Some(libc::ENOSPC));
+    disk.set(|disruptions| disruptions.write = Some(libc::ENOSPC));
     write_words_and_wait(harness, 50_000, 40);
     harness.end(attempt(0));
     let outcome = harness.wait_ended(attempt(0));
-    disk.set(|faults| faults.write = None);
+    disk.set(|disruptions| disruptions.write = None);
     let chunks = read(&Store::open(dir.path()), attempt(0), &outcome);
     (outcome, chunks)
 }
@@ -27,7 +27,7 @@ fn kept(chunks: &[Chunk]) -> u64 {
 fn output_is_found_although_its_end_was_not_written() {
     for count in [20, 500, 2000] {
         let dir = TempDir::new().unwrap();
-        let disk = FaultyDisk::default();
+        let disk = FailingDisk::default();
         let mut harness = Harness::on(small_config(&dir), Box::new(disk.clone()));
         harness.write_words(attempt(1), Stream::Stdout, 1, 50);
         write_words_and_wait(&mut harness, 0, count);
@@ -46,10 +46,10 @@ fn output_is_found_although_its_end_was_not_written() {
 #[test]
 fn half_a_frame_before_an_empty_file_is_not_reported_as_damage() {
     let dir = TempDir::new().unwrap();
-    let disk = FaultyDisk::default();
+    let disk = FailingDisk::default();
     let mut harness = Harness::on(small_config(&dir), Box::new(disk.clone()));
     write_words_and_wait(&mut harness, 0, 600);
-    disk.set(|faults| (faults.room, faults.truncate) = (Some(100), Some(libc::EIO)));
+    disk.set(|disruptions| (disruptions.room, disruptions.truncate) = (Some(100), Some(libc::EIO)));
     write_words_and_wait(&mut harness, 20_000, 40);
     let (_, chunks) = ended_without_room(&disk, &mut harness, &dir);
     assert_eq!(marks(&chunks), [""; 0]);
@@ -59,7 +59,7 @@ fn half_a_frame_before_an_empty_file_is_not_reported_as_damage() {
 #[test]
 fn output_without_a_list_is_found_by_the_time_of_its_end() {
     let dir = TempDir::new().unwrap();
-    let disk = FaultyDisk::default();
+    let disk = FailingDisk::default();
     let mut harness = Harness::on(small_config(&dir), Box::new(disk.clone()));
     write_words_and_wait(&mut harness, 0, 700);
     let (_, chunks) = ended_without_room(&disk, &mut harness, &dir);
@@ -80,15 +80,15 @@ fn output_without_a_list_is_found_by_the_time_of_its_end() {
 #[test]
 fn repeated_losses_on_a_full_disk_have_a_single_mark() {
     let dir = TempDir::new().unwrap();
-    let disk = FaultyDisk::default();
+    let disk = FailingDisk::default();
     let mut harness = Harness::on(small_config(&dir), Box::new(disk.clone()));
     write_words_and_wait(&mut harness, 0, 5);
     for round in 1..20 {
         // Space for a mark, but not for the output after it.
-        disk.set(|faults| faults.room = Some(200));
+        disk.set(|disruptions| disruptions.room = Some(200));
         write_words_and_wait(&mut harness, round * 50_000, 40);
     }
-    disk.set(|faults| faults.room = None);
+    disk.set(|disruptions| disruptions.room = None);
     write_words_and_wait(&mut harness, 1_000_000, 1);
     harness.end(attempt(0));
     let outcome = harness.wait_ended(attempt(0));
@@ -107,11 +107,11 @@ fn left(bytes: u64) -> Option<DiskSpace> {
 #[test]
 fn output_stops_before_it_uses_the_nodes_reserve() {
     let dir = TempDir::new().unwrap();
-    let disk = FaultyDisk::default();
+    let disk = FailingDisk::default();
     let mut harness = Harness::on(small_config(&dir), Box::new(disk.clone()));
     write_words_and_wait(&mut harness, 0, 10);
     let none = left(0).map(|space| DiskSpace { free: space.free - 1, ..space });
-    disk.set(|faults| faults.space = none);
+    disk.set(|disruptions| disruptions.space = none);
     (1..5).for_each(|round| write_words_and_wait(&mut harness, round * 50_000, 600));
     harness.write_words(attempt(1), Stream::Stdout, 300_000, 5);
     harness.end(attempt(1));
@@ -119,7 +119,7 @@ fn output_stops_before_it_uses_the_nodes_reserve() {
     let found = Store::open(dir.path()).recover(&[attempt(1)].into());
     assert_eq!(found[&attempt(1)], refused, "there is room for an end");
     assert_eq!(refused.output_dropped_bytes, 40);
-    disk.set(|faults| faults.space = left(1 << 20));
+    disk.set(|disruptions| disruptions.space = left(1 << 20));
     write_words_and_wait(&mut harness, 400_000, 10);
     harness.end(attempt(0));
     let outcome = harness.wait_ended(attempt(0));
@@ -131,11 +131,11 @@ fn output_stops_before_it_uses_the_nodes_reserve() {
 #[test]
 fn with_little_space_an_attempt_drops_its_older_output() {
     let dir = TempDir::new().unwrap();
-    let disk = FaultyDisk::default();
+    let disk = FailingDisk::default();
     let mut harness = Harness::on(small_config(&dir), Box::new(disk.clone()));
     let space = left(0).unwrap();
     let little = DiskSpace { free: space.own_floor() + 4000, ..space };
-    disk.set(|faults| faults.space = Some(little));
+    disk.set(|disruptions| disruptions.space = Some(little));
     (0..30).for_each(|round| write_words_and_wait(&mut harness, round * 50_000, 500));
     harness.end(attempt(0));
     let outcome = harness.wait_ended(attempt(0));
@@ -146,7 +146,7 @@ fn with_little_space_an_attempt_drops_its_older_output() {
     assert!((4096 + 4000..4096 + 2 * 8192).contains(&kept), "{kept}");
     assert_eq!(chunks.last().unwrap().data.last_chunk(), Some(&(30 * 4000 - 8u64).to_le_bytes()));
     // With even less space, only attempts with little output may write.
-    disk.set(|faults| faults.space = left(1));
+    disk.set(|disruptions| disruptions.space = left(1));
     (1..3).for_each(|index| {
         harness.write_words(attempt(index), Stream::Stdout, 1, 100 * u64::from(index).pow(4))
     });

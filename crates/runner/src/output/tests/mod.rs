@@ -4,7 +4,7 @@
 //! output, so [`check_account`] can tell for every chunk whether it is in the right place.
 
 mod damage;
-mod faults;
+mod disruptions;
 mod full;
 mod fuzzed;
 mod limits;
@@ -195,10 +195,10 @@ fn marked(mark: &str) -> Option<(f64, f64)> {
 
 /// A disk that fails on request.
 #[derive(Clone, Default)]
-struct FaultyDisk(Arc<(Mutex<Faults>, Condvar)>);
+struct FailingDisk(Arc<(Mutex<Disruptions>, Condvar)>);
 
 #[derive(Clone, Default)]
-struct Faults {
+struct Disruptions {
     /// Writes block.
     stalled: bool,
     /// A write is blocked.
@@ -221,21 +221,22 @@ struct Faults {
     writes: u64,
 }
 
-impl FaultyDisk {
-    fn set(&self, change: impl FnOnce(&mut Faults)) {
+impl FailingDisk {
+    fn set(&self, change: impl FnOnce(&mut Disruptions)) {
         change(&mut self.0.0.lock().unwrap());
         self.0.1.notify_all();
     }
 
     /// Makes writes block, and waits until one does.
     fn stall(&self, harness: &mut Harness) {
-        self.set(|faults| faults.stalled = true);
+        self.set(|disruptions| disruptions.stalled = true);
         harness.end(attempt(harness.stalls));
         harness.stalls += 1;
-        let (faults, changed) = &*self.0;
-        let guard = faults.lock().unwrap();
-        let (guard, _) =
-            changed.wait_timeout_while(guard, PATIENCE, |faults| !faults.waiting).unwrap();
+        let (disruptions, changed) = &*self.0;
+        let guard = disruptions.lock().unwrap();
+        let (guard, _) = changed
+            .wait_timeout_while(guard, PATIENCE, |disruptions| !disruptions.waiting)
+            .unwrap();
         assert!(guard.waiting);
     }
 
@@ -248,26 +249,27 @@ fn fail(errno: Option<i32>) -> io::Result<()> {
     errno.map_or(Ok(()), |errno| Err(io::Error::from_raw_os_error(errno)))
 }
 
-impl Disk for FaultyDisk {
+impl Disk for FailingDisk {
     fn open(&self, path: &Path, how: OpenMode) -> io::Result<File> {
         fail(self.0.0.lock().unwrap().open)?;
         RealDisk.open(path, how)
     }
 
     fn write_at(&self, file: &File, bytes: &[u8], offset: u64) -> io::Result<usize> {
-        let mut faults = self.0.0.lock().unwrap();
-        faults.waiting = true;
+        let mut disruptions = self.0.0.lock().unwrap();
+        disruptions.waiting = true;
         self.0.1.notify_all();
-        let mut faults = self.0.1.wait_while(faults, |faults| faults.stalled).unwrap();
-        faults.waiting = false;
-        faults.writes += 1;
-        fail(faults.write)?;
-        if faults.lie {
+        let mut disruptions =
+            self.0.1.wait_while(disruptions, |disruptions| disruptions.stalled).unwrap();
+        disruptions.waiting = false;
+        disruptions.writes += 1;
+        fail(disruptions.write)?;
+        if disruptions.lie {
             RealDisk.write_at(file, bytes, offset)?;
             fail(Some(libc::EIO))?;
         }
-        let mut length = bytes.len().min(faults.piece.unwrap_or(usize::MAX));
-        if let Some(room) = &mut faults.room {
+        let mut length = bytes.len().min(disruptions.piece.unwrap_or(usize::MAX));
+        if let Some(room) = &mut disruptions.room {
             length = length.min(*room as usize);
             *room -= length as u64;
             fail((length == 0).then_some(libc::ENOSPC))?;

@@ -27,16 +27,16 @@ enum Step {
     Heal,
 }
 
-fn step(faults: bool) -> BoxedStrategy<Step> {
+fn step(disruptions: bool) -> BoxedStrategy<Step> {
     let words = (0..5u32, any::<bool>(), prop_oneof![1..20u64, 100..3000u64])
         .prop_map(|(index, stderr, count)| Step::Words { index, stderr, count });
     let end = (0..5u32).prop_map(|index| Step::End { index });
     let good = prop_oneof![8 => words, 1 => end, 2 => Just(Step::Sync)];
-    if !faults {
+    if !disruptions {
         return good.boxed();
     }
     let errno = prop_oneof![Just(libc::EIO), Just(libc::ENOSPC)];
-    let fault = prop_oneof![
+    let disruption = prop_oneof![
         4 => (0..60_000u64).prop_map(Step::Room),
         1 => errno.clone().prop_map(Step::Write),
         1 => errno.clone().prop_map(Step::Open),
@@ -45,13 +45,13 @@ fn step(faults: bool) -> BoxedStrategy<Step> {
         1 => Just(Step::Lie),
         3 => Just(Step::Heal),
     ];
-    prop_oneof![4 => good, 1 => fault].boxed()
+    prop_oneof![4 => good, 1 => disruption].boxed()
 }
 
 /// Performs the steps. An ended attempt is followed by one with an index 10 higher.
 fn play(queue_bytes_max: usize, steps: Vec<Step>) {
     let dir = TempDir::new().unwrap();
-    let disk = FaultyDisk::default();
+    let disk = FailingDisk::default();
     let mut harness =
         Harness::on(Config { queue_bytes_max, ..small_config(&dir) }, Box::new(disk.clone()));
     let mut lives = [0, 1, 2, 3, 4];
@@ -71,18 +71,20 @@ fn play(queue_bytes_max: usize, steps: Vec<Step>) {
                 harness.end(attempt(sync));
                 harness.wait_ended(attempt(sync));
             }
-            Step::Room(bytes) => disk.set(|faults| faults.room = Some(bytes)),
-            Step::Write(errno) => disk.set(|faults| faults.write = Some(errno)),
-            Step::Open(errno) => disk.set(|faults| faults.open = Some(errno)),
+            Step::Room(bytes) => disk.set(|disruptions| disruptions.room = Some(bytes)),
+            Step::Write(errno) => disk.set(|disruptions| disruptions.write = Some(errno)),
+            Step::Open(errno) => disk.set(|disruptions| disruptions.open = Some(errno)),
             // A disk that reports false errors and cannot truncate either may contain ends that
             // were not reported.
-            Step::Truncate(errno) => disk.set(|faults| {
-                faults.truncate = Some(errno);
-                faults.lie = false;
+            Step::Truncate(errno) => disk.set(|disruptions| {
+                disruptions.truncate = Some(errno);
+                disruptions.lie = false;
             }),
-            Step::Piece(bytes) => disk.set(|faults| faults.piece = Some(bytes)),
-            Step::Lie => disk.set(|faults| *faults = Faults { lie: true, ..Faults::default() }),
-            Step::Heal => disk.set(|faults| *faults = Faults::default()),
+            Step::Piece(bytes) => disk.set(|disruptions| disruptions.piece = Some(bytes)),
+            Step::Lie => disk.set(|disruptions| {
+                *disruptions = Disruptions { lie: true, ..Disruptions::default() }
+            }),
+            Step::Heal => disk.set(|disruptions| *disruptions = Disruptions::default()),
         }
     }
     lives.iter().for_each(|index| harness.end(attempt(*index)));

@@ -1,4 +1,4 @@
-//! The disk operations of the writer, as a trait, so that tests can inject faults.
+//! The disk operations of the writer, as a trait, so that tests can inject disruptions.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;

@@ -19,7 +19,7 @@ const SINGLE: &str = "single";
 const POOL: &str = "pool";
 /// The most outages in one world. After each, it takes a while until anything runs again.
 const OUTAGES_MAX: u32 = 3;
-/// How long ticks may stay unrecorded after the faults have ended.
+/// How long ticks may stay unrecorded after the disruptions have ended.
 const LATE_US_MAX: u64 = 60 * SECOND;
 
 #[derive(Debug, Default)]
@@ -29,7 +29,7 @@ pub(super) struct Clients {
     /// The number of definitions so far.
     drawn: u128,
     outages: u32,
-    /// When the faults ended, on the monotonic clock and on the wall clock.
+    /// When the disruptions ended, on the monotonic clock and on the wall clock.
     healed: Option<(u64, u64)>,
 }
 
@@ -194,7 +194,7 @@ impl World {
         self.skip_time(lasts_us);
     }
 
-    /// Removes the jobs once all ticks up to the end of the faults have become due, and makes the
+    /// Removes the jobs once all ticks up to the end of the disruptions have become due, and makes the
     /// locks large enough for every task.
     pub(in crate::world) fn sweep_jobs(&mut self) {
         if !self.has_jobs() {

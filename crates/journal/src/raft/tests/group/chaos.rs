@@ -10,7 +10,7 @@ use splitmix::mix;
 
 use super::*;
 use crate::Delivery;
-use crate::log::tests::faults::SeededRandom;
+use crate::log::tests::disruptions::SeededRandom;
 use crate::simulated::Durable;
 
 const LASTS: Duration = Duration::from_secs(9);
@@ -24,7 +24,7 @@ struct History {
     delivered: Mutex<BTreeMap<Index, (LeaderId, Bytes)>>,
     acknowledged: Mutex<Vec<(Index, LeaderId, Bytes)>>,
     /// Violations that were found.
-    faults: Mutex<Vec<String>>,
+    disruptions: Mutex<Vec<String>>,
 }
 
 impl History {
@@ -33,8 +33,8 @@ impl History {
         let found = (entry.leader, entry.record);
         let first = delivered.entry(entry.index).or_insert_with(|| found.clone());
         if *first != found {
-            let fault = format!("node {node} at {}: {found:?}, not {first:?}", entry.index);
-            self.faults.lock().unwrap().push(fault);
+            let disruption = format!("node {node} at {}: {found:?}, not {first:?}", entry.index);
+            self.disruptions.lock().unwrap().push(disruption);
         }
     }
 }
@@ -63,8 +63,8 @@ impl World {
             tasks: Vec::new(),
         };
         for node in 1..=3 {
-            let faults = &world.group.test_nodes[&node].disk.faults;
-            faults.sync_micros.store(SYNC_MICROS, SeqCst);
+            let disruptions = &world.group.test_nodes[&node].disk.disruptions;
+            disruptions.sync_micros.store(SYNC_MICROS, SeqCst);
             world.publish(node);
         }
         world
@@ -118,7 +118,7 @@ impl World {
             // From now on none of its messages is delivered, and nothing reaches its disk.
             self.running.lock().unwrap().remove(node);
             self.group.net.disconnect(*node);
-            self.group.test_nodes[node].disk.faults.operations.store(0, SeqCst);
+            self.group.test_nodes[node].disk.disruptions.operations.store(0, SeqCst);
         }
         for node in nodes {
             self.take_down(*node).await;
@@ -131,13 +131,13 @@ impl World {
         journal.shutdown().await;
         let left = TempDir::new().unwrap();
         let random = &mut self.random;
-        let durable = test_node.disk.faults.durable.lock().unwrap();
+        let durable = test_node.disk.disruptions.durable.lock().unwrap();
         durable.lose_power(test_node.dir.path(), left.path(), || random.coin()).unwrap();
         drop(durable);
         test_node.disk = Disk::default();
-        test_node.disk.faults.pretend_sync.store(true, SeqCst);
-        test_node.disk.faults.sync_micros.store(SYNC_MICROS, SeqCst);
-        *test_node.disk.faults.durable.lock().unwrap() = Durable::read(left.path()).unwrap();
+        test_node.disk.disruptions.pretend_sync.store(true, SeqCst);
+        test_node.disk.disruptions.sync_micros.store(SYNC_MICROS, SeqCst);
+        *test_node.disk.disruptions.durable.lock().unwrap() = Durable::read(left.path()).unwrap();
         test_node.dir = left;
     }
 
@@ -225,7 +225,7 @@ async fn survives(seed: u64) {
             }
         }
     }
-    assert_eq!(*world.history.faults.lock().unwrap(), Vec::<String>::new());
+    assert_eq!(*world.history.disruptions.lock().unwrap(), Vec::<String>::new());
     let delivered = world.history.delivered.lock().unwrap();
     let acknowledged = world.history.acknowledged.lock().unwrap();
     println!("{strikes} strikes, {} acknowledged, {last} entries", acknowledged.len());

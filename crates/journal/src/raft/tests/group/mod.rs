@@ -92,7 +92,7 @@ impl Group {
     async fn join(&mut self, node: u64, start: Start) {
         let test_node =
             TestNode { dir: TempDir::new().unwrap(), disk: Disk::default(), start, journal: None };
-        test_node.disk.faults.pretend_sync.store(self.pretends, SeqCst);
+        test_node.disk.disruptions.pretend_sync.store(self.pretends, SeqCst);
         self.test_nodes.insert(node, test_node);
         self.start(node).await;
     }

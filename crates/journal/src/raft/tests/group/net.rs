@@ -9,10 +9,10 @@ use bytes::Bytes;
 use tokio::sync::mpsc;
 
 use super::super::*;
-use crate::log::tests::faults::SeededRandom;
+use crate::log::tests::disruptions::SeededRandom;
 use crate::raft::transport::ResponseFuture;
 
-/// The faults that apply to messages.
+/// The disruptions that apply to messages.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct NetworkConditions {
     /// The longest delay, in milliseconds.

@@ -8,8 +8,8 @@ use super::*;
 #[test]
 fn a_stalled_disk_does_not_block_and_the_gap_is_marked() {
     let dir = TempDir::new().unwrap();
-    let disk = FaultyDisk::default();
-    disk.set(|faults| faults.stalled = true);
+    let disk = FailingDisk::default();
+    disk.set(|disruptions| disruptions.stalled = true);
     let config = Config { queue_bytes_max: 64 << 10, own_files: 1000, ..small_config(&dir) };
     let mut harness = Harness::on(config, Box::new(disk.clone()));
     let (tell, told) = mpsc::channel();
@@ -27,7 +27,7 @@ fn a_stalled_disk_does_not_block_and_the_gap_is_marked() {
     let mut harness = thread.join().unwrap();
     harness.poll();
     assert!(harness.ended.is_empty());
-    disk.set(|faults| faults.stalled = false);
+    disk.set(|disruptions| disruptions.stalled = false);
     let outcome = harness.wait_ended(attempt(0));
     harness.wait_ended(attempt(2));
     assert!(outcome.output_dropped_bytes > 15_000_000);
@@ -47,7 +47,7 @@ fn a_stalled_disk_does_not_block_and_the_gap_is_marked() {
 #[test]
 fn kept_bytes_stay_between_the_dropped_ones() {
     let dir = TempDir::new().unwrap();
-    let disk = FaultyDisk::default();
+    let disk = FailingDisk::default();
     let config = Config { queue_bytes_max: 10_000, ..small_config(&dir) };
     let mut harness = Harness::on(config, Box::new(disk.clone()));
     disk.stall(&mut harness);
@@ -57,7 +57,7 @@ fn kept_bytes_stay_between_the_dropped_ones() {
         harness.write_words(attempt(0), Stream::Stdout, 1, 5);
         harness.write_words(attempt(1), Stream::Stdout, 1, 2000);
     }
-    disk.set(|faults| faults.stalled = false);
+    disk.set(|disruptions| disruptions.stalled = false);
     harness.end(attempt(0));
     harness.end(attempt(1));
     let store = Store::open(dir.path());
@@ -73,7 +73,7 @@ fn kept_bytes_stay_between_the_dropped_ones() {
 #[test]
 fn dropped_bytes_are_counted_for_their_attempt() {
     let dir = TempDir::new().unwrap();
-    let disk = FaultyDisk::default();
+    let disk = FailingDisk::default();
     let config = Config { queue_bytes_max: 1000, ..small_config(&dir) };
     let mut harness = Harness::on(config, Box::new(disk.clone()));
     for order in [[0, 1], [1, 0]] {
@@ -81,7 +81,7 @@ fn dropped_bytes_are_counted_for_their_attempt() {
         order.iter().for_each(|index| {
             harness.write_words(attempt(*index), Stream::Stdout, 1, 200 + *index as u64)
         });
-        disk.set(|faults| faults.stalled = false);
+        disk.set(|disruptions| disruptions.stalled = false);
         harness.end(attempt(100 + order[0]));
         harness.wait_ended(attempt(100 + order[0]));
     }
@@ -96,15 +96,15 @@ fn dropped_bytes_are_counted_for_their_attempt() {
 #[test]
 fn adjacent_losses_have_a_single_mark() {
     let dir = TempDir::new().unwrap();
-    let disk = FaultyDisk::default();
+    let disk = FailingDisk::default();
     let config = Config { queue_bytes_max: 2000, ..small_config(&dir) };
     let mut harness = Harness::on(config, Box::new(disk.clone()));
     disk.stall(&mut harness);
     harness.write_words(attempt(0), Stream::Stdout, 1, 50);
     harness.write_words(attempt(0), Stream::Stdout, 1, 1000);
-    disk.set(|faults| (faults.stalled, faults.write) = (false, Some(libc::ENOSPC)));
+    disk.set(|disruptions| (disruptions.stalled, disruptions.write) = (false, Some(libc::ENOSPC)));
     write_words_and_wait(&mut harness, 1, 1);
-    disk.set(|faults| faults.write = None);
+    disk.set(|disruptions| disruptions.write = None);
     write_words_and_wait(&mut harness, 50_000, 2);
     harness.end(attempt(0));
     let outcome = harness.wait_ended(attempt(0));
@@ -117,29 +117,29 @@ fn adjacent_losses_have_a_single_mark() {
 #[test]
 fn a_stalled_disk_does_not_keep_the_process_alive() {
     let dir = TempDir::new().unwrap();
-    let disk = FaultyDisk::default();
-    disk.set(|faults| faults.stalled = true);
+    let disk = FailingDisk::default();
+    disk.set(|disruptions| disruptions.stalled = true);
     let mut harness = Harness::on(small_config(&dir), Box::new(disk.clone()));
     harness.end(attempt(0));
     let begin = Instant::now();
     drop(harness);
     assert!(begin.elapsed() < PATIENCE);
-    disk.set(|faults| faults.stalled = false);
+    disk.set(|disruptions| disruptions.stalled = false);
 }
 
 #[test]
 fn a_full_disk_drops_output_and_takes_it_again_when_there_is_room() {
     let dir = TempDir::new().unwrap();
-    let disk = FaultyDisk::default();
+    let disk = FailingDisk::default();
     let mut harness = Harness::on(small_config(&dir), Box::new(disk.clone()));
     harness.write_words(attempt(0), Stream::Stdout, 1, 10);
     harness.wait("the first words", |harness| harness.told.contains_key(&attempt(0)));
-    disk.set(|faults| faults.room = Some(100));
+    disk.set(|disruptions| disruptions.room = Some(100));
     harness.write_words(attempt(0), Stream::Stdout, 50_000, 50);
     harness.end(attempt(1));
     let silent = harness.wait_ended(attempt(1));
     assert_eq!(silent, done(), "an end is told though the disk has no room for it");
-    disk.set(|faults| faults.room = None);
+    disk.set(|disruptions| disruptions.room = None);
     harness.write_words(attempt(0), Stream::Stdout, 90_000, 10);
     harness.end(attempt(0));
     let outcome = harness.wait_ended(attempt(0));
@@ -153,15 +153,15 @@ fn a_full_disk_drops_output_and_takes_it_again_when_there_is_room() {
 #[test]
 fn an_end_that_cannot_be_written_is_still_reported() {
     let dir = TempDir::new().unwrap();
-    let disk = FaultyDisk::default();
-    disk.set(|faults| faults.write = Some(libc::EIO));
+    let disk = FailingDisk::default();
+    disk.set(|disruptions| disruptions.write = Some(libc::EIO));
     let mut harness = Harness::on(small_config(&dir), Box::new(disk.clone()));
     harness.write_words(attempt(0), Stream::Stdout, 1, 10);
     harness.end(attempt(0));
     let outcome = harness.wait_ended(attempt(0));
     assert_eq!((outcome.output_bytes, outcome.output_dropped_bytes), (80, 80));
     assert_eq!(outcome.output, None);
-    disk.set(|faults| faults.write = None);
+    disk.set(|disruptions| disruptions.write = None);
     harness.write_words(attempt(1), Stream::Stdout, 1, 10);
     harness.end(attempt(1));
     let outcome = harness.wait_ended(attempt(1));
@@ -178,14 +178,14 @@ pub(super) fn marks(chunks: &[Chunk]) -> Vec<&str> {
 #[test]
 fn losses_for_different_reasons_have_separate_marks() {
     let dir = TempDir::new().unwrap();
-    let disk = FaultyDisk::default();
+    let disk = FailingDisk::default();
     let mut harness = Harness::on(small_config(&dir), Box::new(disk.clone()));
-    disk.set(|faults| faults.write = Some(libc::EIO));
+    disk.set(|disruptions| disruptions.write = Some(libc::EIO));
     write_words_and_wait(&mut harness, 0, 35);
     // Space for the mark of that gap, but not for the words after it.
-    disk.set(|faults| (faults.write, faults.room) = (None, Some(200)));
+    disk.set(|disruptions| (disruptions.write, disruptions.room) = (None, Some(200)));
     write_words_and_wait(&mut harness, 50_000, 40);
-    disk.set(|faults| faults.room = None);
+    disk.set(|disruptions| disruptions.room = None);
     write_words_and_wait(&mut harness, 100_000, 1);
     harness.end(attempt(0));
     let outcome = harness.wait_ended(attempt(0));
@@ -200,14 +200,14 @@ fn losses_for_different_reasons_have_separate_marks() {
 #[test]
 fn a_loss_after_rotated_output_has_its_own_mark() {
     let dir = TempDir::new().unwrap();
-    let disk = FaultyDisk::default();
+    let disk = FailingDisk::default();
     let mut harness =
         Harness::on(Config { own_files: 1, ..small_config(&dir) }, Box::new(disk.clone()));
     // The share of 4096 bytes, and one word in the first own file.
     write_words_and_wait(&mut harness, 0, 513);
-    disk.set(|faults| faults.write = Some(libc::EIO));
+    disk.set(|disruptions| disruptions.write = Some(libc::EIO));
     write_words_and_wait(&mut harness, 50_000, 3);
-    disk.set(|faults| faults.write = None);
+    disk.set(|disruptions| disruptions.write = None);
     // The mark for that gap begins the second own file, for which the first is deleted.
     write_words_and_wait(&mut harness, 100_000, 1);
     harness.end(attempt(0));
@@ -232,11 +232,11 @@ pub(super) fn write_words_and_wait(harness: &mut Harness, time_us: u64, count: u
 #[test]
 fn unwritten_output_does_not_count_towards_the_share() {
     let dir = TempDir::new().unwrap();
-    let disk = FaultyDisk::default();
+    let disk = FailingDisk::default();
     let mut harness = Harness::on(small_config(&dir), Box::new(disk.clone()));
-    disk.set(|faults| faults.write = Some(libc::EIO));
+    disk.set(|disruptions| disruptions.write = Some(libc::EIO));
     (0..10).for_each(|round| write_words_and_wait(&mut harness, round, 500));
-    disk.set(|faults| faults.write = None);
+    disk.set(|disruptions| disruptions.write = None);
     write_words_and_wait(&mut harness, 10, 512);
     harness.end(attempt(0));
     let outcome = harness.wait_ended(attempt(0));
@@ -250,16 +250,16 @@ fn unwritten_output_does_not_count_towards_the_share() {
 #[test]
 fn own_files_that_could_not_be_written_replace_no_others() {
     let dir = TempDir::new().unwrap();
-    let disk = FaultyDisk::default();
+    let disk = FailingDisk::default();
     let mut harness = Harness::on(small_config(&dir), Box::new(disk.clone()));
     // The share of 4096 bytes, and one own file.
     write_words_and_wait(&mut harness, 0, 512);
     write_words_and_wait(&mut harness, 1, 500);
     for round in 2..10 {
-        disk.set(|faults| faults.write = Some(libc::EIO));
+        disk.set(|disruptions| disruptions.write = Some(libc::EIO));
         write_words_and_wait(&mut harness, round, 900);
     }
-    disk.set(|faults| faults.write = None);
+    disk.set(|disruptions| disruptions.write = None);
     write_words_and_wait(&mut harness, 10, 900);
     let extents = harness.writer.extents(attempt(0));
     assert!(extents.iter().any(|extent| extent.own_file == 1), "{extents:?}");
@@ -276,14 +276,14 @@ fn own_files_that_could_not_be_written_replace_no_others() {
 #[test]
 fn many_ends_on_a_failing_disk_cause_few_writes() {
     let dir = TempDir::new().unwrap();
-    let disk = FaultyDisk::default();
-    disk.set(|faults| (faults.stalled, faults.write) = (true, Some(libc::EIO)));
+    let disk = FailingDisk::default();
+    disk.set(|disruptions| (disruptions.stalled, disruptions.write) = (true, Some(libc::EIO)));
     let mut harness = Harness::on(small_config(&dir), Box::new(disk.clone()));
     for index in 0..2000 {
         harness.write_words(attempt(index), Stream::Stdout, 1, 1);
         harness.end(attempt(index));
     }
-    disk.set(|faults| faults.stalled = false);
+    disk.set(|disruptions| disruptions.stalled = false);
     harness.wait("all ends", |harness| harness.ended.len() == 2000);
     // Two batches: the items that were there when the thread woke up, and the rest.
     assert!(disk.writes() <= 8, "{} writes", disk.writes());

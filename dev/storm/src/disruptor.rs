@@ -1,4 +1,4 @@
-//! Injects random faults, determined by the seed.
+//! Injects random disruptions, determined by the seed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -31,8 +31,8 @@ enum Direction {
     To,
 }
 
-/// Injects faults into one world.
-pub(crate) struct FaultInjector {
+/// Injects disruptions into one world.
+pub(crate) struct Disruptor {
     rng: Rng,
     specs: Vec<HostSpec>,
     /// The number of client machines.
@@ -47,7 +47,7 @@ pub(crate) struct FaultInjector {
     lossy_pairs: BTreeSet<(u64, u64)>,
 }
 
-impl FaultInjector {
+impl Disruptor {
     pub(crate) fn new(seed: u64, specs: Vec<HostSpec>, client_machines: u64) -> Self {
         let rng = Rng::new(seed, 0xf0f0);
         let (down, next) = (BTreeMap::new(), Duration::ZERO);
@@ -64,7 +64,7 @@ impl FaultInjector {
 
     /// One step of the hostile phase.
     pub(crate) fn tick(&mut self, sim: &mut Sim<'_>) -> Result<()> {
-        self.tick_without_faults(sim)?;
+        self.tick_without_disruptions(sim)?;
         let now = sim.elapsed();
         if now >= self.next {
             self.inject(sim)?;
@@ -73,9 +73,9 @@ impl FaultInjector {
         Ok(())
     }
 
-    /// One step without new faults: hosts restart, and the network heals. This goes on after the
-    /// last fault, because a scheduled power failure may still happen.
-    pub(crate) fn tick_without_faults(&mut self, sim: &mut Sim<'_>) -> Result<()> {
+    /// One step without new disruptions: hosts restart, and the network heals. This goes on after the
+    /// last disruption, because a scheduled power failure may still happen.
+    pub(crate) fn tick_without_disruptions(&mut self, sim: &mut Sim<'_>) -> Result<()> {
         self.bring_up(sim);
         self.take_down_what_lost_its_power(sim)?;
         if self.heals_at.is_some_and(|at| at <= sim.elapsed()) {
@@ -84,7 +84,7 @@ impl FaultInjector {
         Ok(())
     }
 
-    /// Ends all faults and restarts all hosts.
+    /// Ends all disruptions and restarts all hosts.
     pub(crate) fn heal(&mut self, sim: &mut Sim<'_>) {
         self.heal_network(sim);
         sim.set_max_message_latency(Duration::from_millis(CALM_MS));
@@ -93,10 +93,10 @@ impl FaultInjector {
 
     fn inject(&mut self, sim: &mut Sim<'_>) -> Result<()> {
         let shared = self.specs[0].shared.clone();
-        shared.update_counts(|counts| counts.faults += 1);
+        shared.update_counts(|counts| counts.disruptions += 1);
         let host = self.victim();
         let kind = self.rng.below(100);
-        shared.note("world", format_args!("fault {kind} at {}", name(host)));
+        shared.note("world", format_args!("disruption {kind} at {}", name(host)));
         match kind {
             0..10 => self.crash(sim, host, Crash::Power)?,
             10..17 => self.crash(sim, host, Crash::Process)?,

@@ -1,6 +1,6 @@
-//! Injects faults into random machines for random times.
+//! Injects disruptions into random machines for random times.
 //!
-//! Every fault ends, so everything recovers. Simultaneous faults affect different machines. In between, machines
+//! Every disruption ends, so everything recovers. Simultaneous disruptions affect different machines. In between, machines
 //! are lost for good and replaced by empty ones.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,19 +10,19 @@ use std::time::{Duration, Instant};
 use testkit::{Rng, Signal, pause};
 
 use crate::clients::any;
-use crate::fault::Fault;
+use crate::disruption::Disruption;
 use crate::machine::{LEASE, Machine};
 use crate::network::{Network, Wire};
 use crate::task_log::{Freeze, boot_s};
 
-/// The most simultaneous faults.
+/// The most simultaneous disruptions.
 const ACTIVE_MAX: usize = 2;
-/// How long other faults occur before the next machine is replaced.
+/// How long other disruptions occur before the next machine is replaced.
 const REPLACE_INTERVAL: Duration = Duration::from_secs(15);
 
-/// A fault in progress.
+/// A disruption in progress.
 struct Active {
-    fault: Fault,
+    disruption: Disruption,
     /// Indices of the affected machines.
     on: Vec<usize>,
     until: Instant,
@@ -30,13 +30,13 @@ struct Active {
     from_s: f64,
 }
 
-/// Injects faults and ends them.
-pub(crate) struct Faults<'a> {
+/// Injects disruptions and ends them.
+pub(crate) struct Disruptions<'a> {
     network: &'a Network,
     machines: &'a [Machine],
     active: Vec<Active>,
     begun: Instant,
-    counts: BTreeMap<Fault, usize>,
+    counts: BTreeMap<Disruption, usize>,
     pub(crate) freezes: Vec<Freeze>,
     /// The names of the machines that were replaced, in order.
     pub(crate) replaced: Vec<&'static str>,
@@ -44,9 +44,9 @@ pub(crate) struct Faults<'a> {
     restarts: usize,
 }
 
-impl<'a> Faults<'a> {
-    pub(crate) fn new(network: &'a Network, machines: &'a [Machine]) -> Faults<'a> {
-        Faults {
+impl<'a> Disruptions<'a> {
+    pub(crate) fn new(network: &'a Network, machines: &'a [Machine]) -> Disruptions<'a> {
+        Disruptions {
             network,
             machines,
             active: Vec::new(),
@@ -58,7 +58,7 @@ impl<'a> Faults<'a> {
         }
     }
 
-    /// Injects faults for this long, then ends all of them and waits until every daemon serves.
+    /// Injects disruptions for this long, then ends all of them and waits until every daemon serves.
     pub(crate) fn storm(&mut self, length: Duration, rng: &mut Rng) {
         let mut replaced_at = Instant::now();
         while self.begun.elapsed() < length {
@@ -79,13 +79,16 @@ impl<'a> Faults<'a> {
         self.machines.iter().for_each(|machine| _ = machine.ready());
     }
 
-    /// The number of faults by kind.
+    /// The number of disruptions by kind.
     pub(crate) fn summary(&self) -> String {
-        let counts = self.counts.iter().map(|(fault, count)| format!("{count} {fault:?}"));
+        let counts =
+            self.counts.iter().map(|(disruption, count)| format!("{count} {disruption:?}"));
         let counts = counts.collect::<Vec<String>>().join(", ");
         let all: usize = self.counts.values().sum();
         let (restarts, replaced) = (self.restarts, self.replaced.join(" "));
-        format!("{all} faults ({counts}), {restarts} restarts of daemons, replaced: {replaced}")
+        format!(
+            "{all} disruptions ({counts}), {restarts} restarts of daemons, replaced: {replaced}"
+        )
     }
 
     /// Replaces a machine as soon as the cluster promises to survive that: mostly the control nodes, in turn, so
@@ -107,27 +110,27 @@ impl<'a> Faults<'a> {
         self.replaced.push(lost.name);
     }
 
-    /// Injects a random fault, unless no machine is available for it.
+    /// Injects a random disruption, unless no machine is available for it.
     fn inject(&mut self, rng: &mut Rng) {
-        let fault = Fault::any(rng);
+        let disruption = Disruption::any(rng);
         let lease_ms = LEASE.as_millis() as u64;
-        // Some faults are short, others outlast a lease and its margin.
+        // Some disruptions are short, others outlast a lease and its margin.
         let is_long = rng.from(0, 5) < 2;
         let lasts = match is_long {
             true => rng.ms(lease_ms + 2_000, lease_ms * 2),
             false => rng.ms(100, 5_000),
         };
-        let Some(on) = self.targets(fault, is_long, rng) else { return };
+        let Some(on) = self.targets(disruption, is_long, rng) else { return };
         let names: Vec<&str> = on.iter().map(|place| self.machines[*place].name).collect();
         let at_s = self.begun.elapsed().as_secs_f64();
-        println!("{at_s:7.2} {fault:?} {} for {:.1} s", names.join(" "), lasts.as_secs_f64());
-        *self.counts.entry(fault).or_default() += 1;
+        println!("{at_s:7.2} {disruption:?} {} for {:.1} s", names.join(" "), lasts.as_secs_f64());
+        *self.counts.entry(disruption).or_default() += 1;
         let from_s = boot_s();
         let first = &self.machines[on[0]];
         let mut until = Instant::now() + lasts;
-        match fault {
-            Fault::Kill => first.kill(),
-            Fault::Restart => {
+        match disruption {
+            Disruption::Kill => first.kill(),
+            Disruption::Restart => {
                 // A daemon that does not serve yet cannot be stopped cleanly.
                 if first.daemon().read_ready().is_some() {
                     first.end()
@@ -136,32 +139,32 @@ impl<'a> Faults<'a> {
                 }
                 until = Instant::now();
             }
-            Fault::Pause => first.daemon().signal(Signal::STOP),
-            Fault::Freeze => first.freeze(),
-            Fault::PowerOff => first.power_off(),
-            Fault::SupervisorKill => first.daemon().kill_supervisor(),
+            Disruption::Pause => first.daemon().signal(Signal::STOP),
+            Disruption::Freeze => first.freeze(),
+            Disruption::PowerOff => first.power_off(),
+            Disruption::SupervisorKill => first.daemon().kill_supervisor(),
             _ => {}
         }
         let addr = |place: &usize| self.machines[*place].host.addr;
         let all: Vec<Ipv4Addr> = self.machines.iter().map(|machine| machine.host.addr).collect();
-        let wires = fault.wires(&on.iter().map(addr).collect::<Vec<_>>(), &all);
-        self.active.push(Active { fault, on, until, wires, from_s });
+        let wires = disruption.wires(&on.iter().map(addr).collect::<Vec<_>>(), &all);
+        self.active.push(Active { disruption, on, until, wires, from_s });
         self.apply_cuts();
     }
 
-    /// Ends the faults that expire by this time.
+    /// Ends the disruptions that expire by this time.
     fn end_expired(&mut self, by: Instant) {
         let is_over = |active: &mut Active| active.until <= by;
         let over: Vec<Active> = self.active.extract_if(.., is_over).collect();
         for ended in over {
             let first = &self.machines[ended.on[0]];
-            match ended.fault {
-                Fault::Kill | Fault::Restart | Fault::PowerOff => {
+            match ended.disruption {
+                Disruption::Kill | Disruption::Restart | Disruption::PowerOff => {
                     first.start();
                     self.restarts += 1;
                 }
-                Fault::Pause => first.daemon().signal(Signal::CONT),
-                Fault::Freeze => {
+                Disruption::Pause => first.daemon().signal(Signal::CONT),
+                Disruption::Freeze => {
                     first.thaw();
                     let (from_s, to_s) = (ended.from_s, boot_s());
                     self.freezes.push(Freeze { node: first.name, from_s, to_s });
@@ -172,8 +175,8 @@ impl<'a> Faults<'a> {
         self.apply_cuts();
     }
 
-    /// Machines without any other fault; `None` if there are too few.
-    fn targets(&self, fault: Fault, is_long: bool, rng: &mut Rng) -> Option<Vec<usize>> {
+    /// Machines without any other disruption; `None` if there are too few.
+    fn targets(&self, disruption: Disruption, is_long: bool, rng: &mut Rng) -> Option<Vec<usize>> {
         let busy = self.busy();
         let is_control = |place: &usize| self.machines[*place].is_control();
         // Without a majority the cluster makes no progress, so that should be rare and short.
@@ -183,13 +186,15 @@ impl<'a> Faults<'a> {
         let mut free: Vec<usize> = (0..self.machines.len()).filter(is_free).collect();
         let worker = |place: &usize| self.machines[*place].is_worker();
         let mut workers: Vec<usize> = free.iter().copied().filter(worker).collect();
-        Some(match fault {
-            Fault::Freeze | Fault::SupervisorKill => vec![take_random(&mut workers, rng)?],
-            Fault::CutTogether => {
+        Some(match disruption {
+            Disruption::Freeze | Disruption::SupervisorKill => {
+                vec![take_random(&mut workers, rng)?]
+            }
+            Disruption::CutTogether => {
                 let leader = self.leader(&busy).filter(|leader| free.contains(leader))?;
                 vec![leader, take_random(&mut workers, rng)?]
             }
-            Fault::CutPair | Fault::CutOneWay => {
+            Disruption::CutPair | Disruption::CutOneWay => {
                 vec![take_random(&mut free, rng)?, take_random(&mut free, rng)?]
             }
             _ => vec![take_random(&mut free, rng)?],
@@ -200,7 +205,7 @@ impl<'a> Faults<'a> {
         self.active.iter().flat_map(|active| active.on.iter().copied()).collect()
     }
 
-    /// The leader, according to a machine without faults.
+    /// The leader, according to a machine without disruptions.
     fn leader(&self, busy: &BTreeSet<usize>) -> Option<usize> {
         let is_well = |place: &usize| !busy.contains(place) && self.machines[*place].is_control();
         let healthy = (0..self.machines.len()).find(is_well)?;

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use crate::simulated::{Durable, Operation};
 
-/// The faults to inject.
+/// The disruptions to inject.
 #[derive(Debug)]
-pub(crate) struct Faults {
+pub(crate) struct Disruptions {
     pub(crate) write: AtomicBool,
     pub(crate) sync: AtomicBool,
     pub(crate) allocate: AtomicBool,
@@ -37,7 +37,7 @@ pub(crate) struct Faults {
     pub(crate) durable: Mutex<Durable>,
 }
 
-impl Default for Faults {
+impl Default for Disruptions {
     fn default() -> Self {
         Self {
             write: false.into(),
@@ -59,7 +59,7 @@ impl Default for Faults {
     }
 }
 
-impl Faults {
+impl Disruptions {
     pub(crate) fn inject(&self, operation: Operation<'_>) -> io::Result<()> {
         assert!(!self.panic.load(SeqCst), "injected panic");
         if self.operations.fetch_sub(1, SeqCst) <= 0 {
