@@ -23,7 +23,7 @@ pub fn bodies(bytes: &[u8]) {
 mod tests {
     use std::path::Path;
 
-    /// Runs the fuzzer's corpus as a plain test.
+    /// Runs the fuzzer's corpus as an ordinary test.
     #[test]
     fn the_corpus_is_parsed() {
         let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fuzz/corpus/rest_bodies");

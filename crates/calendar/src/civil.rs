@@ -1,6 +1,6 @@
 //! Dates and times as a calendar and a clock on the wall show them, without a time zone.
 //!
-//! Both are plain numbers, days and seconds since 1970-01-01 00:00, so that searching for a time is arithmetic.
+//! Both are ordinary numbers, days and seconds since 1970-01-01 00:00, so that searching for a time is arithmetic.
 
 use std::fmt;
 

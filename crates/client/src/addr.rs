@@ -67,8 +67,8 @@ pub fn normalize(text: &str) -> Result<String, Failure> {
         Some((host, port)) => (host, port.parse().map_err(|_| fault(text))?),
         None => (text, DEFAULT_PORT),
     };
-    let plain = |c: char| c.is_ascii_alphanumeric() || ".-".contains(c);
-    if host.is_empty() || !host.chars().all(plain) {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || ".-".contains(c);
+    if host.is_empty() || !host.chars().all(is_allowed) {
         return Err(fault(text));
     }
     let host = if host.eq_ignore_ascii_case("localhost") { "127.0.0.1" } else { host };

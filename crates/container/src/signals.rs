@@ -38,7 +38,7 @@ impl Signals {
     /// Sends those that have arrived so far to a process that did not exist then.
     pub(crate) fn pass_on(&self, pid: i32) {
         while let Some(signal) = self.next() {
-            // SAFETY: a plain system call.
+            // SAFETY: a simple system call.
             unsafe { libc::kill(pid, signal) };
         }
     }
@@ -79,7 +79,7 @@ pub(crate) fn end_like(ending: &Ending) -> ExitCode {
     if let Ending::Signaled { signal } = *ending {
         let _ =
             rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable);
-        // SAFETY: plain system calls.
+        // SAFETY: simple system calls.
         unsafe {
             libc::signal(signal, libc::SIG_DFL);
             libc::raise(signal);

@@ -1,4 +1,4 @@
-//! The files of the dashboard: plain ES modules in `page`, which are served as they are written.
+//! The files of the dashboard: ordinary ES modules in `page`, which are served as they are written.
 //!
 //! They must never contain anything about a cluster, since they are served without a token.
 

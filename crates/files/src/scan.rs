@@ -27,7 +27,7 @@ use crate::{beneath, parallel};
 /// How many entries a pattern may have to look at.
 const VISITED_MAX: usize = 10 * tree::ENTRIES_MAX;
 
-const NOT_A_FILE: &str = "is neither a plain file nor a directory";
+const NOT_A_FILE: &str = "is neither a regular file nor a directory";
 
 /// A tree whose files are still where they were found.
 #[derive(Debug)]
@@ -182,7 +182,7 @@ fn hash_file(file: File, meta: &std::fs::Metadata, buffer: &mut Vec<u8>) -> std:
     Ok(Entry::File { is_executable: meta.mode() & 0o100 != 0, bytes: meta.len(), chunks })
 }
 
-/// Whether a path matches a text with `*`, `?` or `[`; `None` for a plain path.
+/// Whether a path matches a text with `*`, `?` or `[`; `None` for a path without them.
 pub fn pattern(text: &str) -> Result<Option<GlobMatcher>, Error> {
     let build = || GlobBuilder::new(text).literal_separator(true).build();
     let built = text.contains(['*', '?', '[']).then(build).transpose();
@@ -208,7 +208,7 @@ struct Wanted {
 
 impl Wanted {
     fn new(text: &str) -> Result<Wanted, Error> {
-        let path = model::job::plain_path(text)
+        let path = model::job::normal_path(text)
             .ok_or_else(|| Error::invalid(text.as_bytes(), "leaves the directory"))?;
         Ok(Wanted { pattern: pattern(&path)?, path })
     }

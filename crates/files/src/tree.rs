@@ -35,7 +35,7 @@ const NAME_BYTES_MAX: usize = 255;
 pub enum Entry {
     /// A directory.
     Dir,
-    /// A plain file.
+    /// A regular file.
     File {
         /// Whether it may be executed.
         is_executable: bool,

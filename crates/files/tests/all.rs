@@ -399,7 +399,7 @@ fn an_artifact_that_cannot_travel_does_not_cost_the_others() {
     assert_eq!(kept().left_out.to_string(), links);
     std::os::unix::net::UnixListener::bind(work.path().join("out/c")).unwrap();
     fs::File::create(work.path().join("out/d")).unwrap().set_len(101 << 30).unwrap();
-    let all = format!("{links}; `out/c` is neither a plain file nor a directory; and 1 more");
+    let all = format!("{links}; `out/c` is neither a regular file nor a directory; and 1 more");
     assert_eq!(kept().left_out.to_string(), all);
 
     let (moved, left_out) = kept().stored.tree.extract(b"out", b"").unwrap();

@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_behaves_like_a_plain_set() {
+    fn it_behaves_like_a_naive_set() {
         let (mut ranges, mut model) = (Ranges::default(), BTreeSet::new());
         let mut seed = 7u64;
         for _ in 0..2_000 {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use calendar::{Expression, Zone};
 use model::definition::{CatchUp, CatchUpPolicy, Overlap, escape};
-use model::job::{is_name, is_plain_name};
+use model::job::{is_name, is_simple_name};
 use model::{JobDefinition, JobSpec, OnLost, Pull, ScheduleSpec, TaskSpec, Upload, Volume};
 use timetable::{Timetable, Zones};
 
@@ -183,5 +183,9 @@ pub(crate) fn pull_by_tag(image: &str) -> Pull {
 /// A name for a job that had this name before. It gets the prefix only if it needs one.
 pub(crate) fn kept_name(name: &str, context: &Context<'_>) -> String {
     let name = name_part(name);
-    if is_name(&name) && is_plain_name(&name) { name } else { format!("{}-{name}", context.prefix) }
+    if is_name(&name) && is_simple_name(&name) {
+        name
+    } else {
+        format!("{}-{name}", context.prefix)
+    }
 }

@@ -177,7 +177,7 @@ pub struct Resume {
     pub actor: Option<String>,
 }
 
-/// A processor to add as a node: a plain HTTP service that runs commands.
+/// A processor to add as a node: an HTTP service that runs commands.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct AddNode {

@@ -18,7 +18,7 @@ pub(crate) fn create(state: &mut State, context: &mut Context, spec: JobSpec) ->
     insert(state, context, run.expect("its definition was checked when it was applied"), &encoded)
 }
 
-/// Gives a run the next number. `encoded` is its job, which is all that a plain new run needs.
+/// Gives a run the next number. `encoded` is its job, which is all that an untouched run needs.
 pub(crate) fn insert(state: &mut State, context: &mut Context, run: Run, encoded: &[u8]) -> RunId {
     let id = RunId(state.last_run.0 + 1);
     state.last_run = id;

@@ -97,8 +97,8 @@ fn parse(text: &str) -> Option<Selector> {
 }
 
 fn name(text: &str) -> Option<String> {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
-    (!text.is_empty() && text.chars().all(plain)).then(|| text.to_owned())
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
+    (!text.is_empty() && text.chars().all(is_allowed)).then(|| text.to_owned())
 }
 
 fn parse_indices(list: &str) -> Option<RangeSet> {

@@ -29,7 +29,7 @@ pub(crate) fn limit_arenas() {
 pub(crate) fn heap_usage() -> (u64, u64) {
     #[cfg(target_env = "gnu")]
     {
-        // SAFETY: `mallinfo2` takes no arguments and returns plain integers.
+        // SAFETY: `mallinfo2` takes no arguments and returns ordinary integers.
         let info = unsafe { libc::mallinfo2() };
         ((info.uordblks + info.hblkhd) as u64, info.fordblks as u64)
     }

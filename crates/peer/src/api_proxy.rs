@@ -1,4 +1,4 @@
-//! API requests that a worker node forwards to a control node. They are plain HTTP and are passed on
+//! API requests that a worker node forwards to a control node. They are HTTP and are passed on
 //! unchanged, as are their responses.
 //!
 //! The connection is authenticated by the worker's certificate, but the request may come from anyone. So

@@ -208,7 +208,7 @@ pub struct NodeStatus {
     pub version: String,
     /// How it tracks and kills the processes of a task.
     pub containment: String,
-    /// Where it is, if it is a plain HTTP service.
+    /// Where it is, if it is an HTTP service.
     pub processor: Option<proto::job::Processor>,
     /// The labels.
     pub labels: BTreeMap<String, String>,

@@ -2,7 +2,7 @@
 //!
 //! Two reactors, [`control::Control`] and [`worker::Worker`], take an event and the current time,
 //! update their state, and return effects for the node to perform. This makes the interesting part
-//! of the program testable in plain unit tests, and in a simulation that crashes it a million
+//! of the program testable in ordinary unit tests, and in a simulation that crashes it a million
 //! times.
 //!
 //! This crate must never block, and has no access to clocks, sockets, disks, threads or randomness.

@@ -40,10 +40,10 @@ fn current() -> io::Result<PathBuf> {
 /// Whether the path refers to this directory. Paths with `..` are rejected, because they may lead elsewhere on another
 /// node.
 fn is_name_of(named: &Path, real: &Path) -> bool {
-    let plain = |part| matches!(part, Component::RootDir | Component::Normal(_));
+    let is_allowed = |part| matches!(part, Component::RootDir | Component::Normal(_));
     let id = |path: &Path| fs::metadata(path).ok().map(|meta| (meta.dev(), meta.ino()));
     named.is_absolute()
-        && named.components().all(plain)
+        && named.components().all(is_allowed)
         && id(named).is_some_and(|one| id(real) == Some(one))
 }
 

@@ -1,4 +1,4 @@
-//! Sends plain HTTP requests at a constant rate, even if the node cannot keep up.
+//! Sends HTTP requests at a constant rate, even if the node cannot keep up.
 //!
 //! The time of a request is measured from the moment it was due, not from when it was sent. Requests that are due while
 //! the node stalls therefore count in full. Connections are kept open, with one request in flight on each.

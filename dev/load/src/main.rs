@@ -39,7 +39,7 @@ enum Work {
     Graph(graph::Args),
     /// Make a call that does nothing
     Ping(ping::Args),
-    /// Make requests by plain HTTP at a constant rate
+    /// Make requests by REST at a constant rate
     Http(http::Args),
     /// Run tasks one by one, each when the one before has ended
     Chain(chain::Args),

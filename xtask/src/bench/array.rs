@@ -13,7 +13,7 @@ const COUNT: u32 = 10_000;
 
 /// The pace that Windlass has to reach relative to each contender; `None` if there is no target.
 const CONTAINED_MIN: Option<f64> = Some(0.88);
-const PLAIN_MIN: Option<f64> = Some(0.60);
+const TWO_THREADS_MIN: Option<f64> = Some(0.60);
 
 /// Runs the array alternately with the bare loops.
 pub(super) fn rows(node: &Node, bare_loop: Option<&Path>, rounds: usize) -> Result<Vec<Row>> {
@@ -31,10 +31,10 @@ pub(super) fn rows(node: &Node, bare_loop: Option<&Path>, rounds: usize) -> Resu
         contenders.push(Contender::new("loop, same pipes and containment", run));
         targets.push(CONTAINED_MIN);
     }
-    let plain = || run_well(&mut bare::plain(COUNT)?, "the plain loop");
-    contenders.push(Contender::new("plain loop, 2 threads", plain));
+    let two_threads = || run_well(&mut bare::two_threads(COUNT)?, "the bare loop");
+    contenders.push(Contender::new("bare loop, 2 threads", two_threads));
     contenders.push(Contender::new("xargs -P2", || run_well(&mut bare::xargs(COUNT), "xargs")));
-    targets.extend([PLAIN_MIN, None]);
+    targets.extend([TWO_THREADS_MIN, None]);
 
     let seconds = pairs::in_turn(rounds, &mut contenders)?;
     let others = contenders[1..].iter().zip(&seconds[1..]).zip(targets);
@@ -60,7 +60,7 @@ mod tests {
 
     #[test]
     fn rows_compare_the_pace() {
-        let row = row(&[2.0, 2.0, 2.0], "loop", &[1.0, 1.3, 1.2], PLAIN_MIN);
+        let row = row(&[2.0, 2.0, 2.0], "loop", &[1.0, 1.3, 1.2], TWO_THREADS_MIN);
         assert_eq!((row.ratio, row.met), (Some(0.6), Some(true)));
         assert_eq!(
             (row.windlass.as_str(), row.beside.as_str()),

@@ -1,6 +1,6 @@
 //! The bare loops that Windlass is compared with.
 //!
-//! Two threads start a process, wait for its end, and start the next one. `plain` does nothing else, on the fast path
+//! Two threads start a process, wait for its end, and start the next one. `two_threads` does nothing else, on the fast path
 //! of `posix_spawn`. `contained` adds the same pipes and containment as Windlass; it is a program of the crate
 //! `runner`. Each loop runs in its own process, since spawning gets slower with the memory of the parent.
 
@@ -14,8 +14,8 @@ use crate::{programs, workspace};
 
 const THREADS: usize = 2;
 
-/// The command that runs the plain loop.
-pub(super) fn plain(count: u32) -> Result<Command> {
+/// The command that runs the bare loop.
+pub(super) fn two_threads(count: u32) -> Result<Command> {
     let mut command = Command::new(std::env::current_exe().context("finding the own program")?);
     command.arg("__bare-spawn").arg(count.to_string());
     command.stdin(Stdio::null()).stdout(Stdio::null());
@@ -48,7 +48,7 @@ pub(super) fn build_contained() -> Result<Option<PathBuf>> {
         .map(Some)
 }
 
-/// The plain loop, started as `cargo xtask __bare-spawn COUNT`.
+/// The bare loop, started as `cargo xtask __bare-spawn COUNT`.
 pub(crate) fn child(args: &[String]) -> Result<ExitCode> {
     let [count] = args else { bail!("usage: cargo xtask __bare-spawn COUNT") };
     let count: u32 = count.parse().with_context(|| format!("reading the count `{count}`"))?;

@@ -136,7 +136,7 @@ fn everyday(harness: &Harness, options: &Options) -> Result<Vec<Row>> {
     Ok(rows)
 }
 
-/// The plain loop, run in its own process.
+/// The bare loop, run in its own process.
 pub(crate) use bare::child as bare_spawn_child;
 
 /// Copies the binary like an installation does. A freshly linked file starts a millisecond slower, because it is

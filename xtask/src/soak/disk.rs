@@ -1,4 +1,4 @@
-//! A small disk: a file system in an image file if it can be mounted, otherwise a plain directory.
+//! A small disk: a file system in an image file if it can be mounted, otherwise an ordinary directory.
 //!
 //! A file system in memory is the second choice, because durability costs nothing there.
 
@@ -32,7 +32,7 @@ impl Disk {
     pub(super) fn what(&self) -> String {
         match self.kind {
             Some(kind) => format!("a disk of {} MiB ({kind})", self.mib),
-            None => "a plain directory: no disk can be mounted here, so none fills".to_owned(),
+            None => "an ordinary directory: no disk can be mounted here, so none fills".to_owned(),
         }
     }
 
@@ -90,7 +90,7 @@ mod tests {
         if disk.kind.is_none() {
             testkit::skip("needs root to mount a disk");
         }
-        assert!(disk.what().contains(if disk.kind.is_some() { "16 MiB" } else { "plain" }));
+        assert!(disk.what().contains(if disk.kind.is_some() { "16 MiB" } else { "ordinary" }));
         disk.remove().unwrap();
         assert!(!place.exists());
     }

@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result};
 
 use crate::node::NodeClient;
 
-/// The number of schedules that run a plain task each second. Within ten minutes, their events alone
+/// The number of schedules that run a task each second. Within ten minutes, their events alone
 /// fill the buffer that a node has for events.
 const TICKS_PER_SECOND: usize = 15;
 /// Small enough not to wait for the other work.

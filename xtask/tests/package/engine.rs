@@ -46,7 +46,7 @@ impl Engine {
         let dir = tempfile::tempdir().unwrap();
         let path = |name: &str| dir.path().join(name);
         let log = std::fs::File::create(path("log")).unwrap();
-        // Plain directories for layers, which work on every file system.
+        // Ordinary directories for layers, which work on every file system.
         command.arg("--storage-driver=vfs");
         command.arg("--data-root").arg(path("data")).arg("--exec-root").arg(path("exec"));
         command.arg("--pidfile").arg(path("pid")).arg("--host").arg(host_of(&dir));

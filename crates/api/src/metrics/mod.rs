@@ -3,7 +3,7 @@
 //! The middleware wraps all others, so that denied requests are counted too. Only known routes,
 //! methods and statuses become labels; anything else is `other`.
 
-mod plain;
+mod text_format;
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -27,7 +27,7 @@ use prometheus_client::metrics::histogram::Histogram;
 use crate::caller::Caller;
 use crate::calls::Service;
 use crate::rest::{Problem, choose};
-use plain::{PLAIN, plain};
+use text_format::{MEDIA_TYPE, text_format};
 
 /// The format that Prometheus prefers.
 const TEXT: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -203,7 +203,7 @@ async fn scrape(
     let text =
         text.map_err(|error| Refused::Failed(format!("cannot write the metrics: {error}")))?;
     Ok(match choose(&headers, &FORMS) {
-        Ok("text/plain") => ([(CONTENT_TYPE, PLAIN)], plain(&text)).into_response(),
+        Ok("text/plain") => ([(CONTENT_TYPE, MEDIA_TYPE)], text_format(&text)).into_response(),
         _ => ([(CONTENT_TYPE, TEXT)], text).into_response(),
     })
 }

@@ -98,7 +98,7 @@ impl FormFiles {
     /// Adds a part under its `filename`.
     pub(super) async fn add(&mut self, part: &mut Field<'_>) -> Result<(), Problem> {
         let name = part.file_name().unwrap_or_default();
-        let path = model::job::plain_path(name).unwrap_or_else(|| name.to_owned());
+        let path = model::job::normal_path(name).unwrap_or_else(|| name.to_owned());
         let entry = self.batch.read(part).await?;
         Ok(self
             .tree

@@ -1,6 +1,6 @@
 //! REST under `/v1`: everything that the command line can do, for any program.
 //!
-//! It exists beside gRPC because most programs speak plain HTTP and JSON. Each route converts its
+//! It exists beside gRPC because most programs speak HTTP and JSON. Each route converts its
 //! request to a message and passes it to the same calls that gRPC uses, so the two cannot differ in
 //! behaviour or in the required role.
 //!
@@ -29,9 +29,9 @@ mod logins;
 mod members;
 mod nodes;
 mod output;
-mod plain;
 mod runs;
 mod schedules;
+mod scripts;
 mod secrets;
 mod security;
 mod submit;

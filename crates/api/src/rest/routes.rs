@@ -16,8 +16,8 @@ use super::problem::Problem;
 use super::state::Rest;
 use super::{
     audit, elements, events, fallback, files, graph, hold, job_file, jobs, lists, locks, logins,
-    members, negotiate, nodes, openapi, output, plain, runs, schedules, secrets, security, submit,
-    summary, warnings,
+    members, negotiate, nodes, openapi, output, runs, schedules, scripts, secrets, security,
+    submit, summary, warnings,
 };
 use crate::calls::Service;
 
@@ -122,7 +122,7 @@ pub(crate) fn router(service: Arc<Service>) -> Router {
     let json_routes = json_routes().into_iter().fold(Router::new(), add);
     let json_routes =
         json_routes.method_not_allowed_fallback(method_not_allowed).layer(from_fn(negotiate::json));
-    let other_routes = other_routes().into_iter().chain(plain::routes()).fold(Router::new(), add);
+    let other_routes = other_routes().into_iter().chain(scripts::routes()).fold(Router::new(), add);
     let other_routes = other_routes.method_not_allowed_fallback(method_not_allowed);
     json_routes
         .merge(other_routes)

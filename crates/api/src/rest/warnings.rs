@@ -45,8 +45,8 @@ pub(super) fn warn(request: &Extensions, texts: impl IntoIterator<Item = String>
 
 /// Escapes a warning: header values are limited to visible ASCII, and names can contain anything.
 fn header(text: &str) -> HeaderValue {
-    let plain = |c: char| if c == ' ' { c.to_string() } else { c.escape_default().to_string() };
-    let text: String = text.chars().take(CHARS_MAX).map(plain).collect();
+    let printable = |c: char| if c == ' ' { c.to_string() } else { c.escape_default().to_string() };
+    let text: String = text.chars().take(CHARS_MAX).map(printable).collect();
     HeaderValue::try_from(text).unwrap_or_else(|_| HeaderValue::from_static("a warning"))
 }
 

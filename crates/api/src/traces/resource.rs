@@ -68,7 +68,7 @@ fn attribute(key: &str, value: any_value::Value) -> KeyValue {
 fn pairs(text: &str) -> impl Iterator<Item = (String, String)> {
     let pair = |part: &str| {
         let (key, value) = part.split_once('=')?;
-        let (key, value) = (plain(key.trim())?, plain(value.trim())?);
+        let (key, value) = (decoded(key.trim())?, decoded(value.trim())?);
         (!key.is_empty()).then_some((key, value))
     };
     text.split(',')
@@ -78,7 +78,7 @@ fn pairs(text: &str) -> impl Iterator<Item = (String, String)> {
 }
 
 /// Decodes percent encoding; `None` if it is malformed.
-fn plain(text: &str) -> Option<String> {
+fn decoded(text: &str) -> Option<String> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
     while let [first, more @ ..] = rest {

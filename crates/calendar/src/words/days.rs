@@ -92,19 +92,22 @@ fn of_week(set: &DaysOfWeek, months: &Option<String>) -> String {
         nth.flat_map(|(set, number)| weekdays(*set).map(move |day| format!("the {number} {day}")));
     let last = weekdays(set.last).map(|day| format!("the last {day}"));
     let in_month: Vec<String> = nth.chain(last).collect();
-    let plain: Vec<&str> = weekdays(set.days).collect();
+    let names_of_days: Vec<&str> = weekdays(set.days).collect();
     if in_month.is_empty() {
         let months = months.as_ref().map(|months| format!(" in {months}")).unwrap_or_default();
-        let is_run = WEEKDAYS.windows(plain.len()).any(|days| days == plain);
-        return match plain[..] {
-            [first, _, .., last] if is_run && plain.len() > 2 => {
+        let is_run = WEEKDAYS.windows(names_of_days.len()).any(|days| days == names_of_days);
+        return match names_of_days[..] {
+            [first, _, .., last] if is_run && names_of_days.len() > 2 => {
                 format!(", {first} to {last}{months}")
             }
             _ => {
-                format!(" on {}{months}", list(plain.iter().map(|day| (*day).to_owned()).collect()))
+                format!(
+                    " on {}{months}",
+                    list(names_of_days.iter().map(|day| (*day).to_owned()).collect())
+                )
             }
         };
     }
-    let parts = plain.iter().map(|day| format!("every {day}")).chain(in_month);
+    let parts = names_of_days.iter().map(|day| format!("every {day}")).chain(in_month);
     format!(" on {} of {}", list(parts.collect()), months.as_deref().unwrap_or("the month"))
 }

@@ -59,7 +59,7 @@ impl ConnectionError {
                 Bad::UnknownIssuer => ConnectionError::UnknownAuthority,
                 Bad::NotValidForName => ConnectionError::OtherName(Vec::new()),
                 Bad::NotValidForNameContext { presented, .. } => ConnectionError::OtherName(
-                    presented.iter().map(|name| plain_name(name)).collect(),
+                    presented.iter().map(|name| bare_name(name)).collect(),
                 ),
                 Bad::Expired | Bad::ExpiredContext { .. } => ConnectionError::Expired,
                 Bad::NotValidYet | Bad::NotValidYetContext { .. } => ConnectionError::NotYetValid,
@@ -175,7 +175,7 @@ fn find(error: &(dyn StdError + 'static)) -> Option<ConnectionError> {
 }
 
 /// Converts `DnsName("alpha")` and `IpAddress(10.0.0.5)` to plain names.
-fn plain_name(name: &str) -> String {
+fn bare_name(name: &str) -> String {
     let inner = name.split_once('(').and_then(|(_, rest)| rest.strip_suffix(')'));
     inner.unwrap_or(name).trim_matches('"').to_owned()
 }
@@ -216,7 +216,7 @@ mod tests {
         for (name, shown) in
             [(r#"DnsName("alpha")"#, "alpha"), ("IpAddress(10.0.0.5)", "10.0.0.5"), ("x", "x")]
         {
-            assert_eq!(plain_name(name), shown);
+            assert_eq!(bare_name(name), shown);
         }
     }
 

@@ -82,7 +82,7 @@ fn push(list: &mut Value, item: Value) {
 }
 
 /// Under SELinux, the directories of the attempt get the label of its container. Other paths and devices of the node must
-/// keep theirs, so a container that has any is as unconfined as a plain task.
+/// keep theirs, so a container that has any is as unconfined as a process.
 fn add_mounts(host: &mut Value, task: &Task, results: &str, has_gpus: bool) {
     let results =
         Volume { source: results.to_owned(), target: RESULTS_DIR.to_owned(), read_only: false };

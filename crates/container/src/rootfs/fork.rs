@@ -12,7 +12,7 @@ pub(super) fn spawn(child: impl FnOnce() -> u8) -> io::Result<i32> {
         -1 => Err(io::Error::last_os_error()),
         0 => {
             let code = std::panic::catch_unwind(std::panic::AssertUnwindSafe(child)).unwrap_or(125);
-            // SAFETY: a plain system call.
+            // SAFETY: a simple system call.
             unsafe { libc::_exit(code.into()) }
         }
         pid => Ok(pid),

@@ -169,7 +169,7 @@ fn pivot(root: &Path) -> io::Result<()> {
     fs::create_dir(OLD_ROOT)?;
     rustix::process::pivot_root(".", OLD_ROOT)?;
     std::env::set_current_dir("/")?;
-    let plain = MountFlags::NOSUID | MountFlags::NOEXEC;
+    let harmless = MountFlags::NOSUID | MountFlags::NOEXEC;
     // Without root, `/proc` can only be mounted while the node's is still there.
     for (kind, dir, options) in [
         ("proc", "/proc", c""),
@@ -177,7 +177,7 @@ fn pivot(root: &Path) -> io::Result<()> {
         ("devpts", "/dev/pts", c"newinstance,ptmxmode=0666,mode=0620"),
     ] {
         fs::create_dir_all(dir)?;
-        mount::mount(kind, dir, kind, plain, options)?;
+        mount::mount(kind, dir, kind, harmless, options)?;
     }
     mount::unmount(OLD_ROOT, UnmountFlags::DETACH)?;
     fs::remove_dir(OLD_ROOT)?;

@@ -38,16 +38,16 @@ pub(super) fn on(text: &str, shell: &str) -> Vec<String> {
         };
         add(true, &format!("`{file}` is relative to {base}"));
     }
-    let is_plain_shell = matches!(base_name(shell), "sh" | "dash");
+    let is_posix_shell = matches!(base_name(shell), "sh" | "dash");
     add(
-        is_plain_shell
+        is_posix_shell
             && ["$RANDOM", "${RANDOM", "(RANDOM", "( RANDOM"]
                 .iter()
                 .any(|word| text.contains(word)),
         "`RANDOM` needs bash, and is empty or 0 where `/bin/sh` is dash; `H` in a schedule spreads jobs",
     );
     add(
-        is_plain_shell && any(&|command| command.redirects_both),
+        is_posix_shell && any(&|command| command.redirects_both),
         "`&>` needs bash; where `/bin/sh` is dash, it puts the command in the background",
     );
     add(

@@ -51,7 +51,7 @@ pub(super) fn read(line: &str) -> Result<Times<'_>, String> {
     let mut words = line.split_ascii_whitespace().take(if line.starts_with('@') { 1 } else { 5 });
     if let Some(blank) = words.find_map(|word| word.chars().find(is_unusual)) {
         return Err(format!(
-            "has the invisible character U+{:04X}; remove it, or write a plain blank",
+            "has the invisible character U+{:04X}; remove it, or write an ordinary blank",
             blank as u32
         ));
     }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use model::job::plain_path;
+use model::job::normal_path;
 use model::{TaskSpec, Volume};
 
 use super::pod::Pod;
@@ -51,7 +51,7 @@ impl Volumes<'_> {
             return Err(refusal(format!("`{other}` is not supported")));
         }
         let expanded = variables.word(mount.text_or("subPathExpr", "")?, pod)?;
-        let below = plain_path(mount.text_or("subPath", &expanded)?);
+        let below = normal_path(mount.text_or("subPath", &expanded)?);
         let below = below.ok_or_else(|| refusal("a `subPath` must stay within its volume"))?;
         let volume = self.given.get(name).copied();
         let volume =
@@ -131,9 +131,9 @@ impl Volumes<'_> {
                 }
                 return Err(refusal(format!("the ConfigMap `{name}` has no `{key}`")));
             };
-            let plain = plain_path(path).filter(|plain| !plain.is_empty());
+            let normal = normal_path(path).filter(|normal| !normal.is_empty());
             let path =
-                plain.ok_or_else(|| refusal(format!("`{path}` is not within its volume")))?;
+                normal.ok_or_else(|| refusal(format!("`{path}` is not within its volume")))?;
             pod.sources.count(path.len() + bytes.len())?;
             let file = Entry::File { bytes: bytes.clone(), is_executable: mode & 0o111 != 0 };
             self.files.insert(format!("{top}/{path}"), file);

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use model::Volume;
-use model::job::plain_path;
+use model::job::normal_path;
 
 use crate::job::Draft;
 use crate::outcome::{Outcome, refusal};
@@ -32,8 +32,8 @@ pub(super) fn within(path: &str) -> Outcome<String> {
     let relative = path.trim_start_matches([TOP, '/']);
     let relative =
         relative.strip_prefix("../").filter(|it| it.starts_with("alloc")).unwrap_or(relative);
-    let plain = plain_path(relative).filter(|plain| !plain.is_empty());
-    plain.ok_or_else(|| refusal(format!("`{relative}` is not within the directory of the task")))
+    let normal = normal_path(relative).filter(|normal| !normal.is_empty());
+    normal.ok_or_else(|| refusal(format!("`{relative}` is not within the directory of the task")))
 }
 
 /// Gives a process its directory, or says that its program is missing there.

@@ -1,4 +1,4 @@
-//! Reads a periodic job of Nomad that runs a plain command, or an image with Docker.
+//! Reads a periodic job of Nomad that runs a command, or an image with Docker.
 //!
 //! It becomes one job, or none if any field is refused.
 

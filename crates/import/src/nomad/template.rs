@@ -106,21 +106,21 @@ fn set(
 
 /// The text with a mark for each action that gives a value; `None` if it has conditions or loops.
 fn without_actions(text: &str, (left, right): (&str, &str)) -> Option<String> {
-    let (mut plain, mut rest) = (String::new(), text);
+    let (mut literal, mut rest) = (String::new(), text);
     while let Some((before, after)) = rest.split_once(left) {
         let action;
         (action, rest) = after.split_once(right).filter(|_| !right.is_empty())?;
         // Trimming is left out: it may join lines, but no working template joins two variables.
-        plain += before;
+        literal += before;
         let action = action.trim_matches(|c: char| c == '-' || c.is_whitespace());
         match action.split_whitespace().next().unwrap_or_default() {
             "if" | "else" | "range" | "define" | "template" | "block" => return None,
             "with" | "end" => {}
             first if first.starts_with("/*") || action.contains(":=") => {}
-            _ => plain.push(FETCHED),
+            _ => literal.push(FETCHED),
         }
     }
-    Some(plain + rest)
+    Some(literal + rest)
 }
 
 /// The variables of a text, as hashicorp/go-envparse reads them.

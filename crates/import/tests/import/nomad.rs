@@ -62,7 +62,7 @@ fn the_periodic_block_becomes_schedules() {
 }
 
 #[test]
-fn only_one_plain_command_is_taken() {
+fn only_one_command_is_taken() {
     check("raw_exec", "exec", "Warning driver");
     check("raw_exec", "java", "0:8 Refused driver");
     check("#task", "template {}", "Refused template");

@@ -1,4 +1,4 @@
-//! A plain key-value store that executes the transactions by which the keyspace describes
+//! A naive key-value store that executes the transactions by which the keyspace describes
 //! scheduling. Each one compares keys, deletes some and puts others, and fails if a comparison
 //! fails.
 //!

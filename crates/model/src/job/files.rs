@@ -66,10 +66,10 @@ impl Upload {
     /// Without `=DEST`, a relative path stays as it is, and any other keeps its last name.
     pub fn parts(text: &str) -> Result<(&str, String), InvalidAmount> {
         let parts = match text.rsplit_once('=') {
-            Some((path, to)) => plain_path(to).map(|to| (path, to)),
+            Some((path, to)) => normal_path(to).map(|to| (path, to)),
             None => {
-                let last = || plain_path(text.trim_end_matches('/').rsplit('/').next()?);
-                Some((text, plain_path(text).or_else(last).unwrap_or_default()))
+                let last = || normal_path(text.trim_end_matches('/').rsplit('/').next()?);
+                Some((text, normal_path(text).or_else(last).unwrap_or_default()))
             }
         };
         parts.filter(|(path, _)| !path.is_empty()).ok_or_else(|| InvalidAmount {
@@ -80,7 +80,7 @@ impl Upload {
 }
 
 /// A relative path without `.` and spare slashes; `None` if it could leave its directory.
-pub fn plain_path(path: &str) -> Option<String> {
+pub fn normal_path(path: &str) -> Option<String> {
     let names: Vec<&str> = path.split('/').filter(|name| !matches!(*name, "" | ".")).collect();
     let stays = !path.starts_with('/') && !names.contains(&"..") && !path.contains('\0');
     stays.then(|| names.join("/"))

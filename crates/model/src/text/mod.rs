@@ -88,8 +88,8 @@ pub fn parse_cpus(text: &str) -> Result<u64, InvalidAmount> {
 
 fn parse_milli(text: &str) -> Option<u64> {
     let (whole, part) = text.split_once('.').unwrap_or((text, ""));
-    let plain = |s: &str| s.bytes().all(|b| b.is_ascii_digit());
-    if whole.is_empty() || !plain(whole) || !plain(part) || part.len() > 3 {
+    let is_digits = |s: &str| s.bytes().all(|b| b.is_ascii_digit());
+    if whole.is_empty() || !is_digits(whole) || !is_digits(part) || part.len() > 3 {
         return None;
     }
     let whole: u64 = whole.parse().ok()?;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use journal::Progress;
 use machine::{Answer, AppliedJob};
 use model::{Refused, RunId};
-use proto::peer::committed::Plain;
+use proto::peer::committed::Simple;
 use proto::peer::refusal::Code;
 use proto::peer::{
     Canceled, Committed, Held, JobsApplied, Refusal, Submitted, committed, jobs_applied,
@@ -17,7 +17,7 @@ use proto::peer::{
 /// Encodes an answer; `None` for answers that no caller waits for.
 pub(crate) fn committed(answer: &Answer) -> Option<Committed> {
     use committed::Answer as Sent;
-    let plain = |plain: Plain| Sent::Plain(plain as i32);
+    let simple = |simple: Simple| Sent::Simple(simple as i32);
     let answer = match *answer {
         Answer::Submitted { run, already_existed } => {
             Sent::Submitted(Submitted { run: run.0, repeated: already_existed })
@@ -26,28 +26,28 @@ pub(crate) fn committed(answer: &Answer) -> Option<Committed> {
             Sent::Canceled(Canceled { ended, stopping, already_ended })
         }
         Answer::Held { waiting, running } => Sent::Held(Held { waiting, running }),
-        Answer::Released { was_held: true } => plain(Plain::Released),
-        Answer::Released { was_held: false } => plain(Plain::WasNotHeld),
-        Answer::PrioritySet => plain(Plain::PrioritySet),
+        Answer::Released { was_held: true } => simple(Simple::Released),
+        Answer::Released { was_held: false } => simple(Simple::WasNotHeld),
+        Answer::PrioritySet => simple(Simple::PrioritySet),
         Answer::TokenCreated { expires_ms } => Sent::TokenCreated(expires_ms),
-        Answer::TokenRevoked => plain(Plain::TokenRevoked),
-        Answer::Noted => plain(Plain::Noted),
-        Answer::JoinTokenCreated => plain(Plain::JoinTokenCreated),
-        Answer::Admitted => plain(Plain::Admitted),
-        Answer::MemberSet => plain(Plain::MemberSet),
-        Answer::Draining => plain(Plain::Draining),
-        Answer::Resumed { was_drained: true } => plain(Plain::Resumed),
-        Answer::Resumed { was_drained: false } => plain(Plain::WasNotDrained),
-        Answer::NodeCutOff => plain(Plain::NodeCutOff),
+        Answer::TokenRevoked => simple(Simple::TokenRevoked),
+        Answer::Noted => simple(Simple::Noted),
+        Answer::JoinTokenCreated => simple(Simple::JoinTokenCreated),
+        Answer::Admitted => simple(Simple::Admitted),
+        Answer::MemberSet => simple(Simple::MemberSet),
+        Answer::Draining => simple(Simple::Draining),
+        Answer::Resumed { was_drained: true } => simple(Simple::Resumed),
+        Answer::Resumed { was_drained: false } => simple(Simple::WasNotDrained),
+        Answer::NodeCutOff => simple(Simple::NodeCutOff),
         Answer::NodeRemoved { returned } => Sent::NodeRemoved(returned),
         Answer::JobsApplied(ref jobs) => {
             let job = |&AppliedJob { version, changed }| jobs_applied::Job { version, changed };
             Sent::JobsApplied(JobsApplied { jobs: jobs.iter().map(job).collect() })
         }
         Answer::TickDecided(ref record) => Sent::TickDecided((&**record).into()),
-        Answer::TickWaits => plain(Plain::TickWaits),
+        Answer::TickWaits => simple(Simple::TickWaits),
         Answer::Backfilled { dropped } => Sent::Backfilled(dropped),
-        Answer::Done => plain(Plain::Done),
+        Answer::Done => simple(Simple::Done),
         Answer::Founded
         | Answer::Registered { .. }
         | Answer::NodeLost { .. }
@@ -93,22 +93,22 @@ pub(crate) fn answer(committed: Committed) -> Option<Answer> {
         }
         Sent::TickDecided(record) => Answer::TickDecided(Box::new(record.try_into().ok()?)),
         Sent::Backfilled(dropped) => Answer::Backfilled { dropped },
-        Sent::Plain(plain) => match Plain::try_from(plain).ok()? {
-            Plain::TokenRevoked => Answer::TokenRevoked,
-            Plain::Noted => Answer::Noted,
-            Plain::JoinTokenCreated => Answer::JoinTokenCreated,
-            Plain::Admitted => Answer::Admitted,
-            Plain::MemberSet => Answer::MemberSet,
-            Plain::Draining => Answer::Draining,
-            Plain::NodeCutOff => Answer::NodeCutOff,
-            Plain::Resumed => Answer::Resumed { was_drained: true },
-            Plain::WasNotDrained => Answer::Resumed { was_drained: false },
-            Plain::Released => Answer::Released { was_held: true },
-            Plain::WasNotHeld => Answer::Released { was_held: false },
-            Plain::PrioritySet => Answer::PrioritySet,
-            Plain::Done => Answer::Done,
-            Plain::TickWaits => Answer::TickWaits,
-            Plain::Unspecified => return None,
+        Sent::Simple(simple) => match Simple::try_from(simple).ok()? {
+            Simple::TokenRevoked => Answer::TokenRevoked,
+            Simple::Noted => Answer::Noted,
+            Simple::JoinTokenCreated => Answer::JoinTokenCreated,
+            Simple::Admitted => Answer::Admitted,
+            Simple::MemberSet => Answer::MemberSet,
+            Simple::Draining => Answer::Draining,
+            Simple::NodeCutOff => Answer::NodeCutOff,
+            Simple::Resumed => Answer::Resumed { was_drained: true },
+            Simple::WasNotDrained => Answer::Resumed { was_drained: false },
+            Simple::Released => Answer::Released { was_held: true },
+            Simple::WasNotHeld => Answer::Released { was_held: false },
+            Simple::PrioritySet => Answer::PrioritySet,
+            Simple::Done => Answer::Done,
+            Simple::TickWaits => Answer::TickWaits,
+            Simple::Unspecified => return None,
         },
     })
 }
@@ -116,7 +116,7 @@ pub(crate) fn answer(committed: Committed) -> Option<Answer> {
 /// Encodes a refusal.
 pub(crate) fn refusal(refused: &Refused) -> Refusal {
     let text = refused.to_string();
-    let plain =
+    let simple =
         |code: Code| Refusal { code: code as i32, text: text.clone(), ..Refusal::default() };
     let later = |code: Code, why: &str, after: Duration| Refusal {
         code: code as i32,
@@ -125,19 +125,19 @@ pub(crate) fn refusal(refused: &Refused) -> Refusal {
         ..Refusal::default()
     };
     match refused {
-        Refused::KeyUsed { run } => Refusal { run: run.0, ..plain(Code::KeyUsed) },
+        Refused::KeyUsed { run } => Refusal { run: run.0, ..simple(Code::KeyUsed) },
         Refused::Overloaded { why, retry_after } => later(Code::Overloaded, why, *retry_after),
         Refused::NoSpace { why, retry_after } => later(Code::NoSpace, why, *retry_after),
-        Refused::NotFound(_) => plain(Code::NotFound),
-        Refused::Forbidden(_) => plain(Code::Forbidden),
-        Refused::Conflict(_) => plain(Code::Conflict),
-        Refused::Unavailable(_) => plain(Code::Unavailable),
-        Refused::OutcomeUnknown => plain(Code::OutcomeUnknown),
-        Refused::Failed(_) => plain(Code::Failed),
+        Refused::NotFound(_) => simple(Code::NotFound),
+        Refused::Forbidden(_) => simple(Code::Forbidden),
+        Refused::Conflict(_) => simple(Code::Conflict),
+        Refused::Unavailable(_) => simple(Code::Unavailable),
+        Refused::OutcomeUnknown => simple(Code::OutcomeUnknown),
+        Refused::Failed(_) => simple(Code::Failed),
         Refused::InvalidJob(_)
         | Refused::InvalidSelector(_)
         | Refused::Invalid(_)
-        | Refused::TooOld { .. } => plain(Code::Invalid),
+        | Refused::TooOld { .. } => simple(Code::Invalid),
     }
 }
 

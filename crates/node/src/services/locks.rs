@@ -1,7 +1,7 @@
 //! Locks: their sizes, and who holds them.
 
 use machine::LEVEL_JOBS;
-use model::job::is_plain_name;
+use model::job::is_simple_name;
 use model::job::limits::LOCK_SIZE_MAX;
 use model::{Cause, Refused};
 use proto::api::LockStatus;
@@ -21,7 +21,7 @@ pub struct Locks<'a> {
 impl Locks<'_> {
     /// Sets the size of a lock. Attempts that hold it continue, even if they exceed the new size.
     pub async fn set(&self, name: &str, size: u64, because: Cause) -> Result<LockStatus, Refused> {
-        if !is_plain_name(name) || !(1..=LOCK_SIZE_MAX).contains(&size) {
+        if !is_simple_name(name) || !(1..=LOCK_SIZE_MAX).contains(&size) {
             let why = "a lock has a name of the letters a to z and A to Z, digits, `.`, `_` and `-`, and a size of 1 to 1,000,000";
             return Err(Refused::Invalid(why.to_owned()));
         }

@@ -1,7 +1,7 @@
 //! Named secrets: they are sealed here, and no request returns a value.
 
 use machine::LEVEL_JOBS;
-use model::job::is_plain_name;
+use model::job::is_simple_name;
 use model::job::limits::NAMED_SECRET_BYTES_MAX;
 use model::{Cause, Refused};
 use proto::record::{self, NamedSecret, command::Kind};
@@ -29,7 +29,7 @@ impl NamedSecrets<'_> {
         because: Cause,
     ) -> Result<(), Refused> {
         let invalid = |why: String| Err(Refused::Invalid(why));
-        if !is_plain_name(name) {
+        if !is_simple_name(name) {
             return invalid("the name of a secret has at most 200 letters from a to z and A to Z, digits, `.`, `_` and `-`, and a letter first".to_owned());
         }
         if value.len() > NAMED_SECRET_BYTES_MAX

@@ -225,8 +225,8 @@ impl Tokens<'_> {
 }
 
 fn check(new: &NewToken, because: &Cause) -> Result<(), Refused> {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_.@".contains(c);
-    let fits = |text: &str| text.len() <= NAME_BYTES_MAX && text.chars().all(plain);
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.@".contains(c);
+    let fits = |text: &str| text.len() <= NAME_BYTES_MAX && text.chars().all(is_allowed);
     let letters = "letters from a to z and A to Z, digits, `-`, `_`, `.` and `@`";
     let fault = |what: String| Err(Refused::Invalid(what));
     if new.name.is_empty() || !fits(&new.name) {

@@ -100,8 +100,8 @@ impl Mounts {
 /// Spaces and some other characters are written as three octal digits.
 fn unescape(text: &str) -> String {
     let mut out = text.to_owned();
-    for (code, plain) in [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")] {
-        out = out.replace(code, plain);
+    for (code, character) in [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")] {
+        out = out.replace(code, character);
     }
     out
 }

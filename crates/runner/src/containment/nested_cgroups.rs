@@ -81,7 +81,7 @@ mod tests {
 
     use super::*;
 
-    /// Plain directories will do: they count links in the same way.
+    /// Ordinary directories will do: they count links in the same way.
     fn dir() -> (tempfile::TempDir, OwnedFd) {
         let dir = tempfile::tempdir().unwrap();
         let opened = std::fs::File::open(dir.path()).unwrap().into();

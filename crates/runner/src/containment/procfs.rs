@@ -101,7 +101,7 @@ pub fn has_executed(pid: Pid) -> bool {
 /// Sends a signal, and ignores that the process may be gone.
 pub(super) fn signal(pid: Pid, signal: i32) {
     debug_assert!(pid > 1, "0 and below are groups, 1 is never ours");
-    // SAFETY: a plain system call.
+    // SAFETY: a simple system call.
     unsafe { libc::kill(pid, signal) };
 }
 

@@ -96,7 +96,7 @@ pub(super) unsafe extern "C" fn main(arg: *mut c_void) -> ! {
 /// mask last.
 #[inline(always)]
 unsafe fn prepare_and_exec(context: &ChildContext) -> Result<(), (Step, i32)> {
-    // SAFETY: plain system calls; every pointer is static or part of the context.
+    // SAFETY: simple system calls; every pointer is static or part of the context.
     unsafe {
         for file in context.cgroups {
             if file >= 0 {
@@ -134,7 +134,7 @@ unsafe fn prepare_and_exec(context: &ChildContext) -> Result<(), (Step, i32)> {
 #[inline(always)]
 unsafe fn die_with_parent(parent: i32) -> Result<(), (Step, i32)> {
     let signal = [libc::PR_SET_PDEATHSIG as usize, libc::SIGKILL as usize, 0, 0, 0];
-    // SAFETY: the arguments are plain numbers.
+    // SAFETY: the arguments are ordinary numbers.
     let now = unsafe {
         call(libc::SYS_prctl, signal);
         call(libc::SYS_getppid, [0; 5])

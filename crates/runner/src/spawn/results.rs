@@ -83,7 +83,7 @@ impl ResultFiles {
         let file = opened
             .ok()
             .filter(is_own)
-            .ok_or_else(|| fault("is not a plain file of the task's user"))?;
+            .ok_or_else(|| fault("is not a regular file of the task's user"))?;
         let mut bytes = Vec::new();
         let read = file.take(bytes_max as u64 + 1).read_to_end(&mut bytes);
         if read.map_err(|error| fault(&format!("cannot be read: {error}")))? > bytes_max {
@@ -133,12 +133,16 @@ mod tests {
         check(None, &|path| fs::write(path, vec![b'x'; (64 << 10) + 1]).unwrap(), "more than 64");
         check(None, &|path| fs::write(path, b"a\0").unwrap(), "NUL");
         check(None, &|path| fs::write(path, b"\xff").unwrap(), "UTF-8");
-        check(None, &|path| std::os::unix::fs::symlink("/etc/passwd", path).unwrap(), "plain file");
-        check(None, &|path| fs::create_dir(path).unwrap(), "plain file");
+        check(
+            None,
+            &|path| std::os::unix::fs::symlink("/etc/passwd", path).unwrap(),
+            "regular file",
+        );
+        check(None, &|path| fs::create_dir(path).unwrap(), "regular file");
         let fifo = |path: &Path| {
             assert!(std::process::Command::new("mkfifo").arg(path).status().unwrap().success())
         };
-        check(None, &fifo, "plain file");
-        check(Some(u32::MAX - 7), &|path| fs::write(path, "of another").unwrap(), "plain file");
+        check(None, &fifo, "regular file");
+        check(Some(u32::MAX - 7), &|path| fs::write(path, "of another").unwrap(), "regular file");
     }
 }

@@ -50,7 +50,7 @@ pub(super) fn main(args: &Args) -> ExitCode {
 }
 
 fn supervise(args: &Args) -> io::Result<ExitStatus> {
-    // SAFETY: a plain system call with a constant, null-terminated string.
+    // SAFETY: a simple system call with a constant, null-terminated string.
     unsafe { libc::prctl(libc::PR_SET_NAME, NAME.as_ptr()) };
     let mut command = Command::new(std::env::current_exe()?);
     command.arg(args::SUPERVISOR);

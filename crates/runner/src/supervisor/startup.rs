@@ -74,7 +74,7 @@ pub(super) fn prepare(args: &Args) -> Result<(EventLoop, Vec<Spawner>), Error> {
 /// Prepares the process that tasks are spawned from: all signals are blocked and at their defaults,
 /// orphans are re-parented to this process, and inherited descriptors are closed on exec.
 pub(super) fn prepare_process() -> io::Result<()> {
-    // SAFETY: plain system calls on local values. No other thread relies on signal handlers, and
+    // SAFETY: simple system calls on local values. No other thread relies on signal handlers, and
     // blocked signals are never delivered.
     unsafe {
         let mut all = std::mem::zeroed::<libc::sigset_t>();

@@ -190,7 +190,7 @@ mod tests {
             });
         });
         let pid = told.recv().expect("the thread carries on");
-        // SAFETY: plain system calls on a child of this process; nothing is written through the
+        // SAFETY: simple system calls on a child of this process; nothing is written through the
         // null pointer.
         unsafe {
             assert_eq!(libc::waitpid(pid, std::ptr::null_mut(), libc::WNOHANG), 0, "it has ended");

@@ -17,7 +17,7 @@ pub(crate) struct FileLease(File);
 impl FileLease {
     /// Takes a lease on a file that is open nowhere else. Skips the test if the file system has no leases.
     pub(crate) fn new(file: File) -> Option<FileLease> {
-        // SAFETY: plain system calls. The signal for the holder is one that is ignored by default.
+        // SAFETY: simple system calls. The signal for the holder is one that is ignored by default.
         let leased = unsafe {
             libc::fcntl(file.as_raw_fd(), F_SETSIG, libc::SIGURG);
             libc::fcntl(file.as_raw_fd(), libc::F_SETLEASE, libc::F_WRLCK)
@@ -30,7 +30,7 @@ impl FileLease {
 
     /// Whether another process waits to open the file.
     pub(crate) fn is_asked_for(&self) -> bool {
-        // SAFETY: a plain system call.
+        // SAFETY: a simple system call.
         let lease = unsafe { libc::fcntl(self.0.as_raw_fd(), libc::F_GETLEASE) };
         lease != libc::F_WRLCK
     }

@@ -81,7 +81,7 @@ async fn get(
     for element in elements {
         let mut dir = to.to_owned();
         // The name comes from the node, and must not lead elsewhere.
-        dir.extend(model::job::plain_path(&element.task).filter(|_| has_tasks));
+        dir.extend(model::job::normal_path(&element.task).filter(|_| has_tasks));
         dir.extend(element.index.filter(|_| elements.len() > 1).map(|index| index.to_string()));
         let got = transfer::download(client, element, move |tree| Ok(vec![(dir, tree)])).await?;
         (files, bytes) = (files + got.0, bytes + got.1);

@@ -39,7 +39,7 @@ const TOPICS: &[Topic] = &[
     topic!("limits", "limits of memory, CPUs and disks", "concepts/limits.md"),
     topic!("files", "files that travel with a job, and artifacts", "concepts/files.md"),
     topic!("containers", "images, and root file systems", "concepts/containers.md"),
-    topic!("processors", "nodes that are plain HTTP services", "reference/processor.md"),
+    topic!("processors", "nodes that are HTTP services", "reference/processor.md"),
     topic!("schedules", "cron expressions, overlap, outages and alerts", "concepts/schedules.md"),
     topic!("graphs", "rules, results, children and `finally`", "concepts/dependencies.md"),
     topic!("job-file", "the fields of a job file", "reference/job-file.md"),

@@ -106,7 +106,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let mut output = Output::new(match (args.json, args.raw) {
         (true, _) => OutputFormat::Json,
         (_, true) => OutputFormat::Raw,
-        _ => OutputFormat::Plain,
+        _ => OutputFormat::Text,
     });
     if args.raw && is_one(&mut client, &request.id, &what).await? {
         output.set_single_element();

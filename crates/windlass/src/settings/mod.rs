@@ -36,24 +36,24 @@ pub(crate) fn command_line<C: CommandFactory + FromArgMatches>() -> Result<C, Fa
         let matches = read.unwrap_or_else(|_| C::command().get_matches_from(&words));
         return Ok(C::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()));
     }
-    let plain = C::command();
-    let command = match PreParsed::of(&plain, &words) {
+    let bare = C::command();
+    let command = match PreParsed::of(&bare, &words) {
         Some(named) if named.command != tree::CONFIG => {
-            let tree = Tree::of(&plain);
-            let mut layers = Layers::read(&plain, &tree, named.file.as_deref());
+            let tree = Tree::of(&bare);
+            let mut layers = Layers::read(&bare, &tree, named.file.as_deref());
             if named.command == tree::UP {
-                join_settings::load(&mut layers, &plain, &tree, Some(&named.line));
+                join_settings::load(&mut layers, &bare, &tree, Some(&named.line));
             }
             layers.fail_if_faulty()?;
             layers.warnings.iter().for_each(out::note);
-            let command = layers.apply(plain, &tree);
+            let command = layers.apply(bare, &tree);
             match named.command == tree::JOIN {
                 true => join_settings::inject(command, &join_settings::text(&tree, &named.line)),
                 false => command,
             }
         }
         // Help, the version and `config` must work even with faulty settings.
-        _ => plain,
+        _ => bare,
     };
     let matches = command
         .clone()

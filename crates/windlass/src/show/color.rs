@@ -24,7 +24,7 @@ pub(crate) enum Tone {
     /// May need attention.
     Warning,
     Quiet,
-    Plain,
+    Normal,
 }
 
 static WHEN: OnceLock<When> = OnceLock::new();
@@ -63,7 +63,7 @@ pub(crate) fn of_state(state: &str) -> Tone {
         "running" => Tone::Busy,
         "stopping" | "unknown" | "degraded" | "draining" | "drained" | "canceled" => Tone::Warning,
         "queued" | "waiting" | "skipped" | "scheduled" | "held" | "blocked" => Tone::Quiet,
-        _ => Tone::Plain,
+        _ => Tone::Normal,
     }
 }
 
@@ -75,7 +75,7 @@ pub(crate) fn paint(text: &str, tone: Tone) -> String {
         Tone::Busy => format!("\x1b[36m{text}\x1b[0m"),
         Tone::Warning => format!("\x1b[33m{text}\x1b[0m"),
         Tone::Quiet => format!("\x1b[2m{text}\x1b[0m"),
-        Tone::Plain => text.to_owned(),
+        Tone::Normal => text.to_owned(),
     }
 }
 
@@ -112,7 +112,7 @@ mod tests {
     #[test]
     fn every_state_of_a_task_has_a_tone() {
         for state in model::TaskState::ALL {
-            assert_ne!(of_state(&state.to_string()), Tone::Plain, "{state}");
+            assert_ne!(of_state(&state.to_string()), Tone::Normal, "{state}");
         }
     }
 }

@@ -16,7 +16,7 @@ const STDERR: u32 = 2;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OutputFormat {
     /// Unchanged; with many elements each line gets a prefix.
-    Plain,
+    Text,
     /// Unchanged; with many elements only whole lines are printed.
     Raw,
     /// One JSON object per line.
@@ -255,7 +255,7 @@ mod tests {
             chunk(1, 3, b"c\n"),
             chunk(2, 2, b"end"),
         ];
-        check(OutputFormat::Plain, chunks, "[1] a\n[2] x\n[1] bc\n[2] end\n", "");
+        check(OutputFormat::Text, chunks, "[1] a\n[2] x\n[1] bc\n[2] end\n", "");
     }
 
     #[test]
@@ -298,7 +298,7 @@ mod tests {
         (first.many, first.time_us) = (false, 1_000_000);
         let mut second = chunk(3, 6, b"o\n").0;
         (second.many, second.time_us) = (false, 2_500_000);
-        let mut output = Output::with(OutputFormat::Plain, Vec::new(), Vec::new(), [false; 2]);
+        let mut output = Output::with(OutputFormat::Text, Vec::new(), Vec::new(), [false; 2]);
         output.add_timestamps();
         output.show(first).unwrap();
         output.show(second).unwrap();
@@ -310,7 +310,7 @@ mod tests {
     fn one_element_is_shown_byte_for_byte() {
         let mut one = chunk(0, 0, b"no newline");
         one.0.many = false;
-        check(OutputFormat::Plain, vec![one], "no newline", "");
+        check(OutputFormat::Text, vec![one], "no newline", "");
     }
 
     #[test]
@@ -329,7 +329,7 @@ mod tests {
     fn a_mark_goes_to_stderr() {
         let mut mark = chunk(3, 0, b"[windlass: 5 bytes were dropped]");
         mark.0.stream = 3;
-        check(OutputFormat::Plain, vec![mark], "", "[3] [windlass: 5 bytes were dropped]\n");
+        check(OutputFormat::Text, vec![mark], "", "[3] [windlass: 5 bytes were dropped]\n");
     }
 
     struct Closed;

@@ -41,7 +41,7 @@ pub(super) fn draw(rng: &mut Rng, profile: &Profile) -> JobSpec {
         job.tasks.push(task);
     }
     if rng.chance(400) {
-        let command = Behaviour::plain((MS, SECOND), OnSigterm::Dies).command();
+        let command = Behaviour::simple((MS, SECOND), OnSigterm::Dies).command();
         let mut task = TaskSpec { name: "clean".to_owned(), ..TaskSpec::new(command) };
         (task.graph.is_finally, task.resources.cpu_milli) = (true, 0);
         job.tasks.push(task);

@@ -50,7 +50,7 @@ impl World {
                 self.stream.big_us = Some(now_us);
                 let at = self.rng.below(self.nodes.len() as u64) as usize;
                 let cpu_milli = self.nodes[at].capacity.cpu_milli;
-                self.submit_plain(BIG, cpu_milli, 1, (MS, SECOND));
+                self.submit_simple(BIG, cpu_milli, 1, (MS, SECOND));
             }
             Some(big_us) if self.big_has_started() => {
                 note!(self, "the big task has waited for {} ms", (now_us - big_us) / MS);
@@ -65,7 +65,7 @@ impl World {
         let cpu_milli: u64 = self.nodes.iter().map(|node| node.capacity.cpu_milli).sum();
         let seats = cpu_milli / SMALL_CPU_MILLI;
         if self.oracle.state.waiting() < seats {
-            self.submit_plain("", SMALL_CPU_MILLI, seats as u32, SMALL_RUNS_US);
+            self.submit_simple("", SMALL_CPU_MILLI, seats as u32, SMALL_RUNS_US);
         }
         self.after(500 * MS, Event::Stream(StreamEvent::Feeds));
     }
@@ -78,8 +78,8 @@ impl World {
         }
     }
 
-    fn submit_plain(&mut self, name: &str, cpu_milli: u64, count: u32, runs_us: (u64, u64)) {
-        let behaviour = Behaviour::plain(runs_us, OnSigterm::Dies);
+    fn submit_simple(&mut self, name: &str, cpu_milli: u64, count: u32, runs_us: (u64, u64)) {
+        let behaviour = Behaviour::simple(runs_us, OnSigterm::Dies);
         let mut task = TaskSpec::new(behaviour.command());
         task.array = Some(ArraySpec { first: 0, last: count - 1, step: 1, parallel_max: 0 });
         task.resources = Resources { cpu_milli, memory_bytes: 0 };

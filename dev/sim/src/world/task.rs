@@ -60,7 +60,7 @@ impl Behaviour {
     }
 
     /// A task that runs for a while and succeeds.
-    pub(super) fn plain(runs_us: (u64, u64), on_sigterm: OnSigterm) -> Behaviour {
+    pub(super) fn simple(runs_us: (u64, u64), on_sigterm: OnSigterm) -> Behaviour {
         Behaviour { runs_us: Some(runs_us), code: 0, fails_first: 0, on_sigterm, missing: false }
     }
 

@@ -87,7 +87,7 @@ impl Layer {
         let mut start = first_block(&mut *content)?;
         if !is_tar(&start) {
             return Err(io::Error::other(
-                "it is not a directory, nor a tar file, plain or compressed",
+                "it is not a directory, nor a tar file, compressed or not",
             ));
         }
         // The library cannot read a label.

@@ -1,5 +1,5 @@
 //! Random graphs under failures, retries, losses, cancels, snapshots and reruns: after every command the
-//! machine agrees with a plain reference about each element.
+//! machine agrees with a naive reference about each element.
 
 mod limits;
 mod reference;

@@ -1,4 +1,4 @@
-//! A plain model of a graph, which applies the documented rules from scratch after every step.
+//! A naive model of a graph, which applies the documented rules from scratch after every step.
 //!
 //! It shares no code with the machine. It learns only how attempts have ended, and what was asked for.
 

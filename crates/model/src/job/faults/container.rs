@@ -1,7 +1,7 @@
 //! Faults in the container of a task.
 
 use super::Faults;
-use crate::job::{Container, Pull, Rootfs, TaskSpec, plain_path};
+use crate::job::{Container, Pull, Rootfs, TaskSpec, normal_path};
 
 impl Faults {
     pub(super) fn container(&mut self, task: &TaskSpec) {
@@ -54,7 +54,7 @@ impl Faults {
         );
         for volume in container.volumes.iter().take(Container::VOLUMES_MAX) {
             let is_named = !container.image.is_empty() && is_word(&volume.source, "._-");
-            let part = volume.part().filter(|part| is_text(part)).and_then(plain_path);
+            let part = volume.part().filter(|part| is_text(part)).and_then(normal_path);
             let is_part = part.is_some_and(|part| !part.is_empty());
             let is_source = is_named || is_part || is_path(&volume.source);
             let is_target = is_path(&volume.target)

@@ -1,7 +1,7 @@
 //! Faults in the uploads and the artifacts of a task.
 
 use super::Faults;
-use crate::job::{TaskFiles, TaskSpec, Upload, plain_path};
+use crate::job::{TaskFiles, TaskSpec, Upload, normal_path};
 
 /// The longest path of Linux, in bytes.
 const PATH_BYTES_MAX: usize = 4095;
@@ -25,7 +25,7 @@ impl Faults {
             }
         }
         for path in artifacts.iter().take(TaskFiles::ENTRIES_MAX) {
-            if path.is_empty() || path.len() > PATH_BYTES_MAX || plain_path(path).is_none() {
+            if path.is_empty() || path.len() > PATH_BYTES_MAX || normal_path(path).is_none() {
                 self.check(
                     false,
                     "artifacts",

@@ -147,18 +147,18 @@ impl JobSpec {
 /// a run, and a mistyped number such as `8l2` should not pass for one.
 pub fn is_name(name: &str) -> bool {
     if !name.starts_with(|c: char| c.is_ascii_digit()) {
-        return is_plain_name(name) && name != "last";
+        return is_simple_name(name) && name != "last";
     }
     let letters = name.chars().filter(char::is_ascii_alphabetic).count();
-    letters >= 2 && has_plain_characters(name) && name.parse::<uuid::Uuid>().is_err()
+    letters >= 2 && has_simple_characters(name) && name.parse::<uuid::Uuid>().is_err()
 }
 
 /// Whether this can be the name of a secret or a lock.
-pub fn is_plain_name(name: &str) -> bool {
-    name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_') && has_plain_characters(name)
+pub fn is_simple_name(name: &str) -> bool {
+    name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_') && has_simple_characters(name)
 }
 
-fn has_plain_characters(name: &str) -> bool {
+fn has_simple_characters(name: &str) -> bool {
     name.len() <= limits::NAME_BYTES_MAX
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
 }
@@ -179,7 +179,7 @@ impl Faults {
     }
 
     pub(crate) fn secret_name(&mut self, field: &str, name: &str) {
-        self.check(is_plain_name(name), field, &format!("`{name}` is not the name of a secret"));
+        self.check(is_simple_name(name), field, &format!("`{name}` is not the name of a secret"));
     }
 
     #[inline]
@@ -301,8 +301,8 @@ impl Faults {
         let has_own = !task.container.image.is_empty() || task.container.rootfs.starts_with("oci:");
         let program = task.command.first().map_or(has_own, |program| !program.is_empty());
         self.check(program, field, "needs a program to run");
-        let plain = task.command.iter().all(|word| !word.contains('\0'));
-        self.check(plain, field, "must not contain a NUL byte");
+        let is_free_of_nul = task.command.iter().all(|word| !word.contains('\0'));
+        self.check(is_free_of_nul, field, "must not contain a NUL byte");
         let words: usize = task.command.iter().map(|word| word.len() + 1).sum();
         let env: usize = task.env.iter().map(|(k, v)| k.len() + v.len() + 2).sum();
         let secrets = task.secrets.iter().map(|s| s.name.len() + s.value.len() + 2);

@@ -21,7 +21,7 @@ pub(super) fn of(spec: &JobSpec, encoded: &Bytes) -> Bytes {
 }
 
 /// Hashes an encoded job, or a partial rerun of one. If the job has secrets in plain text, the hash has to
-/// depend on `keys`: a plain one would let an attacker verify guesses.
+/// depend on `keys`: a hash without them would let an attacker verify guesses.
 pub(super) fn hash(job: &[u8], rerun: Option<&Rerun>, keys: Option<&Secrets>) -> Vec<u8> {
     let rerun = rerun.map(prost::Message::encode_to_vec).unwrap_or_default();
     match keys {

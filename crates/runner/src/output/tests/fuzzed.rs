@@ -1,4 +1,4 @@
-//! Runs the fuzzer's checks as a plain test, on real segments with random damage.
+//! Runs the fuzzer's checks as an ordinary test, on real segments with random damage.
 
 use proptest::prelude::*;
 

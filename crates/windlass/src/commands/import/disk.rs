@@ -14,7 +14,7 @@ pub(super) struct Disk;
 
 impl import::Disk for Disk {
     fn read(&self, path: &str) -> Result<Option<Content>, String> {
-        // For `read_text`, a plain `-` is stdin.
+        // For `read_text`, a `-` alone is stdin.
         let file = Path::new(if path == "-" { "./-" } else { path });
         let found = match fs::metadata(file) {
             Err(error) if is_missing(&error) => return Ok(None),
@@ -23,7 +23,7 @@ impl import::Disk for Disk {
         // A unit is masked by a link to `/dev/null`. Any other device, or a pipe, might never end.
         let real = fs::canonicalize(file).unwrap_or_default();
         if !found.is_file() && real != Path::new("/dev/null") {
-            return Err(format!("cannot read `{path}`: it is not a plain file"));
+            return Err(format!("cannot read `{path}`: it is not a regular file"));
         }
         let (_, text) = read_text(file, import::BYTES_MAX).map_err(|failure| failure.message)?;
         let is_closed = |above: &Path| fs::metadata(above).is_ok_and(|it| it.mode() & 0o001 == 0);

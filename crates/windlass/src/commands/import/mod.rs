@@ -325,7 +325,7 @@ fn pair(text: &str) -> Result<(String, String), &'static str> {
 
 fn volume(text: &str) -> Result<(String, String), &'static str> {
     let (name, source) = pair(text)?;
-    if !source.starts_with('/') && !model::job::is_plain_name(&source) {
+    if !source.starts_with('/') && !model::job::is_simple_name(&source) {
         return Err("after `=` it needs an absolute path, or the name of a volume of the engine");
     }
     Ok((name, source))

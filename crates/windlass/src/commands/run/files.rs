@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use client::Client;
 use files::{Error, Tree};
-use model::job::plain_path;
+use model::job::normal_path;
 use model::{TaskFiles, Upload};
 
 use crate::failure::{Failure, exit};
@@ -44,11 +44,11 @@ fn upload(text: &str) -> Result<Upload, String> {
 fn get(text: &str) -> Result<Get, String> {
     let (path, here) =
         text.rsplit_once('=').map_or((text, None), |(path, here)| (path, Some(here)));
-    let plain = plain_path(path)
+    let normal = normal_path(path)
         .filter(|_| !path.is_empty())
         .ok_or("PATH must be within the task's directory, such as `out`")?;
-    files::pattern(&plain).map_err(|error| error.to_string())?;
-    Ok(Get { path: plain, here: here.filter(|here| !here.is_empty()).map(PathBuf::from) })
+    files::pattern(&normal).map_err(|error| error.to_string())?;
+    Ok(Get { path: normal, here: here.filter(|here| !here.is_empty()).map(PathBuf::from) })
 }
 
 impl FileArgs {

@@ -212,7 +212,7 @@ async fn start(args: &Args, mut client: Client, work: Work, verbose: bool) -> Re
     let output = Output::new(match (args.json, args.raw) {
         (true, _) => OutputFormat::Json,
         (_, true) => OutputFormat::Raw,
-        _ => OutputFormat::Plain,
+        _ => OutputFormat::Text,
     });
     let follow = follow::Follow::new(
         client,

@@ -91,8 +91,8 @@ fn programs(command: &[String]) -> Vec<String> {
 fn first_program(command: &str) -> Option<String> {
     let is_before = |word: &&str| PREFIX_WORDS.contains(word) || word.contains('=');
     let word = command.split_whitespace().find(|word| !is_before(word))?;
-    let plain = |c: char| c.is_ascii_alphanumeric() || "._+-".contains(c);
-    word.chars().all(plain).then(|| word.to_owned())
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "._+-".contains(c);
+    word.chars().all(is_allowed).then(|| word.to_owned())
 }
 
 /// `python3` for a script that begins with `#!/usr/bin/env python3`.

@@ -260,8 +260,8 @@ impl Args {
 }
 
 fn node_name(text: &str) -> Result<String, String> {
-    let plain = |c: char| !c.is_whitespace() && !c.is_control();
-    if text.is_empty() || text.len() > NODE_NAME_BYTES_MAX || !text.chars().all(plain) {
+    let is_allowed = |c: char| !c.is_whitespace() && !c.is_control();
+    if text.is_empty() || text.len() > NODE_NAME_BYTES_MAX || !text.chars().all(is_allowed) {
         return Err(format!(
             "a node's name has 1 to {NODE_NAME_BYTES_MAX} bytes and no spaces, such as `alpha`"
         ));
@@ -340,12 +340,12 @@ fn keep_of(text: &str) -> Result<(String, Keep), String> {
 }
 
 fn label(text: &str) -> Result<(String, String), String> {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "._-/".contains(c);
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "._-/".contains(c);
     match text.split_once('=') {
         Some((key, value)) if key.len().max(value.len()) > NAME_BYTES_MAX => {
             Err(format!("a label's key and value have at most {NAME_BYTES_MAX} bytes each"))
         }
-        Some((key, value)) if !key.is_empty() && key.chars().all(plain) => {
+        Some((key, value)) if !key.is_empty() && key.chars().all(is_allowed) => {
             Ok((key.to_owned(), value.to_owned()))
         }
         _ => Err("a label is written KEY=VALUE, the key of letters, digits and `._-/`".to_owned()),

@@ -1,4 +1,4 @@
-//! A plain HTTP client for the tests.
+//! A small HTTP client for the tests.
 
 use std::io::{BufRead, BufReader};
 use std::time::Duration;

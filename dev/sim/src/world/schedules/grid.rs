@@ -1,4 +1,4 @@
-//! The ticks of a schedule, by plain arithmetic. This shares no code with `calendar` or `timetable`.
+//! The ticks of a schedule, by simple arithmetic. This shares no code with `calendar` or `timetable`.
 
 use model::definition::Timing;
 

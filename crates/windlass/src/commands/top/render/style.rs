@@ -17,6 +17,6 @@ pub(super) fn style(tone: Tone) -> Style {
         Tone::Busy => Style::new().fg(Color::Cyan),
         Tone::Warning => Style::new().fg(Color::Yellow),
         Tone::Quiet => Style::new().add_modifier(Modifier::DIM),
-        Tone::Plain => Style::new(),
+        Tone::Normal => Style::new(),
     }
 }

@@ -6,10 +6,10 @@
 use std::fmt::Write;
 
 /// The media type.
-pub(super) const PLAIN: &str = "text/plain; version=0.0.4; charset=utf-8";
+pub(super) const MEDIA_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// Converts OpenMetrics to this format.
-pub(super) fn plain(open: &str) -> String {
+pub(super) fn text_format(open: &str) -> String {
     let mut text = String::with_capacity(open.len());
     let mut help = "";
     for line in open.lines() {
@@ -47,6 +47,6 @@ mod tests {
         let expected = "# HELP runs_total Runs.\n# TYPE runs_total counter\nruns_total{a=\"# b\"} 3\n\
             # HELP build_info The binary.\n# TYPE build_info gauge\nbuild_info{version=\"1\"} 1\n\
             # HELP disk_bytes Free.\n# TYPE disk_bytes gauge\ndisk_bytes 7\n";
-        assert_eq!(plain(open), expected);
+        assert_eq!(text_format(open), expected);
     }
 }
