@@ -4,6 +4,8 @@
 
 use std::fmt;
 
+use model::job::Fault;
+
 /// The exit codes of failures.
 pub mod exit {
     /// The command failed.
@@ -23,12 +25,14 @@ pub struct Failure {
     pub message: String,
     /// What the user can do next.
     pub hint: Option<String>,
+    /// The fields that a node has refused. The message lists them too.
+    pub faults: Vec<Fault>,
 }
 
 impl Failure {
     /// A failure with the code [`exit::FAILED`].
     pub fn new(message: impl Into<String>) -> Failure {
-        Failure { exit: exit::FAILED, message: message.into(), hint: None }
+        Failure { exit: exit::FAILED, message: message.into(), hint: None, faults: Vec::new() }
     }
 
     /// A failure with the code [`exit::USAGE`].

@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use http::HeaderValue;
 use model::RunId;
+use model::job::Fault;
 use model::selector::{RunSelector, Selector};
 use proto::api::GetRunRequest;
 use proto::api::exec_client::ExecClient;
@@ -29,6 +30,7 @@ use proto::api::processors_client::ProcessorsClient;
 use proto::api::windlass_client::WindlassClient;
 use tonic::transport::Endpoint;
 use tonic::{Code, Status};
+use tonic_types::{FieldViolation, StatusExt};
 
 use addr::Address;
 pub use authorized_channel::AuthorizedChannel;
@@ -201,9 +203,19 @@ impl Client {
                     "`windlass status {run}` shows its elements; a run without an array has no index"
                 ))
             }
-            _ => Failure::new(format!("cannot {what}: {}", status.message())),
+            _ => Failure {
+                faults: faults(status),
+                ..Failure::new(format!("cannot {what}: {}", status.message()))
+            },
         }
     }
+}
+
+/// The fields that a node has refused, from the details of its status.
+pub fn faults(status: &Status) -> Vec<Fault> {
+    let violations = status.get_details_bad_request().map(|details| details.field_violations);
+    let fault = |one: FieldViolation| Fault { field: one.field, problem: one.description };
+    violations.into_iter().flatten().map(fault).collect()
 }
 
 /// Validates an id locally, since an invalid one is a usage error.

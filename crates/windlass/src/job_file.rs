@@ -8,7 +8,6 @@ use model::job::Fault;
 use model::job::limits::JOB_BYTES_MAX;
 use model::{JobDefinition, Secret};
 use tonic::Status;
-use tonic_types::StatusExt;
 
 use crate::failure::Failure;
 use crate::show::out;
@@ -105,13 +104,12 @@ pub(crate) fn failure(messages: impl Iterator<Item = String>) -> Failure {
 
 /// The faults that a node has found in the jobs of a request, each with the position of its job.
 pub(crate) fn faults_of(status: &Status) -> Vec<(usize, Fault)> {
-    let violations = status.get_details_bad_request().map(|details| details.field_violations);
-    let fault = |violation: tonic_types::FieldViolation| {
-        let of_job = violation.field.strip_prefix("jobs[").and_then(|rest| rest.split_once("]."));
-        let (at, field) = of_job.unwrap_or(("0", &violation.field));
-        (at.parse().unwrap_or(0), Fault { field: field.to_owned(), problem: violation.description })
+    let of_job = |Fault { field, problem }| {
+        let of_job = field.strip_prefix("jobs[").and_then(|rest| rest.split_once("]."));
+        let (at, field) = of_job.unwrap_or(("0", &field));
+        (at.parse().unwrap_or(0), Fault { field: field.to_owned(), problem })
     };
-    violations.into_iter().flatten().map(fault).collect()
+    client::faults(status).into_iter().map(of_job).collect()
 }
 
 /// The same directory however the file was named, so that applying it again changes nothing.

@@ -1,5 +1,7 @@
 //! Names the flags of `run` in errors about fields of its job.
 
+use model::job::Fault;
+
 use crate::failure::Failure;
 
 /// Fields of the task, and the flags that set them.
@@ -46,47 +48,51 @@ pub(super) fn describe(field: &str, problem: &str) -> String {
 }
 
 /// An error of a node about the job. It names flags instead of fields, and what to do.
-pub(super) fn with_flags(failure: Failure) -> Failure {
-    let Some((before, fault)) = failure.message.split_once("tasks[0].") else { return failure };
-    let Some((field, problem)) = fault.split_once(": ") else { return failure };
-    let flag = match field {
-        "resources.cpu_milli" => Some("--cpus"),
-        "resources.memory_bytes" => Some("--memory"),
-        "resources" => Some("--cpus and --memory"),
-        "placement.headroom" => Some("--placement"),
-        field => flag(field),
-    };
-    let Some(flag) = flag else { return failure };
-    let hint = match field {
-        "nodes.constraints" => Some("`windlass node status NAME` shows the labels of a node"),
-        "nodes.names" => Some("`windlass node ls` lists all nodes"),
-        field if field.starts_with("resources") => Some(ASK_FOR_LESS),
-        "placement.headroom" => Some(ASK_FOR_LESS),
-        _ => None,
-    };
-    let message = format!("{before}{flag}: {problem}");
-    let failure = Failure { message, ..failure };
-    match hint {
-        Some(hint) => failure.hint(hint),
-        None => failure,
+pub(super) fn with_flags(mut failure: Failure) -> Failure {
+    for Fault { field: path, .. } in &failure.faults {
+        let Some(field) = path.strip_prefix("tasks[0].") else { continue };
+        let flag = match field {
+            "resources.cpu_milli" => Some("--cpus"),
+            "resources.memory_bytes" => Some("--memory"),
+            "resources" => Some("--cpus and --memory"),
+            "placement.headroom" => Some("--placement"),
+            field => flag(field),
+        };
+        let Some(flag) = flag else { continue };
+        let hint = match field {
+            "nodes.constraints" => Some("`windlass node status NAME` shows the labels of a node"),
+            "nodes.names" => Some("`windlass node ls` lists all nodes"),
+            field if field.starts_with("resources") => Some(ASK_FOR_LESS),
+            "placement.headroom" => Some(ASK_FOR_LESS),
+            _ => None,
+        };
+        failure.message = failure.message.replacen(&format!("{path}: "), &format!("{flag}: "), 1);
+        failure.hint = failure.hint.take().or(hint.map(str::to_owned));
     }
+    failure
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn check(faults: &[(&str, &str)], expected: &str) {
+        let fault =
+            |(field, problem): &(_, &str)| Fault::new(&format!("tasks[0].{field}"), problem);
+        let faults: Vec<_> = faults.iter().map(fault).collect();
+        let message = Vec::from_iter(faults.iter().map(Fault::to_string)).join("; ");
+        let failure = Failure { faults, ..Failure::new(format!("cannot submit: {message}")) };
+        assert_eq!(with_flags(failure).to_string(), format!("error: cannot submit: {expected}"));
+    }
+
     #[test]
     fn errors_of_a_node_name_the_flag() {
-        let check = |fault: &str, expected: &str| {
-            let failure = with_flags(Failure::new(format!("cannot submit: tasks[0].{fault}")));
-            assert_eq!(failure.to_string(), format!("error: cannot submit: {expected}"));
-        };
-        let less = ASK_FOR_LESS;
-        check("resources.cpu_milli: too many", &format!("--cpus: too many\nhint: {less}"));
-        check("resources.counted: too many", &format!("--reserve: too many\nhint: {less}"));
-        check("nodes.names: no node", "--on: no node\nhint: `windlass node ls` lists all nodes");
-        check("process.stdin: is gone", "--stdin: is gone");
-        check("array: ends at 9", "tasks[0].array: ends at 9");
+        let (less, list) = (ASK_FOR_LESS, "`windlass node ls` lists all nodes");
+        check(&[("resources.cpu_milli", "too many")], &format!("--cpus: too many\nhint: {less}"));
+        check(&[("resources.counted", "too many")], &format!("--reserve: too many\nhint: {less}"));
+        check(&[("nodes.names", "no node")], &format!("--on: no node\nhint: {list}"));
+        check(&[("process.stdin", "is gone")], "--stdin: is gone");
+        check(&[("array", "ends at 9")], "tasks[0].array: ends at 9");
+        check(&[("files", "gone"), ("locks", "none")], "--upload: gone; --lock: none");
     }
 }
