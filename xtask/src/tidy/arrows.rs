@@ -20,6 +20,7 @@ struct CrateRule {
 const CRATES: &[CrateRule] = &[
     CrateRule { name: "system", may_use: &[] },
     CrateRule { name: "splitmix", may_use: &[] },
+    CrateRule { name: "testkit", may_use: &[] },
     CrateRule { name: "model", may_use: &["splitmix"] },
     CrateRule { name: "calendar", may_use: &[] },
     CrateRule { name: "timetable", may_use: &["model", "calendar"] },
@@ -45,7 +46,6 @@ const CRATES: &[CrateRule] = &[
     CrateRule { name: "webhook", may_use: &["outbound"] },
     CrateRule { name: "dashboard", may_use: &[] },
     CrateRule { name: "browser", may_use: &[] },
-    CrateRule { name: "testkit", may_use: &[] },
     // Uses `reactor` to explain placement by the rules that decide it.
     CrateRule {
         name: "query",
