@@ -1,11 +1,12 @@
 //! Windlass: one binary that runs commands on machines and keeps every result.
 //!
-//! This crate is the command line client: it parses arguments, calls a node and prints the response. `up` wires a node
-//! together. Scheduling decisions do not belong here.
+//! This crate is the command line client: it parses arguments, calls a node and prints the response. `daemon` puts a node
+//! together for `up` and `join`. Scheduling decisions do not belong here.
 
 mod cli;
 mod commands;
 mod complete;
+mod daemon;
 mod failure;
 mod global_flags;
 mod input;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use node::recovery::{Recovered, RequestedBy, recover};
 
-use crate::commands::up::dirs;
+use crate::daemon::dirs;
 use crate::failure::{Failure, chain};
 use crate::show::out;
 use crate::user;

@@ -9,7 +9,7 @@ use client::{Client, Target, is_disconnected};
 use proto::api::{DownRequest, GetNodeRequest, GetServerRequest};
 
 use crate::commands::node::remaining::RemainingTasks;
-use crate::commands::up::ready;
+use crate::daemon::ready;
 use crate::failure::Failure;
 use crate::show::out;
 use crate::show::progress::Progress;

@@ -8,11 +8,11 @@ use model::job::limits::{LABELS_MAX, NAME_BYTES_MAX};
 use model::{Container, Counted, Keep, Resources, Retention, counted, gpus, text};
 use node::{ClusterConfig, Config, StorageConfig};
 
-use super::logging::Format;
-use super::names::machine_name;
 use super::peer_args::PeerArgs;
-use super::tls::TlsArgs;
+use super::tls_args::TlsArgs;
 use crate::commands::run::policy::keep;
+use crate::daemon::logging::Format;
+use crate::daemon::names::machine_name;
 use crate::failure::Failure;
 
 /// As long as a host name may be.

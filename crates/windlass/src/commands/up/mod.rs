@@ -1,23 +1,18 @@
 //! `windlass up`: starts a node that serves until it is stopped.
+//!
+//! This is only the flags and what is printed; [`crate::daemon`] does the work.
 
-mod api_listener;
 mod args;
-pub(in crate::commands) mod dirs;
-mod logging;
-mod names;
+mod messages;
 pub(in crate::commands) mod peer_args;
-pub(super) mod ready;
-mod serving;
-mod tls;
-mod token;
-mod traces;
+mod tls_args;
 
 use std::net::SocketAddr;
 
-use api_listener::ApiListener;
 pub(crate) use args::Args;
 use client::addr;
 
+use crate::daemon::{self, Ended, dirs, logging, traces};
 use crate::failure::Failure;
 use crate::show::out;
 
@@ -28,9 +23,19 @@ pub(crate) fn execute(args: Args, verbose: u8) -> Result<u8, Failure> {
 /// Starts a node, which first joins a cluster if `join` is given, and serves until it is stopped.
 pub(super) fn serve(args: Args, verbose: u8, join: Option<node::Join>) -> Result<u8, Failure> {
     logging::start(verbose, args.log.as_deref(), args.log_format)?;
+    let config = config(args, join)?;
+    let ended = daemon::serve(config, |ready| out::banner(&messages::banner(ready)))?;
+    if let Ended::Interrupted { tasks } = ended {
+        messages::note_surviving_tasks(tasks);
+    }
+    Ok(0)
+}
+
+/// Checks the flags, and turns them into the configuration of the daemon.
+fn config(args: Args, join: Option<node::Join>) -> Result<daemon::Config, Failure> {
     args.check_labels()?;
     let api = api_addr(&args.api)?;
-    let mode = args.tls.mode(api)?;
+    let tls = args.tls.mode(api)?;
     let dir = dirs::data_dir(args.data_dir.clone())?;
     if dirs::holds_other_files(&dir) {
         let dir = dir.display();
@@ -39,13 +44,24 @@ pub(super) fn serve(args: Args, verbose: u8, join: Option<node::Join>) -> Result
         ));
     }
     let cluster_config = args.peer.cluster_config(join)?;
-    mode.check(cluster_config.requested_roles())?;
+    tls.check(cluster_config.requested_roles())?;
     if args.redirect && cluster_config.requested_roles().is_some_and(|roles| !roles.control) {
         return Err(Failure::usage("`--redirect` has no effect on a node that is only a worker")
             .hint("it forwards requests to control nodes: use the flag there"));
     }
-    let api_listener = ApiListener::at(api, mode, &dir)?;
-    serving::serve(args, cluster_config, api_listener, dir)
+    let collector = match args.otlp_sample > 0.0 {
+        true => traces::collector(args.otlp_endpoint.clone()),
+        false => None,
+    };
+    let node = args.node_config(cluster_config, dir, collector.is_some())?;
+    Ok(daemon::Config {
+        node,
+        api,
+        tls,
+        redirect: args.redirect,
+        collector,
+        ready_file: args.ready_file,
+    })
 }
 
 /// Parses the address to listen at.

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use node::recovery::{RequestedBy, Restore, Restored, restore};
 
 use super::summary::warn_of_missing_files;
-use crate::commands::up::dirs;
+use crate::daemon::dirs;
 use crate::failure::{Failure, chain};
 use crate::show::out;
 use crate::user;

@@ -23,8 +23,8 @@ use rustls::pki_types::ServerName;
 use crate::failure::Failure;
 use certificate_files::CertificateFiles;
 use issued::IssuedCertificate;
+pub(crate) use mode::TlsMode;
 use mode::no_authority;
-pub(super) use mode::{TlsArgs, TlsMode};
 use pins::Pins;
 
 /// The source of certificates.

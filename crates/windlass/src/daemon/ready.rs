@@ -1,10 +1,9 @@
-//! Announces that a node serves: a message for people, and the ready file for programs.
+//! Announces that a node serves, in the ready file.
 
 use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use client::addr;
 use serde_json::{Value, json};
 
 use crate::failure::Failure;
@@ -14,7 +13,7 @@ use crate::private_file::write_atomic;
 const NAME: &str = "ready.json";
 
 /// The address of the node that uses this data directory, for clients on the same machine.
-pub(in crate::commands) fn address(data_dir: &Path) -> Result<String, Failure> {
+pub(crate) fn address(data_dir: &Path) -> Result<String, Failure> {
     let path = data_dir.join(NAME);
     let none = |why: String| {
         Failure::new(format!("no running node is known in `{}`: {why}", data_dir.display()))
@@ -27,7 +26,7 @@ pub(in crate::commands) fn address(data_dir: &Path) -> Result<String, Failure> {
 }
 
 /// The address for clients on the same machine.
-fn local_address(api: SocketAddr) -> String {
+pub(crate) fn local_address(api: SocketAddr) -> String {
     match api.ip().is_unspecified() {
         true => format!("127.0.0.1:{}", api.port()),
         false => api.to_string(),
@@ -35,22 +34,22 @@ fn local_address(api: SocketAddr) -> String {
 }
 
 /// What is announced about a node.
-pub(super) struct Ready {
+pub(crate) struct Ready {
     /// The API address.
-    pub(super) api: SocketAddr,
+    pub(crate) api: SocketAddr,
     /// Whether the API uses TLS.
-    pub(super) tls: bool,
+    pub(crate) tls: bool,
     /// The address for other nodes; empty if there is no such listener yet.
-    pub(super) peer: String,
-    pub(super) cluster: String,
-    pub(super) roles: String,
+    pub(crate) peer: String,
+    pub(crate) cluster: String,
+    pub(crate) roles: String,
     /// Whether the node has the control role.
-    pub(super) controls: bool,
+    pub(crate) controls: bool,
     /// An absolute path.
-    pub(super) data_dir: PathBuf,
-    pub(super) node_id: String,
-    pub(super) node_name: String,
-    pub(super) supervisor_pid: u32,
+    pub(crate) data_dir: PathBuf,
+    pub(crate) node_id: String,
+    pub(crate) node_name: String,
+    pub(crate) supervisor_pid: u32,
 }
 
 impl Ready {
@@ -79,24 +78,6 @@ impl Ready {
             tracing::warn!(%failure, "`windlass down --data-dir` will not find this node");
         }
     }
-
-    /// The message for people.
-    pub(super) fn text(&self) -> String {
-        let (name, dir) = (&self.node_name, self.data_dir.display());
-        let api = self.api;
-        let local_address = local_address(api);
-        let node = match local_address == addr::DEFAULT {
-            true => String::new(),
-            false => format!("-N {local_address} "),
-        };
-        let tls = if self.tls { "https://" } else { "" };
-        // The published token is only valid in the cluster if the node has the control role.
-        let (works, next) = match self.controls {
-            true => ("", format!("\nnext: windlass run {node}-- echo hello\n")),
-            false => (", and works for its cluster", String::new()),
-        };
-        format!("node {name} is ready{works}\n  api   {tls}{api}\n  data  {dir}\n{next}")
-    }
 }
 
 #[cfg(test)]
@@ -116,16 +97,6 @@ mod tests {
             node_name: "alpha".into(),
             supervisor_pid: 7,
         }
-    }
-
-    #[test]
-    fn the_next_command_can_be_pasted() {
-        assert!(ready(addr::DEFAULT).text().ends_with("next: windlass run -- echo hello\n"));
-        let other = ready("127.0.0.1:9").text();
-        assert!(other.ends_with("next: windlass run -N 127.0.0.1:9 -- echo hello\n"));
-        let beyond = Ready { tls: true, ..ready("0.0.0.0:7400") }.text();
-        assert!(beyond.contains("api   https://0.0.0.0:7400\n"), "{beyond}");
-        assert!(beyond.ends_with("next: windlass run -- echo hello\n"), "{beyond}");
     }
 
     #[test]

@@ -11,7 +11,7 @@ use api::tls::Certificate;
 use peer::{Authority, Clock, NodeKey};
 use rustls::pki_types::ServerName;
 
-use crate::commands::up::names::names;
+use crate::daemon::names::names;
 use crate::failure::{Failure, chain};
 
 /// Limits for how often the certificate is checked.

@@ -6,7 +6,7 @@ use peer::server::NAMES_MAX;
 use rustls::pki_types::ServerName;
 
 /// The host name.
-pub(super) fn machine_name() -> String {
+pub(crate) fn machine_name() -> String {
     rustix::system::uname().nodename().to_string_lossy().into_owned()
 }
 

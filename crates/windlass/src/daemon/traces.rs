@@ -5,7 +5,6 @@ use node::{Node, NodeHandle};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use super::args::Args;
 use super::names::machine_name;
 
 /// The standard OpenTelemetry variables, in order of precedence. The flag takes precedence over both.
@@ -13,15 +12,12 @@ const VARIABLES: [&str; 2] = ["OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "OTEL_EXPORT
 /// Disables an endpoint set by the standard variables.
 const DISABLED: &str = "OTEL_SDK_DISABLED";
 
-/// The collector, if tracing is enabled. The standard variables may be meant for other programs, so an invalid value is
-/// only logged.
-pub(super) fn collector(args: &Args) -> Option<Endpoint> {
-    if args.otlp_sample == 0.0 {
-        return None;
-    }
+/// The collector that is given, or else that of the standard variables. They may be meant for other programs, so an
+/// invalid value is only logged.
+pub(crate) fn collector(given: Option<Endpoint>) -> Option<Endpoint> {
     let set = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
     let disabled = set(DISABLED).is_some_and(|value| value.eq_ignore_ascii_case("true"));
-    args.otlp_endpoint.clone().or_else(|| {
+    given.or_else(|| {
         let name = VARIABLES.into_iter().filter(|_| !disabled).find(|name| set(name).is_some())?;
         let read = set(name)?.parse::<Endpoint>();
         read.inspect_err(|problem| tracing::warn!("${name}: {problem}; nothing is traced")).ok()

@@ -13,7 +13,7 @@ use crate::failure::Failure;
 
 /// The format of log lines.
 #[derive(clap::ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Format {
+pub(crate) enum Format {
     /// Plain text.
     Text,
     /// One JSON object per line.
@@ -24,7 +24,7 @@ pub(super) enum Format {
 const QUIET: &str = "openraft=off";
 
 /// Sets up logging. `verbose` counts `-v`; `directives` take precedence over it.
-pub(super) fn start(verbose: u8, directives: Option<&str>, format: Format) -> Result<(), Failure> {
+pub(crate) fn start(verbose: u8, directives: Option<&str>, format: Format) -> Result<(), Failure> {
     let usual = match verbose {
         0 => "warn",
         1 => "info",

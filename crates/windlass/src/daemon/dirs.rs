@@ -8,7 +8,7 @@ use crate::failure::Failure;
 use crate::settings::paths;
 
 /// The absolute path of the data directory, which may not exist yet.
-pub(in crate::commands) fn data_dir(named: Option<PathBuf>) -> Result<PathBuf, Failure> {
+pub(crate) fn data_dir(named: Option<PathBuf>) -> Result<PathBuf, Failure> {
     let dir = named.map_or_else(default_dir, Ok)?;
     std::path::absolute(&dir).map_err(|error| {
         Failure::new(format!("cannot find the data directory `{}`: {error}", dir.display()))
@@ -32,7 +32,7 @@ const NODE_FILES: [&str; 12] = [
 ];
 
 /// Whether a directory that has never held a node contains other files.
-pub(super) fn holds_other_files(dir: &Path) -> bool {
+pub(crate) fn holds_other_files(dir: &Path) -> bool {
     let Ok(entries) = fs::read_dir(dir) else { return false };
     let is_node_file = |name: &OsStr| NODE_FILES.iter().any(|own| name == *own);
     !dir.join("node.json").exists()

@@ -6,15 +6,14 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use model::{Roles, text};
-use peer::Clock;
+use model::text;
 use rustls::pki_types::ServerName;
 
-use super::certificate_files::CertificateFiles;
+use crate::daemon::TlsMode;
 use crate::failure::Failure;
 
 #[derive(clap::Args, Debug)]
-pub(in crate::commands::up) struct TlsArgs {
+pub(super) struct TlsArgs {
     /// Certificate of the API, a PEM file with its chain
     ///
     /// Default: one that the node issues from the cluster's own authority.
@@ -31,49 +30,15 @@ pub(in crate::commands::up) struct TlsArgs {
     api_cert_life: Option<u64>,
 }
 
-/// The TLS mode, determined before the node starts.
-#[derive(Debug)]
-pub(in crate::commands::up) enum TlsMode {
-    /// No TLS, the default on loopback.
-    Plain,
-    /// A certificate from files.
-    CertificateFiles { certificate: PathBuf, key: PathBuf },
-    /// A certificate issued by the node.
-    IssuedCertificate { extra_names: Vec<ServerName<'static>>, life: Duration },
-}
-
-impl TlsMode {
-    /// Rejects a mode that a node with these roles cannot provide. With `None` the roles are only known to the data
-    /// directory.
-    pub(in crate::commands::up) fn check(&self, roles: Option<Roles>) -> Result<(), Failure> {
-        match self {
-            TlsMode::IssuedCertificate { .. } if roles.is_some_and(|roles| !roles.control) => {
-                Err(no_authority())
-            }
-            _ => Ok(()),
-        }
-    }
-}
-
-/// The error on a node without the key of the cluster's authority.
-pub(super) fn no_authority() -> Failure {
-    Failure::new("cannot issue a certificate for the API: only control nodes have the key of the cluster's authority")
-        .hint("give one with `--api-cert FILE --api-key FILE`, or listen on loopback")
-}
-
 impl TlsArgs {
-    /// The mode for a listener at this address. Files are read once, so that errors are reported immediately.
-    pub(in crate::commands::up) fn mode(&self, api: SocketAddr) -> Result<TlsMode, Failure> {
+    /// The mode for a listener at this address.
+    pub(super) fn mode(&self, api: SocketAddr) -> Result<TlsMode, Failure> {
         match (&self.api_cert, &self.api_key) {
             (Some(_), Some(_)) if !self.api_names.is_empty() => {
                 Err(Failure::usage("`--api-name` and `--api-cert` cannot be combined")
                     .hint("a certificate from a file already contains its names"))
             }
-            (Some(certificate), Some(key)) => {
-                let (certificate, key) = (certificate.clone(), key.clone());
-                CertificateFiles::read(&certificate, &key, &Clock::wall())?;
-                Ok(TlsMode::CertificateFiles { certificate, key })
-            }
+            (Some(certificate), Some(key)) => TlsMode::from_files(certificate, key),
             (None, None) if !api.ip().is_loopback() => Ok(self.own()),
             (None, None) if !self.api_names.is_empty() => {
                 Err(Failure::usage(format!("`--api-name` has no effect at {api}"))
@@ -98,6 +63,8 @@ fn api_name(text: &str) -> Result<ServerName<'static>, String> {
 
 #[cfg(test)]
 mod tests {
+    use model::Roles;
+
     use super::*;
 
     #[derive(clap::Parser)]

@@ -7,21 +7,20 @@
 //! ```
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::Path;
 use std::time::Duration;
 
 use model::Cause;
-use node::{ClusterConfig, Node, NodeHandle, StopReason};
+use node::{Node, NodeHandle, StopReason};
 use sd_notify::NotifyState;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::api_listener::{ApiListener, ApiServer, advertised_host};
-use super::args::Args;
 use super::ready::Ready;
-use super::traces::{self, Traces};
+use super::traces::Traces;
+use super::{Config, Ended};
 use crate::failure::Failure;
 use crate::process::Process;
-use crate::show::out;
 
 /// Heartbeats and commits need little CPU time, and tasks run in other processes.
 const THREADS: usize = 2;
@@ -47,47 +46,41 @@ enum ShutdownCause {
     ApiFailed(Failure),
 }
 
-pub(super) fn serve(
-    args: Args,
-    cluster_config: ClusterConfig,
-    api_listener: ApiListener,
-    data_dir: PathBuf,
-) -> Result<u8, Failure> {
+/// Serves until the node is stopped. `on_ready` is called once clients can call it.
+pub(crate) fn serve(config: Config, on_ready: impl FnOnce(&Ready)) -> Result<Ended, Failure> {
+    let api_listener = ApiListener::at(config.api, config.tls.clone(), &config.node.data_dir)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(THREADS)
         .enable_all()
         .build()
         .map_err(|error| Failure::new(format!("cannot start: {error}")))?;
-    let result = runtime.block_on(run_node(args, cluster_config, api_listener, data_dir));
+    let result = runtime.block_on(run_node(config, api_listener, on_ready));
     runtime.shutdown_timeout(RUNTIME_EXIT_TIMEOUT);
     result
 }
 
 async fn run_node(
-    args: Args,
-    cluster_config: ClusterConfig,
+    mut config: Config,
     api_listener: ApiListener,
-    data_dir: PathBuf,
-) -> Result<u8, Failure> {
-    if let Some(path) = &args.ready_file {
+    on_ready: impl FnOnce(&Ready),
+) -> Result<Ended, Failure> {
+    if let Some(path) = &config.ready_file {
         // A ready file from an earlier start would mislead programs that wait for it.
         let _ = std::fs::remove_file(path);
     }
     // From here on signals are handled instead of killing the process.
     let mut signals = Signals::new()?;
-    let (addr, advertised) = (api_listener.addr, advertised_host(&cluster_config));
-    let collector = traces::collector(&args);
-    let mut config = args.node_config(cluster_config, data_dir, collector.is_some())?;
-    config.api_address = api_listener.advertised_address(&config.cluster_config);
-    config.local_api = api_listener.local_api();
+    let (addr, advertised) = (api_listener.addr, advertised_host(&config.node.cluster_config));
+    config.node.api_address = api_listener.advertised_address(&config.node.cluster_config);
+    config.node.local_api = api_listener.local_api();
     let mut node = tokio::select! {
-        node = node::start(config) => node.map_err(|error| Failure::from_error(&error))?,
+        node = node::start(config.node) => node.map_err(|error| Failure::from_error(&error))?,
         // A start may take long, for example with a slow disk or leftovers of an earlier supervisor.
-        _ = signals.next() => return Ok(0),
+        _ = signals.next() => return Ok(Ended::Stopped),
     };
-    let traces = Traces::start(&mut node, collector);
-    let mut api = ApiServer::open(&node, api_listener, advertised, args.redirect)?;
-    announce(&args, &node, addr, api.speaks_tls())?;
+    let traces = Traces::start(&mut node, config.collector);
+    let mut api = ApiServer::open(&node, api_listener, advertised, config.redirect)?;
+    on_ready(&announce(config.ready_file.as_deref(), &node, addr, api.speaks_tls())?);
     notify_systemd(&[NotifyState::Ready]);
     let info = node.info();
     tracing::info!(node = %info.node, name = info.name, %addr, version = info.version, "the node serves");
@@ -114,13 +107,13 @@ async fn until_shutdown(node: &Node, api: &mut ApiServer, signals: &mut Signals)
     }
 }
 
-/// Closes the API and the node; returns the exit code.
+/// Closes the API and the node.
 async fn shut_down(
     node: Node,
     api: ApiServer,
     cause: ShutdownCause,
     signals: &mut Signals,
-) -> Result<u8, Failure> {
+) -> Result<Ended, Failure> {
     let tasks = node.running();
     let down = matches!(cause, ShutdownCause::NodeStopped(StopReason::Down));
     tracing::info!(tasks, down, "the node goes down");
@@ -129,21 +122,20 @@ async fn shut_down(
     match cause {
         ShutdownCause::Interrupt => {
             close(node, signals).await;
-            note_surviving_tasks(tasks);
-            Ok(0)
+            Ok(Ended::Interrupted { tasks })
         }
         ShutdownCause::Signal => {
             close(node, signals).await;
-            Ok(0)
+            Ok(Ended::Stopped)
         }
-        ShutdownCause::NodeStopped(StopReason::Closed) => Ok(0),
+        ShutdownCause::NodeStopped(StopReason::Closed) => Ok(Ended::Stopped),
         ShutdownCause::NodeStopped(StopReason::Down) => {
             close(node, signals).await;
             // A caller that waits for this process may then delete the data directory.
             if let Some(supervisor) = supervisor {
                 supervisor.exits_within(SUPERVISOR_EXIT_TIMEOUT);
             }
-            Ok(0)
+            Ok(Ended::Stopped)
         }
         ShutdownCause::NodeStopped(StopReason::Failed(why)) => {
             let (why, hint) = why.split_once("\nhint: ").unwrap_or((
@@ -193,7 +185,13 @@ async fn close(node: Node, signals: &mut Signals) {
     }
 }
 
-fn announce(args: &Args, node: &Node, addr: SocketAddr, tls: bool) -> Result<(), Failure> {
+/// Writes the ready file and its copy.
+fn announce(
+    ready_file: Option<&Path>,
+    node: &Node,
+    addr: SocketAddr,
+    tls: bool,
+) -> Result<Ready, Failure> {
     let info = node.info();
     let ready = Ready {
         api: addr,
@@ -207,24 +205,11 @@ fn announce(args: &Args, node: &Node, addr: SocketAddr, tls: bool) -> Result<(),
         node_name: info.name.clone(),
         supervisor_pid: node.supervisor_pid(),
     };
-    if let Some(path) = &args.ready_file {
+    if let Some(path) = ready_file {
         ready.write(path)?;
     }
     ready.write_copy();
-    out::banner(&ready.text());
-    Ok(())
-}
-
-/// Printed after Ctrl-C, because users may not expect tasks to outlive the node.
-fn note_surviving_tasks(tasks: u64) {
-    let (tasks, them) = match tasks {
-        0 => return,
-        1 => ("1 task continues".to_owned(), "it"),
-        n => (format!("{n} tasks continue"), "them"),
-    };
-    out::note(format!(
-        "{tasks} without the node; `windlass up` on the same directory takes {them} over, and `windlass down` then stops {them}"
-    ));
+    Ok(ready)
 }
 
 /// The signals that stop a node.
