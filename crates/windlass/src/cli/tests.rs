@@ -5,7 +5,6 @@
 use clap::{Command, CommandFactory};
 
 use super::Cli;
-use crate::settings::with_node;
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/command-line.md");
 
@@ -29,18 +28,6 @@ fn help_lines_are_short_and_have_no_period() {
         let about = command.get_about().unwrap().to_string();
         assert!(about.len() < 60 && !about.ends_with('.'), "{about}");
     }
-}
-
-#[test]
-fn the_node_of_the_environment_is_the_default() {
-    let node = |line: &str| {
-        let command = with_node(Cli::command(), Some("beta:7400".to_owned()));
-        let matches = command.try_get_matches_from(line.split(' ')).unwrap();
-        matches.get_one::<String>("node").unwrap().clone()
-    };
-    assert_eq!(node("windlass run -- -N alpha:7400"), "beta:7400");
-    assert_eq!(node("windlass run -N alpha:7400 -- true"), "alpha:7400");
-    assert_eq!(node("windlass --node alpha:7400 run -- true"), "alpha:7400");
 }
 
 #[test]

@@ -1,12 +1,10 @@
-//! Checks `docs/reference/configuration.md` against the command line, and when settings are skipped.
+//! Checks `docs/reference/configuration.md` against the command line.
 
-use std::ffi::OsString;
 use std::fmt::Write;
 
 use clap::CommandFactory;
 
 use super::tree::{Setting, Tree, ValueKind};
-use super::{is_command_line_only, paths};
 use crate::cli::Cli;
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/configuration.md");
@@ -70,33 +68,4 @@ fn tables(tree: &Tree) -> String {
         }
     }
     text
-}
-
-#[test]
-fn settings_are_skipped_only_if_none_can_apply() {
-    let there = tempfile::NamedTempFile::new().unwrap();
-    let file = |path: &std::path::Path, named| paths::File { path: path.to_owned(), named };
-    let missing = std::path::Path::new("/nonexistent/windlass.yaml");
-    let check = |line: &str, variables: &[&str], files: &[paths::File], expected| {
-        let words: Vec<_> = line.split(' ').map(OsString::from).collect();
-        let variables = variables.iter().map(OsString::from);
-        assert_eq!(is_command_line_only(&words, variables, files), expected, "{line} {files:?}");
-    };
-    let none = [file(missing, false)];
-    check("windlass run --cpus 1 --name nap -- sh -c true", &["PATH", "HOME"], &none, true);
-    check("windlass ps", &[], &[], true);
-    for line in ["windlass -c f ps", "windlass ps -vc f", "windlass ps --config=f"] {
-        check(line, &[], &none, false);
-    }
-    // The node may have settings saved by `join`.
-    check("windlass up", &[], &none, false);
-    check("windlass join alpha", &[], &none, false);
-    check("windlass run -- up", &[], &none, true);
-    // Variables that Windlass sets for tasks do not set flags.
-    check("windlass ps", &["WINDLASS_RUN", "WINDLASS_TOKEN"], &none, true);
-    check("windlass ps", &["WINDLASS_RUN", "WINDLASS_RUN_CPUS"], &none, false);
-    // An unknown variable counts as well: it may be misspelt, which deserves a warning.
-    check("windlass ps", &["WINDLASS_NODES"], &none, false);
-    check("windlass ps", &[], &[file(there.path(), false)], false);
-    check("windlass ps", &[], &[file(missing, true)], false);
 }

@@ -8,7 +8,7 @@ use std::ffi::OsString;
 use super::paths;
 use super::tree::{RESERVED, Tree};
 
-pub(super) const PREFIX: &str = "WINDLASS_";
+const PREFIX: &str = "WINDLASS_";
 /// Variables with a meaning that are not flags.
 const NON_FLAGS: [&str; 4] =
     [paths::VARIABLE, crate::complete::VARIABLE, "WINDLASS_LOG", "WINDLASS_TOKEN"];

@@ -181,6 +181,20 @@ fn a_misspelt_variable_causes_a_warning() {
 }
 
 #[test]
+fn the_node_of_the_environment_is_the_default() {
+    let home = Home::new();
+    // Neither is an address, so the error names the one that counts, and nothing is called.
+    let check = |line: &[&str], expected: &str| {
+        let output = home.command(line).env("WINDLASS_NODE", "of the variable").output().unwrap();
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert!(stderr.contains(expected), "{line:?}: {stderr}");
+    };
+    check(&["run", "--", "x", "-N", "of the flag"], "of the variable");
+    check(&["run", "-N", "of the flag", "--", "x"], "of the flag");
+    check(&["--node", "of the flag", "run", "--", "x"], "of the flag");
+}
+
+#[test]
 fn help_does_not_depend_on_the_environment() {
     let home = Home::new();
     let help = |node: &str| {
