@@ -10,21 +10,16 @@ use crate::cli::Cli;
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/configuration.md");
 /// Everything after this mark is generated.
 const MARK: &str = "<!-- From here on this page is made from the code. -->\n";
-/// Set to regenerate the page.
-const WRITE: &str = "WINDLASS_TEST_WRITE";
 
 #[test]
 fn the_page_lists_every_setting() {
     let page = std::fs::read_to_string(PAGE).unwrap();
     let (written, _) = page.split_once(MARK).expect("the page has the mark");
     let wanted = format!("{written}{MARK}{}", tables(&Tree::of(&Cli::command())));
-    if std::env::var_os(WRITE).is_some() {
+    if std::env::var("INSTA_UPDATE").is_ok_and(|update| update == "always") {
         std::fs::write(PAGE, &wanted).unwrap();
     } else {
-        assert!(
-            page == wanted,
-            "the page is old: `{WRITE}=1 cargo test -p windlass the_page_lists` writes it anew"
-        );
+        assert!(page == wanted, "write it anew: INSTA_UPDATE=always cargo test -p windlass --bins");
     }
 }
 
