@@ -10,6 +10,7 @@ mod read;
 mod warnings;
 mod write;
 
+mod api_types;
 mod schema;
 mod spelling;
 

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use serde_json::{Map, Value, json};
-use utoipa::{PartialSchema, ToSchema};
 
+use crate::api_types::API_TYPES;
 use crate::spelling::{Form, SPELLINGS, Spelling, TIMEOUTS};
 
 pub(crate) use additions::EXTENSION;
@@ -109,9 +109,7 @@ impl Alternative {
 }
 
 fn build() -> Value {
-    let mut parts = vec![("Job".to_owned(), json::Job::schema())];
-    json::Job::schemas(&mut parts);
-    let mut types: Value = parts.into_iter().map(|(name, part)| (name, json!(part))).collect();
+    let mut types = API_TYPES.clone();
     additions::add(&mut types);
     SPELLINGS
         .iter()

@@ -1,17 +1,23 @@
 //! The short spellings, such as `timeout: 20m` for `timeout_ms: 1200000`.
 //!
-//! One table serves the reader, the writer and the schema, so they cannot disagree.
+//! One table serves the reader, the writer and the schema, so they cannot disagree. A field of the
+//! API whose name ends with a unit is in it without being listed here.
 
 mod form;
 
+use std::sync::LazyLock;
+
 pub(crate) use form::Form;
 use serde_json::{Map, Value};
+
+use crate::api_types::API_TYPES;
 
 /// The name of the map `timeout: {run, pending, start, total}` in the schema. Its long spellings
 /// are fields of the task.
 pub(crate) const TIMEOUTS: &str = "Timeouts";
 
 /// A short spelling of a field. Both may have the same key, if their types differ.
+#[derive(Clone, Copy)]
 pub(crate) struct Spelling {
     /// The name of the object in the schema.
     pub(crate) object: &'static str,
@@ -29,10 +35,17 @@ const fn spelling(
     Spelling { object, short, long, form }
 }
 
-pub(crate) const SPELLINGS: &[Spelling] = &[
+/// All short spellings.
+pub(crate) static SPELLINGS: LazyLock<Vec<Spelling>> =
+    LazyLock::new(|| LISTED.iter().copied().chain(without_units()).collect());
+
+/// The endings of fields that are amounts, and the form in which a value brings its own unit.
+const UNITS: [(&str, Form); 3] =
+    [("_ms", Form::Duration), ("_bytes", Form::Size), ("_percent", Form::Percent)];
+
+/// The spellings that do not follow from a unit, and those of fields that only files have.
+const LISTED: &[Spelling] = &[
     spelling("Job", "locks", "locks", Form::Locks),
-    spelling("Job", "timeout", "timeout_ms", Form::Duration),
-    spelling("Job", "finally_timeout", "finally_timeout_ms", Form::Duration),
     spelling("Task", "script", "command", Form::Script),
     spelling("Task", "secrets", "named_secrets", Form::Secrets),
     spelling("Task", "array", "array", Form::Array),
@@ -40,36 +53,35 @@ pub(crate) const SPELLINGS: &[Spelling] = &[
     spelling("Task", "locks", "locks", Form::Locks),
     spelling("Task", "placement", "placement", Form::Policy("Policy")),
     spelling("Task", "retries", "retries", Form::Attempts),
-    spelling("Task", "timeout", "timeout_ms", Form::Duration),
-    spelling("Task", "pending_timeout", "pending_timeout_ms", Form::Duration),
-    spelling("Task", "start_timeout", "start_timeout_ms", Form::Duration),
-    spelling("Task", "total_timeout", "total_timeout_ms", Form::Duration),
-    spelling("Task", "grace", "grace_ms", Form::Duration),
     spelling(TIMEOUTS, "run", "timeout_ms", Form::Duration),
     spelling(TIMEOUTS, "pending", "pending_timeout_ms", Form::Duration),
     spelling(TIMEOUTS, "start", "start_timeout_ms", Form::Duration),
     spelling(TIMEOUTS, "total", "total_timeout_ms", Form::Duration),
     spelling("Resources", "cpus", "cpu_milli", Form::Cpus),
-    spelling("Resources", "memory", "memory_bytes", Form::Size),
     spelling("Resources", "counted", "counted", Form::Counted),
     spelling("Limits", "cpus", "cpu_milli", Form::Cpus),
-    spelling("Limits", "memory", "memory_bytes", Form::Size),
     spelling("IoRates", "rbps", "rbps", Form::Size),
     spelling("IoRates", "wbps", "wbps", Form::Size),
     spelling("OnOom", "memory", "factor_milli", Form::Factor),
-    spelling("OnOom", "max", "max_bytes", Form::Size),
-    spelling("Placement", "headroom", "headroom_percent", Form::Percent),
     spelling("Retries", "on", "on", Form::Conditions),
     spelling("Retries", "not_on", "not_on", Form::Conditions),
-    spelling("Backoff", "base", "base_ms", Form::Duration),
-    spelling("Backoff", "max", "max_ms", Form::Duration),
-    spelling("Backoff", "jitter", "jitter_percent", Form::Percent),
     spelling("Warn", "signal", "signal", Form::Signal),
-    spelling("Warn", "before", "before_ms", Form::Duration),
     spelling("Schedule", "every", "every_ms", Form::Duration),
     spelling("Schedule", "catch_up", "catch_up", Form::Policy("CatchUpPolicy")),
     spelling("CatchUp", "window", "window_ms", Form::Duration),
 ];
+
+/// `grace` for `grace_ms`, and so on for each field of the API that ends with a unit.
+fn without_units() -> impl Iterator<Item = Spelling> {
+    API_TYPES.as_object().into_iter().flatten().flat_map(|(object, schema)| {
+        let fields = schema["properties"].as_object().into_iter().flat_map(Map::keys);
+        fields.filter_map(move |long| {
+            UNITS.iter().find_map(|(unit, form)| {
+                Some(spelling(object, long.strip_suffix(unit)?, long, *form))
+            })
+        })
+    })
+}
 
 /// The short spellings of an object of the schema.
 pub(crate) fn of(object: &str) -> impl Iterator<Item = &'static Spelling> {
