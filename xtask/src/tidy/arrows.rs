@@ -25,6 +25,7 @@ const CRATES: &[CrateRule] = &[
     CrateRule { name: "calendar", may_use: &[] },
     CrateRule { name: "timetable", may_use: &["model", "calendar"] },
     CrateRule { name: "proto", may_use: &["model"] },
+    CrateRule { name: "etcd-api", may_use: &[] },
     CrateRule { name: "driver", may_use: &["system", "model", "proto"] },
     // Checks executors by their protocol and drivers by their interface, so that it fits every higher layer.
     CrateRule { name: "conformance", may_use: &["model", "proto", "driver"] },
