@@ -186,7 +186,7 @@ async fn incomplete_change_is_reported_until_completed() {
             async move { journal.promote(all).await }
         });
         let mut membership = journal.membership();
-        with_timeout(membership.wait_for(|now| now.changes_to().is_some())).await.unwrap();
+        with_timeout(membership.wait_for(|now| now.changes_to() == Some(&all))).await.unwrap();
         changing.abort();
         let _ = changing.await;
         group.net.heal();

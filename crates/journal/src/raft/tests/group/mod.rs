@@ -57,9 +57,10 @@ impl Group {
         group
     }
 
-    /// The same, with election timeouts so long that the leader does not change on a busy machine.
+    /// The same, with election timeouts longer than any test, so that the leader never changes: neither on a busy
+    /// machine, nor while it waits for the answer to a message that was lost.
     async fn calm(count: u64) -> Self {
-        let (election_min, election_max) = (Duration::from_secs(5), Duration::from_secs(8));
+        let (election_min, election_max) = (TIMEOUT * 10, TIMEOUT * 20);
         let mut group = Self::empty(1);
         group.timing = Timing { election_min, election_max, ..timing() };
         group.fill(count).await;
