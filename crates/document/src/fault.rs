@@ -18,6 +18,8 @@ pub struct Position {
 pub struct Fault {
     /// Where it is.
     pub position: Position,
+    /// The path of the value, such as `tasks[0].cwd`; `None` if it is about the text.
+    pub field: Option<String>,
     /// What is wrong.
     pub problem: String,
     /// What to do about it.
@@ -34,7 +36,7 @@ const SIMILARITY_MIN: f64 = 0.75;
 impl Fault {
     /// A fault without a hint.
     pub fn at(position: Position, problem: impl Into<String>) -> Fault {
-        Fault { position, problem: problem.into(), hint: None }
+        Fault { position, field: None, problem: problem.into(), hint: None }
     }
 
     /// Adds a hint.
@@ -42,10 +44,18 @@ impl Fault {
         Fault { hint: Some(hint.into()), ..self }
     }
 
+    /// The problem, after its field if it has one.
+    pub fn message(&self) -> String {
+        match &self.field {
+            Some(field) => format!("{field}: {}", self.problem),
+            None => self.problem.clone(),
+        }
+    }
+
     /// The message, the line in question, and carets under the faulty part.
     pub fn show(&self, name: &str, text: &str) -> String {
         let Position { line, column, width } = self.position;
-        let problem = printable(&self.problem);
+        let problem = printable(&self.message());
         let mut shown = match line {
             0 => format!("{name}: {problem}"),
             _ => format!("{name}:{line}:{column}: {problem}"),
@@ -119,6 +129,10 @@ mod tests {
         ");
         let whole = Fault::at(Position::default(), "too large");
         assert_eq!(whole.show("w", "x"), "w: too large");
+        assert_eq!(
+            Fault { field: Some("a.b".into()), ..whole }.show("w", "x"),
+            "w: a.b: too large"
+        );
     }
 
     #[test]

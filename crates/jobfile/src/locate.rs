@@ -71,7 +71,7 @@ impl<'a> Place<'a> {
         let is_scalar = matches!(self.node, Node::Value(_));
         let position = word.unwrap_or(if is_scalar { self.value } else { self.key });
         let path = if self.path.is_empty() { "job" } else { &self.path };
-        Fault::at(position, abridged(&format!("{path}: {problem}")))
+        Fault { field: Some(abridged(path)), ..Fault::at(position, abridged(problem)) }
     }
 
     fn descend(self, rest: &str) -> Place<'a> {

@@ -17,6 +17,7 @@ use super::request::{self, while_wanted};
 use super::state::Rest;
 use super::warnings::warn;
 use crate::caller::Caller;
+use crate::refusal::truncated;
 
 /// Reads the job file of a submitter, and adds its warnings to the response. Also returns its text.
 pub(super) async fn read(
@@ -39,7 +40,7 @@ pub(super) async fn read(
         Ok::<_, Problem>((definition, text, warnings))
     });
     let (definition, text, warnings) = read.await?;
-    warn(&parts.extensions, warnings.into_iter().map(|warning| with_place(warning).to_string()));
+    warn(&parts.extensions, warnings.iter().map(|warning| with_place(warning).to_string()));
     Ok((definition, text))
 }
 
@@ -56,17 +57,32 @@ pub(super) fn in_file(text: &str, faults: &[Fault]) -> Problem {
 }
 
 fn problem(faults: Vec<document::Fault>) -> Problem {
-    Problem::faults(faults.into_iter().map(with_place).collect())
+    let mut problem = Problem::faults(faults.iter().map(with_place).collect());
+    for (error, fault) in problem.errors.iter_mut().zip(&faults) {
+        error.message = Some(truncated(with_hint(fault)));
+        (error.line, error.column) = place(fault).unzip();
+    }
+    problem
 }
 
-/// A fault of a file, with its field and its place.
-fn with_place(document::Fault { position, problem, hint }: document::Fault) -> Fault {
-    let split = problem.split_once(": ").filter(|(field, _)| !field.contains(' '));
-    let (field, problem) = split.unwrap_or(("body", &problem));
-    let hint = hint.map(|hint| format!("; {hint}")).unwrap_or_default();
-    let document::Position { line, column, .. } = position;
-    let place = if line > 0 { format!(" (line {line}, column {column})") } else { String::new() };
-    Fault::new(field, &format!("{problem}{hint}{place}"))
+/// A fault of a file, with its place in words.
+fn with_place(fault: &document::Fault) -> Fault {
+    let place = place(fault).map(|(line, column)| format!(" (line {line}, column {column})"));
+    let field = fault.field.as_deref().unwrap_or("body");
+    Fault::new(field, &(with_hint(fault) + &place.unwrap_or_default()))
+}
+
+fn with_hint(fault: &document::Fault) -> String {
+    match &fault.hint {
+        Some(hint) => format!("{}; {hint}", fault.problem),
+        None => fault.problem.clone(),
+    }
+}
+
+/// The line and the column, unless the fault is about the whole file.
+fn place(fault: &document::Fault) -> Option<(u32, u32)> {
+    let document::Position { line, column, .. } = fault.position;
+    (line > 0).then_some((line, column))
 }
 
 /// Check a job file, and show where its tasks could run
@@ -85,4 +101,44 @@ pub(super) async fn plan(
         Ok(job.tasks.iter().map(|task| (&task_nodes(view, &job, task)).into()).collect())
     });
     Ok(Json(Plan { tasks: tasks.await? }))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn first_error(text: &str) -> Value {
+        let faults = jobfile::read(text, &jobfile::Options::default()).unwrap_err();
+        json!(problem(faults).errors[0])
+    }
+
+    #[test]
+    fn an_error_has_its_field_and_its_place() {
+        let error = first_error("tasks:\n  - command: [a]\n    priority: high");
+        let message = error["message"].as_str().unwrap();
+        let expected = json!({
+            "field": "tasks[0].priority",
+            "problem": format!("{message} (line 3, column 15)"),
+            "message": message,
+            "line": 3,
+            "column": 15,
+        });
+        assert_eq!(error, expected);
+    }
+
+    #[test]
+    fn a_field_may_contain_what_ends_it_in_a_message() {
+        let error = first_error("tasks: [{command: [a], env: {'A: B': [1]}}]");
+        assert_eq!(error["field"], "tasks[0].env.A: B");
+    }
+
+    #[test]
+    fn an_error_of_the_whole_file_has_no_place() {
+        let fault = document::Fault::at(Default::default(), "too large").hint("split it");
+        let text = "too large; split it";
+        let expected = json!([{ "field": "body", "problem": text, "message": text }]);
+        assert_eq!(json!(problem(vec![fault]).errors), expected);
+    }
 }

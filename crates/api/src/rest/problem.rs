@@ -51,9 +51,24 @@ pub struct FieldError {
     /// The path of the field.
     #[schema(example = "tasks[0].cwd")]
     pub field: String,
-    /// What is wrong and what was expected.
+    /// What is wrong and what was expected. In a job file, it ends with the line and the column.
     #[schema(example = "must be an absolute path")]
     pub problem: String,
+    /// Only in a job file: `problem` without the line and the column.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    /// The line in a job file, from 1. Left out if the error is about the whole file.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub line: Option<u32>,
+    /// The column in that line, in characters from 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub column: Option<u32>,
+}
+
+impl From<Fault> for FieldError {
+    fn from(Fault { field, problem }: Fault) -> FieldError {
+        FieldError { field, problem: truncated(problem), message: None, line: None, column: None }
+    }
 }
 
 impl Problem {
@@ -80,12 +95,12 @@ impl Problem {
 
     /// A parameter or header with an invalid value.
     pub(crate) fn parameter(name: &str, problem: impl Into<String>) -> Problem {
-        let problem = truncated(problem.into());
+        let problem = problem.into();
         let status = StatusCode::UNPROCESSABLE_ENTITY;
         let title = "a parameter is not valid";
         let mut refused =
             Problem::new(status, "bad-parameter", title, format!("{name}: {problem}"));
-        refused.errors = vec![FieldError { field: name.to_owned(), problem }];
+        refused.errors = vec![Fault { field: name.to_owned(), problem }.into()];
         refused
     }
 
@@ -123,9 +138,7 @@ impl From<Refused> for Problem {
             problem.oldest = Some(oldest);
         }
         if let Refused::InvalidJob(faults) = refused {
-            let error =
-                |fault: Fault| FieldError { field: fault.field, problem: truncated(fault.problem) };
-            problem.errors = faults.into_iter().map(error).collect();
+            problem.errors = faults.into_iter().map(FieldError::from).collect();
         }
         problem
     }

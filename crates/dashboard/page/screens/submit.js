@@ -32,10 +32,7 @@ async function plan(file, isFile) {
   if (!job && once.reason) {
     // The places in a file that the user has never seen would only confuse.
     for (const fault of isFile ? [] : (once.reason.errors ?? [])) {
-      Object.assign(fault, {
-        field: fault.field.split(".").at(-1),
-        problem: fault.problem.replace(/ \(line .*\)$/, ""),
-      });
+      Object.assign(fault, { field: fault.field.split(".").at(-1), problem: fault.message ?? fault.problem });
     }
     throw once.reason;
   }

@@ -7,7 +7,7 @@ use crate::helpers::{NIGHTLY, VALIDATOR, job, task};
 
 fn line(fault: &document::Fault) -> String {
     let document::Position { line, column, .. } = fault.position;
-    format!("{line}:{column} {} ({})", fault.problem, fault.hint.as_deref().unwrap_or_default())
+    format!("{line}:{column} {} ({})", fault.message(), fault.hint.as_deref().unwrap_or_default())
 }
 
 /// Each fault must begin as expected; `…` skips to a later part of its problem or hint.

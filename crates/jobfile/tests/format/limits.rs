@@ -10,7 +10,7 @@ const UNREAD: &str = "- ]";
 #[track_caller]
 fn check(text: &str, expected: &str) {
     let faults = jobfile::read(text, &Options::default()).expect_err("it is past a limit");
-    assert!(faults.len() == 1 && faults[0].problem.contains(expected), "{faults:?}");
+    assert!(faults.len() == 1 && faults[0].message().contains(expected), "{faults:?}");
 }
 
 #[test]

@@ -7,7 +7,7 @@ const NOW_MS: u64 = 1_800_000_000_000;
 #[track_caller]
 fn check(text: &str, expected: &[&str]) {
     let found = jobfile::locate(text, &jobfile::warnings(&read(text), NOW_MS));
-    let found = Vec::from_iter(found.into_iter().map(|fault| fault.problem));
+    let found = Vec::from_iter(found.into_iter().map(|fault| fault.message()));
     let good =
         found.len() == expected.len() && found.iter().zip(expected).all(|(a, b)| a.contains(b));
     assert!(good, "{text}\nfound {found:#?}\nexpected {expected:#?}");

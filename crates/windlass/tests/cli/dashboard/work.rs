@@ -6,6 +6,9 @@ use super::*;
 use crate::jobs::{apply, write};
 use crate::node::Home;
 
+/// The code of that key in WebDriver.
+const BACKSPACE: char = '\u{e003}';
+
 /// Clicks a button, and the same in its dialog.
 fn confirm(browser: &Browser, name: &str) -> Result<()> {
     browser.click(name)?;
@@ -26,7 +29,10 @@ fn a_command_is_submitted_watched_explained_and_canceled() -> Result<()> {
         go.display()
     );
     browser.fill("Command", &script)?;
-    browser.fill("CPUs", "4")?;
+    browser.fill("CPUs", "x")?;
+    browser.until_shown("cpus: ")?;
+    assert_eq!(browser.run("return document.body.innerText.includes('(line')", &[])?, false);
+    browser.fill("CPUs", &format!("{BACKSPACE}4"))?;
     browser.until_shown("can run now on alpha")?;
     browser.click("Run")?;
     browser.until("document.querySelector('.heading [data-state=running]')")?;
