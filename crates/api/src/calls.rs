@@ -1,10 +1,11 @@
 //! The unary calls: each takes its caller and a request message, and returns a response message.
 //!
-//! Both gRPC and REST use them, so the two cannot differ in behaviour or in the required role.
+//! Both gRPC and REST use them, so the two cannot differ in behaviour or in the required role. Where
+//! REST needs the model, such as a job, it calls the step before the message is made.
 
 use model::{JobSpec, Role, Selector};
 use node::SnapshotStream;
-use node::query::Purged;
+use node::query::{Purged, RunDetail};
 use node::{Handle, Refused, Submitted};
 use proto::api::*;
 
@@ -148,9 +149,23 @@ impl Service {
         request: GetRunRequest,
     ) -> Result<GetRunResponse, Refused> {
         let GetRunRequest { id, limit, states } = request;
+        Ok(convert::detail(self.run_detail(caller, &id, &states, limit).await?))
+    }
+
+    /// A run with its first element. Its job still has the sealed values of its secrets.
+    pub(crate) async fn find_run(&self, caller: &Caller, id: &str) -> Result<RunDetail, Refused> {
+        self.run_detail(caller, id, &[], 1).await
+    }
+
+    async fn run_detail(
+        &self,
+        caller: &Caller,
+        id: &str,
+        states: &[String],
+        limit: u32,
+    ) -> Result<RunDetail, Refused> {
         caller.require_role(Role::Viewer, "look at a run")?;
-        let states = filter::states(&states)?;
-        Ok(convert::detail(self.handle.runs().get(&id, &states, page_limit(limit)).await?))
+        self.handle.runs().get(id, &filter::states(states)?, page_limit(limit)).await
     }
 
     pub(crate) async fn get_server(&self, caller: &Caller) -> Result<GetServerResponse, Refused> {

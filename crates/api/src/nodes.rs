@@ -13,11 +13,18 @@ const ELEMENTS_MAX: usize = 100;
 
 impl Service {
     pub(crate) async fn list_nodes(&self, caller: &Caller) -> Result<ListNodesResponse, Refused> {
-        caller.require_role(Role::Viewer, "list nodes")?;
-        let nodes = self.handle.nodes().list().await?;
+        let nodes = self.all_nodes(caller).await?;
         Ok(ListNodesResponse {
             nodes: nodes.into_iter().map(|node| self.node_status(node)).collect(),
         })
+    }
+
+    pub(crate) async fn all_nodes(
+        &self,
+        caller: &Caller,
+    ) -> Result<Vec<query::NodeStatus>, Refused> {
+        caller.require_role(Role::Viewer, "list nodes")?;
+        self.handle.nodes().list().await
     }
 
     pub(crate) async fn get_node(

@@ -163,7 +163,7 @@ impl From<&job::Outcome> for Outcome {
             output_bytes: outcome.output_bytes,
             output_dropped_bytes: outcome.output_dropped_bytes,
             output_truncated: outcome.output_truncated,
-            usage: outcome.usage.map(|usage| model::Usage::from(usage).into()),
+            usage: outcome.usage.map(Usage::from),
             artifacts: outcome
                 .results
                 .as_ref()

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use proto::api;
+use model::TaskGraph;
+use proto::{api, job};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -65,15 +66,13 @@ pub struct GraphTask {
 
 impl From<&api::GetGraphResponse> for Graph {
     fn from(answer: &api::GetGraphResponse) -> Graph {
-        let of_run = |of: &api::GraphOfRun| {
-            let graph = of.graph.clone().and_then(|graph| model::JobGraph::try_from(graph).ok());
-            GraphOfRun {
-                run: Run::from(&of.run.clone().unwrap_or_default()),
-                parent: Parent::of(of.graph.as_ref()),
-                after: graph.iter().flat_map(|graph| &graph.after).map(After::from).collect(),
-                tasks: of.tasks.iter().map(GraphTask::from).collect(),
-                children: of.children.iter().map(Child::from).collect(),
-            }
+        let after = |after: &job::After| After { run: after.run, rule: rule(&after.rule) };
+        let of_run = |of: &api::GraphOfRun| GraphOfRun {
+            run: Run::from(&of.run.clone().unwrap_or_default()),
+            parent: of.graph.as_ref().and_then(|graph| graph.parent).map(Parent::from),
+            after: of.graph.iter().flat_map(|graph| &graph.after).map(after).collect(),
+            tasks: of.tasks.iter().map(GraphTask::from).collect(),
+            children: of.children.iter().map(Child::from).collect(),
         };
         Graph { runs: answer.runs.iter().map(of_run).collect() }
     }
@@ -82,24 +81,30 @@ impl From<&api::GetGraphResponse> for Graph {
 impl From<&api::GraphTask> for GraphTask {
     fn from(task: &api::GraphTask) -> GraphTask {
         let status = task.status.clone().unwrap_or_default();
-        let graph = task.graph.clone().and_then(|graph| model::TaskGraph::try_from(graph).ok());
-        let graph = graph.unwrap_or_default();
-        let element_wise = graph.parents().filter(|(_, is_element_wise)| *is_element_wise);
+        let graph = task.graph.clone().unwrap_or_default();
+        let element_wise =
+            |need: &String| need.strip_suffix(TaskGraph::ELEMENT_WISE).map(str::to_owned);
+        let parent = |need: &String| element_wise(need).unwrap_or_else(|| need.clone());
         GraphTask {
             name: status.name,
             state: task.state.clone(),
             elements: status.elements,
             counts: counts(&status.counts),
-            needs: graph.parents().map(|(name, _)| name.to_owned()).collect(),
-            element_wise: element_wise.map(|(name, _)| name.to_owned()).collect(),
-            rule: graph.rule.into(),
+            needs: graph.needs.iter().map(parent).collect(),
+            element_wise: graph.needs.iter().filter_map(element_wise).collect(),
+            rule: rule(&graph.rule),
             condition: text(&graph.condition),
-            each: graph.each.map(|each| each.task),
+            each: text(&graph.each),
             allow_failure: graph.allow_failure,
             finally: graph.is_finally,
             awaits_approval: task.awaits_approval,
         }
     }
+}
+
+/// The rule with this name. Messages have no name for the default.
+fn rule(name: &str) -> Rule {
+    name.parse::<model::Rule>().unwrap_or_default().into()
 }
 
 /// Which task to approve. All fields are optional.
@@ -127,5 +132,30 @@ pub struct Approved {
 impl From<&api::ApproveResponse> for Approved {
     fn from(answer: &api::ApproveResponse) -> Approved {
         Approved { run: answer.run, task: answer.task.clone() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::job::graph::Each;
+
+    use super::*;
+
+    #[test]
+    fn a_task_has_the_dependencies_of_its_message() {
+        let shown = |graph: &TaskGraph| {
+            GraphTask::from(&api::GraphTask { graph: Some(graph.into()), ..Default::default() })
+        };
+        let task = shown(&TaskGraph {
+            needs: vec!["list".to_owned(), "fetch[*]".to_owned()].into(),
+            rule: model::Rule::AnyFailed,
+            each: Some(Box::new(Each { task: "list".to_owned(), parallel_max: 2 })),
+            ..Default::default()
+        });
+        assert_eq!(task.needs, ["list", "fetch"]);
+        assert_eq!(task.element_wise, ["fetch"]);
+        assert_eq!((task.rule, task.each.as_deref()), (Rule::AnyFailed, Some("list")));
+        let alone = shown(&TaskGraph::default());
+        assert_eq!((alone.rule, alone.each), (Rule::AllSuccess, None));
     }
 }

@@ -76,13 +76,6 @@ impl Default for Job {
     }
 }
 
-impl From<&proto::job::Job> for Job {
-    fn from(job: &proto::job::Job) -> Job {
-        // A node fills in the defaults, so only a job from another version can fail to convert.
-        Job::from(&JobSpec::try_from(job.clone()).unwrap_or_default())
-    }
-}
-
 impl From<&JobSpec> for Job {
     fn from(spec: &JobSpec) -> Job {
         let (tasks, finally) = spec.tasks.split_at(spec.main_tasks());

@@ -3,6 +3,9 @@
 //! Both use the same types, so what a program learned of one holds for the other. They are
 //! documented in `docs/reference/json.md`, and the schemas are generated from them.
 //!
+//! A job is converted from the model, and everything else from its message of the API. A node never
+//! turns a message back into the model to make JSON of it.
+//!
 //! Fields may be added, but none may be removed or change its meaning. Instants are RFC 3339 in
 //! UTC; what has not happened yet is `null`.
 

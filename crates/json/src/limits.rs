@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use model::{Controllers, Oom};
+use model::Controllers;
+use proto::job::usage::Oom;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -132,19 +133,20 @@ pub struct Usage {
     pub unenforced: Vec<&'static str>,
 }
 
-impl From<model::Usage> for Usage {
-    fn from(usage: model::Usage) -> Usage {
+impl From<proto::job::Usage> for Usage {
+    fn from(usage: proto::job::Usage) -> Usage {
         Usage {
             memory_peak_bytes: some(usage.memory_peak_bytes),
             memory_limit_bytes: some(usage.memory_limit_bytes),
             read_bytes: usage.read_bytes,
             written_bytes: usage.written_bytes,
-            out_of_memory: usage.oom.map(|oom| match oom {
-                Oom::Limit => "limit",
-                Oom::Machine => "machine",
-            }),
+            out_of_memory: match usage.oom() {
+                Oom::None => None,
+                Oom::Limit => Some("limit"),
+                Oom::Machine => Some("machine"),
+            },
             pids_limit_reached: usage.pids_limit_reached > 0,
-            unenforced: usage.unenforced.names(),
+            unenforced: Controllers::from_bits(usage.unenforced).names(),
         }
     }
 }
@@ -196,8 +198,8 @@ pub struct Load {
 
 impl From<proto::job::Load> for Load {
     fn from(load: proto::job::Load) -> Load {
-        let model::Load { busy_cpu_milli, idle_cpu_milli, free_memory_bytes, free_disk_bytes } =
-            load.into();
+        let proto::job::Load { busy_cpu_milli, idle_cpu_milli, free_memory_bytes, free_disk_bytes } =
+            load;
         Load { busy_cpu_milli, idle_cpu_milli, free_memory_bytes, free_disk_bytes }
     }
 }

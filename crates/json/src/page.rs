@@ -49,20 +49,6 @@ pub struct RunDetail {
     pub children: Vec<Child>,
 }
 
-impl From<&api::GetRunResponse> for RunDetail {
-    fn from(answer: &api::GetRunResponse) -> RunDetail {
-        RunDetail {
-            run: Run::from(&answer.run.clone().unwrap_or_default()),
-            job: Job::from(&answer.job.clone().unwrap_or_default()),
-            canceled: answer.canceled.as_ref().map(Because::from),
-            rerun_of: (answer.rerun_of > 0).then_some(answer.rerun_of),
-            source: Source::of(answer.job.as_ref()),
-            parent: Parent::of(answer.job.as_ref().and_then(|job| job.graph.as_ref())),
-            children: answer.children.iter().map(Child::from).collect(),
-        }
-    }
-}
-
 /// A page of the elements of a run.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 pub struct ElementList {

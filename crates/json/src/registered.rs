@@ -101,12 +101,12 @@ pub struct JobDetail {
 }
 
 impl JobDetail {
-    /// `to_file` writes a definition as a job file.
-    pub fn new(answer: &api::GetJobResponse, to_file: fn(&JobDefinition) -> Value) -> JobDetail {
+    /// `definition` is a job file. The one in `answer` is not read.
+    pub fn new(answer: &api::GetJobResponse, definition: Value) -> JobDetail {
         JobDetail {
             job: (&answer.job.clone().unwrap_or_default()).into(),
             version: answer.version,
-            definition: to_file(&definition(answer.definition.as_ref()).unwrap_or_default()),
+            definition,
             versions: answer.versions.iter().map(JobVersion::from).collect(),
         }
     }
@@ -223,11 +223,9 @@ pub struct Source {
     pub tick: Option<String>,
 }
 
-impl Source {
-    /// The source of a run, if it has one.
-    pub fn of(job: Option<&job::Job>) -> Option<Source> {
-        let job::Source { version, schedule, tick_ms } = job?.source.as_ref()?;
-        Some(Source { version: *version, schedule: text(schedule), tick: at_second(*tick_ms) })
+impl From<&job::Source> for Source {
+    fn from(job::Source { version, schedule, tick_ms }: &job::Source) -> Source {
+        Source { version: *version, schedule: text(schedule), tick: at_second(*tick_ms) }
     }
 }
 

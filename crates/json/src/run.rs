@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use proto::api;
+use model::JobSpec;
+use proto::{api, job};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -101,10 +102,9 @@ pub struct Parent {
     pub attempt: u32,
 }
 
-impl Parent {
-    pub(crate) fn of(graph: Option<&proto::job::JobGraph>) -> Option<Parent> {
-        let proto::job::Attempt { run, task, index, number } = graph?.parent?;
-        Some(Parent { run, task_position: task, index, attempt: number })
+impl From<job::Attempt> for Parent {
+    fn from(job::Attempt { run, task, index, number }: job::Attempt) -> Parent {
+        Parent { run, task_position: task, index, attempt: number }
     }
 }
 
@@ -176,15 +176,18 @@ pub struct RunStatus {
 
 impl From<&api::GetRunResponse> for RunStatus {
     fn from(answer: &api::GetRunResponse) -> RunStatus {
+        let job = answer.job.as_ref();
+        // A node fills in the defaults, so only a job from another version can fail to convert.
+        let spec = job.map(|job| JobSpec::try_from(job.clone()).unwrap_or_default());
         RunStatus {
             run: answer.run.as_ref().map(Run::from),
-            job: answer.job.as_ref().map(Job::from),
+            job: spec.as_ref().map(Job::from),
             elements: answer.elements.iter().map(Element::from).collect(),
             elements_total: answer.elements_total,
             canceled: answer.canceled.as_ref().map(Because::from),
             rerun_of: (answer.rerun_of > 0).then_some(answer.rerun_of),
-            source: Source::of(answer.job.as_ref()),
-            parent: Parent::of(answer.job.as_ref().and_then(|job| job.graph.as_ref())),
+            source: job.and_then(|job| job.source.as_ref()).map(Source::from),
+            parent: job.and_then(|job| job.graph.as_ref()?.parent).map(Parent::from),
             children: answer.children.iter().map(Child::from).collect(),
         }
     }

@@ -221,7 +221,12 @@ impl Default for Resources {
 
 impl From<&proto::job::Resources> for Resources {
     fn from(resources: &proto::job::Resources) -> Resources {
-        Resources::new(resources.into(), &model::Counted::from(resources))
+        let counted = resources.counted.iter().map(|one| (one.name.clone(), one.amount));
+        Resources {
+            cpu_milli: resources.cpu_milli.into(),
+            memory_bytes: resources.memory_bytes.into(),
+            counted: counted.collect(),
+        }
     }
 }
 

@@ -96,10 +96,24 @@ fn full() -> job::Job {
 
 #[test]
 fn a_job_survives_a_round_trip() {
-    let shown = Job::from(&full());
+    let spec = model::JobSpec::try_from(full()).unwrap();
+    let shown = Job::from(&spec);
     let text = serde_json::to_string(&shown).unwrap();
     let read: Job = serde_json::from_str(&text).unwrap();
-    assert_eq!(read.into_spec().unwrap(), model::JobSpec::try_from(full()).unwrap());
+    assert_eq!(read.into_spec().unwrap(), spec);
+}
+
+/// A node makes the JSON of a job from the job itself, so nothing else hides them.
+#[test]
+fn a_job_has_only_the_names_of_its_secrets() {
+    let mut task = model::TaskSpec::new(vec!["true".into()]);
+    let secret = |name: &str, key| model::Secret { name: name.into(), key, value: b"hush".into() };
+    task.secrets = vec![secret("PLAIN", 0), secret("SEALED", 7)];
+    let spec = model::JobSpec { tasks: vec![task], ..Default::default() };
+    let public = model::JobSpec::try_from(proto::public_job(&spec)).unwrap();
+    assert_eq!(Job::from(&spec), Job::from(&public));
+    let shown = value(Job::from(&spec));
+    assert_eq!(shown["tasks"][0]["secrets"], json!({ "PLAIN": null, "SEALED": null }));
 }
 
 #[test]

@@ -7,7 +7,7 @@ mod rights;
 mod schedules;
 mod secrets;
 
-use model::{JobGraph, JobId, Role, ScheduleSpec, Source};
+use model::{JobDefinition, JobGraph, JobId, Role, ScheduleSpec, Source};
 use node::query::jobs::{self, FoundJob};
 use node::{Author, Refused};
 use prost::Message;
@@ -50,24 +50,31 @@ impl Service {
         caller: &Caller,
         request: GetJobRequest,
     ) -> Result<GetJobResponse, Refused> {
+        let (answer, definition) = self.find_job(caller, &request.job).await?;
+        Ok(GetJobResponse { definition: Some(proto::public_definition(&definition)), ..answer })
+    }
+
+    /// A job, and apart from the message its definition, which still has the sealed values of its
+    /// secrets.
+    pub(crate) async fn find_job(
+        &self,
+        caller: &Caller,
+        job: &str,
+    ) -> Result<(GetJobResponse, JobDefinition), Refused> {
         caller.require_role(Role::Viewer, "look at a job")?;
-        let (id, version) = JobId::parse_with_version(&request.job).map_err(invalid)?;
-        let mut found = self.handle.jobs().find(&id, version).await?;
-        if !caller.may_change(&found.job.owner) {
-            found.definition.schedules.iter_mut().for_each(ScheduleSpec::hide_urls);
+        let (id, version) = JobId::parse_with_version(job).map_err(invalid)?;
+        let FoundJob { job, version, mut definition, .. } =
+            self.handle.jobs().find(&id, version).await?;
+        if !caller.may_change(&job.owner) {
+            definition.schedules.iter_mut().for_each(ScheduleSpec::hide_urls);
         }
-        Ok(GetJobResponse {
-            job: Some(FoundJob::current(&id, &found.job).summary(&mut Zones::default())),
-            version: found.version.number,
-            definition: Some(proto::public_definition(&found.definition)),
-            versions: found
-                .job
-                .versions
-                .iter()
-                .rev()
-                .map(|version| jobs::version(version))
-                .collect(),
-        })
+        let answer = GetJobResponse {
+            job: Some(FoundJob::current(&id, &job).summary(&mut Zones::default())),
+            version: version.number,
+            definition: None,
+            versions: job.versions.iter().rev().map(|version| jobs::version(version)).collect(),
+        };
+        Ok((answer, definition))
     }
 
     pub(crate) async fn remove_job(

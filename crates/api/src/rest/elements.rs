@@ -9,7 +9,7 @@ use axum::response::{IntoResponse, Response};
 use http::header::LINK;
 use http::{HeaderMap, Uri};
 use json::{Element, ElementList, Task, TaskList, TaskOfRun, counts};
-use model::{JobSpec, TaskSpec, TaskState};
+use model::TaskState;
 use proto::api;
 use serde::Deserialize;
 use utoipa::IntoParams;
@@ -20,6 +20,7 @@ use super::query::{limit, states};
 use super::request::{Id, Params};
 use super::state::Rest;
 use crate::caller::Caller;
+use crate::convert;
 
 /// Filters for the elements. An element must match all that are given.
 #[derive(Debug, Default, Deserialize, IntoParams)]
@@ -77,16 +78,16 @@ pub(super) async fn tasks(
     caller: Caller,
     id: Id,
 ) -> Result<Json<TaskList>, Problem> {
-    let request = api::GetRunRequest { id: id.0, limit: 1, states: Vec::new() };
-    let answer = rest.service.get_run(&caller, request).await?;
-    let spec = JobSpec::try_from(answer.job.unwrap_or_default());
-    let spec = spec.map_err(|fault| node::Refused::Failed(fault.to_string()))?;
-    let task = |(status, task): (&api::TaskStatus, &TaskSpec)| TaskOfRun {
-        elements: status.elements,
-        counts: counts(&status.counts),
-        task: Task::from(task),
+    let detail = rest.service.find_run(&caller, &id.0).await?;
+    let task = |(task, by_state)| {
+        let status = convert::task(task, by_state);
+        TaskOfRun {
+            elements: status.elements,
+            counts: counts(&status.counts),
+            task: Task::from(task),
+        }
     };
-    Ok(Json(TaskList { tasks: answer.tasks.iter().zip(&spec.tasks).map(task).collect() }))
+    Ok(Json(TaskList { tasks: detail.spec.tasks.iter().zip(&detail.counts).map(task).collect() }))
 }
 
 /// Show an element with its attempts
@@ -108,8 +109,8 @@ pub(super) async fn get(
         Problem::parameter("index", format!("`{index}` is not a number such as `37`"))
     })?;
     let id = id.select(Some(&format!("{task}[{index}]")));
-    let request = api::GetRunRequest { id: id.clone(), limit: 1, states: Vec::new() };
-    let element = rest.service.get_run(&caller, request).await?.elements.into_iter().next();
+    let detail = rest.service.find_run(&caller, &id).await?;
+    let element = detail.elements.into_iter().next().map(convert::element);
     let none = || node::Refused::NotFound(format!("there is no element `{id}`"));
     Ok(Json(Element::from(&element.ok_or_else(none)?)))
 }

@@ -112,8 +112,8 @@ pub(super) async fn get(
     caller: Caller,
     Path(job): Path<String>,
 ) -> Result<Json<JobDetail>, Problem> {
-    let answer = rest.service.get_job(&caller, api::GetJobRequest { job }).await?;
-    Ok(Json(JobDetail::new(&answer, jobfile::to_value)))
+    let (answer, definition) = rest.service.find_job(&caller, &job).await?;
+    Ok(Json(JobDetail::new(&answer, jobfile::to_value(&definition))))
 }
 
 /// Start a registered job

@@ -7,9 +7,10 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use http::header::{CONTENT_TYPE, ETAG, IF_MATCH, IF_NONE_MATCH, LINK};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri};
-use json::{Ended, Run, RunDetail, RunList, Waited};
+use json::{Ended, Job, Run, RunDetail, RunList, Waited};
 use model::{Role, TaskState};
-use proto::api;
+use node::query;
+use proto::{api, job};
 use serde::Deserialize;
 use sha2::{Digest, Sha256};
 use utoipa::IntoParams;
@@ -143,7 +144,7 @@ pub(super) async fn get(
     id: Id,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let (body, etag) = render_run(&rest, &caller, id.0).await?;
+    let (body, etag) = render_run(&rest, &caller, &id.0).await?;
     let known = has_etag(&headers, IF_NONE_MATCH, &etag).unwrap_or(false);
     let etag = HeaderValue::from_str(&etag).expect("hexadecimal digits are valid in a header");
     let tag = [(ETAG, etag)];
@@ -154,16 +155,24 @@ pub(super) async fn get(
 }
 
 /// The JSON of a run, and its `ETag`.
-async fn render_run(
-    rest: &Rest,
-    caller: &Caller,
-    id: String,
-) -> Result<(Vec<u8>, String), Problem> {
-    let request = api::GetRunRequest { id, limit: 1, states: Vec::new() };
-    let detail = RunDetail::from(&rest.service.get_run(caller, request).await?);
+async fn render_run(rest: &Rest, caller: &Caller, id: &str) -> Result<(Vec<u8>, String), Problem> {
+    let detail = detail(rest.service.find_run(caller, id).await?);
     let body = serde_json::to_vec(&detail).expect("the value is valid JSON");
     let etag = format!("\"{}\"", hex::encode(&Sha256::digest(&body)[..16]));
     Ok((body, etag))
+}
+
+fn detail(detail: query::RunDetail) -> RunDetail {
+    let query::RunDetail { summary, spec, canceled, rerun_of, children, .. } = detail;
+    RunDetail {
+        run: Run::from(&convert::run(&summary)),
+        job: Job::from(&*spec),
+        canceled: canceled.map(|cause| (&job::Because::from(cause)).into()),
+        rerun_of: rerun_of.map(|run| run.0),
+        source: spec.source.as_deref().map(|source| (&job::Source::from(source)).into()),
+        parent: spec.graph.parent.map(|parent| job::Attempt::from(parent.attempt).into()),
+        children: children.into_iter().map(|child| (&convert::child(child)).into()).collect(),
+    }
 }
 
 /// Refuses the request if `If-Match` is given and the run has changed.
@@ -176,7 +185,7 @@ pub(super) async fn check_etag(
     if !headers.contains_key(IF_MATCH) {
         return Ok(());
     }
-    let (_, etag) = render_run(rest, caller, id.to_owned()).await?;
+    let (_, etag) = render_run(rest, caller, id).await?;
     if has_etag(headers, IF_MATCH, &etag) == Some(true) {
         return Ok(());
     }

@@ -177,7 +177,7 @@ pub(crate) async fn get(
 async fn show(client: &Client, args: ShowArgs) -> Result<(), Failure> {
     let (answer, definition) = get(client, args.job).await?;
     if args.json {
-        return out::json(&json::JobDetail::new(&answer, jobfile::to_value));
+        return out::json(&json::JobDetail::new(&answer, jobfile::to_value(&definition)));
     }
     let version = answer.versions.iter().find(|version| version.number == answer.version);
     let heading = version.map(|version| format!("# {}\n", heading(version))).unwrap_or_default();
@@ -200,7 +200,7 @@ fn heading(version: &JobVersion) -> String {
 async fn versions(client: &Client, args: VersionsArgs) -> Result<(), Failure> {
     let (answer, mut definition) = get(client, args.job.to_string()).await?;
     if args.json {
-        return out::json(&json::JobDetail::new(&answer, jobfile::to_value));
+        return out::json(&json::JobDetail::new(&answer, jobfile::to_value(&definition)));
     }
     if !args.diff {
         let left = Align::Left;

@@ -2,8 +2,8 @@
 
 use axum::Json;
 use axum::extract::State;
-use model::{Constraint, NodeId, Resources, text};
-use proto::api::NodeStatus;
+use model::{Constraint, Resources, text};
+use node::query::NodeStatus;
 use serde::{Deserialize, Serialize};
 
 use super::super::problem::Problem;
@@ -37,7 +37,7 @@ pub(super) async fn available(
     caller: Caller,
     Params(filter): Params<Filter>,
 ) -> Result<Json<Available>, Problem> {
-    let all = rest.service.list_nodes(&caller).await?.nodes;
+    let all = rest.service.all_nodes(&caller).await?;
     let invalid = |name: &'static str| {
         move |error: text::InvalidAmount| Problem::parameter(name, error.to_string())
     };
@@ -51,16 +51,13 @@ pub(super) async fn available(
         filter.label.iter().map(|text| Constraint::parse(text)).collect::<Result<Vec<_>, _>>();
     let constraints = constraints.map_err(invalid("label"))?;
     let is_wanted = |node: &NodeStatus| {
-        let [capacity, reserved] = [&node.capacity, &node.reserved]
-            .map(|some| some.as_ref().map(Resources::from).unwrap_or_default());
-        let labels = node.labels.clone().into_iter().collect();
-        (node.state == "ready" && node.epoch > 0 && capacity.has_room(reserved, wants))
+        (node.state == "ready" && node.epoch > 0 && node.capacity.has_room(node.reserved, wants))
             && filter.name.as_ref().is_none_or(|name| *name == node.name)
-            && constraints.iter().all(|constraint| constraint.is_met(&labels))
+            && constraints.iter().all(|constraint| constraint.is_met(&node.labels))
     };
     let view = rest.service.handle.state().applied_view();
     let describe = |node: NodeStatus| {
-        let member = node.id.parse::<NodeId>().ok().and_then(|id| view.state.members().get(id));
+        let member = view.state.members().get(node.id);
         let api = member.map(|member| &member.api_address).filter(|address| !address.is_empty());
         let uri = node
             .processor

@@ -1,9 +1,8 @@
 //! A run as a job of the protocol: how it is found by its id, and its status.
 
-use model::{Ending, JobSpec, Keep, Outcome, Retention, Role, Runner, TaskSpec};
+use model::{Ending, JobSpec, Keep, Outcome, Retention, Role, Runner, TaskSpec, TaskState};
 use node::Refused;
 use processor::{State, Status, Verdict};
-use proto::api::{GetRunRequest, GetRunResponse};
 use serde::Serialize;
 
 use crate::caller::Caller;
@@ -74,29 +73,21 @@ pub(super) async fn find(
         return Ok(by_key.map(|run| run.0));
     }
     // Keys are forgotten after a day.
-    match detail(service, caller, name).await {
-        Ok(detail) => Ok(detail.run.filter(|run| run.owner == owner).map(|run| run.run)),
+    match service.find_run(caller, &name).await {
+        Ok(detail) => Ok((detail.summary.owner == owner).then_some(detail.summary.run.0)),
         Err(Refused::NotFound(_)) => Ok(None),
         Err(refused) => Err(refused),
     }
 }
 
-async fn detail(service: &Service, caller: &Caller, id: String) -> Result<GetRunResponse, Refused> {
-    service.get_run(caller, GetRunRequest { id, limit: 1, states: Vec::new() }).await
-}
-
 pub(super) async fn of(service: &Service, caller: &Caller, run: u64) -> Result<JobStatus, Refused> {
-    let detail = detail(service, caller, run.to_string()).await?;
-    let summary = detail.run.unwrap_or_default();
+    let detail = service.find_run(caller, &run.to_string()).await?;
+    let summary = detail.summary;
     let last = detail.elements.first().and_then(|element| element.attempts.last());
-    let outcome = last.and_then(|attempt| Outcome::try_from(attempt.outcome.clone()?).ok());
-    let is_forbidden = detail
-        .job
-        .iter()
-        .flat_map(|job| &job.tasks)
-        .all(|task| task.runner() == proto::job::Runner::Noop);
+    let outcome = last.and_then(|attempt| attempt.outcome.as_ref());
+    let is_forbidden = detail.spec.tasks.iter().all(|task| task.runner == Runner::Noop);
     let is_set_good = detail.canceled.is_some_and(|because| because.reason == SET_GOOD)
-        && summary.state == "canceled";
+        && summary.state == TaskState::Canceled;
     let state = match summary.ended_ms > 0 || is_forbidden {
         true => State::Stopped,
         false if summary.started_us > 0 => State::Running,
@@ -112,8 +103,8 @@ pub(super) async fn of(service: &Service, caller: &Caller, run: u64) -> Result<J
         message: None,
     };
     if state == State::Stopped {
-        let is_good = !is_forbidden && (summary.state == "succeeded" || is_set_good);
-        let ending = outcome.as_ref().map(|outcome| &outcome.ending).filter(|_| !is_forbidden);
+        let is_good = !is_forbidden && (summary.state == TaskState::Succeeded || is_set_good);
+        let ending = outcome.map(|outcome| &outcome.ending).filter(|_| !is_forbidden);
         let has_run = ending.is_some_and(|ending| !matches!(ending, Ending::NotStarted(_)));
         status.status = if is_good { Verdict::Good } else { Verdict::Error };
         status.lost = ending == Some(&Ending::Gone) && !is_good;
@@ -121,10 +112,11 @@ pub(super) async fn of(service: &Service, caller: &Caller, run: u64) -> Result<J
         let code =
             if is_good { Some(0) } else { summary.exit_code.filter(|_| has_run && !status.lost) };
         status.exit_code = code.and_then(|code| code.try_into().ok());
-        status.log_bytes = (summary.elements == 1)
-            .then(|| outcome.as_ref().map_or(0, |outcome| outcome.output_bytes));
-        status.message =
-            last.map(|attempt| attempt.summary.clone()).filter(|_| !is_good && !is_forbidden);
+        status.log_bytes =
+            (summary.elements == 1).then(|| outcome.map_or(0, |outcome| outcome.output_bytes));
+        status.message = last
+            .filter(|_| !is_good && !is_forbidden)
+            .map(|_| outcome.map(Outcome::describe).unwrap_or_default());
     }
     Ok(JobStatus {
         request_id: summary

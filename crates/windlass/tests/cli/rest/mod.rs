@@ -6,4 +6,5 @@ mod lists;
 mod output;
 mod problems;
 mod runs;
+mod same_json;
 mod schema;
