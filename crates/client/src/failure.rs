@@ -56,15 +56,19 @@ impl Failure {
         let failure = Failure::new(message);
         if hint.is_empty() { failure } else { failure.hint(hint) }
     }
+
+    /// The message and the hint, without the word `error`.
+    pub fn text(&self) -> String {
+        match &self.hint {
+            Some(hint) => format!("{}\nhint: {hint}", self.message),
+            None => self.message.clone(),
+        }
+    }
 }
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "error: {}", self.message)?;
-        match &self.hint {
-            Some(hint) => write!(f, "\nhint: {hint}"),
-            None => Ok(()),
-        }
+        write!(f, "error: {}", self.text())
     }
 }
 

@@ -75,7 +75,7 @@ impl JobFile {
         for path in paths {
             match JobFile::read(path, true, Vec::new()) {
                 Ok(file) => files.push(file),
-                Err(failure) => failures.push(failure.to_string().replacen("error: ", "", 1)),
+                Err(failure) => failures.push(failure.text()),
             }
         }
         if failures.is_empty() { Ok(files) } else { Err(failure(failures.into_iter())) }

@@ -2,7 +2,7 @@
 
 use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, StatusCode};
-use tonic::Status;
+use tonic::{Code, Status};
 
 use crate::protocol::is_grpc;
 use crate::rest::Problem;
@@ -18,18 +18,29 @@ pub(crate) enum Denied {
 
 impl Denied {
     pub(super) fn status(self) -> Status {
+        let (message, hint) = self.message_and_hint();
+        let code =
+            if self == Denied::Token { Code::Unauthenticated } else { Code::PermissionDenied };
+        Status::new(code, format!("{message}\nhint: {hint}"))
+    }
+
+    fn message_and_hint(self) -> (&'static str, &'static str) {
         match self {
-            Denied::Host => Status::permission_denied(
-                "the request names another host than this node\nhint: call it by the address it listens on, such as 127.0.0.1 or localhost with its port, or over TLS by a name of its certificate",
+            Denied::Host => (
+                "the request names another host than this node",
+                "call it by the address it listens on, such as 127.0.0.1 or localhost with its port, or over TLS by a name of its certificate",
             ),
-            Denied::Origin => Status::permission_denied(
-                "the request comes from a web page of another origin\nhint: use the `windlass` command or a program of your own",
+            Denied::Origin => (
+                "the request comes from a web page of another origin",
+                "use the `windlass` command or a program of your own",
             ),
-            Denied::Page => Status::permission_denied(
-                "the request was made by a web page of another site\nhint: use the `windlass` command or a program of your own",
+            Denied::Page => (
+                "the request was made by a web page of another site",
+                "use the `windlass` command or a program of your own",
             ),
-            Denied::Token => Status::unauthenticated(
-                "the token is missing, unknown, expired or revoked\nhint: send `authorization: Bearer TOKEN` with the content of the file `token` in the node's data directory, or with a token that `windlass token create` made",
+            Denied::Token => (
+                "the token is missing, unknown, expired or revoked",
+                "send `authorization: Bearer TOKEN` with the content of the file `token` in the node's data directory, or with a token that `windlass token create` made",
             ),
         }
     }
@@ -45,13 +56,10 @@ impl Denied {
 
     /// The response in the caller's protocol: a gRPC status or a problem document.
     pub(crate) fn response(self, headers: &HeaderMap) -> Response {
-        let grpc = is_grpc(headers);
-        let status = self.status();
-        if grpc {
-            return status.into_http();
+        if is_grpc(headers) {
+            return self.status().into_http();
         }
-        let text = status.message();
-        let (message, hint) = text.split_once("\nhint: ").unwrap_or((text, ""));
+        let (message, hint) = self.message_and_hint();
         let (http, name, title) = match self {
             Denied::Token => {
                 (StatusCode::UNAUTHORIZED, "unauthenticated", "the token is missing or not valid")

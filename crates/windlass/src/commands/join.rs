@@ -69,10 +69,9 @@ fn token(text: &str) -> Result<JoinToken, Failure> {
             read.trim()
         }
     };
-    JoinToken::parse(text).map_err(|fault| {
-        let text = fault.to_string();
-        let (what, hint) = text.split_once("\nhint: ").unwrap_or((&text, ""));
-        Failure::usage(what.to_owned()).hint(hint.to_owned())
+    JoinToken::parse(text).map_err(|fault| Failure {
+        exit: client::failure::exit::USAGE,
+        ..Failure::from_error(&fault)
     })
 }
 

@@ -20,11 +20,9 @@ pub(super) fn job(
     let definition = file.take_definition();
     let has_schedules = !definition.schedules.is_empty();
     let moment = timetable::moment(&definition, system::now_ms());
-    let mut job = definition.into_instance(params, moment).map_err(|faults| {
-        let by_flag =
-            |fault: &model::job::Fault| fault.to_string().replacen("params.", "--param ", 1);
-        job_file::failure(faults.iter().map(by_flag))
-    })?;
+    let mut job = definition
+        .into_instance(params, moment)
+        .map_err(|faults| job_file::failure(faults.iter().map(super::by_param)))?;
     flags.add_to(&mut job)?;
     (job.owner, job.actor, job.origin) = (user::name(), user::actor(), "cli".to_owned());
     let faults = job.faults();

@@ -25,6 +25,7 @@ use client::backoff::Backoff;
 use client::{Client, Target};
 use json::Submitted;
 use model::JobSpec;
+use model::job::Fault;
 use proto::api::{RegisteredRun, SubmitRequest};
 use proto::job::Variable;
 use stdin::StdinWarning;
@@ -147,10 +148,23 @@ async fn registered(
         after: Vec::new(),
     };
     let started = start(args, Client::connect(target).await?, Work::Registered(run), verbose).await;
-    started.map_err(|failure| match failure.message.starts_with("cannot submit: there is no job") {
-        true => words::no_job(&[], &[name]),
-        false => Failure { message: failure.message.replace("params.", "--param "), ..failure },
+    started.map_err(|mut failure| {
+        if failure.message.starts_with("cannot submit: there is no job") {
+            return words::no_job(&[], &[name]);
+        }
+        for fault in &failure.faults {
+            failure.message = failure.message.replacen(&fault.to_string(), &by_param(fault), 1);
+        }
+        failure
     })
+}
+
+/// A fault of the job, with the flag `--param` if it is about a parameter.
+fn by_param(fault: &Fault) -> String {
+    match fault.field.strip_prefix("params.") {
+        Some(name) => format!("--param {name}: {}", fault.problem),
+        None => fault.to_string(),
+    }
 }
 
 /// Runs the command of the command line, or registers it with a schedule.

@@ -78,6 +78,8 @@ fn a_parameter_stays_one_argument_and_has_its_type() {
     let shown = done(node.windlass(&["run", "greet", "--param", &format!("who={who}")]));
     assert_eq!(shown, format!("[{who}][${{HOME}}]"));
     refused(node.windlass(&["run", "greet", "--param", "times=often"]), "--param times");
+    refused(node.windlass(&["run", "greet", "--param", "times=params.x"]), "`params.x`");
+    refused(node.windlass(&["run", "greet@9"]), "has no version 9");
     refused(node.windlass(&["run", "greet", "--param", "whom=me"]), "is not a parameter");
 }
 
