@@ -3,7 +3,7 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 
-use model::slots::Slots;
+use model::slots::{LastAssignment, Slots};
 use model::{
     Attempt, Element, Ending, NodeId, NotStarted, Outcome, Resources, RunId, StopCause,
     SupervisorId, lease_term_ms,
@@ -39,8 +39,7 @@ pub(super) struct Attempts {
     degraded: String,
     /// The version of the protocol in the daemon's greeting; `None` before that.
     daemon_version: Option<u32>,
-    /// The epoch and the number of the last assignment that was seen.
-    seen: (u64, u64),
+    seen: LastAssignment,
     slots: Slots,
     held: BTreeMap<Attempt, State>,
     lease: Lease,
@@ -79,7 +78,7 @@ impl Attempts {
             adopted: BTreeMap::new(),
             degraded: String::new(),
             daemon_version: None,
-            seen: (0, 0),
+            seen: LastAssignment::default(),
             slots: Slots::new(Resources::default()),
             held: BTreeMap::new(),
             lease: Lease::default(),
@@ -182,8 +181,8 @@ impl Attempts {
             supervisor_id: self.id.to_bytes(),
             containment: containment.to_owned(),
             degraded: self.degraded.clone(),
-            seen_epoch: self.seen.0,
-            seen_seq: self.seen.1,
+            seen_epoch: self.seen.epoch,
+            seen_seq: self.seen.seq,
             held: self.held.keys().map(|attempt| (*attempt).into()).collect(),
             lease: Some(self.lease),
             level: SUPERVISOR_LEVEL,
@@ -216,11 +215,8 @@ impl Attempts {
         let priority = spec.map_or(0, |spec| spec.priority());
         let resources = spec.and_then(|spec| spec.resources.as_ref());
         let wants = resources.map(Resources::from).unwrap_or_default();
-        for (seq, item) in (start.seq..).zip(&start.items) {
-            if (start.epoch, seq) <= self.seen {
-                continue;
-            }
-            self.seen = (start.epoch, seq);
+        let old = self.seen.record(start.epoch, start.seq, start.items.len());
+        for (seq, item) in (start.seq..).zip(&start.items).skip(old) {
             let element = Element { run: RunId(start.run), task: start.task, index: item.index };
             let attempt = Attempt { element, number: item.attempt };
             if self.held.contains_key(&attempt) {

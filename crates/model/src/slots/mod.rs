@@ -11,12 +11,14 @@
 //! waiting attempts of one shape cost no more than one.
 
 mod heads;
+mod last_assignment;
 
 use std::cmp::Reverse;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use heads::Heads;
+pub use last_assignment::LastAssignment;
 
 use crate::ids::Attempt;
 use crate::resources::Resources;

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::slots::Slots;
+use model::slots::{LastAssignment, Slots};
 use model::{Attempt, Element, Ending, Fence, NotStarted, Outcome, Resources, RunId, StopCause};
 use model::{OnLost, SupervisorId, TaskSpec, lease_kill_ms, lease_term_ms};
 use proto::supervisor::{
@@ -21,8 +21,7 @@ pub(super) struct Supervisor {
     pub(super) id: SupervisorId,
     /// The latest connection with a greeting.
     connection: u64,
-    /// The highest assignment seen, as epoch and sequence number.
-    seen: (u64, u64),
+    seen: LastAssignment,
     slots: Slots,
     held: BTreeMap<Attempt, Held>,
     /// Stops everything, accepts nothing, and exits once all attempts are forgotten.
@@ -68,7 +67,7 @@ impl Supervisor {
         Supervisor {
             id,
             connection: 0,
-            seen: (0, 0),
+            seen: LastAssignment::default(),
             slots,
             held,
             down: false,
@@ -90,7 +89,8 @@ impl Supervisor {
     fn replace_executor(&mut self) {
         let waiting = self.held.extract_if(.., |_, held| matches!(held.phase, Phase::Waiting));
         waiting.for_each(|(attempt, _)| self.slots.remove(attempt));
-        (self.seen, self.unfollowed) = ((0, 0), self.held.keys().copied().collect());
+        self.seen = LastAssignment::default();
+        self.unfollowed = self.held.keys().copied().collect();
     }
 
     fn hello(&self) -> Hello {
@@ -98,8 +98,8 @@ impl Supervisor {
             version: proto::SUPERVISOR_VERSION,
             supervisor_id: self.id.to_bytes(),
             containment: "cgroup-v2".to_owned(),
-            seen_epoch: self.seen.0,
-            seen_seq: self.seen.1,
+            seen_epoch: self.seen.epoch,
+            seen_seq: self.seen.seq,
             held: self.followed().map(|(attempt, _)| (*attempt).into()).collect(),
             lease: Some(self.lease),
             ..Hello::default()
@@ -116,11 +116,8 @@ impl Supervisor {
         let mut news = Vec::new();
         let Some(Ok(spec)) = start.spec.clone().map(TaskSpec::try_from) else { return news };
         let spec = Arc::new(spec);
-        for (seq, item) in (start.seq..).zip(&start.items) {
-            if (start.epoch, seq) <= self.seen {
-                continue;
-            }
-            self.seen = (start.epoch, seq);
+        let old = self.seen.record(start.epoch, start.seq, start.items.len());
+        for (seq, item) in (start.seq..).zip(&start.items).skip(old) {
             let element = Element { run: RunId(start.run), task: start.task, index: item.index };
             let attempt = Attempt { element, number: item.attempt };
             if self.unfollowed.remove(&attempt) {

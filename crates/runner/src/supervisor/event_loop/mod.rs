@@ -16,14 +16,14 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::io;
 use std::path::PathBuf;
 
-use model::slots::Slots;
+use model::slots::{LastAssignment, Slots};
 use model::{Attempt, Resources, SupervisorId};
 use proto::supervisor::{Condition, from_supervisor::Kind as Event};
 use rustix::event::epoll::EventFlags;
 
 use super::daemon::Daemon;
 use super::end_batch::EndBatch;
-use super::held::{HeldAttempts, LastAssignment, State};
+use super::held::{HeldAttempts, State};
 use super::host_state::HostState;
 use super::lease::LeaseTimer;
 use super::pending_starts::PendingStarts;
