@@ -2,4 +2,4 @@
 
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| runner::fuzz::segment(bytes));
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| segments::fuzz::segment(bytes));

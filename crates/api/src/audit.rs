@@ -1,8 +1,8 @@
 //! The audit calls, which report who changed what. They require the role admin.
 
 use model::Role;
-use node::ChangeStream;
-use node::{ChangeFilter, Position, Refused};
+use node_services::ChangeStream;
+use node_services::{ChangeFilter, Position, Refused};
 use proto::api::*;
 use tonic::Status;
 
@@ -26,8 +26,9 @@ impl Service {
             .activity()
             .changes(filter, position("before", &before)?, page_limit(limit))
             .await?;
-        let change =
-            |((index, _), change): (Position, node::Change)| change_to_message(index, change);
+        let change = |((index, _), change): (Position, node_services::Change)| {
+            change_to_message(index, change)
+        };
         Ok(AuditResponse {
             changes: page.records.into_iter().map(change).collect(),
             next_before: position_text(page.next),
@@ -72,14 +73,14 @@ pub(crate) async fn forward(
 }
 
 /// Converts a batch of changes to its message.
-pub(crate) fn batch_to_message(batch: node::ChangeBatch) -> ChangeBatch {
-    let node::ChangeBatch { index, changes, damaged } = batch;
+pub(crate) fn batch_to_message(batch: node_services::ChangeBatch) -> ChangeBatch {
+    let node_services::ChangeBatch { index, changes, damaged } = batch;
     let changes =
         changes.into_iter().map(|(index, change)| change_to_message(index, change)).collect();
     ChangeBatch { index, changes, damaged }
 }
 
-fn change_to_message(index: u64, change: node::Change) -> Change {
+fn change_to_message(index: u64, change: node_services::Change) -> Change {
     Change {
         time_ms: change.time_ms,
         action: change.action,

@@ -8,8 +8,8 @@
 use http::Extensions;
 use model::job::limits::{NAME_BYTES_MAX, REASON_BYTES_MAX};
 use model::{Cause, JobSpec, Parent, Role};
-use node::traces::SpanRef;
-use node::{Refused, TaskCaller, TokenStatus};
+use node_services::traces::SpanRef;
+use node_services::{Refused, TaskCaller, TokenStatus};
 
 /// The caller of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -4,9 +4,9 @@
 //! REST needs the model, such as a job, it calls the step before the message is made.
 
 use model::{JobSpec, Role, Selector};
-use node::SnapshotStream;
-use node::query::{Purged, RunDetail};
-use node::{Handle, Refused, Submitted};
+use node_services::SnapshotStream;
+use node_services::query::{Purged, RunDetail};
+use node_services::{Handle, Refused, Submitted};
 use proto::api::*;
 
 use crate::caller::Caller;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use model::{Role, Roles};
-use node::{AuthorityCertificate, ClusterStatus, MemberStatus, NewJoinToken, Refused};
+use node_services::{AuthorityCertificate, ClusterStatus, MemberStatus, NewJoinToken, Refused};
 use proto::api::*;
 
 use crate::caller::Caller;
@@ -49,7 +49,7 @@ impl Service {
             })?,
         };
         let life = match lasts_ms {
-            0 => node::JOIN_TOKEN_LIFE,
+            0 => node_services::JOIN_TOKEN_LIFE,
             ms => Duration::from_millis(ms),
         };
         let cause = caller.cause(&actor, reason)?;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use model::{JobDefinition, JobGraph, JobSpec, TaskSpec, TaskState};
-use node::{Refused, query};
+use node_services::{Refused, query};
 use proto::{api, job};
 
 use crate::caller::Caller;
@@ -222,7 +222,10 @@ pub(crate) fn node(node: query::NodeStatus) -> api::NodeStatus {
     }
 }
 
-pub(crate) fn server(handle: &node::Handle, view: &node::View) -> api::GetServerResponse {
+pub(crate) fn server(
+    handle: &node_services::Handle,
+    view: &node_services::View,
+) -> api::GetServerResponse {
     let info = handle.info();
     api::GetServerResponse {
         version: info.version.clone(),

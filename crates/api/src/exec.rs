@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::{Stream, StreamExt};
 use model::Role;
-use node::{ExecStreams, Refused};
+use node_services::{ExecStreams, Refused};
 use proto::api::exec_request::Kind;
 use proto::api::exec_server::Exec;
 use proto::api::{ExecRequest, ExecStart};

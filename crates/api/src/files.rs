@@ -2,8 +2,8 @@
 
 use files::Entry;
 use model::{Artifacts, Role};
-use node::Refused;
-use node::query::ElementStatus;
+use node_services::Refused;
+use node_services::query::ElementStatus;
 use proto::api::files_server::Files;
 use proto::api::*;
 use tonic::{Request, Response, Status};

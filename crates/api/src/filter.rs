@@ -1,8 +1,8 @@
 //! Parses the filters for runs and elements.
 
 use model::TaskState;
-use node::Refused;
-use node::query::RunFilter;
+use node_services::Refused;
+use node_services::query::RunFilter;
 use proto::api;
 
 use crate::refusal::invalid;

@@ -9,7 +9,7 @@ use axum::Router;
 use axum::response::Response;
 use http::{Extensions, HeaderMap, HeaderName, HeaderValue};
 use model::NodeId;
-use node::api_proxy::{ApiHandler, ResponseFuture};
+use node_services::api_proxy::{ApiHandler, ResponseFuture};
 use tonic::body::Body;
 use tower::ServiceExt;
 

@@ -1,8 +1,8 @@
 //! The calls for graphs: showing one, and approving a task.
 
 use model::{Role, TaskPosition, TaskState};
-use node::Refused;
-use node::query::RunGraph;
+use node_services::Refused;
+use node_services::query::RunGraph;
 use proto::api::*;
 
 use crate::caller::Caller;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use node::{Handle, Refused};
+use node_services::{Handle, Refused};
 use tonic::{Request, Response, Status};
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_server::Health;

@@ -17,7 +17,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http::header::LOCATION;
 use http::{HeaderName, HeaderValue, Method, StatusCode, Uri};
-use node::Handle;
+use node_services::Handle;
 use tower::ServiceExt;
 
 use crate::caller::Caller;

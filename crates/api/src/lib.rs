@@ -1,6 +1,6 @@
 //! The public API: gRPC and REST on one listener, behind a token and the Host and Origin checks.
 //!
-//! Only this crate converts requests to calls of [`node::Handle`] and the results to messages and
+//! Only this crate converts requests to calls of [`node_services::Handle`] and the results to messages and
 //! status codes, so that the internal types can change freely.
 //!
 //! It must never make decisions that belong to the node, hold state of jobs, or let an
@@ -68,7 +68,7 @@ pub use token::TokenCheck;
 /// The futures are boxed so that the server is compiled in this crate, and not in the caller's.
 pub fn serve(
     listener: TcpListener,
-    handle: node::Handle,
+    handle: node_services::Handle,
     config: ServerConfig,
     shutdown: BoxFuture<'static, ()>,
 ) -> BoxFuture<'static, Result<(), Error>> {
@@ -82,7 +82,7 @@ pub fn serve(
 /// node itself are forwarded to a control node, which also decides about redirects.
 pub fn serve_worker(
     listener: TcpListener,
-    handle: node::WorkerHandle,
+    handle: node_services::WorkerHandle,
     config: ServerConfig,
     shutdown: BoxFuture<'static, ()>,
 ) -> BoxFuture<'static, Result<(), Error>> {

@@ -4,7 +4,7 @@
 
 use document::{MARK_BYTES_MAX, without_mark};
 use model::ItemsKind;
-use node::Refused;
+use node_services::Refused;
 
 use crate::refusal::invalid;
 

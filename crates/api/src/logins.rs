@@ -13,7 +13,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use node::{Handle, Refused};
+use node_services::{Handle, Refused};
 use sha2::{Digest, Sha256};
 use system::now_ms;
 

@@ -1,7 +1,7 @@
 //! The calls about nodes: their status, and draining, resuming and removing them.
 
 use model::Role;
-use node::{NodeDetail, Refused, query};
+use node_services::{NodeDetail, Refused, query};
 use proto::api::*;
 
 use crate::caller::Caller;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use model::Attempt;
-use node::{Chunk, Logs, Refused, Streams};
+use node_services::{Chunk, Logs, Refused, Streams};
 use proto::api::OutputChunk;
 use proto::api::logs_request::Streams as Wanted;
 use tonic::Status;

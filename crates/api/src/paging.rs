@@ -6,7 +6,7 @@
 
 use std::future::Future;
 
-use node::Refused;
+use node_services::Refused;
 use prost::Message;
 
 use crate::calls;

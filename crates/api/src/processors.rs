@@ -1,7 +1,7 @@
 //! The call that adds a processor.
 
 use model::Role;
-use node::Refused;
+use node_services::Refused;
 use proto::api::processors_server::Processors;
 use proto::api::{AddProcessorRequest, GetNodeRequest, NodeStatus};
 use proto::job::Label;

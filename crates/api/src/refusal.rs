@@ -1,7 +1,7 @@
 //! Maps each refusal of a node to a gRPC and an HTTP status.
 
 use http::StatusCode;
-use node::Refused;
+use node_services::Refused;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 

@@ -3,8 +3,8 @@
 use futures::StreamExt;
 use futures::stream::FuturesOrdered;
 use model::{Role, RunId};
-use node::Handle;
-use node::query::Progress;
+use node_services::Handle;
+use node_services::query::Progress;
 use prost::Message;
 use proto::api::windlass_server::Windlass;
 use proto::api::*;
@@ -169,12 +169,15 @@ impl Windlass for Service {
         let LogsRequest { id, follow, streams, since_ms, tail } = request;
         require_role(&caller, Role::Viewer, "read output")?;
         let streams = output::streams(streams).map_err(|refused| status(&refused))?;
-        let request = node::LogsRequest { follow, streams };
+        let request = node_services::LogsRequest { follow, streams };
         let logs =
             self.handle.runs().logs(&id, request).await.map_err(|refused| status(&refused))?;
         let past = match tail {
             Some(_) => Some(
-                self.handle.runs().logs(&id, node::LogsRequest { follow: false, streams }).await,
+                self.handle
+                    .runs()
+                    .logs(&id, node_services::LogsRequest { follow: false, streams })
+                    .await,
             ),
             None => None,
         };
@@ -376,7 +379,8 @@ async fn run(
     let id = run.to_string();
     responses.send(event(Kind::Submitted(submitted))).await?;
     let handle = handle.caught_up_to(run).await.map_err(|refused| status(&refused))?;
-    let request = node::LogsRequest { follow: true, streams: node::Streams::Both };
+    let request =
+        node_services::LogsRequest { follow: true, streams: node_services::Streams::Both };
     let logs = handle.runs().logs(&id, request).await.map_err(|refused| status(&refused))?;
     let wrap = move |chunk| event(Kind::Output(chunk));
     output::forward(logs, 0, LineSkipper::default(), responses.clone(), wrap).await?;

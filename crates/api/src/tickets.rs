@@ -1,6 +1,6 @@
 //! The call that creates a ticket for the dashboard.
 
-use node::Refused;
+use node_services::Refused;
 use proto::api::logins_server::Logins;
 use proto::api::{CreateTicketRequest, CreateTicketResponse};
 use system::now_ms;

@@ -1,7 +1,7 @@
 //! The calls about tokens. They require the role admin.
 
 use model::Role;
-use node::{NewToken, Refused, TokenStatus};
+use node_services::{NewToken, Refused, TokenStatus};
 use proto::api::*;
 
 use crate::caller::Caller;

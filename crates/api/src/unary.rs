@@ -1,6 +1,6 @@
 //! What all gRPC methods do before and after their call.
 
-use node::Refused;
+use node_services::Refused;
 use tonic::{Request, Response, Status};
 
 use crate::caller::Caller;

@@ -1,7 +1,7 @@
 //! Uploads of lists, and of files for standard input, to a node.
 
 use model::ItemsKind;
-use node::Handle;
+use node_services::Handle;
 use proto::api::upload_request::Part;
 use proto::api::{UploadRequest, UploadResponse};
 use proto::job::items::Kind;

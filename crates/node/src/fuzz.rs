@@ -4,7 +4,7 @@
 use files::lists::Fault;
 use machine::State;
 
-use crate::cluster::snapshot::{Head, Sources, check, write};
+use node_cluster::snapshot::{Head, Sources, check, write};
 
 /// Decodes the bytes as a cluster snapshot.
 pub fn cluster_snapshot(bytes: &[u8]) {

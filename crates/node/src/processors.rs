@@ -8,17 +8,17 @@ use driver::{Driver, Remote};
 use futures::future::BoxFuture;
 use journal::{Leadership, while_leading};
 use machine::{Node, State};
-use model::{Attempt, Element, NodeId, RunId, SecretRef};
-use proto::job::Processor;
+use model::{Attempt, Element, NodeId, RunId};
 use query::View;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
-use crate::cluster::read::StateReader;
-use crate::cluster::session::{ControlEndpoints, SessionClient, SessionServer};
-use crate::executor::RemoteConnector;
-use crate::secrets::Secrets;
-use crate::worker::{Signals, Task};
+use node_base::secrets::Secrets;
+use node_cluster::read::StateReader;
+use node_cluster::session::{ControlEndpoints, SessionClient, SessionServer};
+use node_services::processors::driver;
+use node_worker::executor::RemoteConnector;
+use node_worker::task::{Signals, Task};
 
 /// Keeps the search for new processors from waking for every commit.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -114,24 +114,6 @@ fn attempts<'a>(state: &'a State, node: &'a Node) -> impl Iterator<Item = (Attem
             live.started_us,
         ))
     })
-}
-
-/// The driver for a processor. Its token is read from the current state for each request.
-pub(crate) fn driver(
-    processor: &Processor,
-    views: watch::Receiver<Arc<View>>,
-    secrets: Arc<Secrets>,
-) -> Result<Arc<dyn Driver>, String> {
-    let client = processor::Client::new(&processor.url, &processor.ca)?;
-    let Some(secret) = processor.secret.clone().map(SecretRef::from) else {
-        return Ok(Arc::new(client));
-    };
-    Ok(Arc::new(client.with_token(move || {
-        let sealed = views.borrow().state.secrets().sealed(&secret.name, &secret);
-        let token = secrets.unseal(&sealed).ok().map(|token| token.value);
-        let missing = || format!("the secret `{}` is gone, or cannot be opened", secret.name);
-        token.filter(|token| !token.is_empty()).ok_or_else(missing)
-    })))
 }
 
 impl Logs {

@@ -20,12 +20,12 @@ use reactor::control::Connections;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-use crate::cluster::copies::{HistoryCopier, PendingFacts};
-use crate::history_writer::HistoryWriter;
-use crate::metrics::Metrics;
-use crate::publish_pace::Pace;
-use crate::run_filter;
-use crate::traces::{Commit, Traces, trace_entry};
+use node_base::history_writer::HistoryWriter;
+use node_base::metrics::Metrics;
+use node_base::traces::{Commit, Traces, trace_entry};
+use node_cluster::copies::{HistoryCopier, PendingFacts};
+use node_cluster::publish_pace::Pace;
+use node_services::run_filter;
 
 /// A message to the publisher.
 pub(crate) enum Publish {

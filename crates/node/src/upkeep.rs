@@ -15,14 +15,14 @@ use machine::{State, snapshot};
 use model::{Attempt, NodeId};
 use output::Tails;
 use query::{View, assigned};
-use runner::output::{Limits, Store};
+use segments::{Limits, Store};
 use system::blocking::blocking;
 use tokio::sync::{mpsc, watch};
 
-use crate::control_input::Input;
-use crate::disk::Disk;
-use crate::info::StorageConfig;
-use crate::metrics::Metrics;
+use crate::config::StorageConfig;
+use node_base::disk::Disk;
+use node_base::metrics::Metrics;
+use node_cluster::control_input::Input;
 
 /// Disk space that must remain after a snapshot.
 const FREE_BYTES_MIN: u64 = 16 << 20;

@@ -19,9 +19,9 @@ use system::{now_ms, now_s};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 
-use crate::cluster::commit::Committer;
-use crate::metrics::Metrics;
-use crate::secrets::Secrets;
+use node_base::metrics::Metrics;
+use node_base::secrets::Secrets;
+use node_cluster::commit::Committer;
 
 /// Requests at the same time.
 const REQUESTS_MAX: usize = 64;
@@ -187,11 +187,4 @@ fn body(webhook: &Webhook) -> String {
     });
     let (text, timestamp) = (format!("{job}: {summary}"), rfc3339_ms(webhook.raised_ms));
     json!({ "type": format!("schedule.{kind}"), "timestamp": timestamp, "text": text, "data": data }).to_string()
-}
-
-/// A warning about a secret that signs webhooks, unless their receivers can verify them as usual.
-pub(crate) fn secret_warning(name: &str, value: &str) -> Option<String> {
-    (!webhook::is_standard_secret(value)).then(|| format!(
-        "the secret `{name}` is not `whsec_` with padded base64, so the libraries of Standard Webhooks cannot verify what it signs; `echo whsec_$(openssl rand -base64 32)` makes one"
-    ))
 }

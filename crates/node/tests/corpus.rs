@@ -51,8 +51,8 @@ fn files_of_the_journal() {
 
 #[test]
 fn files_of_output() {
-    each("output_segment", runner::fuzz::segment);
-    each("output_lists", runner::fuzz::lists);
+    each("output_segment", segments::fuzz::segment);
+    each("output_lists", segments::fuzz::lists);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Chunks of output, as they are stored, sent and shown.
 
 use model::Attempt;
-use runner::output::ReadPosition;
+use segments::ReadPosition;
 
 /// Maximum size of a tail, the last part of an attempt's output.
 pub(crate) const TAIL_BYTES: usize = 64 << 10;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use model::Attempt;
 use proto::supervisor::Extent;
-use runner::output::{Merge, Store};
+use segments::{Merge, Store};
 use tokio::sync::mpsc;
 
 use crate::chunk::{Chunk, Piece, PositionedChunk, Streams};
@@ -260,7 +260,7 @@ fn read_batch(merge: Merge, store: &Store, locations: Locations, streams: Stream
 }
 
 impl ReadBatch {
-    fn add(&mut self, chunk: runner::output::Chunk, streams: Streams) -> usize {
+    fn add(&mut self, chunk: segments::Chunk, streams: Streams) -> usize {
         let position = self.merge.read_position(chunk.attempt);
         let (attempt, stream, time_us) = (chunk.attempt, chunk.stream as u8, chunk.time_us);
         if streams.includes(stream) {

@@ -9,7 +9,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use model::{Attempt, NodeId};
-use runner::output::ReadPosition;
+use segments::ReadPosition;
 
 use crate::chunk::{Chunk, PositionedChunk};
 use crate::reader::{OutputReader, ReadError};

@@ -18,7 +18,7 @@ use model::{Attempt, OutputRef};
 use prost::Message as _;
 use proto::job::AttemptEnd;
 use proto::session::{OutputChunk, Tail, Tails, ToControl, to_control};
-use runner::output::Store;
+use segments::Store;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -188,7 +188,7 @@ fn read(store: &Store, outputs: Vec<(Attempt, OutputRef)>, sender: &mpsc::Sender
 
 /// The tail of an attempt that has ended; `None` if it has none that can be read.
 pub(crate) fn tail(store: &Store, attempt: Attempt, at: OutputRef) -> Option<Tail> {
-    let runner::output::Tail { mut position, chunks } = store.tail(attempt, at, TAIL_BYTES).ok()?;
+    let segments::Tail { mut position, chunks } = store.tail(attempt, at, TAIL_BYTES).ok()?;
     let mut chunks: VecDeque<OutputChunk> = (chunks.into_iter())
         .map(|(chunk, position)| {
             let (stream, time_us) = (chunk.stream as u8, chunk.time_us);

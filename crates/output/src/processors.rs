@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use model::{Attempt, NodeId, RunId};
-use runner::output::ReadPosition;
+use segments::ReadPosition;
 use tokio::sync::mpsc;
 
 use crate::chunk::{Chunk, Piece, PositionedChunk};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use model::{Attempt, OutputRef, RangeSet, RunId, TaskPosition};
-use runner::output::ReadPosition;
+use segments::ReadPosition;
 
 use crate::chunk::Streams;
 

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::sync::Arc;
 
 use model::{Attempt, NodeId};
-use runner::output::ReadPosition;
+use segments::ReadPosition;
 use tokio::sync::mpsc;
 
 use crate::chunk::{Chunk, Piece, PositionedChunk};

@@ -9,7 +9,7 @@ use proto::session::{
     EndedOutput, IndexRange, Output, OutputChunk, OutputEnd, OutputPosition, OutputRequest,
     OutputStreams, TaskElements,
 };
-use runner::output::ReadPosition;
+use segments::ReadPosition;
 
 use crate::chunk::{Chunk, Piece, PositionedChunk, Streams};
 use crate::reader::ReadError;

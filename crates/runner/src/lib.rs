@@ -1,4 +1,4 @@
-//! Starts, contains, watches and ends processes, and stores their output.
+//! Starts, contains, watches and ends processes, and reads their output.
 //!
 //! Tasks must outlive the daemon, so the supervisor in this crate runs as a process of its own. It
 //! must never know of journals, placement, or more of a job than a single attempt.
@@ -14,8 +14,3 @@ pub mod containment;
 pub mod env;
 pub mod spawn;
 pub mod user;
-
-pub mod output;
-
-#[doc(hidden)]
-pub use output::fuzz;

@@ -5,7 +5,7 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use model::{Attempt, Element, Ending, Outcome, RunId};
-use runner::output::{Config, Stream, Writer, Written};
+use segments::{Config, Stream, Writer, Written};
 
 const PATIENCE: Duration = Duration::from_secs(10);
 

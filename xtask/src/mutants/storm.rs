@@ -35,7 +35,7 @@ pub(super) const RULES: &[Rule] = &[
     },
     Rule {
         name: "read before it is applied",
-        file: "crates/node/src/cluster/read.rs",
+        file: "crates/node-cluster/src/read.rs",
         from: "let view = self.applied(confirmed.index).await?;",
         to: "let view = self.applied_view();",
     },

@@ -59,7 +59,7 @@ pub(crate) trait TokenStore: Send + Sync {
     fn has(&self, caller: &Caller) -> bool;
 }
 
-impl TokenStore for node::Handle {
+impl TokenStore for node_services::Handle {
     fn find(&self, text: &[u8]) -> Option<Caller> {
         if let Some(task) = self.tokens().authenticate_task(text) {
             return Some(Caller::from_task(task));

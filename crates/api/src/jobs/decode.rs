@@ -3,7 +3,7 @@
 use model::JobDefinition;
 use model::definition::limits::{BYTES_MAX, TOO_LARGE};
 use model::job::limits::TASKS_MAX;
-use node::{JobToApply, Refused};
+use node_services::{JobToApply, Refused};
 use proto::api::JobToRegister;
 
 use crate::convert;

@@ -1,7 +1,7 @@
 //! The calls for locks.
 
 use model::Role;
-use node::Refused;
+use node_services::Refused;
 use proto::api::*;
 
 use crate::caller::Caller;

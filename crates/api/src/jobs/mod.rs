@@ -8,8 +8,8 @@ mod schedules;
 mod secrets;
 
 use model::{JobDefinition, JobGraph, JobId, Role, ScheduleSpec, Source};
-use node::query::jobs::{self, FoundJob};
-use node::{Author, Refused};
+use node_services::query::jobs::{self, FoundJob};
+use node_services::{Author, Refused};
 use prost::Message;
 use proto::api::*;
 use timetable::Zones;
@@ -94,7 +94,7 @@ impl Service {
         caller: &Caller,
         request: RegisteredRun,
         key: &str,
-    ) -> Result<node::Submitted, Refused> {
+    ) -> Result<node_services::Submitted, Refused> {
         let actor = caller.resolve_actor(&request.actor)?;
         let owner = caller.owner_acting_as(&actor);
         let (id, version) = JobId::parse_with_version(&request.job).map_err(invalid)?;
@@ -104,7 +104,7 @@ impl Service {
             view.state.run_by_idempotency_key(&owner, key),
         ) {
             // The job was removed between a request and its repetition.
-            (Err(_), Some(run)) => return Ok(node::Submitted::before(run)),
+            (Err(_), Some(run)) => return Ok(node_services::Submitted::before(run)),
             (found, _) => found?,
         };
         rights::authorize_start(caller, &found)?;

@@ -7,8 +7,8 @@ use model::definition::{Alert, AlertTarget};
 use model::job::Fault;
 use model::job::limits::FAULTS_MAX;
 use model::{JobDefinition, JobId, SecretRef};
-use node::query::jobs::FoundJob;
-use node::{JobToApply, Refused, View};
+use node_services::query::jobs::FoundJob;
+use node_services::{JobToApply, Refused, View};
 
 use crate::caller::Caller;
 use crate::convert;

@@ -1,8 +1,8 @@
 //! The calls for schedules.
 
 use model::{JobId, Role};
-use node::query::jobs::FoundJob;
-use node::{Refused, TickFilter};
+use node_services::query::jobs::FoundJob;
+use node_services::{Refused, TickFilter};
 use proto::api::*;
 
 use super::after;

@@ -2,7 +2,7 @@
 
 use model::Role;
 use model::job::limits::NAME_BYTES_MAX;
-use node::Refused;
+use node_services::Refused;
 use proto::api::*;
 use proto::record::NamedSecret;
 

@@ -111,6 +111,6 @@ pub(super) async fn get(
     let id = id.select(Some(&format!("{task}[{index}]")));
     let detail = rest.service.find_run(&caller, &id).await?;
     let element = detail.elements.into_iter().next().map(convert::element);
-    let none = || node::Refused::NotFound(format!("there is no element `{id}`"));
+    let none = || node_services::Refused::NotFound(format!("there is no element `{id}`"));
     Ok(Json(Element::from(&element.ok_or_else(none)?)))
 }

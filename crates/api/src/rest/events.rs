@@ -14,8 +14,8 @@ use futures::Stream;
 use futures::stream::unfold;
 use http::HeaderMap;
 use json::{Event, Whys};
-use node::Refused;
-use node::events::EventStream;
+use node_services::Refused;
+use node_services::events::EventStream;
 use proto::api;
 use serde::Deserialize;
 use tokio::sync::OwnedSemaphorePermit;
@@ -150,7 +150,7 @@ impl EventFeed {
                 // No event matches: send only the index to resume after.
                 return Some(Ok(SseEvent::default().id(batch.index.to_string())));
             };
-            let change = |event: &node::events::Event, index| {
+            let change = |event: &node_services::events::Event, index| {
                 let event = Event::new(&watch::event(event), index);
                 let text = serde_json::to_string(&event).expect("an event is valid JSON");
                 SseEvent::default().event("change").data(text)

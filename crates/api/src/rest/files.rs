@@ -13,7 +13,7 @@ use futures::StreamExt;
 use http::StatusCode;
 use http::header::{CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_TYPE};
 use json::Artifacts;
-use node::{FileService, Refused};
+use node_services::{FileService, Refused};
 use serde::Deserialize;
 use utoipa::openapi::schema::AdditionalProperties;
 use utoipa::openapi::{KnownFormat, ObjectBuilder, RefOr, Schema, SchemaFormat, Type};

@@ -8,7 +8,7 @@ use json::Plan;
 use model::job::Fault;
 use model::job::limits::JOB_BYTES_MAX;
 use model::{JobDefinition, JobSpec, Role};
-use node::query::jobs::task_nodes;
+use node_services::query::jobs::task_nodes;
 use system::blocking::in_place;
 use system::now_ms;
 

@@ -8,7 +8,7 @@ use json::{
     AppliedJobs, ChangeRequest, JobDetail, RegisteredJob, RegisteredJobs, StartJob, Submitted,
 };
 use model::job::Fault;
-use node::Refused;
+use node_services::Refused;
 use proto::api;
 use serde::Deserialize;
 use utoipa::IntoParams;

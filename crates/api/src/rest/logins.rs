@@ -5,7 +5,7 @@ use axum::extract::State;
 use http::StatusCode;
 use json::{CreateTicket, Login, Ticket};
 use model::instant::rfc3339_ms;
-use node::Refused;
+use node_services::Refused;
 use proto::api;
 
 use super::problem::Problem;

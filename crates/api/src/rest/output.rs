@@ -15,7 +15,7 @@ use http::header::CONTENT_TYPE;
 use json::{Line as JsonLine, Output};
 use model::Role;
 use model::lines::{Line, LineAssembler};
-use node::{Logs, LogsRequest, Refused, Streams};
+use node_services::{Logs, LogsRequest, Refused, Streams};
 use proto::api::OutputChunk;
 use serde::Deserialize;
 use tokio::sync::OwnedSemaphorePermit;

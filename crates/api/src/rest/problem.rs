@@ -6,7 +6,7 @@ use axum::response::{IntoResponse, Response};
 use http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use http::{HeaderValue, StatusCode};
 use model::job::Fault;
-use node::Refused;
+use node_services::Refused;
 use serde::Serialize;
 use utoipa::ToSchema;
 

@@ -9,7 +9,7 @@ use http::header::{CONTENT_TYPE, ETAG, IF_MATCH, IF_NONE_MATCH, LINK};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri};
 use json::{Ended, Job, Run, RunDetail, RunList, Waited};
 use model::{Role, TaskState};
-use node::query;
+use node_services::query;
 use proto::{api, job};
 use serde::Deserialize;
 use sha2::{Digest, Sha256};

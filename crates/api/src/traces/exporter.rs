@@ -4,8 +4,8 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::{Duration, Instant};
 
-use node::traces::Record;
-use node::{Handle, metrics};
+use node_services::traces::Record;
+use node_services::{Handle, metrics};
 use proto::otlp::trace_service_client::TraceServiceClient;
 use proto::otlp::{
     ExportTraceServiceRequest, InstrumentationScope, Resource, ResourceSpans, ScopeSpans, Span,

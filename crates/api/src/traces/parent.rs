@@ -1,7 +1,7 @@
 //! The caller's span, from the `traceparent` header of W3C Trace Context.
 
 use http::{HeaderMap, HeaderName};
-use node::traces::SpanRef;
+use node_services::traces::SpanRef;
 
 const HEADER: HeaderName = HeaderName::from_static("traceparent");
 

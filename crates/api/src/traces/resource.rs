@@ -27,7 +27,11 @@ impl OtelVariables {
 
 /// The attributes of this node. Variables take precedence, except for the node's and the cluster's
 /// id.
-pub(super) fn resource(info: &node::Info, host: &str, variables: &OtelVariables) -> Resource {
+pub(super) fn resource(
+    info: &node_services::Info,
+    host: &str,
+    variables: &OtelVariables,
+) -> Resource {
     let mut all: Vec<(String, String)> = Vec::new();
     let mut set = |key: &str, value: &str| match all.iter_mut().find(|(one, _)| one == key) {
         Some((_, old)) => value.clone_into(old),

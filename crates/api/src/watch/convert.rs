@@ -1,7 +1,7 @@
 //! Converts explanations and events to messages.
 
-use node::events;
-use node::query;
+use node_services::events;
+use node_services::query;
 use proto::api;
 
 use crate::convert::attempt;

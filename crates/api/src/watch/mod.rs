@@ -4,9 +4,9 @@ mod convert;
 
 pub(crate) use convert::event;
 use model::{Role, Selector};
-use node::Refused;
-use node::events::{EventFilter, EventKind, EventStream};
-use node::query::ElementPosition;
+use node_services::Refused;
+use node_services::events::{EventFilter, EventKind, EventStream};
+use node_services::query::ElementPosition;
 use proto::api;
 use tonic::Status;
 

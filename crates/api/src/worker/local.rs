@@ -7,7 +7,7 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use http::{Method, StatusCode, Uri};
 use json::{Down, GoingDown};
-use node::{Refused, WorkerHandle};
+use node_services::{Refused, WorkerHandle};
 use proto::api::{DownEvent, DownRequest, GetServerRequest, GetServerResponse};
 use tonic::server::Grpc;
 use tonic_prost::ProstCodec;

@@ -22,7 +22,7 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
 use http::header::{CONNECTION, HOST, TE, TRANSFER_ENCODING, UPGRADE};
 use http::{HeaderMap, HeaderName, HeaderValue, Version};
-use node::WorkerHandle;
+use node_services::WorkerHandle;
 use prometheus_client::metrics::gauge::Gauge;
 use tonic::body::Body;
 

@@ -22,13 +22,14 @@ use system::blocking::in_place;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-use crate::clock::Clock;
-use crate::cluster::health::HealthReport;
-use crate::control_input::{Input, SendToWorker};
 use crate::journal_snapshot::read_state;
-use crate::metrics::{Metrics, Placement};
 use crate::publish::{Publish, PublishSender};
-use crate::traces::{self, CommitTracker, Traces};
+use node_base::clock::Clock;
+use node_base::metrics::{Metrics, Placement};
+use node_base::traces;
+use node_base::traces::{CommitTracker, Traces};
+use node_cluster::control_input::{Input, SendToWorker};
+use node_cluster::health::HealthReport;
 
 /// How long to wait before a proposal is retried, in milliseconds.
 const RETRY_MS: u64 = 5;

@@ -9,12 +9,13 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
 use super::parts::BackgroundTasks;
-use crate::error::StartError;
-use crate::info::StopReason;
-use crate::parts::Parts;
+use crate::control;
 use crate::publish::{Failed, Publish, Publisher};
-use crate::stopping::stop;
-use crate::{control, history_writer};
+use node_base::error::StartError;
+use node_base::history_writer;
+use node_base::stopping::StopReason;
+use node_base::stopping::stop;
+use node_services::parts::Parts;
 
 /// Starts the threads. Returns the one that ends last.
 pub(super) fn spawn_threads(

@@ -19,29 +19,32 @@ use super::noop_workers;
 use super::parts::{build_parts, open_journal};
 use super::shutdown::{spawn_removal_watch, spawn_shutdown};
 use super::worker_part::{self, Links, WorkerPart, wait_registered};
-use crate::clock::Clock;
-use crate::cluster::files::Needs;
-use crate::cluster::identity::NodeIdentity;
-use crate::cluster::leader::{LeaderLocation, ask_node};
-use crate::cluster::peers::announce::Announcement;
-use crate::cluster::peers::member_watcher::MemberWatcher;
-use crate::cluster::peers::voters::VoterManager;
-use crate::cluster::recovery;
-use crate::cluster::session::ControlEndpoints;
-use crate::data_dir::DataDir;
-use crate::error::StartError;
-use crate::exec::LocalExecs;
-use crate::handle::Handle;
-use crate::info::{Config, Info, StopReason};
-use crate::metrics::{Gauges, Metrics};
-use crate::parts::Parts;
+use crate::config::Config;
 use crate::processors;
 use crate::publish::Publish;
-use crate::secrets::Secrets;
-use crate::stopping::stop;
+use crate::recovery;
+use crate::upkeep;
 use crate::webhooks::Webhooks;
-use crate::worker::AssignmentSource;
-use crate::{traces, upkeep};
+use node_base::clock::Clock;
+use node_base::data_dir::DataDir;
+use node_base::error::StartError;
+use node_base::info::Info;
+use node_base::metrics::{Gauges, Metrics};
+use node_base::secrets::Secrets;
+use node_base::stopping::StopReason;
+use node_base::stopping::stop;
+use node_base::traces;
+use node_cluster::files::Needs;
+use node_cluster::identity::NodeIdentity;
+use node_cluster::leader::{LeaderLocation, ask_node};
+use node_cluster::peers::announce::Announcement;
+use node_cluster::peers::member_watcher::MemberWatcher;
+use node_cluster::peers::voters::VoterManager;
+use node_cluster::session::ControlEndpoints;
+use node_services::Handle;
+use node_services::parts::Parts;
+use node_worker::exec::LocalExecs;
+use node_worker::task::AssignmentSource;
 
 /// How long a node with other voters waits for a leader before it starts without one.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(20);
@@ -84,6 +87,7 @@ pub(super) async fn start(
     let clock = Clock::default();
     let (parts, background, traced) =
         build_parts(&config, &data_dir.path, this_node.clone(), journal, metrics, clock)?;
+    let publish = background.publisher.publish_sender.clone();
     let publisher = spawn_threads(background, &parts)?;
     parts.peers.peer_listener.serve(parts.peers.clone());
     let removal_watch = spawn_removal_watch(&this_node, parts.stopped.clone());
@@ -91,7 +95,7 @@ pub(super) async fn start(
 
     parts.metrics.work.start_counting();
     let cluster = view.state.cluster().map_or(this_node.cluster(), |cluster| cluster.id);
-    let info = Info { cluster, ..Info::new(&config, &data_dir.path, &this_node) };
+    let info = Info { cluster, ..config.info(&data_dir.path, &this_node) };
     let down_rx = parts.down.subscribe();
     let (closed, closed_rx) = watch::channel(false);
     let handle = Handle::start(parts.clone(), info.clone());
@@ -127,7 +131,7 @@ pub(super) async fn start(
     spawn_shutdown(down_rx, Some((parts.inputs.clone(), parts.journal.clone())), closed);
     spawn_upkeep(&config, &parts, info.node);
     spawn_files_upkeep(&parts);
-    spawn_repair(&parts);
+    spawn_repair(&parts, publish);
     spawn_cluster(&config, data_dir, &parts, this_node.clone());
     let (last_contact_ms, supervisor_pid) = match worker_part {
         Some(WorkerPart { last_contact_ms, supervisor_pid, registered, .. }) => {
@@ -244,8 +248,7 @@ fn spawn_files_upkeep(parts: &Parts) {
     spawn_until_stopped(parts, parts.stores.files.clone().upkeep(Some(needs)));
 }
 
-fn spawn_repair(parts: &Parts) {
-    let publish = parts.publish.clone();
+fn spawn_repair(parts: &Parts, publish: mpsc::WeakSender<Publish>) {
     // If the publisher is busy, this is called again later.
     let copy_history = move || {
         publish.upgrade().into_iter().for_each(|to| _ = to.try_send(Publish::CopyHistory));

@@ -17,17 +17,20 @@ use std::path::Path;
 use std::sync::Arc;
 
 use futures::future::LocalBoxFuture;
+use node_services::WorkerHandle;
 use peer::Authority;
 use tokio::sync::{mpsc, watch};
-pub use worker::WorkerHandle;
 
-use crate::cluster::identity::NodeIdentity;
-use crate::cluster::{peer_listener, recovery};
-use crate::data_dir::DataDir;
-use crate::error::StartError;
-use crate::handle::Handle;
-use crate::info::{Config, Info, StopReason};
-use crate::{memory, traces};
+use crate::config::Config;
+use crate::recovery;
+use node_base::data_dir::DataDir;
+use node_base::error::StartError;
+use node_base::info::Info;
+use node_base::stopping::StopReason;
+use node_base::{memory, traces};
+use node_cluster::identity::NodeIdentity;
+use node_cluster::peer_listener;
+use node_services::Handle;
 
 /// A running node. Stop it with [`Node::close`].
 pub struct Node {
@@ -72,8 +75,9 @@ async fn start_parts(mut config: Config) -> Result<Node, StartError> {
         true => Some(peer_listener::bind_early(&data_dir.path, &mut config.cluster_config)?),
         false => None,
     };
-    let this_node =
-        Arc::new(NodeIdentity::open(&data_dir, &config.name, &config.cluster_config).await?);
+    let set_aside = || recovery::set_journal_aside(&data_dir.path);
+    let this_node = NodeIdentity::open(&data_dir, &config.name, &config.cluster_config, set_aside);
+    let this_node = Arc::new(this_node.await?);
     recovery::rejoin(&data_dir.path, this_node.incarnation()).await?;
     let (part, supervisor_pid) = match this_node.roles.control {
         true => {

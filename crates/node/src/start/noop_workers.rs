@@ -10,10 +10,10 @@ use output::RemoteOutput;
 use reactor::worker::Config;
 use uuid::Uuid;
 
-use crate::cluster::session::{ControlEndpoints, SessionClient, SessionServer};
-use crate::executor::NoopConnector;
-use crate::info::NoopWorkers;
-use crate::worker::{Signals, Task};
+use crate::config::NoopWorkers;
+use node_cluster::session::{ControlEndpoints, SessionClient, SessionServer};
+use node_worker::executor::NoopConnector;
+use node_worker::task::{Signals, Task};
 
 /// Memory that each worker reports.
 const MEMORY_BYTES: u64 = 1 << 50;

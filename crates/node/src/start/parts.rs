@@ -11,37 +11,40 @@ use journal::{Consensus, Group, Subscription, SyncObserver, raft};
 use model::NodeId;
 use peer::JournalTransport;
 use query::{HistoryReader, View};
-use runner::output::Store;
+use segments::Store;
 use tokio::sync::{mpsc, watch};
 
-use crate::clock::Clock;
-use crate::cluster::commit::Committer;
-use crate::cluster::contacts::Contacts;
-use crate::cluster::copies::{CopyServer, HistoryCopier};
-use crate::cluster::files::{Files, ItemLists};
-use crate::cluster::health::{HealthMonitor, HealthReport};
-use crate::cluster::holders::Holders;
-use crate::cluster::identity::NodeIdentity;
-use crate::cluster::leader::{LeaderClient, LeaderLocation};
-use crate::cluster::peer_listener::PeerListener;
-use crate::cluster::peers::service::PeerService;
-use crate::cluster::read::StateReader;
-use crate::cluster::repair::{Kept, Repair};
-use crate::cluster::session::SessionServer;
+use crate::config::Config;
 use crate::control;
-use crate::control_input::Input;
-use crate::data_dir::DataDir;
-use crate::disk::{self, Disk};
-use crate::error::StartError;
-use crate::history_writer::{HistoryWriter, WriterThread};
-use crate::info::{Config, StopReason};
-use crate::metrics::Metrics;
-use crate::parts::{Parts, Stores};
 use crate::publish::{Publish, PublishSender, Publisher};
-use crate::publish_pace::Pace;
-use crate::secrets::Secrets;
-use crate::stopping::stop;
-use crate::traces::{self, Traces};
+use node_base::clock::Clock;
+use node_base::data_dir::DataDir;
+use node_base::disk;
+use node_base::disk::Disk;
+use node_base::error::StartError;
+use node_base::history_writer::{HistoryWriter, WriterThread};
+use node_base::metrics::Metrics;
+use node_base::secrets::Secrets;
+use node_base::stopping::StopReason;
+use node_base::stopping::stop;
+use node_base::traces;
+use node_base::traces::Traces;
+use node_cluster::commit::Committer;
+use node_cluster::contacts::Contacts;
+use node_cluster::control_input::Input;
+use node_cluster::copies::{CopyServer, HistoryCopier};
+use node_cluster::files::{Files, ItemLists};
+use node_cluster::health::{HealthMonitor, HealthReport};
+use node_cluster::holders::Holders;
+use node_cluster::identity::NodeIdentity;
+use node_cluster::leader::{LeaderClient, LeaderLocation};
+use node_cluster::peer_listener::PeerListener;
+use node_cluster::peers::service::PeerService;
+use node_cluster::publish_pace::Pace;
+use node_cluster::read::StateReader;
+use node_cluster::repair::{Kept, Repair};
+use node_cluster::session::SessionServer;
+use node_services::parts::{Parts, Stores};
 
 /// The control part follows the journal closely. Older entries are read only at a start.
 const JOURNAL_CACHE_BYTES: usize = 1 << 20;
@@ -106,7 +109,6 @@ pub(super) fn build_parts(
         health: health.clone(),
         peers: Arc::new(peers),
         inputs: inputs.clone(),
-        publish: sender.downgrade(),
         views,
         stores,
         watchers: Arc::default(),

@@ -6,10 +6,10 @@ use journal::Group;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
-use crate::cluster::identity::NodeIdentity;
-use crate::control_input::Input;
-use crate::info::StopReason;
-use crate::stopping::stop;
+use node_base::stopping::StopReason;
+use node_base::stopping::stop;
+use node_cluster::control_input::Input;
+use node_cluster::identity::NodeIdentity;
 
 /// The reason that a node gives when it was removed from the cluster.
 const REMOVED: &str = "this node was removed from the cluster; what it runs ends with its lease\nhint: to bring its machine back, remove the data directory and `windlass join` with a new token";

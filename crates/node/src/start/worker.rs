@@ -3,34 +3,32 @@
 //!
 //! It opens a session with any control node, and gets all other information from control nodes too.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use model::{Cause, Refused};
 use output::{LiveOutput, LocalOutput};
 use peer::renew;
 use proto::peer::{Contacts as Asked, request, response};
 use proto::record;
-use runner::output::Store;
+use segments::Store;
 use tokio::sync::watch;
-use tonic::body::Body;
 
 use super::shutdown::{spawn_removal_watch, spawn_shutdown};
 use super::worker_part::{self, Links, WorkerPart, wait_registered};
-use crate::cluster::api_proxy::ApiProxy;
-use crate::cluster::commit::check_lengths;
-use crate::cluster::files::Files;
-use crate::cluster::identity::NodeIdentity;
-use crate::cluster::leader::{ask_node, ask_placed_attempts};
-use crate::cluster::recovery;
-use crate::cluster::session::ControlEndpoints;
-use crate::data_dir::DataDir;
-use crate::error::StartError;
-use crate::exec::LocalExecs;
-use crate::info::{Config, Info, StopReason};
+use crate::config::Config;
+use crate::recovery;
 use crate::upkeep::sweep_output;
-use crate::worker::AssignmentSource;
+use node_base::data_dir::DataDir;
+use node_base::error::StartError;
+use node_cluster::api_proxy::ApiProxy;
+use node_cluster::files::Files;
+use node_cluster::identity::NodeIdentity;
+use node_cluster::leader::{ask_node, ask_placed_attempts};
+use node_cluster::session::ControlEndpoints;
+use node_services::WorkerHandle;
+use node_worker::exec::LocalExecs;
+use node_worker::task::AssignmentSource;
 
 /// How often the addresses of the control nodes are refreshed.
 const CONTACTS_EVERY: Duration = Duration::from_secs(30);
@@ -49,69 +47,13 @@ impl Worker {
     }
 }
 
-/// The interface to a worker-only node. Cheap to clone.
-#[derive(Clone)]
-pub struct WorkerHandle {
-    info: Arc<Info>,
-    running: Arc<AtomicU64>,
-    registered: watch::Receiver<bool>,
-    down: watch::Sender<bool>,
-    stopped: watch::Receiver<Option<StopReason>>,
-    api_proxy: Arc<ApiProxy>,
-}
-
-impl WorkerHandle {
-    /// The properties of the node that do not change while it runs.
-    pub fn info(&self) -> &Info {
-        &self.info
-    }
-
-    /// The number of attempts that run on this node.
-    pub fn running(&self) -> u64 {
-        self.running.load(Ordering::Relaxed)
-    }
-
-    /// Whether the node is registered with a leader.
-    pub fn is_registered(&self) -> bool {
-        *self.registered.borrow()
-    }
-
-    /// Shuts the node down: its tasks are stopped, and then it ends.
-    pub fn down(&self, because: &Cause) -> Result<(), Refused> {
-        check_lengths(because)?;
-        let Cause { actor, reason } = because;
-        // This does not appear in the cluster's audit: the cluster accepts from a worker only what
-        // concerns its tasks.
-        tracing::info!(actor, reason, "the node was told to go down");
-        self.down.send_replace(true);
-        Ok(())
-    }
-
-    /// Forwards an HTTP request to a control node, which also checks its token.
-    pub async fn forward_request(
-        &self,
-        request: http::Request<Body>,
-    ) -> Result<http::Response<Body>, Refused> {
-        self.api_proxy.answer(request).await
-    }
-
-    /// Waits until the node has stopped.
-    pub async fn stopped(&self) -> StopReason {
-        let mut stopped = self.stopped.clone();
-        match stopped.wait_for(|stopped| stopped.is_some()).await {
-            Ok(stopped) => stopped.clone().unwrap_or(StopReason::Closed),
-            Err(_) => StopReason::Closed,
-        }
-    }
-}
-
 pub(super) async fn start(
     config: Config,
     data_dir: &DataDir,
     this_node: Arc<NodeIdentity>,
 ) -> Result<(Worker, watch::Receiver<u32>), StartError> {
     recovery::begin_incarnation(&data_dir.path, this_node.incarnation()).await?;
-    let info = Info::new(&config, &data_dir.path, &this_node);
+    let info = config.info(&data_dir.path, &this_node);
     let running = Arc::new(AtomicU64::new(0));
     let (down, down_rx) = watch::channel(false);
     let (closed, closed_rx) = watch::channel(false);

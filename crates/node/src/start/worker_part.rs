@@ -5,19 +5,22 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use output::LiveOutput;
-use runner::output::Store;
+use segments::Store;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use crate::cluster::files::Files;
-use crate::cluster::session::{ControlEndpoints, SessionClient};
-use crate::data_dir::DataDir;
-use crate::error::StartError;
-use crate::exec::LocalExecs;
-use crate::executor::SupervisorConnector;
-use crate::host_change::HostChangeGuard;
-use crate::info::{ApiCertificate, Config, Info, StopReason};
-use crate::worker::{self, AssignmentSource, Images, LocalTasks, Signals, Staging};
+use crate::config::{ApiCertificate, Config};
+use node_base::data_dir::DataDir;
+use node_base::error::StartError;
+use node_base::info::Info;
+use node_base::stopping::StopReason;
+use node_cluster::files::Files;
+use node_cluster::session::{ControlEndpoints, SessionClient};
+use node_worker::exec::LocalExecs;
+use node_worker::executor::SupervisorConnector;
+use node_worker::host_change::HostChangeGuard;
+use node_worker::task;
+use node_worker::task::{AssignmentSource, Images, LocalTasks, Signals, Staging};
 
 /// How long a start waits for the supervisor before it continues in the background.
 const SUPERVISOR_TIMEOUT: Duration = Duration::from_secs(10);
@@ -119,13 +122,13 @@ pub(super) fn start(
         execs,
         staging: Staging::open(files, images, &data_dir.path, info.node),
         host_change: HostChangeGuard::open(&data_dir.path),
-        loads: worker::load::watch(data_dir.path.clone()),
+        loads: task::load::watch(data_dir.path.clone()),
         supervisor_pid: pid_tx,
         last_contact_ms: last_contact_ms.clone(),
     };
     let signals = Signals { running, registered: registered_tx, down };
-    let task = worker::Task::new(reactor_config, connector, worker_session, signals, Some(local));
-    worker::spawn(task, stopped);
+    let worker = task::Task::new(reactor_config, connector, worker_session, signals, Some(local));
+    task::spawn(worker, stopped);
     WorkerPart { last_contact_ms, supervisor_pid, registered, session }
 }
 

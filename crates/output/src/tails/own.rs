@@ -8,7 +8,7 @@
 use std::{fs, io};
 
 use model::{NodeId, OutputRef, RunId};
-use runner::output::Store;
+use segments::Store;
 
 use super::segment;
 use super::store::Tails;

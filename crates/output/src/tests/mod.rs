@@ -13,7 +13,7 @@ use model::{Attempt, Element, Ending, NodeId, Outcome, RangeSet, RunId};
 use proto::job::AttemptEnd;
 use proto::session::{Report, ToControl, to_control};
 use proto::supervisor::Output;
-use runner::output::{Config, Store, Stream, Writer, Written};
+use segments::{Config, Store, Stream, Writer, Written};
 use tempfile::TempDir;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;

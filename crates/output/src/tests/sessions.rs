@@ -30,7 +30,7 @@ async fn only_selected_output_is_read_sorted_by_time() {
     {
         worker.write(attempt(index), time_us, line.as_bytes());
     }
-    worker.write_to(attempt(1), runner::output::Stream::Stderr, 60_000, b"e\n");
+    worker.write_to(attempt(1), segments::Stream::Stderr, 60_000, b"e\n");
     let outcome = worker.end(attempt(1));
     worker.local.live.forget(&[attempt(1)]);
     let _session = Session::open(&worker, 2, &control);
@@ -131,7 +131,7 @@ async fn a_node_that_exceeds_its_credit_is_cut_off() {
     let Some(proto::session::to_worker::Kind::ReadOutput(asked)) = asked.kind else { panic!() };
     let positioned = PositionedChunk {
         chunk: Chunk::mark(attempt(1), 0, "x"),
-        position: runner::output::ReadPosition { bytes: 0, marks: 1 },
+        position: segments::ReadPosition { bytes: 0, marks: 1 },
     };
     for _ in 0..100_000 {
         let piece = Piece { chunks: vec![positioned.clone()], caught_up: false };

@@ -25,9 +25,9 @@ use crate::args::Args;
 use crate::client::socket_path;
 use crate::containment::predecessor::{self, Predecessor};
 use crate::containment::{Containment, Kind, lower_oom_score};
-use crate::output::{Config, Writer};
 use crate::spawn::Spawner;
 use crate::user::User;
+use segments::{Config, Writer};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// The highest signal number on Linux.

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use model::{Ending, Outcome, StopCause};
-use runner::output::{Chunk, Store, Stream};
+use segments::{Chunk, Store, Stream};
 
 use super::file_lease::FileLease;
 use super::support::*;

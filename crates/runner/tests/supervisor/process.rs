@@ -2,8 +2,8 @@
 
 use model::{Ending, NotStarted, Outcome, ProcessOptions, RawWord, TaskSpec, Ulimit};
 use proto::supervisor::to_supervisor::Kind as Request;
-use runner::output::{Store, Stream};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
+use segments::{Store, Stream};
 
 use super::support::*;
 

@@ -33,7 +33,7 @@ fn ends_of_no_op_attempts_are_on_disk() {
     node.receive_until("all have ended", |node| node.ended.len() == 2999);
     assert!(node.ended.values().all(|outcome| outcome.output.is_none()));
     // A new supervisor's daemon would find their ends in the segments.
-    let store = runner::output::Store::open(node.path("output"));
+    let store = segments::Store::open(node.path("output"));
     let found = store.recover(&indices.iter().map(|index| attempt(*index)).collect());
     assert_eq!(found.len(), 2999);
     node.forget(&indices);

@@ -7,8 +7,8 @@ use std::fs::File;
 use model::{Attempt, Element, RunId, TaskSpec};
 use proto::job::OnLost;
 use proto::job::outcome::Ending;
-use runner::output::Store;
 use rustix::fs::{FlockOperation, flock};
+use segments::Store;
 use testkit::processes::runs;
 use testkit::{Signal, until};
 

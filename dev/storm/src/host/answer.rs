@@ -4,8 +4,9 @@
 
 use std::sync::Arc;
 
+use model::Refused;
 use model::{Cause, JobSpec, TaskSpec};
-use node::{Handle, Refused};
+use node::Handle;
 use tokio::sync::watch;
 use turmoil::net::TcpStream;
 

@@ -5,7 +5,7 @@ use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use http::Uri;
 use http::header::CONTENT_TYPE;
-use node::{LogsRequest, Refused};
+use node_services::{LogsRequest, Refused};
 use processor::Verdict;
 use proto::api::{CancelRequest, ListRunsRequest, SetPriorityRequest};
 use serde::{Deserialize, Serialize};

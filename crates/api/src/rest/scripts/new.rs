@@ -4,7 +4,7 @@ use axum::Json;
 use axum::extract::{FromRequest, Multipart, Request, State};
 use http::header::CONTENT_TYPE;
 use model::{OnLost, TaskSpec, Upload};
-use node::Refused;
+use node_services::Refused;
 use processor::{Command, Job};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;

@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::extract::State;
 use model::{Constraint, Resources, text};
-use node::query::NodeStatus;
+use node_services::query::NodeStatus;
 use serde::{Deserialize, Serialize};
 
 use super::super::problem::Problem;

@@ -1,7 +1,7 @@
 //! A run as a job of the protocol: how it is found by its id, and its status.
 
 use model::{Ending, JobSpec, Keep, Outcome, Retention, Role, Runner, TaskSpec, TaskState};
-use node::Refused;
+use node_services::Refused;
 use processor::{State, Status, Verdict};
 use serde::Serialize;
 

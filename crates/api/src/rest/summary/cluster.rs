@@ -4,7 +4,7 @@ use axum::Json;
 use axum::extract::State;
 use json::{Hour, Overview, Queue, QueueGroup, Resources};
 use model::instant::rfc3339_ms;
-use node::query::summary::{self, HOUR_MS, Request, Waiting};
+use node_services::query::summary::{self, HOUR_MS, Request, Waiting};
 use system::now_ms;
 
 use crate::rest::problem::Problem;

@@ -8,8 +8,8 @@ use axum::extract::{Path, State};
 use json::{ElementMap, Origin, Origins, Span, TaskSpans, Timeline};
 use model::RunId;
 use model::instant::rfc3339_ms;
-use node::query::resolve;
-use node::query::summary::{self, Measure};
+use node_services::query::resolve;
+use node_services::query::summary::{self, Measure};
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 

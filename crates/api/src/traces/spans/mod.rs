@@ -20,7 +20,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 use model::RunId;
-use node::traces::{
+use node_services::traces::{
     Commit, ELEMENTS_MAX, EndedAttempt, Placed, Record, RunEnded, SpanRef, Submitted, TASKS_MAX,
     TimeRange,
 };

@@ -1,7 +1,7 @@
 //! Builds spans from hand-made records and checks their names, times, parents and attributes.
 
 use model::{Attempt, ClusterId, Element, Ending, JobSpec, NodeId, Outcome, TaskState};
-use node::traces::PlacedPart;
+use node_services::traces::PlacedPart;
 use proto::otlp::any_value::Value;
 
 use super::*;

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use model::{Attempt, NodeId, RunId};
 use proto::session::Tail;
-use runner::output::{DiskSpace, SpaceShortage};
+use segments::{DiskSpace, SpaceShortage};
 
 use super::format::{self, Header, TAIL_BYTES_MAX};
 use super::segment::{self, Segment};

@@ -9,12 +9,12 @@ use rustix::io::Errno;
 
 use super::EventLoop;
 use crate::containment::{Kind as ContainmentKind, reap_ended_children};
-use crate::output::Stream;
 use crate::spawn::Pid;
 use crate::supervisor::poll::Token;
 use crate::supervisor::running::{MainExit, ReapedChild, RunningAttempt};
 use crate::supervisor::termination::{Action, TreeStatus};
 use crate::supervisor::{clock, host_state, log};
+use segments::Stream;
 
 /// How long a process outside of the tree may keep the pipes open after the tree is gone.
 const PIPES_US: u64 = 2_000_000;

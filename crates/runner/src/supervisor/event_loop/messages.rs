@@ -12,10 +12,10 @@ use proto::{SUPERVISOR_LEVEL, SUPERVISOR_VERSION};
 
 use super::EventLoop;
 use crate::containment::boot_id;
-use crate::output::Written;
 use crate::supervisor::held::{HELD_MAX, State};
 use crate::supervisor::log;
 use crate::supervisor::prepared_task::{PreparedTask, check_secrets};
+use segments::Written;
 
 /// An element's item, which need not be UTF-8.
 type Item = Box<[u8]>;

@@ -34,7 +34,7 @@ use super::stdin_files::StdinFiles;
 use super::threads::Threads;
 use super::{clock, log};
 use crate::containment::Containment;
-use crate::output::Writer;
+use segments::Writer;
 
 /// How long an idle supervisor waits for its first daemon.
 const FIRST_DAEMON_US: u64 = 20_000_000;

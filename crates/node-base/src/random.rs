@@ -1,0 +1,13 @@
+//! Cryptographically secure random bytes.
+
+use model::Refused;
+
+/// Returns random bytes from the kernel.
+pub fn random_bytes<const BYTES: usize>() -> Result<[u8; BYTES], Refused> {
+    let mut bytes = [0; BYTES];
+    let filled = rustix::rand::getrandom(&mut bytes, rustix::rand::GetRandomFlags::empty());
+    match filled {
+        Ok(count) if count == BYTES => Ok(bytes),
+        _ => Err(Refused::Failed("the system gives no random bytes".to_owned())),
+    }
+}

@@ -1,0 +1,268 @@
+//! Encrypts and decrypts the secrets of jobs.
+//!
+//! A secret is sealed before anything is written, so the journal, snapshots, history and their
+//! copies contain only the sealed value. It is opened when its task is handed to the supervisor.
+//! The keys are stored in the data directory beside the data: they protect copies of the data, not
+//! the directory itself. Each sealed value names its key, so keys can be rotated.
+//!
+//! Values and keys must never be logged or printed.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::{fs, io};
+
+use chacha20poly1305::aead::{Aead, KeyInit, Payload};
+use chacha20poly1305::{XChaCha20Poly1305, XNonce};
+use hmac::{Hmac, Mac};
+use model::{JobSpec, Refused};
+use proto::job;
+use proto::session::{ToWorker, to_worker};
+use sha2::Sha256;
+
+use crate::data_dir::write_durably;
+use crate::error::StartError;
+use crate::random::random_bytes;
+
+/// The key file. Each line has a key's number and 64 hexadecimal digits; the last key seals.
+const FILE: &str = "secrets.key";
+const KEY_BYTES: usize = 32;
+const NONCE_BYTES: usize = 24;
+
+/// The encryption keys of a node.
+pub struct Secrets {
+    keys: BTreeMap<u32, [u8; KEY_BYTES]>,
+    /// The key that new secrets are sealed with.
+    newest: u32,
+    /// The key that payloads are hashed with. It is the first one, because the hashes must not
+    /// change.
+    oldest: u32,
+    /// The key file's content.
+    text: String,
+}
+
+/// Why a secret cannot be decrypted.
+#[derive(Debug, thiserror::Error)]
+pub enum UnsealError {
+    #[error(
+        "the secret `{name}` is sealed with key {key}, which this node does not have; restore `{FILE}` in its data directory"
+    )]
+    NoKey { name: String, key: u32 },
+    #[error("the secret `{name}` does not open with key {key}: it, or the key, was changed")]
+    Changed { name: String, key: u32 },
+    #[error("the secret `{name}` was removed, or has another owner now")]
+    Removed { name: String },
+}
+
+impl Secrets {
+    /// Reads the keys from a data directory. Creates the first key if there is none.
+    pub fn open(dir: &Path) -> Result<Secrets, StartError> {
+        let path = dir.join(FILE);
+        let fault = |what| {
+            let path = path.clone();
+            move |source| StartError::DataDir { path, what, source }
+        };
+        let text = match fs::read_to_string(&path) {
+            Ok(text) => text,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                let key = random_bytes::<KEY_BYTES>()
+                    .map_err(random_error)
+                    .map_err(fault("cannot make it"))?;
+                let number =
+                    random_bytes::<4>().map_err(random_error).map_err(fault("cannot make it"))?;
+                let text = format!("{} {}\n", u32::from_le_bytes(number).max(1), hex::encode(key));
+                write_durably(dir, FILE, text.as_bytes()).map_err(fault("cannot write it"))?;
+                text
+            }
+            Err(error) => return Err(fault("cannot read it")(error)),
+        };
+        let keys: Option<Vec<_>> = text.lines().map(key).collect();
+        let invalid = || fault("cannot read its keys")(io::ErrorKind::InvalidData.into());
+        let keys = keys.ok_or_else(invalid)?;
+        let (Some((oldest, _)), Some((newest, _))) = (keys.first(), keys.last()) else {
+            return Err(invalid());
+        };
+        let (oldest, newest) = (*oldest, *newest);
+        Ok(Secrets { keys: keys.into_iter().collect(), newest, oldest, text })
+    }
+
+    /// Seals all plaintext secrets of a job.
+    pub fn seal(&self, spec: &mut JobSpec) -> Result<(), Refused> {
+        let clear = spec.tasks.iter_mut().flat_map(|task| &mut task.secrets);
+        for secret in clear.filter(|secret| secret.key == 0) {
+            secret.value = self.encrypt(&secret.name, secret.name.as_bytes(), &secret.value)?;
+            secret.key = self.newest;
+        }
+        Ok(())
+    }
+
+    /// Seals the value of a named secret. Returns the key and the sealed value.
+    pub fn seal_named(&self, name: &str, value: &[u8]) -> Result<(u32, Vec<u8>), Refused> {
+        Ok((self.newest, self.encrypt(name, &named_context(name), value)?))
+    }
+
+    /// The value opens only with the same `context`, so that it cannot be used under another name.
+    fn encrypt(&self, name: &str, context: &[u8], value: &[u8]) -> Result<Vec<u8>, Refused> {
+        let nonce = random_bytes::<NONCE_BYTES>()?;
+        let payload = Payload { msg: value, aad: context };
+        let sealed = self
+            .cipher(self.newest)
+            .and_then(|cipher| cipher.encrypt(XNonce::from_slice(&nonce), payload).ok());
+        let failed = || Refused::Failed(format!("the secret `{name}` cannot be sealed"));
+        Ok([&nonce[..], &sealed.ok_or_else(failed)?].concat())
+    }
+
+    /// The key file's content, for other control nodes, which need the same keys.
+    pub fn text(&self) -> String {
+        self.text.clone()
+    }
+
+    /// Stores the cluster's keys in a data directory that has none yet.
+    pub fn keep(dir: &Path, text: &str) -> io::Result<()> {
+        match dir.join(FILE).exists() {
+            true => Ok(()),
+            false => write_durably(dir, FILE, text.as_bytes()),
+        }
+    }
+
+    /// Whether a data directory has keys.
+    pub fn exist(dir: &Path) -> bool {
+        dir.join(FILE).exists()
+    }
+
+    /// Opens the secrets in a message to a worker, which has no keys. The connection to the worker
+    /// is encrypted. A secret that cannot be opened stays sealed, and its task is not started.
+    pub fn unseal_for_worker(&self, message: &mut ToWorker) {
+        let Some(to_worker::Kind::Assign(assign)) = &mut message.kind else { return };
+        for assignment in &mut assign.assignments {
+            let Some(spec) = &mut assignment.spec else { continue };
+            for secret in spec.secrets.iter_mut().filter(|secret| secret.key != 0) {
+                match self.unseal(secret) {
+                    Ok(variable) => (secret.value, secret.key) = (variable.value.into_bytes(), 0),
+                    Err(error) => {
+                        tracing::error!(run = assignment.run, %error, "a task cannot be started");
+                    }
+                }
+            }
+        }
+    }
+
+    /// Decrypts a sealed secret.
+    pub fn unseal(&self, secret: &job::Secret) -> Result<job::Variable, UnsealError> {
+        let (name, key) = (secret.name.clone(), secret.key);
+        let context = match secret.from.as_str() {
+            "" => name.as_bytes().to_vec(),
+            from if secret.value.is_empty() => {
+                return Err(UnsealError::Removed { name: from.to_owned() });
+            }
+            from => named_context(from),
+        };
+        let Some(cipher) = self.cipher(key) else { return Err(UnsealError::NoKey { name, key }) };
+        let open = || {
+            let (nonce, sealed) = secret.value.split_at_checked(NONCE_BYTES)?;
+            let payload = Payload { msg: sealed, aad: &context };
+            let clear = cipher.decrypt(XNonce::from_slice(nonce), payload).ok()?;
+            String::from_utf8(clear).ok()
+        };
+        match open() {
+            Some(value) => Ok(job::Variable { name, value }),
+            None => Err(UnsealError::Changed { name, key }),
+        }
+    }
+
+    /// A keyed hash of a payload, so that its secrets cannot be guessed from the hash.
+    pub fn hash(&self, payload: &[u8]) -> Vec<u8> {
+        let key = self.keys.get(&self.oldest).map_or(&[][..], |key| key);
+        let mac = <Hmac<Sha256> as Mac>::new_from_slice(key);
+        let mac = mac.expect("HMAC accepts keys of any length");
+        mac.chain_update(payload).finalize().into_bytes().to_vec()
+    }
+
+    fn cipher(&self, key: u32) -> Option<XChaCha20Poly1305> {
+        let key = self.keys.get(&key)?;
+        Some(XChaCha20Poly1305::new(key.into()))
+    }
+}
+
+/// Whether a job has a plaintext secret.
+pub fn has_unsealed(spec: &JobSpec) -> bool {
+    spec.tasks.iter().flat_map(|task| &task.secrets).any(|secret| secret.key == 0)
+}
+
+/// No variable has a NUL in its name, so this differs from the context of every secret in a job.
+fn named_context(name: &str) -> Vec<u8> {
+    format!("named\0{name}").into_bytes()
+}
+
+fn key(line: &str) -> Option<(u32, [u8; KEY_BYTES])> {
+    let (number, digits) = line.split_once(' ')?;
+    let key = hex::FromHex::from_hex(digits).ok()?;
+    Some((number.parse().ok().filter(|number| *number > 0)?, key))
+}
+
+fn random_error(refused: Refused) -> io::Error {
+    io::Error::other(refused.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use model::{Secret, TaskSpec};
+
+    use super::*;
+
+    fn sealed(secrets: &Secrets) -> job::Secret {
+        let mut task = TaskSpec::new(vec!["true".into()]);
+        task.secrets = vec![Secret { name: "KEY".into(), key: 0, value: b"hidden".into() }];
+        let mut spec = JobSpec { tasks: vec![task], ..JobSpec::default() };
+        assert!(has_unsealed(&spec));
+        secrets.seal(&mut spec).unwrap();
+        assert!(!has_unsealed(&spec));
+        (&spec.tasks[0].secrets[0]).into()
+    }
+
+    #[test]
+    fn a_secret_opens_only_with_its_own_key() {
+        let [dir, other] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let secrets = Secrets::open(dir.path()).unwrap();
+        let mode = fs::metadata(dir.path().join(FILE)).unwrap().permissions().mode();
+        assert_eq!(mode & 0o777, 0o600);
+        let one = sealed(&secrets);
+        assert!(!one.value.windows(6).any(|window| window == b"hidden"));
+        assert_ne!(one.value, sealed(&secrets).value, "each seal uses a new nonce");
+        // A restart reads the same keys.
+        let again = Secrets::open(dir.path()).unwrap();
+        assert_eq!(again.unseal(&one).unwrap().value, "hidden");
+        assert_eq!(again.hash(b"x"), secrets.hash(b"x"));
+        let changed = |change: fn(&mut job::Secret)| {
+            let mut one = one.clone();
+            change(&mut one);
+            again.unseal(&one)
+        };
+        assert!(matches!(
+            changed(|one| one.name = "OTHER".into()),
+            Err(UnsealError::Changed { .. })
+        ));
+        assert!(matches!(changed(|one| one.value[30] ^= 1), Err(UnsealError::Changed { .. })));
+        assert!(matches!(changed(|one| one.value.truncate(9)), Err(UnsealError::Changed { .. })));
+        let other = Secrets::open(other.path()).unwrap();
+        assert!(matches!(other.unseal(&one), Err(UnsealError::NoKey { .. })));
+        assert_ne!(other.hash(b"x"), secrets.hash(b"x"));
+    }
+
+    #[test]
+    fn old_secrets_still_open_after_a_key_rotation() {
+        let dir = tempfile::tempdir().unwrap();
+        let old = Secrets::open(dir.path()).unwrap();
+        let one = sealed(&old);
+        let path = dir.path().join(FILE);
+        let text = fs::read_to_string(&path).unwrap();
+        fs::write(&path, format!("{text}77 {}\n", "ab".repeat(32))).unwrap();
+        let new = Secrets::open(dir.path()).unwrap();
+        assert_eq!(sealed(&new).key, 77);
+        assert_eq!(new.unseal(&one).unwrap().value, "hidden");
+        assert_eq!(new.hash(b"x"), old.hash(b"x"), "idempotency keys still find their runs");
+        fs::write(&path, "not a key").unwrap();
+        assert!(Secrets::open(dir.path()).is_err());
+    }
+}

@@ -1,0 +1,68 @@
+//! The token of an attempt that may submit children.
+//!
+//! It is stored nowhere. It says which attempt it belongs to, under a MAC with the cluster's key, and
+//! is valid as long as that attempt is the current one.
+
+use machine::State;
+use model::{Fence, Parent};
+use prost::Message;
+use proto::job::Secret;
+use proto::session::{TaskToken, ToWorker, to_worker};
+
+use crate::secrets::Secrets;
+
+const PREFIX: &str = "windlass-task-";
+/// No encoded job begins like this, so no hash of one is a valid MAC.
+const CONTEXT: &[u8] = b"token of a task\0";
+
+/// The attempt that has presented its token.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TaskCaller {
+    /// The attempt.
+    pub parent: Parent,
+    /// The owner of its run.
+    pub owner: String,
+    /// The user that it runs as.
+    pub run_as: String,
+}
+
+/// Gives each assignment that asks for it its token, as the secret `WINDLASS_TOKEN`.
+pub fn issue(secrets: &Secrets, message: &mut ToWorker) {
+    let Some(to_worker::Kind::Assign(assign)) = &mut message.kind else { return };
+    for assignment in &mut assign.assignments {
+        if let (Some(token), Some(spec)) = (assignment.token.take(), &mut assignment.spec) {
+            let value = text(secrets, &token.encode_to_vec()).into_bytes();
+            spec.secrets.push(Secret {
+                name: "WINDLASS_TOKEN".to_owned(),
+                value,
+                ..Secret::default()
+            });
+        }
+    }
+}
+
+fn text(secrets: &Secrets, claims: &[u8]) -> String {
+    format!(
+        "{PREFIX}{}-{}",
+        hex::encode(claims),
+        hex::encode(secrets.hash(&[CONTEXT, claims].concat()))
+    )
+}
+
+/// What a token says, and the text that it has if this cluster has issued it.
+pub fn read(secrets: &Secrets, given: &[u8]) -> Option<(TaskCaller, String)> {
+    let (digits, _) = std::str::from_utf8(given).ok()?.strip_prefix(PREFIX)?.split_once('-')?;
+    let claims = hex::decode(digits).ok()?;
+    let TaskToken { attempt, fence, owner, run_as } = TaskToken::decode(&claims[..]).ok()?;
+    let parent = Parent { attempt: attempt?.into(), fence: Fence(fence) };
+    Some((TaskCaller { parent, owner, run_as }, text(secrets, &claims)))
+}
+
+/// Whether the attempt is current, or was placed after the last entry that this node has applied.
+/// The step that commits a child checks it again.
+pub fn is_current(state: &State, parent: Parent) -> bool {
+    let incarnation = state.cluster().map(|cluster| cluster.incarnation);
+    let is_ahead =
+        incarnation == Some(parent.fence.incarnation()) && state.applied() < parent.fence.index();
+    is_ahead || state.current_attempt(parent).is_some()
+}

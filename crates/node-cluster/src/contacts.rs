@@ -1,0 +1,108 @@
+//! The addresses of the control nodes, stored on disk so that a restarted node finds them.
+//!
+//! An address does not prove an identity: the peer has to present the node's certificate.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use machine::Members;
+use model::NodeId;
+use peer::Dialer;
+use proto::peer::ContactList;
+use tokio::sync::watch;
+
+use node_base::data_dir::write_durably;
+
+const FILE: &str = "contacts";
+/// Far more than any cluster has control nodes.
+const CONTACTS_MAX: usize = 1_000;
+
+/// The other control nodes that this node knows of.
+pub struct Contacts {
+    dir: PathBuf,
+    own: NodeId,
+    dialer: Arc<Dialer>,
+    known: watch::Sender<BTreeMap<NodeId, String>>,
+}
+
+impl Contacts {
+    /// Reads the contacts from the data directory. If the file is lost or damaged, this node can
+    /// still be reached by the others.
+    pub fn open(data_dir: &Path, own: NodeId, dialer: Arc<Dialer>) -> Contacts {
+        let dir = data_dir.join("peer");
+        let text = fs::read_to_string(dir.join(FILE)).unwrap_or_default();
+        let contacts = Contacts { dir, own, dialer, known: watch::Sender::default() };
+        contacts.replace(text.lines().take(CONTACTS_MAX).filter_map(line).collect());
+        contacts
+    }
+
+    /// Replaces the contacts. Nodes without an address are left out.
+    pub fn set(&self, control_nodes: impl Iterator<Item = (NodeId, String)>) {
+        let mut new: BTreeMap<NodeId, String> = control_nodes.take(CONTACTS_MAX).collect();
+        new.retain(|node, address| *node != self.own && !address.is_empty());
+        if !self.replace(new.clone()) {
+            return;
+        }
+        let lines = new.iter().map(|(node, address)| format!("{node} {address}\n"));
+        let text: String = lines.collect();
+        if let Err(error) = write_durably(&self.dir, FILE, text.as_bytes()) {
+            tracing::warn!(%error, "the addresses of the control nodes cannot be kept");
+        }
+    }
+
+    /// Takes the contacts from the committed members, if there are any.
+    pub(crate) fn update_from_members(&self, members: &Members) {
+        if !members.is_empty() {
+            let control = members.iter().filter(|(_, member)| member.roles.control);
+            self.set(control.map(|(node, member)| (node, member.address.clone())));
+        }
+    }
+
+    /// Takes the contacts that another node sent. A list without any address comes from a node that
+    /// knows nothing yet, and is ignored.
+    pub fn update_from_peer(&self, list: ContactList) {
+        let known = list.members.into_iter().filter(|member| !member.address.is_empty());
+        let known =
+            known.filter_map(|member| Some((NodeId::from_bytes(&member.node_id)?, member.address)));
+        let known: Vec<_> = known.collect();
+        if !known.is_empty() {
+            self.set(known.into_iter());
+        }
+    }
+
+    /// The other control nodes and their addresses.
+    pub fn all(&self) -> Vec<(NodeId, String)> {
+        self.known.borrow().iter().map(|(node, address)| (*node, address.clone())).collect()
+    }
+
+    /// The same, with their changes.
+    pub(crate) fn watch(&self) -> watch::Receiver<BTreeMap<NodeId, String>> {
+        self.known.subscribe()
+    }
+
+    /// Updates the contacts and the dialer. Returns whether anything has changed.
+    fn replace(&self, new: BTreeMap<NodeId, String>) -> bool {
+        self.known.send_if_modified(|known| {
+            if *known == new {
+                return false;
+            }
+            for gone in known.keys().filter(|node| !new.contains_key(node)) {
+                self.dialer.remove(*gone);
+            }
+            for (node, address) in &new {
+                if known.get(node) != Some(address) {
+                    self.dialer.set_address(*node, address);
+                }
+            }
+            *known = new;
+            true
+        })
+    }
+}
+
+fn line(text: &str) -> Option<(NodeId, String)> {
+    let (node, address) = text.split_once(' ')?;
+    Some((node.parse().ok()?, address.to_owned()))
+}

@@ -1,0 +1,174 @@
+//! The files and lists that travel with jobs, as far as this node has them, and its way to the others.
+//!
+//! ```text
+//!  upload    client ──> a control node         only the chunks that it lacks
+//!  submit    that node ──> the other holders   enough of them have it before its job is committed
+//!  start     a worker <── any control node     into its own store, and from there into the directory
+//!  end       a worker ──> a control node       and on to enough holders, before the end is reported
+//! ```
+//!
+//! Workers only call, so they may be behind NAT. Everything here blocks; see [`on_thread`].
+
+mod lists;
+mod remote;
+mod upkeep;
+
+use std::path::Path;
+use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::time::Duration;
+
+use bytes::Bytes;
+use files::{Error, Hash, Scan, Sink, Source, Store, StoreLimits, StoredTree};
+pub use lists::ItemLists;
+use model::NodeId;
+use remote::Remote;
+pub use remote::to_hashes;
+use segments::DiskSpace;
+pub use upkeep::Needs;
+
+use crate::holders::{Holders, TooFew};
+use crate::identity::NodeIdentity;
+use node_base::error::StartError;
+
+/// The files of a node.
+pub struct Files {
+    pub store: Store,
+    this_node: Arc<NodeIdentity>,
+    /// `None` on a node that only works. Its store is a cache.
+    holders: Option<Holders>,
+    runtime: tokio::runtime::Handle,
+    /// The elements of an array all want the same tree at once; the first fetches it.
+    fetching: Mutex<()>,
+}
+
+/// Does work that blocks for long. Unlike with the threads of the runtime, the node can exit meanwhile.
+pub async fn on_thread<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, Error> + Send + 'static,
+) -> Result<T, Error> {
+    let (done, result) = tokio::sync::oneshot::channel();
+    let started =
+        std::thread::Builder::new().name("files".to_owned()).spawn(move || _ = done.send(work()));
+    started.map_err(|error| Error::Unavailable(format!("cannot start a thread: {error}")))?;
+    result
+        .await
+        .unwrap_or_else(|_| Err(Error::Failed("the thread for the files has failed".to_owned())))
+}
+
+/// Blocks until the runtime has completed a future.
+fn wait<T: Send + 'static>(
+    runtime: &tokio::runtime::Handle,
+    future: impl Future<Output = T> + Send + 'static,
+) -> Result<T, Error> {
+    let (done, result) = mpsc::channel();
+    runtime.spawn(async move { _ = done.send(future.await) });
+    result.recv().map_err(|_| Error::Unavailable("the node stops".to_owned()))
+}
+
+impl Files {
+    pub fn open(
+        data_dir: &Path,
+        (bytes_max, keep): (u64, Duration),
+        this_node: Arc<NodeIdentity>,
+        holders: Option<Holders>,
+    ) -> Result<Arc<Files>, StartError> {
+        let limits = StoreLimits {
+            bytes_max,
+            // At its reserve, the node would refuse all jobs.
+            reserve_bytes: DiskSpace::of(data_dir).map_or(0, |space| 2 * space.reserve()),
+            keep,
+            is_durable: holders.is_some(),
+        };
+        let (path, what) = (data_dir.join("files"), "cannot use it for the files of jobs");
+        let store = Store::open(&path, limits).map_err(|source| StartError::DataDir {
+            path,
+            what,
+            source,
+        })?;
+        let runtime = tokio::runtime::Handle::current();
+        Ok(Arc::new(Files { store, this_node, holders, runtime, fetching: Mutex::default() }))
+    }
+
+    fn remote(&self, node: NodeId) -> Remote {
+        Remote { node, dialer: self.this_node.dialer.clone(), runtime: self.runtime.clone() }
+    }
+
+    /// Reads a tree, without the content of its files.
+    pub fn load(&self, id: Hash) -> Result<StoredTree, Error> {
+        StoredTree::load(id, |hash| files::ChunkReader::one(self, hash))
+    }
+
+    /// Returns a tree once this node has all of it.
+    pub fn fetch(&self, id: Hash) -> Result<StoredTree, Error> {
+        files::pull(id, &Nowhere, &self.store).or_else(|_| {
+            let _one = self.fetching.lock().unwrap_or_else(PoisonError::into_inner);
+            files::pull(id, self, &self.store)
+        })
+    }
+
+    /// Returns a tree once enough control nodes have it on disk. The others get it as well.
+    pub fn keep(self: &Arc<Self>, id: Hash) -> Result<Arc<StoredTree>, Error> {
+        let not_one = || Error::Unavailable("it is not a control node".to_owned());
+        let holders = self.holders.clone().ok_or_else(not_one)?;
+        let stored = Arc::new(self.fetch(id)?);
+        let (files, tree) = (self.clone(), stored.clone());
+        let copy = move |node| {
+            let (files, tree) = (files.clone(), tree.clone());
+            on_thread(move || {
+                files::push(&tree, |hash, _| files.store.read(hash), &files.remote(node)).map(drop)
+            })
+        };
+        match wait(&self.runtime, async move { holders.replicate(copy).await })? {
+            Ok(()) => Ok(stored),
+            Err(TooFew { failure: Some(full @ Error::NoSpace(_)), .. }) => Err(full),
+            Err(too_few) => Err(Error::Unavailable(format!("the files are {too_few}"))),
+        }
+    }
+
+    /// Brings files from this node's disk to enough control nodes.
+    pub fn deliver(self: &Arc<Self>, scan: &Scan) -> Result<(), Error> {
+        let push =
+            |sink: &dyn Sink| files::push(&scan.stored, |hash, size| scan.read(hash, size), sink);
+        if self.holders.is_some() {
+            return push(&self.store).and_then(|_| self.keep(scan.stored.id)).map(drop);
+        }
+        self.at_any_other(|other| push(other).and_then(|_| other.keep(scan.stored.id)))
+    }
+
+    /// Tries one control node after the other. While one does not answer, the outcome is open.
+    fn at_any_other<T>(&self, ask: impl Fn(&Remote) -> Result<T, Error>) -> Result<T, Error> {
+        let mut failure = Error::Missing;
+        for (node, _) in self.this_node.contacts.all() {
+            match ask(&self.remote(node)) {
+                Ok(answer) => return Ok(answer),
+                Err(_) if matches!(failure, Error::Unavailable(_)) => {}
+                Err(error) => failure = error,
+            }
+        }
+        Err(failure)
+    }
+}
+
+/// From this node's store, or else from another node.
+impl Source for Files {
+    fn get(&self, hashes: &[Hash]) -> Result<Vec<Bytes>, Error> {
+        match self.store.get(hashes) {
+            Err(Error::Missing) => {
+                self.at_any_other(|other| other.get(hashes)).map_err(|error| match error {
+                    Error::Unavailable(why) => Error::Unavailable(format!(
+                        "the files are on no control node that answers: {why}"
+                    )),
+                    other => other,
+                })
+            }
+            got => got,
+        }
+    }
+}
+
+struct Nowhere;
+
+impl Source for Nowhere {
+    fn get(&self, _: &[Hash]) -> Result<Vec<Bytes>, Error> {
+        Err(Error::Missing)
+    }
+}

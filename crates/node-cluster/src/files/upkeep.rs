@@ -1,0 +1,93 @@
+//! Keeps the files and lists that runs and registered jobs still need, and removes others in time.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use files::{Error, Hash, Store};
+use history::History;
+use machine::State;
+
+use super::{Files, ItemLists, Nowhere, on_thread};
+use crate::read::StateReader;
+
+/// What is needed is touched several times within [`Store::IN_USE`], and so is never removed.
+const INTERVAL: Duration = Duration::from_secs(Store::IN_USE.as_secs() / 5);
+/// When to try again while it is unknown what is needed.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How a control node knows what is needed.
+pub struct Needs {
+    pub state: StateReader,
+    pub history: Arc<History>,
+    pub lists: Arc<ItemLists>,
+}
+
+impl Files {
+    /// Runs for ever. A control node also fetches what is needed and missing here. A node
+    /// that only works has no `needs`, and can fetch everything again.
+    pub async fn upkeep(self: Arc<Self>, needs: Option<Needs>) {
+        loop {
+            let files = self.clone();
+            let swept = match &needs {
+                None => on_thread(move || files.store.sweep(SystemTime::now())).await,
+                // Only a state that the leader has confirmed names everything that is needed.
+                Some(needs) => match needs.state.view().await {
+                    Ok(view) if !needs.history.is_copy_pending() => {
+                        needs.keep(files, view.state.clone()).await
+                    }
+                    _ => {
+                        tokio::time::sleep(RETRY_INTERVAL).await;
+                        continue;
+                    }
+                },
+            };
+            if let Err(error) = swept {
+                tracing::warn!(%error, "old files could not be removed");
+            }
+            tokio::time::sleep(INTERVAL).await;
+        }
+    }
+}
+
+impl Needs {
+    /// Touches all that is needed before it removes or fetches anything, which may need room.
+    async fn keep(&self, files: Arc<Files>, state: State) -> Result<(), Error> {
+        let (history, lists) = (self.history.clone(), self.lists.local.clone());
+        let missing_lists = on_thread(move || {
+            let (mut trees, mut missing_lists) = (state.trees(), state.uploads());
+            trees.extend(artifacts_of_unfinished_runs(&state, &history));
+            trees.retain(|id| files::pull(*id, &Nowhere, &files.store).is_err());
+            missing_lists.retain(|list| !lists.store.touch(&list.blob_sha256));
+            files.store.sweep(SystemTime::now())?;
+            lists.store.sweep(SystemTime::now())?;
+            let fetch = |failure, id| files.fetch(id).err().or(failure);
+            if let Some(error) = trees.into_iter().fold(None, fetch) {
+                tracing::warn!(%error, "files that jobs need could not be fetched");
+            }
+            Ok(missing_lists)
+        });
+        for list in missing_lists.await? {
+            if let Err(error) = self.lists.count(list).await {
+                tracing::warn!(%error, "a list that a job needs could not be fetched");
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The artifacts of the last attempt of each element. The state has only those that a task needs.
+fn artifacts_of_unfinished_runs(state: &State, history: &History) -> BTreeSet<Hash> {
+    let mut trees = BTreeSet::new();
+    for (id, run) in state.runs().iter() {
+        if run.spec.tasks.iter().all(|task| task.files.artifacts.is_empty()) {
+            continue;
+        }
+        let attempts = history.all_attempts(id);
+        let last: BTreeMap<_, _> = attempts
+            .filter_map(|one| Some(((one.task, one.ordinal), one.outcome.results.artifacts?)))
+            .collect();
+        trees.extend(last.into_values().flat_map(|of| of.attributes.into_iter().chain([of.tree])));
+    }
+    trees
+}

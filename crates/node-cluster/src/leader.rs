@@ -1,0 +1,164 @@
+//! Finds the leader and sends requests to it, on this node or another one.
+//!
+//! A request waits for a leader as long as an election takes, and then fails. A request that may
+//! have been executed must never be reported as not executed: [`AskError`] distinguishes the two.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use journal::Group;
+use journal::{LeaderId, Leadership};
+use model::{Attempt, NodeId, Refused};
+use peer::{CallError, Dialer, journal_number};
+use prost::Message;
+use proto::peer::{Placed, Request, Response, request, response};
+
+use super::contacts::Contacts;
+use super::wire;
+
+/// How long a request waits for a leader: somewhat longer than an election takes.
+pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often to check whether the leader's address is known.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// How long one request may take.
+const ASK_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Which node leads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LeaderLocation {
+    /// This node.
+    Local,
+    /// Another node.
+    Remote(NodeId),
+}
+
+/// Finds the leader and sends requests to it.
+#[derive(Clone)]
+pub struct LeaderClient {
+    pub node: NodeId,
+    pub journal: Arc<dyn Group>,
+    pub dialer: Arc<Dialer>,
+}
+
+/// Why a request has no answer.
+#[derive(Debug)]
+pub enum AskError {
+    /// It did not arrive, or the other node does not lead. It was not executed.
+    NotDone,
+    /// It may have been executed.
+    Unknown,
+    /// It was refused.
+    Refused(Refused),
+}
+
+impl LeaderClient {
+    /// The leader, as far as this node knows.
+    pub fn now(&self) -> Option<LeaderLocation> {
+        let leadership = self.journal.leadership().borrow().clone();
+        self.way(&leadership)
+    }
+
+    /// Waits until a leader is known.
+    pub async fn wait(&self) -> Result<LeaderLocation, Refused> {
+        let mut leadership = self.journal.leadership();
+        let mut membership = self.journal.membership();
+        let found = async {
+            loop {
+                let now = leadership.borrow_and_update().clone();
+                if let Leadership::Dead(reason) = now {
+                    return Err(Refused::Unavailable(format!("the node stops: {reason}")));
+                }
+                if let Some(way) = self.way(&now) {
+                    return Ok(way);
+                }
+                // A node that has just joined learns that there is a leader before it learns who
+                // the members are.
+                let changed = tokio::select! {
+                    changed = leadership.changed() => changed,
+                    changed = membership.changed() => changed,
+                    () = tokio::time::sleep(POLL_INTERVAL) => Ok(()),
+                };
+                if changed.is_err() {
+                    return Err(Refused::Unavailable("the node stops".to_owned()));
+                }
+            }
+        };
+        match tokio::time::timeout(LEADER_TIMEOUT, found).await {
+            Ok(found) => found,
+            Err(_) => Err(no_leader()),
+        }
+    }
+
+    /// The node with the leader's number in the journal's group.
+    pub(crate) fn node_of(&self, leader: LeaderId) -> Option<NodeId> {
+        let membership = self.journal.membership();
+        let membership = membership.borrow();
+        let role = membership.members.iter().find(|role| role.number == leader.node)?;
+        let of = |node: &NodeId| journal_number(*node) == role.member.node;
+        self.dialer.nodes().into_iter().chain([self.node]).find(of)
+    }
+
+    /// Sends a request to the presumed leader.
+    pub async fn request(
+        &self,
+        node: NodeId,
+        request: request::Kind,
+    ) -> Result<response::Kind, AskError> {
+        ask_node(&self.dialer, node, request).await
+    }
+
+    fn way(&self, leadership: &Leadership) -> Option<LeaderLocation> {
+        match leadership {
+            Leadership::Leader(_) => Some(LeaderLocation::Local),
+            Leadership::Follower { leader } => self.node_of((*leader)?).map(LeaderLocation::Remote),
+            Leadership::Candidate | Leadership::Dead(_) => None,
+        }
+    }
+}
+
+/// Sends a request to a node.
+pub async fn ask_node(
+    dialer: &Dialer,
+    node: NodeId,
+    request: request::Kind,
+) -> Result<response::Kind, AskError> {
+    let request = Request { kind: Some(request) }.encode_to_vec().into();
+    let answer =
+        dialer.forward(node, 0, request, ASK_TIMEOUT).await.map_err(|error| match error {
+            CallError::NoAddress(_) | CallError::NotConnected { .. } => AskError::NotDone,
+            CallError::Refused { .. } => AskError::NotDone,
+            CallError::Unreachable { .. } => AskError::Unknown,
+        })?;
+    match Response::decode(answer).ok().and_then(|response| response.kind) {
+        Some(response::Kind::Refused(refusal)) => Err(AskError::Refused(wire::refused(refusal))),
+        Some(response) => Ok(response),
+        None => Err(AskError::Unknown),
+    }
+}
+
+/// Asks the control nodes which attempts are assigned to this worker-only node and were not started
+/// by this supervisor; `None` if no control node answers.
+pub async fn ask_placed_attempts(
+    dialer: &Dialer,
+    contacts: &Contacts,
+    supervisor_id: Vec<u8>,
+) -> Option<BTreeSet<Attempt>> {
+    for (node, _) in contacts.all() {
+        let asked = Placed { supervisor_id: supervisor_id.clone() };
+        if let Ok(response::Kind::Placed(list)) =
+            ask_node(dialer, node, request::Kind::Placed(asked)).await
+        {
+            return Some(list.attempts.into_iter().map(Attempt::from).collect());
+        }
+    }
+    None
+}
+
+/// The error for a request that finds no leader.
+pub(crate) fn no_leader() -> Refused {
+    Refused::Unavailable(
+        "no leader is known at the moment, which takes a majority of the voters; try again"
+            .to_owned(),
+    )
+}

@@ -1,0 +1,56 @@
+//! Everything that makes several nodes one cluster.
+//!
+//! ```text
+//!  config         how the node takes part in its cluster
+//!  identity       who this node is: loaded, joined, or the first node of a new cluster
+//!  peer_listener  the listener for peers, open only if the node expects any
+//!  contacts       the addresses of the control nodes, stored for the next start
+//!  health         clocks and disks of the voters, and whether this node may lead
+//!  leader         finds the leader and sends requests to it
+//!  wire           the leader's answers as messages
+//!  read, commit   linearizable reads and changes of the state, at any control node
+//!  peers          what a control node does for other nodes, and for those that join
+//!  session        the connection between a worker and the leader
+//!  api_proxy      forwards API requests from a worker-only node
+//!  holders        who holds copies of what is kept outside the journal, and how many must
+//!  pieces         how such data is sent
+//!  files          uploads, artifacts and lists of items
+//!  copies         sends lists, history and tails of output to other control nodes
+//!  repair         copies what other control nodes have and this one lacks, and says what is missing
+//!  snapshot       the whole cluster in one file
+//!  control_input  what the control part is sent
+//!  publish_pace   how often the state is published
+//! ```
+//!
+//! An address must never be taken for an identity, and a node that has joined a cluster must never
+//! create one.
+
+#![expect(
+    missing_docs,
+    reason = "`node` wires the parts field by field; their types say what they are"
+)]
+
+pub mod api_proxy;
+pub mod commit;
+mod config;
+mod connections;
+pub mod contacts;
+pub mod control_input;
+pub mod copies;
+pub mod files;
+pub mod health;
+pub mod holders;
+pub mod identity;
+pub mod leader;
+pub mod peer_listener;
+pub mod peers;
+mod pieces;
+pub mod publish_pace;
+pub mod read;
+pub mod repair;
+mod required_level;
+pub mod session;
+pub mod snapshot;
+pub(crate) mod wire;
+
+pub use config::{ClusterConfig, Join, reachable_address};

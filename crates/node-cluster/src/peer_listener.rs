@@ -1,0 +1,131 @@
+//! The listener for peers.
+//!
+//! A node without other members or join tokens does not listen, so that it cannot be attacked
+//! there. The listener opens with the first join token, or at the start if there are other members
+//! or the address was set explicitly.
+
+use std::io;
+use std::net::{SocketAddr, TcpListener};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+
+use peer::{Credentials, Listener, Service};
+use tokio::sync::{Mutex, watch};
+
+use super::config::{ClusterConfig, reachable_address};
+use node_base::data_dir::write_durably;
+use node_base::error::StartError;
+
+/// The file with the port that was used last. It is used again because the peers know it.
+const FILE: &str = "port";
+
+/// The listener, which may not be open yet.
+pub struct PeerListener {
+    dir: PathBuf,
+    config: ClusterConfig,
+    credentials: Arc<Credentials>,
+    service: OnceLock<Arc<dyn Service>>,
+    listener: Mutex<Option<Listener>>,
+    /// The address at which peers reach the listener; empty until it is open.
+    address: watch::Sender<String>,
+}
+
+impl PeerListener {
+    pub fn new(
+        data_dir: &Path,
+        config: ClusterConfig,
+        credentials: Arc<Credentials>,
+    ) -> PeerListener {
+        PeerListener {
+            dir: data_dir.join("peer"),
+            config,
+            credentials,
+            service: OnceLock::new(),
+            listener: Mutex::new(None),
+            address: watch::Sender::new(String::new()),
+        }
+    }
+
+    /// Sets the service that answers peers.
+    pub fn serve(&self, service: Arc<dyn Service>) {
+        let _ = self.service.set(service);
+    }
+
+    /// Opens the listener if it is not open. `socket` is given if it was bound earlier because the
+    /// address had to be known.
+    pub async fn open(&self, socket: Option<TcpListener>) -> io::Result<()> {
+        let mut listener = self.listener.lock().await;
+        let (None, Some(service)) = (&*listener, self.service.get()) else { return Ok(()) };
+        let socket = match socket {
+            Some(socket) => socket,
+            None => bind(&self.dir, self.config.peer)?,
+        };
+        let open = Listener::open(socket, self.credentials.clone(), service.clone())?;
+        let bound = open.local_addr();
+        let address = match &self.config.advertise {
+            Some(address) => address.clone(),
+            None => reachable_address(bound, None).to_string(),
+        };
+        tracing::info!(%bound, address, "peers are listened to");
+        self.address.send_replace(address);
+        *listener = Some(open);
+        Ok(())
+    }
+
+    /// The address at which peers reach the listener; empty until it is open.
+    pub fn address(&self) -> watch::Receiver<String> {
+        self.address.subscribe()
+    }
+
+    pub async fn close(&self) {
+        if let Some(listener) = self.listener.lock().await.take() {
+            listener.close().await;
+        }
+    }
+}
+
+/// Binds the socket early if peers have to know this node's address.
+pub fn bind_early(data_dir: &Path, config: &mut ClusterConfig) -> Result<TcpListener, StartError> {
+    let dir = data_dir.join("peer");
+    let bound = bind(&dir, config.peer).and_then(|socket| Ok((socket.local_addr()?, socket)));
+    let (address, socket) =
+        bound.map_err(|source| StartError::Peer { address: config.peer, source })?;
+    config.peer = address;
+    Ok(socket)
+}
+
+/// Binds the socket. For port 0 the last port is used again if it is free.
+fn bind(dir: &Path, address: SocketAddr) -> io::Result<TcpListener> {
+    let socket = match (address.port(), last_port(dir)) {
+        (0, Some(port)) => TcpListener::bind(SocketAddr::new(address.ip(), port))
+            .or_else(|_| TcpListener::bind(address))?,
+        _ => TcpListener::bind(address)?,
+    };
+    let port = socket.local_addr()?.port();
+    if address.port() == 0 && last_port(dir) != Some(port) && dir.exists() {
+        write_durably(dir, FILE, port.to_string().as_bytes())?;
+    }
+    Ok(socket)
+}
+
+fn last_port(dir: &Path) -> Option<u16> {
+    std::fs::read_to_string(dir.join(FILE)).ok()?.trim().parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn port_zero_reuses_the_last_port_if_it_is_free() {
+        let dir = tempfile::tempdir().unwrap();
+        let any: SocketAddr = "127.0.0.1:0".parse().unwrap();
+        let first = bind(dir.path(), any).unwrap();
+        let port = first.local_addr().unwrap().port();
+        let taken = bind(dir.path(), any).unwrap();
+        assert_ne!(taken.local_addr().unwrap().port(), port, "it is taken");
+        let port = taken.local_addr().unwrap().port();
+        drop((first, taken));
+        assert_eq!(bind(dir.path(), any).unwrap().local_addr().unwrap().port(), port);
+    }
+}

@@ -1,0 +1,225 @@
+//! Creates join tokens, and admits nodes that present one.
+//!
+//! Any control node can do this: each has the cluster's authority, and the use of a token is
+//! committed before a certificate is issued.
+
+use std::time::Duration;
+
+use machine::Answer;
+use model::{Cause, NodeId, Refused, Roles};
+use peer::service::{JoiningNode, Refused as ServiceRefusal};
+use peer::token::{Admission, AdmissionRequest, StoredToken, TokenId};
+use peer::{CertificateDer, Identity, JoinToken, PublicKey, journal_number};
+use proto::peer::Joined;
+use proto::record::command::Kind;
+use proto::record::{self};
+use query::View;
+use sha2::{Digest, Sha256};
+
+use crate::commit::{Committer, unexpected};
+use crate::identity::{NodeIdentity, TEMPORARILY_UNAVAILABLE};
+use crate::peer_listener::PeerListener;
+use crate::read::StateReader;
+
+/// Options of a new join token.
+#[derive(Clone, Copy, Debug)]
+pub struct NewJoinToken {
+    /// The roles that nodes with this token may take.
+    pub roles: Roles,
+    /// How long the token is valid.
+    pub life: Duration,
+    /// How many nodes it admits.
+    pub uses_max: u32,
+}
+
+/// Admits nodes to the cluster, and certifies them.
+#[derive(Clone, Copy)]
+pub struct Joins<'a> {
+    pub state: &'a StateReader,
+    pub committer: &'a Committer,
+    pub this_node: &'a NodeIdentity,
+    pub peer_listener: &'a PeerListener,
+    pub certificate_life: Duration,
+}
+
+impl Joins<'_> {
+    /// Creates a join token, and opens the listener for the nodes that will use it. The token's
+    /// secret is returned only here.
+    pub async fn create_token(
+        &self,
+        new: NewJoinToken,
+        because: Cause,
+    ) -> Result<(JoinToken, String), Refused> {
+        let this_node = self.this_node;
+        let authority = this_node.authority.as_ref().ok_or_else(|| {
+            Refused::Failed(
+                "this node does not have the key of the cluster's authority\nhint: ask another control node"
+                    .to_owned(),
+            )
+        })?;
+        let now_s = this_node.credentials.clock().now_s();
+        let NewJoinToken { roles, life, uses_max } = new;
+        let made = StoredToken::make(
+            this_node.cluster(),
+            authority.certificate(),
+            roles,
+            life,
+            uses_max,
+            now_s,
+        );
+        let (token, stored) = made.map_err(|error| Refused::Invalid(error.to_string()))?;
+        let opened = self.peer_listener.open(None).await;
+        opened.map_err(|error| {
+            Refused::Invalid(format!(
+                "cannot listen for peers: {error}\nhint: start the node with another `--peer ADDR`"
+            ))
+        })?;
+        let create = record::CreateJoinToken {
+            token: Some(as_record(&stored)),
+            because: Some(because.into()),
+            from: self.committer.source(),
+        };
+        match self.committer.commit(Kind::CreateJoinToken(create)).await? {
+            Answer::JoinTokenCreated => {}
+            other => return Err(unexpected(other)),
+        }
+        let address = self.peer_listener.address().borrow().clone();
+        Ok((token, address))
+    }
+
+    /// Admits a node that has proved possession of its key, or refuses it.
+    pub(crate) async fn admit(&self, newcomer: JoiningNode) -> Result<Joined, ServiceRefusal> {
+        let view = self.state.view().await.map_err(|refused| not_now(&refused))?;
+        let now_s = self.this_node.credentials.clock().now_s();
+        check(&view, &newcomer, now_s)?;
+        let JoiningNode { token, node, ref name, roles, ref key, ref address, .. } = newcomer;
+        let member = record::Member {
+            node_id: node.to_bytes(),
+            name: name.clone(),
+            control: roles.control,
+            worker: roles.worker,
+            address: address.clone(),
+            ..record::Member::default()
+        };
+        let admit = record::AdmitNode {
+            token_id: token.0.to_vec(),
+            key_hash: Sha256::digest(key.as_bytes()).to_vec(),
+            member: Some(member),
+        };
+        match self.committer.commit(Kind::AdmitNode(admit)).await {
+            Ok(Answer::Admitted) => {}
+            Ok(other) => return Err(ServiceRefusal::Unavailable(unexpected(other).to_string())),
+            Err(Refused::Unavailable(why)) => {
+                return Err(ServiceRefusal::Unavailable(format!("{TEMPORARILY_UNAVAILABLE}{why}")));
+            }
+            Err(Refused::OutcomeUnknown) => {
+                return Err(ServiceRefusal::Unavailable(format!(
+                    "{TEMPORARILY_UNAVAILABLE}the leader has changed"
+                )));
+            }
+            Err(refused) => return Err(ServiceRefusal::Forbidden(refused.to_string())),
+        }
+        self.certify(&view, &newcomer, now_s)
+    }
+
+    fn certify(
+        &self,
+        view: &View,
+        newcomer: &JoiningNode,
+        now_s: u64,
+    ) -> Result<Joined, ServiceRefusal> {
+        let this_node = self.this_node;
+        let failed = |error: &dyn std::error::Error| ServiceRefusal::Unavailable(error.to_string());
+        let authority = this_node.authority.as_ref();
+        let authority = authority.ok_or_else(|| {
+            ServiceRefusal::Unavailable("this node cannot issue certificates".to_owned())
+        })?;
+        let (cluster, incarnation) = (this_node.cluster(), this_node.incarnation());
+        let identity =
+            Identity { cluster, incarnation, node: newcomer.node, roles: newcomer.roles };
+        let life = self.certificate_life;
+        let certificate = authority.certify(&identity, &newcomer.key, life, now_s);
+        let certificate = certificate.map_err(|error| failed(&error))?;
+        let sealed_key = match newcomer.roles.control {
+            true => peer::seal::seal(authority, &newcomer.secret, &newcomer.key),
+            false => Ok(Vec::new()),
+        };
+        let members = view.state.members().iter();
+        let members = members.filter(|(_, member)| member.roles.control).map(|(node, member)| {
+            proto::peer::Member { node_id: node.to_bytes(), address: member.address.clone() }
+        });
+        Ok(Joined {
+            certificate: certificate.to_vec(),
+            incarnation: incarnation.into(),
+            sealed_key: sealed_key.map_err(|error| failed(&error))?,
+            members: members.collect(),
+        })
+    }
+
+    /// Renews the certificate of a member with the same roles.
+    pub(crate) fn renew_certificate(
+        &self,
+        known: Identity,
+        key: &PublicKey,
+    ) -> Result<CertificateDer<'static>, ServiceRefusal> {
+        let this_node = self.this_node;
+        let authority = this_node.authority.as_ref();
+        let authority = authority.ok_or_else(|| {
+            ServiceRefusal::Unavailable("this node cannot issue certificates".to_owned())
+        })?;
+        let identity = Identity { incarnation: this_node.incarnation(), ..known };
+        let now_s = this_node.credentials.clock().now_s();
+        let made = authority.certify(&identity, key, self.certificate_life, now_s);
+        made.map_err(|error| ServiceRefusal::Unavailable(error.to_string()))
+    }
+}
+
+/// Checks early what the machine checks again when the command is committed.
+fn check(view: &View, newcomer: &JoiningNode, now_s: u64) -> Result<(), ServiceRefusal> {
+    let members = view.state.members();
+    let stored = members.join_token(newcomer.token.0).map(|token| as_stored(newcomer.token, token));
+    let unknown = || ServiceRefusal::Forbidden(peer::token::Refused::Unknown.to_string());
+    let stored = stored.ok_or_else(unknown)?;
+    let JoiningNode { ref secret, node, roles, key, .. } = *newcomer;
+    let asked = AdmissionRequest { secret, node, roles, key };
+    let admission = stored.admit(&asked, members.get(node).is_some(), now_s);
+    let admission = admission.map_err(|refused| ServiceRefusal::Forbidden(refused.to_string()))?;
+    let number = journal_number(node);
+    let alike = |(other, _): &(NodeId, &std::sync::Arc<machine::Member>)| {
+        *other != node && journal_number(*other) == number
+    };
+    if admission == Admission::First && members.iter().any(|member| alike(&member)) {
+        return Err(ServiceRefusal::Forbidden(
+            "another node has the same number in the journal\nhint: remove the data directory and join again, which assigns another number"
+                .to_owned(),
+        ));
+    }
+    Ok(())
+}
+
+fn as_record(stored: &StoredToken) -> record::JoinToken {
+    record::JoinToken {
+        id: stored.id.0.to_vec(),
+        secret_hash: stored.secret_hash.to_vec(),
+        control: stored.roles.control,
+        worker: stored.roles.worker,
+        expires_ms: stored.expires_s.saturating_mul(1000),
+        uses_max: stored.uses_max,
+        used_by: Vec::new(),
+    }
+}
+
+fn as_stored(id: TokenId, token: &machine::JoinToken) -> StoredToken {
+    StoredToken {
+        id,
+        secret_hash: token.secret_hash,
+        roles: token.roles,
+        expires_s: token.expires_ms / 1000,
+        uses_max: token.uses_max,
+        used_by: token.used_by.clone(),
+    }
+}
+
+fn not_now(refused: &Refused) -> ServiceRefusal {
+    ServiceRefusal::Unavailable(format!("{TEMPORARILY_UNAVAILABLE}{refused}"))
+}

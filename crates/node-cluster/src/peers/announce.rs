@@ -1,0 +1,127 @@
+//! Announces this node to the cluster: its name, its addresses, and its journal. The announcement
+//! is repeated whenever it differs from the committed state.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use journal::Leadership;
+use machine::Members;
+use model::{NodeId, Roles};
+use proto::peer::{Contacts, request, response};
+use proto::record::command::Kind;
+use proto::record::{self};
+use query::View;
+use tokio::sync::watch;
+
+use crate::commit::Committer;
+use crate::identity::NodeIdentity;
+use crate::leader::{LeaderClient, LeaderLocation, ask_node};
+
+/// The pause before the announcement is repeated.
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// The same while no leader is known.
+const LEADER_RETRY_INTERVAL: Duration = Duration::from_millis(300);
+
+/// What a member announces about itself.
+pub struct Announcement {
+    pub node: NodeId,
+    pub name: String,
+    pub roles: Roles,
+    /// Identifies the node's current journal; `None` if it has none.
+    pub journal_life: Option<u64>,
+    /// The peer address, which changes when the listener opens.
+    pub address: watch::Receiver<String>,
+    pub api_address: String,
+}
+
+impl Announcement {
+    fn member(&self) -> machine::Member {
+        machine::Member {
+            name: self.name.clone(),
+            roles: self.roles,
+            address: self.address.borrow().clone(),
+            api_address: self.api_address.clone(),
+            journal_life: self.journal_life,
+            joined_ms: 0,
+            drain: None,
+        }
+    }
+
+    /// The announcement as a command.
+    pub(crate) fn command(&self) -> Kind {
+        let member = self.member();
+        let member = record::Member {
+            node_id: self.node.to_bytes(),
+            name: member.name,
+            control: member.roles.control,
+            worker: member.roles.worker,
+            address: member.address,
+            api_address: member.api_address,
+            journal_life: member.journal_life,
+            ..record::Member::default()
+        };
+        Kind::SetMember(record::SetMember { member: Some(member) })
+    }
+
+    /// Announces a new or moved journal to each control node until the leader has accepted it.
+    /// Until then no leader contacts this node.
+    pub async fn find_leader(
+        self,
+        this_node: Arc<NodeIdentity>,
+        leader: LeaderClient,
+        views: watch::Receiver<Arc<View>>,
+    ) {
+        let mut known = Members::default();
+        while this_node.identity.joined && leader.now() != Some(LeaderLocation::Local) {
+            let members = views.borrow().state.members().clone();
+            // Members that other nodes have sent since are newer than the state here.
+            if !members.ptr_eq(&known) {
+                this_node.contacts.update_from_members(&members);
+                known = members;
+            }
+            for (node, _) in this_node.contacts.all() {
+                let command = record::Command { kind: Some(self.command()) };
+                let answer =
+                    ask_node(&this_node.dialer, node, request::Kind::Command(command)).await;
+                if let Ok(response::Kind::Committed(_)) = answer {
+                    return;
+                }
+                let answer =
+                    ask_node(&this_node.dialer, node, request::Kind::Contacts(Contacts {})).await;
+                if let Ok(response::Kind::Contacts(list)) = answer {
+                    this_node.contacts.update_from_peer(list);
+                }
+            }
+            if let Leadership::Dead(_) = *leader.journal.leadership().borrow() {
+                return;
+            }
+            tokio::time::sleep(LEADER_RETRY_INTERVAL).await;
+        }
+    }
+
+    /// Keeps the committed state in line with the announcement for as long as the node runs.
+    pub async fn run(mut self, committer: Committer, mut views: watch::Receiver<Arc<View>>) {
+        loop {
+            let known = views.borrow_and_update().state.members().get(self.node).cloned();
+            let same = known.is_some_and(|known| {
+                // These fields are set by the cluster.
+                let announced = machine::Member { joined_ms: 0, drain: None, ..(*known).clone() };
+                announced == self.member()
+            });
+            if !same {
+                if let Err(refused) = committer.commit(self.command()).await {
+                    tracing::debug!(%refused, "the cluster does not know this node's address yet");
+                }
+                tokio::time::sleep(RETRY_INTERVAL).await;
+            }
+            let changed = tokio::select! {
+                changed = views.changed(), if same => changed,
+                changed = self.address.changed() => changed,
+                () = std::future::ready(()), if !same => Ok(()),
+            };
+            if changed.is_err() {
+                return; // The node stops.
+            }
+        }
+    }
+}

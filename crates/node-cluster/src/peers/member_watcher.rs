@@ -1,0 +1,70 @@
+//! Applies changes of the committed members: the addresses of the control nodes, revoked nodes, and
+//! whether the cluster has other members.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use machine::Members;
+use query::View;
+use tokio::sync::watch;
+
+use crate::identity::NodeIdentity;
+use crate::peer_listener::PeerListener;
+
+/// The task that follows the members.
+pub struct MemberWatcher {
+    pub this_node: Arc<NodeIdentity>,
+    pub peer_listener: Arc<PeerListener>,
+    pub data_dir: PathBuf,
+    pub views: watch::Receiver<Arc<View>>,
+    /// It is recorded on disk that the cluster has other members.
+    pub has_others: bool,
+}
+
+impl MemberWatcher {
+    /// Runs until the node stops.
+    pub async fn run(mut self) {
+        let mut known = Members::default();
+        let mut first = true;
+        loop {
+            let members = self.views.borrow_and_update().state.members().clone();
+            if first || !members.ptr_eq(&known) {
+                self.apply(&members).await;
+                (known, first) = (members, false);
+            }
+            if self.views.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    async fn apply(&mut self, members: &Members) {
+        if members.is_empty() {
+            return; // Nothing is known yet, or all nodes still have to join again.
+        }
+        self.this_node.contacts.update_from_members(members);
+        let now_s = self.this_node.credentials.clock().now_s();
+        let revoked: Vec<_> = members.revoked().collect();
+        self.this_node.credentials.change_trust(|trust| {
+            for (node, until_ms) in revoked {
+                if !trust.revoke(node, None, until_ms / 1000, now_s) {
+                    tracing::error!(%node, "too many nodes were removed: this one is still believed");
+                }
+            }
+        });
+        let others = members.iter().any(|(node, _)| node != self.this_node.node());
+        if others && !self.has_others {
+            match self.this_node.mark_joined(&self.data_dir) {
+                Ok(()) => self.has_others = true,
+                Err(error) => {
+                    tracing::warn!(%error, "this node could found its cluster anew if its journal were lost");
+                }
+            }
+        }
+        if (others || members.join_tokens().next().is_some())
+            && let Err(error) = self.peer_listener.open(None).await
+        {
+            tracing::warn!(%error, "peers cannot be listened to");
+        }
+    }
+}

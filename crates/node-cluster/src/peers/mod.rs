@@ -1,0 +1,25 @@
+//! The part of a control node in its cluster, once it has its state: what it does for other control
+//! nodes and for nodes that join.
+//!
+//! ```text
+//!  service          answers peers: journal messages, sessions, requests, certificates
+//!  admit            admits nodes that have a join token
+//!  member_watcher   applies changes of the committed members
+//!  announce         announces this node to the cluster
+//!  voters           manages the voters, on the leader
+//!  status           the status of the cluster
+//!  survival  the failures that the cluster survives
+//! ```
+//!
+//! No node may be admitted before the use of its token is committed.
+
+pub mod admit;
+pub mod announce;
+pub mod member_watcher;
+pub mod service;
+pub mod status;
+mod survival;
+pub mod voters;
+
+pub use admit::NewJoinToken;
+pub use status::{AuthorityCertificate, ClusterStatus, MemberStatus, Vote};

@@ -1,0 +1,354 @@
+//! Answers the requests of peers.
+//!
+//! A peer is identified by its certificate. A worker gets only what concerns itself; only control
+//! nodes may commit commands, read state and get keys.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use journal::Consensus;
+use model::{Items, NodeId, Refused, SupervisorId};
+use peer::service::{JoiningNode, Refused as ServiceRefusal, ResponseFuture};
+use peer::{CertificateDer, CertificateInfo, Identity, PublicKey, Service, journal_number};
+use prost::Message;
+use proto::peer::{
+    Barrier, Confirmed, Connection, ContactList, FilesReply, FilesRequest, Health, Joined, Piece,
+    PlacedList, Request, Response, copy_request, request, response,
+};
+use proto::record::command::Kind;
+use proto::session::{Output, OutputRequest, Tails, ToControl, ToWorker};
+use query::{View, assigned_before};
+use tokio::sync::mpsc;
+use tonic::body::Body;
+
+use super::admit::Joins;
+use crate::api_proxy::ApiHandler;
+use crate::commit::Committer;
+use crate::copies::CopyServer;
+use crate::files::Files;
+use crate::identity::NodeIdentity;
+use crate::leader::{LeaderClient, LeaderLocation};
+use crate::peer_listener::PeerListener;
+use crate::read::StateReader;
+use crate::session::SessionServer;
+use crate::{leader, wire};
+use node_base::clock::Clock;
+use node_base::disk::Disk;
+
+/// Answers peers: journal messages from the start, everything else once the node has its state.
+pub struct PeerService {
+    pub this_node: Arc<NodeIdentity>,
+    pub leader: LeaderClient,
+    /// Takes the messages of the other members of the journal's group.
+    pub consensus: Arc<dyn Consensus>,
+    pub state: StateReader,
+    pub committer: Committer,
+    pub sessions: Arc<SessionServer>,
+    pub copies: CopyServer,
+    pub files: Arc<Files>,
+    pub peer_listener: Arc<PeerListener>,
+    /// Validity of the certificates that this node issues.
+    pub certificate_life: Duration,
+    pub clock: Clock,
+    pub disk: Arc<Disk>,
+    /// Set once the node has its state.
+    pub is_started: AtomicBool,
+    pub api_handler: Mutex<Option<Arc<dyn ApiHandler>>>,
+}
+
+impl PeerService {
+    /// Sets the handler for API requests that other nodes forward. It may refer to this service, so
+    /// it has to be reset at shutdown to break the cycle.
+    pub fn set_api_handler(&self, api_handler: Option<Arc<dyn ApiHandler>>) {
+        *self.api_handler.lock().unwrap_or_else(PoisonError::into_inner) = api_handler;
+    }
+
+    pub fn joins(&self) -> Joins<'_> {
+        Joins {
+            state: &self.state,
+            committer: &self.committer,
+            this_node: &self.this_node,
+            peer_listener: &self.peer_listener,
+            certificate_life: self.certificate_life,
+        }
+    }
+
+    fn require_started(&self) -> Result<(), ServiceRefusal> {
+        if self.is_started.load(Ordering::Acquire) { Ok(()) } else { Err(starting()) }
+    }
+
+    async fn answer(
+        &self,
+        from: Identity,
+        request: request::Kind,
+    ) -> Result<response::Kind, Refused> {
+        if let (true, request::Kind::Health(_)) = (from.roles.control, &request) {
+            let (unix_ms, disk_is_low) = (self.clock.now().unix_ms, self.disk.is_low());
+            let level = machine::LEVEL;
+            return Ok(response::Kind::Health(Health { unix_ms, disk_is_low, level }));
+        }
+        if let (true, request::Kind::Copies(_)) = (from.roles.control, &request) {
+            return Ok(response::Kind::Copies(self.copies.repair.report()));
+        }
+        self.require_started().map_err(|refusal| Refused::Unavailable(refusal.to_string()))?;
+        let control = from.roles.control;
+        match request {
+            request::Kind::Command(command) => {
+                let command = command.kind.ok_or_else(|| invalid("there is no command"))?;
+                let answer = match (control, &command) {
+                    (true, _) => self.committer.commit_for_peer(command).await?,
+                    (false, Kind::SetMember(set)) if announces(set, from.node) => {
+                        self.committer.commit(command).await?
+                    }
+                    (false, _) => return Err(forbidden()),
+                };
+                let committed = wire::committed(&answer);
+                committed
+                    .map(response::Kind::Committed)
+                    .ok_or_else(|| invalid("the command has no answer for other nodes"))
+            }
+            request::Kind::Barrier(barrier) if control => {
+                let confirmed = self.confirmed(&barrier).await?;
+                Ok(response::Kind::Confirmed(confirmed))
+            }
+            request::Kind::Keys(_) if control => {
+                Ok(response::Kind::Keys(self.sessions.secrets.text().into_bytes()))
+            }
+            request::Kind::Contacts(_) => {
+                Ok(response::Kind::Contacts(contacts(&self.state.applied_view())))
+            }
+            request::Kind::Placed(placed) => {
+                let supervisor = SupervisorId::from_bytes(&placed.supervisor_id);
+                let supervisor = supervisor.ok_or_else(|| invalid("no supervisor has this id"))?;
+                let view = match self.leader.now() {
+                    Some(LeaderLocation::Remote(_)) if control => return Err(leader::no_leader()),
+                    _ => self.state.view().await?,
+                };
+                let attempts = assigned_before(&view.state, from.node, supervisor);
+                let attempts = attempts.into_iter().map(Into::into).collect();
+                Ok(response::Kind::Placed(PlacedList { attempts }))
+            }
+            request::Kind::OpenExec(at) if control => {
+                let node = NodeId::from_bytes(&at.node_id)
+                    .ok_or_else(|| invalid("no node has this id"))?;
+                self.sessions.open_exec(node, at.open.unwrap_or_default())?;
+                Ok(response::Kind::Passed(proto::peer::Passed {}))
+            }
+            request::Kind::Barrier(_)
+            | request::Kind::Keys(_)
+            | request::Kind::Health(_)
+            | request::Kind::Copies(_)
+            | request::Kind::OpenExec(_) => Err(forbidden()),
+        }
+    }
+
+    async fn confirmed(&self, barrier: &Barrier) -> Result<Confirmed, Refused> {
+        let index = self.leader.journal.barrier().await;
+        let index = index.map_err(|error| Refused::Unavailable(error.to_string()))?;
+        let view = self.state.applied_view();
+        let version = view.connections_version;
+        let connections =
+            (version != barrier.connections).then(|| view.connections.iter().map(connection));
+        let connections = connections.into_iter().flatten().collect();
+        let progress = barrier.progress.then(|| self.leader.journal.progress());
+        let progress = progress.iter().flatten().map(wire::progress).collect();
+        Ok(Confirmed { index, version, connections, progress })
+    }
+}
+
+fn connection((node, connection): (&NodeId, &reactor::control::Connection)) -> Connection {
+    Connection {
+        node_id: node.to_bytes(),
+        ready: connection.ready,
+        degraded: connection.degraded.clone(),
+        tasks_max: Some(connection.limits.tasks_max).filter(|most| *most < u64::MAX),
+        task_level: connection.limits.task_level,
+        enforcement: Some(connection.enforcement.clone()),
+        load: connection.load.map(Into::into),
+        pulls: connection.pulls.clone(),
+        foreign: Some(connection.limits.foreign.into()),
+    }
+}
+
+/// The control nodes in the state that this node has applied.
+fn contacts(view: &View) -> ContactList {
+    let control = view.state.members().iter().filter(|(_, member)| member.roles.control);
+    let members = control.map(|(node, member)| proto::peer::Member {
+        node_id: node.to_bytes(),
+        address: member.address.clone(),
+    });
+    ContactList { members: members.collect() }
+}
+
+fn announces(set: &proto::record::SetMember, node: NodeId) -> bool {
+    set.member.as_ref().is_some_and(|member| NodeId::from_bytes(&member.node_id) == Some(node))
+}
+
+fn starting() -> ServiceRefusal {
+    ServiceRefusal::Unavailable("the node is starting".to_owned())
+}
+
+fn invalid(why: &str) -> Refused {
+    Refused::Invalid(why.to_owned())
+}
+
+fn forbidden() -> Refused {
+    Refused::Forbidden("only a control node may ask that of another node".to_owned())
+}
+
+impl Service for PeerService {
+    fn raft(
+        &self,
+        from: CertificateInfo,
+        message: Bytes,
+    ) -> ResponseFuture<'_, Result<Bytes, ServiceRefusal>> {
+        Box::pin(async move {
+            Ok(self.consensus.receive(journal_number(from.identity.node), message).await)
+        })
+    }
+
+    fn raft_snapshot(
+        &self,
+        from: CertificateInfo,
+        head: Bytes,
+        chunks: mpsc::Receiver<Bytes>,
+    ) -> ResponseFuture<'_, Result<Bytes, ServiceRefusal>> {
+        Box::pin(async move {
+            let from = journal_number(from.identity.node);
+            Ok(self.consensus.receive_snapshot(from, head, chunks).await)
+        })
+    }
+
+    fn session(
+        &self,
+        from: CertificateInfo,
+        from_worker: mpsc::Receiver<ToControl>,
+        to_worker: mpsc::Sender<ToWorker>,
+    ) -> ResponseFuture<'_, Result<(), ServiceRefusal>> {
+        let node = from.identity.node;
+        Box::pin(async move { self.sessions.serve(node, from_worker, to_worker).await })
+    }
+
+    fn relay(
+        &self,
+        _from: CertificateInfo,
+        node: NodeId,
+        from_worker: mpsc::Receiver<ToControl>,
+        to_worker: mpsc::Sender<ToWorker>,
+    ) -> ResponseFuture<'_, Result<(), ServiceRefusal>> {
+        Box::pin(async move { self.sessions.lead(node, from_worker, to_worker).await })
+    }
+
+    fn forward(
+        &self,
+        from: CertificateInfo,
+        request: Bytes,
+    ) -> ResponseFuture<'_, Result<Bytes, ServiceRefusal>> {
+        Box::pin(async move {
+            let request = Request::decode(request).ok().and_then(|request| request.kind);
+            let response = match request {
+                Some(request) => self.answer(from.identity, request).await,
+                None => Err(invalid("the request cannot be read; it may be of a newer version")),
+            };
+            let kind =
+                response.unwrap_or_else(|refused| response::Kind::Refused(wire::refusal(&refused)));
+            Ok(Response { kind: Some(kind) }.encode_to_vec().into())
+        })
+    }
+
+    fn read_output(
+        &self,
+        _from: CertificateInfo,
+        node: NodeId,
+        wanted: OutputRequest,
+        answers: mpsc::Sender<Output>,
+    ) -> ResponseFuture<'_, Result<(), ServiceRefusal>> {
+        Box::pin(async move {
+            self.sessions.outputs.answer(node, wanted, answers).await;
+            Ok(())
+        })
+    }
+
+    fn exec(
+        &self,
+        from: CertificateInfo,
+        ticket: Vec<u8>,
+    ) -> Option<crate::session::tickets::Ends> {
+        self.sessions.tickets.redeem(from.identity.node, ticket)
+    }
+
+    fn keep_tails(
+        &self,
+        _from: CertificateInfo,
+        node: NodeId,
+        tails: Tails,
+    ) -> ResponseFuture<'_, Result<(), ServiceRefusal>> {
+        Box::pin(async move {
+            self.sessions.tails.keep_here(node, Arc::new(tails)).await;
+            Ok(())
+        })
+    }
+
+    fn keep_list(
+        &self,
+        from: CertificateInfo,
+        list: Items,
+    ) -> ResponseFuture<'_, Result<(), ServiceRefusal>> {
+        Box::pin(self.copies.keep_list(from.identity.node, list))
+    }
+
+    fn files(
+        &self,
+        request: FilesRequest,
+    ) -> ResponseFuture<'_, Result<FilesReply, ServiceRefusal>> {
+        Box::pin(async move { Ok(self.files.clone().serve(request).await) })
+    }
+
+    fn copy(
+        &self,
+        _from: CertificateInfo,
+        wanted: copy_request::Wanted,
+        pieces: mpsc::Sender<Piece>,
+    ) -> ResponseFuture<'_, Result<(), ServiceRefusal>> {
+        Box::pin(self.copies.send(wanted, pieces))
+    }
+
+    fn handle_api_request(
+        &self,
+        from: CertificateInfo,
+        request: http::Request<Body>,
+    ) -> ResponseFuture<'_, Result<http::Response<Body>, ServiceRefusal>> {
+        Box::pin(async move {
+            let api_handler =
+                self.api_handler.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            Ok(api_handler.ok_or_else(starting)?.answer(from.identity.node, request).await)
+        })
+    }
+
+    fn renew(
+        &self,
+        from: CertificateInfo,
+        key: PublicKey,
+    ) -> ResponseFuture<'_, Result<CertificateDer<'static>, ServiceRefusal>> {
+        Box::pin(async move {
+            self.require_started()?;
+            let view = self.state.view().await;
+            let view = view.map_err(|refused| ServiceRefusal::Unavailable(refused.to_string()))?;
+            if view.state.members().get(from.identity.node).is_none() {
+                return Err(ServiceRefusal::Forbidden(
+                    "the node is not a member of the cluster".to_owned(),
+                ));
+            }
+            self.joins().renew_certificate(from.identity, &key)
+        })
+    }
+
+    fn join(&self, newcomer: JoiningNode) -> ResponseFuture<'_, Result<Joined, ServiceRefusal>> {
+        Box::pin(async move {
+            self.require_started()?;
+            self.joins().admit(newcomer).await
+        })
+    }
+}

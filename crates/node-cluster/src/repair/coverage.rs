@@ -1,0 +1,221 @@
+//! Concludes from the reports of the control nodes which copies are missing, and whether a drained
+//! node has handed over what it has. It only computes.
+
+use model::{NodeId, text};
+use proto::peer::copies::Source;
+use proto::peer::{Collection, Copies};
+
+/// What a control node has answered when it was asked for its report.
+#[derive(Clone, Debug)]
+pub(super) enum Answer {
+    Report(Copies),
+    /// Its version neither reports nor restores copies.
+    Older,
+    /// It seems to be there, but has not answered in time.
+    Late,
+    Down,
+}
+
+/// A control node.
+#[derive(Clone, Debug)]
+pub(super) struct Holder {
+    pub(super) node: NodeId,
+    pub(super) name: String,
+    pub(super) drained_since_ms: Option<u64>,
+    pub(super) answer: Answer,
+}
+
+/// What all control nodes have and lack.
+pub struct Coverage(Vec<Holder>);
+
+/// Whether another control node has all that a drained one has.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Handover {
+    Done,
+    UnderWay,
+    /// No other one can take it, for this reason.
+    Impossible(String),
+}
+
+impl Holder {
+    /// How far it has come with copying from another one.
+    fn source(&self, other: &Holder) -> Option<&Source> {
+        let Answer::Report(report) = &self.answer else { return None };
+        report.sources.iter().find(|source| NodeId::from_bytes(&source.node_id) == Some(other.node))
+    }
+
+    /// What it lacks of that which another one has.
+    fn lacks_of(&self, other: &Holder) -> Option<String> {
+        let none = Source::default();
+        let (source, name) = (self.source(other).unwrap_or(&none), &other.name);
+        // Whether anything is missing is unknown without an answer, and the status says that there is none.
+        let is_unknown = matches!(other.answer, Answer::Down | Answer::Older);
+        if source.is_copied || (is_unknown && source.missing == 0) {
+            return None;
+        }
+        let what = match source.collection() {
+            _ if source.missing == 0 => "is not known to have the files and output".to_owned(),
+            Collection::Chunks => format!("lacks {} of files", text::size(source.missing_bytes)),
+            Collection::Lists => format!("lacks {} of lists", text::size(source.missing_bytes)),
+            Collection::Tails => format!("lacks {} of output", text::size(source.missing_bytes)),
+        };
+        let why = if source.failure.is_empty() { "" } else { ": " };
+        Some(format!("{what} that `{name}` has{why}{}", source.failure))
+    }
+
+    /// Why it cannot take what another one has.
+    fn cannot_take(&self, other: &Holder) -> Option<String> {
+        let why = match (&self.answer, self.source(other)) {
+            _ if self.drained_since_ms.is_some() => "is drained too".to_owned(),
+            (Answer::Down, _) => "does not answer".to_owned(),
+            (Answer::Older, _) => "runs an older version".to_owned(),
+            (_, Some(Source { failure, .. })) if !failure.is_empty() => {
+                format!("cannot copy them: {failure}")
+            }
+            _ => return None,
+        };
+        Some(format!("`{}` {why}", self.name))
+    }
+}
+
+impl Coverage {
+    pub(super) fn new(mut holders: Vec<Holder>) -> Coverage {
+        holders.sort_by(|one, other| one.name.cmp(&other.name));
+        Coverage(holders)
+    }
+
+    /// What is missing where, in a sentence each.
+    pub(crate) fn missing(&self) -> Vec<String> {
+        let of = |holder: &Holder| {
+            let name = holder.name.clone();
+            self.lacks(holder).into_iter().map(move |what| format!("`{name}` {what}"))
+        };
+        self.0.iter().flat_map(of).collect()
+    }
+
+    /// How many control nodes have everything. Those of an older version count as they always did.
+    pub(crate) fn complete(&self) -> usize {
+        let is_complete = |holder: &&Holder| match holder.answer {
+            Answer::Older => true,
+            Answer::Down => false,
+            Answer::Report(_) | Answer::Late => self.lacks(holder).is_empty(),
+        };
+        self.0.iter().filter(is_complete).count()
+    }
+
+    fn lacks(&self, holder: &Holder) -> Vec<String> {
+        match &holder.answer {
+            Answer::Down => Vec::new(),
+            Answer::Late => vec!["has not said in time which copies it has".to_owned()],
+            Answer::Older => {
+                vec!["runs an older version, which does not restore copies".to_owned()]
+            }
+            Answer::Report(report) => {
+                let history = report.lacks_history.then(|| "lacks older history".to_owned());
+                let of_others = self.others(holder).filter_map(|other| holder.lacks_of(other));
+                history.into_iter().chain(of_others).collect()
+            }
+        }
+    }
+
+    /// How far the data of a drained control node has been handed over.
+    pub fn handover(&self, node: NodeId) -> Handover {
+        let drained = self.0.iter().find(|one| one.node == node && one.drained_since_ms.is_some());
+        let Some(drained) = drained else { return Handover::Done };
+        let has_taken_over = |other: &Holder| {
+            let since_ms = other.source(drained).and_then(|source| source.taken_over_ms);
+            other.drained_since_ms.is_none() && since_ms == drained.drained_since_ms
+        };
+        if self.others(drained).any(has_taken_over) {
+            return Handover::Done;
+        }
+        let reasons = self.others(drained).map(|other| other.cannot_take(drained));
+        Handover::Impossible(match (&drained.answer, reasons.collect::<Option<Vec<_>>>()) {
+            (_, Some(none)) if none.is_empty() => "there is no other control node".to_owned(),
+            (Answer::Down, _) => "it does not answer".to_owned(),
+            (Answer::Older, _) => "it runs an older version".to_owned(),
+            (_, Some(reasons)) => reasons.join("; "),
+            (_, None) => return Handover::UnderWay,
+        })
+    }
+
+    fn others(&self, holder: &Holder) -> impl Iterator<Item = &Holder> {
+        let node = holder.node;
+        self.0.iter().filter(move |other| other.node != node)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const A: NodeId = NodeId(uuid::Uuid::from_bytes([0; 16]));
+
+    /// The nodes `a`, `b` and `c`, which have everything, before a change.
+    fn three(change: impl FnOnce(&mut [Holder])) -> Coverage {
+        let source = |at| Source { node_id: vec![at; 16], is_copied: true, ..Source::default() };
+        let holder = |(at, name): (u8, &str)| Holder {
+            node: NodeId::from_bytes(&[at; 16]).unwrap(),
+            name: name.to_owned(),
+            drained_since_ms: None,
+            answer: Answer::Report(Copies {
+                sources: (0..3).map(source).collect(),
+                ..Copies::default()
+            }),
+        };
+        let mut holders: Vec<Holder> = (0..).zip(["a", "b", "c"]).map(holder).collect();
+        change(&mut holders);
+        Coverage::new(holders)
+    }
+
+    fn report(holder: &mut Holder) -> &mut Copies {
+        let Answer::Report(report) = &mut holder.answer else { panic!("it has no report") };
+        report
+    }
+
+    #[test]
+    fn a_node_is_complete_once_it_has_copied_from_all_that_answer() {
+        let check = |change: &dyn Fn(&mut [Holder]), complete: usize, missing: &[&str]| {
+            let coverage = three(change);
+            assert_eq!(coverage.missing(), missing);
+            assert_eq!(coverage.complete(), complete, "{missing:?}");
+        };
+        check(&|_| {}, 3, &[]);
+        check(&|all| report(&mut all[1]).lacks_history = true, 2, &["`b` lacks older history"]);
+        let new = |all: &mut [Holder]| _ = report(&mut all[2]).sources.remove(0);
+        let unknown = "`c` is not known to have the files and output that `a` has";
+        check(&new, 2, &[unknown]);
+        let late = "`a` has not said in time which copies it has";
+        check(&|all| (new(all), all[0].answer = Answer::Late).0, 1, &[late, unknown]);
+        check(&|all| (new(all), all[0].answer = Answer::Down).0, 2, &[]);
+        let full = |all: &mut [Holder]| {
+            let source = &mut report(&mut all[2]).sources[0];
+            (source.is_copied, source.missing, source.missing_bytes) = (false, 2, 3 << 20);
+            source.failure = "it is full".to_owned();
+        };
+        let lacks = format!("`c` lacks {} of files that `a` has: it is full", text::size(3 << 20));
+        check(&full, 2, &[&lacks]);
+        check(&|all| (full(all), all[0].answer = Answer::Down).0, 1, &[&lacks]);
+    }
+
+    #[test]
+    fn a_drain_waits_while_a_node_that_stays_can_take_the_data() {
+        let handover = |change: &dyn Fn(&mut [Holder])| {
+            three(|all| (change(all), all[0].drained_since_ms = Some(9)).0).handover(A)
+        };
+        let taken =
+            |all: &mut [Holder], at| report(&mut all[1]).sources[0].taken_over_ms = Some(at);
+        assert_eq!(handover(&|_| {}), Handover::UnderWay);
+        assert_eq!(handover(&|all| taken(all, 9)), Handover::Done);
+        assert_eq!(handover(&|all| taken(all, 8)), Handover::UnderWay, "of an earlier drain");
+        let leaves = |all: &mut [Holder]| (taken(all, 9), all[1].drained_since_ms = Some(5)).0;
+        assert_eq!(handover(&leaves), Handover::UnderWay, "`c` has to take it");
+        assert_eq!(
+            handover(&|all| (leaves(all), all[2].answer = Answer::Down).0),
+            Handover::Impossible("`b` is drained too; `c` does not answer".to_owned())
+        );
+        let off = |all: &mut [Holder]| all[0].answer = Answer::Down;
+        assert_eq!(handover(&off), Handover::Impossible("it does not answer".to_owned()));
+        assert_eq!(handover(&|all| (taken(all, 9), off(all)).0), Handover::Done);
+    }
+}

@@ -1,0 +1,98 @@
+//! The session as a worker sees it: events come in, messages go out.
+//!
+//! On the only control node, the worker part is linked to the control part directly, with one queue
+//! in each direction. Elsewhere a task forwards the messages.
+
+use proto::session::{ToControl, ToWorker};
+use reactor::control::SessionId;
+use reactor::worker::Event;
+use tokio::sync::{mpsc, oneshot};
+
+use crate::control_input::Input;
+
+/// The current session of a worker.
+pub struct WorkerSession {
+    events: mpsc::Receiver<SessionEvent>,
+    link: Option<Link>,
+}
+
+/// What the task that keeps a session open reports.
+pub(super) enum SessionEvent {
+    Opened(Link),
+    /// A forwarded message from the control part.
+    Message(Box<ToWorker>),
+    /// The session is closed. Another one will be opened.
+    Closed,
+}
+
+/// An open session. Dropping it closes the session.
+pub(super) enum Link {
+    Direct(DirectLink),
+    Forwarded(mpsc::UnboundedSender<ToControl>),
+}
+
+/// A session with the control part in this process.
+pub(super) struct DirectLink {
+    pub(super) session: SessionId,
+    pub(super) to_control: mpsc::UnboundedSender<Input>,
+    pub(super) from_control: mpsc::UnboundedReceiver<ToWorker>,
+    /// Its receiver learns when the link is dropped.
+    pub(super) _in_use: oneshot::Sender<()>,
+}
+
+impl WorkerSession {
+    pub(super) fn new(events: mpsc::Receiver<SessionEvent>) -> WorkerSession {
+        WorkerSession { events, link: None }
+    }
+
+    /// Waits for the next event; `None` if the node stops. It is cancel safe.
+    pub async fn next(&mut self) -> Option<Event> {
+        let event = match &mut self.link {
+            Some(Link::Direct(link)) => tokio::select! {
+                Some(message) = link.from_control.recv() => return Some(Event::FromControl(message)),
+                event = self.events.recv() => event?,
+            },
+            Some(Link::Forwarded(_)) | None => self.events.recv().await?,
+        };
+        Some(match event {
+            SessionEvent::Opened(link) => {
+                self.link = Some(link);
+                Event::SessionOpened
+            }
+            SessionEvent::Message(message) => Event::FromControl(*message),
+            SessionEvent::Closed => {
+                self.link = None;
+                Event::SessionClosed
+            }
+        })
+    }
+
+    /// A message that the control part in this process has already sent.
+    pub fn try_next(&mut self) -> Option<Event> {
+        let Some(Link::Direct(link)) = &mut self.link else { return None };
+        link.from_control.try_recv().ok().map(Event::FromControl)
+    }
+
+    /// Sends a message. If the session is closed, the message is dropped and an event says so.
+    pub fn send(&self, message: ToControl) {
+        match &self.link {
+            Some(Link::Direct(DirectLink { session, to_control, .. })) => {
+                _ = to_control.send(Input::Message { session: *session, message });
+            }
+            Some(Link::Forwarded(to_control)) => _ = to_control.send(message),
+            None => {}
+        }
+    }
+
+    /// Closes the session. The next one is opened with another control node, if there is one.
+    pub fn leave(&mut self) {
+        self.link = None;
+    }
+}
+
+impl Drop for DirectLink {
+    fn drop(&mut self) {
+        // The control part may have ended.
+        let _ = self.to_control.send(Input::SessionClosed(self.session));
+    }
+}

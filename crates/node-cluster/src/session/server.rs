@@ -1,0 +1,264 @@
+//! The control node's end of sessions. It serves them on the leader, and otherwise relays them to
+//! it.
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use futures::StreamExt;
+use journal::Leadership;
+use model::{NodeId, Refused};
+use output::{Inbound, TailReplicator};
+use peer::service::Refused as ServiceRefusal;
+use proto::session::{OpenExec, ToControl, ToWorker, to_worker};
+use tokio::sync::{mpsc, oneshot};
+use tokio_stream::wrappers::ReceiverStream;
+
+use super::link::DirectLink;
+use super::output_mux::OutputMux;
+use crate::contacts::Contacts;
+use crate::control_input::Input;
+use crate::copies::ItemAttacher;
+use crate::files::ItemLists;
+use crate::leader::{LeaderClient, LeaderLocation};
+use crate::session::tickets::Tickets;
+use node_base::secrets::Secrets;
+
+/// Messages that may wait for a slow worker before its session is closed.
+const WAITING_MAX: usize = 100_000;
+/// How long sending one message may take.
+const SEND_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Serves sessions on a control node.
+pub struct SessionServer {
+    pub leader: LeaderClient,
+    pub contacts: Arc<Contacts>,
+    pub control: mpsc::Sender<Input>,
+    /// The control part's input for workers in this process.
+    pub local_sessions: mpsc::UnboundedSender<Input>,
+    /// Opens the secrets in messages to workers, which have no keys.
+    pub secrets: Arc<Secrets>,
+    pub lists: Arc<ItemLists>,
+    pub outputs: Arc<output::OutputSources>,
+    pub tails: Arc<TailReplicator>,
+    /// Ids of sessions are increasing.
+    pub last_session: AtomicU64,
+    /// The latest session of each node, while this one leads.
+    pub workers: Mutex<HashMap<NodeId, mpsc::WeakUnboundedSender<ToWorker>>>,
+    /// The clients that wait here for a command inside of a task.
+    pub tickets: Arc<Tickets>,
+}
+
+impl SessionServer {
+    /// Opens a session for a worker in this process, if this node leads. The future completes when
+    /// the session is over.
+    ///
+    /// Such a session sends no tails, so the node's own worker has one only while there is no other
+    /// control node to keep them.
+    pub(super) fn link_directly(
+        &self,
+        node: NodeId,
+    ) -> Option<(DirectLink, impl Future<Output = ()> + use<>)> {
+        let deposed = self.deposed()?;
+        let (is_own, mut others) = (node == self.leader.node, self.contacts.watch());
+        if is_own && !others.borrow().is_empty() {
+            return None;
+        }
+        let (messages, from_control) = mpsc::unbounded_channel();
+        let (session, opened) = self.open(node, messages);
+        self.local_sessions.send(opened).ok()?;
+        let (_in_use, dropped) = oneshot::channel();
+        let ended = async move {
+            let has_others = async { _ = others.wait_for(|others| !others.is_empty()).await };
+            tokio::select! {
+                () = deposed => {}
+                () = has_others, if is_own => {}
+                _ = dropped => {}
+            }
+        };
+        let to_control = self.local_sessions.clone();
+        Some((DirectLink { session, to_control, from_control, _in_use }, ended))
+    }
+
+    /// The id of a new session, and the input that announces it to the control part. Messages arrive
+    /// at `worker` with their secrets and items.
+    fn open(&self, node: NodeId, worker: mpsc::UnboundedSender<ToWorker>) -> (u64, Input) {
+        self.workers
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(node, worker.downgrade());
+        let session = self.last_session.fetch_add(1, Ordering::Relaxed) + 1;
+        let secrets = self.secrets.clone();
+        let mut attacher = ItemAttacher::start(self.lists.clone(), worker);
+        let send = Box::new(move |mut message| {
+            secrets.unseal_for_worker(&mut message);
+            node_base::task_token::issue(&secrets, &mut message);
+            attacher.send(message);
+        });
+        (session, Input::SessionOpened { session, send })
+    }
+
+    /// Asks a node for a command inside of one of its attempts.
+    pub fn open_exec(&self, node: NodeId, open: OpenExec) -> Result<(), Refused> {
+        let session = self
+            .workers
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(&node)
+            .and_then(|weak| weak.upgrade());
+        let sent = session.and_then(|session| {
+            session.send(ToWorker { kind: Some(to_worker::Kind::OpenExec(open)) }).ok()
+        });
+        sent.ok_or_else(|| Refused::Unavailable("its node is not connected".to_owned()))
+    }
+
+    /// Completes when this node no longer leads; `None` if it does not lead now.
+    fn deposed(&self) -> Option<impl Future<Output = ()> + use<>> {
+        let leads = |now: &Leadership| matches!(now, Leadership::Leader(_));
+        let mut leadership = self.leader.journal.leadership();
+        let is_leader = leads(&leadership.borrow_and_update());
+        is_leader.then_some(async move { _ = leadership.wait_for(|now| !leads(now)).await })
+    }
+
+    /// Serves a worker's session until one side is gone or the leader changes.
+    pub(crate) async fn serve(
+        &self,
+        node: NodeId,
+        from_worker: mpsc::Receiver<ToControl>,
+        to_worker: mpsc::Sender<ToWorker>,
+    ) -> Result<(), ServiceRefusal> {
+        match self.leader.now() {
+            Some(LeaderLocation::Local) => {
+                // Only for its tails: this node's output is read directly.
+                let (from_worker, _output) = OutputMux::new(self.own_output(node), from_worker);
+                self.lead(node, from_worker, to_worker).await
+            }
+            Some(LeaderLocation::Remote(leader)) => {
+                self.relay(leader, node, from_worker, to_worker).await
+            }
+            None => Err(unavailable("no leader is known at the moment")),
+        }
+    }
+
+    /// Serves the session as the leader, or refuses it if this node does not lead.
+    pub(crate) async fn lead(
+        &self,
+        node: NodeId,
+        mut from_worker: mpsc::Receiver<ToControl>,
+        to_worker: mpsc::Sender<ToWorker>,
+    ) -> Result<(), ServiceRefusal> {
+        let deposed = self.deposed().ok_or_else(|| unavailable("this node does not lead"))?;
+        let (messages, mut inbox) = mpsc::unbounded_channel();
+        let (session, opened) = self.open(node, messages.clone());
+        let stops = || unavailable("the node stops");
+        tracing::debug!(%node, session, "a worker's session begins");
+        // If a node reconnects, its new session is used even if the old one has not ended yet.
+        let has_output = !self.outputs.remote.is_silent(node);
+        let output = has_output.then(|| self.outputs.remote.opened(node, messages));
+        self.control.send(opened).await.map_err(|_| stops())?;
+        let _open = OpenSession { session, control: self.control.clone() };
+        let up = async {
+            let mut inbound = output.map(|connection| Inbound::new(connection, self.tails.clone()));
+            loop {
+                let message = match &mut inbound {
+                    Some(inbound) => inbound.next(&mut from_worker).await,
+                    None => from_worker.recv().await,
+                };
+                let Some(message) = message else { return Ok(()) };
+                let message = Input::Message { session, message };
+                self.control.send(message).await.map_err(|_| stops())?;
+            }
+        };
+        let down = async {
+            while let Some(message) = inbox.recv().await {
+                if inbox.len() > WAITING_MAX {
+                    return Err(unavailable("the worker is too slow"));
+                }
+                if !send(&to_worker, message).await? {
+                    return Ok(());
+                }
+            }
+            Err(stops())
+        };
+        tokio::select! {
+            ended = up => ended,
+            ended = down => ended,
+            () = deposed => Err(unavailable("another node leads now")),
+        }
+    }
+
+    /// This node's output, if the session is that of its own worker.
+    fn own_output(&self, node: NodeId) -> Option<output::LocalOutput> {
+        (node == self.leader.node).then(|| self.outputs.local.clone())
+    }
+
+    async fn relay(
+        &self,
+        leader: NodeId,
+        node: NodeId,
+        from_worker: mpsc::Receiver<ToControl>,
+        to_worker: mpsc::Sender<ToWorker>,
+    ) -> Result<(), ServiceRefusal> {
+        let mut leadership = self.leader.journal.leadership();
+        let (outgoing, mut output_mux) = OutputMux::new(self.own_output(node), from_worker);
+        let answers = self.leader.dialer.session(leader, Some(node), ReceiverStream::new(outgoing));
+        let gone = |why: String| {
+            ServiceRefusal::Unavailable(format!("the leader cannot be reached: {why}"))
+        };
+        let mut answers = answers.await.map_err(|error| gone(error.to_string()))?;
+        let down = async {
+            while let Some(answer) = answers.next().await {
+                let answer = answer.map_err(|status| gone(status.message().to_owned()))?;
+                let Some(answer) = output_mux.handle(answer) else { continue };
+                if !send(&to_worker, answer).await? {
+                    return Ok(());
+                }
+            }
+            Ok(())
+        };
+        let leader_changed = async {
+            while self.leader.now() == Some(LeaderLocation::Remote(leader))
+                && leadership.changed().await.is_ok()
+            {}
+        };
+        tokio::select! {
+            ended = down => ended,
+            () = leader_changed => Err(unavailable("another node leads now")),
+        }
+    }
+}
+
+/// Sends a message to the worker. Returns whether the worker is still connected.
+async fn send(
+    to_worker: &mpsc::Sender<ToWorker>,
+    message: ToWorker,
+) -> Result<bool, ServiceRefusal> {
+    let sent = tokio::time::timeout(SEND_TIMEOUT, to_worker.send(message)).await;
+    let sent = sent.map_err(|_| unavailable("the worker is silent"))?;
+    Ok(sent.is_ok())
+}
+
+fn unavailable(why: &str) -> ServiceRefusal {
+    ServiceRefusal::Unavailable(why.to_owned())
+}
+
+/// Reports the end of a session to the control part when it is dropped, also if the connection's
+/// task is canceled.
+struct OpenSession {
+    session: u64,
+    control: mpsc::Sender<Input>,
+}
+
+impl Drop for OpenSession {
+    fn drop(&mut self) {
+        let closed = Input::SessionClosed(self.session);
+        let Err(mpsc::error::TrySendError::Full(closed)) = self.control.try_send(closed) else {
+            return; // The message was sent, or the control part has ended.
+        };
+        if let Ok(runtime) = tokio::runtime::Handle::try_current() {
+            let control = self.control.clone();
+            runtime.spawn(async move { control.send(closed).await });
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! Starts commands inside of running attempts.
+
+use std::time::Duration;
+
+use machine::{Action, LEVEL_EXEC};
+use model::{Attempt, Capabilities, Cause, Refused, TaskState};
+use proto::job::ExecCommand;
+use proto::peer::{OpenExecAt, request};
+use proto::session::OpenExec;
+
+use super::runs::Runs;
+use node_cluster::commit::Committer;
+use node_cluster::leader::LeaderLocation;
+use node_cluster::read::StateReader;
+use node_cluster::session::SessionServer;
+use node_cluster::session::tickets::ExecStreams;
+
+const COMMAND_BYTES_MAX: usize = 256 << 10;
+/// How much of a command the audit log has.
+const AUDITED_CHARS_MAX: usize = 1_000;
+/// How long the node of the attempt may take to answer.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Starts commands inside of running attempts.
+pub struct Execs<'a> {
+    pub(crate) runs: Runs<'a>,
+    pub(crate) state: &'a StateReader,
+    pub(crate) committer: &'a Committer,
+    pub(crate) sessions: &'a SessionServer,
+}
+
+impl Execs<'_> {
+    /// Starts a command in the only running element of `id`, once that is in the audit log.
+    pub async fn start(
+        &self,
+        id: &str,
+        command: ExecCommand,
+        mut because: Cause,
+    ) -> Result<ExecStreams, Refused> {
+        check(&command)?;
+        let not_running = || {
+            Refused::Conflict(format!(
+                "nothing of `{id}` is running\nhint: `windlass why {id}` says why"
+            ))
+        };
+        // A start is reported a moment late, so only the node knows whether it has happened.
+        let states = [TaskState::Scheduled, TaskState::Running, TaskState::Stopping];
+        let found = self.runs.elements(id, &states, None, 2).await?.elements;
+        let element = match &found[..] {
+            [] => return Err(not_running()),
+            [only] => only,
+            [first, ..] => {
+                return Err(Refused::Invalid(format!(
+                    "`{id}` has several running elements\nhint: name one, such as `{}`",
+                    first.id
+                )));
+            }
+        };
+        let view = self.state.view().await?;
+        let live = view.state.run(element.element.run).and_then(|run| {
+            let task = element.element.task as usize;
+            let ordinal = run.spec.tasks[task].indices().ordinal(element.element.index)?;
+            run.tasks[task].live.get(&ordinal).map(|live| (live.node, live.number))
+        });
+        let (node, number) = live.ok_or_else(not_running)?;
+        let name = view.node_name(node);
+        let lacks_exec = |node: &machine::Node| !node.capabilities().contains(Capabilities::EXEC);
+        if view.state.node(node).is_some_and(lacks_exec) {
+            return Err(Refused::Conflict(format!(
+                "it runs on the processor {name}, whose protocol has no such request"
+            )));
+        }
+        if view.limits(node).task_level < LEVEL_EXEC {
+            return Err(Refused::Conflict(format!(
+                "node {name}, or the supervisor of its tasks, has a version without `exec`"
+            )));
+        }
+        self.committer.require_level(LEVEL_EXEC).await?;
+        let words: Vec<_> =
+            command.words.iter().map(|word| String::from_utf8_lossy(word)).collect();
+        because.reason = model::words::shell_line(words.iter().map(|word| &**word))
+            .chars()
+            .take(AUDITED_CHARS_MAX)
+            .collect();
+        self.committer
+            .audit(Action::Exec.name(), format!("{}#{number}", element.id), because, None)
+            .await?;
+
+        let (ticket, streams) = self.sessions.tickets.issue(node)?;
+        let (leader, attempt) =
+            (&self.sessions.leader, Some(Attempt { element: element.element, number }.into()));
+        let open =
+            OpenExec { attempt, command: Some(command), via: leader.node.to_bytes(), ticket };
+        let silent = || Refused::Unavailable(format!("node {name} does not answer"));
+        match leader.wait().await? {
+            LeaderLocation::Local => self.sessions.open_exec(node, open)?,
+            LeaderLocation::Remote(at) => {
+                let request = request::Kind::OpenExec(OpenExecAt {
+                    node_id: node.to_bytes(),
+                    open: Some(open),
+                });
+                leader.request(at, request).await.map_err(|_| silent())?;
+            }
+        }
+        tokio::time::timeout(OPEN_TIMEOUT, streams)
+            .await
+            .ok()
+            .and_then(Result::ok)
+            .ok_or_else(silent)
+    }
+}
+
+fn check(command: &ExecCommand) -> Result<(), Refused> {
+    let bytes = command.words.iter().map(|word| word.len() + 1).sum::<usize>() + command.term.len();
+    if command.words.is_empty()
+        || bytes > COMMAND_BYTES_MAX
+        || command.words.iter().any(|word| word.contains(&0))
+    {
+        return Err(Refused::Invalid(
+            "a command needs a program, and has at most 256 KiB without NUL bytes".to_owned(),
+        ));
+    }
+    Ok(())
+}

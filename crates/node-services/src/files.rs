@@ -1,0 +1,181 @@
+//! Uploads of files, validation of jobs that name them, and downloads of artifacts.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use files::{Error, Hash, Sink, Source, StoredTree, Tree};
+use model::job::Fault;
+use model::job::limits::FAULTS_MAX;
+use model::{Artifacts, Refused, TaskFiles};
+
+use super::tasks_to_run::TasksToRun;
+use node_cluster::files::{Files, on_thread, to_hashes};
+
+/// When to retry after space has to be freed.
+const RETRY_AFTER_NO_SPACE: Duration = Duration::from_secs(60);
+
+/// Stores and reads the files of jobs.
+#[derive(Clone)]
+pub struct FileService(pub(crate) Arc<Files>);
+
+impl FileService {
+    async fn with<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Arc<Files>) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Refused> {
+        let files = self.0.clone();
+        on_thread(move || work(&files)).await.map_err(|error| match error {
+            Error::Invalid(why) => Refused::Invalid(why),
+            Error::Missing => Refused::NotFound(error.to_string()),
+            Error::NoSpace(why) => Refused::NoSpace { why, retry_after: RETRY_AFTER_NO_SPACE },
+            Error::Unavailable(why) => Refused::Unavailable(why),
+            Error::Failed(why) => Refused::Failed(why),
+        })
+    }
+
+    /// Those of these chunks that this node lacks.
+    pub async fn missing(&self, hashes: Vec<Vec<u8>>) -> Result<Vec<Hash>, Refused> {
+        self.with(move |files| files.store.missing(&to_hashes(&hashes)?)).await
+    }
+
+    /// Stores chunks on this node.
+    pub async fn put(&self, chunks: Vec<Bytes>) -> Result<(), Refused> {
+        if chunks.len() > files::BATCH_CHUNKS_MAX {
+            return Err(Refused::Invalid("at most 8,192 chunks can be sent at once".to_owned()));
+        }
+        self.with(move |files| files.store.put(chunks)).await
+    }
+
+    /// Stores a tree whose files this node has, and returns once enough control nodes have all of it.
+    pub async fn keep(&self, tree: Tree) -> Result<Hash, Refused> {
+        self.with(move |files| {
+            let StoredTree { id, own_chunks, .. } = tree.store()?;
+            files.store.put(own_chunks.into_values().collect())?;
+            files.keep(id).map(|_| id)
+        })
+        .await
+    }
+
+    /// The entries of a tree.
+    pub async fn tree(&self, id: Hash) -> Result<Tree, Refused> {
+        self.with(move |files| Ok(files.load(id)?.tree)).await
+    }
+
+    /// Reads chunks of artifacts that the caller may read, or of their times and modes.
+    pub async fn read(&self, of: Artifacts, hashes: Vec<Vec<u8>>) -> Result<Vec<Bytes>, Refused> {
+        self.with(move |files| {
+            let hashes = to_hashes(&hashes)?;
+            for tree in std::iter::once(of.tree).chain(of.attributes) {
+                let all = files.load(tree)?.all_chunks();
+                let all: HashSet<Hash> = all.into_iter().map(|(hash, _)| hash).collect();
+                if hashes.iter().all(|hash| all.contains(hash)) {
+                    return files.get(&hashes);
+                }
+            }
+            Err(Error::Invalid("a chunk is not part of these artifacts".to_owned()))
+        })
+        .await
+    }
+
+    /// Reads a chunk that [`FileService::tree`] has named.
+    pub async fn chunk(&self, hash: Hash) -> Result<Bytes, Refused> {
+        self.with(move |files| files::ChunkReader::one(&**files, &hash)).await
+    }
+
+    /// Validates the uploads of a job, and returns once enough control nodes have them. `at` is the
+    /// start of the job's fields in faults.
+    pub(crate) async fn keep_uploads(
+        &self,
+        tasks: TasksToRun<'_>,
+        at: &str,
+    ) -> Result<(), Refused> {
+        let mut faults = self.faults(tasks).await?;
+        faults.iter_mut().for_each(|fault| fault.field.insert_str(0, at));
+        if faults.is_empty() { Ok(()) } else { Err(Refused::InvalidJob(faults)) }
+    }
+
+    /// Returns once a majority of the voters has the times and modes of a job's uploads, with those
+    /// that the job has to do without: they are no longer stored, or the cluster's `level` is too low.
+    pub(crate) async fn keep_attributes(
+        &self,
+        to_run: TasksToRun<'_>,
+        level: u32,
+    ) -> Result<BTreeSet<Hash>, Refused> {
+        let mut wanted = BTreeMap::new();
+        for upload in to_run.iter().flat_map(|(_, task)| &task.files.uploads) {
+            if let Some(hashes) = upload.tree.zip(upload.attributes) {
+                wanted.entry(hashes).or_insert_with(|| upload.path.clone());
+            }
+        }
+        if wanted.is_empty() || level < machine::LEVEL_ATTRIBUTES {
+            return Ok(wanted.into_keys().map(|(_, id)| id).collect());
+        }
+        self.with(move |files| {
+            let mut gone = BTreeSet::new();
+            for ((tree, id), path) in wanted {
+                let read = |hash: &Hash| files::ChunkReader::one(&**files, hash);
+                match files.load(tree)?.load_attributes(id, read).and_then(|()| files.keep(id)) {
+                    Ok(_) => {}
+                    Err(Error::Missing) => _ = gone.insert(id),
+                    Err(Error::Invalid(why)) => {
+                        return Err(Error::Invalid(format!(
+                            "cannot use the upload `{path}`: {why}"
+                        )));
+                    }
+                    Err(error) => return Err(error),
+                }
+            }
+            Ok(gone)
+        })
+        .await
+    }
+
+    async fn faults(&self, to_run: TasksToRun<'_>) -> Result<Vec<Fault>, Refused> {
+        let spec = to_run.spec;
+        let (mut seen, mut tasks, mut faults) = (BTreeSet::new(), Vec::new(), Vec::new());
+        for (at, task) in to_run.iter() {
+            let Some(TaskFiles { uploads, artifacts, .. }) = task.files.get() else { continue };
+            if !uploads.is_empty() && seen.insert(uploads) {
+                tasks.push((format!("{}.files", spec.task_field(at)), uploads.clone()));
+            }
+            let invalid = artifacts.iter().find_map(|wanted| files::pattern(wanted).err());
+            faults.extend(invalid.map(|error| Fault {
+                field: format!("{}.artifacts", spec.task_field(at)),
+                problem: error.to_string(),
+            }));
+        }
+        faults.truncate(FAULTS_MAX);
+        if tasks.is_empty() || !faults.is_empty() {
+            return Ok(faults);
+        }
+        self.with(move |files| {
+            let mut kept = BTreeMap::new();
+            for (field, uploads) in tasks {
+                let mut all = Tree::default();
+                let checked = uploads.iter().try_for_each(|upload| {
+                    let path = &upload.path;
+                    let id = upload.tree.ok_or_else(|| {
+                        Error::Invalid(format!(
+                            "`{path}` has no `tree`; upload it with `POST /v1/files` first"
+                        ))
+                    })?;
+                    match kept.entry(id).or_insert_with(|| files.keep(id)) {
+                        Ok(stored) => all.graft(b"", &stored.tree, b""),
+                        Err(Error::Missing) => Err(Error::Invalid(format!(
+                            "`{path}` is not stored, or no longer; upload it again"
+                        ))),
+                        Err(error) => Err(error.clone()),
+                    }
+                });
+                match checked {
+                    Err(Error::Invalid(problem)) => return Ok(vec![Fault { field, problem }]),
+                    checked => checked?,
+                }
+            }
+            Ok(Vec::new())
+        })
+        .await
+    }
+}

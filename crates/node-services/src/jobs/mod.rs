@@ -1,0 +1,265 @@
+//! Registered jobs: applying, reading and removing them.
+
+mod outlook;
+mod schedules;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use machine::{Answer, LEVEL_JOBS};
+use model::definition::{AlertTarget, Timing, limits};
+use model::job::Fault;
+use model::job::limits::FAULTS_MAX;
+use model::{Cause, JobDefinition, JobId, Refused, SecretRef};
+use proto::api;
+use proto::record::{self, command::Kind};
+use query::View;
+use query::jobs::{self, FoundJob};
+use sha2::{Digest, Sha256};
+use system::blocking::in_place;
+use system::now_ms;
+use timetable::Zones;
+
+pub(crate) use schedules::Schedules;
+
+use super::submit::Submissions;
+use super::tasks_to_run::TasksToRun;
+use node_base::secrets;
+use node_cluster::commit::unexpected;
+
+/// A job to register.
+#[derive(Clone, Debug)]
+pub struct JobToApply {
+    /// Its definition, with the owner and the user that the caller may give it.
+    pub definition: JobDefinition,
+    /// The version that it must have now; 0 if it must not exist.
+    pub if_version: Option<u64>,
+}
+
+/// Who applies jobs.
+#[derive(Clone, Debug)]
+pub struct Author {
+    /// Who it is, and why.
+    pub because: Cause,
+    /// Whether they may change all jobs.
+    pub is_operator: bool,
+}
+
+/// Applies, reads and removes registered jobs.
+#[derive(Clone, Copy)]
+pub struct Jobs<'a> {
+    pub(crate) submissions: Submissions<'a>,
+}
+
+impl Jobs<'_> {
+    /// Registers jobs, all or none. Without an author it only tells what would change. The field of
+    /// each fault begins with the position of its job: `jobs[0].`.
+    pub async fn apply(
+        &self,
+        mut jobs: Vec<JobToApply>,
+        author: Option<Author>,
+    ) -> Result<Vec<api::AppliedJob>, Refused> {
+        let Submissions { state, committer, admission, .. } = self.submissions;
+        let view = state.view().await?;
+        let mut zones = Zones::default();
+        self.check(&view, &jobs, &mut zones).await?;
+        committer
+            .require_level(
+                jobs.iter().map(|job| job.definition.job.level()).fold(LEVEL_JOBS, u32::max),
+            )
+            .await?;
+        if author.is_some() {
+            admission.check_space(&view)?;
+            let files = super::files::FileService(self.submissions.files.clone());
+            for (at, JobToApply { definition, .. }) in jobs.iter_mut().enumerate() {
+                let tasks = TasksToRun::all(&definition.job);
+                files.keep_uploads(tasks, &format!("jobs[{at}].")).await?;
+                let gone = files.keep_attributes(tasks, view.state.level()).await?;
+                definition.job.remove_attributes(|id| gone.contains(id));
+            }
+        }
+        let encoded = jobs.iter().map(|job| self.encode(job)).collect::<Result<Vec<_>, _>>()?;
+        if encoded.iter().map(|job| job.definition.len()).sum::<usize>() > limits::BYTES_MAX {
+            return Err(Refused::Invalid(limits::TOO_LARGE.to_owned()));
+        }
+        let is_dry_run = author.is_none();
+        let versions = match author {
+            None => (jobs.iter().zip(&encoded))
+                .map(|(job, encoded)| {
+                    view.state.next_version(&job.definition.id(), &encoded.digest)
+                })
+                .collect(),
+            Some(Author { because, is_operator }) => {
+                let (because, from) = (Some(because.into()), committer.source());
+                let apply = record::ApplyJobs {
+                    jobs: encoded,
+                    is_operator,
+                    because,
+                    from,
+                    ..Default::default()
+                };
+                match committer.commit(Kind::ApplyJobs(apply)).await? {
+                    Answer::JobsApplied(versions) => versions,
+                    other => return Err(unexpected(other)),
+                }
+            }
+        };
+        let answer = |(job, version): (&JobToApply, machine::AppliedJob)| {
+            let mut applied = api::AppliedJob {
+                job: job.definition.id().to_string(),
+                version: version.version,
+                changed: version.changed,
+                ..outlook::outlook(&view, &job.definition, now_ms(), &mut zones)
+            };
+            applied.warnings.extend(self.secret_warnings(&view, &job.definition));
+            if is_dry_run { with_plan(applied, &view, &job.definition) } else { applied }
+        };
+        Ok(jobs.iter().zip(versions).map(answer).collect())
+    }
+
+    async fn check(
+        &self,
+        view: &View,
+        jobs: &[JobToApply],
+        zones: &mut Zones,
+    ) -> Result<(), Refused> {
+        let (mut all, mut ids) = (Vec::new(), BTreeSet::new());
+        for (at, JobToApply { definition, .. }) in jobs.iter().enumerate() {
+            let mut faults = timetable::faults(definition, zones);
+            let mut fault = |field: &str, problem: &str| {
+                faults.push(Fault { field: field.to_owned(), problem: problem.to_owned() })
+            };
+            if definition.job.name.is_empty() {
+                fault("name", "a registered job needs a name");
+            } else if !ids.insert(definition.id()) {
+                fault("name", "is the name of an earlier job of the same request");
+            }
+            if faults.is_empty() {
+                faults = self.submissions.cluster_faults(TasksToRun::all(&definition.job)).await?;
+                faults.extend(past_times(view, definition));
+            }
+            all.extend(
+                faults
+                    .into_iter()
+                    .map(|fault| Fault { field: format!("jobs[{at}].{}", fault.field), ..fault }),
+            );
+        }
+        all.truncate(FAULTS_MAX);
+        if all.is_empty() { Ok(()) } else { Err(Refused::InvalidJob(all)) }
+    }
+
+    /// A warning for each secret that signs webhooks in a way that their receivers do not expect.
+    fn secret_warnings(&self, view: &View, definition: &JobDefinition) -> Vec<String> {
+        let secrets = definition.schedules.iter().flat_map(|schedule| schedule.webhook_secrets());
+        let by_name: BTreeMap<_, _> = secrets.map(|secret| (&secret.name, secret)).collect();
+        let warning = |(name, secret): (&String, &SecretRef)| {
+            let opened =
+                self.submissions.secrets.unseal(&view.state.secrets().sealed(name, secret));
+            crate::named_secrets::secret_warning(name, &opened.ok()?.value)
+        };
+        by_name.into_iter().filter_map(warning).collect()
+    }
+
+    fn encode(&self, job: &JobToApply) -> Result<record::JobToApply, Refused> {
+        // Who applies a version is stored beside it, so the same file is the same for all authors.
+        let mut definition = job.definition.clone();
+        (definition.job.actor, definition.job.origin) = (String::new(), String::new());
+        let mut compared = definition.clone();
+        compared.job.remove_attributes(|_| true);
+        let compared = proto::encode_definition(&compared);
+        let mut digest = Sha256::digest(&compared).to_vec();
+        if secrets::has_unsealed(&definition.job) {
+            digest = self.submissions.secrets.hash(&compared);
+            self.submissions.secrets.seal(&mut definition.job)?;
+        }
+        digest.truncate(16);
+        let encoded = proto::encode_definition(&definition);
+        Ok(record::JobToApply { definition: encoded, digest, if_version: job.if_version })
+    }
+
+    /// Finds a version of a job, or the current one.
+    pub async fn find(&self, id: &JobId, version: Option<u64>) -> Result<FoundJob, Refused> {
+        FoundJob::find(&*self.submissions.state.view().await?, id, version)
+    }
+
+    /// At most `limit` jobs after this one.
+    pub async fn list(
+        &self,
+        after: Option<JobId>,
+        limit: usize,
+    ) -> Result<api::ListJobsResponse, Refused> {
+        let view = self.submissions.state.view().await?;
+        let (mut rest, mut zones) = (view.state.jobs().after(after), Zones::default());
+        let summary = |(id, job)| FoundJob::current(id, job).summary(&mut zones);
+        let jobs: Vec<_> = in_place(|| rest.by_ref().take(limit).map(summary).collect());
+        let last = jobs.last().filter(|_| rest.next().is_some());
+        Ok(api::ListJobsResponse {
+            next_after: last.map(|last| last.job.clone()).unwrap_or_default(),
+            jobs,
+        })
+    }
+
+    /// Removes a job that was found before, unless the alerts of another one start it.
+    pub async fn remove(&self, found: &FoundJob, because: Cause) -> Result<(), Refused> {
+        let view = self.submissions.state.view().await?;
+        if let Some(id) = in_place(|| alerting_job(&view, found)) {
+            return Err(Refused::Conflict(format!(
+                "an alert of the job `{id}` starts it\nhint: change or remove that job first"
+            )));
+        }
+        let committer = self.submissions.committer;
+        let (job, owner) = (found.id.to_string(), found.job.owner.to_string());
+        let remove = record::RemoveJob {
+            job,
+            owner,
+            because: Some(because.into()),
+            from: committer.source(),
+            ticks_until_ms: None,
+        };
+        committer.commit_done(Kind::RemoveJob(remove)).await
+    }
+}
+
+/// Another job with an alert that starts this one.
+fn alerting_job(view: &View, found: &FoundJob) -> Option<JobId> {
+    let target = AlertTarget::Job(found.id.clone());
+    let mut others = view
+        .state
+        .jobs()
+        .iter()
+        .filter(|(id, job)| **id != found.id && job.owner == found.job.owner);
+    let alerting = others.find(|(_, job)| {
+        let schedules = job.current().definition().schedules;
+        schedules.iter().flat_map(|schedule| &schedule.alerts).any(|alert| alert.target == target)
+    });
+    alerting.map(|(id, _)| id.clone())
+}
+
+/// A fault for each single tick that has passed. One that is registered already may stay, so that
+/// its file can be applied again.
+fn past_times(view: &View, definition: &JobDefinition) -> Vec<Fault> {
+    let is_registered = |timing: &Timing| {
+        let found = FoundJob::find(view, &definition.id(), None);
+        found.is_ok_and(|found| {
+            found.definition.schedules.iter().any(|schedule| schedule.timing == *timing)
+        })
+    };
+    let fault = |(at, schedule): (usize, &model::ScheduleSpec)| match schedule.timing {
+        Timing::At(ms) if ms <= now_ms() && !is_registered(&schedule.timing) => {
+            let problem = format!("{} has passed", model::instant::human_utc_ms(ms));
+            Some(Fault { field: format!("schedule[{at}].at"), problem })
+        }
+        _ => None,
+    };
+    definition.schedules.iter().enumerate().filter_map(fault).collect()
+}
+
+/// Adds what is registered, what would be, and where its tasks could run.
+fn with_plan(applied: api::AppliedJob, view: &View, definition: &JobDefinition) -> api::AppliedJob {
+    let (before, job) = (FoundJob::find(view, &definition.id(), None).ok(), &definition.job);
+    api::AppliedJob {
+        before: before.map(|before| proto::public_definition(&before.definition)),
+        after: Some(proto::public_definition(definition)),
+        tasks: job.tasks.iter().map(|task| jobs::task_nodes(view, job, task)).collect(),
+        ..applied
+    }
+}

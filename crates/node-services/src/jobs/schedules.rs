@@ -1,0 +1,191 @@
+//! The schedules of registered jobs: their status and ledger, pauses, and ticks on request.
+
+use history::{History, Position, TickFilter};
+use machine::{Answer, Schedule};
+use model::{Cause, JobId, Refused, TickRecord, Trigger};
+use proto::api;
+use proto::record::{self, DueTick, command::Kind};
+use query::HistoryReader;
+use query::jobs::{FoundJob, tick_status};
+use query::ledger::ledger_page;
+use system::{now_ms, now_s};
+use timetable::Zones;
+
+use node_cluster::commit::{Committer, unexpected};
+use node_cluster::read::StateReader;
+
+/// Reads and changes schedules.
+#[derive(Clone, Copy)]
+pub struct Schedules<'a> {
+    pub(crate) state: &'a StateReader,
+    pub(crate) committer: &'a Committer,
+    pub(crate) history: &'a HistoryReader,
+}
+
+/// A page of a ledger, the position of the next one, and the number of damaged sections.
+type TickPage = (Vec<api::TickStatus>, Option<Position>, u64);
+
+impl Schedules<'_> {
+    /// The schedules of at most `limit` jobs after this one.
+    pub async fn list(
+        &self,
+        after: Option<JobId>,
+        limit: usize,
+    ) -> Result<api::ListSchedulesResponse, Refused> {
+        let view = self.state.view().await?;
+        let list = |history: &History| {
+            let mut rest = view
+                .state
+                .jobs()
+                .after(after)
+                .filter(|(_, job)| !job.schedules.is_empty())
+                .peekable();
+            let (mut page, mut zones) = (api::ListSchedulesResponse::default(), Zones::default());
+            while let Some((id, job)) = rest.next_if(|_| page.schedules.len() < limit) {
+                let found = FoundJob::current(id, job);
+                let status = |position| found.schedule_status(&view, history, position, &mut zones);
+                page.schedules.extend((0..job.schedules.len()).map(status));
+                page.next_after =
+                    if rest.peek().is_some() { id.to_string() } else { String::new() };
+            }
+            page
+        };
+        Ok(self.history.read(list).await)
+    }
+
+    /// The schedule of a job with this name, or all of them.
+    pub async fn of_job(
+        &self,
+        id: &JobId,
+        name: Option<&str>,
+    ) -> Result<Vec<api::ScheduleStatus>, Refused> {
+        let view = self.state.view().await?;
+        let found = FoundJob::find(&view, id, None)?;
+        let (positions, mut zones) = (found.positions(name)?, Zones::default());
+        let status = |history: &History| {
+            positions.map(|at| found.schedule_status(&view, history, at, &mut zones)).collect()
+        };
+        Ok(self.history.read(status).await)
+    }
+
+    /// At most `limit` entries of the ledger before this position, latest first.
+    pub async fn ticks(
+        &self,
+        filter: TickFilter,
+        before: Option<Position>,
+        limit: usize,
+    ) -> Result<TickPage, Refused> {
+        let view = self.state.view().await?;
+        self.history.require_complete()?;
+        let read = |history: &History| {
+            let page = ledger_page(&view, history, &filter, before, limit);
+            let ticks = page.records.iter().map(|(_, record)| tick_status(&view, history, record));
+            (ticks.collect::<Vec<_>>(), page.next, page.damaged)
+        };
+        let page = self.history.read(read).await;
+        if before.is_none() && page.0.is_empty() && page.1.is_none() {
+            // Nothing is known about it, unless it is registered.
+            FoundJob::find(&view, &filter.job, None)?.positions(filter.schedule.as_deref())?;
+        }
+        Ok(page)
+    }
+
+    /// Pauses or resumes the schedule with this name, or all of the job.
+    pub async fn pause(
+        &self,
+        found: &FoundJob,
+        name: Option<&str>,
+        resume: bool,
+        because: Cause,
+    ) -> Result<(), Refused> {
+        found.positions(name)?;
+        let pause = record::PauseSchedule {
+            job: found.id.to_string(),
+            schedule: name.unwrap_or_default().to_owned(),
+            owner: found.job.owner.to_string(),
+            resume,
+            because: Some(because.into()),
+            from: self.committer.source(),
+        };
+        self.committer.commit_done(Kind::PauseSchedule(pause)).await
+    }
+
+    /// Starts a tick now. Returns its entry of the ledger, unless it waits.
+    pub async fn run(
+        &self,
+        found: &FoundJob,
+        name: Option<&str>,
+        force: bool,
+        because: Cause,
+    ) -> Result<Option<TickRecord>, Refused> {
+        let position = found.position(name)?;
+        let at_ms = now_s() * 1_000;
+        let offset_s =
+            found.timetable(position, &mut Zones::default())?.calendar().zone.offset_s(at_ms);
+        let run = record::RunSchedule {
+            job: found.id.to_string(),
+            schedule: found.job.schedules[position].name.to_string(),
+            owner: found.job.owner.to_string(),
+            tick: Some(tick(at_ms, offset_s, Trigger::Manual)),
+            force,
+            because: Some(because.into()),
+            from: self.committer.source(),
+        };
+        match self.committer.commit(Kind::RunSchedule(run)).await? {
+            Answer::TickDecided(record) => Ok(Some(*record)),
+            Answer::TickWaits => Ok(None),
+            other => Err(unexpected(other)),
+        }
+    }
+
+    /// The ticks from one instant to another, both included.
+    pub fn past_ticks(
+        &self,
+        found: &FoundJob,
+        name: Option<&str>,
+        from_ms: u64,
+        to_ms: u64,
+    ) -> Result<Vec<DueTick>, Refused> {
+        let invalid = |why: &str| Err(Refused::Invalid(why.to_owned()));
+        let (position, now_ms) = (found.position(name)?, now_ms());
+        if from_ms == 0 || from_ms > to_ms || from_ms > now_ms {
+            return invalid("a backfill needs `from`, a time in the past that is not after `to`");
+        }
+        let timetable = found.timetable(position, &mut Zones::default())?;
+        let ticks =
+            timetable.past_ticks(from_ms).take_while(|tick| tick.at_ms <= to_ms.min(now_ms));
+        let ticks = ticks.map(|one| tick(one.at_ms, one.offset_s, Trigger::Backfill));
+        match ticks.take(Schedule::WAITING_MAX + 1).collect::<Vec<_>>() {
+            ticks if ticks.len() > Schedule::WAITING_MAX => {
+                invalid("the range has more than 10,000 ticks; backfill it in parts")
+            }
+            ticks => Ok(ticks),
+        }
+    }
+
+    /// Queues these ticks. Without any it drops those that are queued, and returns their number.
+    pub async fn backfill(
+        &self,
+        found: &FoundJob,
+        name: Option<&str>,
+        ticks: Vec<DueTick>,
+        because: Cause,
+    ) -> Result<u64, Refused> {
+        let backfill = record::BackfillSchedule {
+            job: found.id.to_string(),
+            schedule: found.job.schedules[found.position(name)?].name.to_string(),
+            owner: found.job.owner.to_string(),
+            ticks,
+            because: Some(because.into()),
+            from: self.committer.source(),
+        };
+        match self.committer.commit(Kind::BackfillSchedule(backfill)).await? {
+            Answer::Backfilled { dropped } => Ok(dropped),
+            other => Err(unexpected(other)),
+        }
+    }
+}
+
+fn tick(at_ms: u64, offset_s: i32, trigger: Trigger) -> DueTick {
+    DueTick { at_ms, offset_s, trigger: trigger.to_string(), ..DueTick::default() }
+}

@@ -1,0 +1,62 @@
+//! What clients can ask of a control node, with one service for each subject.
+//!
+//! A service borrows only the parts of the node that it needs, for the time of a request. It checks
+//! the request, reads the state or commits a command, and keeps nothing. The rights of the caller are
+//! checked before, by the API.
+
+#![expect(
+    missing_docs,
+    reason = "`node` wires the parts field by field; their types say what they are"
+)]
+
+pub mod activity;
+pub mod changes;
+pub mod exec;
+pub mod files;
+mod handle;
+pub mod jobs;
+pub mod locks;
+pub mod maintenance;
+pub mod named_secrets;
+pub mod nodes;
+pub mod parts;
+pub mod processors;
+pub mod purge;
+pub mod rerun;
+pub mod run_control;
+pub mod run_filter;
+pub mod runs;
+pub mod snapshots;
+pub mod submit;
+mod tasks_to_run;
+pub mod token_uses;
+pub mod tokens;
+pub mod uploads;
+mod worker_handle;
+
+pub use self::files::FileService;
+pub use ::files::lists::StoredList;
+pub use changes::{ChangeBatch, ChangeStream};
+pub use handle::Handle;
+pub use history::{Change, ChangeFilter, Position, TickFilter};
+pub use jobs::{Author, JobToApply};
+pub use model::Refused;
+pub use node_base::info::Info;
+pub use node_base::task_token::TaskCaller;
+pub use node_base::{metrics, traces};
+pub use node_cluster::api_proxy;
+pub use node_cluster::peers::{
+    AuthorityCertificate, ClusterStatus, MemberStatus, NewJoinToken, Vote,
+};
+pub use node_cluster::session::tickets::ExecStreams;
+pub use nodes::NodeDetail;
+pub use output::logs::{Logs, LogsRequest};
+pub use output::{Chunk, Streams};
+pub use peer::token::LIFE as JOIN_TOKEN_LIFE;
+pub use query::{self, View, events};
+pub use run_control::{Canceled, Held, Released};
+pub use snapshots::SnapshotStream;
+pub use submit::Submitted;
+pub use tokens::{NewToken, TokenStatus};
+pub use uploads::ListUpload;
+pub use worker_handle::WorkerHandle;

@@ -1,0 +1,111 @@
+//! Named secrets: they are sealed here, and no request returns a value.
+
+use machine::LEVEL_JOBS;
+use model::job::is_simple_name;
+use model::job::limits::NAMED_SECRET_BYTES_MAX;
+use model::{Cause, Refused};
+use proto::record::{self, NamedSecret, command::Kind};
+use system::blocking::in_place;
+
+use node_base::secrets::Secrets;
+use node_cluster::commit::Committer;
+use node_cluster::read::StateReader;
+
+/// Sets and removes named secrets.
+#[derive(Clone, Copy)]
+pub struct NamedSecrets<'a> {
+    pub(crate) state: &'a StateReader,
+    pub(crate) committer: &'a Committer,
+    pub(crate) secrets: &'a Secrets,
+}
+
+impl NamedSecrets<'_> {
+    /// Sets a secret that is new or has this owner. Attempts that are assigned from now on get it.
+    pub async fn set(
+        &self,
+        name: &str,
+        owner: &str,
+        value: &[u8],
+        because: Cause,
+    ) -> Result<(), Refused> {
+        let invalid = |why: String| Err(Refused::Invalid(why));
+        if !is_simple_name(name) {
+            return invalid("the name of a secret has at most 200 letters from a to z and A to Z, digits, `.`, `_` and `-`, and a letter first".to_owned());
+        }
+        if value.len() > NAMED_SECRET_BYTES_MAX
+            || value.contains(&0)
+            || std::str::from_utf8(value).is_err()
+        {
+            return invalid(format!(
+                "the value of `{name}` must be UTF-8 without a NUL byte, and at most 64 KiB\nhint: encode other data with `base64`"
+            ));
+        }
+        self.committer.require_level(LEVEL_JOBS).await?;
+        let (key, value) = self.secrets.seal_named(name, value)?;
+        let secret = NamedSecret {
+            name: name.to_owned(),
+            owner: owner.to_owned(),
+            key,
+            value,
+            ..NamedSecret::default()
+        };
+        let set = record::SetSecret {
+            secret: Some(secret),
+            because: Some(because.into()),
+            from: self.committer.source(),
+        };
+        self.committer.commit_done(Kind::SetSecret(set)).await
+    }
+
+    /// A warning if this new value of a secret signs webhooks that their receivers cannot verify.
+    pub async fn warning(&self, name: &str, value: &[u8]) -> Result<Option<String>, Refused> {
+        let view = self.state.view().await?;
+        let signs = |job: &machine::RegisteredJob| {
+            let schedules = job.current().definition().schedules;
+            schedules.iter().flat_map(|one| one.webhook_secrets()).any(|secret| secret.name == name)
+        };
+        // No job uses a secret that is new.
+        let is_used = || {
+            view.state.secrets().get(name).is_some()
+                && in_place(|| view.state.jobs().iter().any(|(_, job)| signs(job)))
+        };
+        let warning = secret_warning(name, &String::from_utf8_lossy(value));
+        Ok(warning.filter(|_| value.starts_with(b"whsec_") || is_used()))
+    }
+
+    /// Removes a secret of this owner, unless the current version of a job uses it.
+    pub async fn remove(&self, name: &str, owner: &str, because: Cause) -> Result<(), Refused> {
+        let view = self.state.view().await?;
+        let uses = |job: &machine::RegisteredJob| {
+            job.current().definition().named_secrets().iter().any(|(_, secret)| secret.name == name)
+        };
+        if let Some((id, _)) = in_place(|| view.state.jobs().iter().find(|(_, job)| uses(job))) {
+            return Err(Refused::Conflict(format!(
+                "the job `{id}` uses the secret `{name}`\nhint: change or remove that job first"
+            )));
+        }
+        if let Some(node) =
+            view.state.nodes().values().find(|node| node.driver_secret() == Some(name))
+        {
+            return Err(Refused::Conflict(format!(
+                "the secret `{name}` is the token of node `{}`\nhint: remove that node first",
+                node.name
+            )));
+        }
+        let (name, owner) = (name.to_owned(), owner.to_owned());
+        let remove = record::RemoveSecret {
+            name,
+            owner,
+            because: Some(because.into()),
+            from: self.committer.source(),
+        };
+        self.committer.commit_done(Kind::RemoveSecret(remove)).await
+    }
+}
+
+/// A warning about a secret that signs webhooks, unless their receivers can verify them as usual.
+pub(crate) fn secret_warning(name: &str, value: &str) -> Option<String> {
+    (!webhook::is_standard_secret(value)).then(|| format!(
+        "the secret `{name}` is not `whsec_` with padded base64, so the libraries of Standard Webhooks cannot verify what it signs; `echo whsec_$(openssl rand -base64 32)` makes one"
+    ))
+}

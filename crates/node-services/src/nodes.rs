@@ -1,0 +1,117 @@
+//! Node status, for workers and control nodes.
+//!
+//! The view contains how workers are connected. For a node without the worker role, the leader
+//! knows whether its journal responds.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use journal::Progress;
+use model::{NodeId, Refused};
+use peer::journal_number;
+use query::{ElementStatus, NodeStatus, View};
+use reactor::voters::REACHABLE_MS;
+
+use node_cluster::leader::{LeaderClient, LeaderLocation};
+use node_cluster::peers::voters;
+use node_cluster::read::StateReader;
+use node_cluster::repair::{Handover, Repair};
+
+/// A node and the elements placed on it.
+#[derive(Clone, Debug)]
+pub struct NodeDetail {
+    /// The node.
+    pub node: NodeStatus,
+    /// The elements placed there, in order of placement, up to the requested limit.
+    pub elements: Vec<ElementStatus>,
+}
+
+/// Answers questions about nodes.
+#[derive(Clone, Copy)]
+pub struct Nodes<'a> {
+    pub(crate) state: &'a StateReader,
+    pub(crate) leader: &'a LeaderClient,
+    pub(crate) repair: &'a Repair,
+}
+
+impl Nodes<'_> {
+    /// All nodes, sorted by id.
+    pub async fn list(&self) -> Result<Vec<NodeStatus>, Refused> {
+        let (view, progress) = self.state.view_and_progress(true).await?;
+        Ok(self.statuses(&view, &progress).await)
+    }
+
+    /// The node with this id or name, and up to `limit` of the elements placed on it.
+    pub async fn get(&self, id: &str, limit: usize) -> Result<NodeDetail, Refused> {
+        let (view, progress) = self.state.view_and_progress(true).await?;
+        let node = find(self.statuses(&view, &progress).await, id)?;
+        let elements = query::placed(&view, node.id, limit);
+        Ok(NodeDetail { node, elements })
+    }
+
+    /// The nodes with a vote or leadership that other nodes could take over if they were drained.
+    pub(crate) fn handing_over(&self, view: &View, progress: &[Progress]) -> BTreeSet<NodeId> {
+        voters::handing_over(&*self.leader.journal, &view.state, progress)
+    }
+
+    async fn statuses(&self, view: &View, progress: &[Progress]) -> Vec<NodeStatus> {
+        let mut nodes = query::nodes(view);
+        let only_control = nodes.iter_mut().filter(|node| view.state.node(node.id).is_none());
+        for node in only_control.filter(|node| self.is_responding(node.id, progress)) {
+            node.state = if node.drain.is_some() { "drained" } else { "ready" };
+        }
+        let is_control = |id| view.state.members().get(id).is_some_and(|one| one.roles.control);
+        if !nodes.iter().any(|node| node.drain.is_some() && is_control(node.id)) {
+            return nodes;
+        }
+        let handing_over = self.handing_over(view, progress);
+        let silent = voters::silent(&*self.leader.journal, progress);
+        let coverage = self.repair.coverage(&view.state, &silent).await;
+        for node in nodes.iter_mut().filter(|node| is_control(node.id)) {
+            let Some(drain) = &mut node.drain else { continue };
+            drain.gives_vote = handing_over.contains(&node.id);
+            match coverage.handover(node.id) {
+                Handover::Done => {}
+                Handover::UnderWay => drain.gives_data = true,
+                Handover::Impossible(why) => drain.keeps_data = Some(why),
+            }
+            if node.state == "drained" && (drain.gives_vote || drain.gives_data) {
+                node.state = "draining";
+            }
+        }
+        nodes
+    }
+
+    /// Whether the node is the leader, or its journal has responded to the leader recently.
+    pub(crate) fn is_responding(&self, node: NodeId, progress: &[Progress]) -> bool {
+        let leads = match self.leader.now() {
+            Some(LeaderLocation::Local) => self.leader.node == node,
+            Some(LeaderLocation::Remote(leader)) => leader == node,
+            None => false,
+        };
+        let membership = self.leader.journal.membership();
+        let membership = membership.borrow();
+        let roles = membership.members.iter();
+        let mut own_roles = roles.filter(|role| role.member.node == journal_number(node));
+        let answers = |number| {
+            let mut known = progress.iter().filter(|known| known.number == number);
+            known.any(|known| known.silent < Duration::from_millis(REACHABLE_MS))
+        };
+        leads || own_roles.any(|role| answers(role.number))
+    }
+}
+
+/// Finds a node by id, or by name if the name is unique.
+pub(crate) fn find(nodes: Vec<NodeStatus>, id: &str) -> Result<NodeStatus, Refused> {
+    if let Some(node) = nodes.iter().find(|node| node.id.to_string() == id) {
+        return Ok(node.clone());
+    }
+    let mut named = nodes.into_iter().filter(|node| node.name == id);
+    match (named.next(), named.next()) {
+        (None, _) => Err(Refused::NotFound(format!("there is no node `{id}`"))),
+        (Some(node), None) => Ok(node),
+        (Some(_), Some(_)) => Err(Refused::Invalid(format!(
+            "there are several nodes named `{id}`\nhint: name it by its id, as `windlass node ls --json` shows it"
+        ))),
+    }
+}

@@ -1,0 +1,129 @@
+//! Adds processors.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use machine::LEVEL_PROCESSORS;
+use model::job::limits::{LABELS_MAX, NAME_BYTES_MAX};
+use model::{Cause, NodeId, Refused};
+use proto::job::{Label, Processor};
+use proto::record::{AddProcessor, command::Kind};
+
+use driver::Driver;
+use model::SecretRef;
+use node_base::secrets::Secrets;
+use node_cluster::commit::Committer;
+use node_cluster::read::StateReader;
+use query::View;
+use tokio::sync::watch;
+
+const SLOTS_MAX: u32 = 10_000;
+const URL_BYTES_MAX: usize = 2_000;
+const CA_BYTES_MAX: usize = 64 << 10;
+/// How long the response waits for the node to take work.
+const READY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Adds processors.
+#[derive(Clone, Copy)]
+pub struct Processors<'a> {
+    pub(crate) state: &'a StateReader,
+    pub(crate) committer: &'a Committer,
+    pub(crate) secrets: &'a Arc<Secrets>,
+}
+
+impl Processors<'_> {
+    /// Adds a node for a processor that answers, and returns its id.
+    pub async fn add(
+        &self,
+        name: String,
+        mut processor: Processor,
+        labels: Vec<Label>,
+        because: Cause,
+    ) -> Result<NodeId, Refused> {
+        check(&name, &processor, &labels).map_err(|why| Refused::Invalid(why.to_owned()))?;
+        let view = self.state.view().await?;
+        if query::nodes(&view).iter().any(|node| node.name == name) {
+            return Err(Refused::Conflict(format!(
+                "there is a node `{name}` already\nhint: choose another name, or remove that node"
+            )));
+        }
+        if let Some(secret) = &mut processor.secret {
+            let unknown = || {
+                Refused::Invalid(format!(
+                    "there is no secret `{}`; `windlass secret set` stores one",
+                    secret.name
+                ))
+            };
+            secret.owner =
+                view.state.secrets().get(&secret.name).ok_or_else(unknown)?.owner.clone();
+        }
+        let node = NodeId(uuid::Uuid::new_v4());
+        let driver = driver(&processor, self.state.views(), self.secrets.clone())
+            .map_err(Refused::Invalid)?;
+        driver.probe().await.map_err(|why| {
+            let hint =
+                "check that it runs, that the URL is what comes before `/job/new`, and its token";
+            Refused::Invalid(format!(
+                "no processor answers at `{}`: {why}\nhint: {hint}",
+                processor.url
+            ))
+        })?;
+        self.committer.require_level(LEVEL_PROCESSORS).await?;
+        let (because, from) = (Some(because.into()), self.committer.source());
+        let add = AddProcessor {
+            node_id: node.to_bytes(),
+            name,
+            processor: Some(processor),
+            labels,
+            because,
+            from,
+        };
+        self.committer.commit_done(Kind::AddProcessor(add)).await?;
+        // Its session is published a moment after its registration.
+        let is_connected = |view: &Arc<query::View>| {
+            query::nodes(view).iter().any(|shown| shown.id == node && shown.state != "disconnected")
+        };
+        let _ =
+            tokio::time::timeout(READY_TIMEOUT, self.state.views().wait_for(is_connected)).await;
+        Ok(node)
+    }
+}
+
+fn check(name: &str, processor: &Processor, labels: &[Label]) -> Result<(), &'static str> {
+    let is_text = |text: &str| text.len() <= NAME_BYTES_MAX && !text.contains(char::is_control);
+    let is_label = |label: &Label| {
+        !label.key.is_empty()
+            && !label.key.contains(['=', '!', ' '])
+            && is_text(&label.key)
+            && is_text(&label.value)
+    };
+    if !(1..=64).contains(&name.len()) || !is_text(name) || name.contains(char::is_whitespace) {
+        Err("a node's name has 1 to 64 bytes and no spaces")
+    } else if !(1..=SLOTS_MAX).contains(&processor.slots) || processor.memory_bytes > 1 << 60 {
+        Err("a processor has 1 to 10,000 slots, and at most 1 EiB of memory")
+    } else if processor.url.len() > URL_BYTES_MAX || processor.ca.len() > CA_BYTES_MAX {
+        Err("a URL has at most 2,000 bytes, and an authority 64 KiB")
+    } else if labels.len() > LABELS_MAX || !labels.iter().all(is_label) {
+        Err("a node has at most 64 labels, each KEY=VALUE with at most 200 bytes on either side")
+    } else {
+        Ok(())
+    }
+}
+
+/// The driver for a processor. Its token is read from the current state for each request.
+pub fn driver(
+    processor: &Processor,
+    views: watch::Receiver<Arc<View>>,
+    secrets: Arc<Secrets>,
+) -> Result<Arc<dyn Driver>, String> {
+    let client = processor::Client::new(&processor.url, &processor.ca)?;
+    let Some(secret) = processor.secret.clone().map(SecretRef::from) else {
+        return Ok(Arc::new(client));
+    };
+    Ok(Arc::new(client.with_token(move || {
+        let sealed = views.borrow().state.secrets().sealed(&secret.name, &secret);
+        let token = secrets.unseal(&sealed).ok().map(|token| token.value);
+        let missing = || format!("the secret `{}` is gone, or cannot be opened", secret.name);
+        token.filter(|token| !token.is_empty()).ok_or_else(missing)
+    })))
+}

@@ -1,0 +1,50 @@
+//! Purging runs from history. The journal tells every control node which runs to delete.
+//!
+//! The request returns once this node has deleted them; other nodes follow when they apply the
+//! entry.
+
+use history::{Purged, RunFilter};
+use model::{Cause, Refused};
+
+use crate::run_filter::to_record;
+use node_base::history_writer::HistoryWriter;
+use node_cluster::commit::Committer;
+use node_cluster::read::StateReader;
+
+/// Deletes finished runs.
+#[derive(Clone, Copy)]
+pub struct Purges<'a> {
+    pub(crate) state: &'a StateReader,
+    pub(crate) committer: &'a Committer,
+    pub(crate) history_writer: &'a HistoryWriter,
+}
+
+impl Purges<'_> {
+    /// Deletes the finished runs that match the filter from history. `what` describes them for the
+    /// audit. Without a `because` this is a dry run that only counts them. The purge continues if
+    /// the caller disconnects.
+    pub async fn purge(
+        &self,
+        filter: RunFilter,
+        what: String,
+        because: Option<Cause>,
+    ) -> Result<Purged, Refused> {
+        self.state.view().await?;
+        let purged = self.count(filter.clone()).await?;
+        if let Some(because) = because {
+            self.committer.audit("purge", what, because, Some(to_record(&filter))).await?;
+            // After this the node has applied the entry. History processes requests in order, so
+            // the next count waits for the purge.
+            self.state.view().await?;
+            self.count(filter).await?;
+        }
+        Ok(purged)
+    }
+
+    async fn count(&self, filter: RunFilter) -> Result<Purged, Refused> {
+        let busy =
+            || Refused::Unavailable("history is busy or shutting down; try again".to_owned());
+        let answer = self.history_writer.count(filter).ok_or_else(busy)?;
+        answer.await.map_err(|_| busy())
+    }
+}

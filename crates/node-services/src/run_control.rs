@@ -1,0 +1,214 @@
+//! Canceling runs, approving their tasks, holding and releasing them, and changing their priority.
+//!
+//! Holds and priorities apply to whole runs, because the machine keeps them once for each run. They
+//! do not affect elements that have started.
+
+use machine::{Answer, LEVEL_GRAPHS, LEVEL_HOLD};
+use model::{Cause, Refused, RunId};
+use proto::record::command::Kind;
+use proto::record::{self, HoldRun, ReleaseRun, SetPriority};
+use query::HistoryReader;
+
+use node_cluster::commit::{Committer, check_lengths, unexpected};
+use node_cluster::read::StateReader;
+
+/// The highest priority.
+const PRIORITY_MAX: u32 = 100;
+
+/// The answer to a cancel.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Canceled {
+    /// The run.
+    pub run: RunId,
+    /// Elements that had not started and are canceled now.
+    pub ended: u64,
+    /// Elements that are being stopped.
+    pub stopping: u64,
+    /// Elements that had ended before.
+    pub already_ended: u64,
+}
+
+/// The answer to a hold.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Held {
+    /// The run.
+    pub run: RunId,
+    /// Elements that have not started, and wait until the run is released.
+    pub waiting: u64,
+    /// Elements that have started, and continue.
+    pub running: u64,
+}
+
+/// The answer to a release.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Released {
+    /// The run.
+    pub run: RunId,
+    /// Whether it was held before.
+    pub was_held: bool,
+}
+
+/// Changes runs that have not ended.
+#[derive(Clone, Copy)]
+pub struct RunControl<'a> {
+    pub(crate) state: &'a StateReader,
+    pub(crate) committer: &'a Committer,
+    pub(crate) history: &'a HistoryReader,
+}
+
+impl RunControl<'_> {
+    /// Cancels the run, task or elements that `id` refers to. With `force`, a whole run loses its
+    /// `finally` tasks too.
+    pub async fn cancel(&self, id: &str, because: Cause, force: bool) -> Result<Canceled, Refused> {
+        check_lengths(&because)?;
+        let view = self.state.view().await?;
+        let resolved = self.history.resolve(&view, id).await?;
+        if let Some(number) = resolved.attempt {
+            return Err(Refused::Invalid(format!(
+                "cannot cancel a single attempt: leave out `#{number}` to cancel its element"
+            )));
+        }
+        let mut sum = Canceled { run: resolved.run, ended: 0, stopping: 0, already_ended: 0 };
+        if resolved.ended.is_some() {
+            sum.already_ended = resolved.tasks.iter().map(|(_, ordinals)| ordinals.len()).sum();
+            return Ok(sum);
+        }
+        let cancel = |task: Option<u32>, ordinals| record::Cancel {
+            run: resolved.run.0,
+            task,
+            ordinals,
+            because: Some(because.clone().into()),
+            from: self.committer.source(),
+            force,
+        };
+        let commands: Vec<record::Cancel> = match resolved.whole {
+            true => vec![cancel(None, vec![])],
+            false => (resolved.tasks.iter())
+                .map(|(task, ordinals)| {
+                    // A task with `each` may get its elements before this is committed.
+                    let is_all = resolved.indices.is_none()
+                        && resolved.spec.tasks[*task as usize].graph.each.is_some();
+                    cancel(Some(*task), if is_all { Vec::new() } else { proto::ranges(ordinals) })
+                })
+                .collect(),
+        };
+        for command in commands {
+            match self.committer.commit(Kind::Cancel(command)).await {
+                Ok(Answer::Canceled { ended, stopping, already_ended }) => {
+                    sum.ended += ended;
+                    sum.stopping += stopping;
+                    sum.already_ended += already_ended;
+                }
+                // It ended after it was looked up.
+                Err(Refused::NotFound(_)) => {}
+                Ok(other) => return Err(unexpected(other)),
+                Err(refused) => return Err(refused),
+            }
+        }
+        Ok(sum)
+    }
+
+    /// Approves the task that `id` names, or the only one of its run that waits for a person. Returns
+    /// the run and the name of the task.
+    pub async fn approve(&self, id: &str, because: Cause) -> Result<(RunId, String), Refused> {
+        check_lengths(&because)?;
+        let view = self.state.view().await?;
+        let resolved = self.history.resolve(&view, id).await?;
+        let (run, what) = (resolved.run, "approve a task of");
+        if resolved.indices.is_some() || resolved.attempt.is_some() {
+            return Err(Refused::Invalid(format!(
+                "a task is approved as a whole: write `{run}/TASK`"
+            )));
+        }
+        let live = view.state.run(run).ok_or_else(|| Refused::has_ended(run, what))?;
+        let name = |task: &u32| resolved.spec.tasks[*task as usize].name.clone();
+        let tasks = resolved.tasks.iter().map(|(task, _)| *task);
+        let tasks: Vec<u32> =
+            tasks.filter(|task| !resolved.whole || live.awaits_approval(*task)).take(10).collect();
+        let [task] = tasks[..] else {
+            return Err(Refused::Conflict(
+                match tasks.iter().map(name).collect::<Vec<_>>().join("`, `") {
+                    none if none.is_empty() => {
+                        format!("no task of run {run} waits for an approval")
+                    }
+                    names => format!(
+                        "several tasks wait for an approval: `{names}`\nhint: name one, as `{run}/TASK`"
+                    ),
+                },
+            ));
+        };
+        let (from, because) = (self.committer.source(), Some(because.into()));
+        self.committer.require_level(LEVEL_GRAPHS).await?;
+        self.commit_for_run(
+            run,
+            what,
+            Kind::Approve(record::Approve { run: run.0, task, because, from }),
+        )
+        .await?;
+        Ok((run, name(&task)))
+    }
+
+    /// Holds the run that `id` refers to: none of its elements is placed until it is released.
+    pub async fn hold(&self, id: &str, because: Cause) -> Result<Held, Refused> {
+        let what = "hold";
+        let run = self.run_to_change(id, what, &because).await?;
+        let (from, because) = (self.committer.source(), Some(because.into()));
+        let hold = Kind::HoldRun(HoldRun { run: run.0, because, from });
+        match self.commit_for_run(run, what, hold).await? {
+            Answer::Held { waiting, running } => Ok(Held { run, waiting, running }),
+            other => Err(unexpected(other)),
+        }
+    }
+
+    /// Releases the run that `id` refers to.
+    pub async fn release(&self, id: &str, because: Cause) -> Result<Released, Refused> {
+        let what = "release";
+        let run = self.run_to_change(id, what, &because).await?;
+        let (from, because) = (self.committer.source(), Some(because.into()));
+        let release = Kind::ReleaseRun(ReleaseRun { run: run.0, because, from });
+        match self.commit_for_run(run, what, release).await? {
+            Answer::Released { was_held } => Ok(Released { run, was_held }),
+            other => Err(unexpected(other)),
+        }
+    }
+
+    /// Changes the priority of all tasks of the run that `id` refers to, and returns the run.
+    pub async fn set_priority(
+        &self,
+        id: &str,
+        priority: u32,
+        because: Cause,
+    ) -> Result<RunId, Refused> {
+        if priority > PRIORITY_MAX {
+            return Err(Refused::Invalid(format!("priority: must be 0 to {PRIORITY_MAX}")));
+        }
+        let what = "change the priority of";
+        let run = self.run_to_change(id, what, &because).await?;
+        let (from, because) = (self.committer.source(), Some(because.into()));
+        let set = Kind::SetPriority(SetPriority { run: run.0, priority, because, from });
+        match self.commit_for_run(run, what, set).await? {
+            Answer::PrioritySet => Ok(run),
+            other => Err(unexpected(other)),
+        }
+    }
+
+    async fn run_to_change(&self, id: &str, what: &str, because: &Cause) -> Result<RunId, Refused> {
+        check_lengths(because)?;
+        let view = self.state.view().await?;
+        self.history.resolve(&view, id).await?.active_run(what)
+    }
+
+    /// Commits a command for a run that had not ended when it was looked up.
+    async fn commit_for_run(
+        &self,
+        run: RunId,
+        what: &str,
+        command: Kind,
+    ) -> Result<Answer, Refused> {
+        self.committer.require_level(LEVEL_HOLD).await?;
+        match self.committer.commit(command).await {
+            Err(Refused::NotFound(_)) => Err(Refused::has_ended(run, what)),
+            answer => answer,
+        }
+    }
+}

@@ -1,0 +1,196 @@
+//! Questions about runs: lists, details, output, the reasons for their state, and their end.
+
+use std::sync::Arc;
+
+use futures::FutureExt;
+use model::{JobSpec, Refused, RunId, RunSelector, Selector, TaskState};
+use output::OutputSources;
+use output::logs::{self, Logs, LogsRequest, ReaderContext};
+use query::{
+    ElementPage, ElementPosition, HistoryReader, NodeConditions, Progress, RunDetail, RunEnd,
+    RunFilter, RunPage, Watchers, Why,
+};
+use tokio::sync::watch;
+
+use node_base::disk::Disk;
+use node_base::stopping::StopReason;
+use node_cluster::read::StateReader;
+
+/// Answers questions about runs.
+#[derive(Clone, Copy)]
+pub struct Runs<'a> {
+    pub(crate) state: &'a StateReader,
+    pub(crate) history: &'a HistoryReader,
+    pub(crate) watchers: &'a Arc<Watchers>,
+    pub(crate) outputs: &'a Arc<OutputSources>,
+    pub(crate) disk: &'a Disk,
+    pub(crate) down: &'a watch::Sender<bool>,
+    pub(crate) stopped: &'a watch::Sender<Option<StopReason>>,
+}
+
+impl Runs<'_> {
+    /// Returns runs with ids below `before` (0: no bound) that match the filter, latest first. With
+    /// `all`, ended runs are included.
+    pub async fn list(
+        &self,
+        filter: &RunFilter,
+        all: bool,
+        before: u64,
+        limit: usize,
+    ) -> Result<RunPage, Refused> {
+        let before = if before == 0 { RunId(u64::MAX) } else { RunId(before) };
+        let view = self.state.view().await?;
+        if all {
+            self.history.require_complete()?;
+        }
+        Ok(self
+            .history
+            .read(|history| query::runs(&view, history, filter, all, before, limit))
+            .await)
+    }
+
+    /// Returns a run and at most `limit` of the elements that `id` refers to, restricted to these
+    /// states if any are given.
+    pub async fn get(
+        &self,
+        id: &str,
+        states: &[TaskState],
+        limit: usize,
+    ) -> Result<RunDetail, Refused> {
+        let view = self.state.view().await?;
+        let read = |history: &_| {
+            let resolved = query::resolve(&view, history, id)?;
+            Ok(query::detail(&view, history, &resolved, states, limit))
+        };
+        self.history.read(read).await
+    }
+
+    /// Answers a query from the state and from history.
+    pub async fn read<T>(
+        &self,
+        query: impl FnOnce(&query::View, &history::History) -> Result<T, Refused>,
+    ) -> Result<T, Refused> {
+        let view = self.state.view().await?;
+        self.history.read(|history| query(&view, history)).await
+    }
+
+    /// The graph of the run that `id` refers to, followed by those of its descendants.
+    pub async fn graph(&self, id: &str) -> Result<Vec<query::RunGraph>, Refused> {
+        let view = self.state.view().await?;
+        self.history.read(|history| query::graph(&view, history, id)).await
+    }
+
+    /// The job of the run that `id` refers to, with its owner and the user that it runs as.
+    pub async fn job_spec(&self, id: &str) -> Result<Arc<JobSpec>, Refused> {
+        let view = self.state.view().await?;
+        Ok(self.history.resolve(&view, id).await?.spec)
+    }
+
+    /// The job of the run that `id` refers to, and an ID that goes on referring to that run, as a
+    /// name or `last` does not.
+    pub async fn pinned(&self, id: &str) -> Result<(Arc<JobSpec>, String), Refused> {
+        let view = self.state.view().await?;
+        let resolved = self.history.resolve(&view, id).await?;
+        let run = RunSelector::Id(resolved.run);
+        Ok((resolved.spec, Selector { run, ..Selector::parse(id)? }.to_string()))
+    }
+
+    /// The progress of what `id` refers to.
+    pub async fn progress(&self, id: &str) -> Result<Progress, Refused> {
+        let view = self.state.view().await?;
+        let resolved = self.history.resolve(&view, id).await?;
+        Ok(query::progress(&view, &resolved))
+    }
+
+    /// Waits until everything that `id` refers to has ended. Calls `progress` on each change.
+    pub async fn wait(
+        self,
+        id: &str,
+        mut progress: impl FnMut(Progress),
+    ) -> Result<RunEnd, Refused> {
+        let view = self.state.view().await?;
+        let mut resolved = self.history.resolve(&view, id).await?;
+        let mut news = self.watchers.subscribe(resolved.run);
+        let mut shown = None;
+        loop {
+            news.mark_unchanged();
+            let view = self.state.applied_view();
+            self.history.refresh(&view, &mut resolved).await?;
+            let now = query::progress(&view, &resolved);
+            if shown != Some(now) {
+                progress(now);
+                shown = Some(now);
+            }
+            if now.is_done {
+                return Ok(self
+                    .history
+                    .read_selected(&resolved, |history| query::end(&view, history, &resolved))
+                    .await);
+            }
+            let mut stopped = self.stopped.subscribe();
+            tokio::select! {
+                changed = news.changed() => changed.map_err(|_| Refused::stopping())?,
+                _ = stopped.wait_for(|stopped| stopped.is_some()) => return Err(Refused::stopping()),
+            }
+        }
+    }
+
+    /// The output of what `id` refers to, merged by time.
+    pub async fn logs(&self, id: &str, request: LogsRequest) -> Result<Logs, Refused> {
+        let view = self.state.view().await?;
+        let resolved = self.history.resolve(&view, id).await?;
+        let mut stopped = self.stopped.subscribe();
+        let context = ReaderContext {
+            views: self.state.views(),
+            watchers: self.watchers.clone(),
+            history: self.history.clone(),
+            sources: self.outputs.clone(),
+            stopped: async move { _ = stopped.wait_for(Option::is_some).await }.boxed().shared(),
+        };
+        Ok(logs::start(context, resolved, request))
+    }
+
+    /// The id of the run that `id` selects.
+    pub async fn run_id(&self, id: &str) -> Result<RunId, Refused> {
+        let view = self.state.view().await?;
+        Ok(self.history.resolve(&view, id).await?.run)
+    }
+
+    /// The elements that `id` selects after the position `after`, sorted by task and index. A
+    /// non-empty `states` limits them to those states. Returns at most `limit`, which may be up to
+    /// 10,000.
+    pub async fn elements(
+        &self,
+        id: &str,
+        states: &[TaskState],
+        after: Option<ElementPosition>,
+        limit: usize,
+    ) -> Result<ElementPage, Refused> {
+        let view = self.state.view().await?;
+        let resolved = self.history.resolve(&view, id).await?;
+        if after.is_some_and(|position| !query::contains_position(&resolved, position)) {
+            return Err(Refused::Invalid(
+                "after: this position is from another list of elements\nhint: start with the first page"
+                    .to_owned(),
+            ));
+        }
+        Ok(self
+            .history
+            .read(|history| query::elements(&view, history, &resolved, states, after, limit))
+            .await)
+    }
+
+    /// Explains the state of what `id` selects. Elements with the same explanation form one group,
+    /// up to [`query::GROUPS_MAX`] groups.
+    pub async fn why(&self, id: &str) -> Result<Vec<Why>, Refused> {
+        let view = self.state.view().await?;
+        let disk = self.disk;
+        let conditions = NodeConditions {
+            full_disk: disk.is_critical().then(|| disk.path().to_string()),
+            closing: *self.down.borrow(),
+            now_ms: system::now_ms(),
+        };
+        let resolved = self.history.resolve(&view, id).await?;
+        Ok(self.history.read(|history| query::why(&view, history, &resolved, &conditions)).await)
+    }
+}

@@ -1,0 +1,114 @@
+//! Admission control: rejects a submission before anything is written when the cluster has no
+//! capacity for another run, so that runs accepted earlier can finish.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use machine::Runs;
+use model::job::Fault;
+use model::job::limits::JOB_BYTES_MAX;
+use model::{JobSpec, NodeId, Refused};
+use prost::Message;
+use proto::record::SubmitJob;
+use query::View;
+use tokio::sync::watch;
+
+use node_base::disk::Disk;
+use node_base::history_writer::HistoryWriter;
+use node_cluster::health::HealthReport;
+
+/// Maximum number of unfinished runs per owner.
+const OWNER_RUNS_MAX: u64 = 2_000_000;
+/// Maximum size of what a rerun carries over, which is part of one record.
+const RERUN_BYTES_MAX: usize = 6 << 20;
+/// Retry delays sent to the client: when runs have to finish first, and when an operator has to
+/// free disk space.
+const QUEUE_RETRY: Duration = Duration::from_secs(5);
+const SPACE_RETRY: Duration = Duration::from_secs(30);
+
+/// What decides whether there is room for another run.
+#[derive(Clone, Copy)]
+pub(crate) struct Admission<'a> {
+    pub(crate) disk: &'a Disk,
+    pub(crate) health: &'a watch::Receiver<HealthReport>,
+    pub(crate) history_writer: &'a HistoryWriter,
+}
+
+impl Admission<'_> {
+    /// Returns an error if the cluster cannot accept this submission.
+    pub(crate) fn check(
+        &self,
+        view: &View,
+        spec: &JobSpec,
+        submit: &SubmitJob,
+    ) -> Result<(), Refused> {
+        let bytes = submit.job.len();
+        let rerun_bytes = submit.rerun.as_ref().map_or(0, Message::encoded_len);
+        if rerun_bytes > RERUN_BYTES_MAX {
+            return Err(Refused::Invalid(
+            "what the rerun repeats and carries over takes more than 6 MiB: repeat the whole run, or fewer separate ranges, such as `ID[1-100000]`"
+                .to_owned(),
+        ));
+        }
+        if bytes > JOB_BYTES_MAX {
+            let problem = format!(
+                "the job has {}, at most {} are taken; give long lists as items of a file",
+                model::text::size(bytes as u64),
+                model::text::size(JOB_BYTES_MAX as u64)
+            );
+            return Err(Refused::InvalidJob(vec![Fault { field: "job".to_owned(), problem }]));
+        }
+        self.check_space(view)?;
+        let overloaded = |why: String| Err(Refused::Overloaded { why, retry_after: QUEUE_RETRY });
+        if view.state.runs().bytes() + bytes as u64 > Runs::BYTES_MAX {
+            let most = model::text::size(Runs::BYTES_MAX);
+            return overloaded(format!(
+                "the jobs of all unfinished runs take {most}, which is the limit"
+            ));
+        }
+        let (all, of_owner) = (view.state.runs().len(), view.state.owner_run_count(&spec.owner));
+        if all >= Runs::MAX {
+            return overloaded(format!("{all} runs are unfinished, which is the limit"));
+        }
+        if of_owner >= OWNER_RUNS_MAX {
+            let owner = &spec.owner;
+            return overloaded(format!(
+                "{of_owner} runs of `{owner}` are unfinished, which is the limit"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns an error if the disks have no room for anything new.
+    pub(crate) fn check_space(&self, view: &View) -> Result<(), Refused> {
+        if self.disk.is_low() {
+            return Err(Refused::NoSpace {
+                why: format!(
+                    "the disk of `{}` is nearly full: free some space there, or purge finished runs",
+                    self.disk.path()
+                ),
+                retry_after: SPACE_RETRY,
+            });
+        }
+        if self.health.borrow().is_full {
+            let why = format!(
+                "the disks of {} are nearly full, so that no majority of the voters has enough space: free some space there, or purge finished runs",
+                node_names(view, &self.health.borrow().full)
+            );
+            return Err(Refused::NoSpace { why, retry_after: SPACE_RETRY });
+        }
+        if let Some(why) = &*self.history_writer.write_error().borrow() {
+            return Err(Refused::NoSpace { why: why.clone(), retry_after: SPACE_RETRY });
+        }
+        Ok(())
+    }
+}
+
+/// Node names for an error message.
+fn node_names(view: &View, nodes: &BTreeSet<NodeId>) -> String {
+    let name = |node: &NodeId| match view.state.members().get(*node) {
+        Some(member) => format!("`{}`", member.name),
+        None => format!("`{node}`"),
+    };
+    nodes.iter().map(name).collect::<Vec<_>>().join(" and ")
+}

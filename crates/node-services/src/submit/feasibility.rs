@@ -1,0 +1,172 @@
+//! Rejects jobs that could never run because no node is suitable.
+
+use std::sync::Arc;
+
+use machine::{Demand, Locks, Misfit, Node, Room};
+use model::job::Fault;
+use model::job::limits::FAULTS_MAX;
+use model::{JobSpec, Resources, TaskSpec, counted};
+
+use crate::tasks_to_run::TasksToRun;
+
+/// A fault for each task that no node could ever hold. None if there are no nodes yet.
+pub(crate) fn faults<'a>(
+    nodes: impl Iterator<Item = &'a Arc<Node>>,
+    tasks: TasksToRun<'_>,
+) -> Vec<Fault> {
+    let spec = tasks.spec;
+    let nodes: Vec<&Node> = nodes.map(|node| &**node).collect();
+    let fault = |(at, task): (usize, &TaskSpec)| {
+        let Fault { field, problem } = fault(&nodes, spec, task).filter(|_| !task.is_gate())?;
+        Some(Fault { field: format!("{}.{field}", spec.task_field(at)), problem })
+    };
+    match nodes.is_empty() {
+        true => Vec::new(),
+        false => tasks.iter().filter_map(fault).take(FAULTS_MAX).collect(),
+    }
+}
+
+/// A fault for each lock of which a task wants more than its size.
+pub(crate) fn lock_faults(locks: &Locks, tasks: TasksToRun<'_>) -> Vec<Fault> {
+    let (spec, mut faults) = (tasks.spec, Vec::new());
+    for (at, task) in tasks.iter() {
+        for (name, amount) in task.locks.iter().filter(|(name, amount)| *amount > locks.size(name))
+        {
+            let size = locks.size(name);
+            let problem = format!(
+                "the lock `{name}` has the size {size}, so nobody can take {amount}; `windlass lock set {name} {amount}` makes it larger"
+            );
+            faults.push(Fault { field: format!("{}.locks", spec.task_field(at)), problem });
+        }
+    }
+    faults
+}
+
+fn fault(nodes: &[&Node], job: &JobSpec, task: &TaskSpec) -> Option<Fault> {
+    let requirements = task.requirements();
+    let demand = Demand::new(job, task, requirements.as_deref());
+    let misfits: Vec<Misfit> = (nodes.iter())
+        .map(|node| Room::empty(node).fit(&demand, 1).err())
+        .collect::<Option<_>>()?;
+    let has = |wanted: fn(&Misfit) -> bool| misfits.iter().find(|misfit| wanted(misfit));
+    let fault = |field: &str, problem: String| Some(Fault { field: field.to_owned(), problem });
+    let wants = task.resources;
+    // The most that a suitable node has.
+    let is_suitable = |misfit: &Misfit| *misfit >= Misfit::TooSmall;
+    let suitable = || nodes.iter().zip(&misfits).filter(|(_, misfit)| is_suitable(misfit));
+    let most = Resources {
+        cpu_milli: suitable().map(|(node, _)| node.capacity.cpu_milli).max().unwrap_or(0),
+        memory_bytes: suitable().map(|(node, _)| node.capacity.memory_bytes).max().unwrap_or(0),
+    };
+    if has(|misfit| *misfit == Misfit::TooSmallForHeadroom).is_some() {
+        let share = task.placement.headroom_percent;
+        let problem =
+            format!("no node can hold {wants} and keep {share}% free; the most there is: {most}");
+        return fault("placement.headroom", problem);
+    }
+    if let Some(Misfit::TooFew(name)) = has(|misfit| matches!(misfit, Misfit::TooFew(_))) {
+        let most = nodes.iter().map(|node| node.counted.get(name)).max().unwrap_or(0);
+        let [wants, most] =
+            [task.counted.get(name), most].map(|amount| counted::shown_amount(name, amount));
+        let name = counted::shown_name(name);
+        let problem =
+            format!("no suitable node has {wants} of `{name}`; the most there is: {most}");
+        return fault("resources.counted", problem);
+    }
+    if has(|misfit| *misfit == Misfit::TooSmall).is_some() {
+        // If both are within the maximum, no single node has enough of both.
+        let which = match (wants.cpu_milli > most.cpu_milli, wants.memory_bytes > most.memory_bytes)
+        {
+            (true, false) => ".cpu_milli",
+            (false, true) => ".memory_bytes",
+            _ => "",
+        };
+        let problem = format!("no node has {wants}; the most there is: {most}");
+        return fault(&format!("resources{which}"), problem);
+    }
+    if let Some(Misfit::Unsupported(lacking)) =
+        has(|misfit| matches!(misfit, Misfit::Unsupported(_)))
+    {
+        let problem = format!(
+            "the nodes that could take it do not support {lacking}; see `windlass help processors`"
+        );
+        return fault("nodes", problem);
+    }
+    if let Some(Misfit::Constraint(constraint)) =
+        has(|misfit| matches!(misfit, Misfit::Constraint(_)))
+    {
+        if constraint.is_for_engine() {
+            let problem = "no node that could run it has a container engine; install Docker or Podman, and start the node again";
+            return fault("container.image", problem.to_owned());
+        }
+        let problem = format!("no node has labels that meet `{constraint}` and the others");
+        return fault("nodes.constraints", problem);
+    }
+    let names = task.nodes.names.join("`, `");
+    fault("nodes.names", format!("there is no node `{names}`"))
+}
+
+#[cfg(test)]
+mod tests {
+    use model::{Constraint, Placement};
+
+    use super::*;
+
+    fn check(change: impl FnOnce(&mut TaskSpec), expected: &[&str]) {
+        let node = |name: &str, cpu_milli, memory_bytes| {
+            let capacity = Resources { cpu_milli, memory_bytes };
+            let labels = [("disk".to_owned(), name.to_owned())].into();
+            let counted = [("license".to_owned(), 2)].into_iter().collect();
+            let name = name.to_owned();
+            Arc::new(Node { name, capacity, labels, counted, ..Node::default() })
+        };
+        let mut task = TaskSpec::new(vec!["true".into()]);
+        change(&mut task);
+        let spec = JobSpec { tasks: vec![task], ..JobSpec::default() };
+        let faults =
+            faults([node("a", 4_000, 10), node("b", 2_000, 20)].iter(), TasksToRun::all(&spec));
+        let fields: Vec<_> = faults.iter().map(|fault| fault.field.as_str()).collect();
+        assert_eq!(fields, expected, "{spec:?}");
+        assert!(super::faults([].iter(), TasksToRun::all(&spec)).is_empty());
+    }
+
+    fn check_size(cpu_milli: u64, memory_bytes: u64, placement: &str, expected: &[&str]) {
+        let change = |task: &mut TaskSpec| {
+            task.resources = Resources { cpu_milli, memory_bytes };
+            task.placement = Placement::parse(placement).unwrap();
+        };
+        check(change, expected);
+    }
+
+    #[test]
+    fn requests_beyond_every_node_are_faults() {
+        check_size(4_000, 10, "pull", &[]);
+        check_size(5_000, 10, "pull", &["tasks[0].resources.cpu_milli"]);
+        check_size(4_000, 21, "pull", &["tasks[0].resources.memory_bytes"]);
+        check_size(4_000, 20, "pull", &["tasks[0].resources"]);
+    }
+
+    #[test]
+    fn impossible_headroom_is_a_fault() {
+        check_size(2_000, 5, "spread,headroom=50%", &[]);
+        check_size(2_500, 5, "spread,headroom=50%", &["tasks[0].placement.headroom"]);
+        check_size(5_000, 5, "spread,headroom=50%", &["tasks[0].resources.cpu_milli"]);
+    }
+
+    #[test]
+    fn requirements_that_no_node_meets_are_faults() {
+        let counted = |count: u64| [("license".to_owned(), count)].into_iter().collect();
+        check(|task| task.counted = counted(2), &[]);
+        check(|task| task.counted = counted(3), &["tasks[0].resources.counted"]);
+        let constraints = |text| vec![Constraint::parse(text).unwrap()];
+        check(|task| task.nodes.constraints = constraints("disk=a"), &[]);
+        check(|task| task.nodes.constraints = constraints("gpu"), &["tasks[0].nodes.constraints"]);
+        check(|task| task.nodes.names = vec!["c".into(), "b".into()], &[]);
+        check(|task| task.nodes.names = vec!["c".into()], &["tasks[0].nodes.names"]);
+        let change = |task: &mut TaskSpec| {
+            task.nodes.names = vec!["b".into()];
+            task.resources.cpu_milli = 3_000;
+        };
+        check(change, &["tasks[0].resources.cpu_milli"]);
+    }
+}

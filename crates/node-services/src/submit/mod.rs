@@ -1,0 +1,238 @@
+//! Submitting a job: it is validated, admitted, and committed with its secrets sealed.
+
+mod admission;
+mod feasibility;
+mod links;
+mod payload;
+
+pub(crate) use admission::Admission;
+use bytes::Bytes;
+use machine::{Answer, LEVEL_GRAPHS};
+use std::sync::Arc;
+
+use model::job::Fault;
+use model::{JobSpec, Refused, RunId};
+use prost::Message;
+use proto::record;
+use proto::record::command::Kind;
+use query::HistoryReader;
+
+use super::files::FileService;
+use super::tasks_to_run::TasksToRun;
+use super::uploads::Uploads;
+use node_base::memory;
+use node_base::random::random_bytes;
+use node_base::secrets;
+use node_base::secrets::Secrets;
+use node_base::traces;
+use node_base::traces::SpanRef;
+use node_cluster::commit::{Committer, unexpected};
+use node_cluster::files::Files;
+use node_cluster::read::StateReader;
+
+/// A larger submit is committed in parts of the second size. A record of the journal has 8 MiB,
+/// but small ones stay in its cache, and reuse the memory of those before them.
+const RECORD_BYTES_MAX: usize = 7 << 20;
+const PART_BYTES_MAX: usize = 512 << 10;
+/// A job with this many tasks is checked without holding up other requests, and the memory of its
+/// copies is returned to the system afterwards.
+const TASKS_MANY_MIN: usize = 20_000;
+
+/// The answer to a submit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Submitted {
+    /// The run.
+    pub run: RunId,
+    /// The idempotency key was used before, and this is the run that it created.
+    pub already_existed: bool,
+    /// What may not go as the job says.
+    pub warnings: Vec<String>,
+}
+
+impl Submitted {
+    /// The answer to a repetition of the submit that created `run`.
+    pub fn before(run: RunId) -> Submitted {
+        Submitted { run, already_existed: true, warnings: Vec::new() }
+    }
+}
+
+/// What a submitted job was made from.
+pub(crate) enum Origin<'a> {
+    /// Nothing: the caller has sent it.
+    Job,
+    /// A registered job, by this encoded request.
+    Registered(&'a [u8]),
+    /// A run that has ended.
+    Rerun(record::Rerun),
+}
+
+/// Submits jobs.
+#[derive(Clone, Copy)]
+pub struct Submissions<'a> {
+    pub(crate) state: &'a StateReader,
+    pub(crate) committer: &'a Committer,
+    pub(crate) uploads: Uploads<'a>,
+    pub(crate) files: &'a Arc<Files>,
+    pub(crate) history: &'a HistoryReader,
+    pub(crate) admission: Admission<'a>,
+    pub(crate) secrets: &'a Secrets,
+    pub(crate) is_traced: bool,
+    pub(crate) span: Option<SpanRef>,
+}
+
+impl Submissions<'_> {
+    /// Submits a job and returns once it is committed. Repeating the same key with the same job
+    /// returns the same run.
+    pub async fn submit(&self, spec: JobSpec, key: &str) -> Result<Submitted, Refused> {
+        self.submit_with(spec, key, Origin::Job).await
+    }
+
+    /// Submits a job that was made from a registered one. The key stands for `request`, since the
+    /// job depends on the time and on the current version.
+    pub async fn submit_registered(
+        &self,
+        spec: JobSpec,
+        key: &str,
+        request: &[u8],
+    ) -> Result<Submitted, Refused> {
+        self.submit_with(spec, key, Origin::Registered(request)).await
+    }
+
+    /// What keeps a valid job from running in this cluster.
+    pub(crate) async fn cluster_faults(
+        &self,
+        tasks: TasksToRun<'_>,
+    ) -> Result<Vec<Fault>, Refused> {
+        let view = self.state.applied_view();
+        let mut faults = feasibility::faults(view.state.nodes().values(), tasks);
+        if tasks.iter().any(|(_, task)| !task.locks.is_empty()) {
+            faults.extend(feasibility::lock_faults(self.state.view().await?.state.locks(), tasks));
+        }
+        faults.extend(self.uploads.faults(tasks).await?);
+        Ok(faults)
+    }
+
+    /// Only a job with limits pays for asking the leader about the nodes.
+    async fn warnings(&self, spec: &JobSpec) -> Result<Vec<String>, Refused> {
+        if spec.tasks.iter().all(|task| task.limits.controllers().is_empty()) {
+            return Ok(Vec::new());
+        }
+        Ok(query::limits::warnings(&*self.state.view().await?, spec))
+    }
+
+    pub(crate) async fn submit_with(
+        &self,
+        mut spec: JobSpec,
+        key: &str,
+        origin: Origin<'_>,
+    ) -> Result<Submitted, Refused> {
+        let begun_us = self.is_traced.then(system::now_us);
+        let has_many_tasks = spec.tasks.len() >= TASKS_MANY_MIN;
+        let check = || (spec.faults(), spec.level(), proto::encode_job(&spec));
+        let (mut faults, level, mut job) =
+            if has_many_tasks { system::blocking::in_place(check) } else { check() };
+        let rerun = if let Origin::Rerun(rerun) = &origin { Some(rerun) } else { None };
+        let tasks = TasksToRun { spec: &spec, rerun };
+        if faults.is_empty() {
+            faults = self.cluster_faults(tasks).await?;
+        }
+        faults.extend(key_fault(key));
+        if !faults.is_empty() {
+            return Err(Refused::InvalidJob(faults));
+        }
+        self.committer.require_level(level).await?;
+        let warnings = self.warnings(&spec).await?;
+        let files = FileService(self.files.clone());
+        files.keep_uploads(tasks, "").await?;
+        let gone = files.keep_attributes(tasks, self.state.applied_view().state.level()).await?;
+        let has_secrets = secrets::has_unsealed(&spec);
+        let keys = has_secrets.then_some(self.secrets);
+        let (request, rerun) = match origin {
+            Origin::Job => (None, None),
+            Origin::Registered(request) => (Some(request), None),
+            Origin::Rerun(rerun) => (None, Some(rerun)),
+        };
+        let payload_hash = match (key, request) {
+            ("", _) => Vec::new(),
+            (_, Some(request)) => payload::hash(request, None, keys),
+            _ => payload::hash(&payload::of(&spec, &job), rerun.as_ref(), keys),
+        };
+        if has_secrets || !gone.is_empty() {
+            drop(job);
+            if has_secrets {
+                self.secrets.seal(&mut spec)?;
+            }
+            spec.remove_attributes(|id| gone.contains(id));
+            job = proto::encode_job(&spec);
+        }
+        debug_assert_eq!(proto::decode_job(&job).ok().as_ref(), Some(&spec));
+        let submit = record::SubmitJob {
+            job,
+            idempotency_key: key.to_owned(),
+            payload_hash,
+            rerun,
+            from: self.committer.source(),
+            digest: links::findable_digest(self.state, self.history, &spec).await?,
+            ..record::SubmitJob::default()
+        };
+        self.admission.check(&self.state.applied_view(), &spec, &submit)?;
+        let traced =
+            begun_us.map(|from_us| traces::Submitted::new(from_us, self.span, &spec, &submit));
+        let answer = self.commit(&spec, submit, traced.map(Box::new)).await;
+        drop(spec);
+        if has_many_tasks {
+            tokio::task::spawn_blocking(memory::trim);
+        }
+        match answer? {
+            Answer::Submitted { run, already_existed } => {
+                Ok(Submitted { run, already_existed, warnings })
+            }
+            other => Err(unexpected(other)),
+        }
+    }
+
+    /// Commits a submit, and again if a run that it waits for has ended since that was looked up.
+    async fn commit(
+        &self,
+        spec: &JobSpec,
+        submit: record::SubmitJob,
+        mut traced: Option<Box<traces::Submitted>>,
+    ) -> Result<Answer, Refused> {
+        let tasks = (submit.encoded_len() > RECORD_BYTES_MAX).then(|| submit.job.clone());
+        let mut lookups_left = spec.graph.after.len();
+        loop {
+            let mut submit = submit.clone();
+            if !spec.graph.after.is_empty() {
+                submit.after =
+                    links::ended_runs(&*self.state.view().await?, self.history, spec).await?;
+            }
+            if let Some(tasks) = &tasks {
+                submit.staged = Some(self.stage(tasks).await?);
+                submit.job = proto::encode_head(spec).into();
+            }
+            match self.committer.commit_traced(Kind::SubmitJob(submit), traced.take()).await {
+                Err(Refused::NotFound(_)) if lookups_left > 0 => lookups_left -= 1,
+                answer => return answer,
+            }
+        }
+    }
+
+    /// Commits the tasks of a job in parts.
+    async fn stage(&self, tasks: &Bytes) -> Result<record::StagedTasks, Refused> {
+        self.committer.require_level(LEVEL_GRAPHS).await?;
+        let mut staged = record::StagedTasks { id: u64::from_le_bytes(random_bytes()?), parts: 0 };
+        for part in tasks.chunks(PART_BYTES_MAX).map(|part| tasks.slice_ref(part)) {
+            let stage = record::StageTasks { before: Some(staged), part };
+            self.committer.commit_done(Kind::StageTasks(stage)).await?;
+            staged.parts += 1;
+        }
+        Ok(staged)
+    }
+}
+
+fn key_fault(key: &str) -> Option<Fault> {
+    (key.len() > 255).then(|| Fault {
+        field: "idempotency_key".to_owned(),
+        problem: "must be at most 255 bytes".to_owned(),
+    })
+}

@@ -1,0 +1,101 @@
+//! The daemon's end of a connection to an executor in another process.
+
+use std::io;
+use std::time::Duration;
+
+use model::Resources;
+use proto::frame::{self, Decoder};
+use proto::supervisor::{
+    Forget, FromSupervisor, Greeting, Hello, Shutdown, ToSupervisor, from_supervisor, to_supervisor,
+};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::UnixStream;
+
+use super::Connection;
+
+/// How long the answer to a greeting may take.
+const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
+const READ_BYTES: usize = 64 << 10;
+
+/// A connection to an executor that has answered the greeting.
+#[derive(Debug)]
+pub struct SocketConnection {
+    pub(super) stream: UnixStream,
+    decoder: Decoder<FromSupervisor>,
+    read: Vec<u8>,
+    pub(super) hello: Hello,
+    pub(super) replaced_idle: bool,
+}
+
+impl SocketConnection {
+    /// Sends a greeting and waits for the answer.
+    pub(super) async fn greet(
+        stream: UnixStream,
+        capacity: Resources,
+    ) -> io::Result<SocketConnection> {
+        let mut connection = SocketConnection {
+            stream,
+            decoder: Decoder::new(),
+            read: vec![0; READ_BYTES],
+            hello: Hello::default(),
+            replaced_idle: false,
+        };
+        let greeting =
+            Greeting { version: proto::SUPERVISOR_VERSION, capacity: Some(capacity.into()) };
+        let kind = Some(to_supervisor::Kind::Greeting(greeting));
+        connection.send(vec![ToSupervisor { kind }]).await?;
+        let hello = tokio::time::timeout(HELLO_TIMEOUT, connection.receive());
+        let first = hello.await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
+        match first.kind {
+            Some(from_supervisor::Kind::Hello(hello)) => connection.hello = hello,
+            _ => return Err(io::Error::other("its first message is no hello")),
+        }
+        Ok(connection)
+    }
+
+    /// Has the executor stop and forget all of its attempts, and exit.
+    pub(super) async fn shut_down(&mut self) {
+        let messages = |kind| vec![ToSupervisor { kind: Some(kind) }];
+        let mut sent = self.send(messages(to_supervisor::Kind::Shutdown(Shutdown {}))).await;
+        while sent.is_ok() {
+            let Ok(message) = self.receive().await else { return };
+            if let Some(from_supervisor::Kind::Ended(ended)) = message.kind {
+                let attempts = ended.attempt.into_iter().collect();
+                sent = self.send(messages(to_supervisor::Kind::Forget(Forget { attempts }))).await;
+            }
+        }
+    }
+}
+
+impl Connection for SocketConnection {
+    fn hello(&self) -> &Hello {
+        &self.hello
+    }
+
+    fn has_replaced_idle(&self) -> bool {
+        self.replaced_idle
+    }
+
+    async fn send(&mut self, messages: Vec<ToSupervisor>) -> io::Result<()> {
+        let mut bytes = Vec::new();
+        messages.iter().for_each(|message| frame::encode_into(message, &mut bytes));
+        self.stream.write_all(&bytes).await
+    }
+
+    async fn receive(&mut self) -> io::Result<FromSupervisor> {
+        loop {
+            if let Some(message) = self.try_receive()? {
+                return Ok(message);
+            }
+            let count = self.stream.read(&mut self.read).await?;
+            if count == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+            self.decoder.push(&self.read[..count]);
+        }
+    }
+
+    fn try_receive(&mut self) -> io::Result<Option<FromSupervisor>> {
+        self.decoder.next_message().map_err(io::Error::other)
+    }
+}

@@ -1,0 +1,210 @@
+//! Connects to the supervisor of the data directory, which runs processes, and launches it.
+
+use std::io;
+use std::os::fd::OwnedFd;
+use std::path::{Path, PathBuf};
+use std::process::Child;
+use std::time::Duration;
+
+use model::{NodeId, Resources};
+use runner::client;
+use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
+use tokio::net::UnixStream;
+
+use super::Connector;
+use super::socket::SocketConnection;
+use node_base::error::StartError;
+
+/// Connects to the supervisor, and launches one if necessary.
+#[derive(Debug)]
+pub struct SupervisorConnector {
+    exe: PathBuf,
+    data_dir: PathBuf,
+    node: NodeId,
+    capacity: Resources,
+    /// The supervisor that this process launched, so that it can be reaped.
+    child: Option<Child>,
+    /// Launches since a supervisor last answered.
+    launches: u32,
+    old_supervisor: OldSupervisor,
+}
+
+/// What happened to a supervisor of an older version.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum OldSupervisor {
+    /// There was none, or it has work.
+    #[default]
+    InUse,
+    /// It was idle and has exited.
+    Replaced,
+    /// It could not be made to exit.
+    Stuck,
+}
+
+/// Why no supervisor can be used.
+#[derive(Debug, thiserror::Error)]
+enum ConnectError {
+    #[error(
+        "the supervisor in this data directory speaks version {theirs}, this binary {ours}\nhint: end its tasks with `windlass down` of the version that started it"
+    )]
+    Version { theirs: u32, ours: u32 },
+    #[error(transparent)]
+    Client(#[from] client::Error),
+}
+
+/// The first and the longest pause between two attempts to connect, in milliseconds.
+const RETRY_WAIT_MS: (u64, u64) = (2, 100);
+/// The pause before each launch after the first, in milliseconds.
+const RELAUNCH_MS: u64 = 2_000;
+/// How long an idle supervisor gets to exit.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a supervisor of a former incarnation gets to end its tasks, which have grace periods.
+const FORMER_EXIT_TIMEOUT: Duration = Duration::from_secs(60);
+
+impl Connector for SupervisorConnector {
+    type Connection = SocketConnection;
+
+    async fn connect(&mut self) -> Result<SocketConnection, String> {
+        self.reach().await.map_err(|error| error.to_string())
+    }
+
+    /// An older version offers less to tasks.
+    fn should_replace(&self, connection: &SocketConnection) -> bool {
+        self.old_supervisor != OldSupervisor::Stuck
+            && connection.hello.version == proto::SUPERVISOR_VERSION
+            && connection.hello.level < proto::SUPERVISOR_LEVEL
+    }
+
+    async fn replace(&mut self, connection: SocketConnection) {
+        tracing::info!("the supervisor of an older version has nothing to do, and is replaced");
+        // Set before the wait: if this future is dropped while waiting, the supervisor exits all
+        // the same.
+        self.old_supervisor = OldSupervisor::Replaced;
+        if let Err(error) = stop_idle(connection).await {
+            tracing::warn!(%error, "the supervisor of an older version stays");
+            self.old_supervisor = OldSupervisor::Stuck;
+        }
+    }
+
+    fn unreachable(&self) -> String {
+        let log = self.data_dir.join(client::LOG);
+        format!("no supervisor could be reached to end the tasks; see `{}`", log.display())
+    }
+}
+
+impl SupervisorConnector {
+    /// For the supervisor of this data directory, which `exe` launches.
+    pub fn new(
+        exe: PathBuf,
+        data_dir: PathBuf,
+        node: NodeId,
+        capacity: Resources,
+    ) -> SupervisorConnector {
+        let (child, launches, old_supervisor) = (None, 0, OldSupervisor::default());
+        SupervisorConnector { exe, data_dir, node, capacity, child, launches, old_supervisor }
+    }
+
+    /// Connects to the supervisor of this data directory, or launches one. It retries for as long
+    /// as necessary: a new supervisor answers only after it has proved that nothing of the former
+    /// one is left.
+    async fn reach(&mut self) -> Result<SocketConnection, ConnectError> {
+        let mut wait_ms = RETRY_WAIT_MS.0;
+        loop {
+            match self.greet().await {
+                Ok(connection)
+                    if self.should_replace(&connection) && connection.hello.held.is_empty() =>
+                {
+                    self.replace(connection).await;
+                    continue;
+                }
+                Ok(mut connection) if connection.hello.version == proto::SUPERVISOR_VERSION => {
+                    self.launches = 0;
+                    connection.replaced_idle = self.take_replaced();
+                    return Ok(connection);
+                }
+                Ok(connection) => {
+                    let (theirs, ours) = (connection.hello.version, proto::SUPERVISOR_VERSION);
+                    return Err(ConnectError::Version { theirs, ours });
+                }
+                Err(error) => tracing::debug!(%error, "no supervisor answers yet"),
+            }
+            if self.child_has_exited() {
+                if self.launches > 0 {
+                    tracing::warn!(
+                        launches = self.launches,
+                        log = %self.data_dir.join(client::LOG).display(),
+                        "the supervisor ends before it answers; its log says why; trying again"
+                    );
+                    tokio::time::sleep(Duration::from_millis(RELAUNCH_MS)).await;
+                }
+                self.launches += 1;
+                self.child = Some(client::launch(&self.exe, &self.data_dir, self.node)?);
+            }
+            tokio::time::sleep(Duration::from_millis(wait_ms)).await;
+            wait_ms = (wait_ms * 2).min(RETRY_WAIT_MS.1);
+        }
+    }
+
+    /// Whether an idle supervisor was replaced since the last connection. Resets the flag.
+    fn take_replaced(&mut self) -> bool {
+        let has = self.old_supervisor == OldSupervisor::Replaced;
+        if has {
+            self.old_supervisor = OldSupervisor::InUse;
+        }
+        has
+    }
+
+    /// Whether no supervisor that this process launched is running.
+    fn child_has_exited(&mut self) -> bool {
+        match &mut self.child {
+            None => true,
+            Some(child) => !matches!(child.try_wait(), Ok(None)),
+        }
+    }
+
+    async fn greet(&self) -> io::Result<SocketConnection> {
+        let stream = client::connect(&self.data_dir).map_err(io::Error::other)?;
+        SocketConnection::greet(UnixStream::from_std(stream)?, self.capacity).await
+    }
+}
+
+/// Ends an idle supervisor, and kills it if it does not exit in time.
+async fn stop_idle(mut connection: SocketConnection) -> io::Result<()> {
+    let Some(process) = process_of(&connection.stream)? else { return Ok(()) };
+    let _ = tokio::time::timeout(EXIT_TIMEOUT, connection.shut_down()).await;
+    kill(&process)
+}
+
+/// Ends the supervisor of this directory and its tasks, and returns how many tasks there were. One
+/// that does not exit in time is killed; the next one proves that nothing of it is left.
+pub async fn stop_former_supervisor(data_dir: &Path) -> Result<u64, StartError> {
+    let failed = |error: io::Error| StartError::FormerSupervisor(error.to_string());
+    let Ok(stream) = client::connect(data_dir) else { return Ok(0) };
+    let stream = UnixStream::from_std(stream).map_err(failed)?;
+    let Some(process) = process_of(&stream).map_err(failed)? else { return Ok(0) };
+    let connection = SocketConnection::greet(stream, Resources::default()).await;
+    let held = connection.as_ref().map_or(0, |connection| connection.hello.held.len() as u64);
+    tracing::warn!(tasks = held, "the supervisor of a former incarnation ends, with its tasks");
+    if let Ok(mut connection) = connection {
+        let _ = tokio::time::timeout(FORMER_EXIT_TIMEOUT, connection.shut_down()).await;
+    }
+    kill(&process).map(|()| held).map_err(failed)
+}
+
+/// A handle to the process at the other end; `None` if it has exited. It has to be opened before
+/// the process ends, so that the process id cannot be reused.
+fn process_of(stream: &UnixStream) -> io::Result<Option<OwnedFd>> {
+    let pid = stream.peer_cred()?.pid().and_then(Pid::from_raw);
+    let pid = pid.ok_or_else(|| io::Error::other("its supervisor has no number"))?;
+    match pidfd_open(pid, PidfdFlags::empty()) {
+        Err(rustix::io::Errno::SRCH) => Ok(None),
+        process => Ok(Some(process?)),
+    }
+}
+
+fn kill(process: &OwnedFd) -> io::Result<()> {
+    match pidfd_send_signal(process, Signal::KILL) {
+        Ok(()) | Err(rustix::io::Errno::SRCH) => Ok(()),
+        Err(error) => Err(error.into()),
+    }
+}

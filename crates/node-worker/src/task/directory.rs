@@ -1,0 +1,226 @@
+//! The directory of one attempt: filled before it starts, searched for artifacts after it has ended.
+//!
+//! A note next to the data says where it is and what to keep of it, so that a later daemon can
+//! finish what this one has begun. Everything here blocks.
+
+use std::fs::{self, DirBuilder, Permissions};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use files::{Error, Hash, Modes, Scan, Tree};
+use model::{Artifacts, Attempt, Element, NodeId, RunId};
+use proto::job::Upload;
+use proto::supervisor::Stage;
+use runner::containment::boot_id;
+use runner::user::User;
+use serde::{Deserialize, Serialize};
+
+use node_cluster::files::Files;
+
+/// Other users cannot enter the data directory. Only root runs tasks as them.
+const SHARED: &str = "/var/tmp";
+
+/// The directories of a node's attempts.
+pub(super) struct Directories {
+    files: Arc<Files>,
+    own: PathBuf,
+    of_others: PathBuf,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Note {
+    dir: PathBuf,
+    artifacts: Vec<String>,
+    /// The task's user, if that is not the node's own.
+    owner: Option<u32>,
+    /// After a restart of the machine, files may lack what was last written to them.
+    boot_id: String,
+}
+
+/// What an attempt has left.
+#[derive(Default)]
+pub(super) struct Collected {
+    pub(super) artifacts: Option<Artifacts>,
+    /// A path that the task names, and that is not among them.
+    pub(super) missing: Option<String>,
+    /// Which entries could not be kept, and why.
+    pub(super) left_out: String,
+}
+
+impl Directories {
+    pub(super) fn new(files: Arc<Files>, data_dir: &Path, node: NodeId) -> Directories {
+        let own = std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.into()).join("work");
+        Directories { files, own, of_others: Path::new(SHARED).join(format!("windlass-{node}")) }
+    }
+
+    /// The attempts that have a directory.
+    pub(super) fn list(&self) -> Vec<Attempt> {
+        let attempt = |name: &str| {
+            let mut numbers = name.strip_suffix(".json")?.split('-');
+            let run = RunId(numbers.next()?.parse().ok()?);
+            let mut next = || numbers.next()?.parse().ok();
+            Some(Attempt {
+                element: Element { run, task: next()?, index: next()? },
+                number: next()?,
+            })
+        };
+        let entries = fs::read_dir(&self.own).into_iter().flatten().flatten();
+        entries.filter_map(|entry| attempt(entry.file_name().to_str()?)).collect()
+    }
+
+    fn note_path(&self, attempt: Attempt) -> PathBuf {
+        self.own.join(name(attempt) + ".json")
+    }
+
+    /// Makes a new directory with the files of the task, and returns it.
+    pub(super) fn make(&self, attempt: Attempt, stage: &Stage) -> Result<PathBuf, Error> {
+        let resolved = User::resolve(&stage.run_as, &User::own());
+        let (user, is_other) = resolved.map_err(|error| Error::Invalid(error.to_string()))?;
+        let owner = is_other.then_some((user.uid, user.gid));
+        let wanted = stage.files.clone().unwrap_or_default();
+        let mut tree = Tree::default();
+        for upload in &wanted.uploads {
+            tree.graft(upload.below.as_bytes(), &self.fetch(upload)?, b"")?;
+        }
+        self.remove(attempt);
+        let dir = if is_other { &self.of_others } else { &self.own }.join(name(attempt));
+        let failed = |error| Error::Failed(format!("cannot make `{}`: {error}", dir.display()));
+        let note = Note {
+            dir: dir.clone(),
+            artifacts: wanted.artifacts,
+            owner: owner.map(|(uid, _)| uid),
+            boot_id: boot_id(),
+        };
+        DirBuilder::new().recursive(true).mode(0o700).create(&self.own).map_err(failed)?;
+        let note = serde_json::to_vec(&note).map_err(io::Error::other).map_err(failed)?;
+        fs::write(self.note_path(attempt), note).map_err(failed)?;
+        if is_other {
+            self.make_shared().map_err(failed)?;
+        }
+        DirBuilder::new().mode(0o700).create(&dir).map_err(failed)?;
+        files::unpack(&tree, &dir, owner, Modes::Exact, |hash| self.read(hash))?;
+        // Only now can the user change anything in it.
+        owner
+            .map_or(Ok(()), |(uid, gid)| std::os::unix::fs::chown(&dir, Some(uid), Some(gid)))
+            .map_err(failed)?;
+        Ok(dir)
+    }
+
+    /// Returns a tree once this node has it. Its files arrive even if their times and modes do not.
+    fn fetch(&self, upload: &Upload) -> Result<Tree, Error> {
+        let mut stored =
+            self.files.fetch(upload.tree[..].try_into().map_err(|_| Error::Missing)?)?;
+        if let Ok(id) = upload.attributes[..].try_into() {
+            let fetched = self.files.fetch(id);
+            match fetched.and_then(|_| stored.load_attributes(id, |hash| self.read(hash))) {
+                Ok(()) => {}
+                // A later attempt may get them.
+                Err(error @ Error::Unavailable(_)) => return Err(error),
+                Err(error) => tracing::warn!(%error, "files arrive without their times and modes"),
+            }
+        }
+        Ok(stored.tree)
+    }
+
+    /// A chunk that turns out to be damaged here is taken from another node.
+    fn read(&self, hash: &Hash) -> Result<bytes::Bytes, Error> {
+        self.files.store.read(hash).or_else(|_| files::ChunkReader::one(&*self.files, hash))
+    }
+
+    /// Anyone can create this path, so what is there must be the node's own.
+    fn make_shared(&self) -> io::Result<()> {
+        let _ = DirBuilder::new().mode(0o700).create(&self.of_others);
+        if !self.owns_shared() {
+            return Err(io::Error::other("the directory above it belongs to another user"));
+        }
+        fs::set_permissions(&self.of_others, Permissions::from_mode(0o711))
+    }
+
+    fn owns_shared(&self) -> bool {
+        let found = fs::symlink_metadata(&self.of_others);
+        found
+            .is_ok_and(|found| found.is_dir() && found.uid() == rustix::process::geteuid().as_raw())
+    }
+
+    /// Brings the artifacts of an attempt whose processes are gone to a majority of the voters. With
+    /// [`Error::Missing`], its directory is not as the attempt has left it.
+    pub(super) fn collect(&self, attempt: Attempt) -> Result<Collected, Error> {
+        let note = fs::read(self.note_path(attempt))
+            .ok()
+            .and_then(|note| serde_json::from_slice(&note).ok());
+        let Note { dir, artifacts, owner, boot_id: boot } = note.ok_or(Error::Missing)?;
+        if artifacts.is_empty() {
+            return Ok(Collected::default());
+        }
+        if boot != boot_id() {
+            return Err(Error::Missing);
+        }
+        let (scan, missing) = Scan::artifacts(&dir, &artifacts, owner)?;
+        let (files, bytes) = scan.stored.tree.size();
+        let deliver = |scan: &Scan| match self.files.deliver(scan) {
+            Ok(_) => Ok(scan.stored.id),
+            Err(Error::Missing) => Err(Error::Unavailable(Error::Missing.to_string())),
+            Err(error) => Err(error),
+        };
+        let tree = deliver(&scan)?;
+        let attributes = match deliver(&scan.attributes()?) {
+            Err(error @ Error::Unavailable(_)) => return Err(error),
+            delivered => delivered
+                .inspect_err(|error| tracing::warn!(%error, %attempt, "artifacts are kept without their times and modes"))
+                .ok(),
+        };
+        Ok(Collected {
+            artifacts: Some(Artifacts { tree, attributes, files, bytes }),
+            missing: missing.map(str::to_owned),
+            left_out: scan.left_out.to_string(),
+        })
+    }
+
+    /// Removes the directory of an attempt, if it has one. The note goes last, so that the next daemon
+    /// tries again.
+    pub(super) fn remove(&self, attempt: Attempt) {
+        for above in std::iter::once(&self.own).chain(self.owns_shared().then_some(&self.of_others))
+        {
+            let dir = above.join(name(attempt));
+            let removed = fs::remove_dir_all(&dir).or_else(|error| match error.kind() {
+                io::ErrorKind::NotFound => Ok(()),
+                io::ErrorKind::PermissionDenied => {
+                    make_writable(&dir).and_then(|()| fs::remove_dir_all(&dir))
+                }
+                _ => Err(error),
+            });
+            if let Err(error) = removed {
+                return tracing::warn!(%error, dir = %dir.display(), "the directory of an attempt could not be removed");
+            }
+        }
+        let _ = fs::remove_file(self.note_path(attempt));
+    }
+}
+
+impl Drop for Directories {
+    fn drop(&mut self) {
+        // It stays while tasks go on in it.
+        let _ = fs::remove_dir(&self.of_others);
+    }
+}
+
+fn name(Attempt { element: Element { run, task, index }, number }: Attempt) -> String {
+    format!("{run}-{task}-{index}-{number}")
+}
+
+/// Tools such as Go leave directories that their owner may not change. Root does not need this.
+fn make_writable(top: &Path) -> io::Result<()> {
+    let mut dirs = vec![top.to_owned()];
+    while let Some(dir) = dirs.pop().filter(|_| !rustix::process::geteuid().is_root()) {
+        fs::set_permissions(&dir, Permissions::from_mode(0o700))?;
+        let entries = fs::read_dir(&dir)?.flatten();
+        dirs.extend(
+            entries
+                .filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()))
+                .map(|entry| entry.path()),
+        );
+    }
+    Ok(())
+}

@@ -1,0 +1,151 @@
+//! What the worker part does for tasks that run on its own machine, as those of a supervisor do.
+//!
+//! Their output is stored in the data directory, and they may survive their supervisor, a move of
+//! the data directory, or both. An executor that keeps nothing here needs none of this.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use model::{Attempt, Ending, NotStarted, Outcome, SupervisorId};
+use output::LiveOutput;
+use proto::job::AttemptEnd;
+use proto::supervisor::{FromSupervisor, ToSupervisor, from_supervisor, to_supervisor};
+use segments::Store;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::assignments::AssignmentSource;
+use super::staging::Staging;
+use crate::exec::LocalExecs;
+use crate::executor::Connection;
+use crate::host_change::HostChangeGuard;
+use node_base::clock::since_boot;
+
+/// What is known of the tasks on this machine.
+pub struct LocalTasks {
+    pub assignments: AssignmentSource,
+    pub output: Arc<Store>,
+    pub live: Arc<LiveOutput>,
+    pub staging: Staging,
+    pub execs: LocalExecs,
+    pub host_change: HostChangeGuard,
+    /// How busy the machine is.
+    pub loads: watch::Receiver<model::Load>,
+    pub supervisor_pid: watch::Sender<u32>,
+    /// When the supervisor last sent a message, in milliseconds since boot.
+    pub last_contact_ms: Arc<AtomicU64>,
+}
+
+impl LocalTasks {
+    pub(super) fn record_contact(&self) {
+        self.last_contact_ms.store(since_boot().as_millis() as u64, Ordering::Relaxed);
+    }
+
+    /// Passes output on to its readers. Everything else is returned for the reactor, unless it is
+    /// held back.
+    pub(super) fn received(&mut self, message: FromSupervisor) -> Option<FromSupervisor> {
+        match message.kind {
+            Some(from_supervisor::Kind::Output(output)) => {
+                self.live.reported(output);
+                None
+            }
+            Some(from_supervisor::Kind::Stage(stage)) => {
+                self.staging.stage(stage);
+                None
+            }
+            Some(from_supervisor::Kind::Description(description)) => {
+                self.execs.described(description);
+                None
+            }
+            Some(from_supervisor::Kind::Ended(ended)) => {
+                let ended = self.staging.ended(ended)?;
+                Some(FromSupervisor { kind: Some(from_supervisor::Kind::Ended(ended)) })
+            }
+            Some(from_supervisor::Kind::Lease(lease))
+                if self.host_change.hold_back(lease, Instant::now()) =>
+            {
+                None
+            }
+            _ => Some(message),
+        }
+    }
+
+    /// Attempts that the supervisor may forget are committed, so nothing follows their output here
+    /// any more, and their directories can go.
+    pub(super) fn forget(&mut self, message: &ToSupervisor) {
+        let Some(to_supervisor::Kind::Forget(forget)) = &message.kind else { return };
+        let ended = forget.attempts.iter().map(|attempt| Attempt::from(*attempt));
+        ended.clone().for_each(|attempt| self.staging.forget(attempt));
+        if let AssignmentSource::Remote { .. } = self.assignments {
+            self.live.forget(&ended.collect::<Vec<_>>());
+        }
+    }
+
+    /// Takes up a connection, and returns how the attempts of a former supervisor ended.
+    pub(super) async fn connected(
+        &mut self,
+        connection: &impl Connection,
+        mut down: watch::Receiver<bool>,
+    ) -> Vec<AttemptEnd> {
+        let mut recovered = self.recovered(connection, down.clone()).await;
+        let held = connection.hello().held.iter().map(|attempt| Attempt::from(*attempt)).collect();
+        let is_collected = tokio::select! {
+            biased;
+            () = self.staging.connected(held, &mut recovered) => true,
+            Ok(_) = down.wait_for(|down| *down) => false,
+        };
+        if is_collected { recovered } else { Vec::new() }
+    }
+
+    /// How the attempts of a former supervisor ended, if this one is new.
+    async fn recovered(
+        &self,
+        connection: &impl Connection,
+        mut down: watch::Receiver<bool>,
+    ) -> Vec<AttemptEnd> {
+        let Some(supervisor) = SupervisorId::from_bytes(&connection.hello().supervisor_id) else {
+            return Vec::new();
+        };
+        let wanted = tokio::select! {
+            wanted = self.assignments.placed(supervisor) => wanted,
+            // The reports would not be delivered any more. What still runs is ended all the same.
+            Ok(_) = down.wait_for(|down| *down) => BTreeSet::new(),
+        };
+        if wanted.is_empty() || connection.has_replaced_idle() {
+            return wanted.into_iter().map(never_started).collect();
+        }
+        self.take_over(wanted).await
+    }
+
+    /// The ends of these attempts as far as the killed supervisor recorded them. For the others the
+    /// position of their output is stored before they are given up, since it could not be found
+    /// later.
+    async fn take_over(&self, wanted: BTreeSet<Attempt>) -> Vec<AttemptEnd> {
+        let (output, reported) = (self.output.clone(), self.live.extents_of(&wanted));
+        let remains =
+            tokio::task::spawn_blocking(move || output.take_over(&wanted, reported)).await;
+        let remains = remains.unwrap_or_default();
+        if let Some(error) = &remains.save_error {
+            tracing::warn!(
+                error = error as &dyn std::error::Error,
+                "output of attempts whose supervisor ended will not be found again"
+            );
+        }
+        for (attempt, extents) in remains.lost {
+            self.live.lost(attempt, extents);
+        }
+        let ends = remains.ends.into_iter().map(|(attempt, outcome)| AttemptEnd {
+            attempt: Some(attempt.into()),
+            outcome: Some(outcome.into()),
+        });
+        ends.collect()
+    }
+}
+
+/// The end of an attempt that was assigned while an idle supervisor was being replaced, so that
+/// neither the old nor the new one received it.
+fn never_started(attempt: Attempt) -> AttemptEnd {
+    let outcome = Outcome::from_ending(Ending::NotStarted(NotStarted::Withdrawn));
+    AttemptEnd { attempt: Some(attempt.into()), outcome: Some(outcome.into()) }
+}

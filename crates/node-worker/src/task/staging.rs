@@ -1,0 +1,248 @@
+//! Stands between the supervisor and the reactor for attempts that have a directory or an image: it
+//! answers the request for them, and holds an end back until the artifacts are stored.
+//!
+//! The supervisor repeats requests and ends on each new connection, so what was begun for an earlier
+//! one is dropped.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use container::engine::PullError;
+use files::Error;
+use model::{Attempt, NodeId};
+use proto::job::outcome::Ending;
+use proto::job::{AttemptEnd, Outcome, StopCause};
+use proto::supervisor::{Ended, Stage, Staged};
+use tokio::sync::{Mutex, Semaphore};
+use tokio::task::JoinSet;
+
+use super::directory::{Collected, Directories};
+use super::images::{Images, Provided, Wanted};
+use node_cluster::files::{Files, on_thread};
+
+/// How many directories are filled at once, and how many are searched or removed.
+const AT_ONCE_MAX: usize = 8;
+/// The pause before artifacts are sent again, which is tried until they are stored.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// What has been done for an attempt.
+pub(super) enum Done {
+    /// The answer for the supervisor.
+    Staged(Staged),
+    /// The end for the reactor.
+    Collected(Ended),
+}
+
+/// The attempts that have a directory, and the work on them.
+pub struct Staging {
+    pub(super) images: Arc<Images>,
+    directories: Arc<Directories>,
+    /// Each with the lock for its directory.
+    attempts: BTreeMap<Attempt, Arc<Mutex<()>>>,
+    /// Those of a former supervisor. They stay until their ends are committed.
+    former: Vec<Attempt>,
+    collecting: BTreeSet<Attempt>,
+    work: JoinSet<Done>,
+    /// Ends have slots of their own, so that they never wait behind large uploads.
+    starts: Arc<Semaphore>,
+    ends: Arc<Semaphore>,
+}
+
+/// The turn of one attempt for work on its directory.
+#[derive(Clone)]
+struct Turn {
+    attempt: Attempt,
+    directories: Arc<Directories>,
+    lock: Arc<Mutex<()>>,
+    slots: Arc<Semaphore>,
+}
+
+impl Turn {
+    /// The lock is held until the work ends, even if nothing waits for it any more.
+    async fn run<T: Send + 'static>(
+        self,
+        work: impl FnOnce(&Directories, Attempt) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        let held = (self.lock.lock_owned().await, self.slots.acquire_owned().await);
+        on_thread(move || {
+            let _held = held;
+            work(&self.directories, self.attempt)
+        })
+        .await
+    }
+
+    /// Adds the artifacts to an outcome. If they cannot be trusted, the attempt counts as lost.
+    async fn collect(self, outcome: &mut Outcome) {
+        let ran = matches!(outcome.ending, Some(Ending::Exited(_) | Ending::Signaled(_)));
+        if !ran
+            || matches!(outcome.stopped(), StopCause::Down | StopCause::Lease | StopCause::Drain)
+        {
+            return;
+        }
+        let mut is_logged = false;
+        let (artifacts, fault) = loop {
+            match self.clone().run(Directories::collect).await {
+                Ok(Collected { artifacts: None, .. }) => return,
+                Ok(Collected { artifacts, missing, left_out }) => {
+                    let kept = if left_out.is_empty() { "" } else { " that can be kept" };
+                    outcome.results.get_or_insert_default().left_out = left_out;
+                    break (
+                        artifacts,
+                        missing.map(|path| format!("it has left no `{path}`{kept}")),
+                    );
+                }
+                Err(Error::Missing) => {
+                    return outcome.ending = Some(Ending::Gone(Default::default()));
+                }
+                Err(Error::Unavailable(error)) if !std::mem::replace(&mut is_logged, true) => {
+                    tracing::warn!(error, attempt = %self.attempt, "artifacts could not be stored yet");
+                }
+                Err(Error::Unavailable(_)) => {}
+                Err(error) => break (None, Some(format!("its artifacts cannot be kept: {error}"))),
+            }
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        };
+        let results = outcome.results.get_or_insert_default();
+        results.artifacts = artifacts.map(|artifacts| Box::new(artifacts.into()));
+        results.fault = fault
+            .filter(|_| results.fault.is_empty())
+            .unwrap_or(std::mem::take(&mut results.fault));
+    }
+}
+
+impl Staging {
+    pub fn open(files: Arc<Files>, images: Arc<Images>, data_dir: &Path, node: NodeId) -> Staging {
+        let directories = Arc::new(Directories::new(files, data_dir, node));
+        Staging {
+            attempts: directories
+                .list()
+                .into_iter()
+                .map(|attempt| (attempt, Arc::default()))
+                .collect(),
+            directories,
+            images,
+            former: Vec::new(),
+            collecting: BTreeSet::new(),
+            work: JoinSet::new(),
+            starts: Arc::new(Semaphore::new(AT_ONCE_MAX)),
+            ends: Arc::new(Semaphore::new(AT_ONCE_MAX)),
+        }
+    }
+
+    fn turn(&self, attempt: Attempt, slots: &Arc<Semaphore>) -> Option<Turn> {
+        let lock = self.attempts.get(&attempt)?.clone();
+        Some(Turn { attempt, directories: self.directories.clone(), lock, slots: slots.clone() })
+    }
+
+    /// Starts anew with a supervisor that holds these attempts, and completes the ends of its
+    /// predecessor.
+    pub(super) async fn connected(
+        &mut self,
+        held: BTreeSet<Attempt>,
+        recovered: &mut [AttemptEnd],
+    ) {
+        (self.work, self.collecting) = (JoinSet::new(), BTreeSet::new());
+        for AttemptEnd { attempt, outcome } in recovered {
+            let turn = attempt.and_then(|attempt| self.turn(attempt.into(), &self.ends));
+            if let Some((turn, outcome)) = turn.zip(outcome.as_mut()) {
+                turn.collect(outcome).await;
+            }
+        }
+        self.former =
+            self.attempts.keys().filter(|attempt| !held.contains(attempt)).copied().collect();
+    }
+
+    /// The node is registered, so the cluster knows what became of the former attempts.
+    pub(super) fn registered(&mut self) {
+        std::mem::take(&mut self.former).into_iter().for_each(|attempt| self.forget(attempt));
+    }
+
+    /// Provides what the supervisor asks for.
+    pub(super) fn stage(&mut self, mut stage: Stage) {
+        let Some(attempt) = stage.attempt else { return };
+        if stage.files.is_some() {
+            self.attempts.entry(attempt.into()).or_default();
+        }
+        let (turn, images) = (self.turn(attempt.into(), &self.starts), self.images.clone());
+        let container = stage.container.take().filter(|container| !container.image.is_empty());
+        let wanted = container.map(|container| Wanted {
+            task: (attempt.run, attempt.task),
+            container: (*container).into(),
+            login: stage
+                .registry_secret
+                .take()
+                .and_then(|secret| String::from_utf8(secret.value).ok()),
+        });
+        self.work.spawn(async move {
+            let mut staged = Staged { attempt: Some(attempt), ..Staged::default() };
+            // The directory comes first: the attempt may be canceled and forgotten during a long pull.
+            if let Some(turn) = turn {
+                match turn.run(move |directories, attempt| directories.make(attempt, &stage)).await
+                {
+                    Ok(dir) => staged.dir = dir.display().to_string(),
+                    Err(error) => {
+                        staged.is_transient = !matches!(error, Error::Invalid(_) | Error::Missing);
+                        staged.fault = format!("its files cannot be provided: {error}");
+                    }
+                }
+            }
+            if let Some(wanted) = wanted.filter(|_| staged.fault.is_empty()) {
+                let image = wanted.container.image.clone();
+                match images.provide(wanted).await {
+                    Ok(Provided { socket, traits, image_id }) => {
+                        (staged.engine, staged.traits, staged.image_id) =
+                            (socket, Some(traits), image_id);
+                    }
+                    Err(error) => {
+                        staged.is_transient = matches!(error, PullError::Transient(_));
+                        staged.fault = format!("cannot get the image `{image}`: {error}");
+                    }
+                }
+            }
+            Done::Staged(staged)
+        });
+    }
+
+    /// Returns the end, unless its attempt has a directory to be searched first.
+    pub(super) fn ended(&mut self, mut ended: Ended) -> Option<Ended> {
+        let turn = ended.attempt.and_then(|attempt| self.turn(attempt.into(), &self.ends));
+        let Some(turn) = turn else { return Some(ended) };
+        self.collecting.insert(turn.attempt);
+        self.work.spawn(async move {
+            if let Some(outcome) = &mut ended.outcome {
+                turn.collect(outcome).await;
+            }
+            Done::Collected(ended)
+        });
+        None
+    }
+
+    /// How many attempts have ended, and wait for their artifacts to be stored.
+    pub(super) fn collecting(&self) -> usize {
+        self.collecting.len()
+    }
+
+    /// Waits until something is done. It may be cancelled.
+    pub(super) async fn next(&mut self) -> Done {
+        let done = match self.work.join_next().await {
+            Some(done) => done.expect("the work on directories neither panics nor is aborted"),
+            None => std::future::pending().await,
+        };
+        if let Done::Collected(Ended { attempt: Some(attempt), .. }) = &done {
+            self.collecting.remove(&(*attempt).into());
+        }
+        done
+    }
+
+    /// Removes the directory of an attempt whose end is committed.
+    pub(super) fn forget(&mut self, attempt: Attempt) {
+        let Some(turn) = self.turn(attempt, &self.ends) else { return };
+        self.attempts.remove(&attempt);
+        tokio::spawn(turn.run(|directories, attempt| {
+            directories.remove(attempt);
+            Ok(())
+        }));
+    }
+}

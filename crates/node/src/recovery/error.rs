@@ -1,0 +1,80 @@
+//! Why a data directory was not restored or recovered.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use node_base::error::StartError;
+use node_cluster::snapshot::Fault;
+
+/// Why a data directory was not restored or recovered.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The directory cannot be used, or a node holds it.
+    #[error(transparent)]
+    DataDir(#[from] StartError),
+    /// The directory has a journal.
+    #[error(
+        "the data directory `{}` has a journal already\nhint: name another directory, or set that journal aside with `--replace`",
+        .0.display()
+    )]
+    HasJournal(PathBuf),
+    /// The directory has no journal.
+    #[error("the data directory `{}` has no journal to recover\nhint: `windlass cluster snapshot restore` makes one from a snapshot", .0.display())]
+    NoJournal(PathBuf),
+    /// The directory belongs to another cluster than the snapshot.
+    #[error(
+        "the data directory `{}` belongs to cluster {there}, and the snapshot is of cluster {snapshot}\nhint: restore it into an empty directory",
+        path.display()
+    )]
+    OtherCluster {
+        /// The directory.
+        path: PathBuf,
+        /// The directory's cluster.
+        there: uuid::Uuid,
+        /// The snapshot's cluster.
+        snapshot: uuid::Uuid,
+    },
+    /// The journal is empty.
+    #[error("the journal in `{}` names no cluster: nothing was ever acknowledged from it\nhint: start anew in an empty directory, or restore a snapshot", .0.display())]
+    NoCluster(PathBuf),
+    /// The snapshot cannot be used.
+    #[error(transparent)]
+    Snapshot(#[from] Fault),
+    /// No incarnation is left.
+    #[error(
+        "this cluster has used all of its 65535 incarnations\nhint: start a new cluster in an empty directory"
+    )]
+    UsedUp,
+    /// The requested incarnation is not higher than all known ones.
+    #[error(
+        "incarnation {asked} may have been used before\nhint: leave `--incarnation` out, or name one above {known}"
+    )]
+    Incarnation {
+        /// The requested incarnation.
+        asked: u16,
+        /// The highest known one.
+        known: u16,
+    },
+    /// The journal cannot be opened or written.
+    #[error("cannot use the journal")]
+    Journal(#[from] journal::OpenError),
+    /// The journal has ended, or one of its entries cannot be applied.
+    #[error("cannot bring the journal up to date: {0}")]
+    Unusable(String),
+    /// An I/O error.
+    #[error("cannot {what} `{}`", path.display())]
+    Io {
+        /// The operation that failed.
+        what: &'static str,
+        /// The file.
+        path: PathBuf,
+        /// The error.
+        source: io::Error,
+    },
+}
+
+/// Turns an I/O error into one that names the operation and the file.
+pub(super) fn failed(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
+    let path = path.to_owned();
+    move |source| Error::Io { what, path, source }
+}

@@ -1,0 +1,202 @@
+//! Restores a cluster: creates a data directory whose journal starts with a snapshot of the
+//! cluster.
+//!
+//! ```text
+//! read the snapshot ─> record the restore ─> make the journal in `restoring` ─> commit `Recover`
+//!   ─> set existing data aside ─> move the journal into place ─> remove the record
+//! ```
+//!
+//! If it is interrupted at any step, no node starts on the directory, and the restore has to be
+//! repeated. It then leads to another incarnation.
+
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use history::{Fact, History, Settings};
+use journal::raft;
+use machine::State;
+use model::{ClusterId, NodeId};
+
+use super::error::{Error, failed};
+use super::import::import;
+use super::notes::{Incarnations, Pending, check_finished, sync};
+use super::single_voter::SingleVoterJournal;
+use super::steps::{RequestedBy, StepHook, commit_recovery, set_aside};
+use node_base::data_dir::{DataDir, Identity};
+use node_cluster::snapshot;
+use node_cluster::snapshot::{SnapshotContents, SnapshotSummary};
+use node_worker::executor;
+
+/// The directory in which the journal is prepared.
+const RESTORING: &str = "restoring";
+/// The directories with data about runs.
+const RUN_DIRS: [&str; 3] = ["journal", "history", "output"];
+/// The distance between the journal's index and that of the snapshot. It is so large that an index
+/// which was assigned after the snapshot is never assigned again.
+const INDEX_GAP: u64 = 1_000_000_000;
+
+/// Options of a restore.
+#[derive(Clone, Debug)]
+pub struct Restore {
+    /// The snapshot file.
+    pub file: PathBuf,
+    /// The data directory to create.
+    pub data_dir: PathBuf,
+    /// Set an existing journal aside.
+    pub replace: bool,
+    /// The incarnation to use, if the next one after those in the directory and the snapshot is not
+    /// high enough.
+    pub incarnation: Option<u16>,
+    /// Who requested the restore.
+    pub by: RequestedBy,
+}
+
+/// The result of a restore.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Restored {
+    /// The content of the snapshot.
+    pub snapshot: SnapshotSummary,
+    /// The cluster.
+    pub cluster: ClusterId,
+    /// The node.
+    pub node: NodeId,
+    /// The new incarnation.
+    pub incarnation: u16,
+    /// Run ids up to this one may have been assigned.
+    pub last_run: u64,
+    /// Where the former data is, if there was any.
+    pub aside: Option<PathBuf>,
+    /// There is a key for the secrets of jobs. It may belong to another cluster.
+    pub has_secrets_key: bool,
+}
+
+/// Restores a snapshot into a data directory, for a node that continues alone. No node may hold the
+/// directory.
+pub async fn restore(restore: Restore) -> Result<Restored, Error> {
+    restore_in(restore, &|_| Ok(())).await
+}
+
+pub(super) async fn restore_in(restore: Restore, before: StepHook<'_>) -> Result<Restored, Error> {
+    let Restore { file, data_dir, replace, incarnation, by } = restore;
+    // This comes first, so that a damaged snapshot changes nothing.
+    let source = file.clone();
+    let checked = blocking(move || Ok(snapshot::check(open(&source)?)?)).await?;
+    let has_journal = data_dir.join("journal").exists();
+    let data_dir = DataDir::open(&data_dir)?;
+    let dir = data_dir.path.clone();
+    match Pending::read(&dir)? {
+        Some(Pending::Restore) => {}
+        Some(Pending::Recover { .. }) if !replace => check_finished(&dir)?,
+        _ if has_journal && !replace => return Err(Error::HasJournal(dir)),
+        _ => {}
+    }
+    before("be a node")?;
+    let identity = data_dir.identity_or_create(checked.head.cluster_id)?;
+    if identity.cluster_id != checked.head.cluster_id {
+        let (there, snapshot) = (identity.cluster_id, checked.head.cluster_id);
+        return Err(Error::OtherCluster { path: dir, there, snapshot });
+    }
+    before("begin the incarnation")?;
+    let incarnation = Incarnations::begin(&dir, checked.head.incarnation, incarnation)?;
+    before("note it")?;
+    Pending::Restore.write(&dir)?;
+    before("end the supervisor")?;
+    executor::stop_former_supervisor(&dir).await?;
+
+    before("take the files in")?;
+    let (into, source) = (dir.clone(), file);
+    let whole = blocking(move || import(open(&source)?, &into)).await?;
+    let SnapshotContents { checked: snapshot, state, ended, history } = whole;
+    before("make the journal")?;
+    let facts = query::snapshot::facts(&state, ended, history);
+    let (last_run, upto) = make_journal(&dir, &identity, incarnation, state, &by).await?;
+    before("make the history")?;
+    let history = dir.join(RESTORING).join("history");
+    blocking(move || make_history(&history, upto, facts)).await?;
+    before("set the old aside")?;
+    let aside = set_aside(&dir, incarnation, &RUN_DIRS)?;
+    before("move the journal")?;
+    // The journal is moved last, so that everything else is in place when it exists.
+    for name in ["history", "journal"] {
+        let made = dir.join(RESTORING).join(name);
+        fs::rename(&made, dir.join(name)).map_err(failed("move", &made))?;
+    }
+    sync(&dir)?;
+    before("tidy up")?;
+    let restoring = dir.join(RESTORING);
+    fs::remove_dir_all(&restoring).map_err(failed("remove", &restoring))?;
+    before("strike the note")?;
+    Pending::clear(&dir)?;
+    Ok(Restored {
+        cluster: identity.cluster(),
+        node: identity.node(),
+        incarnation,
+        last_run,
+        aside,
+        has_secrets_key: dir.join("secrets.key").exists(),
+        snapshot,
+    })
+}
+
+/// Creates a history with the facts of the snapshot, which covers all journal entries up to `upto`.
+fn make_history(dir: &Path, upto: u64, facts: Vec<Fact>) -> Result<(), Error> {
+    let unusable = |error: &dyn std::error::Error| Error::Unusable(error.to_string());
+    let history = History::open(dir, Settings::default()).map_err(|error| unusable(&error))?;
+    history.add([(1, Vec::new()), (upto, facts)]);
+    history.flush().map_err(|error| unusable(&error))
+}
+
+/// Creates the journal. Returns the highest run id that may have been assigned, and the index of
+/// the snapshot in the journal.
+async fn make_journal(
+    dir: &Path,
+    identity: &Identity,
+    incarnation: u16,
+    state: State,
+    by: &RequestedBy,
+) -> Result<(u64, u64), Error> {
+    let restoring = dir.join(RESTORING);
+    match fs::remove_dir_all(&restoring) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            return Err(failed("remove", &restoring)(error));
+        }
+        _ => {}
+    }
+    fs::create_dir(&restoring).map_err(failed("create", &restoring))?;
+    let config = raft::Config {
+        dir: restoring.join("journal"),
+        node: identity.journal_node(),
+        ..raft::Config::default()
+    };
+    // Of other restores of the same snapshot only their incarnations are known.
+    let gaps = (state.applied() / INDEX_GAP + 2).max(2 * u64::from(incarnation.saturating_sub(1)));
+    let upto = gaps * INDEX_GAP;
+    // The term has to be higher than any that another node may remember.
+    let term = u64::from(incarnation) << 32;
+    let made = config.clone();
+    blocking(move || {
+        let content: journal::Snapshot = Box::new(move |out| {
+            machine::snapshot::encode(&state).try_for_each(|piece| out.write_all(&piece))
+        });
+        Ok(raft::restore(&made, upto, term, content)?)
+    })
+    .await?;
+    let mut journal = SingleVoterJournal::open(config).await?;
+    let committed = commit_recovery(&mut journal, "restore", incarnation, by).await;
+    let last_run = journal.state.last_run().0;
+    journal.close().await;
+    committed.map(|()| (last_run, upto))
+}
+
+fn open(file: &Path) -> Result<io::BufReader<File>, Error> {
+    let opened = File::open(file).map_err(failed("open", file))?;
+    Ok(io::BufReader::with_capacity(1 << 20, opened))
+}
+
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, Error> + Send + 'static,
+) -> Result<T, Error> {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.map_err(|error| Error::Unusable(error.to_string()))?
+}

@@ -1,0 +1,154 @@
+//! The output of a node as a whole: the entry point for everything that reads or removes some of it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use model::{Attempt, Outcome, OutputRef};
+use proto::supervisor::Extent;
+
+use super::blocks::BlockCache;
+use super::ends::{self, FoundEnd};
+use super::error::{ReadError, SaveError};
+use super::file_groups::{self, FileGroup};
+use super::reader::AttemptReader;
+use super::sweep::{self, Limits, SweepResult, SweepState};
+use super::tail::{self, Tail};
+use super::{lost, missing_end, recover};
+use crate::space::{DiskSpace, SpaceShortage};
+
+/// What was found of the attempts of a killed supervisor.
+#[derive(Debug, Default)]
+pub struct Recovered {
+    /// The outcomes of attempts whose ends were written.
+    pub ends: BTreeMap<Attempt, Outcome>,
+    /// The extents of the others, if they have any output.
+    pub lost: BTreeMap<Attempt, Vec<Extent>>,
+    /// The first error while storing the lists of [`Recovered::lost`].
+    pub save_error: Option<SaveError>,
+}
+
+/// The output of a node. Cheap to clone; clones share a small cache.
+#[derive(Clone)]
+pub struct Store {
+    blocks: Arc<BlockCache>,
+    /// Locked while files are removed.
+    sweep_state: Arc<Mutex<SweepState>>,
+}
+
+impl Store {
+    /// The store in this directory, which need not exist yet.
+    pub fn open(dir: impl Into<PathBuf>) -> Store {
+        Store { blocks: Arc::new(BlockCache::new(dir.into())), sweep_state: Arc::default() }
+    }
+
+    /// The extents of an ended attempt, from its end frame. If that frame could not be written, the
+    /// segments are searched.
+    pub fn ended(&self, at: OutputRef) -> Result<Vec<Extent>, ReadError> {
+        recover::end_at(self.blocks.dir(), at)
+    }
+
+    /// Searches for the extents of an attempt of which only the time of its end is known, in Unix
+    /// microseconds.
+    pub fn search_extents(&self, attempt: Attempt, ended_us: u64) -> Vec<Extent> {
+        missing_end::search_by_time(self.blocks.dir(), attempt, ended_us)
+    }
+
+    /// Reads an attempt's output from its beginning, given all its extents. For a live attempt,
+    /// [`AttemptReader::extend`] adds more.
+    pub fn read(&self, attempt: Attempt, extents: &[Extent]) -> AttemptReader {
+        AttemptReader::new(Arc::clone(&self.blocks), attempt, extents)
+    }
+
+    /// Searches the last segments of a killed supervisor for the ends of these attempts. Reads at
+    /// most 4 segments, and changes nothing.
+    pub fn recover(&self, wanted: &BTreeSet<Attempt>) -> BTreeMap<Attempt, Outcome> {
+        recover::search(self.blocks.dir(), wanted).ends
+    }
+
+    /// As [`Store::recover`], and stores the extents of all attempts without an end for
+    /// [`Store::lost`]: those found in the same segments, their own files, and those in `told`,
+    /// which the supervisor had reported. Nothing may write output of these attempts any more.
+    pub fn take_over(
+        &self,
+        wanted: &BTreeSet<Attempt>,
+        mut told: BTreeMap<Attempt, Vec<Extent>>,
+    ) -> Recovered {
+        let dir = self.blocks.dir();
+        let mut found = recover::search(dir, wanted);
+        let mut remains = Recovered { ends: found.ends, ..Recovered::default() };
+        for attempt in wanted.iter().filter(|attempt| !remains.ends.contains_key(attempt)) {
+            let mut shared = told.remove(attempt).unwrap_or_default();
+            shared.extend(found.output.entry(*attempt).or_default().take());
+            let extents = lost::all(dir, *attempt, shared);
+            if extents.is_empty() {
+                continue;
+            }
+            if let Err(error) = lost::save(dir, *attempt, &extents) {
+                remains.save_error.get_or_insert(error);
+            }
+            remains.lost.insert(*attempt, extents);
+        }
+        remains
+    }
+
+    /// The extents of an attempt whose supervisor was killed; `None` if no output was found.
+    pub fn lost(&self, attempt: Attempt) -> Result<Option<Vec<Extent>>, ReadError> {
+        lost::load(self.blocks.dir(), attempt)
+    }
+
+    /// The last bytes of an ended attempt's output, at most `bytes_max`.
+    pub fn tail(
+        &self,
+        attempt: Attempt,
+        at: OutputRef,
+        bytes_max: usize,
+    ) -> Result<Tail, ReadError> {
+        tail::read(&self.blocks, attempt, &self.ended(at)?, bytes_max)
+    }
+
+    /// At most `limit` attempts that have ended with output, from `next` on, which is moved past them.
+    pub fn ends(&self, next: &mut OutputRef, limit: usize) -> Vec<FoundEnd> {
+        ends::list(self.blocks.dir(), next, limit)
+    }
+
+    /// All files in the groups that are kept or removed together, the oldest first.
+    pub fn file_groups(&self) -> io::Result<Vec<FileGroup>> {
+        file_groups::file_groups(self.blocks.dir())
+    }
+
+    /// Removes output beyond the limits, the oldest first, at most 64 files per call. If the disk
+    /// is short on space, old output is also removed as new output arrives.
+    ///
+    /// `live` must return true for every attempt that a supervisor may hold, or whose end is not
+    /// stored elsewhere: files with their output or end are kept. Do not call this before a
+    /// supervisor has reported which attempts it holds.
+    pub fn sweep(
+        &self,
+        limits: &Limits,
+        live: &dyn Fn(Attempt) -> bool,
+    ) -> io::Result<SweepResult> {
+        let shortage =
+            DiskSpace::of(self.blocks.dir()).map(|space| space.shortage()).unwrap_or_default();
+        self.sweep_for(limits, shortage, live)
+    }
+
+    /// As [`Store::sweep`], for a given shortage of disk space.
+    pub(crate) fn sweep_for(
+        &self,
+        limits: &Limits,
+        shortage: SpaceShortage,
+        live: &dyn Fn(Attempt) -> bool,
+    ) -> io::Result<SweepResult> {
+        let mut state = self.sweep_state.lock().unwrap_or_else(PoisonError::into_inner);
+        sweep::sweep(self.blocks.dir(), &mut state, limits, shortage, live)
+    }
+
+    /// Removes the files that belong only to purged attempts, at most 64 per call. A segment goes
+    /// when all attempts in it are purged.
+    pub fn purge(&self, purged: &dyn Fn(Attempt) -> bool) -> io::Result<SweepResult> {
+        let mut state = self.sweep_state.lock().unwrap_or_else(PoisonError::into_inner);
+        sweep::purge(self.blocks.dir(), &mut state, purged)
+    }
+}

@@ -1,0 +1,228 @@
+//! The queue between the event loop and the writer thread: bounded in bytes, and emptied all at
+//! once.
+//!
+//! It is the only state that the two threads share. Its lock is held for copying or swapping, never
+//! during file operations, so neither side waits longer than the other takes to copy.
+
+use std::collections::HashMap;
+use std::io;
+use std::os::fd::OwnedFd;
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use model::{Attempt, Outcome};
+use proto::supervisor::Extent;
+use rustix::event::{EventfdFlags, eventfd};
+
+use crate::stream::Stream;
+
+/// Added to the size of each item, so that many tiny writes are bounded too.
+const ITEM_COST: usize = size_of::<Item>();
+/// Buffers that have grown beyond this are shrunk after their batch.
+const KEEP_BYTES: usize = 1 << 20;
+
+/// Something that the disk has taken.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Written {
+    /// More output of an attempt, in these extents.
+    Output {
+        /// The attempt.
+        attempt: Attempt,
+        /// Complete frames, possibly with frames of other attempts between them.
+        extents: Vec<Extent>,
+    },
+    /// The end of an attempt, after all of its output.
+    Ended {
+        /// The attempt.
+        attempt: Attempt,
+        /// As given to [`Writer::end`](super::Writer::end), with the counters for its output filled in.
+        outcome: Outcome,
+    },
+}
+
+/// A call of the event loop.
+pub(super) enum Item {
+    /// Bytes in the batch's buffer.
+    Bytes { attempt: Attempt, stream: Stream, time_us: u64, start: usize, length: usize },
+    /// Bytes that did not fit.
+    Dropped { attempt: Attempt, time_us: u64, bytes: u64 },
+    /// The end of an attempt.
+    End { attempt: Attempt, outcome: Box<Outcome> },
+}
+
+impl Item {
+    pub(super) fn attempt(&self) -> Attempt {
+        match self {
+            Item::Bytes { attempt, .. }
+            | Item::Dropped { attempt, .. }
+            | Item::End { attempt, .. } => *attempt,
+        }
+    }
+}
+
+/// Everything that was queued while the last batch was written.
+#[derive(Default)]
+pub(super) struct Batch {
+    pub(super) items: Vec<Item>,
+    pub(super) bytes: Vec<u8>,
+    /// What it counts against the limit.
+    cost: usize,
+}
+
+#[derive(Default)]
+struct State {
+    batch: Batch,
+    /// An empty batch, kept for its memory.
+    spare: Batch,
+    /// The cost of everything queued or being written.
+    cost: usize,
+    /// For each attempt, the index of the item that counts its dropped bytes, as long as no later
+    /// item of the attempt follows.
+    dropping: HashMap<Attempt, usize>,
+    written: Vec<Written>,
+    /// The writer thread sleeps, and has to be woken for new items.
+    idle: bool,
+    closing: bool,
+    finished: bool,
+}
+
+impl State {
+    fn add(&mut self, item: Item, cost: usize) {
+        self.batch.items.push(item);
+        self.batch.cost += cost;
+        self.cost += cost;
+    }
+}
+
+pub(super) struct Queue {
+    state: Mutex<State>,
+    work: Condvar,
+    end: Condvar,
+    /// Readable when [`Queue::written`] has something to return.
+    pub(super) signal: OwnedFd,
+    cost_max: usize,
+}
+
+impl Queue {
+    pub(super) fn new(cost_max: usize) -> io::Result<Queue> {
+        let signal = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
+        let (work, end) = (Condvar::new(), Condvar::new());
+        Ok(Queue { state: Mutex::default(), work, end, signal, cost_max })
+    }
+
+    /// Copies the bytes, or counts them as dropped if they do not fit.
+    pub(super) fn append(&self, attempt: Attempt, stream: Stream, time_us: u64, bytes: &[u8]) {
+        let mut guard = self.lock();
+        let state = &mut *guard;
+        let (length, cost) = (bytes.len(), bytes.len() + ITEM_COST);
+        if state.cost + cost <= self.cost_max {
+            state.dropping.remove(&attempt);
+            let start = state.batch.bytes.len();
+            state.batch.bytes.extend_from_slice(bytes);
+            self.push(guard, Item::Bytes { attempt, stream, time_us, start, length }, cost);
+        } else if stream != Stream::Mark {
+            let at = state.dropping.get(&attempt).and_then(|at| state.batch.items.get_mut(*at));
+            match at {
+                Some(Item::Dropped { bytes, .. }) => *bytes += length as u64,
+                _ => {
+                    state.dropping.insert(attempt, state.batch.items.len());
+                    let bytes = length as u64;
+                    self.push(guard, Item::Dropped { attempt, time_us, bytes }, ITEM_COST);
+                }
+            }
+        }
+    }
+
+    /// Adds an end. Ends need no limit here, because the number of live attempts bounds them. A
+    /// quiet one does not wake the writer thread.
+    pub(super) fn end(&self, attempt: Attempt, outcome: Outcome, quiet: bool) {
+        let item = Item::End { attempt, outcome: Box::new(outcome) };
+        if quiet {
+            self.lock().add(item, ITEM_COST);
+        } else {
+            self.push(self.lock(), item, ITEM_COST);
+        }
+    }
+
+    fn push(&self, mut state: MutexGuard<'_, State>, item: Item, cost: usize) {
+        state.add(item, cost);
+        self.wake(state);
+    }
+
+    /// Wakes the writer thread, if it sleeps.
+    pub(super) fn flush_ends(&self) {
+        self.wake(self.lock());
+    }
+
+    fn wake(&self, mut state: MutexGuard<'_, State>) {
+        let wake = std::mem::take(&mut state.idle);
+        drop(state);
+        if wake {
+            self.work.notify_one();
+        }
+    }
+
+    /// Waits for items; `None` once the queue is closed and empty.
+    pub(super) fn take(&self) -> Option<Batch> {
+        let mut state = self.lock();
+        while state.batch.items.is_empty() {
+            if state.closing {
+                return None;
+            }
+            state.idle = true;
+            state = self.work.wait(state).unwrap_or_else(PoisonError::into_inner);
+        }
+        state.idle = false;
+        state.dropping.clear();
+        let spare = std::mem::take(&mut state.spare);
+        Some(std::mem::replace(&mut state.batch, spare))
+    }
+
+    /// Returns a batch for reuse, and publishes what was written.
+    pub(super) fn done(&self, mut batch: Batch, written: Vec<Written>) {
+        let cost = std::mem::take(&mut batch.cost);
+        batch.items.clear();
+        batch.bytes.clear();
+        batch.items.shrink_to(KEEP_BYTES / ITEM_COST);
+        batch.bytes.shrink_to(KEEP_BYTES);
+        let mut state = self.lock();
+        state.cost -= cost;
+        state.spare = batch;
+        let signal = state.written.is_empty() && !written.is_empty();
+        state.written.extend(written);
+        drop(state);
+        if signal {
+            // This fails only when the counter is full, and then it is readable anyway.
+            let _ = rustix::io::write(&self.signal, &1u64.to_ne_bytes());
+        }
+    }
+
+    /// What was written since the last call.
+    pub(super) fn written(&self) -> Vec<Written> {
+        // Cleared before the list is taken, so that later additions signal again.
+        let _ = rustix::io::read(&self.signal, &mut [0u8; 8]);
+        std::mem::take(&mut self.lock().written)
+    }
+
+    /// Records that the writer thread has left its loop.
+    pub(super) fn finish(&self) {
+        self.lock().finished = true;
+        self.end.notify_all();
+    }
+
+    /// Lets the writer thread finish; returns whether it did so in time.
+    pub(super) fn close(&self, wait: Duration) -> bool {
+        let mut state = self.lock();
+        state.closing = true;
+        self.work.notify_one();
+        let (state, _) = (self.end)
+            .wait_timeout_while(state, wait, |state| !state.finished)
+            .unwrap_or_else(PoisonError::into_inner);
+        state.finished
+    }
+
+    /// A panic while the lock was held leaves nothing here in a harmful state.
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
