@@ -1,5 +1,7 @@
 //! Programs that the tests need, installed from Debian packages if they are missing.
 
+use std::fs;
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, bail};
@@ -41,6 +43,18 @@ pub(super) fn install(package: &str) -> Result<()> {
     apt.args(["install", "--yes", "--quiet", "--no-install-recommends", package])
         .env("DEBIAN_FRONTEND", "noninteractive");
     run(&mut apt).with_context(|| format!("installing the Debian package `{package}`"))
+}
+
+/// Unpacks packages into a new directory without installing them. It appears only when it is complete.
+pub(super) fn unpack(packages: &[&str], dir: &Path) -> Result<()> {
+    let unpacked = dir.with_extension("new");
+    fs::create_dir_all(&unpacked).with_context(|| format!("making `{}`", unpacked.display()))?;
+    let script =
+        r#"apt-get download --quiet "$1" && dpkg-deb --extract "$1"_*.deb . && rm ./*.deb"#;
+    for package in packages {
+        run(Command::new("sh").args(["-c", script, "sh", package]).current_dir(&unpacked))?;
+    }
+    fs::rename(&unpacked, dir).with_context(|| format!("making `{}`", dir.display()))
 }
 
 /// Runs a command to its end and fails unless it succeeds.

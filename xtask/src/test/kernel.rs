@@ -2,7 +2,6 @@
 //!
 //! Debian's package is unpacked below the target directory, and never installed.
 
-use std::fs;
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
@@ -15,8 +14,7 @@ const LATEST: &str = "linux-image-cloud-amd64";
 
 /// Fetches the kernel, unless it is there.
 pub(super) fn fetch() -> Result<()> {
-    let target = workspace::target_directory()?;
-    let (kernel, unpacked) = (target.join("kernel"), target.join("kernel.new"));
+    let kernel = workspace::target_directory()?.join("kernel");
     if kernel.exists() || !cfg!(target_arch = "x86_64") {
         return Ok(());
     }
@@ -27,9 +25,5 @@ pub(super) fn fetch() -> Result<()> {
     let depends = String::from_utf8_lossy(&depends.stdout);
     let package = depends.lines().find_map(|line| line.trim().strip_prefix("Depends: "));
     let package = package.with_context(|| format!("apt does not know `{LATEST}`"))?;
-    fs::create_dir_all(&unpacked).with_context(|| format!("making `{}`", unpacked.display()))?;
-    let script =
-        r#"apt-get download --quiet "$1" && dpkg-deb --extract "$1"_*.deb . && rm ./*.deb"#;
-    debian::run(Command::new("sh").args(["-c", script, "sh", package]).current_dir(&unpacked))?;
-    fs::rename(&unpacked, &kernel).with_context(|| format!("making `{}`", kernel.display()))
+    debian::unpack(&[package], &kernel)
 }

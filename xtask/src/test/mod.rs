@@ -4,6 +4,7 @@
 //! target directory if possible.
 
 pub(crate) mod debian;
+mod etcd;
 mod kernel;
 mod lanes;
 mod npm;
@@ -86,6 +87,7 @@ fn install() {
         ("programs", debian::install_missing()),
         ("npm", npm::install()),
         ("kernel", kernel::fetch()),
+        ("etcd", etcd::fetch()),
     ] {
         if let Err(error) = done {
             eprintln!("warning: what the tests need is not all there, {what}: {error:#}");
