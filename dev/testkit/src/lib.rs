@@ -2,6 +2,7 @@
 //!
 //! - [`Daemon`] is the process of a node with its files. Every suite starts its nodes with it.
 //! - [`Home`] is a temporary directory in which commands run, and [`Node`] a single node in one.
+//! - [`etcd::Etcd`] is a cluster of real members of etcd.
 //! - [`until`] and [`find`] poll for a condition.
 //! - [`skip`] reports a test that cannot run on this machine.
 //!
@@ -13,6 +14,7 @@
 
 mod command;
 mod daemon;
+pub mod etcd;
 mod home;
 mod mount;
 mod node;
