@@ -28,6 +28,9 @@ pub(crate) fn status(
     let mut metadata = HashMap::new();
     match refused {
         Refused::TooOld { oldest } => _ = metadata.insert("oldest".to_owned(), oldest.to_string()),
+        Refused::NotFound(missing, _) => {
+            metadata.insert("missing".to_owned(), missing.name().to_owned());
+        }
         Refused::KeyUsed { run } => {
             metadata.insert("run".to_owned(), run.to_string());
             let what = "the idempotency key made it";
@@ -89,6 +92,8 @@ mod tests {
         let old = refusal::status(&Refused::TooOld { oldest: 7 });
         let info = old.get_error_details().error_info().unwrap().clone();
         assert_eq!((info.reason.as_str(), info.metadata["oldest"].as_str()), ("TOO_OLD", "7"));
+        let unknown = refusal::status(&Refused::no_such(model::Missing::Job, "nightly"));
+        assert_eq!(unknown.get_error_details().error_info().unwrap().metadata["missing"], "job");
         let retry_after = Duration::from_millis(1_200);
         let full = refusal::status(&Refused::Overloaded { why: "x".into(), retry_after });
         let retry = full.get_error_details().retry_info().unwrap().retry_delay;
@@ -106,7 +111,7 @@ mod tests {
             let message: usize = status.message().bytes().map(odd).sum();
             assert!(details + message < 16_000, "{count}: {details} + {message}");
         }
-        let long = refusal::status(&Refused::NotFound("ä".repeat(9_000)));
+        let long = refusal::status(&Refused::NotFound(model::Missing::Run, "ä".repeat(9_000)));
         assert!(long.details().len() * 4 / 3 + long.message().len() * 3 < 16_000);
     }
 }

@@ -1,7 +1,7 @@
 //! The calls for files and artifacts, and the gRPC service `windlass.v1.Files`.
 
 use files::Entry;
-use model::{Artifacts, Role};
+use model::{Artifacts, Missing, Role};
 use node_services::Refused;
 use node_services::query::ElementStatus;
 use proto::api::files_server::Files;
@@ -64,7 +64,7 @@ impl Service {
                         return Err(too_many("200,000 files"));
                     }
                     match self.handle.files().tree(artifacts.tree).await {
-                        Err(Refused::NotFound(_)) => listed.is_gone = true,
+                        Err(Refused::NotFound(..)) => listed.is_gone = true,
                         tree => listed.files = tree?.entries().filter_map(file).collect(),
                     }
                 }
@@ -85,9 +85,9 @@ impl Service {
     ) -> Result<Artifacts, Refused> {
         caller.require_role(Role::Viewer, "read artifacts")?;
         match &self.handle.runs().elements(id, &[], None, 2).await?.elements[..] {
-            [one] => last_artifacts(one)
-                .map(|(artifacts, _)| artifacts)
-                .ok_or_else(|| Refused::NotFound(format!("`{}` has left no artifacts", one.id))),
+            [one] => last_artifacts(one).map(|(artifacts, _)| artifacts).ok_or_else(|| {
+                Refused::NotFound(Missing::File, format!("`{}` has left no artifacts", one.id))
+            }),
             _ => Err(Refused::Invalid(format!(
                 "`{id}` is not a single element\nhint: select one, as in `main[3]`"
             ))),

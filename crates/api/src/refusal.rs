@@ -1,6 +1,7 @@
 //! Maps each refusal of a node to a gRPC and an HTTP status.
 
 use http::StatusCode;
+use model::{Missing, split_hint};
 use node_services::Refused;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
@@ -49,7 +50,7 @@ pub(crate) fn kind(refused: &Refused) -> Kind {
         Refused::Forbidden(_) => {
             (Code::PermissionDenied, Http::FORBIDDEN, "forbidden", "the token does not allow it")
         }
-        Refused::NotFound(_) => {
+        Refused::NotFound(..) => {
             (Code::NotFound, Http::NOT_FOUND, "not-found", "there is no such thing")
         }
         Refused::KeyUsed { .. } => (
@@ -98,7 +99,9 @@ pub(crate) fn kind(refused: &Refused) -> Kind {
 /// What to do about a refusal that does not say so itself.
 fn hint(refused: &Refused) -> Option<&'static str> {
     match refused {
-        Refused::NotFound(what) => Some(list_hint(what)),
+        Refused::NotFound(missing, what) => {
+            split_hint(what).1.is_none().then(|| list_hint(*missing))
+        }
         Refused::KeyUsed { .. } => Some("give this job a key of its own, or leave the key out"),
         Refused::TooOld { .. } => {
             Some("look at the state as it is now, then go on after the index it has")
@@ -109,17 +112,14 @@ fn hint(refused: &Refused) -> Option<&'static str> {
 }
 
 /// The command that lists what exists, if something was not found.
-fn list_hint(what: &str) -> &'static str {
-    let is_of = |kind: &str| what.starts_with(&format!("there is no {kind} "));
-    match () {
-        () if is_of("token") => "`windlass token ls` lists all tokens",
-        () if is_of("node") => "`windlass node ls` lists all nodes",
-        () if is_of("secret") => "`windlass secret ls` lists all secrets",
-        () if is_of("schedule") => "`windlass schedule ls` lists all schedules",
-        () if is_of("job") || what.starts_with("the job ") => {
-            "`windlass job ls` lists all registered jobs"
-        }
-        () => "`windlass ps --all` lists all runs",
+fn list_hint(missing: Missing) -> &'static str {
+    match missing {
+        Missing::Token => "`windlass token ls` lists all tokens",
+        Missing::Node => "`windlass node ls` lists all nodes",
+        Missing::Secret => "`windlass secret ls` lists all secrets",
+        Missing::Schedule => "`windlass schedule ls` lists all schedules",
+        Missing::Job | Missing::Version => "`windlass job ls` lists all registered jobs",
+        Missing::Run | Missing::Element | Missing::File => "`windlass ps --all` lists all runs",
     }
 }
 
@@ -200,11 +200,15 @@ mod tests {
     #[test]
     fn long_quotes_are_cut_off() {
         let long = || "ä".repeat(9_000);
-        for refused in [Refused::NotFound(long()), invalid(long())] {
+        for refused in [Refused::NotFound(Missing::Run, long()), invalid(long())] {
             let status = status(&refused);
             assert!(status.message().len() < MESSAGE_BYTES_MAX + 100);
         }
-        assert!(status(&Refused::NotFound("ä".repeat(9_000))).message().contains("\nhint: "));
+        assert!(
+            status(&Refused::NotFound(Missing::Run, "ä".repeat(9_000)))
+                .message()
+                .contains("\nhint: ")
+        );
     }
 
     #[test]

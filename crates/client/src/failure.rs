@@ -5,6 +5,7 @@
 use std::fmt;
 
 use model::job::Fault;
+use model::{Missing, split_hint};
 
 /// The exit codes of failures.
 pub mod exit {
@@ -27,12 +28,20 @@ pub struct Failure {
     pub hint: Option<String>,
     /// The fields that a node has refused. The message lists them too.
     pub faults: Vec<Fault>,
+    /// What a node has not found.
+    pub missing: Option<Missing>,
 }
 
 impl Failure {
     /// A failure with the code [`exit::FAILED`].
     pub fn new(message: impl Into<String>) -> Failure {
-        Failure { exit: exit::FAILED, message: message.into(), hint: None, faults: Vec::new() }
+        Failure {
+            exit: exit::FAILED,
+            message: message.into(),
+            hint: None,
+            faults: Vec::new(),
+            missing: None,
+        }
     }
 
     /// A failure with the code [`exit::USAGE`].
@@ -48,13 +57,12 @@ impl Failure {
     /// An error with its source, unless the message repeats that. The message may end with a line `hint: …`.
     pub fn from_error(error: &dyn std::error::Error) -> Failure {
         let text = error.to_string();
-        let (what, hint) = text.split_once("\nhint: ").unwrap_or((&text, ""));
+        let (what, hint) = split_hint(&text);
         let message = match error.source().map(chain) {
             Some(source) if !what.ends_with(&source) => format!("{what}: {source}"),
             _ => what.to_owned(),
         };
-        let failure = Failure::new(message);
-        if hint.is_empty() { failure } else { failure.hint(hint) }
+        Failure { hint: hint.map(str::to_owned), ..Failure::new(message) }
     }
 
     /// The message and the hint, without the word `error`.

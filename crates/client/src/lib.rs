@@ -18,9 +18,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::HeaderValue;
-use model::RunId;
 use model::job::Fault;
 use model::selector::{RunSelector, Selector};
+use model::{Missing, RunId};
 use proto::api::GetRunRequest;
 use proto::api::exec_client::ExecClient;
 use proto::api::files_client::FilesClient;
@@ -45,9 +45,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(3600);
 /// The largest response that is accepted.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
-
-/// Part of a node's error message for an index outside of the run; the run itself exists.
-const SELECTS_NOTHING: &str = "selects no element of run";
 
 /// The main service of a node.
 pub type Rpc = WindlassClient<AuthorizedChannel>;
@@ -196,15 +193,9 @@ impl Client {
                 self.addr
             ))
             .hint("it may have another version: see `windlass version`"),
-            Code::NotFound if status.message().contains(SELECTS_NOTHING) => {
-                let first_line = status.message().lines().next().unwrap_or_default();
-                let run = first_line.rsplit(' ').next().unwrap_or_default();
-                Failure::new(format!("cannot {what}: {first_line}")).hint(format!(
-                    "`windlass status {run}` shows its elements; a run without an array has no index"
-                ))
-            }
             _ => Failure {
                 faults: faults(status),
+                missing: missing(status),
                 ..Failure::new(format!("cannot {what}: {}", status.message()))
             },
         }
@@ -216,6 +207,11 @@ pub fn faults(status: &Status) -> Vec<Fault> {
     let violations = status.get_details_bad_request().map(|details| details.field_violations);
     let fault = |one: FieldViolation| Fault { field: one.field, problem: one.description };
     violations.into_iter().flatten().map(fault).collect()
+}
+
+/// What a node has not found, from the details of its status.
+fn missing(status: &Status) -> Option<Missing> {
+    Missing::named(status.get_details_error_info()?.metadata.get("missing")?)
 }
 
 /// Validates an id locally, since an invalid one is a usage error.

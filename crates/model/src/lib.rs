@@ -60,7 +60,7 @@ pub use lease::{
 pub use outcome::{Ending, NotStarted, Outcome, OutputRef, StopCause};
 pub use ranges::RangeSet;
 pub use rare::Rare;
-pub use refused::Refused;
+pub use refused::{Missing, Refused, split_hint};
 pub use resources::Resources;
 pub use results::{Artifacts, ItemList, Results};
 pub use role::Role;

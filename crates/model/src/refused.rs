@@ -20,8 +20,8 @@ pub enum Refused {
     #[error("{0}")]
     Invalid(String),
     /// The object does not exist.
-    #[error("{0}")]
-    NotFound(String),
+    #[error("{1}")]
+    NotFound(Missing, String),
     /// The caller lacks the permission.
     #[error("{0}")]
     Forbidden(String),
@@ -70,7 +70,59 @@ pub enum Refused {
     Failed(String),
 }
 
+/// The kind of object that was not found.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Missing {
+    /// A run, or one of its tasks.
+    Run,
+    /// An element of a run that exists.
+    Element,
+    /// A registered job.
+    Job,
+    /// A version of a job that exists.
+    Version,
+    /// A schedule of a job that exists.
+    Schedule,
+    /// A node.
+    Node,
+    /// A token.
+    Token,
+    /// A named secret.
+    Secret,
+    /// Uploaded files or artifacts.
+    File,
+}
+
+impl Missing {
+    const NAMES: [(Missing, &str); 9] = [
+        (Missing::Run, "run"),
+        (Missing::Element, "element"),
+        (Missing::Job, "job"),
+        (Missing::Version, "version"),
+        (Missing::Schedule, "schedule"),
+        (Missing::Node, "node"),
+        (Missing::Token, "token"),
+        (Missing::Secret, "secret"),
+        (Missing::File, "file"),
+    ];
+
+    /// The name in all interfaces.
+    pub fn name(self) -> &'static str {
+        Missing::NAMES.iter().find(|(kind, _)| *kind == self).expect("each kind has a name").1
+    }
+
+    /// The kind with this name.
+    pub fn named(name: &str) -> Option<Missing> {
+        Missing::NAMES.iter().find(|(_, known)| *known == name).map(|(kind, _)| *kind)
+    }
+}
+
 impl Refused {
+    /// There is no object of this kind with this name.
+    pub fn no_such(missing: Missing, name: impl std::fmt::Display) -> Refused {
+        Refused::NotFound(missing, format!("there is no {} `{name}`", missing.name()))
+    }
+
     /// `what` cannot be done to a run that has ended.
     pub fn has_ended(run: RunId, what: &str) -> Refused {
         Refused::Conflict(format!("cannot {what} run {run}: it has ended"))
@@ -85,4 +137,12 @@ impl Refused {
 fn list(faults: &[Fault]) -> String {
     let texts: Vec<String> = faults.iter().map(Fault::to_string).collect();
     texts.join("; ")
+}
+
+/// Splits a message into what has happened and, from a line `hint: …`, what to do about it.
+pub fn split_hint(message: &str) -> (&str, Option<&str>) {
+    match message.split_once("\nhint: ") {
+        Some((what, hint)) => (what, Some(hint)),
+        None => (message, None),
+    }
 }

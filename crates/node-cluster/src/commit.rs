@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use machine::{Answer, Refusal};
 use model::job::limits::{NAME_BYTES_MAX, REASON_BYTES_MAX};
-use model::{Cause, Refused};
+use model::{Cause, Missing, Refused};
 use proto::peer::{request, response};
 use proto::record::command::Kind;
 use proto::record::{self, Command};
@@ -239,12 +239,14 @@ fn refused(refusal: Refusal) -> Refused {
             Refused::Overloaded { why: refusal.to_string(), retry_after: RETRY_AFTER_KEYS_FULL }
         }
         Refusal::UnknownRun { .. } | Refusal::UnknownTask { .. } => {
-            Refused::NotFound(refusal.to_string())
+            Refused::NotFound(Missing::Run, refusal.to_string())
         }
-        Refusal::UnknownToken { .. }
-        | Refusal::UnknownJob { .. }
-        | Refusal::UnknownSchedule { .. }
-        | Refusal::UnknownSecret { .. } => Refused::NotFound(refusal.to_string()),
+        Refusal::UnknownToken { .. } => Refused::NotFound(Missing::Token, refusal.to_string()),
+        Refusal::UnknownJob { .. } => Refused::NotFound(Missing::Job, refusal.to_string()),
+        Refusal::UnknownSchedule { .. } => {
+            Refused::NotFound(Missing::Schedule, refusal.to_string())
+        }
+        Refusal::UnknownSecret { .. } => Refused::NotFound(Missing::Secret, refusal.to_string()),
         Refusal::OtherOwner { .. }
         | Refusal::OtherVersion { .. }
         | Refusal::AuthorRevoked { .. }
@@ -254,7 +256,7 @@ fn refused(refusal: Refusal) -> Refused {
         | Refusal::WaitsForParent
         | Refusal::Full { .. } => Refused::Conflict(refusal.to_string()),
         Refusal::TokenThere { .. } | Refusal::TokensFull => Refused::Invalid(refusal.to_string()),
-        Refusal::UnknownNode { node } => Refused::NotFound(format!("there is no node `{node}`")),
+        Refusal::UnknownNode { node } => Refused::no_such(Missing::Node, node),
         Refusal::NotRemovable { .. } => Refused::Conflict(refusal.to_string()),
         Refusal::JoinTokensFull
         | Refusal::UnknownJoinToken

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use journal::Progress;
 use machine::{Answer, AppliedJob};
-use model::{Refused, RunId};
+use model::{Missing, Refused, RunId};
 use proto::peer::committed::Simple;
 use proto::peer::refusal::Code;
 use proto::peer::{
@@ -128,7 +128,9 @@ pub(crate) fn refusal(refused: &Refused) -> Refusal {
         Refused::KeyUsed { run } => Refusal { run: run.0, ..simple(Code::KeyUsed) },
         Refused::Overloaded { why, retry_after } => later(Code::Overloaded, why, *retry_after),
         Refused::NoSpace { why, retry_after } => later(Code::NoSpace, why, *retry_after),
-        Refused::NotFound(_) => simple(Code::NotFound),
+        Refused::NotFound(missing, _) => {
+            Refusal { missing: missing.name().to_owned(), ..simple(Code::NotFound) }
+        }
         Refused::Forbidden(_) => simple(Code::Forbidden),
         Refused::Conflict(_) => simple(Code::Conflict),
         Refused::Unavailable(_) => simple(Code::Unavailable),
@@ -147,7 +149,9 @@ pub(crate) fn refused(refusal: Refusal) -> Refused {
     let retry_after = Duration::from_millis(retry_after_ms);
     match refusal.code() {
         Code::Invalid => Refused::Invalid(text),
-        Code::NotFound => Refused::NotFound(text),
+        Code::NotFound => {
+            Refused::NotFound(Missing::named(&refusal.missing).unwrap_or(Missing::Run), text)
+        }
         Code::Forbidden => Refused::Forbidden(text),
         Code::Conflict => Refused::Conflict(text),
         Code::KeyUsed => Refused::KeyUsed { run: RunId(run) },
@@ -198,7 +202,7 @@ mod tests {
         let retry_after = Duration::from_secs(3);
         for told in [
             Refused::Invalid("a".to_owned()),
-            Refused::NotFound("b".to_owned()),
+            Refused::NotFound(Missing::Token, "b".to_owned()),
             Refused::Forbidden("c".to_owned()),
             Refused::Conflict("i".to_owned()),
             Refused::KeyUsed { run: RunId(9) },

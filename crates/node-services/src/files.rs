@@ -8,7 +8,7 @@ use bytes::Bytes;
 use files::{Error, Hash, Sink, Source, StoredTree, Tree};
 use model::job::Fault;
 use model::job::limits::FAULTS_MAX;
-use model::{Artifacts, Refused, TaskFiles};
+use model::{Artifacts, Missing, Refused, TaskFiles};
 
 use super::tasks_to_run::TasksToRun;
 use node_cluster::files::{Files, on_thread, to_hashes};
@@ -28,7 +28,7 @@ impl FileService {
         let files = self.0.clone();
         on_thread(move || work(&files)).await.map_err(|error| match error {
             Error::Invalid(why) => Refused::Invalid(why),
-            Error::Missing => Refused::NotFound(error.to_string()),
+            Error::Missing => Refused::NotFound(Missing::File, error.to_string()),
             Error::NoSpace(why) => Refused::NoSpace { why, retry_after: RETRY_AFTER_NO_SPACE },
             Error::Unavailable(why) => Refused::Unavailable(why),
             Error::Failed(why) => Refused::Failed(why),

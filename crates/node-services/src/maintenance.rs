@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use machine::Answer;
-use model::{Cause, LEASE_MARGIN_MS, NodeId, Refused};
+use model::{Cause, LEASE_MARGIN_MS, Missing, NodeId, Refused};
 use proto::record::command::Kind;
 use proto::record::{DrainNode, RemoveNode, ResumeNode};
 use query::{NodeStatus, View};
@@ -238,7 +238,8 @@ impl Maintenance<'_> {
 
     /// The status of a node after the commit.
     async fn node_status(&self, node: NodeId) -> Result<NodeStatus, Refused> {
-        let gone = || Refused::NotFound(format!("there is no node `{node}` any more"));
+        let gone =
+            || Refused::NotFound(Missing::Node, format!("there is no node `{node}` any more"));
         let nodes = self.nodes().list().await?;
         nodes.into_iter().find(|status| status.id == node).ok_or_else(gone)
     }
@@ -365,7 +366,7 @@ mod tests {
         assert!(
             matches!(find(query::nodes(&view), "beta"), Err(Refused::Invalid(why)) if why.contains("its id"))
         );
-        assert!(matches!(find(query::nodes(&view), "omega"), Err(Refused::NotFound(_))));
+        assert!(matches!(find(query::nodes(&view), "omega"), Err(Refused::NotFound(..))));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use journal::Progress;
-use model::{NodeId, Refused};
+use model::{Missing, NodeId, Refused};
 use peer::journal_number;
 use query::{ElementStatus, NodeStatus, View};
 use reactor::voters::REACHABLE_MS;
@@ -108,7 +108,7 @@ pub(crate) fn find(nodes: Vec<NodeStatus>, id: &str) -> Result<NodeStatus, Refus
     }
     let mut named = nodes.into_iter().filter(|node| node.name == id);
     match (named.next(), named.next()) {
-        (None, _) => Err(Refused::NotFound(format!("there is no node `{id}`"))),
+        (None, _) => Err(Refused::no_such(Missing::Node, id)),
         (Some(node), None) => Ok(node),
         (Some(_), Some(_)) => Err(Refused::Invalid(format!(
             "there are several nodes named `{id}`\nhint: name it by its id, as `windlass node ls --json` shows it"

@@ -100,7 +100,7 @@ impl RunControl<'_> {
                     sum.already_ended += already_ended;
                 }
                 // It ended after it was looked up.
-                Err(Refused::NotFound(_)) => {}
+                Err(Refused::NotFound(..)) => {}
                 Ok(other) => return Err(unexpected(other)),
                 Err(refused) => return Err(refused),
             }
@@ -207,7 +207,7 @@ impl RunControl<'_> {
     ) -> Result<Answer, Refused> {
         self.committer.require_level(LEVEL_HOLD).await?;
         match self.committer.commit(command).await {
-            Err(Refused::NotFound(_)) => Err(Refused::has_ended(run, what)),
+            Err(Refused::NotFound(..)) => Err(Refused::has_ended(run, what)),
             answer => answer,
         }
     }

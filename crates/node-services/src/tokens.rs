@@ -7,7 +7,7 @@ use std::hint::black_box;
 
 use machine::{Answer, Token};
 use model::job::limits::NAME_BYTES_MAX;
-use model::{Cause, Refused, Role};
+use model::{Cause, Missing, Refused, Role};
 use proto::record::command::Kind;
 use proto::record::{self};
 use sha2::{Digest, Sha256};
@@ -133,7 +133,8 @@ impl Tokens<'_> {
             other => return Err(unexpected(other)),
         }
         let view = self.state.view().await?;
-        let revoked = || Refused::NotFound(format!("token `{id}` was revoked at once"));
+        let revoked =
+            || Refused::NotFound(Missing::Token, format!("token `{id}` was revoked at once"));
         let token = view.state.tokens().get(&id).ok_or_else(revoked)?;
         Ok((text, self.status(token)))
     }
@@ -154,8 +155,7 @@ impl Tokens<'_> {
         let tokens = view.state.tokens();
         let named = || tokens.iter().find(|one| one.name == token);
         let found = tokens.get(token).or_else(named).cloned();
-        let found =
-            found.ok_or_else(|| Refused::NotFound(format!("there is no token `{token}`")))?;
+        let found = found.ok_or_else(|| Refused::no_such(Missing::Token, token))?;
         let (id, because) = (found.id.to_string(), Some(because.into()));
         let revoke = record::RevokeToken { id, because, from: self.committer.source() };
         match self.committer.commit(Kind::RevokeToken(revoke)).await? {

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use history::{History, Lookup};
 use machine::{Demand, JobVersion, RegisteredJob, Room};
-use model::{Cause, JobDefinition, JobId, Refused, ScheduleId, TaskSpec, TickOutcome, TickRecord};
+use model::{
+    Cause, JobDefinition, JobId, Missing, Refused, ScheduleId, TaskSpec, TickOutcome, TickRecord,
+};
 use proto::api;
 use timetable::{Timetable, Zones};
 
@@ -36,12 +38,12 @@ impl FoundJob {
 
     /// Finds a version of a job, or the current one.
     pub fn find(view: &View, id: &JobId, number: Option<u64>) -> Result<FoundJob, Refused> {
-        let unknown = || format!("there is no job `{id}`");
-        let job = view.state.jobs().get(id).ok_or_else(|| Refused::NotFound(unknown()))?;
+        let job = view.state.jobs().get(id).ok_or_else(|| Refused::no_such(Missing::Job, id))?;
         let Some(number) = number else { return Ok(FoundJob::current(id, job)) };
         let (oldest, current) = (job.versions[0].number, job.current().number);
         let gone = || format!("the job `{id}` has no version {number}, only {oldest} to {current}");
-        let version = job.version(number).ok_or_else(|| Refused::NotFound(gone()))?.clone();
+        let version =
+            job.version(number).ok_or_else(|| Refused::NotFound(Missing::Version, gone()))?.clone();
         Ok(FoundJob { id: id.clone(), job: job.clone(), definition: version.definition(), version })
     }
 
@@ -50,14 +52,14 @@ impl FoundJob {
         let id = &self.id;
         match name.map(|name| (name, self.job.position(name))) {
             _ if self.job.schedules.is_empty() => {
-                Err(Refused::NotFound(format!("the job `{id}` has no schedule")))
+                Err(Refused::NotFound(Missing::Schedule, format!("the job `{id}` has no schedule")))
             }
             None => Ok(0..self.job.schedules.len()),
             Some((_, Some(position))) => Ok(position..position + 1),
-            Some((name, None)) => Err(Refused::NotFound(format!(
-                "there is no schedule `{id}:{name}`, only {}",
-                self.schedule_ids()
-            ))),
+            Some((name, None)) => Err(Refused::NotFound(
+                Missing::Schedule,
+                format!("there is no schedule `{id}:{name}`, only {}", self.schedule_ids()),
+            )),
         }
     }
 

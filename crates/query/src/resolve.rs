@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use history::{History, Lookup, RunFilter, RunHead};
 use model::selector::{RunSelector, TaskSelector};
-use model::{JobSpec, RangeSet, Refused, RunId, Selector, TaskPosition};
+use model::{JobSpec, Missing, RangeSet, Refused, RunId, Selector, TaskPosition};
 
 use crate::view::View;
 
@@ -73,7 +73,7 @@ pub fn resolve(view: &View, history: &History, text: &str) -> Result<Resolved, R
         Some(live) => (live.spec.clone(), None),
         None => {
             let head = ended_run(history, run)?
-                .ok_or_else(|| Refused::NotFound(format!("there is no run {run}")))?;
+                .ok_or_else(|| Refused::NotFound(Missing::Run, format!("there is no run {run}")))?;
             (job(history, run)?, Some(head))
         }
     };
@@ -83,16 +83,22 @@ pub fn resolve(view: &View, history: &History, text: &str) -> Result<Resolved, R
         ended.is_none() && task.graph.each.is_some() && task.array.is_none()
     };
     if selector.indices.is_some() && selector.task.is_some() && is_unsized(positions.start) {
-        return Err(Refused::NotFound(format!(
-            "`{text}` selects no element yet: the task has not got its items"
-        )));
+        return Err(Refused::NotFound(
+            Missing::Element,
+            format!("`{text}` selects no element yet: the task has not got its items"),
+        ));
     }
     let tasks: Vec<_> = positions
         .map(|at| (at, spec.tasks[at as usize].ordinals(selector.indices.as_ref())))
         .filter(|(_, ordinals)| !ordinals.is_empty())
         .collect();
     if tasks.is_empty() {
-        return Err(Refused::NotFound(format!("`{text}` selects no element of run {run}")));
+        return Err(Refused::NotFound(
+            Missing::Element,
+            format!(
+                "`{text}` selects no element of run {run}\nhint: `windlass status {run}` shows its elements; a run without an array has no index"
+            ),
+        ));
     }
     let whole = selector.task.is_none() && selector.indices.is_none();
     Ok(Resolved {
@@ -166,8 +172,9 @@ fn find_run(view: &View, history: &History, selector: &Selector) -> Result<RunId
         RunSelector::Name(name) => {
             let live = view.state.latest_named(name);
             let ended = history.latest_named(name);
-            live.max(ended)
-                .ok_or_else(|| Refused::NotFound(format!("no run of a job named `{name}`")))
+            live.max(ended).ok_or_else(|| {
+                Refused::NotFound(Missing::Run, format!("no run of a job named `{name}`"))
+            })
         }
     }
 }
@@ -185,7 +192,7 @@ fn last_run(view: &View, history: &History) -> Result<RunId, Refused> {
     let live = view.state.runs().ids().next_back();
     let ended = history.list(&RunFilter::default(), RunId(u64::MAX), 1);
     let ended = ended.heads.first().map(|head| head.run);
-    live.max(ended).ok_or_else(|| Refused::NotFound("there is no run yet".to_owned()))
+    live.max(ended).ok_or_else(|| Refused::NotFound(Missing::Run, "there is no run yet".to_owned()))
 }
 
 fn find_tasks(
@@ -204,7 +211,7 @@ fn find_tasks(
     let names =
         || spec.tasks.iter().map(|t| t.name.as_str()).take(10).collect::<Vec<_>>().join(", ");
     let position = position.ok_or_else(|| {
-        Refused::NotFound(format!("run {run} has no such task; it has: {}", names()))
+        Refused::NotFound(Missing::Run, format!("run {run} has no such task; it has: {}", names()))
     })?;
     Ok(position..position + 1)
 }

@@ -1,7 +1,7 @@
 //! The calls for named secrets.
 
-use model::Role;
 use model::job::limits::NAME_BYTES_MAX;
+use model::{Missing, Role};
 use node_services::Refused;
 use proto::api::*;
 use proto::record::NamedSecret;
@@ -55,7 +55,7 @@ impl Service {
     ) -> Result<SecretStatus, Refused> {
         let RemoveSecretRequest { name, reason, actor } = request;
         caller.require_role(Role::Submitter, "remove a secret")?;
-        let unknown = || Refused::NotFound(format!("there is no secret `{name}`"));
+        let unknown = || Refused::no_such(Missing::Secret, &name);
         let secret = self.secret(&name).await?.ok_or_else(unknown)?;
         caller.require_owner(&secret.owner, "remove another user's secret")?;
         let because = caller.cause(&actor, reason)?;

@@ -9,7 +9,7 @@ use axum::response::{IntoResponse, Response};
 use http::header::LINK;
 use http::{HeaderMap, Uri};
 use json::{Element, ElementList, Task, TaskList, TaskOfRun, counts};
-use model::TaskState;
+use model::{Missing, TaskState};
 use proto::api;
 use serde::Deserialize;
 use utoipa::IntoParams;
@@ -111,6 +111,6 @@ pub(super) async fn get(
     let id = id.select(Some(&format!("{task}[{index}]")));
     let detail = rest.service.find_run(&caller, &id).await?;
     let element = detail.elements.into_iter().next().map(convert::element);
-    let none = || node_services::Refused::NotFound(format!("there is no element `{id}`"));
+    let none = || node_services::Refused::no_such(Missing::Element, &id);
     Ok(Json(Element::from(&element.ok_or_else(none)?)))
 }

@@ -13,6 +13,7 @@ use futures::StreamExt;
 use http::StatusCode;
 use http::header::{CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_TYPE};
 use json::Artifacts;
+use model::Missing;
 use node_services::{FileService, Refused};
 use serde::Deserialize;
 use utoipa::openapi::schema::AdditionalProperties;
@@ -218,9 +219,11 @@ pub(super) async fn download(
     let Some(Entry::File { bytes, chunks, .. }) =
         files.tree(artifacts.tree).await?.get(path.as_bytes()).cloned()
     else {
-        return Err(
-            Refused::NotFound(format!("there is no file `{path}` among the artifacts")).into()
-        );
+        return Err(Refused::NotFound(
+            Missing::File,
+            format!("there is no file `{path}` among the artifacts"),
+        )
+        .into());
     };
     let mut content = Box::pin(futures::stream::iter(chunks).then(move |hash| {
         let files = files.clone();

@@ -126,13 +126,9 @@ impl From<Refused> for Problem {
     fn from(refused: Refused) -> Problem {
         let what = kind(&refused);
         let text = refused.to_string();
-        // Some refusals carry a hint in their second line.
-        let (detail, own_hint) = match text.split_once("\nhint: ") {
-            Some((detail, hint)) => (detail.to_owned(), Some(hint.to_owned())),
-            None => (text, None),
-        };
-        let mut problem = Problem::new(what.http, what.name, what.title, detail);
-        problem.hint = own_hint.or(what.hint.map(str::to_owned));
+        let (detail, own_hint) = model::split_hint(&text);
+        let mut problem = Problem::new(what.http, what.name, what.title, detail.to_owned());
+        problem.hint = own_hint.or(what.hint).map(str::to_owned);
         problem.retry_after_s = retry_after_s(&refused);
         if let Refused::TooOld { oldest } = refused {
             problem.oldest = Some(oldest);
@@ -176,7 +172,7 @@ mod tests {
             (Refused::InvalidSelector(model::selector::InvalidSelector(why())), 422, None),
             (Refused::Invalid(why()), 422, None),
             (Refused::Forbidden(why()), 403, None),
-            (Refused::NotFound(why()), 404, None),
+            (Refused::NotFound(model::Missing::Run, why()), 404, None),
             (Refused::TooOld { oldest: 7 }, 410, None),
             (Refused::KeyUsed { run: model::RunId(1) }, 422, None),
             (Refused::Overloaded { why: why(), retry_after }, 429, Some("2")),

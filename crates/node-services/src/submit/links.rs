@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use history::{History, RunHead};
-use model::{JobSpec, ParentEnd, Refused, RunId, TaskState};
+use model::{JobSpec, Missing, ParentEnd, Refused, RunId, TaskState};
 use prost::Message;
 use proto::record::EndedRun;
 use query::{HistoryReader, View};
@@ -22,8 +22,12 @@ pub(super) async fn ended_runs(
     let read = |history: &_| {
         let ended = |run: &RunId| {
             let head = query::ended_run(history, *run)?;
-            let unknown =
-                || Refused::NotFound(format!("after: there is no run {run}, or it was purged"));
+            let unknown = || {
+                Refused::NotFound(
+                    Missing::Run,
+                    format!("after: there is no run {run}, or it was purged"),
+                )
+            };
             Ok(EndedRun { run: run.0, end: end_of(&head.ok_or_else(unknown)?).to_string() })
         };
         gone.iter().map(ended).collect()

@@ -211,7 +211,7 @@ impl Submissions<'_> {
                 submit.job = proto::encode_head(spec).into();
             }
             match self.committer.commit_traced(Kind::SubmitJob(submit), traced.take()).await {
-                Err(Refused::NotFound(_)) if lookups_left > 0 => lookups_left -= 1,
+                Err(Refused::NotFound(..)) if lookups_left > 0 => lookups_left -= 1,
                 answer => return answer,
             }
         }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use history::{AttemptFact, ElementRecord, History, Lookup, StateSet};
 use machine::TaskResults;
-use model::{Outcome, RangeSet, Refused, RunId, TaskPosition, TaskState};
+use model::{Missing, Outcome, RangeSet, Refused, RunId, TaskPosition, TaskState};
 use prost::Message;
 use proto::record;
 
@@ -34,10 +34,13 @@ pub(super) struct Gone {
 impl Gone {
     /// The refusal of a rerun of `run` that cannot do without them.
     pub(super) fn refusal(&self, run: RunId) -> Refused {
-        Refused::NotFound(format!(
-            "run {run} carried over results of run {}, which is no longer in history, so it is unknown what is left to repeat; submit the job again with `windlass run`",
-            self.run
-        ))
+        Refused::NotFound(
+            Missing::Run,
+            format!(
+                "run {run} carried over results of run {}, which is no longer in history, so it is unknown what is left to repeat; submit the job again with `windlass run`",
+                self.run
+            ),
+        )
     }
 }
 

@@ -138,10 +138,10 @@ async fn shut_down(
             Ok(Ended::Stopped)
         }
         ShutdownCause::NodeStopped(StopReason::Failed(why)) => {
-            let (why, hint) = why.split_once("\nhint: ").unwrap_or((
-                &why,
+            let (why, hint) = model::split_hint(&why);
+            let hint = hint.unwrap_or(
                 "its tasks continue; `windlass up` takes them over when the cause is fixed",
-            ));
+            );
             Err(Failure::new(format!("the node cannot continue: {why}")).hint(hint))
         }
         ShutdownCause::ApiFailed(failure) => {

@@ -55,7 +55,7 @@ async fn answer(handle: &Handle, request: Request) -> Result<Reply, Refused> {
             match handle.run_control().cancel(&run.to_string(), because, false).await {
                 Ok(canceled) if canceled.ended > 0 => Reply::Canceled,
                 Ok(_) => Reply::HadEnded,
-                Err(Refused::NotFound(_)) => Reply::NotThere,
+                Err(Refused::NotFound(..)) => Reply::NotThere,
                 Err(refused) => return Err(refused),
             }
         }
@@ -67,7 +67,7 @@ async fn answer(handle: &Handle, request: Request) -> Result<Reply, Refused> {
 async fn look(handle: &Handle, id: &str) -> Result<Reply, Refused> {
     let detail = match handle.runs().get(id, &[], 0).await {
         Ok(detail) => detail,
-        Err(Refused::NotFound(_)) => return Ok(Reply::NotThere),
+        Err(Refused::NotFound(..)) => return Ok(Reply::NotThere),
         Err(refused) => return Err(refused),
     };
     let status = match detail.summary.exit_code {

@@ -5,6 +5,7 @@ use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use http::Uri;
 use http::header::CONTENT_TYPE;
+use model::Missing;
 use node_services::{LogsRequest, Refused};
 use processor::Verdict;
 use proto::api::{CancelRequest, ListRunsRequest, SetPriorityRequest};
@@ -26,7 +27,7 @@ const UPDATE_BYTES_MAX: usize = 64 << 10;
 async fn find(rest: &Rest, caller: &Caller, uri: &Uri, id: &str) -> Result<u64, Refused> {
     let number = id.parse().ok().filter(|_| uri.path().starts_with("/scheduler"));
     let found = status::find(&rest.service, caller, id).await?.or(number);
-    found.ok_or_else(|| Refused::NotFound(format!("there is no job `{id}`")))
+    found.ok_or_else(|| Refused::no_such(Missing::Job, id))
 }
 
 pub(super) async fn status(
@@ -49,7 +50,7 @@ pub(super) async fn kill(
         && processor::is_request_id(&id)
         && id != processor::PROBE_ID;
     let run = match find(&rest, &caller, &uri, &id).await {
-        Err(Refused::NotFound(_)) if may_come_late => {
+        Err(Refused::NotFound(..)) if may_come_late => {
             status::forbid(&rest.service, &caller, &id).await?
         }
         found => found?,
@@ -161,7 +162,7 @@ pub(super) async fn list(
     for run in found.runs {
         match status::of(&rest.service, &caller, run.run).await {
             // It was purged meanwhile.
-            Err(Refused::NotFound(_)) => {}
+            Err(Refused::NotFound(..)) => {}
             status => jobs.push(status?),
         }
     }

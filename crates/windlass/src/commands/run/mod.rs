@@ -149,7 +149,7 @@ async fn registered(
     };
     let started = start(args, Client::connect(target).await?, Work::Registered(run), verbose).await;
     started.map_err(|mut failure| {
-        if failure.message.starts_with("cannot submit: there is no job") {
+        if failure.missing == Some(model::Missing::Job) {
             return words::no_job(&[], &[name]);
         }
         for fault in &failure.faults {
