@@ -20,6 +20,7 @@ impl Service {
             incarnation: status.incarnation.into(),
             leader: status.leader.map(|leader| leader.to_string()).unwrap_or_default(),
             term: status.term,
+            on_leader_failure: status.hook_failure.clone(),
             applied: status.applied,
             changing: status.changing,
             survives: status.survives(),

@@ -1,4 +1,4 @@
-//! Health checks: `/readyz` for REST and `grpc.health.v1` for gRPC.
+//! Health checks: `/readyz` and `/leaderz` for REST, and `grpc.health.v1` for gRPC.
 
 use std::time::Duration;
 
@@ -22,6 +22,19 @@ pub(crate) async fn ready(handle: &Handle) -> Result<(), Refused> {
     let late = || Refused::Unavailable("the journal does not answer".to_owned());
     let view = tokio::time::timeout(READY_TIMEOUT, handle.state().view()).await;
     view.map_err(|_| late())?.map(drop)
+}
+
+/// Whether the node leads. One that was cut off may not know yet that it does not, so the others are asked.
+pub(crate) async fn leads(handle: &Handle) -> Result<(), Refused> {
+    if handle.cluster().leads() {
+        ready(handle).await?;
+    }
+    // It may have been the next leader that has answered.
+    handle.cluster().leads().then_some(()).ok_or_else(does_not_lead)
+}
+
+pub(crate) fn does_not_lead() -> Refused {
+    Refused::Unavailable("this node does not lead".to_owned())
 }
 
 /// The gRPC health service of one node.

@@ -17,6 +17,9 @@ pub struct ClusterStatus {
     pub leader: Option<String>,
     /// The leader's term.
     pub term: u64,
+    /// Why the last call of the command of `up --on-leader` has failed on the leader; `null` if it
+    /// has not.
+    pub on_leader_failure: Option<String>,
     /// The index of the last journal entry that the responding node has applied.
     pub applied: u64,
     /// Whether the set of voters is being changed.
@@ -69,6 +72,7 @@ impl From<&api::GetClusterResponse> for ClusterStatus {
             incarnation: cluster.incarnation,
             leader: text(&cluster.leader),
             term: cluster.term,
+            on_leader_failure: text(&cluster.on_leader_failure),
             applied: cluster.applied,
             changing: cluster.changing,
             survives: cluster.survives.clone(),

@@ -7,6 +7,7 @@
 //!  contacts       the addresses of the control nodes, stored for the next start
 //!  health         clocks and disks of the voters, and whether this node may lead
 //!  leader         finds the leader and sends requests to it
+//!  leader_hook    runs the operator's command when this node becomes the leader
 //!  wire           the leader's answers as messages
 //!  read, commit   linearizable reads and changes of the state, at any control node
 //!  peers          what a control node does for other nodes, and for those that join
@@ -42,6 +43,7 @@ pub mod health;
 pub mod holders;
 pub mod identity;
 pub mod leader;
+pub mod leader_hook;
 pub mod peer_listener;
 pub mod peers;
 mod pieces;

@@ -250,6 +250,7 @@ impl Handle {
         Cluster {
             state: &self.state,
             leader: &self.parts.leader,
+            hook_failure: &self.parts.peers.hook_failure,
             this_node: &self.parts.this_node,
             health: &self.parts.health,
             repair: self.repair(),

@@ -9,6 +9,7 @@ use node_worker::hardware::{gpus, tasks_max, usable_capacity};
 
 use node_cluster::ClusterConfig;
 use node_cluster::identity::NodeIdentity;
+use node_cluster::leader_hook::HookConfig;
 
 /// Configuration of a node.
 #[derive(Clone, Debug)]
@@ -40,6 +41,8 @@ pub struct Config {
     pub cluster_config: ClusterConfig,
     /// `HOST:PORT` at which clients on other machines reach the API; empty if they cannot.
     pub api_address: String,
+    /// What to run when this node becomes the leader.
+    pub on_leader: Option<HookConfig>,
     /// How tasks that may submit children reach the API.
     pub local_api: LocalApi,
     /// The fraction of runs, from 0 to 1, that is traced; `None` disables tracing.

@@ -19,7 +19,7 @@ const WELCOME: &str = concat!(
 REST      /v1, with JSON; /v1/openapi.json describes every route
 gRPC      windlass.v1.Windlass, with health and reflection
 metrics   /metrics, for Prometheus
-health    /healthz, /readyz
+health    /healthz, /readyz, /leaderz
 dashboard /ui/; `windlass ui` prints a link that logs you in
 manual    `windlass help rest`, or docs/reference of the source
 

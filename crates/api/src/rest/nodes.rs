@@ -231,3 +231,9 @@ pub(super) async fn readyz(State(rest): State<Rest>) -> Result<&'static str, Pro
     health::ready(&rest.service.handle).await?;
     Ok("ready\n")
 }
+
+/// Whether the node leads, for load balancers.
+pub(super) async fn leaderz(State(rest): State<Rest>) -> Result<&'static str, Problem> {
+    health::leads(&rest.service.handle).await?;
+    Ok("leader\n")
+}

@@ -27,7 +27,7 @@ const REQUESTS_MAX: usize = 512;
 const STREAMS_MAX: usize = 256;
 
 /// Paths about the node itself, in addition to [`DOWN`]: no other node can answer them.
-const NODE_LOCAL: [&str; 4] = ["/v1/version", "/healthz", "/readyz", "/metrics"];
+const NODE_LOCAL: [&str; 5] = ["/v1/version", "/healthz", "/readyz", "/leaderz", "/metrics"];
 /// The path that shuts the node down; sent to another node it would stop that one.
 pub(crate) const DOWN: &str = "/v1/node/down";
 
@@ -141,6 +141,7 @@ fn unversioned_routes() -> Router<Rest> {
         .route("/", get(fallback::welcome))
         .route("/healthz", get(nodes::healthz))
         .route("/readyz", get(nodes::readyz))
+        .route("/leaderz", get(nodes::leaderz))
         .method_not_allowed_fallback(method_not_allowed)
 }
 

@@ -49,6 +49,7 @@ pub(super) fn router(handle: WorkerHandle) -> Router {
         .route("/v1/version", get(rest::version))
         .route("/healthz", get(rest::healthz))
         .route("/readyz", get(readyz))
+        .route("/leaderz", get(async || Problem::from(crate::health::does_not_lead())))
         .fallback(refuse_cluster_call)
         .layer(from_fn(rest::add_warning_headers))
         .with_state(handle)

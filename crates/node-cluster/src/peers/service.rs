@@ -30,6 +30,7 @@ use crate::copies::CopyServer;
 use crate::files::Files;
 use crate::identity::NodeIdentity;
 use crate::leader::{LeaderClient, LeaderLocation};
+use crate::leader_hook::HookFailure;
 use crate::peer_listener::PeerListener;
 use crate::read::StateReader;
 use crate::session::SessionServer;
@@ -51,6 +52,7 @@ pub struct PeerService {
     pub peer_listener: Arc<PeerListener>,
     /// Validity of the certificates that this node issues.
     pub certificate_life: Duration,
+    pub hook_failure: HookFailure,
     pub clock: Clock,
     pub disk: Arc<Disk>,
     /// Set once the node has its state.
@@ -86,8 +88,13 @@ impl PeerService {
     ) -> Result<response::Kind, Refused> {
         if let (true, request::Kind::Health(_)) = (from.roles.control, &request) {
             let (unix_ms, disk_is_low) = (self.clock.now().unix_ms, self.disk.is_low());
-            let level = machine::LEVEL;
-            return Ok(response::Kind::Health(Health { unix_ms, disk_is_low, level }));
+            let (level, hook_failure) = (machine::LEVEL, self.hook_failure.borrow().clone());
+            return Ok(response::Kind::Health(Health {
+                unix_ms,
+                disk_is_low,
+                level,
+                hook_failure,
+            }));
         }
         if let (true, request::Kind::Copies(_)) = (from.roles.control, &request) {
             return Ok(response::Kind::Copies(self.copies.repair.report()));

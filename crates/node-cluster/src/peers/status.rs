@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use crate::health::HealthReport;
 use crate::identity::NodeIdentity;
 use crate::leader::{LeaderClient, LeaderLocation};
+use crate::leader_hook::{HookFailure, failure_at_leader};
 use crate::peers::survival::Voting;
 use crate::peers::voters;
 use crate::read::StateReader;
@@ -35,6 +36,8 @@ pub struct ClusterStatus {
     pub applied: u64,
     /// The voters are being changed.
     pub changing: bool,
+    /// Why the leader's last call of `--on-leader` has failed; empty if it has not.
+    pub hook_failure: String,
     /// The members, sorted by name.
     pub members: Vec<MemberStatus>,
     /// Which control nodes lack copies of what is kept beside the journal, in a sentence each.
@@ -122,6 +125,7 @@ pub struct AuthorityCertificate {
 pub struct Cluster<'a> {
     pub state: &'a StateReader,
     pub leader: &'a LeaderClient,
+    pub hook_failure: &'a HookFailure,
     pub this_node: &'a NodeIdentity,
     pub health: &'a watch::Receiver<HealthReport>,
     pub repair: &'a Repair,
@@ -144,6 +148,11 @@ impl Cluster<'_> {
         let view = self.state.applied_view();
         let address = view.state.members().get(leader)?.api_address.clone();
         (!address.is_empty()).then_some(address)
+    }
+
+    /// Whether this node leads, as far as it knows.
+    pub fn leads(&self) -> bool {
+        self.leader.now() == Some(LeaderLocation::Local)
     }
 
     /// The number of voters that this node knows of. While they are being changed, the smaller
@@ -210,6 +219,10 @@ impl Cluster<'_> {
             incarnation: self.this_node.incarnation(),
             leader,
             term,
+            hook_failure: match is_confirmed {
+                true => failure_at_leader(self.leader, self.hook_failure).await,
+                false => String::new(),
+            },
             applied: view.state.applied(),
             changing: membership.changes_to().is_some(),
             members,

@@ -37,6 +37,7 @@ use node_base::traces;
 use node_cluster::files::Needs;
 use node_cluster::identity::NodeIdentity;
 use node_cluster::leader::{LeaderLocation, ask_node};
+use node_cluster::leader_hook::LeaderHook;
 use node_cluster::peers::announce::Announcement;
 use node_cluster::peers::member_watcher::MemberWatcher;
 use node_cluster::peers::voters::VoterManager;
@@ -256,6 +257,23 @@ fn spawn_repair(parts: &Parts, publish: mpsc::WeakSender<Publish>) {
     spawn_until_stopped(parts, parts.peers.copies.repair.clone().run(copy_history));
 }
 
+fn spawn_leader_hook(config: &Config, parts: &Parts) {
+    let Some(on_leader) = config.on_leader.clone() else { return };
+    let addresses = [&config.api_address, &config.local_api.address];
+    let hook = LeaderHook {
+        config: on_leader,
+        name: config.name.clone(),
+        api_address: addresses.into_iter().find(|one| !one.is_empty()).cloned().unwrap_or_default(),
+        peer_address: parts.peers.peer_listener.address(),
+        leader: parts.leader.clone(),
+        state: parts.peers.state.clone(),
+        health: parts.health.clone(),
+        clock: parts.peers.clock.clone(),
+        failure: parts.peers.hook_failure.clone(),
+    };
+    spawn_until_stopped(parts, hook.run());
+}
+
 fn spawn_until_stopped(parts: &Parts, task: impl Future<Output = ()> + Send + 'static) {
     let mut stopped = parts.stopped.subscribe();
     tokio::spawn(async move {
@@ -279,6 +297,7 @@ fn spawn_cluster(config: &Config, data_dir: &DataDir, parts: &Parts, this_node: 
     let (committer, secrets) = (parts.peers.committer.clone(), parts.stores.secrets.clone());
     let webhooks = Webhooks::new(parts.views.clone(), committer, secrets, parts.metrics.clone());
     tokio::spawn(webhooks.run(parts.journal.leadership()));
+    spawn_leader_hook(config, parts);
     let announcement = announcement(config, parts);
     tokio::spawn(announcement.run(parts.peers.committer.clone(), parts.views.clone()));
     let voters = VoterManager {

@@ -78,6 +78,9 @@ async fn start_parts(mut config: Config) -> Result<Node, StartError> {
     let set_aside = || recovery::set_journal_aside(&data_dir.path);
     let this_node = NodeIdentity::open(&data_dir, &config.name, &config.cluster_config, set_aside);
     let this_node = Arc::new(this_node.await?);
+    if config.on_leader.is_some() && !this_node.roles.control {
+        tracing::warn!("`--on-leader` has no effect: a node that is only a worker never leads");
+    }
     recovery::rejoin(&data_dir.path, this_node.incarnation()).await?;
     let (part, supervisor_pid) = match this_node.roles.control {
         true => {

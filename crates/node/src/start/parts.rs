@@ -96,6 +96,7 @@ pub(super) fn build_parts(
         files: stores.files.clone(),
         peer_listener: Arc::new(peer_listener),
         certificate_life: config.cluster_config.certificate_life,
+        hook_failure: Default::default(),
         clock: clock.clone(),
         disk: stores.disk.clone(),
         is_started: Default::default(),

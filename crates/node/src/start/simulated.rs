@@ -181,6 +181,7 @@ fn config(setup: &Setup) -> Config {
             voter_timeout: Duration::MAX,
             certificate_life: LIFE,
         },
+        on_leader: None,
         api_address: String::new(),
         traced: None,
         lease_ms: LEASE_MS,

@@ -157,7 +157,7 @@ impl Node {
         (Duration::from_millis(age_ms.unwrap()), runs.unwrap())
     }
 
-    fn call(
+    pub(crate) fn call(
         &self,
         method: &str,
         path: &str,

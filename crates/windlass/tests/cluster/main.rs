@@ -12,6 +12,7 @@ mod full;
 mod graphs;
 mod harness;
 mod join_settings;
+mod leader_change;
 mod local_copies;
 mod permanent_loss;
 mod processors;

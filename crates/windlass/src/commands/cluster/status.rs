@@ -26,6 +26,7 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         return Ok(0);
     }
     out::data(head(&cluster))?;
+    out::data(hook_failure(&cluster))?;
     out::data(wrong_clocks(&cluster))?;
     out::data(table(&cluster))?;
     Ok(0)
@@ -43,6 +44,15 @@ fn head(cluster: &GetClusterResponse) -> String {
         "cluster   {}, incarnation {}\nleader    {leader}\nsurvives  {}\n{missing}\n",
         cluster.cluster, cluster.incarnation, cluster.survives
     )
+}
+
+fn hook_failure(cluster: &GetClusterResponse) -> String {
+    match printable(&cluster.on_leader_failure) {
+        why if why.is_empty() => String::new(),
+        why => format!(
+            "hook      `--on-leader` is being repeated: {why}; the leader's log has its output\n\n"
+        ),
+    }
 }
 
 /// A line for each member whose clock is wrong.

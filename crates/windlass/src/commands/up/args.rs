@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use client::addr;
 use model::job::limits::{LABELS_MAX, NAME_BYTES_MAX};
 use model::{Container, Counted, Keep, Resources, Retention, counted, gpus, text};
-use node::{ClusterConfig, Config, StorageConfig};
+use node::{ClusterConfig, Config, HookConfig, StorageConfig};
 
 use super::peer_args::PeerArgs;
 use super::tls_args::TlsArgs;
@@ -90,6 +91,16 @@ pub(crate) struct Args {
     /// A node that has had no contact with the cluster for this long ends its tasks.
     #[arg(long, value_name = "TIME", value_parser = lease, hide_short_help = true)]
     lease: Option<u64>,
+    /// Run CMD with /bin/sh whenever this node becomes the leader
+    ///
+    /// It finds the node's addresses and term in variables that begin with WINDLASS_LEADER_, and is repeated until it
+    /// succeeds. Give it to every control node.
+    #[arg(long, value_name = "CMD", value_parser = command, hide_short_help = true)]
+    on_leader: Option<String>,
+    /// Kill a call of `--on-leader` after TIME
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = timeout)]
+    #[arg(hide_short_help = true)]
+    on_leader_timeout: Duration,
     /// Create a snapshot whenever the journal has grown by SIZE
     #[arg(long, value_name = "SIZE", hide = true, value_parser = text::parse_size)]
     checkpoint_size: Option<u64>,
@@ -230,6 +241,8 @@ impl Args {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             storage: self.storage_config(),
             cluster_config,
+            on_leader: (self.on_leader.clone())
+                .map(|command| HookConfig { command, timeout: self.on_leader_timeout }),
             api_address: String::new(),
             local_api: node::LocalApi::default(),
             #[cfg(feature = "noop-workers")]
@@ -249,9 +262,7 @@ impl Args {
             checkpoint_bytes: self.checkpoint_size.unwrap_or(defaults.checkpoint_bytes),
             output_bytes: self.output_disk.unwrap_or(defaults.output_bytes),
             files_bytes: self.files_disk.unwrap_or(defaults.files_bytes),
-            files_keep: self
-                .files_keep
-                .map_or(defaults.files_keep, std::time::Duration::from_millis),
+            files_keep: self.files_keep.map_or(defaults.files_keep, Duration::from_millis),
             retention: self.retention(),
             namespaces: self.namespaces(),
             history_bytes: self.history_disk.unwrap_or(defaults.history_bytes),
@@ -324,6 +335,20 @@ fn lease(text: &str) -> Result<u64, String> {
     match allowed.contains(&lease_ms) {
         true => Ok(lease_ms),
         false => Err("a lease lasts from 1s to 10m".to_owned()),
+    }
+}
+
+fn command(text: &str) -> Result<String, String> {
+    match text.trim() {
+        "" => Err("expected a command for /bin/sh, such as `/etc/windlass/update-dns`".to_owned()),
+        _ => Ok(text.to_owned()),
+    }
+}
+
+fn timeout(text: &str) -> Result<Duration, String> {
+    match text::parse_duration_ms(text).map_err(|error| error.to_string())? {
+        timeout_ms @ 1_000..=3_600_000 => Ok(Duration::from_millis(timeout_ms)),
+        _ => Err("a call may take from 1s to 1h".to_owned()),
     }
 }
 
