@@ -2,9 +2,9 @@
 
 /// The word as a shell reads it literally.
 pub(crate) fn quote(word: &str) -> String {
-    let is_plain = !word.is_empty()
+    let needs_no_quotes = !word.is_empty()
         && word.chars().all(|c| c.is_ascii_alphanumeric() || "/._-=:,@%+".contains(c));
-    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', "'\\''")) }
+    if needs_no_quotes { word.to_owned() } else { format!("'{}'", word.replace('\'', "'\\''")) }
 }
 
 /// Whether a shell takes this for the name of a variable.

@@ -22,9 +22,10 @@ pub(crate) fn read(params: &Value) -> Vec<ParamSpec> {
 /// The value of `params`, including defaults.
 pub(crate) fn write(params: &[ParamSpec]) -> Value {
     let param = |ParamSpec { name, kind, default, choices, description }: &ParamSpec| {
-        let is_plain = *kind == ParamType::String && choices.is_empty() && description.is_empty();
+        let is_only_a_default =
+            *kind == ParamType::String && choices.is_empty() && description.is_empty();
         let value = match default {
-            Some(default) if is_plain => json!(default),
+            Some(default) if is_only_a_default => json!(default),
             _ => {
                 json!({ "type": kind.name(), "default": default, "choices": choices, "description": description })
             }

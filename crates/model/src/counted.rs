@@ -127,10 +127,10 @@ pub fn shown_amount(name: &str, amount: u64) -> String {
 /// Whether this can be the name of a counted resource. CPUs and memory have options of their
 /// own.
 pub fn is_name(name: &str) -> bool {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
     let starts = name.starts_with(|c: char| c.is_ascii_alphabetic());
     let is_other = !["cpu", "cpus", "mem", "memory"].contains(&name);
-    starts && name.len() <= 64 && name.chars().all(is_plain) && is_other
+    starts && name.len() <= 64 && name.chars().all(is_allowed) && is_other
 }
 
 /// Amounts of 0 are left out, and those of the same name are added up.

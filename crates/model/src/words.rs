@@ -17,9 +17,9 @@ pub fn shell_line<'a>(words: impl IntoIterator<Item = &'a str>) -> String {
 }
 
 fn quoted(word: &str, is_first: bool) -> String {
-    let is_plain = |c: char| c.is_alphanumeric() || "@%_-+:,./".contains(c);
-    let is_plain = |c: char| is_plain(c) || (c == '=' && !is_first);
-    if !word.is_empty() && word.chars().all(is_plain) {
+    let needs_no_quotes = |c: char| c.is_alphanumeric() || "@%_-+:,./".contains(c);
+    let needs_no_quotes = |c: char| needs_no_quotes(c) || (c == '=' && !is_first);
+    if !word.is_empty() && word.chars().all(needs_no_quotes) {
         return word.to_owned();
     }
     if !word.chars().any(char::is_control) {

@@ -9,8 +9,8 @@ pub const PROBE_ID: &str = "probe";
 
 /// Whether a text may be the id of a job. It is safe as the name of a file, and in a URL.
 pub fn is_request_id(text: &str) -> bool {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
-    (1..=100).contains(&text.len()) && text.bytes().all(is_plain)
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
+    (1..=100).contains(&text.len()) && text.bytes().all(is_allowed)
 }
 
 /// The body of `POST job/new`.

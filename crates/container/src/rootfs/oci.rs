@@ -77,11 +77,11 @@ fn is_native(entry: &Value) -> bool {
 }
 
 fn blob(dir: &Path, descriptor: &Value) -> io::Result<PathBuf> {
-    let is_plain = |part: &str| {
+    let is_allowed = |part: &str| {
         (1..=128).contains(&part.len()) && part.bytes().all(|byte| byte.is_ascii_alphanumeric())
     };
     match descriptor["digest"].as_str().and_then(|digest| digest.split_once(':')) {
-        Some((kind, hash)) if is_plain(kind) && is_plain(hash) => {
+        Some((kind, hash)) if is_allowed(kind) && is_allowed(hash) => {
             Ok(dir.join("blobs").join(kind).join(hash))
         }
         _ => Err(io::Error::other("it has an invalid digest")),

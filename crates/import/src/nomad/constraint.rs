@@ -20,12 +20,12 @@ pub(super) fn read(block: &Value, nodes: &mut NodeSelection, choices: &Choices) 
             "only a node's name, class and meta can be compared, with `=`, `!=`, `is_set` or `is_not_set`",
         )
     };
-    let is_plain = block
+    let is_simple = block
         .nodes()?
         .iter()
         .all(|node| ["attribute", "operator", "value"].contains(&node.name.as_str()));
     let attribute = attribute.strip_prefix("${").and_then(|rest| rest.strip_suffix('}'));
-    let Some(attribute) = attribute.filter(|_| is_plain && !value.contains("${")) else {
+    let Some(attribute) = attribute.filter(|_| is_simple && !value.contains("${")) else {
         return unsupported();
     };
     let key = match (attribute, operator) {

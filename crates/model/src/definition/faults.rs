@@ -277,6 +277,6 @@ fn sample(param: &ParamSpec) -> (String, String) {
 fn is_url(url: &str) -> bool {
     let rest = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"));
     let host = rest.and_then(|rest| rest.split(['/', '?', '#']).next()).unwrap_or_default();
-    let is_plain = url.bytes().all(|byte| byte.is_ascii_graphic());
-    is_plain && url.len() <= limits::URL_BYTES_MAX && !host.is_empty() && !host.contains('@')
+    let is_printable = url.bytes().all(|byte| byte.is_ascii_graphic());
+    is_printable && url.len() <= limits::URL_BYTES_MAX && !host.is_empty() && !host.contains('@')
 }

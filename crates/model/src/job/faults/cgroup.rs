@@ -38,10 +38,10 @@ impl Faults {
         self.check(limits.io.len() <= Limits::DEVICES_MAX, field, "has more than 16 devices");
         for (at, limit) in limits.io.iter().enumerate().take(Limits::DEVICES_MAX) {
             let device = &limit.device;
-            let is_plain =
+            let is_allowed =
                 device.len() <= 255 && !device.contains("..") && !device.contains(char::is_control);
             let is_device =
-                device.starts_with("/dev/") && is_plain || limit.device_numbers().is_some();
+                device.starts_with("/dev/") && is_allowed || limit.device_numbers().is_some();
             let problem = if !is_device {
                 "is neither a path below `/dev` nor `MAJOR:MINOR`"
             } else if limits.io[..at].iter().any(|other| other.device == *device) {

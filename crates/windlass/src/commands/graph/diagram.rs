@@ -68,9 +68,9 @@ fn diagram(graph: &Graph) -> Diagram<'_> {
 pub(super) fn mermaid(graph: &Graph) -> String {
     // Anything else might be taken for markup, and is written as an entity code.
     let quoted = |text: &str| -> String {
-        let is_plain = |c: char| c.is_alphanumeric() || " -_.,()×".contains(c);
+        let is_allowed = |c: char| c.is_alphanumeric() || " -_.,()×".contains(c);
         let code =
-            |c: char| if is_plain(c) { c.to_string() } else { format!("#{};", u32::from(c)) };
+            |c: char| if is_allowed(c) { c.to_string() } else { format!("#{};", u32::from(c)) };
         printable(text).chars().map(code).collect()
     };
     let diagram = diagram(graph);

@@ -298,10 +298,10 @@ fn element_counts(end: &RunEnd) -> String {
 fn is_self_explanatory(end: &RunEnd) -> bool {
     let run = end.run.clone().unwrap_or_default();
     let has_run = run.counts.iter().all(|count| count.state != "upstream_failed");
-    let is_plain = end.summary == format!("failed: exit code {}", end.exit_code);
+    let says_only_the_code = end.summary == format!("failed: exit code {}", end.exit_code);
     match run.state.as_str() {
         "succeeded" => true,
-        "failed" => run.elements == 1 && has_run && is_plain && end.exit_code < 125,
+        "failed" => run.elements == 1 && has_run && says_only_the_code && end.exit_code < 125,
         _ => false,
     }
 }
