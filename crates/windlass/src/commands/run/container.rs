@@ -7,7 +7,7 @@ use model::{Container, Pull, SecretRef, Volume};
 use crate::failure::Failure;
 use crate::{complete, working_dir};
 
-#[derive(clap::Args, Debug, Default)]
+#[derive(clap::Args, Debug)]
 #[command(group = clap::ArgGroup::new("container").args(["image", "rootfs"]))]
 pub(super) struct ContainerArgs {
     /// Run in a container of this image, with Docker or Podman

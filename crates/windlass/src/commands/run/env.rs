@@ -38,7 +38,7 @@ const OF_SESSION: [&str; 27] = [
 const OF_SESSION_PREFIXES: [&str; 7] =
     ["KITTY_", "SSH_", "TERM_", "TMUX", "VTE_", "WINDLASS_", "XDG_SESSION_"];
 
-#[derive(clap::Args, Debug, Default)]
+#[derive(clap::Args, Debug)]
 pub(super) struct EnvArgs {
     /// Set an environment variable, or pass on yours if VALUE is omitted
     #[arg(short, long, value_name = "NAME[=VALUE]")]

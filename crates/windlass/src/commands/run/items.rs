@@ -20,7 +20,7 @@ use crate::show::progress::Progress;
 const PIECE_BYTES: usize = 256 << 10;
 const PIECES_MAX: usize = 4;
 
-#[derive(clap::Args, Debug, Default)]
+#[derive(clap::Args, Debug)]
 pub(super) struct ItemsArgs {
     /// Run one element per line of FILE (`-`: stdin), set as WINDLASS_ITEM
     #[arg(long, value_name = "FILE", conflicts_with = "each_item")]

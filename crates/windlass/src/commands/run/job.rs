@@ -24,7 +24,7 @@ use crate::show::command;
 use crate::user;
 use crate::{complete, job_file, working_dir};
 
-#[derive(clap::Args, Debug, Default)]
+#[derive(clap::Args, Debug)]
 pub(super) struct JobArgs {
     /// Name the run
     #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]

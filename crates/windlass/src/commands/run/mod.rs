@@ -69,7 +69,7 @@ Examples:
   windlass run --after last:all_done -- ./clean-up
   windlass run --file nightly.yaml --env STAGE=test";
 
-#[derive(clap::Args, Debug, Default)]
+#[derive(clap::Args, Debug)]
 #[command(after_help = EXIT_CODES_SHORT, after_long_help = format!("{EXIT_CODES}\n\n{EXAMPLES}"))]
 #[command(override_usage = "windlass run [OPTIONS] [JOB | -- COMMAND...]")]
 pub(crate) struct Args {

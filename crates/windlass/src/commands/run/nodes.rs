@@ -2,7 +2,7 @@
 
 use model::{Constraint, NodeSelection};
 
-#[derive(clap::Args, Debug, Default)]
+#[derive(clap::Args, Debug)]
 pub(super) struct NodeArgs {
     /// Run only on nodes whose labels match: `gpu=a100`, `!gpu`
     ///

@@ -3,7 +3,7 @@
 use model::job::{Conditions, Keep, MaxFailed, Retention, Retries};
 use model::{Placement, TaskSpec, Warn, WhenFull, text};
 
-#[derive(clap::Args, Debug, Default)]
+#[derive(clap::Args, Debug)]
 pub(super) struct PolicyArgs {
     /// Stop an attempt that runs longer than TIME: `90s`, `1h30m`
     #[arg(long, value_name = "TIME", value_parser = text::parse_duration_ms)]

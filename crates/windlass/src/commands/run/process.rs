@@ -8,7 +8,7 @@ use clap::builder::NonEmptyStringValueParser;
 use model::job::parse_umask;
 use model::{ProcessOptions, RawWord, Ulimit};
 
-#[derive(clap::Args, Debug, Default)]
+#[derive(clap::Args, Debug)]
 pub(super) struct ProcessArgs {
     /// Pass your standard input, or FILE, to the standard input of the task
     ///

@@ -14,7 +14,7 @@ use crate::register::{self, Registration};
 use crate::show::out;
 use crate::{job_file, zone};
 
-#[derive(clap::Args, Debug, Default)]
+#[derive(clap::Args, Debug)]
 #[command(group = clap::ArgGroup::new("timing").requires("name").conflicts_with_all(["file", "idempotency_key"]))]
 pub(super) struct ScheduleArgs {
     /// Register a job that runs at the times of EXPR: `'30 2 * * *'`

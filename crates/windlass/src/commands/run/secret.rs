@@ -12,7 +12,7 @@ use crate::input;
 /// A larger secret does not fit into a task's environment.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-#[derive(clap::Args, Debug, Default)]
+#[derive(clap::Args, Debug)]
 pub(super) struct SecretArgs {
     /// Pass your variable NAME, or the text of FILE, as a secret variable
     #[arg(long = "secret-env", value_name = "NAME[=@FILE]")]
