@@ -83,6 +83,16 @@ pub enum JournalError {
     },
 }
 
+/// Why the service that stores a journal cannot be used, for the operator.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{cause}; {cure}")]
+pub struct Outage {
+    /// What is wrong.
+    pub cause: String,
+    /// What to do about it.
+    pub cure: String,
+}
+
 fn leader_name(leader: &Option<LeaderId>) -> String {
     leader.map_or_else(|| "unknown".to_owned(), |leader| leader.to_string())
 }

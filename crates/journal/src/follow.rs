@@ -7,8 +7,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use tokio::sync::watch;
+use tokio::task::JoinHandle;
 
-use crate::blocking::Blocking;
 use crate::entry::ReadLimit;
 use crate::{CommittedEntry, Index, LeaderId, SnapshotReader};
 
@@ -17,10 +17,11 @@ pub(crate) const READ_LIMIT: ReadLimit = ReadLimit { entries: 1024, bytes: 4 << 
 
 /// How far a journal can be followed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct CommitState {
-    pub(crate) committed: Index,
+pub struct CommitState {
+    /// The last committed entry.
+    pub committed: Index,
     /// False once the journal is closed or dead; then nothing more is delivered.
-    pub(crate) open: bool,
+    pub open: bool,
 }
 
 /// What a subscription delivers.
@@ -54,27 +55,31 @@ impl Delivery {
 }
 
 /// The result of reading committed entries.
-pub(crate) enum LoadResult {
+pub enum LoadResult {
+    /// At least the first of the entries that were asked for.
     Entries(Vec<CommittedEntry>),
-    /// The entries have been trimmed from the log.
+    /// The newest snapshot.
     Snapshot {
+        /// The last entry it covers.
         index: Index,
+        /// The leader that wrote that entry.
         leader: LeaderId,
+        /// The content.
         reader: SnapshotReader,
     },
 }
 
+/// A read that is under way. It ends with `None` if the journal cannot be read; the source has then reported
+/// the failure itself.
+pub type Loading = JoinHandle<Option<LoadResult>>;
+
 /// Where a subscription reads committed entries from.
-pub(crate) trait EntrySource: Send + Sync {
-    /// The entries `from..=to`, up to [`READ_LIMIT`], if all of them are in memory.
+pub trait EntrySource: Send + Sync {
+    /// The entries `from..=to`, or as many of the first as the source reads at once, if they are in memory.
     fn recent(&self, from: Index, to: Index) -> Option<Vec<CommittedEntry>>;
-    /// Reads the same entries from disk; blocks. Returns `None` if the journal cannot be read; the source has
-    /// then reported the failure itself.
-    fn load(&self, from: Index, to: Index) -> Option<LoadResult>;
-    /// The newest snapshot, if there is one; blocks. The outer `None` means the same as for `load`.
-    fn newest(&self) -> Option<Option<LoadResult>>;
-    /// Where to run blocking work.
-    fn blocking(&self) -> Blocking;
+    /// Reads the same entries from where they are stored. The result is the newest snapshot instead if they
+    /// have been trimmed, or if there is one and `prefer_snapshot` is set.
+    fn load(self: Arc<Self>, from: Index, to: Index, prefer_snapshot: bool) -> Loading;
 }
 
 /// A position in a journal that advances as entries are read.
@@ -85,19 +90,30 @@ pub struct Subscription {
     buffer: VecDeque<CommittedEntry>,
     /// Start with the newest snapshot, even if the log reaches further back.
     from_snapshot: bool,
+    /// Kept here, so that a slow read is not begun again whenever a caller stops waiting.
+    loading: Option<Loading>,
 }
 
 impl Subscription {
-    pub(crate) fn new(
+    /// Delivers what follows the entry `after`.
+    pub fn new(
         source: Arc<dyn EntrySource>,
         commit_state: watch::Receiver<CommitState>,
         after: Index,
     ) -> Self {
         let next = after.saturating_add(1);
-        Self { source, commit_state, next, buffer: VecDeque::new(), from_snapshot: false }
+        Self {
+            source,
+            commit_state,
+            next,
+            buffer: VecDeque::new(),
+            from_snapshot: false,
+            loading: None,
+        }
     }
 
-    pub(crate) fn from_snapshot(
+    /// Delivers the newest snapshot, if there is one, and what follows it.
+    pub fn from_snapshot(
         source: Arc<dyn EntrySource>,
         commit_state: watch::Receiver<CommitState>,
     ) -> Self {
@@ -132,9 +148,14 @@ impl Subscription {
             return None;
         }
         if self.buffer.is_empty() && self.next <= commit_state.committed {
-            self.buffer = self.source.recent(self.next, commit_state.committed)?.into();
+            self.buffer = self.recent(commit_state.committed)?.into();
         }
         self.pop()
+    }
+
+    fn recent(&self, committed: Index) -> Option<Vec<CommittedEntry>> {
+        let waits_for_load = self.from_snapshot || self.loading.is_some();
+        if waits_for_load { None } else { self.source.recent(self.next, committed) }
     }
 
     fn pop(&mut self) -> Option<CommittedEntry> {
@@ -154,19 +175,13 @@ impl Subscription {
         if !open {
             return None;
         }
-        if std::mem::take(&mut self.from_snapshot) {
-            let source = self.source.clone();
-            let newest = self.source.blocking().run(move || source.newest()).await.ok()??;
-            if let Some(LoadResult::Snapshot { index, leader, reader }) = newest {
-                return Some(Some((index, leader, reader)));
-            }
-        }
-        let loaded = match self.source.recent(next, committed) {
+        let loaded = match self.recent(committed) {
             Some(entries) => LoadResult::Entries(entries),
             None => {
-                let source = self.source.clone();
-                let load = move || source.load(next, committed);
-                self.source.blocking().run(load).await.ok()??
+                let load = || self.source.clone().load(next, committed, self.from_snapshot);
+                let loaded = self.loading.get_or_insert_with(load).await;
+                (self.loading, self.from_snapshot) = (None, false);
+                loaded.ok()??
             }
         };
         match loaded {

@@ -24,7 +24,7 @@ pub enum Leadership {
 
 impl Leadership {
     /// Why the journal is dead, if it is.
-    pub(crate) fn dead(&self) -> Option<Arc<str>> {
+    pub fn dead(&self) -> Option<Arc<str>> {
         match self {
             Leadership::Dead(reason) => Some(reason.clone()),
             _ => None,
@@ -32,7 +32,7 @@ impl Leadership {
     }
 
     /// The leader, if known.
-    pub(crate) fn leader(&self) -> Option<LeaderId> {
+    pub fn leader(&self) -> Option<LeaderId> {
         match self {
             Leadership::Leader(leader) => Some(*leader),
             Leadership::Follower { leader } => *leader,
@@ -41,7 +41,7 @@ impl Leadership {
     }
 
     /// Checks that `leader` is this node's current leadership, so that a proposal made under it may proceed.
-    pub(crate) fn admit(&self, leader: LeaderId) -> Result<(), ProposeError> {
+    pub fn admit(&self, leader: LeaderId) -> Result<(), ProposeError> {
         match self {
             Leadership::Leader(current) if *current == leader => Ok(()),
             Leadership::Dead(reason) => Err(ProposeError::Dead { reason: reason.clone() }),

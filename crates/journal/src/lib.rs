@@ -13,6 +13,7 @@
 
 #![deny(unsafe_code)]
 
+mod age;
 mod blocking;
 mod entry;
 mod error;
@@ -30,8 +31,8 @@ pub mod raft;
 pub mod simulated;
 mod snapshot;
 
-#[cfg(test)]
-mod conformance;
+#[cfg(any(test, feature = "conformance"))]
+pub mod conformance;
 
 use std::future::Future;
 use std::io;
@@ -42,13 +43,19 @@ use bytes::Bytes;
 use tokio::sync::watch;
 
 pub use entry::{CommittedEntry, Index, LeaderId, RECORD_BYTES_MAX};
-pub use error::{JournalError, ProposeError};
+pub use error::{JournalError, Outage, ProposeError};
 pub use follow::{Delivery, Subscription};
 pub use group::{ChangeError, Consensus, Group, GroupMember, Membership, Progress};
 pub use leader::{Leadership, while_leading};
 pub use log::{DiskError, OpenError, SyncObserver, UnusableSnapshot};
 pub use member::Member;
 pub use snapshot::{Snapshot, SnapshotReader};
+
+/// What a journal in another crate is built from.
+pub mod implement {
+    pub use crate::age::Age;
+    pub use crate::follow::{CommitState, EntrySource, LoadResult, Loading};
+}
 
 /// Deletes the space that a closed journal has preallocated for its next segment.
 /// The journal allocates it again when it is opened, and works without it while the disk is full.
@@ -117,6 +124,12 @@ pub trait Journal: Send + Sync + 'static {
     /// proposals wait for space. A caller that refuses new work while some space is left reserves it for the
     /// work in progress.
     fn free_bytes(&self) -> u64;
+
+    /// Why nothing can be committed at the moment, if the cause is a service that stores the journal. This is
+    /// cheap.
+    fn outage(&self) -> Option<Outage> {
+        None
+    }
 
     /// Shuts the journal down: subscriptions end, proposals fail, and the files are closed.
     fn shutdown(&self) -> BoxFuture<'_, ()>;

@@ -9,8 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use bytes::Bytes;
 use tokio::sync::watch;
 
-use crate::blocking::Blocking;
-use crate::follow::{CommitState, EntrySource, LoadResult, READ_LIMIT};
+use crate::follow::{CommitState, EntrySource, LoadResult, Loading, READ_LIMIT};
 use crate::{
     BoxFuture, CommittedEntry, Index, Journal, JournalError, LeaderId, Leadership, ProposeError,
     RECORD_BYTES_MAX, Snapshot, SnapshotReader, Subscription,
@@ -155,22 +154,15 @@ impl EntrySource for Shared {
         Some(log.entries[skip..end].iter().take(READ_LIMIT.entries).cloned().collect())
     }
 
-    fn load(&self, from: Index, to: Index) -> Option<LoadResult> {
-        if let Some(entries) = self.recent(from, to) {
-            return Some(LoadResult::Entries(entries));
-        }
-        self.newest().flatten()
-    }
-
-    fn newest(&self) -> Option<Option<LoadResult>> {
-        Some(self.log().snapshots.last().cloned().map(|(index, leader, content)| {
-            let reader = SnapshotReader::new(io::Cursor::new(content));
-            LoadResult::Snapshot { index, leader, reader }
-        }))
-    }
-
-    fn blocking(&self) -> Blocking {
-        Blocking::OnThreads
+    fn load(self: Arc<Self>, from: Index, to: Index, prefer_snapshot: bool) -> Loading {
+        tokio::spawn(async move {
+            let entries = self.recent(from, to).map(LoadResult::Entries);
+            let snapshot = self.log().snapshots.last().cloned().map(|(index, leader, content)| {
+                let reader = SnapshotReader::new(io::Cursor::new(content));
+                LoadResult::Snapshot { index, leader, reader }
+            });
+            if prefer_snapshot { snapshot.or(entries) } else { entries.or(snapshot) }
+        })
     }
 }
 

@@ -126,15 +126,17 @@ async fn stands_for_what_is_gone(
 }
 
 /// A snapshot of more than one chunk.
-pub(crate) fn content(upto: Index) -> Snapshot {
+pub fn content(upto: Index) -> Snapshot {
     Box::new(move |out| bytes(upto).chunks(70_000).try_for_each(|part| out.write_all(part)))
 }
 
-pub(crate) fn bytes(upto: Index) -> Vec<u8> {
+/// What [`content`] writes.
+pub fn bytes(upto: Index) -> Vec<u8> {
     format!("everything up to {upto}, ").repeat(100_000).into_bytes()
 }
 
-pub(crate) async fn read(mut reader: impl Read + Send + 'static) -> Vec<u8> {
+/// Reads a snapshot to its end.
+pub async fn read(mut reader: impl Read + Send + 'static) -> Vec<u8> {
     let read = move || {
         let mut found = Vec::new();
         reader.read_to_end(&mut found).unwrap();

@@ -1,6 +1,9 @@
 //! Tests that every implementation of [`Journal`] must pass.
 
-pub(crate) mod checkpoints;
+// A panic is how a test fails.
+#![allow(clippy::unwrap_used)]
+
+pub mod checkpoints;
 
 use std::time::Duration;
 
@@ -11,7 +14,7 @@ use crate::{
 };
 
 /// Checks the contract of [`Journal`] on a new journal, and shuts it down.
-pub(crate) async fn check(journal: impl Journal) {
+pub async fn check(journal: impl Journal) {
     let leader = wait_for_leader(&journal).await;
     let first = proposals_are_delivered_in_order(&journal, leader).await;
     follow_starts_anywhere(&journal, first).await;
@@ -23,7 +26,7 @@ pub(crate) async fn check(journal: impl Journal) {
 }
 
 /// Waits until this node leads.
-pub(crate) async fn wait_for_leader(journal: &impl Journal) -> LeaderId {
+pub async fn wait_for_leader(journal: &impl Journal) -> LeaderId {
     let mut leadership = journal.leadership();
     let leading = leadership.wait_for(|now| matches!(now, Leadership::Leader(_)));
     match with_timeout(leading).await.unwrap().clone() {
@@ -33,7 +36,7 @@ pub(crate) async fn wait_for_leader(journal: &impl Journal) -> LeaderId {
 }
 
 /// Waits until the journal is dead, and returns the reason.
-pub(crate) async fn wait_until_dead(journal: &impl Journal) -> String {
+pub async fn wait_until_dead(journal: &impl Journal) -> String {
     let mut leadership = journal.leadership();
     let dead = leadership.wait_for(|now| matches!(now, Leadership::Dead(_)));
     let Leadership::Dead(reason) = with_timeout(dead).await.unwrap().clone() else {
@@ -43,7 +46,7 @@ pub(crate) async fn wait_until_dead(journal: &impl Journal) -> String {
 }
 
 /// Reads the entries up to and including `last`.
-pub(crate) async fn read_until(follow: &mut Subscription, last: Index) -> Vec<CommittedEntry> {
+pub async fn read_until(follow: &mut Subscription, last: Index) -> Vec<CommittedEntry> {
     let mut taken: Vec<CommittedEntry> = Vec::new();
     while taken.last().is_none_or(|entry| entry.index < last) {
         taken.push(with_timeout(next_entry(follow)).await);
@@ -52,17 +55,18 @@ pub(crate) async fn read_until(follow: &mut Subscription, last: Index) -> Vec<Co
 }
 
 /// Reads the next entry.
-pub(crate) async fn next_entry(follow: &mut Subscription) -> CommittedEntry {
+pub async fn next_entry(follow: &mut Subscription) -> CommittedEntry {
     let delivery = follow.next().await.expect("the journal is open");
     delivery.entry().expect("an entry, not a snapshot")
 }
 
 /// Fails the test instead of hanging.
-pub(crate) async fn with_timeout<T>(future: impl Future<Output = T>) -> T {
+pub async fn with_timeout<T>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(Duration::from_secs(20), future).await.expect("timed out")
 }
 
-pub(crate) fn record(number: usize) -> Bytes {
+/// A small record that differs for each number.
+pub fn record(number: usize) -> Bytes {
     format!("record {number}").into()
 }
 
@@ -181,11 +185,13 @@ async fn join_all<F: Future + Unpin>(mut futures: Vec<F>) -> Vec<F::Output> {
     .await
 }
 
+#[cfg(test)]
 #[tokio::test]
 async fn memory_journal_passes() {
     check(crate::mem::MemoryJournal::new(7)).await;
 }
 
+#[cfg(test)]
 #[tokio::test]
 async fn memory_journal_changes_leaders() {
     let journal = crate::mem::MemoryJournal::new(7);

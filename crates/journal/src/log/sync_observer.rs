@@ -17,7 +17,8 @@ impl SyncObserver {
         SyncObserver(Some(Arc::new(observer)))
     }
 
-    pub(super) fn observe(&self, time: Duration) {
+    /// Reports one sync.
+    pub fn observe(&self, time: Duration) {
         if let Some(observer) = &self.0 {
             observer(time);
         }

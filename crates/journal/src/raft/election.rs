@@ -18,11 +18,11 @@ use splitmix::mix;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::age::Age;
 use super::raft_core::Core;
 use super::types::{Metrics, log_id};
 use super::wire::{Message, Opinion, PreVote, Reply};
 use crate::Member;
+use crate::age::Age;
 
 /// Receives this member's vote when it steps down.
 const NOBODY: u64 = u64::MAX;

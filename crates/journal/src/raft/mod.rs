@@ -19,7 +19,6 @@
 //! It never hangs on a dead Raft core, and never answers in its place: any failure, be it of the disk or a
 //! panic, results in [`Leadership::Dead`].
 
-mod age;
 mod barrier;
 mod change;
 mod checkpoint;
@@ -49,7 +48,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use age::Age;
 use barrier::{Barriers, Unconfirmed};
 use bytes::Bytes;
 use change::Members;
@@ -68,6 +66,7 @@ use transport::{Link, NoTransport};
 pub use transport::{MESSAGE_BYTES_MAX, ResponseFuture, Transport, Unreachable};
 use types::Record;
 
+use crate::age::Age;
 use crate::free_space::FreeSpace;
 use crate::log::Disk;
 use crate::{

@@ -11,13 +11,13 @@ use openraft::Snapshot;
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::Instant;
 
-use super::age::Age;
 use super::election::{LeaderContact, is_committed};
 use super::raft_core::Core;
 use super::snapshot_file::SnapshotFile;
 use super::types::{Metrics, log_id};
 use super::wire::{Appended, Envelope, InstallSnapshot, Message, Opinion, PreVote, Refusal, Reply};
 use crate::Leadership;
+use crate::age::Age;
 use crate::blocking::Blocking;
 
 /// Handles messages from other members.

@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::blocking::Blocking;
-use crate::follow::{EntrySource, LoadResult, READ_LIMIT};
+use crate::follow::{EntrySource, LoadResult, Loading, READ_LIMIT};
 use crate::log::{self, Kind, Log};
 use crate::snapshot::Snapshots;
 use crate::{CommittedEntry, Index, SnapshotReader};
@@ -22,31 +21,27 @@ impl EntrySource for JournalFiles {
         committed_entries(self.log.recent(from..to + 1, READ_LIMIT)?, from)
     }
 
-    fn load(&self, from: Index, to: Index) -> Option<LoadResult> {
-        let loaded = match self.log.read(from..to + 1, READ_LIMIT) {
-            Ok(entries) => match committed_entries(entries, from) {
-                Some(entries) => Ok(LoadResult::Entries(entries)),
-                None => self.snapshot(from).map_err(|error| error.to_string()),
-            },
-            Err(error) => Err(error.to_string()),
-        };
-        loaded.map_err(|reason| self.log.fail(reason.into())).ok()
-    }
-
-    fn newest(&self) -> Option<Option<LoadResult>> {
-        if self.snapshots.newest_index() == 0 {
-            return Some(None);
-        }
-        let newest = self.snapshot(0).map_err(|error| self.log.fail(error.to_string().into()));
-        newest.ok().map(Some)
-    }
-
-    fn blocking(&self) -> Blocking {
-        self.log.blocking()
+    fn load(self: Arc<Self>, from: Index, to: Index, prefer_snapshot: bool) -> Loading {
+        self.log.blocking().run(move || {
+            let loaded = match prefer_snapshot && self.snapshots.newest_index() > 0 {
+                true => self.snapshot(0).map_err(|error| error.to_string()),
+                false => self.entries(from, to),
+            };
+            loaded.map_err(|reason| self.log.fail(reason.into())).ok()
+        })
     }
 }
 
 impl JournalFiles {
+    /// Reads entries from disk, or opens the snapshot that has replaced them.
+    fn entries(&self, from: Index, to: Index) -> Result<LoadResult, String> {
+        let entries = self.log.read(from..to + 1, READ_LIMIT).map_err(|error| error.to_string())?;
+        match committed_entries(entries, from) {
+            Some(entries) => Ok(LoadResult::Entries(entries)),
+            None => self.snapshot(from).map_err(|error| error.to_string()),
+        }
+    }
+
     /// Opens the newest snapshot, which must cover the trimmed entry `gone`.
     fn snapshot(&self, gone: Index) -> io::Result<LoadResult> {
         let newest = self.snapshots.open_newest()?;

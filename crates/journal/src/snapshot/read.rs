@@ -26,7 +26,8 @@ pub struct SnapshotReader {
 }
 
 impl SnapshotReader {
-    pub(crate) fn new(source: impl Read + Send + 'static) -> Self {
+    /// Wraps content that is verified already, or whose reader verifies it.
+    pub fn new(source: impl Read + Send + 'static) -> Self {
         Self { source: Box::new(source) }
     }
 }

@@ -23,7 +23,8 @@ const MOMENTS_MAX: usize = 64;
 type AppliedIndex = Box<dyn Fn() -> Index + Send + Sync>;
 
 /// Tracks how stale a local read may be.
-pub(crate) struct Age {
+#[derive(Default)]
+pub struct Age {
     inner: Mutex<Inner>,
     applied: OnceLock<AppliedIndex>,
     /// The longest a message may have been in transit. A leader sends messages more often than that.
@@ -47,12 +48,12 @@ impl Age {
     }
 
     /// Sets how to look up the last applied entry; can be called once.
-    pub(crate) fn track_applied(&self, applied: impl Fn() -> Index + Send + Sync + 'static) {
+    pub fn track_applied(&self, applied: impl Fn() -> Index + Send + Sync + 'static) {
         let _ = self.applied.set(Box::new(applied));
     }
 
     /// How stale the applied state is. Until `track_applied` is called, committed entries count as applied.
-    pub(crate) fn current(&self, committed: Index) -> Option<Duration> {
+    pub fn current(&self, committed: Index) -> Option<Duration> {
         let applied = self.applied.get().map_or(committed, |applied| applied());
         self.complete(applied).map(|at| at.elapsed())
     }
@@ -74,7 +75,7 @@ impl Age {
     }
 
     /// Records that everything acknowledged before `at` is among the entries up to `committed`.
-    pub(crate) fn note(&self, committed: Index, at: Instant) {
+    pub fn note(&self, committed: Index, at: Instant) {
         self.inner().note(committed, at);
     }
 
