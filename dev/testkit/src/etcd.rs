@@ -179,7 +179,8 @@ impl Etcd {
         Ok(serde_json::from_str(&printed).unwrap())
     }
 
-    fn try_ctl(&self, args: &[&str]) -> Result<String, String> {
+    /// Runs `etcdctl`, and returns what it prints or its error.
+    pub fn try_ctl(&self, args: &[&str]) -> Result<String, String> {
         let running = self.members.iter().filter(|member| member.process.is_some());
         run(self.etcdctl(running).args(args))
     }
