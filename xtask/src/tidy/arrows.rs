@@ -30,6 +30,7 @@ const CRATES: &[CrateRule] = &[
     // Checks executors by their protocol and drivers by their interface, so that it fits every higher layer.
     CrateRule { name: "conformance", may_use: &["model", "proto", "driver"] },
     CrateRule { name: "journal", may_use: &["splitmix", "testkit"] },
+    CrateRule { name: "journal-etcd", may_use: &["journal", "etcd-api", "testkit"] },
     // Uses typed facts, which makes a million of them small, and searchable by state without decoding.
     CrateRule { name: "history", may_use: &["system", "model"] },
     CrateRule { name: "machine", may_use: &["model", "proto"] },
