@@ -1,0 +1,8 @@
+//! The journal against real members of etcd.
+
+// A panic is how a test fails.
+#![allow(clippy::unwrap_used)]
+
+mod basics;
+mod failures;
+mod support;
