@@ -6,3 +6,4 @@
 mod basics;
 mod failures;
 mod support;
+mod tls;
