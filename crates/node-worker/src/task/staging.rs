@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use container::engine::PullError;
@@ -24,7 +24,7 @@ use node_cluster::files::{Files, on_thread};
 
 /// How many directories are filled at once, and how many are searched or removed.
 const AT_ONCE_MAX: usize = 8;
-/// The pause before artifacts are sent again, which is tried until they are stored.
+/// The pause before files are fetched or artifacts are sent again, while control nodes are away.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// What has been done for an attempt.
@@ -41,6 +41,8 @@ pub struct Staging {
     directories: Arc<Directories>,
     /// Each with the lock for its directory.
     attempts: BTreeMap<Attempt, Arc<Mutex<()>>>,
+    /// Those whose directory is still wanted. The work on it has a weak reference.
+    wanted: BTreeMap<Attempt, Arc<()>>,
     /// Those of a former supervisor. They stay until their ends are committed.
     former: Vec<Attempt>,
     collecting: BTreeSet<Attempt>,
@@ -71,6 +73,27 @@ impl Turn {
             work(&self.directories, self.attempt)
         })
         .await
+    }
+
+    /// Makes the directory. Files that may be on a control node that is away are waited for.
+    async fn make(self, stage: Stage, wanted: Weak<()>) -> Result<std::path::PathBuf, Error> {
+        let (stage, mut is_logged) = (Arc::new(stage), false);
+        loop {
+            let (stage, wanted) = (stage.clone(), wanted.clone());
+            // This is checked in the turn, or a directory could be made after its removal.
+            let made = self.clone().run(move |directories, attempt| match wanted.upgrade() {
+                Some(_) => directories.make(attempt, &stage),
+                None => Err(Error::Failed("the attempt has ended".to_owned())),
+            });
+            match made.await {
+                Err(Error::Unavailable(error)) if !std::mem::replace(&mut is_logged, true) => {
+                    tracing::warn!(error, attempt = %self.attempt, "a task waits for its files");
+                }
+                Err(Error::Unavailable(_)) => {}
+                made => return made,
+            }
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        }
     }
 
     /// Adds the artifacts to an outcome. If they cannot be trusted, the attempt counts as lost.
@@ -123,6 +146,7 @@ impl Staging {
                 .collect(),
             directories,
             images,
+            wanted: BTreeMap::new(),
             former: Vec::new(),
             collecting: BTreeSet::new(),
             work: JoinSet::new(),
@@ -162,8 +186,10 @@ impl Staging {
     /// Provides what the supervisor asks for.
     pub(super) fn stage(&mut self, mut stage: Stage) {
         let Some(attempt) = stage.attempt else { return };
+        let mut is_wanted = Weak::new();
         if stage.files.is_some() {
             self.attempts.entry(attempt.into()).or_default();
+            is_wanted = Arc::downgrade(self.wanted.entry(attempt.into()).or_default());
         }
         let (turn, images) = (self.turn(attempt.into(), &self.starts), self.images.clone());
         let container = stage.container.take().filter(|container| !container.image.is_empty());
@@ -179,8 +205,7 @@ impl Staging {
             let mut staged = Staged { attempt: Some(attempt), ..Staged::default() };
             // The directory comes first: the attempt may be canceled and forgotten during a long pull.
             if let Some(turn) = turn {
-                match turn.run(move |directories, attempt| directories.make(attempt, &stage)).await
-                {
+                match turn.make(stage, is_wanted).await {
                     Ok(dir) => staged.dir = dir.display().to_string(),
                     Err(error) => {
                         staged.is_transient = !matches!(error, Error::Invalid(_) | Error::Missing);
@@ -240,6 +265,7 @@ impl Staging {
     pub(super) fn forget(&mut self, attempt: Attempt) {
         let Some(turn) = self.turn(attempt, &self.ends) else { return };
         self.attempts.remove(&attempt);
+        self.wanted.remove(&attempt);
         tokio::spawn(turn.run(|directories, attempt| {
             directories.remove(attempt);
             Ok(())
