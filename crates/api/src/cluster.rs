@@ -26,6 +26,7 @@ impl Service {
             survives: status.survives(),
             members: status.members.iter().map(member).collect(),
             missing: status.missing.clone(),
+            etcd: status.store.clone().map(etcd_to_message),
         })
     }
 
@@ -63,6 +64,22 @@ impl Service {
             uses_max: new.uses_max,
             expires_ms: token.expires_s * 1000,
         })
+    }
+}
+
+fn etcd_to_message(store: node_services::StoreStatus) -> proto::api::EtcdStatus {
+    let endpoints = store.endpoints.into_iter().map(|endpoint| proto::api::EtcdEndpoint {
+        address: endpoint.address,
+        error: endpoint.error.unwrap_or_default(),
+        version: endpoint.version,
+        leads: endpoint.leads,
+        size_bytes: endpoint.size_bytes,
+    });
+    proto::api::EtcdStatus {
+        address: store.address,
+        outage: store.outage.unwrap_or_default(),
+        warnings: store.warnings,
+        endpoints: endpoints.collect(),
     }
 }
 

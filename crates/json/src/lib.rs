@@ -17,6 +17,7 @@ mod dependencies;
 mod element;
 mod event;
 mod files;
+mod etcd;
 mod format;
 mod graph;
 mod history;
@@ -52,6 +53,7 @@ mod token;
 mod tree;
 mod why;
 
+pub use etcd::{Etcd, EtcdEndpoint};
 pub use answer::{Canceled, Cancellation, Purged, ServerVersion, Submitted, Version, Versions};
 pub use audit::{Audit, AuditPage, Change};
 pub use cluster::ClusterSnapshot;

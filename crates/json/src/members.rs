@@ -4,6 +4,7 @@ use proto::api;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::etcd::Etcd;
 use crate::format::{at_ms, text};
 
 /// The cluster, as seen by the responding node.
@@ -29,6 +30,8 @@ pub struct ClusterStatus {
     /// Which control nodes lack copies of files, lists, history or ends of output, in a sentence
     /// each. They copy these by themselves. Until then, `survives` may promise less.
     pub missing: Vec<String>,
+    /// The etcd that stores the journal; `null` with the built-in journal.
+    pub etcd: Option<Etcd>,
     /// The members, ordered by name.
     pub members: Vec<Member>,
 }
@@ -42,7 +45,7 @@ pub struct Member {
     pub name: String,
     /// Its roles: `control,worker`, `control` or `worker`.
     pub roles: String,
-    /// Its part in votes: `voter`, `learner` or `none`.
+    /// Its part in votes: `voter`, `learner` or `none`. With etcd, a voter is a node that may lead.
     pub vote: String,
     /// Its state: `leads`, `follows`, `silent` or `lost` (its disk was erased or restored to an
     /// earlier state); `null` if the responding node does not know it.
@@ -77,6 +80,7 @@ impl From<&api::GetClusterResponse> for ClusterStatus {
             changing: cluster.changing,
             survives: cluster.survives.clone(),
             missing: cluster.missing.clone(),
+            etcd: cluster.etcd.as_ref().map(Etcd::from),
             members: cluster.members.iter().map(Member::from).collect(),
         }
     }

@@ -74,6 +74,28 @@ pub enum StartError {
     /// The journal cannot be opened.
     #[error("cannot open the journal")]
     Journal(#[from] journal::OpenError),
+    /// The etcd with the journal cannot be used.
+    #[error(transparent)]
+    Etcd(Box<dyn std::error::Error + Send + Sync>),
+    /// The password for etcd cannot be read.
+    #[error(
+        "cannot read the password for etcd from `{}`\nhint: `--journal-password-file` names a file with the password on one line",
+        path.display()
+    )]
+    EtcdPassword {
+        /// The file.
+        path: PathBuf,
+        /// The cause.
+        source: std::io::Error,
+    },
+    /// The node was given a journal that is not its own.
+    #[error("{why}\nhint: {hint}")]
+    OtherJournal {
+        /// The reason.
+        why: String,
+        /// What to do about it.
+        hint: &'static str,
+    },
     /// The journal failed during startup.
     #[error("the journal ended while the node started: {0}")]
     JournalDied(String),

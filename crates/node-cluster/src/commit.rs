@@ -21,7 +21,7 @@ use tokio::time::Instant;
 
 use super::required_level;
 use crate::control_input::Input;
-use crate::leader::{AskError, LEADER_TIMEOUT, LeaderClient, LeaderLocation, no_leader};
+use crate::leader::{AskError, LEADER_TIMEOUT, LeaderClient, LeaderLocation};
 use crate::wire;
 use node_base::traces;
 
@@ -35,8 +35,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// The outcome of one attempt to commit.
 enum TryOutcome {
     Done(Result<Answer, Refused>),
-    /// The command was not executed.
-    NotDone,
+    /// The command was not executed. The leader may have said why.
+    NotDone(Option<String>),
     /// The command may have been executed.
     Unknown,
 }
@@ -142,11 +142,11 @@ impl Committer {
             let timed_out = Instant::now() >= until;
             match outcome {
                 TryOutcome::Done(answer) => return answer,
-                TryOutcome::NotDone if timed_out => return Err(no_leader()),
+                TryOutcome::NotDone(why) if timed_out => return Err(self.not_done(why)),
                 TryOutcome::Unknown if timed_out || !is_idempotent(&command) => {
                     return Err(Refused::OutcomeUnknown);
                 }
-                TryOutcome::NotDone | TryOutcome::Unknown => {
+                TryOutcome::NotDone(_) | TryOutcome::Unknown => {
                     tokio::time::sleep(RETRY_INTERVAL).await
                 }
             }
@@ -157,9 +157,15 @@ impl Committer {
     pub(crate) async fn commit_for_peer(&self, command: Kind) -> Result<Answer, Refused> {
         match self.commit_locally(command, None).await? {
             TryOutcome::Done(answer) => answer,
-            TryOutcome::NotDone => Err(no_leader()),
+            TryOutcome::NotDone(why) => Err(self.not_done(why)),
             TryOutcome::Unknown => Err(Refused::OutcomeUnknown),
         }
+    }
+
+    /// Of some outages of the journal's store only the leader knows.
+    fn not_done(&self, why: Option<String>) -> Refused {
+        let why = why.filter(|_| self.leader.store.is_some());
+        why.map_or_else(|| self.leader.no_leader(), Refused::Unavailable)
     }
 
     async fn commit_locally(
@@ -167,6 +173,10 @@ impl Committer {
         command: Kind,
         submit: Option<Box<traces::Submitted>>,
     ) -> Result<TryOutcome, Refused> {
+        // The command would wait for the store, and end with an unknown outcome.
+        if let Some(outage) = self.leader.outage() {
+            return Ok(TryOutcome::NotDone(Some(outage)));
+        }
         let (reply, answer) = oneshot::channel();
         let request = Input::Request { command, reply, submit };
         let gone = || Refused::Unavailable("the node stops".to_owned());
@@ -174,7 +184,7 @@ impl Committer {
         Ok(match answer.await.map_err(|_| Refused::OutcomeUnknown)? {
             Ok(Answer::Refused(refusal)) => TryOutcome::Done(Err(refused(refusal))),
             Ok(answer) => TryOutcome::Done(Ok(answer)),
-            Err(Unavailable::NotLeader) => TryOutcome::NotDone,
+            Err(Unavailable::NotLeader) => TryOutcome::NotDone(None),
             Err(Unavailable::Overloaded) => {
                 TryOutcome::Done(Err(overloaded("too many requests wait")))
             }
@@ -210,7 +220,8 @@ fn from_leader(response: Result<response::Kind, AskError>) -> TryOutcome {
             TryOutcome::Unknown
         }
         // That node does not lead, or not yet.
-        Err(AskError::NotDone | AskError::Refused(Refused::Unavailable(_))) => TryOutcome::NotDone,
+        Err(AskError::NotDone) => TryOutcome::NotDone(None),
+        Err(AskError::Refused(Refused::Unavailable(why))) => TryOutcome::NotDone(Some(why)),
         Err(AskError::Refused(refused)) => TryOutcome::Done(Err(refused)),
         Ok(_) => TryOutcome::Unknown,
     }

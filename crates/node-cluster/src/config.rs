@@ -15,6 +15,8 @@ pub struct Join {
     pub token: JoinToken,
     /// The node's other settings, as a settings file for later starts.
     pub settings: String,
+    /// The prefix in etcd under which the node expects the journal; `None` for the built-in one.
+    pub etcd_prefix: Option<String>,
 }
 
 /// How a node takes part in its cluster.

@@ -165,7 +165,9 @@ impl HealthMonitor {
             answers.ahead_ms.keys().any(|node| *node != self.node && has_room(node));
         let should_stand_down = is_wrong || full.contains(&self.node) && others_have_room;
         let full_members: BTreeSet<u64> = full.iter().map(|node| journal_number(*node)).collect();
-        let is_full = !membership.is_majority(|member| !full_members.contains(&member.node));
+        // With the journal in etcd any one node can go on, and each checks its own disk.
+        let is_full = self.leader.store.is_none()
+            && !membership.is_majority(|member| !full_members.contains(&member.node));
         self.report.send_replace(HealthReport {
             at: Some(at),
             ahead_ms,

@@ -5,17 +5,23 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use model::NodeId;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use super::contacts::Contacts;
+
+/// How often the number of copies is looked at again while some are under way.
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The control nodes, as holders of copies.
 #[derive(Clone)]
 pub struct Holders {
     contacts: Arc<Contacts>,
     copies_needed: Arc<dyn Fn() -> usize + Send + Sync>,
+    patience: Duration,
 }
 
 /// Data has not reached enough holders.
@@ -29,12 +35,14 @@ pub(crate) struct TooFew<E> {
 }
 
 impl Holders {
-    /// `copies_needed` includes the copy on this node.
+    /// `copies_needed` includes the copy on this node. If it falls when a holder has gone,
+    /// `patience` is how long that may take.
     pub fn new(
         contacts: Arc<Contacts>,
         copies_needed: impl Fn() -> usize + Send + Sync + 'static,
+        patience: Duration,
     ) -> Holders {
-        Holders { contacts, copies_needed: Arc::new(copies_needed) }
+        Holders { contacts, copies_needed: Arc::new(copies_needed), patience }
     }
 
     /// All but this node.
@@ -49,22 +57,29 @@ impl Holders {
         F: Future<Output = Result<(), E>> + Send + 'static,
     {
         let under_way = self.others().into_iter().map(copy).collect();
-        wait_for_copies((self.copies_needed)(), under_way).await
+        wait_for_copies(&*self.copies_needed, self.patience, under_way).await
     }
 }
 
 async fn wait_for_copies<E: 'static>(
-    needed: usize,
+    needed: &(dyn Fn() -> usize + Send + Sync),
+    patience: Duration,
     mut under_way: JoinSet<Result<(), E>>,
 ) -> Result<(), TooFew<E>> {
-    let mut so_far = TooFew { copies: 1, needed, holders: 1 + under_way.len(), failure: None };
-    while so_far.copies < needed {
-        match under_way.join_next().await {
-            Some(Ok(Ok(()))) => so_far.copies += 1,
-            Some(Ok(Err(error))) => so_far.failure = Some(error),
-            Some(Err(_)) => {}
-            None => return Err(so_far),
+    let holders = 1 + under_way.len();
+    let mut so_far = TooFew { copies: 1, needed: needed(), holders, failure: None };
+    let mut until = Instant::now() + patience;
+    while so_far.copies < so_far.needed {
+        match tokio::time::timeout(CHECK_INTERVAL, under_way.join_next()).await {
+            Ok(Some(Ok(Ok(())))) => so_far.copies += 1,
+            Ok(Some(Ok(Err(error)))) => {
+                (so_far.failure, until) = (Some(error), Instant::now() + patience);
+            }
+            Ok(None) if Instant::now() >= until => return Err(so_far),
+            Ok(None) => tokio::time::sleep(CHECK_INTERVAL).await,
+            Ok(Some(Err(_))) | Err(_) => {}
         }
+        so_far.needed = needed();
     }
     under_way.detach_all();
     Ok(())
@@ -84,13 +99,33 @@ mod tests {
 
     /// The other holders take the data (`+`), refuse it (`-`) or never answer (`?`).
     async fn check(needed: usize, others: &str) -> Result<(), String> {
+        check_with(&|| needed, Duration::ZERO, others).await
+    }
+
+    async fn check_with(
+        needed: &(dyn Fn() -> usize + Send + Sync),
+        patience: Duration,
+        others: &str,
+    ) -> Result<(), String> {
         let copy = async |answer| match answer {
             '+' => Ok(()),
             '-' => Err("it is full"),
             _ => std::future::pending().await,
         };
         let under_way = others.chars().map(copy).collect();
-        wait_for_copies(needed, under_way).await.map_err(|too_few| too_few.to_string())
+        wait_for_copies(needed, patience, under_way).await.map_err(|too_few| too_few.to_string())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_copy_is_enough_only_once_the_other_holder_counts_as_gone() {
+        let (gone_after, patience) = (Duration::from_secs(3), Duration::from_secs(10));
+        for other in ["?", "-"] {
+            let begun = Instant::now();
+            let needed = || if begun.elapsed() < gone_after { 2 } else { 1 };
+            assert_eq!(check_with(&needed, patience, other).await, Ok(()));
+            assert!(begun.elapsed() >= gone_after);
+        }
+        assert!(check_with(&|| 2, patience, "-").await.is_err(), "it is alive, and refuses");
     }
 
     #[tokio::test]

@@ -259,7 +259,7 @@ fn joining(known: Option<Identity>, name: &str, config: &ClusterConfig, join: &J
         true => advertised_address(config, Some(&join.address)),
         false => String::new(),
     };
-    JoinInfo { node, name: name.to_owned(), roles, address }
+    JoinInfo { node, name: name.to_owned(), roles, address, etcd_prefix: join.etcd_prefix.clone() }
 }
 
 /// Stores the cluster's answer and loads the new identity.

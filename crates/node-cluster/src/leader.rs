@@ -15,6 +15,7 @@ use prost::Message;
 use proto::peer::{Placed, Request, Response, request, response};
 
 use super::contacts::Contacts;
+use super::store::JournalStore;
 use super::wire;
 
 /// How long a request waits for a leader: somewhat longer than an election takes.
@@ -38,6 +39,8 @@ pub enum LeaderLocation {
 pub struct LeaderClient {
     pub node: NodeId,
     pub journal: Arc<dyn Group>,
+    /// `None` if the control nodes store the journal themselves.
+    pub store: Option<Arc<dyn JournalStore>>,
     pub dialer: Arc<Dialer>,
 }
 
@@ -57,6 +60,14 @@ impl LeaderClient {
     pub fn now(&self) -> Option<LeaderLocation> {
         let leadership = self.journal.leadership().borrow().clone();
         self.way(&leadership)
+    }
+
+    /// The node that leads, as far as this one knows.
+    pub(crate) fn leader_node(&self) -> Option<NodeId> {
+        self.now().map(|leader| match leader {
+            LeaderLocation::Local => self.node,
+            LeaderLocation::Remote(node) => node,
+        })
     }
 
     /// Waits until a leader is known.
@@ -86,8 +97,27 @@ impl LeaderClient {
         };
         match tokio::time::timeout(LEADER_TIMEOUT, found).await {
             Ok(found) => found,
-            Err(_) => Err(no_leader()),
+            Err(_) => Err(self.no_leader()),
         }
+    }
+
+    /// The error for a request that finds no leader.
+    pub(crate) fn no_leader(&self) -> Refused {
+        let takes = match self.store {
+            Some(_) => "until a control node has taken the lock in etcd",
+            None => "which takes a majority of the voters",
+        };
+        self.unavailable(format!("no leader is known at the moment, {takes}; try again"))
+    }
+
+    /// The error for a request that the journal has failed. An outage of its store is the better reason.
+    pub(crate) fn unavailable(&self, why: String) -> Refused {
+        Refused::Unavailable(self.outage().unwrap_or(why))
+    }
+
+    /// Why the store of the journal takes no changes at the moment.
+    pub(crate) fn outage(&self) -> Option<String> {
+        self.store.as_ref()?.outage()
     }
 
     /// The node with the leader's number in the journal's group.
@@ -153,12 +183,4 @@ pub async fn ask_placed_attempts(
         }
     }
     None
-}
-
-/// The error for a request that finds no leader.
-pub(crate) fn no_leader() -> Refused {
-    Refused::Unavailable(
-        "no leader is known at the moment, which takes a majority of the voters; try again"
-            .to_owned(),
-    )
 }

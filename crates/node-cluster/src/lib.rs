@@ -19,6 +19,7 @@
 //!  copies         sends lists, history and tails of output to other control nodes
 //!  repair         copies what other control nodes have and this one lacks, and says what is missing
 //!  snapshot       the whole cluster in one file
+//!  store          the etcd that stores the journal, if there is one
 //!  control_input  what the control part is sent
 //!  publish_pace   how often the state is published
 //! ```
@@ -53,6 +54,7 @@ pub mod repair;
 mod required_level;
 pub mod session;
 pub mod snapshot;
+pub mod store;
 pub(crate) mod wire;
 
 pub use config::{ClusterConfig, Join, reachable_address};

@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::connections::LeaderConnections;
-use crate::leader::{AskError, LEADER_TIMEOUT, LeaderClient, LeaderLocation, no_leader};
+use crate::leader::{AskError, LEADER_TIMEOUT, LeaderClient, LeaderLocation};
 use crate::publish_pace::Pace;
 use crate::wire;
 
@@ -94,7 +94,7 @@ impl StateReader {
                     Err(error @ JournalError::Dead { .. }) => {
                         return Err(Refused::Unavailable(error.to_string()));
                     }
-                    Err(error) => Refused::Unavailable(error.to_string()),
+                    Err(error) => self.leader.unavailable(error.to_string()),
                 },
                 LeaderLocation::Remote(leader) => {
                     let barrier = Barrier { connections: self.connections.version(), progress };
@@ -110,7 +110,7 @@ impl StateReader {
                             return Ok((Arc::new(view), known));
                         }
                         Err(AskError::Refused(refused)) => refused,
-                        Ok(_) | Err(AskError::NotDone | AskError::Unknown) => no_leader(),
+                        Ok(_) | Err(AskError::NotDone | AskError::Unknown) => self.leader.no_leader(),
                     }
                 }
             };

@@ -51,7 +51,7 @@ impl Nodes<'_> {
 
     /// The nodes with a vote or leadership that other nodes could take over if they were drained.
     pub(crate) fn handing_over(&self, view: &View, progress: &[Progress]) -> BTreeSet<NodeId> {
-        voters::handing_over(&*self.leader.journal, &view.state, progress)
+        voters::handing_over(self.leader, &view.state, progress)
     }
 
     async fn statuses(&self, view: &View, progress: &[Progress]) -> Vec<NodeStatus> {

@@ -7,6 +7,7 @@ use model::{Counted, Resources, Retention};
 use node_base::info::Info;
 use node_worker::hardware::{gpus, tasks_max, usable_capacity};
 
+use crate::etcd::EtcdSettings;
 use node_cluster::ClusterConfig;
 use node_cluster::identity::NodeIdentity;
 use node_cluster::leader_hook::HookConfig;
@@ -37,6 +38,8 @@ pub struct Config {
     /// Additional workers that run nothing, for benchmarks.
     #[cfg(feature = "noop-workers")]
     pub noop: NoopWorkers,
+    /// The etcd for the journal; `None` for the journal that the directory has, or the built-in one.
+    pub etcd: Option<EtcdSettings>,
     /// How the node takes part in its cluster.
     pub cluster_config: ClusterConfig,
     /// `HOST:PORT` at which clients on other machines reach the API; empty if they cannot.

@@ -8,6 +8,7 @@
 
 mod config;
 mod control;
+mod etcd;
 #[doc(hidden)]
 pub mod fuzz;
 mod journal_snapshot;
@@ -21,6 +22,7 @@ mod webhooks;
 #[cfg(feature = "noop-workers")]
 pub use config::NoopWorkers;
 pub use config::{ApiCertificate, Config, LocalApi, StorageConfig};
+pub use etcd::EtcdSettings;
 /// The record format level that this version writes.
 pub use machine::LEVEL;
 pub use node_base::error::StartError;

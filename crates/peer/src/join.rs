@@ -30,6 +30,8 @@ pub struct JoinInfo {
     pub roles: Roles,
     /// The address of its own listener; empty for a worker behind NAT.
     pub address: String,
+    /// The prefix in etcd under which it expects the journal; `None` for the built-in journal.
+    pub etcd_prefix: Option<String>,
 }
 
 /// The result of a successful join.
@@ -103,6 +105,7 @@ pub async fn join(
         public_key: key.public().as_bytes().to_vec(),
         proof: key.prove(token.cluster, joining.node)?,
         address: joining.address.clone(),
+        etcd_prefix: joining.etcd_prefix.clone(),
     };
     let reply =
         tokio::time::timeout(JOIN_TIMEOUT, door.join(with_deadline(request, JOIN_TIMEOUT))).await;

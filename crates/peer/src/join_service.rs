@@ -71,12 +71,12 @@ fn joining_node(request: JoinRequest, cluster: ClusterId) -> Result<JoiningNode,
     let token = request.token_id.try_into().map_err(|_| unreadable)?;
     let secret = Secret::from_bytes(&request.secret).ok_or(unreadable)?;
     let roles = Roles { control: request.control, worker: request.worker };
-    let (name, address) = (request.name, request.address);
+    let JoinRequest { name, address, etcd_prefix, .. } = request;
     if name.len() > NAME_BYTES_MAX || address.len() > NAME_BYTES_MAX {
         return Err("name and address have at most 256 bytes");
     }
     if !key.is_proved(&request.proof, cluster, node) {
         return Err("the key is not proved");
     }
-    Ok(JoiningNode { token: TokenId(token), secret, node, name, roles, key, address })
+    Ok(JoiningNode { token: TokenId(token), secret, node, name, roles, key, address, etcd_prefix })
 }

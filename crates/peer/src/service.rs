@@ -47,6 +47,8 @@ pub struct JoiningNode {
     pub key: PublicKey,
     /// The address of its own listener; empty if it has none.
     pub address: String,
+    /// The prefix in etcd under which it expects the journal; `None` for the built-in journal.
+    pub etcd_prefix: Option<String>,
 }
 
 /// The calls that a node serves. By default, each of them is refused as unavailable.

@@ -132,6 +132,7 @@ const CRATES: &[CrateRule] = &[
             "files",
             "history",
             "journal",
+            "journal-etcd",
             "machine",
             "model",
             "node-base",

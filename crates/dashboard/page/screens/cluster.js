@@ -24,6 +24,8 @@ function Body({ cluster, status }) {
   const facts = {
     Survives: status.survives,
     Missing: status.missing.length > 0 && status.missing.map((line) => html`<div>${printable(line)}</div>`),
+    Journal: status.etcd && printable(status.etcd.address),
+    Outage: status.etcd?.outage && printable(status.etcd.outage),
     Voters: status.changing && "are being changed",
     "This page is from": `${cluster.node_name}, version ${cluster.version}`,
     Cluster: cluster.cluster_id,

@@ -20,6 +20,7 @@ use crate::commit::{Committer, unexpected};
 use crate::identity::{NodeIdentity, TEMPORARILY_UNAVAILABLE};
 use crate::peer_listener::PeerListener;
 use crate::read::StateReader;
+use crate::store::{JournalStore, check_newcomer};
 
 /// Options of a new join token.
 #[derive(Clone, Copy, Debug)]
@@ -40,6 +41,7 @@ pub struct Joins<'a> {
     pub this_node: &'a NodeIdentity,
     pub peer_listener: &'a PeerListener,
     pub certificate_life: Duration,
+    pub store: Option<&'a dyn JournalStore>,
 }
 
 impl Joins<'_> {
@@ -92,6 +94,11 @@ impl Joins<'_> {
         let view = self.state.view().await.map_err(|refused| not_now(&refused))?;
         let now_s = self.this_node.credentials.clock().now_s();
         check(&view, &newcomer, now_s)?;
+        if newcomer.roles.control {
+            let prefix = self.store.map(JournalStore::prefix);
+            check_newcomer(prefix.as_deref(), newcomer.etcd_prefix.as_deref())
+                .map_err(ServiceRefusal::Forbidden)?;
+        }
         let JoiningNode { token, node, ref name, roles, ref key, ref address, .. } = newcomer;
         let member = record::Member {
             node_id: node.to_bytes(),

@@ -7,17 +7,21 @@
 //!  member_watcher   applies changes of the committed members
 //!  announce         announces this node to the cluster
 //!  voters           manages the voters, on the leader
+//!  candidates       in its place with etcd: says which nodes may lead
 //!  status           the status of the cluster
-//!  survival  the failures that the cluster survives
+//!  survival         the failures that the cluster survives
+//!  store_survival   the same with etcd
 //! ```
 //!
 //! No node may be admitted before the use of its token is committed.
 
 pub mod admit;
 pub mod announce;
+pub mod candidates;
 pub mod member_watcher;
 pub mod service;
 pub mod status;
+mod store_survival;
 mod survival;
 pub mod voters;
 

@@ -34,7 +34,7 @@ use crate::leader_hook::HookFailure;
 use crate::peer_listener::PeerListener;
 use crate::read::StateReader;
 use crate::session::SessionServer;
-use crate::{leader, wire};
+use crate::wire;
 use node_base::clock::Clock;
 use node_base::disk::Disk;
 
@@ -42,8 +42,8 @@ use node_base::disk::Disk;
 pub struct PeerService {
     pub this_node: Arc<NodeIdentity>,
     pub leader: LeaderClient,
-    /// Takes the messages of the other members of the journal's group.
-    pub consensus: Arc<dyn Consensus>,
+    /// Takes the messages of the other members of the journal's group; `None` if it is in etcd.
+    pub consensus: Option<Arc<dyn Consensus>>,
     pub state: StateReader,
     pub committer: Committer,
     pub sessions: Arc<SessionServer>,
@@ -74,7 +74,13 @@ impl PeerService {
             this_node: &self.this_node,
             peer_listener: &self.peer_listener,
             certificate_life: self.certificate_life,
+            store: self.leader.store.as_deref(),
         }
+    }
+
+    fn consensus(&self) -> Result<&dyn Consensus, ServiceRefusal> {
+        let in_etcd = || ServiceRefusal::Forbidden("the journal of this node is in etcd".to_owned());
+        self.consensus.as_deref().ok_or_else(in_etcd)
     }
 
     fn require_started(&self) -> Result<(), ServiceRefusal> {
@@ -130,7 +136,7 @@ impl PeerService {
                 let supervisor = SupervisorId::from_bytes(&placed.supervisor_id);
                 let supervisor = supervisor.ok_or_else(|| invalid("no supervisor has this id"))?;
                 let view = match self.leader.now() {
-                    Some(LeaderLocation::Remote(_)) if control => return Err(leader::no_leader()),
+                    Some(LeaderLocation::Remote(_)) if control => return Err(self.leader.no_leader()),
                     _ => self.state.view().await?,
                 };
                 let attempts = assigned_before(&view.state, from.node, supervisor);
@@ -153,7 +159,7 @@ impl PeerService {
 
     async fn confirmed(&self, barrier: &Barrier) -> Result<Confirmed, Refused> {
         let index = self.leader.journal.barrier().await;
-        let index = index.map_err(|error| Refused::Unavailable(error.to_string()))?;
+        let index = index.map_err(|error| self.leader.unavailable(error.to_string()))?;
         let view = self.state.applied_view();
         let version = view.connections_version;
         let connections =
@@ -212,7 +218,7 @@ impl Service for PeerService {
         message: Bytes,
     ) -> ResponseFuture<'_, Result<Bytes, ServiceRefusal>> {
         Box::pin(async move {
-            Ok(self.consensus.receive(journal_number(from.identity.node), message).await)
+            Ok(self.consensus()?.receive(journal_number(from.identity.node), message).await)
         })
     }
 
@@ -224,7 +230,7 @@ impl Service for PeerService {
     ) -> ResponseFuture<'_, Result<Bytes, ServiceRefusal>> {
         Box::pin(async move {
             let from = journal_number(from.identity.node);
-            Ok(self.consensus.receive_snapshot(from, head, chunks).await)
+            Ok(self.consensus()?.receive_snapshot(from, head, chunks).await)
         })
     }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::OptionFuture;
 use journal::Leadership;
 use journal::{Membership, Progress};
 use model::{ClusterId, NodeId, Refused, Roles};
@@ -19,7 +20,9 @@ use crate::leader_hook::{HookFailure, failure_at_leader};
 use crate::peers::survival::Voting;
 use crate::peers::voters;
 use crate::read::StateReader;
+use crate::peers::store_survival::{ControlNodes, survives};
 use crate::repair::Repair;
+use crate::store::StoreStatus;
 
 /// The status of the cluster.
 #[derive(Clone, Debug)]
@@ -42,6 +45,8 @@ pub struct ClusterStatus {
     pub members: Vec<MemberStatus>,
     /// Which control nodes lack copies of what is kept beside the journal, in a sentence each.
     pub missing: Vec<String>,
+    /// The etcd that stores the journal, if there is one.
+    pub store: Option<StoreStatus>,
     /// The voters; empty if no leader has answered.
     voting: Voting,
 }
@@ -107,7 +112,15 @@ impl MemberStatus {
 impl ClusterStatus {
     /// Describes the failures that an acknowledged submit survives.
     pub fn survives(&self) -> String {
-        self.voting.survives()
+        match &self.store {
+            Some(store) if !self.voting.sets.is_empty() => {
+                let Voting { sets, gone, copies } = &self.voting;
+                let count = sets.iter().flatten().count();
+                let silent = sets.iter().flatten().filter(|one| gone.contains(one)).count();
+                survives(ControlNodes { count, silent, copies: *copies }, store)
+            }
+            _ => self.voting.survives(),
+        }
     }
 }
 
@@ -172,11 +185,7 @@ impl Cluster<'_> {
         };
         let is_confirmed = known.is_some();
         let (view, progress) = known.unwrap_or_else(|| (self.state.applied_view(), Vec::new()));
-        let leader = match self.leader.now() {
-            Some(LeaderLocation::Local) => Some(self.leader.node),
-            Some(LeaderLocation::Remote(node)) => Some(node),
-            None => None,
-        };
+        let leader = self.leader.leader_node();
         let term = match &*self.leader.journal.leadership().borrow() {
             Leadership::Leader(leader) | Leadership::Follower { leader: Some(leader) } => {
                 leader.term
@@ -227,6 +236,7 @@ impl Cluster<'_> {
             changing: membership.changes_to().is_some(),
             members,
             missing,
+            store: OptionFuture::from(self.leader.store.as_ref().map(|store| store.status())).await,
             voting,
         })
     }

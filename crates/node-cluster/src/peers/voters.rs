@@ -19,6 +19,7 @@ use reactor::voters::{
 use tokio::sync::{mpsc, watch};
 
 use crate::control_input::Input;
+use crate::leader::LeaderClient;
 
 /// How often the leader checks the voters.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -171,11 +172,12 @@ pub fn silent(journal: &dyn journal::Group, progress: &[Progress]) -> BTreeSet<u
 
 /// The drained nodes that still have to hand over their vote or the lead, and can do so. `progress`
 /// comes from the leader, whichever node that is.
-pub fn handing_over(
-    journal: &dyn journal::Group,
-    state: &State,
-    progress: &[Progress],
-) -> BTreeSet<NodeId> {
+pub fn handing_over(leader: &LeaderClient, state: &State, progress: &[Progress]) -> BTreeSet<NodeId> {
+    let journal = &*leader.journal;
+    if leader.store.is_some() {
+        let leads = leader.leader_node().into_iter();
+        return leads.filter(|node| has_successor(state, progress, *node)).collect();
+    }
     let leader = match &*journal.leadership().borrow() {
         Leadership::Leader(leader) | Leadership::Follower { leader: Some(leader) } => leader.node,
         _ => 0,
@@ -191,4 +193,17 @@ pub fn handing_over(
     };
     let control = state.members().iter().filter(|(_, member)| member.roles.control);
     control.map(|(node, _)| node).filter(hands_over).collect()
+}
+
+/// Whether a control node that answers and is not drained could lead in place of `leader`.
+pub(super) fn has_successor(
+    state: &State,
+    progress: &[Progress],
+    leader: NodeId,
+) -> bool {
+    members(state).into_iter().any(|(member, is_drained)| {
+        let mut known = progress.iter().filter(|one| one.number == member.number());
+        let is_alive = known.any(|one| one.behind.is_some());
+        member.node != journal_number(leader) && is_alive && !is_drained
+    })
 }

@@ -34,6 +34,20 @@ pub enum Error {
         /// The snapshot's cluster.
         snapshot: uuid::Uuid,
     },
+    /// There is no journal under the prefix.
+    #[error("`{0}` has no journal to recover\nhint: check the prefix; `windlass cluster snapshot restore --journal` makes one from a snapshot")]
+    NotInEtcd(String),
+    /// There is a journal under the prefix.
+    #[error("`{0}` has a journal already\nhint: name another prefix, or stop all control nodes and overwrite that journal with `--replace`")]
+    HasJournalInEtcd(String),
+    /// The journal under the prefix is of another cluster than the snapshot or the directory.
+    #[error("`{address}` has the journal of another cluster, {there}\nhint: check the prefix in `--journal`")]
+    OtherClusterInEtcd {
+        /// The address with the prefix.
+        address: String,
+        /// The cluster under it.
+        there: uuid::Uuid,
+    },
     /// The journal is empty.
     #[error("the journal in `{}` names no cluster: nothing was ever acknowledged from it\nhint: start anew in an empty directory, or restore a snapshot", .0.display())]
     NoCluster(PathBuf),

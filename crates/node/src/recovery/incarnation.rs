@@ -57,8 +57,13 @@ pub(crate) async fn rejoin(dir: &Path, incarnation: u16) -> Result<(), StartErro
 /// Moves the journal and history of another incarnation aside, where an operator can inspect them.
 pub(crate) fn set_journal_aside(dir: &Path) -> Result<(), StartError> {
     let journal = dir.join("journal");
-    if journal.exists() {
+    if journal.is_dir() {
         raft::set_aside(&journal)?;
+    }
+    let seen = dir.join(crate::etcd::DIR);
+    if seen.exists() {
+        let what = "cannot remove it";
+        std::fs::remove_dir_all(&seen).map_err(|source| StartError::DataDir { path: seen, what, source })?;
     }
     let history = dir.join("history");
     let mut aside = (1..).map(|number| dir.join(format!("history-aside-{number}")));

@@ -9,6 +9,7 @@
 //! the next one is higher, whatever became of it.
 
 mod error;
+mod from_etcd;
 mod import;
 mod incarnation;
 mod notes;
@@ -22,6 +23,23 @@ mod tests;
 pub use error::Error;
 pub(crate) use incarnation::{begin_incarnation, highest, rejoin, set_journal_aside};
 pub(crate) use notes::check_finished;
-pub use recover::{Recovered, recover};
+pub use recover::Recovered;
 pub use restore::{Restore, Restored, restore};
 pub use steps::RequestedBy;
+
+use std::path::Path;
+
+use crate::etcd::EtcdSettings;
+
+/// Recovers the cluster from the journal of one data directory, or from that in `etcd`. No node may
+/// hold the directory.
+pub async fn recover(
+    data_dir: &Path,
+    etcd: Option<EtcdSettings>,
+    by: &RequestedBy,
+) -> Result<Recovered, Error> {
+    match EtcdSettings::choose(data_dir, etcd)? {
+        Some(settings) => from_etcd::recover(data_dir, settings, by).await,
+        None => recover::recover_in(data_dir, by, &|_| Ok(())).await,
+    }
+}

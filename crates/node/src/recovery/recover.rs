@@ -29,19 +29,17 @@ pub struct Recovered {
     pub node: NodeId,
     /// The new incarnation.
     pub incarnation: u16,
-    /// How many other voters there were; 0 if an interrupted recovery was repeated.
-    pub voters_lost: usize,
+    /// How many other voters there were; 0 if an interrupted recovery was repeated, and `None`
+    /// with etcd.
+    pub voters_lost: Option<usize>,
     /// Journal entries that may not have been acknowledged. They are valid from now on.
     pub unconfirmed: u64,
     /// Run ids up to this one may have been assigned.
     pub last_run: u64,
-    /// Where the former output is, if it was set aside.
+    /// Where the former output is, if it was set aside. With etcd the history is there too.
     pub output: Option<PathBuf>,
-}
-
-/// Recovers the cluster from one data directory. No node may hold it.
-pub async fn recover(data_dir: &Path, by: &RequestedBy) -> Result<Recovered, Error> {
-    recover_in(data_dir, by, &|_| Ok(())).await
+    /// There is a key for the secrets of jobs. It may belong to another cluster.
+    pub has_secrets_key: bool,
 }
 
 pub(super) async fn recover_in(
@@ -91,10 +89,11 @@ pub(super) async fn recover_in(
         cluster,
         node: identity.node(),
         incarnation,
-        voters_lost,
+        voters_lost: Some(voters_lost),
         unconfirmed: changed.last.saturating_sub(changed.committed),
         last_run,
         output,
+        has_secrets_key: node_base::secrets::Secrets::exist(dir),
     })
 }
 

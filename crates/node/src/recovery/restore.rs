@@ -23,6 +23,7 @@ use super::import::import;
 use super::notes::{Incarnations, Pending, check_finished, sync};
 use super::single_voter::SingleVoterJournal;
 use super::steps::{RequestedBy, StepHook, commit_recovery, set_aside};
+use crate::etcd::{self, EtcdSettings};
 use node_base::data_dir::{DataDir, Identity};
 use node_cluster::snapshot;
 use node_cluster::snapshot::{SnapshotContents, SnapshotSummary};
@@ -31,7 +32,7 @@ use node_worker::executor;
 /// The directory in which the journal is prepared.
 const RESTORING: &str = "restoring";
 /// The directories with data about runs.
-const RUN_DIRS: [&str; 3] = ["journal", "history", "output"];
+const RUN_DIRS: [&str; 4] = ["journal", etcd::DIR, "history", "output"];
 /// The distance between the journal's index and that of the snapshot. It is so large that an index
 /// which was assigned after the snapshot is never assigned again.
 const INDEX_GAP: u64 = 1_000_000_000;
@@ -43,7 +44,9 @@ pub struct Restore {
     pub file: PathBuf,
     /// The data directory to create.
     pub data_dir: PathBuf,
-    /// Set an existing journal aside.
+    /// The etcd for the journal; `None` for the built-in one.
+    pub etcd: Option<EtcdSettings>,
+    /// Set an existing journal aside, or overwrite it in etcd.
     pub replace: bool,
     /// The incarnation to use, if the next one after those in the directory and the snapshot is not
     /// high enough.
@@ -78,19 +81,25 @@ pub async fn restore(restore: Restore) -> Result<Restored, Error> {
 }
 
 pub(super) async fn restore_in(restore: Restore, before: StepHook<'_>) -> Result<Restored, Error> {
-    let Restore { file, data_dir, replace, incarnation, by } = restore;
+    let Restore { file, data_dir, etcd, replace, incarnation, by } = restore;
     // This comes first, so that a damaged snapshot changes nothing.
     let source = file.clone();
     let checked = blocking(move || Ok(snapshot::check(open(&source)?)?)).await?;
     let has_journal = data_dir.join("journal").exists();
     let data_dir = DataDir::open(&data_dir)?;
     let dir = data_dir.path.clone();
-    match Pending::read(&dir)? {
+    let pending = Pending::read(&dir)?;
+    match pending {
         Some(Pending::Restore) => {}
         Some(Pending::Recover { .. }) if !replace => check_finished(&dir)?,
         _ if has_journal && !replace => return Err(Error::HasJournal(dir)),
         _ => {}
     }
+    let replace = replace || pending == Some(Pending::Restore);
+    let in_etcd = match &etcd {
+        Some(settings) => incarnation_in_etcd(settings, checked.head.cluster_id, replace).await?,
+        None => 0,
+    };
     before("be a node")?;
     let identity = data_dir.identity_or_create(checked.head.cluster_id)?;
     if identity.cluster_id != checked.head.cluster_id {
@@ -98,7 +107,7 @@ pub(super) async fn restore_in(restore: Restore, before: StepHook<'_>) -> Result
         return Err(Error::OtherCluster { path: dir, there, snapshot });
     }
     before("begin the incarnation")?;
-    let incarnation = Incarnations::begin(&dir, checked.head.incarnation, incarnation)?;
+    let incarnation = Incarnations::begin(&dir, checked.head.incarnation.max(in_etcd), incarnation)?;
     before("note it")?;
     Pending::Restore.write(&dir)?;
     before("end the supervisor")?;
@@ -108,26 +117,10 @@ pub(super) async fn restore_in(restore: Restore, before: StepHook<'_>) -> Result
     let (into, source) = (dir.clone(), file);
     let whole = blocking(move || import(open(&source)?, &into)).await?;
     let SnapshotContents { checked: snapshot, state, ended, history } = whole;
-    before("make the journal")?;
     let facts = query::snapshot::facts(&state, ended, history);
-    let (last_run, upto) = make_journal(&dir, &identity, incarnation, state, &by).await?;
-    before("make the history")?;
-    let history = dir.join(RESTORING).join("history");
-    blocking(move || make_history(&history, upto, facts)).await?;
-    before("set the old aside")?;
-    let aside = set_aside(&dir, incarnation, &RUN_DIRS)?;
-    before("move the journal")?;
-    // The journal is moved last, so that everything else is in place when it exists.
-    for name in ["history", "journal"] {
-        let made = dir.join(RESTORING).join(name);
-        fs::rename(&made, dir.join(name)).map_err(failed("move", &made))?;
-    }
-    sync(&dir)?;
-    before("tidy up")?;
-    let restoring = dir.join(RESTORING);
-    fs::remove_dir_all(&restoring).map_err(failed("remove", &restoring))?;
-    before("strike the note")?;
-    Pending::clear(&dir)?;
+    let etcd = etcd.as_ref().map(|settings| (settings, replace));
+    let new = NewJournal { dir: &dir, identity: &identity, incarnation, how: "restore", by: &by, etcd };
+    let (last_run, aside) = install(new, state, facts, before).await?;
     Ok(Restored {
         cluster: identity.cluster(),
         node: identity.node(),
@@ -137,6 +130,68 @@ pub(super) async fn restore_in(restore: Restore, before: StepHook<'_>) -> Result
         has_secrets_key: dir.join("secrets.key").exists(),
         snapshot,
     })
+}
+
+/// The incarnation of the journal that is about to be replaced; 0 if there is none.
+async fn incarnation_in_etcd(
+    settings: &EtcdSettings,
+    cluster: uuid::Uuid,
+    replace: bool,
+) -> Result<u16, Error> {
+    let address = settings.address.clone();
+    match etcd::find(&settings.connection()?).await? {
+        None => Ok(0),
+        Some(found) if found.cluster != cluster.as_u128() => {
+            Err(Error::OtherClusterInEtcd { address, there: uuid::Uuid::from_u128(found.cluster) })
+        }
+        Some(_) if !replace => Err(Error::HasJournalInEtcd(address)),
+        Some(found) => Ok(found.incarnation.try_into().unwrap_or(u16::MAX)),
+    }
+}
+
+/// The journal of a new incarnation.
+#[derive(Clone, Copy)]
+pub(super) struct NewJournal<'a> {
+    pub(super) dir: &'a Path,
+    pub(super) identity: &'a Identity,
+    pub(super) incarnation: u16,
+    /// For the audit: `restore` or `recover`.
+    pub(super) how: &'a str,
+    pub(super) by: &'a RequestedBy,
+    /// The etcd for it, and whether a journal there may be overwritten.
+    pub(super) etcd: Option<(&'a EtcdSettings, bool)>,
+}
+
+/// Makes the directory continue from this state. Returns the highest run id that may have been
+/// assigned, and where the former data is.
+pub(super) async fn install(
+    new: NewJournal<'_>,
+    state: State,
+    facts: Vec<Fact>,
+    before: StepHook<'_>,
+) -> Result<(u64, Option<PathBuf>), Error> {
+    let (dir, restoring) = (new.dir, new.dir.join(RESTORING));
+    before("make the journal")?;
+    let (last_run, upto) = make_journal(new, state).await?;
+    before("make the history")?;
+    let history = restoring.join("history");
+    blocking(move || make_history(&history, upto, facts)).await?;
+    before("set the old aside")?;
+    let aside = set_aside(dir, new.incarnation, &RUN_DIRS)?;
+    before("move the journal")?;
+    // The journal is moved last, so that everything else is in place when it exists.
+    for name in ["history", etcd::DIR, "journal"] {
+        let made = restoring.join(name);
+        if name != etcd::DIR || made.exists() {
+            fs::rename(&made, dir.join(name)).map_err(failed("move", &made))?;
+        }
+    }
+    sync(dir)?;
+    before("tidy up")?;
+    fs::remove_dir_all(&restoring).map_err(failed("remove", &restoring))?;
+    before("strike the note")?;
+    Pending::clear(dir)?;
+    Ok((last_run, aside))
 }
 
 /// Creates a history with the facts of the snapshot, which covers all journal entries up to `upto`.
@@ -149,13 +204,8 @@ fn make_history(dir: &Path, upto: u64, facts: Vec<Fact>) -> Result<(), Error> {
 
 /// Creates the journal. Returns the highest run id that may have been assigned, and the index of
 /// the snapshot in the journal.
-async fn make_journal(
-    dir: &Path,
-    identity: &Identity,
-    incarnation: u16,
-    state: State,
-    by: &RequestedBy,
-) -> Result<(u64, u64), Error> {
+async fn make_journal(new: NewJournal<'_>, state: State) -> Result<(u64, u64), Error> {
+    let NewJournal { dir, identity, incarnation, how, by, etcd } = new;
     let restoring = dir.join(RESTORING);
     match fs::remove_dir_all(&restoring) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -164,26 +214,29 @@ async fn make_journal(
         _ => {}
     }
     fs::create_dir(&restoring).map_err(failed("create", &restoring))?;
-    let config = raft::Config {
-        dir: restoring.join("journal"),
-        node: identity.journal_node(),
-        ..raft::Config::default()
-    };
     // Of other restores of the same snapshot only their incarnations are known.
     let gaps = (state.applied() / INDEX_GAP + 2).max(2 * u64::from(incarnation.saturating_sub(1)));
     let upto = gaps * INDEX_GAP;
     // The term has to be higher than any that another node may remember.
     let term = u64::from(incarnation) << 32;
-    let made = config.clone();
-    blocking(move || {
-        let content: journal::Snapshot = Box::new(move |out| {
-            machine::snapshot::encode(&state).try_for_each(|piece| out.write_all(&piece))
-        });
-        Ok(raft::restore(&made, upto, term, content)?)
-    })
-    .await?;
-    let mut journal = SingleVoterJournal::open(config).await?;
-    let committed = commit_recovery(&mut journal, "restore", incarnation, by).await;
+    let content: journal::Snapshot = Box::new(move |out| {
+        machine::snapshot::encode(&state).try_for_each(|piece| out.write_all(&piece))
+    });
+    let mut journal = if let Some((settings, replace)) = etcd {
+        let config = etcd::config(settings, &restoring, identity, journal_etcd::Start::Join)?;
+        let (cluster, incarnation) = (config.cluster, incarnation.into());
+        let restore = journal_etcd::Restore { cluster, incarnation, upto, term, replace };
+        journal_etcd::restore(&config.connection, restore, content).await.map_err(etcd::unusable)?;
+        settings.keep(&restoring)?;
+        SingleVoterJournal::open_in_etcd(config).await?
+    } else {
+        let (dir, node) = (restoring.join("journal"), identity.journal_node());
+        let config = raft::Config { dir, node, ..raft::Config::default() };
+        let made = config.clone();
+        blocking(move || Ok(raft::restore(&made, upto, term, content)?)).await?;
+        SingleVoterJournal::open(config).await?
+    };
+    let committed = commit_recovery(&mut journal, how, incarnation, by).await;
     let last_run = journal.state.last_run().0;
     journal.close().await;
     committed.map(|()| (last_run, upto))

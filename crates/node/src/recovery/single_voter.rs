@@ -12,7 +12,7 @@ use crate::journal_snapshot::read_state;
 
 /// The journal, its leader, and its state.
 pub(super) struct SingleVoterJournal {
-    journal: Raft,
+    journal: Box<dyn Journal>,
     leader: LeaderId,
     follow: Subscription,
     pub(super) state: State,
@@ -21,7 +21,18 @@ pub(super) struct SingleVoterJournal {
 impl SingleVoterJournal {
     /// Opens the journal, waits until it leads, and applies all entries.
     pub(super) async fn open(config: raft::Config) -> Result<SingleVoterJournal, Error> {
-        let journal = Raft::open(config).await?;
+        SingleVoterJournal::lead(Box::new(Raft::open(config).await?)).await
+    }
+
+    /// The same for a journal in etcd that was just restored.
+    pub(super) async fn open_in_etcd(config: journal_etcd::Config) -> Result<Self, Error> {
+        let member = config.member;
+        let journal = journal_etcd::Etcd::open(config).await.map_err(crate::etcd::unusable)?;
+        journal.set_members(journal.committed(), &[(member, true)]);
+        SingleVoterJournal::lead(Box::new(journal)).await
+    }
+
+    async fn lead(journal: Box<dyn Journal>) -> Result<SingleVoterJournal, Error> {
         let mut leadership = journal.leadership();
         let leads = |now: &Leadership| matches!(now, Leadership::Leader(_) | Leadership::Dead(_));
         let now = leadership.wait_for(leads).await.map_err(|error| unusable(&error))?.clone();
@@ -60,35 +71,48 @@ impl SingleVoterJournal {
         self.journal.shutdown().await;
     }
 
-    /// Applies all entries up to `upto`. Returns the answers of the last one.
     async fn apply_to(&mut self, upto: u64) -> Result<Vec<Answer>, Error> {
-        let mut answers = Vec::new();
-        while self.state.applied() < upto {
-            match self.follow.next().await {
-                Some(Delivery::Entry(entry)) if entry.record.is_empty() => {
-                    self.state.skip_entry(entry.index);
-                }
-                Some(Delivery::Entry(entry)) => {
-                    let batch = machine::decode(entry.index, &entry.record);
-                    let batch = batch.map_err(|error| unusable(&error))?;
-                    let leader = (entry.leader.term, entry.leader.node);
-                    answers = self.state.apply(entry.index, leader, &batch).answers;
-                }
-                Some(Delivery::Snapshot { index, reader, .. }) => {
-                    let read = tokio::task::spawn_blocking(move || read_state(reader)).await;
-                    self.state =
-                        read.map_err(|error| unusable(&error))?.map_err(Error::Unusable)?;
-                    if index > self.state.applied() {
-                        self.state.skip_entry(index);
-                    }
-                }
-                None => {
-                    return Err(end_error(&self.journal.leadership().borrow()));
+        apply_to(&*self.journal, &mut self.follow, &mut self.state, upto).await
+    }
+}
+
+/// The state after entry `upto`.
+pub(super) async fn read_until(journal: &dyn Journal, upto: u64) -> Result<State, Error> {
+    let mut state = State::new();
+    apply_to(journal, &mut journal.follow_from_snapshot(), &mut state, upto).await?;
+    Ok(state)
+}
+
+/// Applies all entries up to `upto`. Returns the answers of the last one.
+async fn apply_to(
+    journal: &dyn Journal,
+    follow: &mut Subscription,
+    state: &mut State,
+    upto: u64,
+) -> Result<Vec<Answer>, Error> {
+    let mut answers = Vec::new();
+    while state.applied() < upto {
+        match follow.next().await {
+            Some(Delivery::Entry(entry)) if entry.record.is_empty() => {
+                state.skip_entry(entry.index);
+            }
+            Some(Delivery::Entry(entry)) => {
+                let batch = machine::decode(entry.index, &entry.record);
+                let batch = batch.map_err(|error| unusable(&error))?;
+                let leader = (entry.leader.term, entry.leader.node);
+                answers = state.apply(entry.index, leader, &batch).answers;
+            }
+            Some(Delivery::Snapshot { index, reader, .. }) => {
+                let read = tokio::task::spawn_blocking(move || read_state(reader)).await;
+                *state = read.map_err(|error| unusable(&error))?.map_err(Error::Unusable)?;
+                if index > state.applied() {
+                    state.skip_entry(index);
                 }
             }
+            None => return Err(end_error(&journal.leadership().borrow())),
         }
-        Ok(answers)
     }
+    Ok(answers)
 }
 
 fn unusable(error: &dyn std::error::Error) -> Error {

@@ -97,6 +97,7 @@ impl Fixture {
 
     fn restore(&self, dir: &Path) -> Restore {
         Restore {
+            etcd: None,
             file: self.file.clone(),
             data_dir: dir.to_owned(),
             replace: false,
@@ -240,9 +241,9 @@ async fn a_single_voter_keeps_its_output_when_it_recovers() {
     let fixture = Fixture::new().await;
     let dir = fixture.dir.path();
     for incarnation in [2, 3] {
-        let recovered = recover(dir, &RequestedBy::default()).await.unwrap();
+        let recovered = recover(dir, None, &RequestedBy::default()).await.unwrap();
         assert_eq!(recovered.incarnation, incarnation);
-        assert_eq!((recovered.voters_lost, recovered.output), (0, None));
+        assert_eq!((recovered.voters_lost, recovered.output), (Some(0), None));
         check_finished(dir).unwrap();
     }
     assert!(dir.join("output/1").exists());
@@ -276,7 +277,7 @@ async fn a_recovery_interrupted_at_any_step_leads_to_one_incarnation() {
             Pending::read(dir).unwrap(),
             Some(Pending::Recover { incarnation: Some(_), .. })
         );
-        let recovered = recover(dir, &RequestedBy::default()).await.unwrap();
+        let recovered = recover(dir, None, &RequestedBy::default()).await.unwrap();
         // An incarnation that was started but not recorded may have been used.
         let expected = if begun == 2 && !noted { 3 } else { 2 };
         assert_eq!(recovered.incarnation, expected, "step {at}");
@@ -287,7 +288,7 @@ async fn a_recovery_interrupted_at_any_step_leads_to_one_incarnation() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_directory_without_a_journal_is_not_recovered() {
     let dir = tempfile::tempdir().unwrap();
-    let refused = recover(&dir.path().join("data"), &RequestedBy::default()).await;
+    let refused = recover(&dir.path().join("data"), None, &RequestedBy::default()).await;
     assert!(matches!(refused, Err(Error::NoJournal(_))));
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
 }

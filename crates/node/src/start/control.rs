@@ -16,7 +16,8 @@ use tokio::sync::{mpsc, watch};
 use super::background::spawn_threads;
 #[cfg(feature = "noop-workers")]
 use super::noop_workers;
-use super::parts::{build_parts, open_journal};
+use super::open_journal;
+use super::parts::build_parts;
 use super::shutdown::{spawn_removal_watch, spawn_shutdown};
 use super::worker_part::{self, Links, WorkerPart, wait_registered};
 use crate::config::Config;
@@ -84,7 +85,7 @@ pub(super) async fn start(
 ) -> Result<(Control, watch::Receiver<u32>), StartError> {
     let metrics = Arc::new(Metrics::new());
     fetch_keys(&this_node, &data_dir.path).await?;
-    let journal = open_journal(data_dir, &this_node, &metrics).await?;
+    let journal = open_journal::open(&config, data_dir, &this_node, &metrics).await?;
     let clock = Clock::default();
     let (parts, background, traced) =
         build_parts(&config, &data_dir.path, this_node.clone(), journal, metrics, clock)?;
@@ -300,14 +301,16 @@ fn spawn_cluster(config: &Config, data_dir: &DataDir, parts: &Parts, this_node: 
     spawn_leader_hook(config, parts);
     let announcement = announcement(config, parts);
     tokio::spawn(announcement.run(parts.peers.committer.clone(), parts.views.clone()));
-    let voters = VoterManager {
-        node: this_node.node(),
-        journal: parts.peers.consensus.clone(),
-        control: parts.inputs.clone(),
-        views: parts.views.clone(),
-        voter_timeout: config.cluster_config.voter_timeout,
-    };
-    tokio::spawn(voters.run());
+    if let Some(journal) = parts.peers.consensus.clone() {
+        let voters = VoterManager {
+            node: this_node.node(),
+            journal,
+            control: parts.inputs.clone(),
+            views: parts.views.clone(),
+            voter_timeout: config.cluster_config.voter_timeout,
+        };
+        tokio::spawn(voters.run());
+    }
     if let Some(authority) = this_node.authority.clone() {
         let life = config.cluster_config.certificate_life;
         let certify =
@@ -360,11 +363,12 @@ async fn fetch_keys(this_node: &NodeIdentity, data_dir: &Path) -> Result<(), Sta
 
 /// Waits until a leader is known and this node has applied everything that is committed. If a
 /// majority of the voters is missing, the node starts all the same, since its status is needed
-/// then. An only voter waits for no other node.
+/// then. So it does while etcd lets nobody lead. An only voter waits for no other node.
 pub(super) async fn wait_caught_up(parts: &Parts) -> Result<Arc<View>, StartError> {
     let dead = |reason: String| StartError::JournalDied(reason);
     let mut stopped = parts.stopped.subscribe();
     let mut views = parts.views.clone();
+    let needs_others = parts.this_node.identity.joined || parts.leader.store.is_some();
     let up = async {
         loop {
             let index = match parts.leader.wait().await {
@@ -402,7 +406,7 @@ pub(super) async fn wait_caught_up(parts: &Parts) -> Result<Arc<View>, StartErro
             };
             Err(dead(why))
         }
-        () = tokio::time::sleep(LEADER_TIMEOUT), if parts.this_node.identity.joined => {
+        () = tokio::time::sleep(LEADER_TIMEOUT), if needs_others => {
             tracing::warn!("no leader is known yet: the node serves what it knows");
             Ok(parts.views.borrow().clone())
         }

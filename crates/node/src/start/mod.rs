@@ -7,6 +7,7 @@ mod background;
 mod control;
 #[cfg(feature = "noop-workers")]
 mod noop_workers;
+mod open_journal;
 mod parts;
 mod shutdown;
 pub mod simulated;
@@ -66,6 +67,7 @@ async fn start_parts(mut config: Config) -> Result<Node, StartError> {
     memory::limit_arenas();
     let data_dir = DataDir::open(&config.data_dir)?;
     recovery::check_finished(&data_dir.path)?;
+    open_journal::choose(&mut config, &data_dir).await?;
     // A node has to send its address when it joins, and its peers know the former one.
     let joins = config.cluster_config.join.is_some();
     let is_member = joins || data_dir.identity()?.is_some_and(|identity| identity.joined);
@@ -81,6 +83,7 @@ async fn start_parts(mut config: Config) -> Result<Node, StartError> {
     if config.on_leader.is_some() && !this_node.roles.control {
         tracing::warn!("`--on-leader` has no effect: a node that is only a worker never leads");
     }
+    open_journal::remember(&config, &data_dir, &this_node)?;
     recovery::rejoin(&data_dir.path, this_node.incarnation()).await?;
     let (part, supervisor_pid) = match this_node.roles.control {
         true => {

@@ -3,23 +3,22 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use files::lists::Lists;
 use history::{History, Settings};
-use journal::raft::Raft;
-use journal::{Consensus, Group, Subscription, SyncObserver, raft};
+use journal::{Group, Subscription};
 use model::NodeId;
-use peer::JournalTransport;
 use query::{HistoryReader, View};
 use segments::Store;
 use tokio::sync::{mpsc, watch};
 
+use super::open_journal::OpenJournal;
 use crate::config::Config;
 use crate::control;
+use crate::etcd::EtcdSettings;
 use crate::publish::{Publish, PublishSender, Publisher};
 use node_base::clock::Clock;
-use node_base::data_dir::DataDir;
-use node_base::disk;
 use node_base::disk::Disk;
 use node_base::error::StartError;
 use node_base::history_writer::{HistoryWriter, WriterThread};
@@ -39,6 +38,7 @@ use node_cluster::holders::Holders;
 use node_cluster::identity::NodeIdentity;
 use node_cluster::leader::{LeaderClient, LeaderLocation};
 use node_cluster::peer_listener::PeerListener;
+use node_cluster::peers::candidates::Candidates;
 use node_cluster::peers::service::PeerService;
 use node_cluster::publish_pace::Pace;
 use node_cluster::read::StateReader;
@@ -46,8 +46,6 @@ use node_cluster::repair::{Kept, Repair};
 use node_cluster::session::SessionServer;
 use node_services::parts::{Parts, Stores};
 
-/// The control part follows the journal closely. Older entries are read only at a start.
-const JOURNAL_CACHE_BYTES: usize = 1 << 20;
 const INPUTS_MAX: usize = 4096;
 const PUBLISH_MAX: usize = 1024;
 
@@ -66,12 +64,12 @@ pub(super) fn build_parts(
     config: &Config,
     data_dir: &Path,
     this_node: Arc<NodeIdentity>,
-    journal: Arc<dyn Consensus>,
+    journal: OpenJournal,
     metrics: Arc<Metrics>,
     clock: Clock,
 ) -> Result<(Arc<Parts>, BackgroundTasks, Option<TraceRecords>), StartError> {
-    let dialer = this_node.dialer.clone();
-    let leader = LeaderClient { node: this_node.node(), journal: journal.clone(), dialer };
+    let (OpenJournal { group: journal, consensus, store }, dialer) = (journal, this_node.dialer.clone());
+    let leader = LeaderClient { node: this_node.node(), journal: journal.clone(), store, dialer };
     let (stores, history_thread) = open_stores(config, data_dir, &this_node, &leader, &metrics)?;
     let dropped = &metrics.traces.dropped;
     let (traces, traced) = config.traced.map(|sample| Traces::new(sample, dropped.clone())).unzip();
@@ -91,7 +89,7 @@ pub(super) fn build_parts(
         copies: copy_server(&this_node, &stores, &state),
         state,
         leader: leader.clone(),
-        consensus: journal.clone(),
+        consensus,
         sessions: Arc::new(sessions),
         files: stores.files.clone(),
         peer_listener: Arc::new(peer_listener),
@@ -147,7 +145,8 @@ fn open_stores(
     let history = Arc::new(open_history(config, data_dir)?);
     let (history_writer, history_thread) = HistoryWriter::new(history.clone(), metrics.clone());
     let journal = leader.journal.clone();
-    let holders = Holders::new(this_node.contacts.clone(), move || journal.copies_needed());
+    let patience = config.etcd.as_ref().map_or(Duration::ZERO, EtcdSettings::time_to_miss_a_node);
+    let holders = Holders::new(this_node.contacts.clone(), move || journal.copies_needed(), patience);
     let lists = ItemLists::new(open_lists(data_dir)?, holders.clone(), this_node.dialer.clone());
     let stores = Stores {
         disk: Arc::new(Disk::new(data_dir.to_owned())),
@@ -310,6 +309,11 @@ fn spawn_control(config: &Config, parts: &Parts, channels: control::Channels, cl
         parts.metrics.clone(),
         parts.traces.clone(),
     );
+    if let Some(store) = parts.leader.store.clone() {
+        let (journal, views) = (parts.journal.clone(), parts.views.clone());
+        let (node, control) = (this_node.node(), parts.inputs.clone());
+        tokio::spawn(Candidates { node, journal, store, control, views }.run());
+    }
     let control = control.with_clock(clock);
     let stopped = parts.stopped.clone();
     tokio::spawn(async move {
@@ -340,27 +344,4 @@ fn open_lists(data_dir: &Path) -> Result<Arc<Lists>, StartError> {
     let what = "cannot use it for lists of items";
     let lists = Lists::open(&path).map_err(|source| StartError::DataDir { path, what, source })?;
     Ok(Arc::new(lists))
-}
-
-pub(super) async fn open_journal(
-    data_dir: &DataDir,
-    this_node: &NodeIdentity,
-    metrics: &Metrics,
-) -> Result<Arc<Raft>, StartError> {
-    let sync = metrics.journal.sync.clone();
-    let config = raft::Config {
-        dir: data_dir.path.join("journal"),
-        node: this_node.identity.journal_node(),
-        start: if this_node.identity.joined { raft::Start::Join } else { raft::Start::Create },
-        cluster: raft::Cluster {
-            id: this_node.identity.cluster_id.as_u128(),
-            incarnation: this_node.incarnation().into(),
-        },
-        cache_bytes: JOURNAL_CACHE_BYTES,
-        segment_bytes: disk::segment_bytes(&data_dir.path),
-        sync_observer: SyncObserver::new(move |took| sync.observe(took.as_secs_f64())),
-        ..raft::Config::default()
-    };
-    let transport = Arc::new(JournalTransport::new(this_node.dialer.clone()));
-    Ok(Arc::new(Raft::open_among(config, transport).await?))
 }

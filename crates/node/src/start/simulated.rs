@@ -111,7 +111,7 @@ impl Prepared {
         let clock = Clock::from_fn(move || now());
         let metrics = Arc::new(Metrics::new());
         let (parts, background, _) =
-            build_parts(&config, &setup.data_dir, this_node, journal, metrics, clock)?;
+            build_parts(&config, &setup.data_dir, this_node, journal.into(), metrics, clock)?;
         spawn_tasks(background, &parts);
         Ok(Running { parts, config, setup })
     }
@@ -172,6 +172,7 @@ fn config(setup: &Setup) -> Config {
         storage: StorageConfig { checkpoint_bytes, ..StorageConfig::default() },
         #[cfg(feature = "noop-workers")]
         noop: Default::default(),
+        etcd: None,
         cluster_config: ClusterConfig {
             roles: None,
             peer: ([127, 0, 0, 1], 0).into(),

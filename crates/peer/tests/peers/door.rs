@@ -25,7 +25,7 @@ fn token(world: &World, server: &Node, roles: Roles) -> JoinToken {
 }
 
 fn joining(number: u128, roles: Roles) -> JoinInfo {
-    JoinInfo { node: node(number), name: "new".into(), roles, address: String::new() }
+    JoinInfo { node: node(number), name: "new".into(), roles, address: String::new(), etcd_prefix: None }
 }
 
 #[tokio::test]

@@ -22,6 +22,7 @@ pub(crate) mod hold;
 pub(crate) mod import;
 pub(crate) mod job;
 pub(crate) mod join;
+mod journal_args;
 pub(crate) mod lock;
 pub(crate) mod logs;
 pub(crate) mod man;

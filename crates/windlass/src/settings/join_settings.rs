@@ -21,10 +21,18 @@ const HEAD: &str = "\
 # variable or another file overrides them; the next `join` replaces this file.
 up:
 ";
-/// Flags that concern a single start, or that are stored elsewhere: the roles are part of the node's certificate.
-const EXCLUDED: [&str; 9] = [
+/// Flags that concern a single start, or that are stored elsewhere: the roles are part of the node's certificate,
+/// and the data directory remembers its journal.
+const EXCLUDED: [&str; 16] = [
     "data-dir",
     "joined-label",
+    "journal",
+    "journal-ca",
+    "journal-cert",
+    "journal-key",
+    "journal-lock",
+    "journal-password-file",
+    "journal-user",
     "log",
     "log-format",
     "no-label",

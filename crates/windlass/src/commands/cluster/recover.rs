@@ -3,8 +3,10 @@
 use std::io::{BufRead, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 
+use node::EtcdSettings;
 use node::recovery::{Recovered, RequestedBy, recover};
 
+use crate::commands::journal_args::JournalArgs;
 use crate::daemon::dirs;
 use crate::failure::{Failure, chain};
 use crate::show::out;
@@ -18,7 +20,10 @@ Examples:
 Use this only if more than half of the voters are lost for good. Run it on one
 of the remaining voters while its node is stopped: the one with the highest
 `windlass_applied_index`, or the last leader. Anything that only the others had
-is lost, even if it was acknowledged. All other nodes have to join again.";
+is lost, even if it was acknowledged. All other nodes have to join again.
+
+With the journal in etcd, use it after etcd was restored from a backup, or with
+`--journal` and an empty directory if the disks of all control nodes are lost.";
 
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = EXAMPLES)]
@@ -26,6 +31,8 @@ pub(crate) struct Args {
     /// Recover the data in DIR (default: as for `up`)
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
+    #[command(flatten)]
+    journal: JournalArgs,
     /// Record a reason in the audit log
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     reason: String,
@@ -36,13 +43,18 @@ pub(crate) struct Args {
 
 pub(super) async fn execute(args: Args) -> Result<u8, Failure> {
     let dir = dirs::data_dir(args.data_dir)?;
-    out::note(warning(&dir));
+    let etcd = EtcdSettings::choose(&dir, args.journal.settings()?);
+    let etcd = etcd.map_err(|error| Failure::from_error(&error))?;
+    out::note(etcd.as_ref().map_or_else(|| warning(&dir), warning_for_etcd));
     if !args.yes && !is_confirmed()? {
         return Ok(1);
     }
     let by = RequestedBy { actor: user::actor(), reason: args.reason };
-    let recovered = recover(&dir, &by).await.map_err(|error| Failure::new(chain(&error)))?;
+    let recovered = recover(&dir, etcd, &by).await.map_err(|error| Failure::new(chain(&error)))?;
     out::data(words(&recovered, &dir))?;
+    if !recovered.has_secrets_key {
+        note_missing_key(&dir);
+    }
     Ok(0)
 }
 
@@ -54,6 +66,23 @@ fn warning(dir: &Path) -> String {
          Do this on one node only, and never if a majority can still be brought back.",
         dir.display()
     )
+}
+
+fn warning_for_etcd(etcd: &EtcdSettings) -> String {
+    format!(
+        "the cluster continues from what `{}` has now, with one node.\n\
+         History and output start anew.\n\
+         Running tasks are stopped here, and start again after the longest lease.\n\
+         Stop all control nodes first, and do this on one of them only.",
+        etcd.address
+    )
+}
+
+pub(super) fn note_missing_key(dir: &Path) {
+    out::note(format!(
+        "there is no secrets.key in `{}`: without the cluster's own, tasks with secrets are not started",
+        dir.display()
+    ));
 }
 
 fn is_confirmed() -> Result<bool, Failure> {
@@ -74,11 +103,13 @@ fn words(recovered: &Recovered, dir: &Path) -> String {
     let Recovered { cluster, incarnation, voters_lost, unconfirmed, last_run, output, .. } =
         recovered;
     let mut text = format!("cluster      {cluster}\nincarnation  {incarnation}\n");
-    let voters = match voters_lost {
-        0 => "none".to_owned(),
-        lost => format!("{lost}; anything that only they had is lost"),
-    };
-    text.push_str(&format!("voters lost  {voters}\n"));
+    match voters_lost {
+        None => {}
+        Some(0) => text.push_str("voters lost  none\n"),
+        Some(lost) => {
+            text.push_str(&format!("voters lost  {lost}; anything that only they had is lost\n"));
+        }
+    }
     if *unconfirmed > 0 {
         text.push_str(&format!(
             "unconfirmed  {unconfirmed} entries that may never have been acknowledged; they count now\n"
@@ -86,7 +117,11 @@ fn words(recovered: &Recovered, dir: &Path) -> String {
     }
     text.push_str(&format!("runs         the next one is {}\n", last_run + 1));
     if let Some(output) = output {
-        text.push_str(&format!("output       the old output is in {}\n", output.display()));
+        let what = match voters_lost {
+            Some(_) => "output       the old output",
+            None => "before       the old data",
+        };
+        text.push_str(&format!("{what} is in {}\n", output.display()));
     }
     text.push_str(&format!("next         windlass up --data-dir {}\n", dir.display()));
     text

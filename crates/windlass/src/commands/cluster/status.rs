@@ -3,7 +3,7 @@
 
 use client::{Client, Target};
 use model::text;
-use proto::api::{ClusterMember, GetClusterRequest, GetClusterResponse};
+use proto::api::{ClusterMember, EtcdStatus, GetClusterRequest, GetClusterResponse};
 
 use crate::failure::Failure;
 use crate::show::out;
@@ -27,6 +27,7 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     }
     out::data(head(&cluster))?;
     out::data(hook_failure(&cluster))?;
+    out::data(cluster.etcd.as_ref().map(etcd).unwrap_or_default())?;
     out::data(wrong_clocks(&cluster))?;
     out::data(table(&cluster))?;
     Ok(0)
@@ -36,6 +37,7 @@ fn head(cluster: &GetClusterResponse) -> String {
     let named = |member: &&ClusterMember| member.id == cluster.leader;
     let leader = match cluster.members.iter().find(named) {
         Some(leader) => format!("{} (term {})", leader.name, cluster.term),
+        None if cluster.etcd.is_some() => "unknown: a control node has to take the lock in etcd".to_owned(),
         None => "unknown: a majority of the voters is needed".to_owned(),
     };
     let missing = cluster.missing.iter().map(|line| format!("missing   {}\n", printable(line)));
@@ -53,6 +55,28 @@ fn hook_failure(cluster: &GetClusterResponse) -> String {
             "hook      `--on-leader` is being repeated: {why}; the leader's log has its output\n\n"
         ),
     }
+}
+
+/// The health of the etcd that stores the journal.
+fn etcd(etcd: &EtcdStatus) -> String {
+    let mut lines = vec![("journal", etcd.address.clone())];
+    for endpoint in &etcd.endpoints {
+        let (version, size) = (&endpoint.version, text::size(endpoint.size_bytes));
+        let health = match endpoint.error.as_str() {
+            "" if endpoint.leads => format!("leads, version {version}, {size}"),
+            "" => format!("follows, version {version}, {size}"),
+            error => format!("fails: {error}"),
+        };
+        lines.push(("etcd", format!("{} {health}", endpoint.address)));
+    }
+    let outage = etcd.outage.lines().map(|line| ("outage", line));
+    let warnings = etcd.warnings.iter().flat_map(|one| one.lines()).map(|line| ("warning", line));
+    lines.extend(outage.chain(warnings).map(|(key, line)| match line.strip_prefix("hint: ") {
+        Some(hint) => ("hint", hint.to_owned()),
+        None => (key, line.to_owned()),
+    }));
+    let lines = lines.iter().map(|(key, line)| format!("{key:<10}{}\n", printable(line)));
+    lines.collect::<String>() + "\n"
 }
 
 /// A line for each member whose clock is wrong.

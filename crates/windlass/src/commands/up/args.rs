@@ -11,6 +11,7 @@ use node::{ClusterConfig, Config, HookConfig, StorageConfig};
 
 use super::peer_args::PeerArgs;
 use super::tls_args::TlsArgs;
+use crate::commands::journal_args::JournalArgs;
 use crate::commands::run::policy::keep;
 use crate::daemon::logging::Format;
 use crate::daemon::names::machine_name;
@@ -54,6 +55,8 @@ pub(crate) struct Args {
     pub(super) redirect: bool,
     #[command(flatten)]
     pub(super) peer: PeerArgs,
+    #[command(flatten)]
+    journal: JournalArgs,
     /// Name of the node (default: the host name)
     #[arg(long, value_name = "NAME", value_parser = node_name)]
     name: Option<String>,
@@ -243,6 +246,7 @@ impl Args {
             cluster_config,
             on_leader: (self.on_leader.clone())
                 .map(|command| HookConfig { command, timeout: self.on_leader_timeout }),
+            etcd: self.journal.settings()?,
             api_address: String::new(),
             local_api: node::LocalApi::default(),
             #[cfg(feature = "noop-workers")]

@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 use node::recovery::{RequestedBy, Restore, Restored, restore};
 
 use super::summary::warn_of_missing_files;
+use crate::commands::cluster::recover::note_missing_key;
+use crate::commands::journal_args::JournalArgs;
 use crate::daemon::dirs;
 use crate::failure::{Failure, chain};
 use crate::show::out;
@@ -19,7 +21,8 @@ First stop all nodes of the cluster, including one that uses the directory. The
 cluster continues from the snapshot in a higher incarnation, with one node; all
 others have to join again. Tasks that were running when the snapshot was taken
 start again after the longest lease. Anything submitted later is lost.
-Copy secrets.key into the directory before the first `windlass up`.";
+Copy secrets.key into the directory before the first `windlass up`.
+The cluster gets the built-in journal unless you give `--journal`.";
 
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = EXAMPLES)]
@@ -29,7 +32,11 @@ pub(super) struct Args {
     /// Create the journal in DIR (default: as for `up`)
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
+    #[command(flatten)]
+    journal: JournalArgs,
     /// Move existing data aside: journal, history and output
+    ///
+    /// A journal of this cluster at the address of `--journal` is overwritten.
     #[arg(long)]
     replace: bool,
     /// Use incarnation N, if also restored elsewhere
@@ -43,18 +50,16 @@ pub(super) struct Args {
 }
 
 pub(super) async fn execute(args: Args) -> Result<u8, Failure> {
-    let Args { file, data_dir, replace, incarnation, reason } = args;
+    let Args { file, data_dir, journal, replace, incarnation, reason } = args;
     let data_dir = dirs::data_dir(data_dir)?;
     let by = RequestedBy { actor: user::actor(), reason };
-    let wanted = Restore { file, data_dir: data_dir.clone(), replace, incarnation, by };
+    let etcd = journal.settings()?;
+    let wanted = Restore { file, data_dir: data_dir.clone(), etcd, replace, incarnation, by };
     let restored = restore(wanted).await.map_err(|error| Failure::new(chain(&error)))?;
     out::data(words(&restored, &data_dir))?;
     warn_of_missing_files(&restored.snapshot);
     if !restored.has_secrets_key {
-        out::note(format!(
-            "there is no secrets.key in `{}`: without the cluster's own, tasks with secrets are not started",
-            data_dir.display()
-        ));
+        note_missing_key(&data_dir);
     }
     Ok(0)
 }

@@ -1,0 +1,65 @@
+//! Recovers a cluster from its journal in etcd: after etcd was restored from a backup, or after the
+//! disks of all control nodes were lost.
+//!
+//! This is a restore whose snapshot is the state in etcd. The history of the directory cannot be
+//! kept, because it may tell of entries that etcd has lost.
+
+use std::path::Path;
+
+use journal::Journal;
+use journal_etcd::{Etcd, Start};
+
+use super::error::Error;
+use super::notes::{Incarnations, Pending, check_finished};
+use super::recover::Recovered;
+use super::restore::{NewJournal, install};
+use super::single_voter::read_until;
+use super::steps::RequestedBy;
+use crate::etcd::{self, EtcdSettings};
+use node_base::data_dir::DataDir;
+use node_base::secrets::Secrets;
+use node_worker::executor;
+
+pub(super) async fn recover(
+    data_dir: &Path,
+    settings: EtcdSettings,
+    by: &RequestedBy,
+) -> Result<Recovered, Error> {
+    let found = etcd::find(&settings.connection()?).await?;
+    let found = found.ok_or_else(|| Error::NotInEtcd(settings.address.clone()))?;
+    let data_dir = DataDir::open(data_dir)?;
+    let dir = &data_dir.path;
+    if Pending::read(dir)? == Some(Pending::Restore) {
+        check_finished(dir)?;
+    }
+    let cluster = uuid::Uuid::from_u128(found.cluster);
+    let identity = data_dir.identity_or_create(cluster)?;
+    if identity.cluster_id != cluster {
+        return Err(Error::OtherClusterInEtcd { address: settings.address, there: cluster });
+    }
+    let journal = Etcd::open(etcd::config(&settings, dir, &identity, Start::Inspect)?).await;
+    let journal = journal.map_err(etcd::unusable)?;
+    let state = read_until(&journal, journal.committed()).await;
+    journal.shutdown().await;
+    let state = state?;
+    let former = state.cluster().ok_or_else(|| Error::NotInEtcd(settings.address.clone()))?;
+    let known = former.incarnation.max(found.incarnation.try_into().unwrap_or(u16::MAX));
+    let incarnation = Incarnations::begin(dir, known, None)?;
+    Pending::Recover { incarnation: None, others: None }.write(dir)?;
+    executor::stop_former_supervisor(dir).await?;
+
+    let facts = query::snapshot::facts(&state, Default::default(), Default::default());
+    let etcd = Some((&settings, true));
+    let new = NewJournal { dir, identity: &identity, incarnation, how: "recover", by, etcd };
+    let (last_run, aside) = install(new, state, facts, &|_| Ok(())).await?;
+    Ok(Recovered {
+        cluster: identity.cluster(),
+        node: identity.node(),
+        incarnation,
+        voters_lost: None,
+        unconfirmed: 0,
+        last_run,
+        output: aside,
+        has_secrets_key: Secrets::exist(dir),
+    })
+}
