@@ -35,10 +35,11 @@ const PURE_PACKAGES: [&str; 14] = [
 
 /// Tests that take minutes: their source file and the start of their names. Faster tests check the same promises one
 /// by one.
-pub(super) const LONG: [(&str, &str); 5] = [
+pub(super) const LONG: [(&str, &str); 6] = [
     ("tests/seeds.rs", "invariants_hold_in_the_second_half"),
     ("tests/chaos/main.rs", "storm::"),
     ("tests/cluster/main.rs", "schedules::for_two_minutes"),
+    ("tests/cluster/main.rs", "on_etcd::"),
     ("tests/cli/main.rs", "containers::kills::for_five_thousand"),
     ("tests/package/main.rs", ""),
 ];
@@ -99,15 +100,15 @@ impl Binary {
         PURE_PACKAGES.contains(&self.package.as_str())
     }
 
-    /// The start of the names of its long tests, if it has any.
-    fn long_tests(&self) -> Option<&'static str> {
-        LONG.iter().find(|(source, _)| self.source == *source).map(|(_, tests)| *tests)
+    /// The starts of the names of its long tests.
+    fn long_tests(&self) -> impl Iterator<Item = &'static str> {
+        LONG.iter().filter(|(source, _)| self.source == *source).map(|(_, tests)| *tests)
     }
 
     fn command(&self, filter: &[String], long: Long) -> Command {
         let mut command = Command::new(&self.executable);
-        if let (Long::LeaveOut, Some(tests)) = (long, self.long_tests()) {
-            command.args(["--skip", tests]);
+        if long == Long::LeaveOut {
+            command.args(self.long_tests().flat_map(|tests| ["--skip", tests]));
         }
         command.args(filter).current_dir(&self.directory).stdin(Stdio::null());
         command.env("CARGO_MANIFEST_DIR", &self.directory);

@@ -5,7 +5,7 @@ use testkit::{text, until};
 use crate::harness::Harness;
 
 #[test]
-fn a_leader_with_a_wrong_clock_steps_down() {
+pub(crate) fn a_leader_with_a_wrong_clock_steps_down() {
     let harness = Harness::new();
     let wrong = harness.start_first_with_clock("wrong", "+60s");
     let b = harness.join("b", &wrong, "control,worker");

@@ -92,7 +92,7 @@ const ASKS_WHO_LEADS: &str = "trap 'XDG_STATE_HOME=$3 \"$0\" cluster status --js
     touch $2.$WINDLASS_INDEX; while :; do sleep 0.1; done";
 
 #[test]
-fn a_drained_leader_hands_over_before_stopping_tasks() {
+pub(crate) fn a_drained_leader_hands_over_before_stopping_tasks() {
     let harness = Harness::new();
     let [leaves, stays, _other] = harness.three();
     let (saved, state) = (harness.path("saved"), harness.path("state"));
@@ -145,7 +145,7 @@ fn the_only_voter_hands_over_and_its_tasks_move_after_its_death() {
 }
 
 #[test]
-fn only_an_unreachable_control_node_can_be_removed() {
+pub(crate) fn only_an_unreachable_control_node_can_be_removed() {
     let harness = Harness::new();
     let a = harness.start_first("a");
     let mut b = harness.join("b", &a, "control");
@@ -161,7 +161,7 @@ fn only_an_unreachable_control_node_can_be_removed() {
 }
 
 #[test]
-fn a_removed_worker_is_cut_off_before_its_tasks_move() {
+pub(crate) fn a_removed_worker_is_cut_off_before_its_tasks_move() {
     let harness = Harness::new();
     let a = harness.start_first("a");
     let w = harness.join("w", &a, "worker");

@@ -5,7 +5,7 @@ use testkit::{text, until};
 use crate::harness::Harness;
 
 #[test]
-fn every_node_reaches_a_task_on_every_other() {
+pub(crate) fn every_node_reaches_a_task_on_every_other() {
     let harness = Harness::new();
     let [a, b, c] = harness.three();
     let worker = harness.join("w", &a, "worker");

@@ -5,7 +5,7 @@ use testkit::{PATIENCE, text, until};
 use crate::harness::Harness;
 
 #[test]
-fn files_and_artifacts_survive_the_node_that_took_them() {
+pub(crate) fn files_and_artifacts_survive_the_node_that_took_them() {
     let harness = Harness::with_lease(PATIENCE);
     let [mut a, b, c] = harness.three();
     let worker = harness.join("w", &a, "worker");

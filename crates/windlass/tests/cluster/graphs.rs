@@ -6,7 +6,7 @@ use crate::harness::Harness;
 use crate::workflows::Workflow;
 
 #[test]
-fn a_workflow_runs_each_task_once_while_leaders_are_killed() {
+pub(crate) fn a_workflow_runs_each_task_once_while_leaders_are_killed() {
     // A task that is lost with its lease would rightly run again.
     let harness = Harness::with_lease(PATIENCE);
     let mut nodes = harness.three();
@@ -30,7 +30,7 @@ fn a_workflow_runs_each_task_once_while_leaders_are_killed() {
 }
 
 #[test]
-fn results_lists_and_children_cross_nodes() {
+pub(crate) fn results_lists_and_children_cross_nodes() {
     let harness = Harness::new();
     let control = harness.start_first("a");
     let _worker = harness.join("w", &control, "worker");

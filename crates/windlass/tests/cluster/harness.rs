@@ -1,15 +1,29 @@
 //! Starts nodes as processes on loopback, each with its own directory, and runs commands against them.
 
+use std::cell::Cell;
 use std::ops::{Deref, DerefMut};
 use std::path::PathBuf;
 use std::process::{Command, Output};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use serde_json::Value;
+use testkit::etcd::Etcd;
 use testkit::{Daemon, Home, PATIENCE, Signal, text, until};
 
 /// The default lease of the nodes.
 pub(crate) const LEASE: Duration = Duration::from_secs(5);
+
+thread_local! {
+    static IS_ON_ETCD: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Runs a test with the journals of its clusters in etcd.
+pub(crate) fn all_on_etcd(test: fn()) {
+    IS_ON_ETCD.set(true);
+    test();
+    IS_ON_ETCD.set(false);
+}
 
 /// The directory and the settings for a cluster.
 pub(crate) struct Harness {
@@ -17,6 +31,10 @@ pub(crate) struct Harness {
     lease: Duration,
     /// The binary for nodes and commands.
     binary: PathBuf,
+    /// Where new control nodes have their journal; `None` for the built-in one.
+    etcd: Option<Mutex<Etcd>>,
+    /// The join tokens for nodes without a journal.
+    worker_tokens: Mutex<Vec<String>>,
 }
 
 /// A node of a cluster. It is killed with its tasks on drop.
@@ -32,7 +50,37 @@ impl Harness {
 
     /// Uses a longer lease, for tests in which no lease may expire.
     pub(crate) fn with_lease(lease: Duration) -> Harness {
-        Harness { home: Home::new(), lease, binary: testkit::binary() }
+        let etcd = IS_ON_ETCD.get().then(|| Mutex::new(Etcd::start(1)));
+        let (home, binary) = (Home::new(), testkit::binary());
+        Harness { home, lease, binary, etcd, worker_tokens: Mutex::default() }
+    }
+
+    pub(crate) fn on_etcd(etcd: Etcd) -> Harness {
+        Harness { etcd: Some(Mutex::new(etcd)), ..Harness::new() }
+    }
+
+    pub(crate) fn leasing(self, lease: Duration) -> Harness {
+        Harness { lease, ..self }
+    }
+
+    pub(crate) fn etcd(&self) -> MutexGuard<'_, Etcd> {
+        self.etcd.as_ref().unwrap().lock().unwrap()
+    }
+
+    /// The address of the cluster's journal in etcd.
+    pub(crate) fn journal(&self) -> String {
+        self.etcd().address("windlass")
+    }
+
+    /// Whether this is the first start of a control node, and the harness has to name its journal.
+    fn lacks_journal(&self, name: &str, words: &[&str]) -> bool {
+        let is_worker = |word: &&str| {
+            *word == "worker" || self.worker_tokens.lock().unwrap().iter().any(|one| one == word)
+        };
+        self.etcd.is_some()
+            && !self.path(name).join("journal").exists()
+            && !words.contains(&"--journal")
+            && !words.iter().any(is_worker)
     }
 
     /// Uses another version from now on; returns the previous one.
@@ -65,6 +113,9 @@ impl Harness {
         command.args(words).args(["--name", name, "--cpus", "2"]);
         if !words.contains(&"--api") {
             command.args(["--api", "127.0.0.1:0"]);
+        }
+        if self.lacks_journal(name, words) {
+            command.args(["--journal", &self.journal(), "--journal-lock", "2s"]);
         }
         command.args(["--lease", &format!("{}s", self.lease.as_secs()), "--log", "info"]);
         self.start_command(command, name)
@@ -102,7 +153,11 @@ impl Harness {
         let words = [&["cluster", "token"], words].concat();
         let made = self.ask(node, &words);
         assert!(made.status.success(), "{}", text(&made.stderr));
-        text(&made.stdout).trim().to_owned()
+        let token = text(&made.stdout).trim().to_owned();
+        if words.contains(&"worker") {
+            self.worker_tokens.lock().unwrap().push(token.clone());
+        }
+        token
     }
 
     /// Runs a command against the node.

@@ -23,7 +23,7 @@ fn three(harness: &Harness, hook: &str) -> [Node; 3] {
 }
 
 #[test]
-fn the_hook_and_the_route_follow_the_leader() {
+pub(crate) fn the_hook_and_the_route_follow_the_leader() {
     let harness = Harness::new();
     let calls = harness.path("calls");
     let told = "$WINDLASS_LEADER_NAME $WINDLASS_LEADER_PEER $WINDLASS_LEADER_INCARNATION $WINDLASS_LEADER_TERM";

@@ -14,7 +14,7 @@ fn lists(node: &Node) -> usize {
 }
 
 #[test]
-fn an_item_list_survives_the_node_that_received_it() {
+pub(crate) fn an_item_list_survives_the_node_that_received_it() {
     let harness = Harness::new();
     let [mut leads, takes, other] = harness.three();
     let list = harness.path("list");
@@ -94,7 +94,7 @@ fn a_control_node_that_lost_its_lists_fetches_them() {
 }
 
 #[test]
-fn a_purge_affects_all_nodes_permanently() {
+pub(crate) fn a_purge_affects_all_nodes_permanently() {
     let harness = Harness::new();
     let [a, b, mut c] = harness.three();
     for name in ["gone", "stays"] {

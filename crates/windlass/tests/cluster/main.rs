@@ -6,6 +6,7 @@
 mod certificates;
 mod clocks;
 mod drain_and_remove;
+mod etcd;
 mod exec;
 mod files;
 mod full;
@@ -14,6 +15,7 @@ mod harness;
 mod join_settings;
 mod leader_change;
 mod local_copies;
+mod on_etcd;
 mod permanent_loss;
 mod processors;
 mod rejoin;

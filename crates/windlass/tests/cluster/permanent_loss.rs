@@ -153,7 +153,7 @@ fn an_operator_can_recover_from_a_lost_majority() {
 }
 
 #[test]
-fn moved_nodes_find_each_other_through_the_remaining_one() {
+pub(crate) fn moved_nodes_find_each_other_through_the_remaining_one() {
     let harness = Harness::new();
     let mut nodes = harness.three();
     let stays = nodes[0].ready["peer"].as_str().unwrap().to_owned();

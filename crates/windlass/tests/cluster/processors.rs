@@ -17,7 +17,7 @@ impl Drop for Httpd {
 }
 
 #[test]
-fn the_next_leader_takes_over_the_jobs_of_a_processor() {
+pub(crate) fn the_next_leader_takes_over_the_jobs_of_a_processor() {
     let harness = Harness::with_lease(PATIENCE);
     let mut nodes = Vec::from(harness.three());
     let (dir, script) = (

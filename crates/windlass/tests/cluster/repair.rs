@@ -56,7 +56,7 @@ fn remove(harness: &Harness, mut gone: Node, at: &Node) {
 }
 
 #[test]
-fn a_drain_hands_over_what_only_that_node_has() {
+pub(crate) fn a_drain_hands_over_what_only_that_node_has() {
     let harness = Harness::new();
     let a = harness.start_first("a");
     leave_data(&harness, &a);
@@ -87,7 +87,7 @@ fn new_nodes_have_everything_once_the_status_promises_it() {
 }
 
 #[test]
-fn a_returning_node_copies_what_it_has_missed() {
+pub(crate) fn a_returning_node_copies_what_it_has_missed() {
     let harness = Harness::new();
     let mut a = harness.start_first("a");
     let [mut b, mut c] = ["b", "c"].map(|name| harness.join(name, &a, "control"));

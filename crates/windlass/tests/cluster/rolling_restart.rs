@@ -58,7 +58,7 @@ fn check_new_options_are_refused(harness: &Harness, upgraded: &Node) {
 /// If `WINDLASS_OLDER` names the binary of an older version, the nodes start with that one and are upgraded in turn,
 /// with one downgrade of the first node. `cargo xtask upgrade` does this.
 #[test]
-fn a_rolling_restart_does_not_disturb_tasks() {
+pub(crate) fn a_rolling_restart_does_not_disturb_tasks() {
     let mut harness = Harness::with_lease(LEASE);
     let older = std::env::var_os("WINDLASS_OLDER").map(PathBuf::from);
     let this = older.clone().map(|older| harness.change_version(older));

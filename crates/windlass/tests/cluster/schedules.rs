@@ -28,7 +28,7 @@ fn ran(ledger: &[Value]) -> Vec<String> {
 }
 
 #[test]
-fn no_tick_is_lost_or_doubled_while_leaders_are_killed() {
+pub(crate) fn no_tick_is_lost_or_doubled_while_leaders_are_killed() {
     kill_leaders(Duration::from_secs(15));
 }
 

@@ -174,7 +174,7 @@ fn its_own_token_can_stop_it_and_its_tasks_move() {
 }
 
 #[test]
-fn it_switches_to_another_control_node() {
+pub(crate) fn it_switches_to_another_control_node() {
     let harness = Harness::new();
     let [mut leader, other, _third] = harness.three();
     let w = harness.join("w", &other, "worker");

@@ -1,0 +1,242 @@
+//! Clusters whose journal is in etcd: what differs from those with the built-in journal.
+
+use std::process::Output;
+use std::time::Duration;
+
+use serde_json::Value;
+use testkit::etcd::Etcd;
+use testkit::{Signal, text, until};
+
+use crate::harness::{Harness, Node};
+
+/// A new incarnation starts nothing for as long as a lease lasts.
+const SHORT_LEASE: Duration = Duration::from_secs(2);
+
+fn succeed(harness: &Harness, node: &Node, words: &[&str]) -> String {
+    let done = harness.ask(node, words);
+    assert!(done.status.success(), "{words:?}: {}", text(&done.stderr));
+    text(&done.stdout)
+}
+
+/// Runs a command that needs no running node, on the directory of this name.
+fn offline(harness: &Harness, name: &str, words: &[&str]) -> Output {
+    harness.windlass().args(words).arg("--data-dir").arg(harness.path(name)).output().unwrap()
+}
+
+fn refusal(output: Output) -> String {
+    assert!(!output.status.success(), "{}", text(&output.stdout));
+    text(&output.stderr)
+}
+
+/// Waits until `cluster status` has this text, and returns all of it.
+fn status_with(harness: &Harness, node: &Node, wanted: &str) -> String {
+    until(&format!("the status has `{wanted}`"), || {
+        Some(text(&harness.ask(node, &["cluster", "status"]).stdout))
+            .filter(|status| status.contains(wanted))
+    })
+}
+
+/// Two control nodes that may both lead, the leader first.
+pub(crate) fn two(harness: &Harness) -> [Node; 2] {
+    let a = harness.start_first("a");
+    let b = harness.join("b", &a, "control,worker");
+    if harness.leader(&b, 2) == "a" { [a, b] } else { [b, a] }
+}
+
+/// Registers a job that prints a secret.
+fn register_job(harness: &Harness, node: &Node) {
+    let mut run = harness.windlass();
+    run.args(["run", "-N", node.api(), "--name", "kept", "--cron", "0 0 1 1 *"]);
+    run.args(["--secret-env", "KEY", "--", "sh", "-c", "echo $KEY"]).env("KEY", "very-hidden");
+    let registered = run.output().unwrap();
+    assert!(registered.status.success(), "{}", text(&registered.stderr));
+}
+
+fn run_job(harness: &Harness, node: &Node) {
+    let run = harness.json(node, &["run", "-d", "kept"]).unwrap()["run"].to_string();
+    succeed(harness, node, &["wait", &run]);
+    assert_eq!(succeed(harness, node, &["logs", &run]), "very-hidden\n");
+}
+
+fn copy_keys(harness: &Harness, from: &str, to: &str) {
+    std::fs::create_dir_all(harness.path(to).join("peer")).unwrap();
+    for file in ["secrets.key", "peer/authority.crt", "peer/authority.key"] {
+        std::fs::copy(harness.path(from).join(file), harness.path(to).join(file)).unwrap();
+    }
+}
+
+#[test]
+fn the_last_of_two_control_nodes_goes_on_and_a_task_waits_for_its_files() {
+    let harness = Harness::on_etcd(Etcd::start(1));
+    let [mut first, mut second] = two(&harness);
+    let survives = "the loss of any one control node; not the loss of a member of etcd";
+    let status = status_with(&harness, &second, survives);
+    assert!(status.contains(&format!("{} leads, version 3.", harness.etcd().endpoints()[0])));
+
+    first.end();
+    status_with(&harness, &second, "only the journal survives the loss of its disk (1 of 2");
+    std::fs::write(harness.path("in"), "on one node\n").unwrap();
+    let file = harness.path("job.yaml").display().to_string();
+    std::fs::write(&file, "tasks: [{name: main, approval: Go, files: [in], script: cat in}]").unwrap();
+    succeed(&harness, &second, &["run", "-d", "--file", &file]);
+
+    second.end();
+    first.restart(&harness);
+    let approve = ["approve", "1/main"];
+    until("it leads", || harness.ask(&first, &approve).status.success().then_some(()));
+    until("the task waits", || harness.log(first.name).contains("waits for its files").then_some(()));
+    second.restart(&harness);
+    succeed(&harness, &first, &["wait", "1"]);
+    until("it has read them", || {
+        (text(&harness.ask(&first, &["logs", "1"]).stdout) == "on one node\n").then_some(())
+    });
+}
+
+#[test]
+fn another_node_may_lead_only_once_the_sole_one_has_a_lease() {
+    let harness = Harness::on_etcd(Etcd::start(1));
+    let mut a = harness.start_first("a");
+    // The lease counts once the supervisor has confirmed it.
+    testkit::processes::signal(a.supervisor_pid(), Signal::STOP);
+    let b = harness.join("b", &a, "control");
+    let status = until("it is announced", || {
+        harness.json(&b, &["cluster", "status"]).filter(|status| status["members"][1]["vote"] != "none")
+    });
+    assert_eq!(status["members"][1]["vote"], "learner", "{status}");
+    a.kill();
+    testkit::processes::signal(a.supervisor_pid(), Signal::CONT);
+    status_with(&harness, &b, "leader    unknown");
+    let refused = refusal(harness.ask(&b, &["cluster", "token"]));
+    assert!(refused.contains("lock in etcd"), "{refused}");
+
+    a.restart(&harness);
+    harness.leader(&b, 2);
+    a.end();
+    until("it takes over", || (harness.leader(&b, 2) == "b").then_some(()));
+}
+
+#[test]
+fn a_node_with_another_journal_than_its_cluster_or_its_directory_is_refused() {
+    let harness = Harness::on_etcd(Etcd::start(1));
+    let (ours, other) = (harness.journal(), harness.etcd().address("other"));
+    let mut a = harness.start_first("a");
+    let token = harness.token(&a, &[]);
+    let ports = ["--api", "127.0.0.1:0", "--peer", "127.0.0.1:0"];
+    let peer = a.ready["peer"].as_str().unwrap().to_owned();
+    let join = ["join", &peer, "--token", &token];
+    let check = |name, command: &[&str], journal: &[&str], expected: &str| {
+        let refused = refusal(offline(&harness, name, &[command, &ports, journal].concat()));
+        assert!(refused.contains(expected), "{refused}");
+    };
+    check("b", &join, &[], "the cluster has its journal in etcd");
+    check("b", &join, &["--journal", &other], "is not at");
+    check("b", &["up"], &["--journal", &ours], "has the journal of cluster");
+    let _b = harness.start("b", &[&join[..], &["--peer", "127.0.0.1:0"]].concat());
+    a.stop();
+    check("a", &["up"], &["--journal", &other], "has its journal at");
+}
+
+#[test]
+fn an_outage_of_etcd_is_named_and_the_cluster_goes_on_afterwards() {
+    let harness = Harness::on_etcd(Etcd::start(1));
+    let a = harness.start_first("a");
+    harness.etcd().kill(0);
+    let status = status_with(&harness, &a, "\noutage    ");
+    assert!(status.contains(" fails: ") && status.contains("\nhint      "), "{status}");
+    let job = serde_json::json!({ "tasks": [{ "name": "main", "command": ["true"] }] });
+    let refused = a.rest("POST", "/v1/runs", Some(job)).to_string();
+    assert!(refused.contains("etcd") && refused.contains("hint"), "{refused}");
+
+    harness.etcd().restart(0);
+    until("a job runs", || harness.ask(&a, &["run", "--", "true"]).status.success().then_some(()));
+    assert_eq!(harness.json(&a, &["cluster", "status"]).unwrap()["etcd"]["outage"], Value::Null);
+}
+
+#[test]
+fn after_etcd_was_restored_the_cluster_stops_until_it_is_recovered() {
+    let harness = Harness::on_etcd(Etcd::start(1)).leasing(SHORT_LEASE);
+    let mut a = harness.start_first("a");
+    register_job(&harness, &a);
+    let backup = harness.etcd().backup();
+    run_job(&harness, &a);
+    harness.etcd().restore(&backup);
+    status_with(&harness, &a, "windlass cluster recover");
+    a.end();
+    assert!(a.fails_to_start(&harness).contains("windlass cluster recover"));
+
+    let recovered = offline(&harness, "a", &["cluster", "recover", "--yes"]);
+    assert!(text(&recovered.stdout).contains("incarnation  2"), "{recovered:?}");
+    a.restart(&harness);
+    run_job(&harness, &a);
+}
+
+#[test]
+fn etcd_has_no_keys_and_with_those_it_outlives_the_last_control_node() {
+    let harness = Harness::on_etcd(Etcd::start(1)).leasing(SHORT_LEASE);
+    let mut a = harness.start_first("a");
+    register_job(&harness, &a);
+    let authority = succeed(&harness, &a, &["cluster", "ca"]);
+    a.end();
+    let stored = harness.etcd().ctl(&["get", "--prefix", ""]);
+    let key = std::fs::read_to_string(a.dir().join("secrets.key")).unwrap();
+    assert!(stored.contains("echo $KEY"), "the job is readable there");
+    for hidden in ["very-hidden", key.split_whitespace().last().unwrap(), "PRIVATE KEY"] {
+        assert!(!stored.contains(hidden), "{hidden}");
+    }
+
+    copy_keys(&harness, "a", "new");
+    let recover = ["cluster", "recover", "--yes", "--journal", &harness.journal()];
+    let recovered = offline(&harness, "new", &recover);
+    assert!(recovered.status.success(), "{}", text(&recovered.stderr));
+    let new = harness.start_first("new");
+    assert_eq!(succeed(&harness, &new, &["cluster", "ca"]), authority);
+    run_job(&harness, &new);
+    let b = harness.join("b", &new, "control");
+    harness.leader(&b, 2);
+    assert!(a.fails_to_start(&harness).contains("incarnation"));
+}
+
+#[test]
+fn a_cluster_moves_out_of_etcd_and_back() {
+    let harness = Harness::on_etcd(Etcd::start(1)).leasing(SHORT_LEASE);
+    let mut a = harness.start_first("a");
+    register_job(&harness, &a);
+    let (file, journal) = (harness.path("snapshot").display().to_string(), harness.journal());
+    let restore = ["cluster", "snapshot", "restore", &file];
+    for (to, incarnation) in [(&[][..], 2), (&["--journal", &journal], 3)] {
+        succeed(&harness, &a, &["cluster", "snapshot", "save", &file]);
+        a.end();
+        if !to.is_empty() {
+            let refused = refusal(offline(&harness, "empty", &[&restore[..], to].concat()));
+            assert!(refused.contains("has a journal already"), "{refused}");
+        }
+        let restored = offline(&harness, "a", &[&restore[..], &["--replace"], to].concat());
+        assert!(restored.status.success(), "{}", text(&restored.stderr));
+        a.restart(&harness);
+        let status = harness.json(&a, &["cluster", "status"]).unwrap();
+        assert_eq!(status["incarnation"], incarnation);
+        assert_eq!(status["etcd"].is_null(), to.is_empty(), "{status}");
+        run_job(&harness, &a);
+        std::fs::remove_file(&file).unwrap();
+    }
+}
+
+#[test]
+fn a_node_logs_in_to_etcd_and_shows_its_password_nowhere() {
+    let harness = Harness::on_etcd(Etcd::start(1));
+    harness.etcd().ctl(&["user", "add", "root:open-sesame"]);
+    harness.etcd().ctl(&["auth", "enable"]);
+    let (file, journal) = (harness.path("password").display().to_string(), harness.journal());
+    let login = ["--journal", &journal, "--journal-user", "root", "--journal-password-file", &file];
+    let up = [&["up", "--api", "127.0.0.1:0"], &login[..]].concat();
+    std::fs::write(&file, "wrong\n").unwrap();
+    assert!(refusal(offline(&harness, "a", &up)).contains("password"));
+    std::fs::write(&file, "open-sesame\n").unwrap();
+    let mut a = harness.start("a", &up);
+    a.stop();
+    a.restart(&harness);
+    succeed(&harness, &a, &["run", "--", "true"]);
+    let remembered = std::fs::read_to_string(a.dir().join("journal")).unwrap();
+    let status = succeed(&harness, &a, &["cluster", "status"]);
+    assert!(![remembered, status, a.log()].concat().contains("open-sesame"));
+}
