@@ -5,9 +5,11 @@
 //! kept, because it may tell of entries that etcd has lost.
 
 use std::path::Path;
+use std::time::Duration;
 
 use journal::Journal;
-use journal_etcd::{Etcd, Start};
+use journal_etcd::{Etcd, Found, Start};
+use tokio::time::Instant;
 
 use super::error::Error;
 use super::notes::{Incarnations, Pending, check_finished};
@@ -20,13 +22,14 @@ use node_base::data_dir::DataDir;
 use node_base::secrets::Secrets;
 use node_worker::executor;
 
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
 pub(super) async fn recover(
     data_dir: &Path,
     settings: EtcdSettings,
     by: &RequestedBy,
 ) -> Result<Recovered, Error> {
-    let found = etcd::find(&settings.connection()?).await?;
-    let found = found.ok_or_else(|| Error::NotInEtcd(settings.address.clone()))?;
+    let found = find_without_leader(&settings).await?;
     let data_dir = DataDir::open(data_dir)?;
     let dir = &data_dir.path;
     if Pending::read(dir)? == Some(Pending::Restore) {
@@ -62,4 +65,19 @@ pub(super) async fn recover(
         output: aside,
         has_secrets_key: Secrets::exist(dir),
     })
+}
+
+/// Waits for the lock of a leader that has died. One that is alive would lose what it acknowledges
+/// from now on.
+async fn find_without_leader(settings: &EtcdSettings) -> Result<Found, Error> {
+    let (connection, address) = (settings.connection()?, settings.address.clone());
+    let until = Instant::now() + settings.time_to_miss_a_node();
+    loop {
+        match etcd::find(&connection).await? {
+            None => return Err(Error::NotInEtcd(address)),
+            Some(found) if !found.is_led => return Ok(found),
+            Some(_) if Instant::now() >= until => return Err(Error::LedInEtcd(address)),
+            Some(_) => tokio::time::sleep(POLL_INTERVAL).await,
+        }
+    }
 }
