@@ -110,7 +110,9 @@ impl StateReader {
                             return Ok((Arc::new(view), known));
                         }
                         Err(AskError::Refused(refused)) => refused,
-                        Ok(_) | Err(AskError::NotDone | AskError::Unknown) => self.leader.no_leader(),
+                        Ok(_) | Err(AskError::NotDone | AskError::Unknown) => {
+                            self.leader.no_leader()
+                        }
                     }
                 }
             };

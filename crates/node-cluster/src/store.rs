@@ -55,8 +55,8 @@ pub(crate) fn check_newcomer(ours: Option<&str>, theirs: Option<&str>) -> Result
         Some(prefix) => Err(format!(
             "the cluster has its journal in etcd, under the prefix `{prefix}`\nhint: join with the `--journal` of its other control nodes, which `windlass cluster status` shows"
         )),
-        None => Err(
-            "the cluster has the built-in journal\nhint: join without `--journal`".to_owned()
-        ),
+        None => {
+            Err("the cluster has the built-in journal\nhint: join without `--journal`".to_owned())
+        }
     }
 }

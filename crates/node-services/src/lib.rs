@@ -44,12 +44,12 @@ pub use model::Refused;
 pub use node_base::info::Info;
 pub use node_base::task_token::TaskCaller;
 pub use node_base::{metrics, traces};
-pub use node_cluster::store::StoreStatus;
 pub use node_cluster::api_proxy;
 pub use node_cluster::peers::{
     AuthorityCertificate, ClusterStatus, MemberStatus, NewJoinToken, Vote,
 };
 pub use node_cluster::session::tickets::ExecStreams;
+pub use node_cluster::store::StoreStatus;
 pub use nodes::NodeDetail;
 pub use output::logs::{Logs, LogsRequest};
 pub use output::{Chunk, Streams};

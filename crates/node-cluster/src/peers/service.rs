@@ -79,7 +79,8 @@ impl PeerService {
     }
 
     fn consensus(&self) -> Result<&dyn Consensus, ServiceRefusal> {
-        let in_etcd = || ServiceRefusal::Forbidden("the journal of this node is in etcd".to_owned());
+        let in_etcd =
+            || ServiceRefusal::Forbidden("the journal of this node is in etcd".to_owned());
         self.consensus.as_deref().ok_or_else(in_etcd)
     }
 
@@ -136,7 +137,9 @@ impl PeerService {
                 let supervisor = SupervisorId::from_bytes(&placed.supervisor_id);
                 let supervisor = supervisor.ok_or_else(|| invalid("no supervisor has this id"))?;
                 let view = match self.leader.now() {
-                    Some(LeaderLocation::Remote(_)) if control => return Err(self.leader.no_leader()),
+                    Some(LeaderLocation::Remote(_)) if control => {
+                        return Err(self.leader.no_leader());
+                    }
                     _ => self.state.view().await?,
                 };
                 let attempts = assigned_before(&view.state, from.node, supervisor);

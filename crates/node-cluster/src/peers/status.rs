@@ -17,10 +17,10 @@ use crate::health::HealthReport;
 use crate::identity::NodeIdentity;
 use crate::leader::{LeaderClient, LeaderLocation};
 use crate::leader_hook::{HookFailure, failure_at_leader};
+use crate::peers::store_survival::{ControlNodes, survives};
 use crate::peers::survival::Voting;
 use crate::peers::voters;
 use crate::read::StateReader;
-use crate::peers::store_survival::{ControlNodes, survives};
 use crate::repair::Repair;
 use crate::store::StoreStatus;
 

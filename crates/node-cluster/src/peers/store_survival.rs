@@ -44,7 +44,9 @@ fn of_store(store: &StoreStatus) -> String {
     // Members that are no endpoints may be down, and a single endpoint may be a proxy or a member.
     if store.endpoints.len() < members {
         let known = store.endpoints.len();
-        return format!("what etcd survives is unknown: {known} of its {members} members are named");
+        return format!(
+            "what etcd survives is unknown: {known} of its {members} members are named"
+        );
     }
     match (members.saturating_sub(1) / 2).saturating_sub(silent) {
         0 if silent > 0 => "no other loss in etcd".to_owned(),
@@ -63,7 +65,10 @@ mod tests {
     fn no_more_is_promised_than_nodes_and_copies_allow() {
         let said = |count, silent, copies| of_nodes(ControlNodes { count, silent, copies });
         assert_eq!(said(2, 0, None), "the loss of any one control node");
-        assert_eq!(said(5, 1, Some(2)), "the loss of any one control node (1 of 5 does not answer)");
+        assert_eq!(
+            said(5, 1, Some(2)),
+            "the loss of any one control node (1 of 5 does not answer)"
+        );
         assert!(said(2, 0, Some(1)).contains("not the loss of a control node"));
         for (count, silent) in [(1, 0), (2, 1), (3, 2)] {
             assert!(said(count, silent, None).contains("only the journal survives"));

@@ -172,7 +172,11 @@ pub fn silent(journal: &dyn journal::Group, progress: &[Progress]) -> BTreeSet<u
 
 /// The drained nodes that still have to hand over their vote or the lead, and can do so. `progress`
 /// comes from the leader, whichever node that is.
-pub fn handing_over(leader: &LeaderClient, state: &State, progress: &[Progress]) -> BTreeSet<NodeId> {
+pub fn handing_over(
+    leader: &LeaderClient,
+    state: &State,
+    progress: &[Progress],
+) -> BTreeSet<NodeId> {
     let journal = &*leader.journal;
     if leader.store.is_some() {
         let leads = leader.leader_node().into_iter();
@@ -196,11 +200,7 @@ pub fn handing_over(leader: &LeaderClient, state: &State, progress: &[Progress])
 }
 
 /// Whether a control node that answers and is not drained could lead in place of `leader`.
-pub(super) fn has_successor(
-    state: &State,
-    progress: &[Progress],
-    leader: NodeId,
-) -> bool {
+pub(super) fn has_successor(state: &State, progress: &[Progress], leader: NodeId) -> bool {
     members(state).into_iter().any(|(member, is_drained)| {
         let mut known = progress.iter().filter(|one| one.number == member.number());
         let is_alive = known.any(|one| one.behind.is_some());

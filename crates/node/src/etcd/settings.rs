@@ -83,7 +83,11 @@ impl EtcdSettings {
             return Ok(None);
         }
         let read = std::fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
-        read.map(Some).map_err(|source| StartError::DataDir { path, what: "cannot read it", source })
+        read.map(Some).map_err(|source| StartError::DataDir {
+            path,
+            what: "cannot read it",
+            source,
+        })
     }
 
     /// Makes the directory remember these settings.

@@ -35,16 +35,24 @@ pub enum Error {
         snapshot: uuid::Uuid,
     },
     /// There is no journal under the prefix.
-    #[error("`{0}` has no journal to recover\nhint: check the prefix; `windlass cluster snapshot restore --journal` makes one from a snapshot")]
+    #[error(
+        "`{0}` has no journal to recover\nhint: check the prefix; `windlass cluster snapshot restore --journal` makes one from a snapshot"
+    )]
     NotInEtcd(String),
     /// A node holds the lock in etcd.
-    #[error("a control node still leads the cluster at `{0}`\nhint: `windlass join` that node instead, or stop all control nodes first")]
+    #[error(
+        "a control node still leads the cluster at `{0}`\nhint: `windlass join` that node instead, or stop all control nodes first"
+    )]
     LedInEtcd(String),
     /// There is a journal under the prefix.
-    #[error("`{0}` has a journal already\nhint: name another prefix, or stop all control nodes and overwrite that journal with `--replace`")]
+    #[error(
+        "`{0}` has a journal already\nhint: name another prefix, or stop all control nodes and overwrite that journal with `--replace`"
+    )]
     HasJournalInEtcd(String),
     /// The journal under the prefix is of another cluster than the snapshot or the directory.
-    #[error("`{address}` has the journal of another cluster, {there}\nhint: check the prefix in `--journal`")]
+    #[error(
+        "`{address}` has the journal of another cluster, {there}\nhint: check the prefix in `--journal`"
+    )]
     OtherClusterInEtcd {
         /// The address with the prefix.
         address: String,

@@ -63,7 +63,11 @@ pub(crate) fn set_journal_aside(dir: &Path) -> Result<(), StartError> {
     let seen = dir.join(crate::etcd::DIR);
     if seen.exists() {
         let what = "cannot remove it";
-        std::fs::remove_dir_all(&seen).map_err(|source| StartError::DataDir { path: seen, what, source })?;
+        std::fs::remove_dir_all(&seen).map_err(|source| StartError::DataDir {
+            path: seen,
+            what,
+            source,
+        })?;
     }
     let history = dir.join("history");
     let mut aside = (1..).map(|number| dir.join(format!("history-aside-{number}")));

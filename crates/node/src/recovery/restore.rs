@@ -107,7 +107,8 @@ pub(super) async fn restore_in(restore: Restore, before: StepHook<'_>) -> Result
         return Err(Error::OtherCluster { path: dir, there, snapshot });
     }
     before("begin the incarnation")?;
-    let incarnation = Incarnations::begin(&dir, checked.head.incarnation.max(in_etcd), incarnation)?;
+    let incarnation =
+        Incarnations::begin(&dir, checked.head.incarnation.max(in_etcd), incarnation)?;
     before("note it")?;
     Pending::Restore.write(&dir)?;
     before("end the supervisor")?;
@@ -119,7 +120,8 @@ pub(super) async fn restore_in(restore: Restore, before: StepHook<'_>) -> Result
     let SnapshotContents { checked: snapshot, state, ended, history } = whole;
     let facts = query::snapshot::facts(&state, ended, history);
     let etcd = etcd.as_ref().map(|settings| (settings, replace));
-    let new = NewJournal { dir: &dir, identity: &identity, incarnation, how: "restore", by: &by, etcd };
+    let new =
+        NewJournal { dir: &dir, identity: &identity, incarnation, how: "restore", by: &by, etcd };
     let (last_run, aside) = install(new, state, facts, before).await?;
     Ok(Restored {
         cluster: identity.cluster(),
@@ -226,7 +228,9 @@ async fn make_journal(new: NewJournal<'_>, state: State) -> Result<(u64, u64), E
         let config = etcd::config(settings, &restoring, identity, journal_etcd::Start::Join)?;
         let (cluster, incarnation) = (config.cluster, incarnation.into());
         let restore = journal_etcd::Restore { cluster, incarnation, upto, term, replace };
-        journal_etcd::restore(&config.connection, restore, content).await.map_err(etcd::unusable)?;
+        journal_etcd::restore(&config.connection, restore, content)
+            .await
+            .map_err(etcd::unusable)?;
         settings.keep(&restoring)?;
         SingleVoterJournal::open_in_etcd(config).await?
     } else {

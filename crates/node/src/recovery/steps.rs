@@ -51,7 +51,8 @@ pub(super) fn set_aside(
     let aside = dir.join(format!("before-{incarnation}"));
     for name in names {
         let path = dir.join(name);
-        let is_empty = fs::read_dir(&path).map_or(!path.is_file(), |mut files| files.next().is_none());
+        let is_empty =
+            fs::read_dir(&path).map_or(!path.is_file(), |mut files| files.next().is_none());
         if is_empty || aside.join(name).exists() {
             continue;
         }

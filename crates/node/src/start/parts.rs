@@ -68,7 +68,8 @@ pub(super) fn build_parts(
     metrics: Arc<Metrics>,
     clock: Clock,
 ) -> Result<(Arc<Parts>, BackgroundTasks, Option<TraceRecords>), StartError> {
-    let (OpenJournal { group: journal, consensus, store }, dialer) = (journal, this_node.dialer.clone());
+    let (OpenJournal { group: journal, consensus, store }, dialer) =
+        (journal, this_node.dialer.clone());
     let leader = LeaderClient { node: this_node.node(), journal: journal.clone(), store, dialer };
     let (stores, history_thread) = open_stores(config, data_dir, &this_node, &leader, &metrics)?;
     let dropped = &metrics.traces.dropped;
@@ -146,7 +147,8 @@ fn open_stores(
     let (history_writer, history_thread) = HistoryWriter::new(history.clone(), metrics.clone());
     let journal = leader.journal.clone();
     let patience = config.etcd.as_ref().map_or(Duration::ZERO, EtcdSettings::time_to_miss_a_node);
-    let holders = Holders::new(this_node.contacts.clone(), move || journal.copies_needed(), patience);
+    let holders =
+        Holders::new(this_node.contacts.clone(), move || journal.copies_needed(), patience);
     let lists = ItemLists::new(open_lists(data_dir)?, holders.clone(), this_node.dialer.clone());
     let stores = Stores {
         disk: Arc::new(Disk::new(data_dir.to_owned())),

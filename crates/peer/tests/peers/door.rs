@@ -25,7 +25,13 @@ fn token(world: &World, server: &Node, roles: Roles) -> JoinToken {
 }
 
 fn joining(number: u128, roles: Roles) -> JoinInfo {
-    JoinInfo { node: node(number), name: "new".into(), roles, address: String::new(), etcd_prefix: None }
+    JoinInfo {
+        node: node(number),
+        name: "new".into(),
+        roles,
+        address: String::new(),
+        etcd_prefix: None,
+    }
 }
 
 #[tokio::test]

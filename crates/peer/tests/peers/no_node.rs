@@ -74,8 +74,13 @@ async fn cannot_impersonate_a_node() {
     let (token, _) =
         StoredToken::make(cluster, authority, Roles::BOTH, hour, 1, world.now_s()).unwrap();
     let token = JoinToken::parse(&token.text()).unwrap();
-    let joining =
-        JoinInfo { node: node(3), name: "new".into(), roles: Roles::BOTH, address: String::new(), etcd_prefix: None };
+    let joining = JoinInfo {
+        node: node(3),
+        name: "new".into(),
+        roles: Roles::BOTH,
+        address: String::new(),
+        etcd_prefix: None,
+    };
     let key = NodeKey::generate().unwrap();
     let error = join(&address, &token, &joining, key, &world.clock()).await.unwrap_err();
     assert!(error.to_string().contains("not one of a node of a Windlass cluster"), "{error}");

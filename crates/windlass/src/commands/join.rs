@@ -51,7 +51,11 @@ pub(crate) struct Args {
 pub(crate) fn execute(args: Args, verbose: u8) -> Result<u8, Failure> {
     let token = token(&args.token)?;
     let address = address(&args.host)?;
-    up::serve(args.up, verbose, Some(Join { address, token, settings: args.remember, etcd_prefix: None }))
+    up::serve(
+        args.up,
+        verbose,
+        Some(Join { address, token, settings: args.remember, etcd_prefix: None }),
+    )
 }
 
 /// Parses the token, or reads it from the file given as `@FILE`.

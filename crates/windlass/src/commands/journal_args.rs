@@ -41,7 +41,8 @@ pub(super) struct JournalArgs {
 impl JournalArgs {
     /// `None` without `--journal`.
     pub(super) fn settings(&self) -> Result<Option<EtcdSettings>, Failure> {
-        let needs = |one, other| Failure::usage(format!("`--journal-{one}` needs `--journal-{other}`"));
+        let needs =
+            |one, other| Failure::usage(format!("`--journal-{one}` needs `--journal-{other}`"));
         let certificate = match (&self.journal_cert, &self.journal_key) {
             (Some(certificate), Some(key)) => Some((absolute(certificate)?, absolute(key)?)),
             (Some(_), None) => return Err(needs("cert", "key")),

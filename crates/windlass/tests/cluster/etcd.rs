@@ -77,14 +77,17 @@ fn the_last_of_two_control_nodes_goes_on_and_a_task_waits_for_its_files() {
     status_with(&harness, &second, "only the journal survives the loss of its disk (1 of 2");
     std::fs::write(harness.path("in"), "on one node\n").unwrap();
     let file = harness.path("job.yaml").display().to_string();
-    std::fs::write(&file, "tasks: [{name: main, approval: Go, files: [in], script: cat in}]").unwrap();
+    std::fs::write(&file, "tasks: [{name: main, approval: Go, files: [in], script: cat in}]")
+        .unwrap();
     succeed(&harness, &second, &["run", "-d", "--file", &file]);
 
     second.end();
     first.restart(&harness);
     let approve = ["approve", "1/main"];
     until("it leads", || harness.ask(&first, &approve).status.success().then_some(()));
-    until("the task waits", || harness.log(first.name).contains("waits for its files").then_some(()));
+    until("the task waits", || {
+        harness.log(first.name).contains("waits for its files").then_some(())
+    });
     second.restart(&harness);
     succeed(&harness, &first, &["wait", "1"]);
     until("it has read them", || {
@@ -100,7 +103,9 @@ fn another_node_may_lead_only_once_the_sole_one_has_a_lease() {
     testkit::processes::signal(a.supervisor_pid(), Signal::STOP);
     let b = harness.join("b", &a, "control");
     let status = until("it is announced", || {
-        harness.json(&b, &["cluster", "status"]).filter(|status| status["members"][1]["vote"] != "none")
+        harness
+            .json(&b, &["cluster", "status"])
+            .filter(|status| status["members"][1]["vote"] != "none")
     });
     assert_eq!(status["members"][1]["vote"], "learner", "{status}");
     a.kill();

@@ -54,18 +54,22 @@ fn nothing_is_lost_or_doubled_while_members_and_nodes_are_killed_and_frozen() {
     // A task that is lost with its lease would rightly run again.
     let harness = Harness::on_etcd(Etcd::start(3)).leasing(2 * PATIENCE);
     let mut nodes = two(&harness);
-    let [ticks, elements] = ["ticks", "elements"].map(|name| harness.path(name).display().to_string());
+    let [ticks, elements] =
+        ["ticks", "elements"].map(|name| harness.path(name).display().to_string());
     let lines = |file: &str| -> Vec<String> {
         std::fs::read_to_string(file).unwrap_or_default().lines().map(str::to_owned).collect()
     };
-    let register = ["run", "--cron", "* * * * * *", "--seconds", "--overlap", "allow", "--name", "t"];
+    let register =
+        ["run", "--cron", "* * * * * *", "--seconds", "--overlap", "allow", "--name", "t"];
     let task = ["--cpus", "0.01", "--", "sh", "-c", "echo $WINDLASS_TICK >> $0", &ticks];
     harness.json(&nodes[0], &[&register[..], &task].concat()).unwrap();
     let mut runs = Vec::new();
     let mut goes_on = |node: &Node| {
         let array = format!("1-{ELEMENTS}");
         let submit = ["run", "-d", "--array", &array, "--", "sh", "-c", ELEMENT, &elements];
-        runs.push(until("a run is acknowledged", || harness.json(node, &submit))["run"].to_string());
+        runs.push(
+            until("a run is acknowledged", || harness.json(node, &submit))["run"].to_string(),
+        );
         let before = lines(&ticks).len();
         until("ticks run", || (lines(&ticks).len() > before).then_some(()));
     };

@@ -37,7 +37,9 @@ fn head(cluster: &GetClusterResponse) -> String {
     let named = |member: &&ClusterMember| member.id == cluster.leader;
     let leader = match cluster.members.iter().find(named) {
         Some(leader) => format!("{} (term {})", leader.name, cluster.term),
-        None if cluster.etcd.is_some() => "unknown: a control node has to take the lock in etcd".to_owned(),
+        None if cluster.etcd.is_some() => {
+            "unknown: a control node has to take the lock in etcd".to_owned()
+        }
         None => "unknown: a majority of the voters is needed".to_owned(),
     };
     let missing = cluster.missing.iter().map(|line| format!("missing   {}\n", printable(line)));
