@@ -24,7 +24,7 @@ impl JournalStore for Store {
                 address: self.0.address().to_string(),
                 outage: health.outage.map(message),
                 warnings: health.warnings,
-                members: Some(health.endpoints.len()),
+                members: health.members,
                 endpoints: health.endpoints.into_iter().map(endpoint).collect(),
             }
         })
