@@ -16,9 +16,10 @@ use super::{Long, run_streamed};
 use crate::{package, workspace};
 
 /// Packages whose tests only compute, so that their run time does not matter.
-const PURE_PACKAGES: [&str; 14] = [
+const PURE_PACKAGES: [&str; 15] = [
     "calendar",
     "document",
+    "gossip",
     "history",
     "import",
     "jobfile",

@@ -24,6 +24,7 @@ const CRATES: &[CrateRule] = &[
     CrateRule { name: "model", may_use: &["splitmix"] },
     CrateRule { name: "calendar", may_use: &[] },
     CrateRule { name: "timetable", may_use: &["model", "calendar"] },
+    CrateRule { name: "gossip", may_use: &["splitmix", "model"] },
     CrateRule { name: "proto", may_use: &["model"] },
     CrateRule { name: "etcd-api", may_use: &[] },
     CrateRule { name: "driver", may_use: &["system", "model", "proto"] },
@@ -69,6 +70,7 @@ const CRATES: &[CrateRule] = &[
         name: "node-cluster",
         may_use: &[
             "files",
+            "gossip",
             "history",
             "journal",
             "machine",
@@ -225,7 +227,7 @@ const DEVELOPMENT: &str = "dev";
 
 /// Crates for decisions, which must not use clocks, files, sockets, threads or random numbers.
 pub(super) const PURE: &[&str] =
-    &["splitmix", "model", "calendar", "timetable", "machine", "reactor"];
+    &["splitmix", "model", "calendar", "timetable", "gossip", "machine", "reactor"];
 
 /// The external dependencies allowed in pure crates. None of them does I/O; a lint forbids the random ids of `uuid`, and
 /// `jiff` has neither a clock nor files without its feature `std`.

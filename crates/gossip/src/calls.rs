@@ -1,0 +1,91 @@
+//! Whom a node calls in a round.
+
+use std::collections::BTreeMap;
+
+use model::NodeId;
+
+use crate::table::{Table, Unanswered};
+
+/// The time between two rounds.
+pub const ROUND_MS: u64 = 1_000;
+/// A worker that does not listen and has a session calls only in one of so many rounds.
+const QUIET_ROUNDS: u64 = 3;
+/// One of so many rounds goes to a silent member, so that the parts of a split cluster meet again.
+const SEARCH_ROUNDS: u64 = 4;
+/// A member that does not answer is left alone for an eighth of that time, but no longer than this.
+const PAUSE_MS_MAX: u64 = 30_000;
+
+/// A member to exchange records with.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Call {
+    /// The member. Whoever answers has to prove that it is this one.
+    pub node: NodeId,
+    /// Where it may be.
+    pub address: String,
+}
+
+impl Table {
+    /// Begins a round. `contacts` are the control nodes with the addresses that the node uses for
+    /// them, and `session` is the one that a worker has its session with.
+    pub fn next_call(
+        &mut self,
+        contacts: &BTreeMap<NodeId, String>,
+        session: Option<NodeId>,
+        now_ms: u64,
+    ) -> Option<Call> {
+        self.rounds += 1;
+        let random = self.draw();
+        let (node, address) = self.choose(contacts, session, random, now_ms)?;
+        let call = Call { node, address: address.to_owned() };
+        let first = Unanswered { first_ms: now_ms, last_ms: now_ms };
+        self.unanswered.entry(node).or_insert(first).last_ms = now_ms;
+        Some(call)
+    }
+
+    fn choose<'a>(
+        &'a self,
+        contacts: &'a BTreeMap<NodeId, String>,
+        session: Option<NodeId>,
+        random: u64,
+        now_ms: u64,
+    ) -> Option<(NodeId, &'a str)> {
+        let limit_ms = self.silent_after_ms();
+        let heard_at = |node: &NodeId| {
+            let entry = self.others.get(node).filter(|entry| entry.is_younger(limit_ms, now_ms))?;
+            entry.record.listens().then_some((*node, entry.record.address.as_str()))
+        };
+        let is_due = |(node, _): &(NodeId, &str)| {
+            self.unanswered.get(node).is_none_or(|calls| {
+                let pause_ms = (calls.last_ms.saturating_sub(calls.first_ms) / 8).min(PAUSE_MS_MAX);
+                now_ms >= calls.last_ms + pause_ms
+            })
+        };
+        let pick = |among: &[(NodeId, &'a str)]| {
+            Some(among[random.checked_rem(among.len() as u64)? as usize])
+        };
+        // A control node that is said to have moved comes first, but cannot take all rounds.
+        let said = contacts.keys().filter_map(heard_at);
+        let moved: Vec<_> =
+            said.filter(|(node, at)| contacts[node] != *at).filter(is_due).collect();
+        if !moved.is_empty() && self.rounds.is_multiple_of(2) {
+            return pick(&moved);
+        }
+        // Most workers are like this one, and should cost the control nodes little.
+        let quiet = session.filter(|node| !self.own.listens() && heard_at(node).is_some());
+        if let Some((node, address)) = quiet.and_then(|node| contacts.get_key_value(&node)) {
+            return self.rounds.is_multiple_of(QUIET_ROUNDS).then_some((*node, address));
+        }
+        let (mut alive, mut silent) = (Vec::new(), Vec::new());
+        for (node, entry) in self.others.iter().filter(|(_, entry)| entry.record.listens()) {
+            let list = if entry.is_younger(limit_ms, now_ms) { &mut alive } else { &mut silent };
+            list.push((*node, entry.record.address.as_str()));
+        }
+        let listed = contacts.iter().map(|(node, address)| (*node, address.as_str()));
+        silent.extend(listed.filter(|listed| heard_at(&listed.0) != Some(*listed)));
+        if alive.is_empty() || self.rounds % SEARCH_ROUNDS == 1 {
+            silent.retain(is_due);
+            return pick(&silent).or_else(|| pick(&alive));
+        }
+        pick(&alive)
+    }
+}
