@@ -14,7 +14,11 @@ impl Service {
     pub(crate) async fn get_cluster(&self, caller: &Caller) -> Result<GetClusterResponse, Refused> {
         caller.require_role(Role::Viewer, "look at the cluster")?;
         let status = self.handle.cluster().status().await?;
-        let member = |member: &MemberStatus| member_to_message(&status, member);
+        let heard = self.handle.hearsay().members();
+        let member = |member: &MemberStatus| ClusterMember {
+            heard: heard.get(&member.node).map(crate::convert::heard),
+            ..member_to_message(&status, member)
+        };
         Ok(GetClusterResponse {
             cluster: status.cluster.to_string(),
             incarnation: status.incarnation.into(),
@@ -103,5 +107,6 @@ fn member_to_message(status: &ClusterStatus, member: &MemberStatus) -> ClusterMe
         joined_ms: member.joined_ms,
         clock_ahead_ms: member.clock_ahead_ms,
         drained: member.drained,
+        heard: None,
     }
 }

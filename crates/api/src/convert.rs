@@ -217,8 +217,23 @@ pub(crate) fn node(node: query::NodeStatus) -> api::NodeStatus {
             keeps_data: drain.keeps_data.unwrap_or_default(),
         }),
         elements: Vec::new(),
-        load: node.connection.as_ref().and_then(|connection| connection.load).map(Into::into),
+        load: match node.state {
+            "alive" => node.heard.as_ref().and_then(|heard| heard.load),
+            _ => node.connection.as_ref().and_then(|connection| connection.load),
+        }
+        .map(Into::into),
+        heard: node.heard.as_ref().map(heard),
         enforcement: node.connection.map(|connection| connection.enforcement),
+    }
+}
+
+pub(crate) fn heard(heard: &query::Heard) -> api::Heard {
+    api::Heard {
+        alive: heard.is_alive,
+        age_ms: heard.age_ms,
+        reached_by: heard.reached_by.clone(),
+        load: heard.load.map(Into::into),
+        text: heard.text(),
     }
 }
 
@@ -301,6 +316,7 @@ mod tests {
             labels: BTreeMap::new(),
             drain: None,
             connection: None,
+            heard: None,
         };
         let shown = json::Node::from(&node(status));
         let (capacity, reserved) = (shown.capacity.unwrap(), shown.reserved.unwrap());

@@ -13,8 +13,20 @@ const ELEMENTS_MAX: usize = 100;
 
 impl Service {
     pub(crate) async fn list_nodes(&self, caller: &Caller) -> Result<ListNodesResponse, Refused> {
-        let nodes = self.all_nodes(caller).await?;
+        let hearsay = self.handle.hearsay();
+        let (nodes, age) = match self.all_nodes(caller).await {
+            Ok(mut nodes) => {
+                hearsay.add_to(&mut nodes);
+                (nodes, None)
+            }
+            Err(no_leader @ Refused::Unavailable(_)) => {
+                let (nodes, age) = hearsay.nodes_without_leader().ok_or(no_leader)?;
+                (nodes, Some(age))
+            }
+            Err(refused) => return Err(refused),
+        };
         Ok(ListNodesResponse {
+            without_leader_ms: age.map(|age| age.as_millis() as u64),
             nodes: nodes.into_iter().map(|node| self.node_status(node)).collect(),
         })
     }
@@ -33,8 +45,9 @@ impl Service {
         request: GetNodeRequest,
     ) -> Result<NodeStatus, Refused> {
         caller.require_role(Role::Viewer, "look at a node")?;
-        let NodeDetail { node, elements } =
+        let NodeDetail { mut node, elements } =
             self.handle.nodes().get(&request.id, ELEMENTS_MAX).await?;
+        self.handle.hearsay().add_to(std::slice::from_mut(&mut node));
         let elements = elements.into_iter().map(convert::element).collect();
         Ok(NodeStatus { elements, ..self.node_status(node) })
     }

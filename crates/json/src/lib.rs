@@ -20,6 +20,7 @@ mod event;
 mod files;
 mod format;
 mod graph;
+mod heard;
 mod history;
 mod hold;
 mod import;
@@ -63,6 +64,7 @@ pub use etcd::{Etcd, EtcdEndpoint};
 pub use event::Event;
 pub use files::{ArtifactFile, Artifacts, ElementArtifacts, Tree, Upload};
 pub use graph::{Approve, Approved, Graph, GraphOfRun, GraphTask};
+pub use heard::Heard;
 pub use history::{History, PastRun};
 pub use hold::{
     HeldRun, HeldRuns, Hold, PrioritySet, Release, ReleasedRun, ReleasedRuns, SetPriority,

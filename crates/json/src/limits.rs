@@ -194,12 +194,20 @@ pub struct Load {
     pub free_memory_bytes: u64,
     /// The free space on the disk of the data directory, in bytes.
     pub free_disk_bytes: u64,
+    /// The size of that disk, in bytes; `null` if the node has not reported it.
+    pub disk_bytes: Option<u64>,
 }
 
 impl From<proto::job::Load> for Load {
     fn from(load: proto::job::Load) -> Load {
-        let proto::job::Load { busy_cpu_milli, idle_cpu_milli, free_memory_bytes, free_disk_bytes } =
-            load;
-        Load { busy_cpu_milli, idle_cpu_milli, free_memory_bytes, free_disk_bytes }
+        let proto::job::Load {
+            busy_cpu_milli,
+            idle_cpu_milli,
+            free_memory_bytes,
+            free_disk_bytes,
+            disk_bytes,
+        } = load;
+        let disk_bytes = Some(disk_bytes).filter(|bytes| *bytes > 0);
+        Load { busy_cpu_milli, idle_cpu_milli, free_memory_bytes, free_disk_bytes, disk_bytes }
     }
 }

@@ -6,6 +6,7 @@ use utoipa::ToSchema;
 
 use crate::etcd::Etcd;
 use crate::format::{at_ms, text};
+use crate::heard::Heard;
 
 /// The cluster, as seen by the responding node.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
@@ -66,6 +67,9 @@ pub struct Member {
     /// Whether it is drained. A drained node accepts no tasks, and hands over its vote and
     /// leadership to other nodes if they can take them.
     pub drained: bool,
+    /// What gossip says about it. Left out for the only member of a cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub heard: Option<Heard>,
 }
 
 impl From<&api::GetClusterResponse> for ClusterStatus {
@@ -100,6 +104,7 @@ impl From<&api::ClusterMember> for Member {
             joined_at: at_ms(member.joined_ms),
             clock_ahead_ms: member.clock_ahead_ms,
             drained: member.drained,
+            heard: member.heard.as_ref().map(Heard::from),
         }
     }
 }

@@ -8,6 +8,7 @@ use utoipa::ToSchema;
 
 use crate::element::{Because, Element};
 use crate::format::{at_ms, text};
+use crate::heard::Heard;
 use crate::limits::{Enforcement, Load};
 use crate::shape::Resources;
 
@@ -16,11 +17,16 @@ use crate::shape::Resources;
 pub struct Nodes {
     /// The nodes, ordered by id.
     pub nodes: Vec<Node>,
+    /// Only there if no leader has answered: how old the responding node's state may be, in
+    /// milliseconds. The `state` and `load` of each node then come from gossip.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub without_leader_ms: Option<u64>,
 }
 
-impl From<&[api::NodeStatus]> for Nodes {
-    fn from(nodes: &[api::NodeStatus]) -> Nodes {
-        Nodes { nodes: nodes.iter().map(Node::from).collect() }
+impl From<&api::ListNodesResponse> for Nodes {
+    fn from(list: &api::ListNodesResponse) -> Nodes {
+        let nodes = list.nodes.iter().map(Node::from).collect();
+        Nodes { nodes, without_leader_ms: list.without_leader_ms }
     }
 }
 
@@ -34,7 +40,7 @@ pub struct Node {
     #[schema(example = "alpha")]
     pub name: String,
     /// Its state: `ready`, `degraded` or `draining` (both with a `reason`), `drained` or
-    /// `disconnected`.
+    /// `disconnected`. Without a leader it is `alive`, `silent` or `unknown`.
     #[schema(example = "ready")]
     pub state: String,
     /// Why it is degraded or drained.
@@ -69,6 +75,9 @@ pub struct Node {
     /// The URL of a node that is a processor. Left out for others.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub url: Option<String>,
+    /// What gossip says about it. Left out for a processor, and for the only member of a cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub heard: Option<Heard>,
 }
 
 /// The drain of a node.
@@ -258,6 +267,7 @@ impl From<&api::NodeStatus> for Node {
             limits: node.enforcement.as_ref().map(Enforcement::from),
             load: node.load.map(Load::from),
             url: node.processor.as_ref().map(|processor| processor.url.clone()),
+            heard: node.heard.as_ref().map(Heard::from),
         }
     }
 }

@@ -19,6 +19,11 @@ pub struct Placement {
     #[schema(default = "reserved")]
     #[serde(skip_serializing_if = "By::is_reserved")]
     pub by: By,
+    /// Whether the headroom and `by: measured` apply to the node's disk too. Responses leave it out
+    /// if it is false.
+    #[schema(default = false)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub count_disk: bool,
 }
 
 /// A policy for choosing among the nodes with enough free resources.
@@ -68,7 +73,7 @@ impl By {
 
 impl From<model::Placement> for Placement {
     fn from(placement: model::Placement) -> Placement {
-        let model::Placement { policy, headroom_percent, when_full, by } = placement;
+        let model::Placement { policy, headroom_percent, when_full, by, count_disk } = placement;
         Placement {
             policy: match policy {
                 model::Policy::Pull => Policy::Pull,
@@ -83,13 +88,14 @@ impl From<model::Placement> for Placement {
                 model::WhenFull::Fail => WhenFull::Fail,
             },
             by: if by == model::By::Measured { By::Measured } else { By::Reserved },
+            count_disk,
         }
     }
 }
 
 impl From<Placement> for model::Placement {
     fn from(placement: Placement) -> model::Placement {
-        let Placement { policy, headroom_percent, when_full, by } = placement;
+        let Placement { policy, headroom_percent, when_full, by, count_disk } = placement;
         model::Placement {
             policy: match policy {
                 Policy::Pull => model::Policy::Pull,
@@ -104,6 +110,7 @@ impl From<Placement> for model::Placement {
                 WhenFull::Fail => model::WhenFull::Fail,
             },
             by: if by == By::Measured { model::By::Measured } else { model::By::Reserved },
+            count_disk,
         }
     }
 }

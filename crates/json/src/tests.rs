@@ -257,7 +257,10 @@ fn the_documentation_matches_the_types() {
         value(HeldRuns::from(&[api::HeldRun::default()][..])),
         value(ReleasedRuns::from(&[api::ReleasedRun::default()][..])),
         value(PrioritySet::from(api::SetPriorityResponse::default())),
-        value(Nodes::from(&[node][..])),
+        value(Nodes::from(&proto::api::ListNodesResponse {
+            nodes: vec![node],
+            without_leader_ms: None,
+        })),
         value(Submitted { run: 1, repeated: false, warnings: Vec::new() }),
         value(Purged::new(&Default::default(), true)),
     ];

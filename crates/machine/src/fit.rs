@@ -53,6 +53,8 @@ pub struct NodeLimits {
     pub enforced_by_engine: Controllers,
     /// The part of its capacity that other things than its tasks were measured to use.
     pub foreign: Resources,
+    /// The share of its disk that was measured to be free; `None` if it has not reported that.
+    pub free_disk_percent: Option<u32>,
 }
 
 /// Why a node cannot take an element. If several reasons apply, it is the first in this order.
@@ -84,6 +86,8 @@ pub enum Misfit {
     Headroom,
     /// It would fit, but the machine is busy with other things.
     Busy,
+    /// It would fit, but too little of the disk is known to be free.
+    Disk,
 }
 
 impl<'a> Demand<'a> {
@@ -129,6 +133,7 @@ impl Default for NodeLimits {
             enforced: Controllers::ALL,
             enforced_by_engine: Controllers::ALL,
             foreign: Resources::default(),
+            free_disk_percent: Some(100),
         }
     }
 }
@@ -182,6 +187,10 @@ impl<'a> Room<'a> {
         }
         let count = limit.fit_count(taken, wants, most);
         if limit.has_room(taken, wants) && self.running < self.limits.tasks_max {
+            let Placement { count_disk, headroom_percent, .. } = demand.placement;
+            if count_disk && self.limits.free_disk_percent.unwrap_or(0) < headroom_percent.max(1) {
+                return Err(Misfit::Disk);
+            }
             return Ok(count.min(self.limits.tasks_max - self.running));
         }
         let nothing = Resources::default();

@@ -68,9 +68,17 @@ pub struct Load {
     pub free_memory_bytes: u64,
     /// The free space on the disk of the data directory, in bytes.
     pub free_disk_bytes: u64,
+    /// The size of that disk, in bytes; 0 if it is not known.
+    pub disk_bytes: u64,
 }
 
 impl Load {
+    /// The share of the disk that is free, rounded down; `None` if its size is not known.
+    pub fn free_disk_percent(&self) -> Option<u32> {
+        let percent = (u128::from(self.free_disk_bytes) * 100).checked_div(self.disk_bytes.into());
+        percent.map(|percent| percent.min(100) as u32)
+    }
+
     /// Whether the difference is worth telling the leader.
     pub fn differs_from(&self, other: &Load) -> bool {
         let differs = |a: u64, b: u64, least: u64| a.abs_diff(b) > least.max(a.max(b) / 32);

@@ -9,7 +9,7 @@ use peer::JoinToken;
 /// What a node needs to join a cluster.
 #[derive(Clone, Debug)]
 pub struct Join {
-    /// `HOST:PORT` of a control node of the cluster.
+    /// `HOST:PORT` of a member of the cluster that listens.
     pub address: String,
     /// The join token.
     pub token: JoinToken,

@@ -4,7 +4,7 @@
 use std::sync::{Mutex, PoisonError};
 
 use machine::NodeLimits;
-use model::NodeId;
+use model::{Load, NodeId};
 use proto::peer::Confirmed;
 use reactor::control::{Connection, Connections};
 
@@ -31,14 +31,16 @@ impl LeaderConnections {
                 let node = NodeId::from_bytes(&one.node_id)?;
                 let enforcement = one.enforcement.unwrap_or_default();
                 let [enforced, enforced_by_engine] = enforcement.controllers();
+                let load = one.load.map(Load::from);
                 let limits = NodeLimits {
                     tasks_max: one.tasks_max.unwrap_or(u64::MAX),
                     task_level: one.task_level.max(machine::FIRST_LEVEL),
                     enforced,
                     enforced_by_engine,
                     foreign: one.foreign.map(Into::into).unwrap_or_default(),
+                    free_disk_percent: load.and_then(|load| load.free_disk_percent()),
                 };
-                let (ready, degraded, load) = (one.ready, one.degraded, one.load.map(Into::into));
+                let (ready, degraded) = (one.ready, one.degraded);
                 Some((
                     node,
                     Connection { ready, degraded, limits, enforcement, load, pulls: one.pulls },

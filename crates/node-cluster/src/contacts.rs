@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use machine::Members;
 use model::NodeId;
@@ -18,6 +18,8 @@ use node_base::data_dir::write_durably;
 const FILE: &str = "contacts";
 /// Far more than any cluster has control nodes.
 const CONTACTS_MAX: usize = 1_000;
+/// How many former addresses of a node are recognized as such.
+const OLD_ADDRESSES_MAX: usize = 8;
 
 /// The other control nodes that this node knows of.
 pub struct Contacts {
@@ -25,6 +27,14 @@ pub struct Contacts {
     own: NodeId,
     dialer: Arc<Dialer>,
     known: watch::Sender<BTreeMap<NodeId, String>>,
+    /// The nodes that were found at another address than the listed one. It is held during changes.
+    moves: Mutex<BTreeMap<NodeId, Move>>,
+}
+
+/// Lists name the old address until the new one is committed, which may need the new one first.
+struct Move {
+    from: Vec<String>,
+    to: String,
 }
 
 impl Contacts {
@@ -33,7 +43,8 @@ impl Contacts {
     pub fn open(data_dir: &Path, own: NodeId, dialer: Arc<Dialer>) -> Contacts {
         let dir = data_dir.join("peer");
         let text = fs::read_to_string(dir.join(FILE)).unwrap_or_default();
-        let contacts = Contacts { dir, own, dialer, known: watch::Sender::default() };
+        let (known, moves) = Default::default();
+        let contacts = Contacts { dir, own, dialer, known, moves };
         contacts.replace(text.lines().take(CONTACTS_MAX).filter_map(line).collect());
         contacts
     }
@@ -42,6 +53,32 @@ impl Contacts {
     pub fn set(&self, control_nodes: impl Iterator<Item = (NodeId, String)>) {
         let mut new: BTreeMap<NodeId, String> = control_nodes.take(CONTACTS_MAX).collect();
         new.retain(|node, address| *node != self.own && !address.is_empty());
+        let mut moves = self.moves();
+        moves.retain(|node, moved| {
+            new.get(node).is_some_and(|listed| *listed == moved.to || moved.from.contains(listed))
+        });
+        new.extend(moves.iter().map(|(node, moved)| (*node, moved.to.clone())));
+        self.store(new);
+    }
+
+    /// Changes the address of a known control node, which has proved its identity there.
+    pub(crate) fn found_at(&self, node: NodeId, address: &str) {
+        let mut moves = self.moves();
+        let mut new = self.known.borrow().clone();
+        let Some(known) = new.get_mut(&node).filter(|known| *known != address) else { return };
+        tracing::info!(%node, address, "a control node was found at a new address");
+        let mut from = moves.remove(&node).map(|moved| moved.from).unwrap_or_default();
+        from.insert(0, std::mem::replace(known, address.to_owned()));
+        from.truncate(OLD_ADDRESSES_MAX);
+        moves.insert(node, Move { from, to: address.to_owned() });
+        self.store(new);
+    }
+
+    fn moves(&self) -> MutexGuard<'_, BTreeMap<NodeId, Move>> {
+        self.moves.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn store(&self, new: BTreeMap<NodeId, String>) {
         if !self.replace(new.clone()) {
             return;
         }
@@ -102,7 +139,8 @@ impl Contacts {
     }
 }
 
-fn line(text: &str) -> Option<(NodeId, String)> {
+/// Reads a line with a node and its address.
+pub(crate) fn line(text: &str) -> Option<(NodeId, String)> {
     let (node, address) = text.split_once(' ')?;
     Some((node.parse().ok()?, address.to_owned()))
 }

@@ -26,6 +26,7 @@ use uuid::Uuid;
 
 use super::config::{ClusterConfig, Join, advertised_address};
 use super::contacts::Contacts;
+use super::gossip::Gossip;
 use node_base::data_dir::{DataDir, Identity, write_durably};
 use node_base::error::StartError;
 
@@ -38,6 +39,7 @@ pub struct NodeIdentity {
     pub authority: Option<Arc<Authority>>,
     pub dialer: Arc<Dialer>,
     pub contacts: Arc<Contacts>,
+    pub gossip: Gossip,
 }
 
 /// The file for the settings that the node joined with. The node itself does not read it.
@@ -241,7 +243,8 @@ fn load(
     let contacts = Contacts::open(&data_dir.path, node, dialer.clone());
     let authority = authority.map(Arc::new);
     let contacts = Arc::new(contacts);
-    Ok(NodeIdentity { identity, roles, files, credentials, authority, dialer, contacts })
+    let gossip = Gossip::new(credentials.clone());
+    Ok(NodeIdentity { identity, roles, files, credentials, authority, dialer, contacts, gossip })
 }
 
 /// This node's certificate, unless it has expired.

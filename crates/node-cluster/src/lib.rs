@@ -5,6 +5,7 @@
 //!  identity       who this node is: loaded, joined, or the first node of a new cluster
 //!  peer_listener  the listener for peers, open only if the node expects any
 //!  contacts       the addresses of the control nodes, stored for the next start
+//!  gossip         tells other members who is there, where, and how busy
 //!  health         clocks and disks of the voters, and whether this node may lead
 //!  leader         finds the leader and sends requests to it
 //!  leader_hook    runs the operator's command when this node becomes the leader
@@ -40,6 +41,7 @@ pub mod contacts;
 pub mod control_input;
 pub mod copies;
 pub mod files;
+pub mod gossip;
 pub mod health;
 pub mod holders;
 pub mod identity;

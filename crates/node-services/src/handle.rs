@@ -10,6 +10,7 @@ use proto::record::RequestSource;
 use crate::activity::Activity;
 use crate::exec::Execs;
 use crate::files::FileService;
+use crate::hearsay::Hearsay;
 use crate::jobs::{Jobs, Schedules};
 use crate::locks::Locks;
 use crate::maintenance::Maintenance;
@@ -178,6 +179,7 @@ impl Handle {
             history: &self.parts.stores.history,
             watchers: &self.parts.watchers,
             outputs: &self.parts.stores.outputs,
+            hearsay: self.hearsay(),
             disk: &self.parts.stores.disk,
             down: &self.parts.down,
             stopped: &self.parts.stopped,
@@ -233,6 +235,12 @@ impl Handle {
     /// Answers questions about nodes.
     pub fn nodes(&self) -> Nodes<'_> {
         Nodes { state: &self.state, leader: &self.parts.leader, repair: self.repair() }
+    }
+
+    /// What this node has heard of the members by gossip.
+    pub fn hearsay(&self) -> Hearsay<'_> {
+        let Parts { leader, this_node, .. } = &*self.parts;
+        Hearsay { state: &self.state, leader, gossip: &this_node.gossip }
     }
 
     /// Takes nodes out of service, and back into it.

@@ -14,6 +14,7 @@ pub mod changes;
 pub mod exec;
 pub mod files;
 mod handle;
+pub mod hearsay;
 pub mod jobs;
 pub mod locks;
 pub mod maintenance;

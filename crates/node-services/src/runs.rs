@@ -12,6 +12,7 @@ use query::{
 };
 use tokio::sync::watch;
 
+use crate::hearsay::Hearsay;
 use node_base::disk::Disk;
 use node_base::stopping::StopReason;
 use node_cluster::read::StateReader;
@@ -23,6 +24,7 @@ pub struct Runs<'a> {
     pub(crate) history: &'a HistoryReader,
     pub(crate) watchers: &'a Arc<Watchers>,
     pub(crate) outputs: &'a Arc<OutputSources>,
+    pub(crate) hearsay: Hearsay<'a>,
     pub(crate) disk: &'a Disk,
     pub(crate) down: &'a watch::Sender<bool>,
     pub(crate) stopped: &'a watch::Sender<Option<StopReason>>,
@@ -191,6 +193,9 @@ impl Runs<'_> {
             now_ms: system::now_ms(),
         };
         let resolved = self.history.resolve(&view, id).await?;
-        Ok(self.history.read(|history| query::why(&view, history, &resolved, &conditions)).await)
+        let mut groups =
+            self.history.read(|history| query::why(&view, history, &resolved, &conditions)).await;
+        self.hearsay.explain(&view, &mut groups);
+        Ok(groups)
     }
 }

@@ -72,8 +72,13 @@ impl Connect for Tls {
         // certificate. The server sends data only after that check. So wait for its first byte, without
         // consuming it, before the connection counts as established. Until then, an alert could also come
         // from someone on the network path.
+        let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
+        let certified = certificate.and_then(CertificateInfo::read);
+        // A removed node stops, and no worker may cause that.
+        let is_control = certified.is_some_and(|certified| certified.identity.roles.control);
         let refused = |error: io::Error| {
-            if let (true, Some(credentials)) = (verify::is_revoked(&error), &credentials) {
+            let is_removed = is_control && verify::is_revoked(&error);
+            if let (true, Some(credentials)) = (is_removed, &credentials) {
                 credentials.set_removed();
             }
             at(error)
@@ -81,8 +86,6 @@ impl Connect for Tls {
         if stream.fill_buf().await.map_err(refused)?.is_empty() {
             return Err(format!("{address}: the other side ended the connection"));
         }
-        let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first());
-        let certified = certificate.and_then(CertificateInfo::read);
         let end: EndSignal = match (credentials, certified) {
             (Some(credentials), Some(certified)) => {
                 Box::pin(async move { credentials.wait_until_refused(certified).await.to_string() })

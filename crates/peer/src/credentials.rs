@@ -24,7 +24,7 @@ pub struct Credentials {
     own: watch::Sender<PresentedCertificate>,
     clock: Clock,
     provider: Arc<CryptoProvider>,
-    /// Set when another node reports that this one was removed from the cluster.
+    /// Set when a control node reports that this one was removed from the cluster.
     removed: watch::Sender<bool>,
     /// The highest incarnation of the cluster seen in another node's certificate.
     highest_incarnation: watch::Sender<u16>,
@@ -85,11 +85,16 @@ impl Credentials {
         self.certified().identity.node
     }
 
-    /// Returns when another node, with a valid certificate, has reported that this one was removed from the
+    /// Returns when a control node, with a valid certificate, has reported that this one was removed from the
     /// cluster.
     pub async fn removed(&self) {
         // `self` holds the sender, so this cannot fail.
         let _ = self.removed.subscribe().wait_for(|removed| *removed).await;
+    }
+
+    /// Whether all certificates of another node were revoked.
+    pub fn is_revoked(&self, node: NodeId) -> bool {
+        self.trust.borrow().is_revoked(node)
     }
 
     pub(crate) fn set_removed(&self) {

@@ -5,19 +5,25 @@ use std::time::Duration;
 
 use model::NodeId;
 use proto::peer::door_client::DoorClient;
-use proto::peer::{JoinRequest, join_reply};
+use proto::peer::{ControlNodesRequest, JoinRequest, join_reply};
 use rustls::pki_types::CertificateDer;
+use tonic::transport::Channel;
 
 use crate::clock::Clock;
 use crate::connect::{Connector, Tls, endpoint};
-use crate::dial::{call_error, with_deadline};
+use crate::dial::{answer_within, with_deadline};
 use crate::files::{IdentityFiles, OwnCertificate};
 use crate::token::Fault;
-use crate::trust::Trust;
+use crate::trust::{Refusal, Trust};
+use crate::verify::{Accept, PinnedVerifier};
 use crate::{Authority, CallError, Error, JoinToken, NodeKey, Roles, seal, verify};
 
 /// The timeout for one attempt.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
+/// The same for the question where to join.
+const ASK_TIMEOUT: Duration = Duration::from_secs(10);
+/// How many of the addresses that a worker names are tried.
+const CONTROL_NODES_MAX: usize = 16;
 
 /// What a machine says about itself when it joins.
 #[derive(Clone, Debug)]
@@ -74,7 +80,8 @@ pub enum JoinError {
     OwnCertificate(#[from] Error),
 }
 
-/// Asks the control node at `address` to admit this machine.
+/// Has this machine admitted through the member at `address`. A worker only names the control nodes, and is
+/// not sent the token.
 ///
 /// If the answer is lost, try again with the same key while the token is valid. With another key the cluster
 /// would refuse the node.
@@ -86,15 +93,75 @@ pub async fn join(
     clock: &Clock,
 ) -> Result<Joined, JoinError> {
     token.check(None, joining.roles, clock.now_s())?;
-    let unreachable = |why| JoinError::Unreachable { address: address.to_owned(), why };
-    let (config, pinned) = verify::joiner(token, clock.now_s())
-        .map_err(|error| unreachable(verify::explain(&error)))?;
+    let why = Refusal::NotControl.to_string();
+    let mut answer = Err(JoinError::Unreachable { address: address.to_owned(), why });
+    for control_node in control_nodes(address, token, clock).await? {
+        let key = NodeKey::from_der(&key.to_der())?;
+        let next = join_at(&control_node, token, joining, key, clock).await;
+        match next {
+            Ok(joined) => return Ok(joined),
+            // A refusal says more than that another node is down.
+            Err(JoinError::Unreachable { .. })
+                if matches!(answer, Err(JoinError::Refused { .. })) => {}
+            Err(error) => answer = Err(error),
+        }
+    }
+    answer
+}
+
+/// Where to join: at `address` if a control node is there, and otherwise where the worker there says.
+async fn control_nodes(
+    address: &str,
+    token: &JoinToken,
+    clock: &Clock,
+) -> Result<Vec<String>, JoinError> {
+    let (mut door, pinned) = door(address, token, Accept::AnyMember, clock)?;
+    let call = door.control_nodes(with_deadline(ControlNodesRequest {}, ASK_TIMEOUT));
+    let reply = answer_within(ASK_TIMEOUT, NodeId::default(), call).await;
+    match (pinned.found(), reply) {
+        // Control nodes of older versions do not know the call.
+        (Some((_, server)), _) if server.identity.roles.control => Ok(vec![address.to_owned()]),
+        (_, Ok(reply)) => Ok(reply.addresses.into_iter().take(CONTROL_NODES_MAX).collect()),
+        (_, Err(error)) => Err(unreachable(address, error)),
+    }
+}
+
+fn door(
+    address: &str,
+    token: &JoinToken,
+    accept: Accept,
+    clock: &Clock,
+) -> Result<(DoorClient<Channel>, Arc<PinnedVerifier>), JoinError> {
+    let (config, pinned) = verify::joiner(token, accept, clock.now_s()).map_err(|error| {
+        JoinError::Unreachable { address: address.to_owned(), why: verify::explain(&error) }
+    })?;
     let connector = Connector {
         transport: Tls { config, credentials: None },
         address: Arc::new(Mutex::new(address.to_owned())),
         backoff: Arc::default(),
     };
-    let mut door = DoorClient::new(endpoint().connect_with_connector_lazy(connector));
+    Ok((DoorClient::new(endpoint().connect_with_connector_lazy(connector)), pinned))
+}
+
+fn unreachable(address: &str, error: CallError) -> JoinError {
+    let why = match error {
+        CallError::Refused { why, .. }
+        | CallError::NotConnected { why, .. }
+        | CallError::Unreachable { why, .. } => why,
+        CallError::NoAddress(_) => error.to_string(),
+    };
+    JoinError::Unreachable { address: address.to_owned(), why }
+}
+
+/// Asks the control node at `address` to admit this machine.
+async fn join_at(
+    address: &str,
+    token: &JoinToken,
+    joining: &JoinInfo,
+    key: NodeKey,
+    clock: &Clock,
+) -> Result<Joined, JoinError> {
+    let (mut door, pinned) = door(address, token, Accept::ControlNode, clock)?;
     let request = JoinRequest {
         token_id: token.id.0.to_vec(),
         secret: token.secret.as_bytes().to_vec(),
@@ -107,16 +174,11 @@ pub async fn join(
         address: joining.address.clone(),
         etcd_prefix: joining.etcd_prefix.clone(),
     };
-    let reply =
-        tokio::time::timeout(JOIN_TIMEOUT, door.join(with_deadline(request, JOIN_TIMEOUT))).await;
-    let reply = reply.map_err(|_| unreachable(format!("no answer within {JOIN_TIMEOUT:?}")))?;
-    let reply = reply.map_err(|status| match call_error(joining.node, &status) {
-        CallError::Refused { why, .. }
-        | CallError::NotConnected { why, .. }
-        | CallError::Unreachable { why, .. } => unreachable(why),
-        CallError::NoAddress(_) => unreachable(status.to_string()),
-    })?;
-    let joined = match reply.into_inner().outcome {
+    let call = door.join(with_deadline(request, JOIN_TIMEOUT));
+    let reply = answer_within(JOIN_TIMEOUT, joining.node, call).await;
+    let reply = reply.map_err(|error| unreachable(address, error))?;
+    let unreachable = |why| JoinError::Unreachable { address: address.to_owned(), why };
+    let joined = match reply.outcome {
         Some(join_reply::Outcome::Joined(joined)) => joined,
         Some(join_reply::Outcome::Refused(why)) => {
             return Err(JoinError::Refused { address: address.to_owned(), why });

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use model::{ClusterId, NodeId};
 use proto::peer::door_server::{Door, DoorServer};
-use proto::peer::{JoinReply, JoinRequest, join_reply};
+use proto::peer::{ControlNodesReply, ControlNodesRequest, JoinReply, JoinRequest, join_reply};
 use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status};
 
@@ -39,6 +39,13 @@ impl JoinService {
 
 #[tonic::async_trait]
 impl Door for JoinService {
+    async fn control_nodes(
+        &self,
+        _: Request<ControlNodesRequest>,
+    ) -> Result<Response<ControlNodesReply>, Status> {
+        Ok(Response::new(ControlNodesReply { addresses: self.service.control_nodes() }))
+    }
+
     async fn join(&self, request: Request<JoinRequest>) -> Result<Response<JoinReply>, Status> {
         let Ok(_one) = self.joins.try_acquire() else {
             return Err(Status::resource_exhausted("too many nodes join at this moment"));

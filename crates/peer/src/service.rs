@@ -196,6 +196,11 @@ pub trait Service: Send + Sync + 'static {
         not_served()
     }
 
+    /// The addresses to which a worker refers machines that want to join. Anybody may ask for them.
+    fn control_nodes(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Decides whether a node may join.
     fn join(&self, joining_node: JoiningNode) -> ResponseFuture<'_, Result<Joined, Refused>> {
         let _ = joining_node;

@@ -109,6 +109,10 @@ impl Trust {
         true
     }
 
+    pub(crate) fn is_revoked(&self, node: NodeId) -> bool {
+        self.revoked.contains_key(&(node, None))
+    }
+
     /// Checks the content of a certificate. The caller must check its signature.
     pub fn check(&self, certified: &CertificateInfo, now_s: u64) -> Result<(), Refusal> {
         let CertificateInfo { identity, serial, from_s, until_s } = *certified;

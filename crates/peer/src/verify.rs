@@ -52,15 +52,25 @@ pub(crate) fn client(
     Ok(finish(config))
 }
 
-/// The configuration of a machine that wants to join. It accepts any control node that presents the authority
-/// named in the token.
+/// Whom a machine that wants to join accepts as the server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Accept {
+    /// Any member. The token must not be sent on such a connection.
+    AnyMember,
+    ControlNode,
+}
+
+/// The configuration of a machine that wants to join. The server has to present the authority named in the
+/// token.
 pub(crate) fn joiner(
     token: &JoinToken,
+    accept: Accept,
     now_s: u64,
 ) -> Result<(Arc<ClientConfig>, Arc<PinnedVerifier>), rustls::Error> {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let pinned = Arc::new(PinnedVerifier {
         token: token.clone(),
+        accept,
         now_s,
         provider: provider.clone(),
         found: std::sync::Mutex::new(None),
@@ -284,10 +294,11 @@ impl ResolvesClientCert for PeerVerifier {
     }
 }
 
-/// Accepts a control node whose certificate was issued by the authority named in a join token.
+/// Accepts a node whose certificate was issued by the authority named in a join token.
 #[derive(Debug)]
 pub(crate) struct PinnedVerifier {
     token: JoinToken,
+    accept: Accept,
     now_s: u64,
     provider: Arc<CryptoProvider>,
     found: std::sync::Mutex<Option<(CertificateDer<'static>, CertificateInfo)>>,
@@ -313,7 +324,7 @@ impl PinnedVerifier {
         let trust = Trust::new(self.token.cluster, incarnation, authority.clone());
         trust.check(&certified, self.now_s)?;
         // A worker has a certificate of the same authority, but cannot admit nodes.
-        if !certified.identity.roles.control {
+        if self.accept == Accept::ControlNode && !certified.identity.roles.control {
             return Err(Refusal::NotControl);
         }
         *self.found.lock().expect("no holder of the lock panics") = Some((authority, certified));

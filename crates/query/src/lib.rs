@@ -10,6 +10,7 @@ mod element;
 pub mod events;
 pub mod facts;
 mod graph;
+mod heard;
 mod history_reader;
 pub mod jobs;
 pub mod ledger;
@@ -34,6 +35,7 @@ mod why;
 
 pub use assigned::{assigned, assigned_before};
 pub use graph::{RunGraph, graph};
+pub use heard::Heard;
 pub use history::{Purged, RunFilter, StateSet};
 pub use history_reader::HistoryReader;
 pub use list::runs;

@@ -44,6 +44,7 @@ fn member(id: NodeId, member: &Member) -> NodeStatus {
         labels: BTreeMap::new(),
         connection: None,
         drain: drain.map(draining),
+        heard: None,
     }
 }
 
@@ -100,6 +101,7 @@ fn status(view: &View, id: NodeId, node: &Node) -> NodeStatus {
         labels: node.labels.clone(),
         connection: connection.cloned(),
         drain: node.drain.as_ref().map(draining),
+        heard: None,
     }
 }
 

@@ -216,6 +216,8 @@ pub struct NodeStatus {
     pub connection: Option<reactor::control::Connection>,
     /// Set while it is drained.
     pub drain: Option<Draining>,
+    /// What gossip says about it, which no view contains.
+    pub heard: Option<crate::Heard>,
 }
 
 /// The drain of a node.

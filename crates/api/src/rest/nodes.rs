@@ -29,7 +29,7 @@ use crate::health;
     responses((status = 200, description = "All nodes", body = Nodes)))]
 pub(super) async fn list(State(rest): State<Rest>, caller: Caller) -> Result<Json<Nodes>, Problem> {
     let answer = rest.service.list_nodes(&caller).await?;
-    Ok(Json(Nodes::from(&answer.nodes[..])))
+    Ok(Json(Nodes::from(&answer)))
 }
 
 /// Show a node

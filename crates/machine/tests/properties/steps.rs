@@ -241,7 +241,7 @@ pub(crate) fn submit(elements: u8, cpus: u8, key: u8, flavor: u16) -> Kind {
             policy: Policy::Spread,
             headroom_percent: 20,
             when_full,
-            by: Default::default(),
+            ..Placement::default()
         };
     }
     if upper & 16 > 0 {

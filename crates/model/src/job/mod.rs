@@ -199,6 +199,8 @@ pub mod level {
     pub const LIMITS_AND_FILES: u32 = 10;
     /// Volumes that are parts of the attempt's directory.
     pub const MOUNTED_PARTS: u32 = 11;
+    /// Placement that counts free disk. Only control nodes need to know it.
+    pub const FREE_DISK: u32 = 11;
 }
 
 impl JobSpec {
@@ -258,6 +260,9 @@ impl JobSpec {
     /// The level that every control node has to support to accept it.
     pub fn level(&self) -> u32 {
         let of_tasks = self.tasks.iter().map(TaskSpec::level).max().unwrap_or(level::FIRST);
+        if self.tasks.iter().any(|task| task.placement.count_disk) {
+            return of_tasks.max(level::FREE_DISK);
+        }
         let is_measured = |task: &TaskSpec| task.placement.by == By::Measured;
         if of_tasks > level::GRAPHS || self.tasks.iter().any(is_measured) {
             return of_tasks.max(level::LIMITS_AND_FILES);

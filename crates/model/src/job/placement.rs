@@ -16,6 +16,8 @@ pub struct Placement {
     pub when_full: WhenFull,
     /// What tells how much room a node has; only for `spread`.
     pub by: By,
+    /// Whether the headroom and [`By::Measured`] apply to the node's disk too.
+    pub count_disk: bool,
 }
 
 /// What tells how much room a node has.
@@ -104,11 +106,11 @@ impl Placement {
         self.headroom_percent == 0 && self.when_full == WhenFull::Wait && self.by == By::Reserved
     }
 
-    /// Parses `pack` or `spread,headroom=25%,by=measured`.
+    /// Parses `pack` or `spread,headroom=25%,by=measured,count=disk`.
     pub fn parse(text: &str) -> Result<Placement, InvalidAmount> {
         let fault = || InvalidAmount {
             text: text.to_owned(),
-            expected: "a policy: `pull`, `spread`, `spread,headroom=25%,by=measured`, `pack`, `round_robin` or `random`",
+            expected: "a policy: `pull`, `spread`, `spread,headroom=25%,by=measured,count=disk`, `pack`, `round_robin` or `random`",
         };
         let mut words = text.split(',').map(str::trim);
         let name = words.next().unwrap_or_default();
@@ -118,6 +120,7 @@ impl Placement {
             match word.split_once('=').ok_or_else(fault)? {
                 ("by", "measured") => placement.by = By::Measured,
                 ("by", "reserved") => placement.by = By::Reserved,
+                ("count", "disk") => placement.count_disk = true,
                 ("headroom", share) => {
                     let percent = share.strip_suffix('%').and_then(|percent| percent.parse().ok());
                     placement.headroom_percent = percent.ok_or_else(fault)?;

@@ -87,7 +87,8 @@ impl Announcement {
                     return;
                 }
                 let answer =
-                    ask_node(&this_node.dialer, node, request::Kind::Contacts(Contacts {})).await;
+                    ask_node(&this_node.dialer, node, request::Kind::Contacts(Contacts::default()))
+                        .await;
                 if let Ok(response::Kind::Contacts(list)) = answer {
                     this_node.contacts.update_from_peer(list);
                 }

@@ -13,6 +13,7 @@ use model::{Items, NodeId, Refused, SupervisorId};
 use peer::service::{JoiningNode, Refused as ServiceRefusal, ResponseFuture};
 use peer::{CertificateDer, CertificateInfo, Identity, PublicKey, Service, journal_number};
 use prost::Message;
+use proto::peer::contact_list::Removed;
 use proto::peer::{
     Barrier, Confirmed, Connection, ContactList, FilesReply, FilesRequest, Health, Joined, Piece,
     PlacedList, Request, Response, copy_request, request, response,
@@ -106,6 +107,10 @@ impl PeerService {
         if let (true, request::Kind::Copies(_)) = (from.roles.control, &request) {
             return Ok(response::Kind::Copies(self.copies.repair.report()));
         }
+        // A node that has no leader yet may need this to find one.
+        if let request::Kind::Gossip(message) = request {
+            return Ok(self.this_node.gossip.answer(from.node, message));
+        }
         self.require_started().map_err(|refusal| Refused::Unavailable(refusal.to_string()))?;
         let control = from.roles.control;
         match request {
@@ -130,8 +135,8 @@ impl PeerService {
             request::Kind::Keys(_) if control => {
                 Ok(response::Kind::Keys(self.sessions.secrets.text().into_bytes()))
             }
-            request::Kind::Contacts(_) => {
-                Ok(response::Kind::Contacts(contacts(&self.state.applied_view())))
+            request::Kind::Contacts(asked) => {
+                Ok(response::Kind::Contacts(contacts(&self.state.applied_view(), asked.removed)))
             }
             request::Kind::Placed(placed) => {
                 let supervisor = SupervisorId::from_bytes(&placed.supervisor_id);
@@ -156,6 +161,7 @@ impl PeerService {
             | request::Kind::Keys(_)
             | request::Kind::Health(_)
             | request::Kind::Copies(_)
+            | request::Kind::Gossip(_)
             | request::Kind::OpenExec(_) => Err(forbidden()),
         }
     }
@@ -188,14 +194,16 @@ fn connection((node, connection): (&NodeId, &reactor::control::Connection)) -> C
     }
 }
 
-/// The control nodes in the state that this node has applied.
-fn contacts(view: &View) -> ContactList {
+/// The control nodes in the state that this node has applied, and on request the removed nodes.
+fn contacts(view: &View, with_removed: bool) -> ContactList {
     let control = view.state.members().iter().filter(|(_, member)| member.roles.control);
     let members = control.map(|(node, member)| proto::peer::Member {
         node_id: node.to_bytes(),
         address: member.address.clone(),
     });
-    ContactList { members: members.collect() }
+    let removed = view.state.members().revoked().filter(|_| with_removed);
+    let removed = removed.map(|(node, until_ms)| Removed { node_id: node.to_bytes(), until_ms });
+    ContactList { members: members.collect(), removed: removed.collect() }
 }
 
 fn announces(set: &proto::record::SetMember, node: NodeId) -> bool {

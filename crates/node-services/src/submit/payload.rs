@@ -70,7 +70,7 @@ mod tests {
                 policy: Policy::Spread,
                 headroom_percent: 25,
                 when_full: WhenFull::Fail,
-                by: Default::default(),
+                ..Placement::default()
             },
             pending_timeout_ms: 1_000,
             start_timeout_ms: 2_000,

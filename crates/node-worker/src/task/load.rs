@@ -54,13 +54,18 @@ fn measure(before: Ticks, data_dir: &Path) -> (Ticks, Load) {
     let available = meminfo.lines().find_map(|line| {
         line.strip_prefix("MemAvailable:")?.split_whitespace().next()?.parse::<u64>().ok()
     });
-    let disk =
-        rustix::fs::statvfs(data_dir).map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+    // As in `df`, the blocks that are reserved for root count neither as free nor as used.
+    let disk = rustix::fs::statvfs(data_dir).map(|disk| {
+        let usable = disk.f_blocks.saturating_sub(disk.f_bfree).saturating_add(disk.f_bavail);
+        [disk.f_bavail, usable].map(|blocks| blocks.saturating_mul(disk.f_frsize))
+    });
+    let [free_disk_bytes, disk_bytes] = disk.unwrap_or_default();
     let load = Load {
         busy_cpu_milli: all_milli - idle_cpu_milli,
         idle_cpu_milli,
         free_memory_bytes: available.unwrap_or(0) << 10,
-        free_disk_bytes: disk.unwrap_or(0),
+        free_disk_bytes,
+        disk_bytes,
     };
     (now, load)
 }

@@ -160,6 +160,7 @@ async fn join_group(
     if !parts.journal.is_only_voter() {
         open_listener(config, parts, socket.take()).await?;
     }
+    super::gossip::spawn_on_control_node(parts, &data_dir.path);
     let logs = Arc::new(processors::Logs {
         views: parts.views.clone(),
         secrets: parts.stores.secrets.clone(),

@@ -5,6 +5,7 @@
 
 mod background;
 mod control;
+mod gossip;
 #[cfg(feature = "noop-workers")]
 mod noop_workers;
 mod open_journal;
@@ -91,15 +92,15 @@ async fn start_parts(mut config: Config) -> Result<Node, StartError> {
             (Inner::Control(Box::new(part)), pid)
         }
         false => {
-            drop(socket);
-            let (part, pid) = worker::start(config, &data_dir, this_node).await?;
+            let socket = socket.filter(|_| config.cluster_config.peer_address_given);
+            let (part, pid) = worker::start(config, &data_dir, this_node, socket).await?;
             (Inner::Worker(Box::new(part)), pid)
         }
     };
     Ok(Node { part, supervisor_pid, _data_dir: data_dir })
 }
 
-/// Whether peers connect to this node. They never connect to worker-only nodes.
+/// Whether peers have to connect to this node. A worker-only node listens only on request.
 fn listens(data_dir: &DataDir, config: &Config) -> bool {
     config
         .cluster_config
@@ -132,7 +133,7 @@ impl Node {
     pub fn peer_address(&self) -> String {
         match &self.part {
             Inner::Control(control) => control.parts.peers.peer_listener.address().borrow().clone(),
-            Inner::Worker(_) => String::new(),
+            Inner::Worker(worker) => worker.peer_listener.address().borrow().clone(),
         }
     }
 
@@ -177,7 +178,7 @@ impl Node {
     pub async fn close(self) {
         match self.part {
             Inner::Control(control) => control.close().await,
-            Inner::Worker(worker) => worker.close(),
+            Inner::Worker(worker) => worker.close().await,
         }
     }
 }

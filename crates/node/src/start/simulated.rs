@@ -32,6 +32,7 @@ use node_base::stopping::StopReason;
 use node_base::stopping::stop;
 use node_cluster::ClusterConfig;
 use node_cluster::contacts::Contacts;
+use node_cluster::gossip::Gossip;
 use node_cluster::identity::NodeIdentity;
 use node_services::Handle;
 use node_services::parts::Parts;
@@ -93,8 +94,17 @@ impl Prepared {
         let joined = !setup.creates_cluster;
         let identity = Identity { node_id: node.0, cluster_id: cluster.0, joined };
         let contacts = Arc::new(contacts);
-        let this_node =
-            NodeIdentity { identity, roles, files, credentials, authority: None, dialer, contacts };
+        let (authority, gossip) = (None, Gossip::new(credentials.clone()));
+        let this_node = NodeIdentity {
+            identity,
+            roles,
+            files,
+            credentials,
+            authority,
+            dialer,
+            contacts,
+            gossip,
+        };
         Ok(Prepared { setup, this_node: Arc::new(this_node) })
     }
 

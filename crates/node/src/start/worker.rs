@@ -1,12 +1,14 @@
-//! Starts a worker-only node. It has no journal and no state, and accepts no connections from
-//! peers.
+//! Starts a worker-only node. It has no journal and no state, and listens for peers only on
+//! request, for gossip.
 //!
 //! It opens a session with any control node, and gets all other information from control nodes too.
 
+use std::net::TcpListener;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use model::NodeId;
 use output::{LiveOutput, LocalOutput};
 use peer::renew;
 use proto::peer::{Contacts as Asked, request, response};
@@ -14,6 +16,7 @@ use proto::record;
 use segments::Store;
 use tokio::sync::watch;
 
+use super::gossip;
 use super::shutdown::{spawn_removal_watch, spawn_shutdown};
 use super::worker_part::{self, Links, WorkerPart, wait_registered};
 use crate::config::Config;
@@ -23,8 +26,10 @@ use node_base::data_dir::DataDir;
 use node_base::error::StartError;
 use node_cluster::api_proxy::ApiProxy;
 use node_cluster::files::Files;
+use node_cluster::gossip::{WorkerService, refuse_removed};
 use node_cluster::identity::NodeIdentity;
 use node_cluster::leader::{ask_node, ask_placed_attempts};
+use node_cluster::peer_listener::PeerListener;
 use node_cluster::session::ControlEndpoints;
 use node_services::WorkerHandle;
 use node_worker::exec::LocalExecs;
@@ -38,11 +43,13 @@ const SWEEP_EVERY: Duration = Duration::from_secs(10);
 /// A running worker-only node.
 pub(super) struct Worker {
     pub(super) handle: WorkerHandle,
+    pub(super) peer_listener: PeerListener,
     tasks: Vec<tokio::task::JoinHandle<()>>,
 }
 
 impl Worker {
-    pub(super) fn close(self) {
+    pub(super) async fn close(self) {
+        self.peer_listener.close().await;
         self.tasks.iter().for_each(tokio::task::JoinHandle::abort);
     }
 }
@@ -51,8 +58,11 @@ pub(super) async fn start(
     config: Config,
     data_dir: &DataDir,
     this_node: Arc<NodeIdentity>,
+    socket: Option<TcpListener>,
 ) -> Result<(Worker, watch::Receiver<u32>), StartError> {
     recovery::begin_incarnation(&data_dir.path, this_node.incarnation()).await?;
+    let peer_listener = listen(&config, data_dir, &this_node, socket).await?;
+    let address = peer_listener.address().borrow().clone();
     let info = config.info(&data_dir.path, &this_node);
     let running = Arc::new(AtomicU64::new(0));
     let (down, down_rx) = watch::channel(false);
@@ -63,12 +73,7 @@ pub(super) async fn start(
     let local = Some(LocalOutput { store: output.clone(), live: live.clone() });
     let (dialer, contacts) = (this_node.dialer.clone(), this_node.contacts.clone());
     let (at, session) = watch::channel(None);
-    let api_proxy = ApiProxy {
-        dialer: dialer.clone(),
-        contacts: contacts.clone(),
-        session,
-        last: Mutex::default(),
-    };
+    let api_proxy = api_proxy(&this_node, session.clone());
     let removal_watch = spawn_removal_watch(&this_node, stopped_tx.clone());
     let files = Files::open(&data_dir.path, config.storage.for_files(), this_node.clone(), None)?;
     let links = Links {
@@ -92,21 +97,13 @@ pub(super) async fn start(
     let WorkerPart { supervisor_pid, registered, session: session_client, .. } =
         worker_part::start(&config, data_dir, &info, life, links);
     spawn_shutdown(down_rx, None, closed);
-    let certify = renew::RemoteCertifier {
-        dialer: this_node.dialer.clone(),
-        credentials: this_node.credentials.clone(),
-    };
-    let renewer = renew::Renewer {
-        credentials: this_node.credentials.clone(),
-        files: this_node.files.clone(),
-        certify: Arc::new(certify),
-    };
     let tasks = vec![
         removal_watch,
         session_client,
-        tokio::spawn(renewer.run()),
+        gossip::spawn(this_node.clone(), &data_dir.path, &peer_listener, session, stopped.clone()),
+        tokio::spawn(renewer(&this_node).run()),
         tokio::spawn(files.upkeep(None)),
-        tokio::spawn(refresh_contacts(this_node.clone(), config.name.clone())),
+        tokio::spawn(refresh_contacts(this_node.clone(), config.name.clone(), address)),
         tokio::spawn(sweep(output, this_node.clone(), config.storage.output_bytes)),
     ];
     let handle = WorkerHandle {
@@ -118,14 +115,50 @@ pub(super) async fn start(
         api_proxy: Arc::new(api_proxy),
     };
     wait_registered(registered, stopped).await?;
-    Ok((Worker { handle, tasks }, supervisor_pid))
+    Ok((Worker { handle, peer_listener, tasks }, supervisor_pid))
 }
 
-/// Announces this node's name once, and regularly updates the addresses of the control nodes.
-async fn refresh_contacts(this_node: Arc<NodeIdentity>, name: String) {
+/// The listener for peers, which is open only if a socket is given.
+async fn listen(
+    config: &Config,
+    data_dir: &DataDir,
+    this_node: &Arc<NodeIdentity>,
+    socket: Option<TcpListener>,
+) -> Result<PeerListener, StartError> {
+    let (config, credentials) = (&config.cluster_config, this_node.credentials.clone());
+    let listener = PeerListener::new(&data_dir.path, config.clone(), credentials);
+    if socket.is_some() {
+        listener.serve(Arc::new(WorkerService(this_node.clone())));
+        let opened = listener.open(socket).await;
+        opened.map_err(|source| StartError::Peer { address: config.peer, source })?;
+    }
+    Ok(listener)
+}
+
+fn api_proxy(this_node: &NodeIdentity, session: watch::Receiver<Option<NodeId>>) -> ApiProxy {
+    let (dialer, contacts) = (this_node.dialer.clone(), this_node.contacts.clone());
+    ApiProxy { dialer, contacts, session, last: Mutex::default() }
+}
+
+fn renewer(this_node: &NodeIdentity) -> renew::Renewer {
+    let certify = renew::RemoteCertifier {
+        dialer: this_node.dialer.clone(),
+        credentials: this_node.credentials.clone(),
+    };
+    renew::Renewer {
+        credentials: this_node.credentials.clone(),
+        files: this_node.files.clone(),
+        certify: Arc::new(certify),
+    }
+}
+
+/// Announces this node's name and address once, and regularly updates the addresses of the control
+/// nodes and which nodes were removed.
+async fn refresh_contacts(this_node: Arc<NodeIdentity>, name: String, address: String) {
     let member = record::Member {
         node_id: this_node.node().to_bytes(),
         name,
+        address,
         control: this_node.roles.control,
         worker: this_node.roles.worker,
         ..record::Member::default()
@@ -140,9 +173,10 @@ async fn refresh_contacts(this_node: Arc<NodeIdentity>, name: String) {
                     ask_node(&this_node.dialer, node, request::Kind::Command(command)).await;
                 introduced = asked.is_ok();
             }
-            let response =
-                ask_node(&this_node.dialer, node, request::Kind::Contacts(Asked {})).await;
+            let asked = request::Kind::Contacts(Asked { removed: true });
+            let response = ask_node(&this_node.dialer, node, asked).await;
             if let Ok(response::Kind::Contacts(list)) = response {
+                refuse_removed(&this_node.credentials, &list.removed);
                 this_node.contacts.update_from_peer(list);
                 break;
             }

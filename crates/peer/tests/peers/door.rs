@@ -97,6 +97,21 @@ async fn joining_node_sends_nothing_to_another_cluster() {
 }
 
 #[tokio::test]
+async fn a_worker_names_the_control_nodes_and_is_never_sent_the_token() {
+    let world = World::new();
+    let (server, worker) = (world.node(1, Roles::BOTH), world.node(3, Roles::WORKER));
+    let token = token(&world, &server, Roles::WORKER);
+    // The worker would record a use of the token, and names itself first.
+    *worker.service.token.lock().unwrap() = server.service.token.lock().unwrap().clone();
+    *worker.service.control_nodes.lock().unwrap() =
+        vec![worker.address.clone(), server.address.clone()];
+    let (joining, key) = (joining(2, Roles::WORKER), NodeKey::generate().unwrap());
+    join(&worker.address, &token, &joining, key, &world.clock()).await.unwrap();
+    let uses = |node: &Node| node.service.token.lock().unwrap().as_ref().unwrap().used_by.len();
+    assert_eq!([uses(&worker), uses(&server)], [0, 1]);
+}
+
+#[tokio::test]
 async fn refusals_are_reported_verbatim() {
     let world = World::new();
     let server = world.node(1, Roles::BOTH);

@@ -203,3 +203,23 @@ async fn removal_notice_without_a_certificate_is_ignored() {
         "the node does not count itself as removed"
     );
 }
+
+#[tokio::test]
+async fn only_a_control_node_is_believed_that_this_node_was_removed() {
+    for roles in [Roles::WORKER, Roles::BOTH] {
+        let world = World::new();
+        let (server, caller) = (world.node(1, roles), world.node(2, Roles::BOTH));
+        server
+            .credentials
+            .change_trust(|trust| assert!(trust.revoke(caller.id(), None, u64::MAX, 0)));
+        caller.dialer.set_address(server.id(), &server.address);
+        // The connection may be reset before the alert is read.
+        crate::support::until("the alert arrives", async || {
+            let error = call(&caller.dialer, server.id()).await.unwrap_err();
+            error.to_string().contains("revoked").then_some(())
+        })
+        .await;
+        let is_removed = futures::FutureExt::now_or_never(caller.credentials.removed()).is_some();
+        assert_eq!(is_removed, roles.control);
+    }
+}

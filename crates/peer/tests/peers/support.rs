@@ -95,6 +95,7 @@ impl World {
             outputs: AtomicU64::new(0),
             kept: Mutex::default(),
             lasting: Arc::default(),
+            control_nodes: Mutex::default(),
         });
         let listener = Listener::open(socket("127.0.0.1:0"), credentials.clone(), service.clone());
         let listener = listener.unwrap();
@@ -177,6 +178,8 @@ pub(crate) struct TestService {
     pub(crate) kept: Mutex<Vec<(NodeId, Tails)>>,
     /// Endless responses in progress.
     pub(crate) lasting: Arc<AtomicU64>,
+    /// Where it refers those who want to join.
+    pub(crate) control_nodes: Mutex<Vec<String>>,
 }
 
 impl TestService {
@@ -377,6 +380,10 @@ impl Service for TestService {
         key: PublicKey,
     ) -> ResponseFuture<'_, Result<CertificateDer<'static>, Refused>> {
         Box::pin(std::future::ready(Ok(self.certify(&from.identity, &key))))
+    }
+
+    fn control_nodes(&self) -> Vec<String> {
+        self.control_nodes.lock().unwrap().clone()
     }
 
     fn join(&self, joining_node: JoiningNode) -> ResponseFuture<'_, Result<Joined, Refused>> {

@@ -86,14 +86,21 @@ impl From<job::Usage> for Usage {
 
 impl From<Load> for job::Load {
     fn from(load: Load) -> Self {
-        let Load { busy_cpu_milli, idle_cpu_milli, free_memory_bytes, free_disk_bytes } = load;
-        job::Load { busy_cpu_milli, idle_cpu_milli, free_memory_bytes, free_disk_bytes }
+        let Load { busy_cpu_milli, idle_cpu_milli, free_memory_bytes, free_disk_bytes, disk_bytes } =
+            load;
+        job::Load { busy_cpu_milli, idle_cpu_milli, free_memory_bytes, free_disk_bytes, disk_bytes }
     }
 }
 
 impl From<job::Load> for Load {
     fn from(load: job::Load) -> Self {
-        let job::Load { busy_cpu_milli, idle_cpu_milli, free_memory_bytes, free_disk_bytes } = load;
-        Load { busy_cpu_milli, idle_cpu_milli, free_memory_bytes, free_disk_bytes }
+        let job::Load {
+            busy_cpu_milli,
+            idle_cpu_milli,
+            free_memory_bytes,
+            free_disk_bytes,
+            disk_bytes,
+        } = load;
+        Load { busy_cpu_milli, idle_cpu_milli, free_memory_bytes, free_disk_bytes, disk_bytes }
     }
 }

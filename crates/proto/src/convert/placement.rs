@@ -7,7 +7,7 @@ use crate::job;
 
 impl From<Placement> for job::Placement {
     fn from(placement: Placement) -> Self {
-        let Placement { policy, headroom_percent, when_full, by } = placement;
+        let Placement { policy, headroom_percent, when_full, by, count_disk } = placement;
         let policy = match policy {
             Policy::Pull => job::placement::Policy::Pull,
             Policy::Spread => job::placement::Policy::Spread,
@@ -24,6 +24,7 @@ impl From<Placement> for job::Placement {
             headroom_percent,
             when_full: when_full as i32,
             by_measured: by == By::Measured,
+            count_disk,
         }
     }
 }
@@ -46,7 +47,8 @@ impl TryFrom<job::Placement> for Placement {
             Err(_) => return Err(InvalidField("placement.when_full")),
         };
         let by = if placement.by_measured { By::Measured } else { By::Reserved };
-        Ok(Placement { policy, headroom_percent: placement.headroom_percent, when_full, by })
+        let job::Placement { headroom_percent, count_disk, .. } = placement;
+        Ok(Placement { policy, headroom_percent, when_full, by, count_disk })
     }
 }
 
@@ -58,8 +60,13 @@ mod tests {
     fn placements_round_trip() {
         for policy in Policy::ALL {
             for when_full in [WhenFull::Wait, WhenFull::Fail] {
-                let placement =
-                    Placement { policy, headroom_percent: 7, when_full, by: By::Measured };
+                let placement = Placement {
+                    policy,
+                    headroom_percent: 7,
+                    when_full,
+                    by: By::Measured,
+                    count_disk: true,
+                };
                 assert_eq!(Placement::try_from(job::Placement::from(placement)), Ok(placement));
             }
         }

@@ -144,6 +144,7 @@ impl Context<'_> {
             ),
             Misfit::NotEnforced(_) => self.not_enforced(node.id, task),
             Misfit::Busy => busy(name, self.view.limits(node.id).foreign),
+            Misfit::Disk => disk(name, self.view.limits(node.id).free_disk_percent, headroom),
             Misfit::TooSmall => Reason::new(
                 ReasonCode::NodeTooSmall,
                 format!("node {name} can never hold it: it wants {wants}, the node has {has}"),
@@ -271,6 +272,23 @@ fn busy(name: &str, foreign: Resources) -> Reason {
             "node {name} has room, but other things on its machine were measured to use {foreign}"
         ),
         "they end, or it is submitted again without `by=measured`",
+    )
+}
+
+fn disk(name: &str, free_percent: Option<u32>, headroom_percent: u32) -> Reason {
+    let wanted = headroom_percent.max(1);
+    let (text, cure) = match free_percent {
+        Some(free) => {
+            (format!("only {free}% of its disk is free, not {wanted}%"), "space is freed there")
+        }
+        None => {
+            ("has not reported the size of its disk".to_owned(), "a worker of this version does")
+        }
+    };
+    Reason::new(
+        ReasonCode::Headroom,
+        format!("node {name} has room, but {text}"),
+        format!("{cure}, or it is submitted again without `count=disk`"),
     )
 }
 

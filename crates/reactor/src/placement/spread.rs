@@ -12,13 +12,18 @@ pub(super) fn next(candidates: &Candidates<'_>, request: &Request<'_>) -> Option
     }
 }
 
-/// Like [`emptiest`], without what the machines are busy with otherwise. There is no ranking by
-/// that, so this looks at every node with room.
+/// Like [`emptiest`], without what the machines are busy with otherwise, and on request only for
+/// the free share of their disks. There is no ranking by that, so this looks at every node with room.
 fn idlest(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<(Slot, u64)> {
     let fits = candidates.fits(request, candidates.node_filter(request)).map(|mut fit| {
-        let foreign = candidates.nodes.candidates[fit.slot].room().limits.foreign;
-        fit.free.0.0 = fit.free.0.0.saturating_sub(foreign.cpu_milli);
-        fit.free.1.0 = fit.free.1.0.saturating_sub(foreign.memory_bytes);
+        let limits = candidates.nodes.candidates[fit.slot].room().limits;
+        let percent = limits.free_disk_percent.filter(|_| request.demand.placement.count_disk);
+        let rest = |free: u64, foreign: u64| {
+            let share = u128::from(percent.unwrap_or(100));
+            (u128::from(free.saturating_sub(foreign)) * share / 100) as u64
+        };
+        fit.free.0.0 = rest(fit.free.0.0, limits.foreign.cpu_milli);
+        fit.free.1.0 = rest(fit.free.1.0, limits.foreign.memory_bytes);
         fit
     });
     let mut fits: Vec<Fit> = fits.collect();

@@ -33,7 +33,7 @@ runs. Pass a token that admits more than this node in a file: `--token @FILE`.";
 // The flags of `up` already have a clap group named `Args`.
 #[group(skip)]
 pub(crate) struct Args {
-    /// Name or address of a control node (default port: 7401)
+    /// Name or address of a member that listens (default port: 7401)
     #[arg(value_name = "HOST[:PORT]")]
     host: String,
     /// Join token from `windlass cluster token`, or `@FILE`

@@ -58,10 +58,12 @@ fn decide(when: When, variable: impl Fn(&str) -> String, terminal: bool) -> bool
 /// The tone for the state of a task, run or node.
 pub(crate) fn of_state(state: &str) -> Tone {
     match state {
-        "succeeded" | "ready" => Tone::Good,
+        "succeeded" | "ready" | "alive" => Tone::Good,
         "failed" | "timed_out" | "lost" | "dead" | "upstream_failed" | "disconnected" => Tone::Bad,
         "running" => Tone::Busy,
-        "stopping" | "unknown" | "degraded" | "draining" | "drained" | "canceled" => Tone::Warning,
+        "stopping" | "unknown" | "silent" | "degraded" | "draining" | "drained" | "canceled" => {
+            Tone::Warning
+        }
         "queued" | "waiting" | "skipped" | "scheduled" | "held" | "blocked" => Tone::Quiet,
         _ => Tone::Normal,
     }

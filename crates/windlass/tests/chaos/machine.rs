@@ -25,6 +25,8 @@ pub(crate) struct Machine {
     pub(crate) name: &'static str,
     pub(crate) host: Host,
     pub(crate) roles: &'static str,
+    /// Whether other nodes can call its node, as they can every control node.
+    pub(crate) listens: bool,
     dir: PathBuf,
     daemon: Mutex<Daemon>,
 }
@@ -35,7 +37,7 @@ impl Machine {
         let dir = dir.join(name);
         std::fs::create_dir(&dir).unwrap();
         let daemon = Mutex::new(Daemon::new(dir.join("data")));
-        Machine { name, host, roles, dir, daemon }
+        Machine { name, host, roles, listens: roles.contains("control"), dir, daemon }
     }
 
     /// The address for other nodes.
@@ -68,7 +70,7 @@ impl Machine {
         command.args(words).args(["--name", self.name, "--api", API, "--cpus", "2"]);
         command.args(["--memory", "1GiB", "--log", "info", "--lease"]);
         command.arg(format!("{}s", LEASE.as_secs()));
-        if self.is_control() {
+        if self.listens {
             command.args(["--peer", &self.peer()]);
         }
         self.host.within(|| self.daemon().spawn(&mut command)).unwrap();

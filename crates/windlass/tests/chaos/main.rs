@@ -20,6 +20,7 @@ mod user;
 mod verdict;
 mod work;
 
+mod gossip;
 mod nat;
 mod storm;
 mod wires;

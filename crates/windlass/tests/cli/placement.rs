@@ -47,3 +47,27 @@ fn invalid_placements_are_rejected() {
     error: placement.headroom: is for `spread`; `pack` keeps nothing free
     ");
 }
+
+#[test]
+fn a_task_that_counts_disk_waits_until_enough_of_it_is_free() {
+    let node = Home::new().up();
+    let placement = "spread,headroom=99%,count=disk";
+    node.windlass(&["run", "-d", "--cpus", "0.01", "--placement", placement, "--", "true"]);
+    // On a disk that is all but empty it runs, and then the report of the node has to agree.
+    testkit::find(|| {
+        let why = node.windlass(&["why", "1", "--json"]).json()["groups"][0].clone();
+        let load = node.windlass(&["node", "ls", "--json"]).json()["nodes"][0]["load"].clone();
+        let [free, all] = ["free_disk_bytes", "disk_bytes"].map(|name| load[name].as_u64());
+        let text = why["reasons"][0]["text"].as_str().unwrap_or_default();
+        let is_right = match free.zip(all) {
+            Some((free, all)) if free * 100 >= all * 99 => why["state"] == "succeeded",
+            _ => text.ends_with("of its disk is free, not 99%"),
+        };
+        is_right.then_some(()).ok_or(format!("{why} {load}"))
+    });
+    check!(node, ["run", "--placement", "spread,count=disk", "--", "true"], @r"
+    exit code: 2
+    --- stderr ---
+    error: placement.count_disk: is for `spread` with a headroom or by measured load
+    ");
+}

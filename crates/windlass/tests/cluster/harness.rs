@@ -135,7 +135,8 @@ impl Harness {
     pub(crate) fn join(&self, name: &'static str, first: &Node, roles: &str) -> Node {
         let token = self.token(first, &["--roles", roles]);
         let peer = first.ready["peer"].as_str().unwrap();
-        self.start(name, &["join", peer, "--token", &token, "--peer", "127.0.0.1:0"])
+        let listens: &[&str] = if roles == "worker" { &[] } else { &["--peer", "127.0.0.1:0"] };
+        self.start(name, &[&["join", peer, "--token", &token], listens].concat())
     }
 
     /// Three voters, the leader first.

@@ -10,6 +10,7 @@ mod etcd;
 mod exec;
 mod files;
 mod full;
+mod gossip;
 mod graphs;
 mod harness;
 mod join_settings;

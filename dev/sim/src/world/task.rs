@@ -174,7 +174,7 @@ fn draw_placement(rng: &mut Rng) -> Placement {
         policy,
         headroom_percent: if roomy { rng.within(1, 60) as u32 } else { 0 },
         when_full: if rng.chance(150) { WhenFull::Fail } else { WhenFull::Wait },
-        by: Default::default(),
+        ..Placement::default()
     }
 }
 

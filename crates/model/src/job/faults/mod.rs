@@ -264,6 +264,9 @@ impl Faults {
         }
         let is_spread = placement.by == By::Reserved || policy == Policy::Spread;
         self.check(is_spread, "placement.by", "`measured` is for `spread`");
+        let has_effect = headroom_percent > 0 || placement.by == By::Measured;
+        let problem = "is for `spread` with a headroom or by measured load";
+        self.check(has_effect || !placement.count_disk, "placement.count_disk", problem);
     }
 
     fn times(&mut self, task: &TaskSpec) {

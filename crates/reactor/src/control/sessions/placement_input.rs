@@ -2,7 +2,7 @@
 
 use imbl::OrdMap;
 use machine::{NodeLimits, State};
-use model::{NodeId, Resources};
+use model::{Load, NodeId, Resources};
 use proto::job::Enforcement;
 use proto::session::{ToControl, to_control};
 
@@ -76,6 +76,10 @@ impl Session {
             enforced,
             enforced_by_engine,
             foreign: self.foreign,
+            free_disk_percent: self
+                .hello
+                .load
+                .and_then(|load| Load::from(load).free_disk_percent()),
         }
     }
 

@@ -160,3 +160,24 @@ fn by_measured_load_a_busy_machine_is_spared() {
     check("spread,by=measured", 99, [2, 8]);
     check("spread,headroom=25%,by=measured", 99, [0, 6]);
 }
+
+#[test]
+fn a_full_disk_counts_only_on_request() {
+    let check = |placement: &str, free: [Option<u32>; 2], elements, expected: [u64; 2]| {
+        let mut state = cluster(&[(8_000, 0); 2]);
+        submit(&mut state, elements, |task| task.placement = Placement::parse(placement).unwrap());
+        let limits =
+            free.map(|free_disk_percent| NodeLimits { free_disk_percent, ..NodeLimits::default() });
+        assert_eq!(
+            by_node(&plan(&state, &with_limits(&limits)), 2, false),
+            expected,
+            "{placement}"
+        );
+    };
+    check("spread,headroom=25%,by=measured", [Some(0), Some(90)], 4, [2, 2]);
+    check("spread,headroom=25%,count=disk", [Some(24), Some(25)], 99, [0, 6]);
+    check("spread,headroom=25%,count=disk", [None, Some(90)], 99, [0, 6]);
+    check("spread,by=measured,count=disk", [Some(10), Some(90)], 4, [0, 4]);
+    check("spread,by=measured,count=disk", [Some(10), Some(90)], 99, [8, 8]);
+    check("spread,by=measured,count=disk", [Some(0), Some(90)], 99, [0, 8]);
+}

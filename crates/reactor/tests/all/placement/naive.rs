@@ -18,7 +18,7 @@ fn placement(policies: &'static [Policy]) -> impl Strategy<Value = Placement> {
     (prop::sample::select(policies), headroom, when_full).prop_map(
         |(policy, headroom_percent, when_full)| {
             let headroom_percent = if policy == Policy::Spread { headroom_percent } else { 0 };
-            Placement { policy, headroom_percent, when_full, by: Default::default() }
+            Placement { policy, headroom_percent, when_full, ..Placement::default() }
         },
     )
 }

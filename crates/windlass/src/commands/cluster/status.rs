@@ -5,6 +5,7 @@ use client::{Client, Target};
 use model::text;
 use proto::api::{ClusterMember, EtcdStatus, GetClusterRequest, GetClusterResponse};
 
+use crate::commands::node::heard;
 use crate::failure::Failure;
 use crate::show::out;
 use crate::show::table::{Align, Table, printable};
@@ -30,6 +31,10 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     out::data(cluster.etcd.as_ref().map(etcd).unwrap_or_default())?;
     out::data(wrong_clocks(&cluster))?;
     out::data(table(&cluster))?;
+    if cluster.leader.is_empty() && cluster.members.len() > 1 {
+        let members = cluster.members.iter().map(|member| (&*member.name, member.heard.as_ref()));
+        out::data(format!("\n{}", heard::table(members)))?;
+    }
     Ok(0)
 }
 

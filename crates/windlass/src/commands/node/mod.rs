@@ -2,6 +2,7 @@
 
 mod add;
 mod drain;
+pub(super) mod heard;
 pub(crate) mod remaining;
 mod resume;
 pub(super) mod rm;
@@ -62,9 +63,18 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     };
     let mut client = Client::connect(&target).await?;
     let answer = client.rpc.list_nodes(ListNodesRequest {}).await;
-    let nodes = answer.map_err(|status| client.failure("list nodes", &status))?.into_inner().nodes;
+    let list = answer.map_err(|status| client.failure("list nodes", &status))?.into_inner();
     if args.json {
-        out::json(&json::Nodes::from(&nodes[..]))?;
+        out::json(&json::Nodes::from(&list))?;
+        return Ok(0);
+    }
+    let nodes = list.nodes;
+    if let Some(age_ms) = list.without_leader_ms {
+        out::data(heard::table(nodes.iter().map(|node| (&*node.name, node.heard.as_ref()))))?;
+        let age = heard::age(age_ms);
+        out::note(format!(
+            "no leader has answered for {age}; this is what the members tell each other"
+        ));
         return Ok(0);
     }
     out::data(table(&nodes))?;
@@ -111,10 +121,7 @@ fn table(nodes: &[NodeStatus]) -> String {
             node.containment.clone(),
             node.version.clone(),
         ]);
-        cells.extend(node.load.iter().flat_map(|load| {
-            let free = [load.free_memory_bytes, load.free_disk_bytes].map(text::size);
-            [text::cpus((load.busy_cpu_milli + 50) / 100 * 100)].into_iter().chain(free)
-        }));
+        cells.extend(node.load.iter().flat_map(heard::load_cells));
         cells.resize(columns.len(), "-".to_owned());
         table.row(cells);
     }
@@ -167,6 +174,7 @@ mod tests {
                 idle_cpu_milli: 60_530,
                 free_memory_bytes: 20 << 30,
                 free_disk_bytes: 300 << 30,
+                disk_bytes: 500 << 30,
             }),
             ..Default::default()
         };

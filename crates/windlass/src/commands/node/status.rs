@@ -97,9 +97,11 @@ fn facts(node: &NodeStatus, now_ms: u64) -> Vec<(&'static str, String)> {
     labels.sort();
     let labels = if labels.is_empty() { "-".to_owned() } else { printable(&labels.join(", ")) };
     let drain = node.drain.as_ref().map(|drain| ("drain", drained(drain, node, now_ms)));
+    let heard = node.heard.as_ref().filter(|_| node.state == "disconnected");
+    let heard = heard.map(|heard| ("gossip", printable(&heard.text)));
     if !has_worker(node) {
         let is = vec![("node", printable(&node.name)), ("id", node.id.clone()), ("state", state)];
-        return is.into_iter().chain(drain).collect();
+        return is.into_iter().chain(heard).chain(drain).collect();
     }
     let mut facts = vec![
         ("node", printable(&node.name)),
@@ -125,7 +127,7 @@ fn facts(node: &NodeStatus, now_ms: u64) -> Vec<(&'static str, String)> {
     facts.splice(5..5, node.load.iter().map(|load| ("machine", machine(load))));
     facts.splice(5..5, counted(&has, &taken).map(|text| ("counted", text)));
     facts.splice(3..3, node.processor.iter().map(|processor| ("url", printable(&processor.url))));
-    facts.splice(3..3, drain);
+    facts.splice(3..3, heard.into_iter().chain(drain));
     facts
 }
 

@@ -57,7 +57,7 @@ pub(super) struct PolicyArgs {
     losses_max: Option<u32>,
     /// How to choose a node (default: `pull`)
     ///
-    /// Policies: `pull`, `spread[,headroom=25%][,by=measured]`, `pack`, `round_robin` and `random`; see `windlass help placement`.
+    /// Policies: `pull`, `spread[,headroom=25%][,by=measured][,count=disk]`, `pack`, `round_robin` and `random`; see `windlass help placement`.
     #[arg(long, value_name = "POLICY", value_parser = Placement::parse, hide_short_help = true)]
     placement: Option<Placement>,
     /// If no node has room: `wait` (default), or `fail` to end it as `dead`

@@ -165,6 +165,7 @@ fn placement(requested: Placement) -> Vec<String> {
         parts.push(format!("{}% of each node stay free", requested.headroom_percent));
     }
     parts.extend((requested.by == By::Measured).then(|| "by measured load".to_owned()));
+    parts.extend(requested.count_disk.then(|| "counting free disk".to_owned()));
     if requested.when_full == WhenFull::Fail {
         parts.push("does not wait for room".to_owned());
     }

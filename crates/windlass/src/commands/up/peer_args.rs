@@ -15,7 +15,7 @@ const PEER: &str = "0.0.0.0:7401";
 pub(super) struct PeerArgs {
     /// Listen for nodes at ADDR (default: 0.0.0.0:7401)
     ///
-    /// Without this flag, the node listens only after the first join token has been created.
+    /// Without this flag, the node listens only after the first join token has been created, and a worker-only node never does.
     #[arg(long, value_name = "ADDR")]
     peer: Option<String>,
     /// Address at which other nodes reach this one (default: detected)

@@ -1,0 +1,142 @@
+//! Calls one member each round, and stores the addresses of those that listen for the next start.
+
+use std::collections::VecDeque;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use gossip::{Call, ROUND_MS};
+use model::{Load, NodeId};
+use peer::Dialer;
+use proto::peer::{request, response};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use super::now_ms;
+use crate::contacts;
+use crate::identity::NodeIdentity;
+use crate::leader::{AskError, ask_node};
+use node_base::data_dir::write_durably;
+
+const FILE: &str = "listeners";
+/// How many connections stay open between calls. A small cluster then needs no handshakes.
+const CONNECTIONS_MAX: usize = 8;
+
+/// The task that gossips for a node.
+pub struct Rounds {
+    pub this_node: Arc<NodeIdentity>,
+    pub data_dir: PathBuf,
+    /// The address of the node's listener; empty while it has none.
+    pub address: watch::Receiver<String>,
+    /// The control node that a worker-only node has its session with.
+    pub session: watch::Receiver<Option<NodeId>>,
+}
+
+impl Rounds {
+    /// Runs until it is dropped. While the node is alone it has no timer, and does not `measure`.
+    pub async fn run(self, measure: impl FnOnce() -> watch::Receiver<Load>) {
+        let NodeIdentity { gossip, contacts, credentials, .. } = &*self.this_node;
+        let (mut contacts, mut stored) = (contacts.watch(), self.remember());
+        if gossip.table().is_empty() {
+            tokio::select! {
+                _ = contacts.wait_for(|contacts| !contacts.is_empty()) => {}
+                () = gossip.called.notified() => {}
+            }
+        }
+        let loads = measure();
+        // The node's own dialer knows only control nodes, and only at confirmed addresses.
+        let dialer = Dialer::new(credentials.clone());
+        let mut connections = Connections { dialer, open: VecDeque::new() };
+        // Each call has a timeout, which limits their number.
+        let mut calls = JoinSet::new();
+        loop {
+            while let Some(ended) = calls.try_join_next() {
+                ended.into_iter().flatten().for_each(|failed| connections.close(failed));
+            }
+            let session = *self.session.borrow();
+            let (call, listeners) = {
+                let mut table = gossip.table();
+                let load = Some(*loads.borrow()).filter(|load| *load != Load::default());
+                table.describe(&self.address.borrow(), load);
+                table.forget(|node| credentials.is_revoked(node), now_ms());
+                let call = table.next_call(&contacts.borrow(), session, now_ms());
+                (call, table.listeners().map(|(node, at)| format!("{node} {at}\n")).collect())
+            };
+            if let Some(call) = call {
+                let is_quiet = session == Some(call.node) && self.address.borrow().is_empty();
+                connections.open(&call, if is_quiet { 1 } else { CONNECTIONS_MAX });
+                calls.spawn(exchange(self.this_node.clone(), connections.dialer.clone(), call));
+            }
+            if listeners != stored {
+                stored = listeners;
+                self.store(stored.clone()).await;
+            }
+            tokio::time::sleep(Duration::from_millis(ROUND_MS)).await;
+        }
+    }
+
+    /// Reads the stored addresses, and returns their text. Without them, the contacts remain.
+    fn remember(&self) -> String {
+        let text = std::fs::read_to_string(self.data_dir.join("peer").join(FILE));
+        let (text, mut table) = (text.unwrap_or_default(), self.this_node.gossip.table());
+        for (node, address) in text.lines().filter_map(contacts::line) {
+            table.remember(node, &address, now_ms());
+        }
+        text
+    }
+
+    async fn store(&self, text: String) {
+        let dir = self.data_dir.join("peer");
+        let write = move || write_durably(&dir, FILE, text.as_bytes());
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(write).await {
+            tracing::warn!(%error, "the addresses of the members cannot be kept");
+        }
+    }
+}
+
+/// Exchanges records with a member. Returns it if it could not be reached.
+async fn exchange(this_node: Arc<NodeIdentity>, dialer: Arc<Dialer>, call: Call) -> Option<NodeId> {
+    let Call { node, address } = call;
+    let message = request::Kind::Gossip(this_node.gossip.message(node));
+    match ask_node(&dialer, node, message).await {
+        Ok(response::Kind::Gossip(answer)) => {
+            let own = answer.records.first().filter(|own| own.node_id == node.to_bytes());
+            if own.is_some_and(|own| own.address == address) {
+                this_node.contacts.found_at(node, &address);
+            }
+            this_node.gossip.receive(node, answer);
+            None
+        }
+        // Its version does not know the request.
+        Ok(_) | Err(AskError::Refused(_)) => None,
+        Err(AskError::NotDone | AskError::Unknown) => Some(node),
+    }
+}
+
+/// The connections to the latest partners.
+struct Connections {
+    dialer: Arc<Dialer>,
+    /// The latest first.
+    open: VecDeque<Call>,
+}
+
+impl Connections {
+    /// Prepares a call, and closes all but `most` connections.
+    fn open(&mut self, call: &Call, most: usize) {
+        // An answer has to prove that the node is at this address, not at an earlier one.
+        if !self.open.contains(call) {
+            self.close(call.node);
+        }
+        self.open.retain(|open| open != call);
+        self.open.push_front(call.clone());
+        self.dialer.set_address(call.node, &call.address);
+        for old in self.open.split_off(most.min(self.open.len())) {
+            self.dialer.remove(old.node);
+        }
+    }
+
+    fn close(&mut self, node: NodeId) {
+        self.open.retain(|open| open.node != node);
+        self.dialer.remove(node);
+    }
+}

@@ -1,0 +1,39 @@
+//! Starts gossip, which is the same on control nodes and on worker-only nodes.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use model::NodeId;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+
+use node_base::stopping::StopReason;
+use node_cluster::gossip::Rounds;
+use node_cluster::identity::NodeIdentity;
+use node_cluster::peer_listener::PeerListener;
+use node_services::parts::Parts;
+use node_worker::task::load;
+
+/// Starts the rounds of a control node. It may need them to find the others, and so a leader.
+pub(super) fn spawn_on_control_node(parts: &Parts, data_dir: &Path) {
+    let (listener, no_session) = (&parts.peers.peer_listener, watch::channel(None).1);
+    spawn(parts.this_node.clone(), data_dir, listener, no_session, parts.stopped.subscribe());
+}
+
+/// Starts the rounds, which end when the node stops.
+pub(super) fn spawn(
+    this_node: Arc<NodeIdentity>,
+    data_dir: &Path,
+    listener: &PeerListener,
+    session: watch::Receiver<Option<NodeId>>,
+    mut stopped: watch::Receiver<Option<StopReason>>,
+) -> JoinHandle<()> {
+    let (data_dir, address) = (data_dir.to_owned(), listener.address());
+    let rounds = Rounds { this_node, data_dir: data_dir.clone(), address, session };
+    tokio::spawn(async move {
+        tokio::select! {
+            () = rounds.run(|| load::watch(data_dir)) => {}
+            _ = stopped.wait_for(Option::is_some) => {}
+        }
+    })
+}
