@@ -78,6 +78,21 @@ pub fn serve(
     Box::pin(server::serve(listener, service, config, tokens, shutdown))
 }
 
+/// Serves calls of etcd's API with the tokens and the TLS rules of [`serve`], until the future is
+/// dropped. `routes` gets the check for the password of `Authenticate`.
+pub fn serve_etcd(
+    listener: TcpListener,
+    handle: node_services::Handle,
+    token: TokenCheck,
+    certificate: Option<tls::SharedCertificate>,
+    routes: impl FnOnce(Box<dyn Fn(&str) -> bool + Send + Sync>) -> tonic::service::Routes,
+) -> BoxFuture<'static, Result<(), Error>> {
+    let auth = Arc::new(auth::Authenticator::for_any_host(token, Arc::new(handle)));
+    let passwords = auth.clone();
+    let routes = routes(Box::new(move |password| passwords.find(password.as_bytes()).is_some()));
+    server::serve_etcd(listener, routes, auth, certificate)
+}
+
 /// Serves a worker-only node, as [`serve`] does a control node. Requests that are not about the
 /// node itself are forwarded to a control node, which also decides about redirects.
 pub fn serve_worker(

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use axum::Router;
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use prometheus_client::metrics::gauge::Gauge;
 use proto::api::exec_server::ExecServer;
 use proto::api::files_server::FilesServer;
@@ -97,6 +98,18 @@ pub(crate) async fn serve(
     listen(listener, routes, tls, connections, shutdown).await
 }
 
+/// Serves calls of etcd's API, and nothing else.
+pub(crate) fn serve_etcd(
+    listener: TcpListener,
+    routes: Routes,
+    auth: Arc<Authenticator>,
+    tls: Option<SharedCertificate>,
+) -> BoxFuture<'static, Result<(), Error>> {
+    let authenticate = axum::middleware::from_fn_with_state(auth, auth::etcd::authenticate);
+    let routes = routes.into_axum_router().layer(authenticate);
+    Box::pin(accept(listener, routes, tls, Gauge::default(), std::future::pending().boxed()))
+}
+
 /// Serves these routes and the dashboard, until `shutdown` completes and running calls have had a moment to finish.
 pub(crate) async fn listen(
     listener: TcpListener,
@@ -105,12 +118,23 @@ pub(crate) async fn listen(
     connections: Gauge,
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> Result<(), Error> {
+    let listening = listener.local_addr().map_err(Error::Listener)?;
+    let names = Arc::new(HostNames::of(listening, tls.clone()));
+    let routes = routes.layer(axum::middleware::from_fn_with_state(names, pages::serve));
+    accept(listener, routes, tls, connections, shutdown.boxed()).await
+}
+
+async fn accept(
+    listener: TcpListener,
+    routes: Router,
+    tls: Option<SharedCertificate>,
+    connections: Gauge,
+    shutdown: BoxFuture<'static, ()>,
+) -> Result<(), Error> {
     listener.set_nonblocking(true).map_err(Error::Listener)?;
     let listener = tokio::net::TcpListener::from_std(listener).map_err(Error::Listener)?;
     let listening = listener.local_addr().map_err(Error::Listener)?;
     let optional_tls = optional_tls(listening, tls.as_ref())?;
-    let names = Arc::new(HostNames::of(listening, tls.clone()));
-    let routes = routes.layer(axum::middleware::from_fn_with_state(names, pages::serve));
     // Clients that drop off the network do not close their connections.
     let ping = tls.is_some().then_some(PING_INTERVAL);
     let shutdown = shutdown.shared();

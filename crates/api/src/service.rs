@@ -202,6 +202,17 @@ impl Windlass for Service {
         respond(page(request.limit, |answer| answer.elements.len(), ask).await)
     }
 
+    async fn find_elements(
+        &self,
+        request: Request<FindElementsRequest>,
+    ) -> Result<Response<ListElementsResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        let ask = |limit| {
+            Service::find_elements(self, &caller, FindElementsRequest { limit, ..request.clone() })
+        };
+        respond(page(request.limit, |answer| answer.elements.len(), ask).await)
+    }
+
     async fn why(&self, request: Request<WhyRequest>) -> Result<Response<WhyResponse>, Status> {
         let (caller, request) = unpack(request)?;
         respond(Service::why(self, &caller, request).await)

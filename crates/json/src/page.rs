@@ -59,6 +59,13 @@ pub struct ElementList {
     pub next_cursor: Option<String>,
 }
 
+impl From<&proto::api::ListElementsResponse> for ElementList {
+    fn from(page: &proto::api::ListElementsResponse) -> ElementList {
+        let elements = page.elements.iter().map(Element::from).collect();
+        ElementList { elements, next_cursor: crate::format::text(&page.next) }
+    }
+}
+
 /// The tasks of a run.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 pub struct TaskList {

@@ -59,6 +59,7 @@ pub fn schemas() -> Vec<CommandSchema> {
         one("run --detach", schema::<Submitted>("run --detach")),
         one("schedule preview", schema::<SchedulePreview>("schedule preview")),
         one("status", schema::<RunStatus>("status")),
+        one("tasks", schema::<crate::ElementList>("tasks")),
         one("cluster status", schema::<ClusterStatus>("cluster status")),
         one("cluster token", schema::<JoinToken>("cluster token")),
         one("token create", schema::<CreatedToken>("token create")),

@@ -12,6 +12,7 @@
 pub mod activity;
 pub mod changes;
 pub mod exec;
+pub mod feed;
 pub mod files;
 mod handle;
 pub mod hearsay;

@@ -182,6 +182,26 @@ impl Runs<'_> {
             .await)
     }
 
+    /// At most `limit` elements of all runs that are in one of these states and, if `node` is given,
+    /// on the node with that name or id.
+    pub async fn find_elements(
+        &self,
+        states: Vec<TaskState>,
+        node: Option<&str>,
+        cursor: Option<query::Cursor>,
+        limit: usize,
+    ) -> Result<query::FoundElements, Refused> {
+        let view = self.state.view().await?;
+        let node = node.map(|node| crate::nodes::find(query::nodes(&view), node)).transpose()?;
+        let filter = query::ElementFilter { states, node: node.map(|node| node.id) };
+        if filter.needs_history() {
+            self.history.require_complete()?;
+        }
+        self.history
+            .read(|history| query::find_elements(&view, history, filter, cursor, limit))
+            .await
+    }
+
     /// Explains the state of what `id` selects. Elements with the same explanation form one group,
     /// up to [`query::GROUPS_MAX`] groups.
     pub async fn why(&self, id: &str) -> Result<Vec<Why>, Refused> {

@@ -25,6 +25,7 @@ use node_base::metrics::Metrics;
 use node_base::traces::{Commit, Traces, trace_entry};
 use node_cluster::copies::{HistoryCopier, PendingFacts};
 use node_cluster::publish_pace::Pace;
+use node_services::feed::Feed;
 use node_services::run_filter;
 
 /// A message to the publisher.
@@ -98,6 +99,7 @@ pub(crate) struct Publisher {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) events: Arc<Ring>,
     pub(crate) traces: Option<Arc<Traces>>,
+    pub(crate) feed: Option<Feed>,
     /// Fetches history for entries that this node only knows from a snapshot.
     pub(crate) history_copier: HistoryCopier,
     /// A sender for the publisher's own queue. It is weak so that it does not keep the publisher
@@ -233,6 +235,7 @@ impl Publisher {
             Publish::Copied(copied) => batch.copied = Some(copied),
             Publish::Restored(index) => {
                 batch.restored = Some((index, batch.entries.last().map(|(last, _)| *last)));
+                self.feed.iter().for_each(Feed::add_gap);
             }
             Publish::Connections(connections) => {
                 let state = &view.state;
@@ -262,6 +265,9 @@ impl Publisher {
                 }
                 for event in &events {
                     batch.add_event(event);
+                }
+                if let Some(feed) = &self.feed {
+                    feed.add(events, state.clone());
                 }
                 view.state = state;
             }

@@ -9,6 +9,7 @@ mod assigned;
 mod element;
 pub mod events;
 pub mod facts;
+mod find;
 mod graph;
 mod heard;
 mod history_reader;
@@ -34,6 +35,7 @@ mod watchers;
 mod why;
 
 pub use assigned::{assigned, assigned_before};
+pub use find::{Cursor, ElementFilter, FoundElements, find_elements};
 pub use graph::{RunGraph, graph};
 pub use heard::Heard;
 pub use history::{Purged, RunFilter, StateSet};

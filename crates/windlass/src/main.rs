@@ -30,8 +30,8 @@ use cli::{Cli, Command};
 use commands::{
     apply, approve, artifact, audit, cancel, cluster, completions, config, down, events, exec,
     graph, help, history, hold, import, job, join, lock, logs, man, node, plan, priority, ps,
-    purge, release, rerun, run, schedule, secret, status, synonyms, token, top, ui, up, version,
-    wait, why,
+    purge, release, rerun, run, schedule, secret, status, synonyms, tasks, token, top, ui, up,
+    version, wait, why,
 };
 use failure::{Failure, for_task_command};
 
@@ -67,6 +67,7 @@ fn execute(line: Cli) -> Result<u8, Failure> {
             client(run::execute(*args, target, verbose > 0)).map_err(for_task_command)
         }
         Command::Ps(args) => client(ps::execute(args, target)),
+        Command::Tasks(args) => client(tasks::execute(args, target)),
         Command::Status(args) => client(status::execute(args, target)),
         Command::Graph(args) => client(graph::execute(args, target)),
         Command::Why(args) => client(why::execute(args, target)),

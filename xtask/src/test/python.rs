@@ -13,8 +13,9 @@ use super::debian;
 use crate::workspace;
 
 /// The environments with their package lists. Tests use `target/python/NAME/bin/python`.
-const ENVIRONMENTS: [(&str, &str); 2] = [
+const ENVIRONMENTS: [(&str, &str); 3] = [
     ("client", "docs/examples/python/requirements.txt"),
+    ("etcd3", "xtask/src/test/etcd3.txt"),
     ("strangers", "xtask/src/test/requirements.txt"),
 ];
 /// Written next to the packages after all of them have been installed.

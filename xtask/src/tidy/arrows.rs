@@ -177,12 +177,18 @@ const CRATES: &[CrateRule] = &[
             "proto",
         ],
     },
+    // Gets its listener and the check of tokens from the program, so that it builds beside `api`.
+    CrateRule {
+        name: "keyspace",
+        may_use: &["system", "etcd-api", "json", "machine", "model", "node-services", "proto"],
+    },
     // Uses the certificate authority of `peer` for the API listener.
     CrateRule {
         name: "windlass",
         may_use: &[
             "system",
             "api",
+            "keyspace",
             "browser",
             "testkit",
             "client",

@@ -6,6 +6,7 @@
 //! behind the same checks, because nobody without the token needs them.
 
 mod denied;
+pub(crate) mod etcd;
 mod names;
 
 use std::future::Future;
@@ -256,6 +257,11 @@ impl HttpBody for UntilRevoked {
             return Poll::Ready(has_status.then(|| Ok(Frame::trailers(trailers))));
         }
         Pin::new(&mut self.body).poll_frame(cx)
+    }
+
+    /// A gRPC error has only headers, and clients in Go refuse it if an empty body follows.
+    fn is_end_stream(&self) -> bool {
+        self.ended || self.body.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {

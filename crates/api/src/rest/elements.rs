@@ -1,4 +1,4 @@
-//! Elements of a run, its tasks, and single elements with their attempts.
+//! Elements of one run or of all, the tasks of a run, and single elements with their attempts.
 //!
 //! Pages are ordered by task and index, regardless of state, so that no element is skipped or
 //! repeated while the run progresses.
@@ -67,6 +67,47 @@ pub(super) async fn list(
     headers.extend(link.map(|link| (LINK, link)));
     let elements = page.elements.iter().map(Element::from).collect();
     Ok((headers, Json(ElementList { elements, next_cursor: next })).into_response())
+}
+
+/// Filters for the elements of all runs. An element must match all that are given.
+#[derive(Debug, Default, Deserialize, IntoParams)]
+#[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(super) struct FindElements {
+    /// Only elements in one of these states. Separate several by commas, or repeat the parameter.
+    /// Default: those that have not ended.
+    state: Vec<String>,
+    /// Without `state`, also the elements that have ended.
+    all: Option<bool>,
+    /// Only elements that are placed on the node with this name or id, or have ended there.
+    node: Option<String>,
+    /// The maximum number of elements.
+    #[param(minimum = 1, maximum = 1000, default = 100)]
+    limit: Option<u32>,
+    /// The `next_cursor` of the previous page.
+    cursor: Option<String>,
+}
+
+/// List the elements of all runs by state and node, latest run first
+#[utoipa::path(get, path = "/v1/elements", tag = "runs", operation_id = "find_elements",
+    params(FindElements),
+    responses((status = 200, description = "A page of elements; `Link` refers to the next one", body = ElementList,
+        headers(("Link" = String, description = "The next page, with `rel=\"next\"`; omitted on the last page")))))]
+pub(super) async fn find(
+    State(rest): State<Rest>,
+    caller: Caller,
+    uri: Uri,
+    Params(params): Params<FindElements>,
+) -> Result<Response, Problem> {
+    let request = api::FindElementsRequest {
+        states: states(&params.state)?.iter().map(TaskState::to_string).collect(),
+        all: params.all.unwrap_or_default(),
+        node: params.node.unwrap_or_default(),
+        limit: limit(params.limit)?,
+        after: params.cursor.unwrap_or_default(),
+    };
+    let page = rest.service.find_elements(&caller, request).await?;
+    Ok((cursor::headers(&uri, &page.next), Json(ElementList::from(&page))).into_response())
 }
 
 /// List the tasks of a run with the number of elements in each state

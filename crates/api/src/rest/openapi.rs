@@ -24,7 +24,8 @@ use super::{
         license(name = "Apache-2.0", identifier = "Apache-2.0"),
     ),
     paths(
-        runs::list, submit::submit, runs::get, elements::list, elements::tasks, elements::get,
+        runs::list, submit::submit, runs::get, elements::list, elements::find,
+        elements::tasks, elements::get,
         submit::cancel, submit::rerun, submit::purge, runs::wait, output::read,
         graph::get, graph::approve, hold::hold, hold::release, hold::set_priority,
         jobs::list, jobs::apply, jobs::get, jobs::start, jobs::remove, locks::list, locks::set,

@@ -37,11 +37,12 @@ pub(crate) fn is_node_local(path: &str) -> bool {
 }
 
 /// The routes that respond with JSON.
-fn json_routes() -> [(&'static str, MethodRouter<Rest>); 59] {
+fn json_routes() -> [(&'static str, MethodRouter<Rest>); 60] {
     [
         ("/v1/runs", get(runs::list).post(submit::submit)),
         ("/v1/runs/purge", post(submit::purge)),
         ("/v1/runs/{id}", get(runs::get)),
+        ("/v1/elements", get(elements::find)),
         ("/v1/runs/{id}/elements", get(elements::list)),
         ("/v1/runs/{id}/tasks", get(elements::tasks)),
         ("/v1/runs/{id}/tasks/{task}/elements/{index}", get(elements::get)),

@@ -3,7 +3,7 @@
 mod convert;
 
 pub(crate) use convert::event;
-use model::{Role, Selector};
+use model::{Role, Selector, TaskState};
 use node_services::Refused;
 use node_services::events::{EventFilter, EventKind, EventStream};
 use node_services::query::ElementPosition;
@@ -59,6 +59,33 @@ impl Service {
                 .resume_after
                 .map(|at| format!("{}.{}", at.task, at.ordinal))
                 .unwrap_or_default(),
+        })
+    }
+
+    /// A page of the elements of all runs.
+    pub(crate) async fn find_elements(
+        &self,
+        caller: &Caller,
+        request: api::FindElementsRequest,
+    ) -> Result<api::ListElementsResponse, Refused> {
+        let api::FindElementsRequest { states, all, node, limit, after } = request;
+        caller.require_role(Role::Viewer, "list elements")?;
+        let mut states = filter::states(&states)?;
+        if states.is_empty() {
+            states.extend(TaskState::ALL.into_iter().filter(|state| all || !state.is_final()));
+        }
+        let cursor = (!after.is_empty()).then(|| after.parse()).transpose();
+        let cursor = cursor.map_err(|()| {
+            invalid(format!(
+                "`{after}` is not the cursor of a page\nhint: omit it for the first page"
+            ))
+        })?;
+        let limit = if limit == 0 { ELEMENTS_DEFAULT } else { limit.min(ELEMENTS_MAX) };
+        let node = Some(node.as_str()).filter(|node| !node.is_empty());
+        let page = self.handle.runs().find_elements(states, node, cursor, limit as usize).await?;
+        Ok(api::ListElementsResponse {
+            elements: page.elements.into_iter().map(converted::element).collect(),
+            next: page.next.map(|cursor| cursor.to_string()).unwrap_or_default(),
         })
     }
 

@@ -122,7 +122,7 @@ pub(super) fn build_parts(
     };
     let publish = PublishSender { sender, pace };
     let (planner, plans) = mpsc::channel(1);
-    let publisher = publisher(&parts, &publish, views_tx);
+    let publisher = publisher(config, &parts, &publish, views_tx);
     let background = BackgroundTasks { publisher, inbox: publish_inbox, history_thread, plans };
     let channels = control::Channels {
         inputs: inbox,
@@ -231,7 +231,12 @@ fn spawn_health_monitor(
     health
 }
 
-fn publisher(parts: &Parts, publish: &PublishSender, views: watch::Sender<Arc<View>>) -> Publisher {
+fn publisher(
+    config: &Config,
+    parts: &Parts,
+    publish: &PublishSender,
+    views: watch::Sender<Arc<View>>,
+) -> Publisher {
     let history_copier = HistoryCopier {
         history: parts.stores.history.unlimited(),
         dialer: parts.this_node.dialer.clone(),
@@ -240,6 +245,7 @@ fn publisher(parts: &Parts, publish: &PublishSender, views: watch::Sender<Arc<Vi
     };
     Publisher {
         history_copier,
+        feed: config.feed.clone(),
         publish_sender: publish.sender.downgrade(),
         pace: publish.pace.clone(),
         history: parts.stores.history.unlimited(),

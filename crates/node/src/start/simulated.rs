@@ -196,6 +196,7 @@ fn config(setup: &Setup) -> Config {
         api_address: String::new(),
         traced: None,
         lease_ms: LEASE_MS,
+        feed: None,
         device_dir: None,
     }
 }

@@ -5,8 +5,8 @@ use clap::{Parser, Subcommand};
 use crate::commands::{
     apply, approve, artifact, audit, cancel, cluster, completions, config, down, events, exec,
     graph, help, history, hold, import, job, join, lock, logs, man, node, plan, priority, ps,
-    purge, release, rerun, run, schedule, secret, status, synonyms, token, top, ui, up, version,
-    wait, why,
+    purge, release, rerun, run, schedule, secret, status, synonyms, tasks, token, top, ui, up,
+    version, wait, why,
 };
 use crate::global_flags::GlobalFlags;
 use crate::show::color;
@@ -49,6 +49,8 @@ pub(crate) enum Command {
     Run(Box<run::Args>),
     /// List runs
     Ps(ps::Args),
+    /// List the elements of all runs, by state and node
+    Tasks(tasks::Args),
     /// Show a run and its elements
     Status(status::Args),
     /// Show the tasks of a run and how they depend on each other

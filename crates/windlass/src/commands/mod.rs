@@ -39,6 +39,7 @@ pub(crate) mod schedule;
 pub(crate) mod secret;
 pub(crate) mod status;
 pub(crate) mod synonyms;
+pub(crate) mod tasks;
 pub(crate) mod top;
 pub(crate) mod version;
 pub(crate) mod wait;

@@ -8,6 +8,7 @@ mod serving;
 
 mod api_listener;
 pub(crate) mod dirs;
+pub(crate) mod keyspace_listener;
 pub(crate) mod logging;
 pub(crate) mod names;
 pub(crate) mod ready;
@@ -28,6 +29,7 @@ pub(crate) struct Config {
     /// Where the API listens.
     pub(crate) api: SocketAddr,
     pub(crate) tls: TlsMode,
+    pub(crate) keyspace: Option<keyspace_listener::KeyspaceConfig>,
     /// Whether REST requests are redirected to the leader instead of being forwarded.
     pub(crate) redirect: bool,
     /// Where traces are sent.

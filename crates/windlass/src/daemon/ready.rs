@@ -39,6 +39,8 @@ pub(crate) struct Ready {
     pub(crate) api: SocketAddr,
     /// Whether the API uses TLS.
     pub(crate) tls: bool,
+    /// The URL of the keyspace, if it is served.
+    pub(crate) keyspace: Option<String>,
     /// The address for other nodes; empty if there is no such listener yet.
     pub(crate) peer: String,
     pub(crate) cluster: String,
@@ -55,7 +57,7 @@ pub(crate) struct Ready {
 impl Ready {
     /// Writes the ready file atomically, so that a waiting program never reads a partial file.
     pub(super) fn write(&self, path: &Path) -> Result<(), Failure> {
-        let value = json!({
+        let mut value = json!({
             "api": self.api.to_string(),
             "tls": self.tls,
             "peer": self.peer,
@@ -66,6 +68,9 @@ impl Ready {
             "data_dir": self.data_dir,
             "node_id": self.node_id,
         });
+        if let Some(url) = &self.keyspace {
+            value["keyspace"] = json!(url);
+        }
         write_atomic(path, format!("{value:#}\n").as_bytes()).map_err(|error| {
             Failure::new(format!("cannot write the ready file `{}`: {error}", path.display()))
         })
@@ -88,6 +93,7 @@ mod tests {
         Ready {
             api: api.parse().unwrap(),
             tls: false,
+            keyspace: None,
             peer: String::new(),
             cluster: "c".to_owned(),
             roles: "control,worker".to_owned(),

@@ -16,6 +16,7 @@ use sd_notify::NotifyState;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::api_listener::{ApiListener, ApiServer, advertised_host};
+use super::keyspace_listener::KeyspaceListener;
 use super::ready::Ready;
 use super::traces::Traces;
 use super::{Config, Ended};
@@ -73,20 +74,25 @@ async fn run_node(
     let (addr, advertised) = (api_listener.addr, advertised_host(&config.node.cluster_config));
     config.node.api_address = api_listener.advertised_address(&config.node.cluster_config);
     config.node.local_api = api_listener.local_api();
+    let keyspace = config.keyspace.map(|keyspace| KeyspaceListener::at(keyspace, &mut config.node));
+    let keyspace = keyspace.transpose()?;
     let mut node = tokio::select! {
         node = node::start(config.node) => node.map_err(|error| Failure::from_error(&error))?,
         // A start may take long, for example with a slow disk or leftovers of an earlier supervisor.
         _ = signals.next() => return Ok(Ended::Stopped),
     };
     let traces = Traces::start(&mut node, config.collector);
+    let keyspace = keyspace.map(|listener| listener.open(&node, advertised.clone())).transpose()?;
     let mut api = ApiServer::open(&node, api_listener, advertised, config.redirect)?;
-    on_ready(&announce(config.ready_file.as_deref(), &node, addr, api.speaks_tls())?);
+    let keyspace_url = keyspace.as_ref().map(|keyspace| keyspace.url.clone());
+    on_ready(&announce(config.ready_file.as_deref(), &node, addr, api.speaks_tls(), keyspace_url)?);
     notify_systemd(&[NotifyState::Ready]);
     let info = node.info();
     tracing::info!(node = %info.node, name = info.name, %addr, version = info.version, "the node serves");
 
     let cause = until_shutdown(&node, &mut api, &mut signals).await;
     notify_systemd(&[NotifyState::Stopping]);
+    drop(keyspace);
     let result = shut_down(node, api, cause, &mut signals).await;
     traces.end().await;
     result
@@ -191,11 +197,13 @@ fn announce(
     node: &Node,
     addr: SocketAddr,
     tls: bool,
+    keyspace: Option<String>,
 ) -> Result<Ready, Failure> {
     let info = node.info();
     let ready = Ready {
         api: addr,
         tls,
+        keyspace,
         peer: node.peer_address(),
         cluster: info.cluster.to_string(),
         roles: info.roles.to_string(),

@@ -40,6 +40,7 @@ fn json_output_matches_the_schemas() {
     check(&node, "run-detach", &["run", "-d", "--json", "--name", "nap", "--", "sleep", "600"]);
     check(&node, "logs", &["logs", "--json", "1"]);
     check(&node, "ps", &["ps", "--json", "--all"]);
+    check(&node, "tasks", &["tasks", "--json", "--all"]);
     for id in ["1", "nap"] {
         check(&node, "status", &["status", "--json", id]);
     }

@@ -274,6 +274,13 @@ impl Windlass for Scripted {
         unexpected_call()
     }
 
+    async fn find_elements(
+        &self,
+        _: Request<proto::api::FindElementsRequest>,
+    ) -> Result<Response<ListElementsResponse>, Status> {
+        unexpected_call()
+    }
+
     async fn why(&self, _: Request<WhyRequest>) -> Result<Response<WhyResponse>, Status> {
         unexpected_call()
     }

@@ -9,6 +9,7 @@ use model::job::limits::{LABELS_MAX, NAME_BYTES_MAX};
 use model::{Container, Counted, Keep, Resources, Retention, counted, gpus, text};
 use node::{ClusterConfig, Config, HookConfig, StorageConfig};
 
+use super::keyspace_args::KeyspaceArgs;
 use super::peer_args::PeerArgs;
 use super::tls_args::TlsArgs;
 use crate::commands::journal_args::JournalArgs;
@@ -53,6 +54,8 @@ pub(crate) struct Args {
     /// This applies if the leader can be reached from other machines.
     #[arg(long, hide_short_help = true)]
     pub(super) redirect: bool,
+    #[command(flatten)]
+    pub(super) keyspace: KeyspaceArgs,
     #[command(flatten)]
     pub(super) peer: PeerArgs,
     #[command(flatten)]
@@ -253,6 +256,7 @@ impl Args {
             noop: node::NoopWorkers { count: self.noop_workers, slots: self.noop_slots },
             traced: traced.then_some(self.otlp_sample),
             lease_ms: self.lease.unwrap_or(model::LEASE_MS_DEFAULT),
+            feed: None,
         })
     }
 

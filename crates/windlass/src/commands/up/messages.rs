@@ -20,7 +20,8 @@ pub(super) fn banner(ready: &Ready) -> String {
         true => ("", format!("\nnext: windlass run {node}-- echo hello\n")),
         false => (", and works for its cluster", String::new()),
     };
-    format!("node {name} is ready{works}\n  api   {tls}{api}\n  data  {dir}\n{next}")
+    let keys = ready.keyspace.as_ref().map(|url| format!("  keys  {url}\n")).unwrap_or_default();
+    format!("node {name} is ready{works}\n  api   {tls}{api}\n{keys}  data  {dir}\n{next}")
 }
 
 /// Printed after Ctrl-C, because users may not expect tasks to outlive the node.
@@ -43,6 +44,7 @@ mod tests {
         Ready {
             api: api.parse().unwrap(),
             tls: false,
+            keyspace: None,
             peer: String::new(),
             cluster: "c".to_owned(),
             roles: "control,worker".to_owned(),

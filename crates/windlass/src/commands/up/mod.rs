@@ -3,6 +3,7 @@
 //! This is only the flags and what is printed; [`crate::daemon`] does the work.
 
 mod args;
+mod keyspace_args;
 mod messages;
 pub(in crate::commands) mod peer_args;
 mod tls_args;
@@ -12,6 +13,7 @@ use std::net::SocketAddr;
 pub(crate) use args::Args;
 use client::addr;
 
+use crate::daemon::keyspace_listener::{KeyspaceConfig, needs_control_node};
 use crate::daemon::{self, Ended, dirs, logging, traces};
 use crate::failure::Failure;
 use crate::show::out;
@@ -35,7 +37,10 @@ pub(super) fn serve(args: Args, verbose: u8, join: Option<node::Join>) -> Result
 fn config(args: Args, join: Option<node::Join>) -> Result<daemon::Config, Failure> {
     args.check_labels()?;
     let api = api_addr(&args.api)?;
-    let tls = args.tls.mode(api)?;
+    let (tls, keyspace_tls) = args.tls.modes(api, args.keyspace.keyspace)?;
+    let keep_ms = args.keyspace.keep_ms()?;
+    let keyspace = args.keyspace.keyspace.zip(keyspace_tls);
+    let keyspace = keyspace.map(|(addr, tls)| KeyspaceConfig { addr, tls, keep_ms });
     let dir = dirs::data_dir(args.data_dir.clone())?;
     if dirs::holds_other_files(&dir) {
         let dir = dir.display();
@@ -49,6 +54,9 @@ fn config(args: Args, join: Option<node::Join>) -> Result<daemon::Config, Failur
         return Err(Failure::usage("`--redirect` has no effect on a node that is only a worker")
             .hint("it forwards requests to control nodes: use the flag there"));
     }
+    if keyspace.is_some() && cluster_config.requested_roles().is_some_and(|roles| !roles.control) {
+        return Err(needs_control_node());
+    }
     let collector = match args.otlp_sample > 0.0 {
         true => traces::collector(args.otlp_endpoint.clone()),
         false => None,
@@ -58,6 +66,7 @@ fn config(args: Args, join: Option<node::Join>) -> Result<daemon::Config, Failur
         node,
         api,
         tls,
+        keyspace,
         redirect: args.redirect,
         collector,
         ready_file: args.ready_file,

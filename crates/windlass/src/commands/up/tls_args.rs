@@ -31,8 +31,23 @@ pub(super) struct TlsArgs {
 }
 
 impl TlsArgs {
+    /// The modes of the API and of the keyspace. `--api-name` needs to have an effect on only one of them.
+    pub(super) fn modes(
+        &self,
+        api: SocketAddr,
+        keyspace: Option<SocketAddr>,
+    ) -> Result<(TlsMode, Option<TlsMode>), Failure> {
+        let exposed = keyspace.filter(|addr| !addr.ip().is_loopback());
+        let mode = self.mode(exposed.unwrap_or(api))?;
+        let at = |addr: SocketAddr| match &mode {
+            TlsMode::IssuedCertificate { .. } if addr.ip().is_loopback() => TlsMode::Plain,
+            mode => mode.clone(),
+        };
+        Ok((at(api), keyspace.map(at)))
+    }
+
     /// The mode for a listener at this address.
-    pub(super) fn mode(&self, api: SocketAddr) -> Result<TlsMode, Failure> {
+    fn mode(&self, api: SocketAddr) -> Result<TlsMode, Failure> {
         match (&self.api_cert, &self.api_key) {
             (Some(_), Some(_)) if !self.api_names.is_empty() => {
                 Err(Failure::usage("`--api-name` and `--api-cert` cannot be combined")
@@ -89,6 +104,22 @@ mod tests {
         assert!(
             matches!(named, Ok(TlsMode::IssuedCertificate { extra_names, .. }) if extra_names.len() == 1)
         );
+    }
+
+    #[test]
+    fn the_keyspace_has_tls_by_its_own_address() {
+        let args =
+            <TestArgs as clap::Parser>::try_parse_from(["up", "--api-name", "a"]).unwrap().args;
+        let (near, far) = ("127.0.0.1:1".parse().unwrap(), "0.0.0.0:2".parse().unwrap());
+        let modes = |api, keyspace| args.modes(api, Some(keyspace)).unwrap();
+        assert!(matches!(
+            modes(near, far),
+            (TlsMode::Plain, Some(TlsMode::IssuedCertificate { .. }))
+        ));
+        assert!(matches!(
+            modes(far, near),
+            (TlsMode::IssuedCertificate { .. }, Some(TlsMode::Plain))
+        ));
     }
 
     #[test]

@@ -12,7 +12,7 @@ use super::{curl, until};
 use crate::node::{Home, Node};
 
 /// A certificate for these names that expires in this year, and its key, both as PEM.
-fn made(names: &[&str], year: i32) -> (String, String) {
+pub(crate) fn made(names: &[&str], year: i32) -> (String, String) {
     let key = KeyPair::generate().unwrap();
     let names: Vec<_> = names.iter().map(|name| (*name).to_owned()).collect();
     let mut params = CertificateParams::new(names).unwrap();
@@ -34,9 +34,9 @@ fn write(path: &Path, text: &str) {
     fs::rename(new, path).unwrap();
 }
 
-const FLAGS: [&str; 4] = ["--api-cert", "api.crt", "--api-key", "api.key"];
+pub(crate) const FLAGS: [&str; 4] = ["--api-cert", "api.crt", "--api-key", "api.key"];
 
-fn with(certificate: &str, key: &str) -> Home {
+pub(crate) fn with(certificate: &str, key: &str) -> Home {
     let home = Home::new();
     write(&home.path().join("api.crt"), certificate);
     write(&home.path().join("api.key"), key);

@@ -1,6 +1,6 @@
 //! The API on other addresses than loopback: TLS, verification of the server, and error messages.
 
-mod certificate_files;
+pub(crate) mod certificate_files;
 mod other_machine;
 mod remote_client;
 

@@ -1,0 +1,88 @@
+//! The listener of the keyspace. Like that of the API, it is bound before the node starts.
+
+use std::net::{SocketAddr, TcpListener};
+
+use keyspace::Keyspace;
+use node::{Node, NodeHandle};
+use tokio::task::JoinHandle;
+
+use super::tls::{Tls, TlsMode};
+use super::token::load_or_create;
+use crate::failure::{Failure, chain};
+
+/// Where and how the keyspace is served.
+pub(crate) struct KeyspaceConfig {
+    pub(crate) addr: SocketAddr,
+    pub(crate) tls: TlsMode,
+    /// How long ended elements keep their keys.
+    pub(crate) keep_ms: u64,
+}
+
+/// A bound address, and the keys that will be served there.
+pub(super) struct KeyspaceListener {
+    listener: TcpListener,
+    addr: SocketAddr,
+    mode: TlsMode,
+    keyspace: Keyspace,
+}
+
+/// The server. It only reads, so it is simply ended on drop; if it fails, that is logged.
+pub(super) struct KeyspaceServer {
+    /// Where clients reach it.
+    pub(super) url: String,
+    task: JoinHandle<()>,
+    _tls: Option<Tls>,
+}
+
+impl KeyspaceListener {
+    /// Binds the address, and has the node feed the keyspace.
+    pub(super) fn at(config: KeyspaceConfig, node: &mut node::Config) -> Result<Self, Failure> {
+        let KeyspaceConfig { addr, tls: mode, keep_ms } = config;
+        let failure = |error: std::io::Error| {
+            Failure::new(format!("cannot serve the keyspace at {addr}: {error}"))
+                .hint("choose another address with `--keyspace ADDR`")
+        };
+        let listener = TcpListener::bind(addr).map_err(failure)?;
+        let addr = listener.local_addr().map_err(failure)?;
+        let (keyspace, feed) = Keyspace::start(keep_ms).map_err(failure)?;
+        node.feed = Some(feed);
+        Ok(KeyspaceListener { listener, addr, mode, keyspace })
+    }
+
+    /// Starts serving.
+    pub(super) fn open(
+        self,
+        node: &Node,
+        advertised: Option<String>,
+    ) -> Result<KeyspaceServer, Failure> {
+        let KeyspaceListener { listener, addr, mode, keyspace } = self;
+        let NodeHandle::Control(handle) = node.part() else { return Err(needs_control_node()) };
+        let token = api::TokenCheck::new(&load_or_create(&node.info().data_dir)?);
+        let tls = Tls::begin(mode, addr.ip(), advertised, node.authority(), &[])?;
+        let certificate = tls.as_ref().map(|tls| tls.certificate.clone());
+        let (speaks_tls, own_handle) = (tls.is_some(), handle.clone());
+        let routes = |is_token| {
+            keyspace.routes(own_handle, keyspace::Listener { addr, speaks_tls, is_token })
+        };
+        let serving = api::serve_etcd(listener, handle, token, certificate, routes);
+        let task = tokio::spawn(async move {
+            if let Err(error) = serving.await {
+                tracing::error!(error = chain(&error), "the keyspace can no longer be reached");
+            }
+        });
+        let url = format!("{}://{addr}", if speaks_tls { "https" } else { "http" });
+        Ok(KeyspaceServer { url, task, _tls: tls })
+    }
+}
+
+impl Drop for KeyspaceServer {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+/// The error on a node without the state.
+pub(crate) fn needs_control_node() -> Failure {
+    Failure::usage("`--keyspace` needs a control node: a worker does not have the state")
+        .hint("use the flag on a control node")
+}
