@@ -138,7 +138,7 @@ fn in_runs(
         }
         let resolved = match resolve(view, history, &run.to_string()) {
             // It was deleted a moment ago.
-            Err(Refused::NotFound(_)) => continue,
+            Err(Refused::NotFound(..)) => continue,
             resolved => resolved?,
         };
         let after = cursor.after.filter(|_| run == cursor.run);

@@ -104,9 +104,12 @@ fn what_a_snapshot_has_replaced_is_compacted() {
     until(|| {
         windlass(&node, "run --array 1-20 -- true");
         let mut files = std::fs::read_dir(&snapshots).unwrap().flatten();
-        files.any(|file| file.file_name().to_string_lossy().contains("snap"))
+        files.any(|file| file.file_name().to_string_lossy().ends_with(".snapshot"))
     });
-    // A node starts from its snapshot once history is written, as it is at a clean stop.
+    // A node starts from its snapshot only if its history reaches further, so a run ends after the last snapshot.
+    node.signal(Signal::TERM);
+    let node = node.into_home().up_with(&KEYSPACE);
+    windlass(&node, "run --cpus 0.1 -- true");
     node.signal(Signal::TERM);
     let node = node.into_home().up_with(&KEYSPACE);
     let ctl = Etcdctl::of(&node);
