@@ -31,7 +31,7 @@ fn a_node_that_only_others_reach_is_told_from_a_dead_one_and_loses_its_lease() {
     let run = run.with(201).unwrap()["run"].to_string();
     let runs = |count: usize| {
         find(|| match far() {
-            far if far["running"] == count && sleeping(&cut_off) == count => Ok(()),
+            far if far["node"]["running"] == count && sleeping(&cut_off) == count => Ok(()),
             far => Err(format!("{far:#}")),
         });
     };
