@@ -26,7 +26,7 @@ use uuid::Uuid;
 
 use super::config::{ClusterConfig, Join, advertised_address};
 use super::contacts::Contacts;
-use super::gossip::Gossip;
+use super::heard::Gossip;
 use node_base::data_dir::{DataDir, Identity, write_durably};
 use node_base::error::StartError;
 

@@ -5,6 +5,7 @@
 //!  identity       who this node is: loaded, joined, or the first node of a new cluster
 //!  peer_listener  the listener for peers, open only if the node expects any
 //!  contacts       the addresses of the control nodes, stored for the next start
+//!  heard          what this node has heard of the members
 //!  gossip         tells other members who is there, where, and how busy
 //!  health         clocks and disks of the voters, and whether this node may lead
 //!  leader         finds the leader and sends requests to it
@@ -43,6 +44,7 @@ pub mod copies;
 pub mod files;
 pub mod gossip;
 pub mod health;
+pub mod heard;
 pub mod holders;
 pub mod identity;
 pub mod leader;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use model::NodeId;
 use query::{Heard, NodeStatus, ReasonCode, View, Why};
 
-use node_cluster::gossip::Gossip;
+use node_cluster::heard::Gossip;
 use node_cluster::leader::{LeaderClient, LeaderLocation};
 use node_cluster::read::StateReader;
 

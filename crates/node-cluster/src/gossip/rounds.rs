@@ -12,8 +12,8 @@ use proto::peer::{request, response};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::now_ms;
 use crate::contacts;
+use crate::heard::now_ms;
 use crate::identity::NodeIdentity;
 use crate::leader::{AskError, ask_node};
 use node_base::data_dir::write_durably;

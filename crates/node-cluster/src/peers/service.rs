@@ -95,14 +95,7 @@ impl PeerService {
         request: request::Kind,
     ) -> Result<response::Kind, Refused> {
         if let (true, request::Kind::Health(_)) = (from.roles.control, &request) {
-            let (unix_ms, disk_is_low) = (self.clock.now().unix_ms, self.disk.is_low());
-            let (level, hook_failure) = (machine::LEVEL, self.hook_failure.borrow().clone());
-            return Ok(response::Kind::Health(Health {
-                unix_ms,
-                disk_is_low,
-                level,
-                hook_failure,
-            }));
+            return Ok(response::Kind::Health(self.health()));
         }
         if let (true, request::Kind::Copies(_)) = (from.roles.control, &request) {
             return Ok(response::Kind::Copies(self.copies.repair.report()));
@@ -163,6 +156,15 @@ impl PeerService {
             | request::Kind::Copies(_)
             | request::Kind::Gossip(_)
             | request::Kind::OpenExec(_) => Err(forbidden()),
+        }
+    }
+
+    fn health(&self) -> Health {
+        Health {
+            unix_ms: self.clock.now().unix_ms,
+            disk_is_low: self.disk.is_low(),
+            level: machine::LEVEL,
+            hook_failure: self.hook_failure.borrow().clone(),
         }
     }
 

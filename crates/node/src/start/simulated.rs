@@ -32,7 +32,7 @@ use node_base::stopping::StopReason;
 use node_base::stopping::stop;
 use node_cluster::ClusterConfig;
 use node_cluster::contacts::Contacts;
-use node_cluster::gossip::Gossip;
+use node_cluster::heard::Gossip;
 use node_cluster::identity::NodeIdentity;
 use node_services::Handle;
 use node_services::parts::Parts;
