@@ -87,7 +87,7 @@ fn new_nodes_have_everything_once_the_status_promises_it() {
 }
 
 #[test]
-pub(crate) fn a_returning_node_copies_what_it_has_missed() {
+fn a_returning_node_copies_what_it_has_missed() {
     let harness = Harness::new();
     let mut a = harness.start_first("a");
     let [mut b, mut c] = ["b", "c"].map(|name| harness.join(name, &a, "control"));
