@@ -3,6 +3,7 @@
 //! - [`Daemon`] is the process of a node with its files. Every suite starts its nodes with it.
 //! - [`Home`] is a temporary directory in which commands run, and [`Node`] a single node in one.
 //! - [`etcd::Etcd`] is a cluster of real members of etcd.
+//! - [`moto::Moto`] answers like the APIs of AWS.
 //! - [`until`] and [`find`] poll for a condition.
 //! - [`skip`] reports a test that cannot run on this machine.
 //!
@@ -16,6 +17,7 @@ mod command;
 mod daemon;
 pub mod etcd;
 mod home;
+pub mod moto;
 mod mount;
 mod node;
 mod polling;
