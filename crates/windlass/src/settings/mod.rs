@@ -28,7 +28,7 @@ use tree::Tree;
 pub(crate) fn command_line<C: CommandFactory + FromArgMatches>() -> Result<C, Failure> {
     let words: Vec<OsString> = std::env::args_os().collect();
     let bare = C::command();
-    let command = match PreParsed::of(&bare, &words) {
+    let mut command = match PreParsed::of(&bare, &words) {
         Some(named) if named.command != tree::CONFIG => {
             let tree = Tree::of(&bare);
             let mut layers = Layers::read(&bare, &tree, named.file.as_deref());
@@ -47,8 +47,7 @@ pub(crate) fn command_line<C: CommandFactory + FromArgMatches>() -> Result<C, Fa
         _ => bare,
     };
     let matches = command
-        .clone()
-        .try_get_matches_from(&words)
+        .try_get_matches_from_mut(&words)
         .or_else(|error| layers::with_required(&command, &words, &error).unwrap_or(Err(error)));
     let matches = matches.unwrap_or_else(|error| error.exit());
     Ok(C::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()))
@@ -72,7 +71,8 @@ struct PreParsed {
 impl PreParsed {
     /// Returns `None` if the command line only asks for help or the version.
     fn of(command: &Command, words: &[OsString]) -> Option<PreParsed> {
-        let matches = command.clone().ignore_errors(true).try_get_matches_from(words).ok()?;
+        let command = tree::only_named(command, words).ignore_errors(true);
+        let matches = command.try_get_matches_from(words).ok()?;
         let (name, below) = matches.subcommand()?;
         let file = below.try_get_one::<std::path::PathBuf>("config").ok().flatten();
         Some(PreParsed {

@@ -1,10 +1,12 @@
 //! Converts a document to values of settings and collects all faults.
 
+use std::collections::BTreeMap;
+
 use clap::Command;
 use clap::error::ErrorKind;
 use document::{Fault, Node, Position, closest};
 
-use super::tree::{Setting, Tree, ValueKind};
+use super::tree::{Setting, Tree, ValueKind, only_named};
 
 /// The size limit of a file of settings.
 const BYTES_MAX: usize = 1 << 20;
@@ -151,14 +153,18 @@ fn values(setting: &Setting, node: Node) -> Result<Vec<String>, String> {
 }
 
 /// Validates values by parsing them with the command line itself.
-pub(crate) struct Checker(Command);
+pub(crate) struct Checker<'a> {
+    line: &'a Command,
+    /// For each command that had a setting so far, a command line with only that one.
+    copies: BTreeMap<Option<String>, Command>,
+}
 
 /// The most pairs tried when looking for a value that was split at a comma.
 const SPLIT_VALUES_MAX: usize = 20;
 
-impl Checker {
-    pub(crate) fn new(command: &Command) -> Checker {
-        Checker(command.clone())
+impl<'a> Checker<'a> {
+    pub(crate) fn new(line: &'a Command) -> Checker<'a> {
+        Checker { line, copies: BTreeMap::new() }
     }
 
     /// Finds a value that YAML has split at a comma, such as `team=5,50` written as `[team=5,50]`.
@@ -198,8 +204,10 @@ impl Checker {
                     false => setting.path.clone(),
                 };
                 let flags = values.iter().map(|value| format!("--{}={value}", setting.key));
+                let copy = self.copies.entry(path.first().cloned());
+                let copy = copy.or_insert_with(|| only_named(self.line, path.first().as_slice()));
                 let words = ["windlass".to_owned()].into_iter().chain(path).chain(flags);
-                let error = self.0.try_get_matches_from_mut(words).err()?;
+                let error = copy.try_get_matches_from_mut(words).err()?;
                 let is_value = matches!(
                     error.kind(),
                     ErrorKind::ValueValidation

@@ -1,5 +1,7 @@
 //! All flags that can be set, derived from the clap definition.
 
+use std::ffi::OsStr;
+
 use clap::{Arg, ArgAction, Command};
 
 /// Variables that are set for tasks or have a special meaning, and so cannot set a flag.
@@ -138,6 +140,20 @@ impl Tree {
     }
 }
 
+/// A copy of the command line with only the commands that these words may name. A copy of all of them takes a
+/// millisecond, which every short command would pay.
+pub(super) fn only_named(line: &Command, words: &[impl AsRef<OsStr>]) -> Command {
+    let is_word = |name: &str| words.iter().any(|word| word.as_ref() == name);
+    let named = line
+        .get_subcommands()
+        .filter(|command| is_word(command.get_name()) || command.get_all_aliases().any(is_word));
+    Command::new(line.get_name().to_owned())
+        .version(line.get_version().map(str::to_owned).unwrap_or_default())
+        .disable_help_subcommand(true)
+        .args(line.get_arguments().cloned())
+        .subcommands(named.cloned())
+}
+
 fn setting(arg: &Arg, path: &[String]) -> Option<Setting> {
     let key = arg.get_long()?.to_owned();
     let value_kind = match arg.get_action() {
@@ -176,9 +192,12 @@ fn setting(arg: &Arg, path: &[String]) -> Option<Setting> {
 
 /// `WINDLASS_UP_DATA_DIR` for `up --data-dir`.
 fn variable(path: &[String], key: &str) -> Option<String> {
-    let words = path.iter().map(String::as_str).chain([key]);
-    let words: Vec<_> = words.map(|word| word.replace('-', "_").to_uppercase()).collect();
-    let name = format!("WINDLASS_{}", words.join("_"));
+    let mut name = String::with_capacity(64);
+    name += "WINDLASS";
+    for word in path.iter().map(String::as_str).chain([key]).flat_map(|word| word.split('-')) {
+        name.extend(["_", word]);
+    }
+    name.make_ascii_uppercase();
     (!RESERVED.contains(&name.as_str())).then_some(name)
 }
 
