@@ -87,7 +87,7 @@ impl Error {
         let (head, body) = response.into_parts();
         let mut fault: Fault = serde_json::from_slice(&body)
             .ok()
-            .or_else(|| crate::xml(&body).ok())
+            .or_else(|| quick_xml::de::from_reader(&body[..]).ok())
             .unwrap_or_default();
         let fault = std::mem::take(&mut fault.errors.error).into_iter().next().unwrap_or(fault);
         // The JSON protocol may put a namespace before the code, and a URL behind it.
