@@ -48,7 +48,7 @@ impl Failure {
             ),
             Self::Certificate(detail) => (
                 format!("TLS to etcd has failed ({detail})"),
-                "check the authority, the client certificate, and the names in the certificate of etcd",
+                "check the authority (`--journal-ca`), the client certificate (`--journal-cert`), and the names in the certificate of etcd",
             ),
             Self::LoggedOut(detail) | Self::Denied(detail) => (
                 format!("etcd refuses access ({detail})"),
