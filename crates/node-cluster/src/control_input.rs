@@ -1,7 +1,9 @@
 //! What the other parts of a node send to its control part.
 
+use std::collections::BTreeSet;
+
 use machine::Answer;
-use model::NodeId;
+use model::{Items, NodeId};
 use proto::record::command::Kind;
 use proto::session::{ToControl, ToWorker};
 use reactor::control::{SessionId, Unavailable};
@@ -29,6 +31,8 @@ pub enum Input {
     Close,
     /// Pause or resume placement.
     PausePlacement(bool),
+    /// These lists are being fetched from other control nodes.
+    AwaitLists(BTreeSet<Items>),
     /// A proposal failed.
     ProposeFailed { number: u64, retry: bool },
     /// A plan is ready.

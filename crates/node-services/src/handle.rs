@@ -8,6 +8,7 @@ use model::{Cause, Refused, RunId};
 use proto::record::RequestSource;
 
 use crate::activity::Activity;
+use crate::awaited::Awaited;
 use crate::exec::Execs;
 use crate::files::FileService;
 use crate::hearsay::Hearsay;
@@ -180,6 +181,7 @@ impl Handle {
             watchers: &self.parts.watchers,
             outputs: &self.parts.stores.outputs,
             hearsay: self.hearsay(),
+            awaited: Awaited { lists: &self.parts.stores.lists, files: &self.parts.stores.files },
             disk: &self.parts.stores.disk,
             down: &self.parts.down,
             stopped: &self.parts.stopped,

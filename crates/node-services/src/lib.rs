@@ -10,6 +10,7 @@
 )]
 
 pub mod activity;
+mod awaited;
 pub mod changes;
 pub mod exec;
 pub mod feed;

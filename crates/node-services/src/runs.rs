@@ -12,6 +12,7 @@ use query::{
 };
 use tokio::sync::watch;
 
+use crate::awaited::Awaited;
 use crate::hearsay::Hearsay;
 use node_base::disk::Disk;
 use node_base::stopping::StopReason;
@@ -25,6 +26,7 @@ pub struct Runs<'a> {
     pub(crate) watchers: &'a Arc<Watchers>,
     pub(crate) outputs: &'a Arc<OutputSources>,
     pub(crate) hearsay: Hearsay<'a>,
+    pub(crate) awaited: Awaited<'a>,
     pub(crate) disk: &'a Disk,
     pub(crate) down: &'a watch::Sender<bool>,
     pub(crate) stopped: &'a watch::Sender<Option<StopReason>>,
@@ -216,6 +218,9 @@ impl Runs<'_> {
         let mut groups =
             self.history.read(|history| query::why(&view, history, &resolved, &conditions)).await;
         self.hearsay.explain(&view, &mut groups);
+        if let Some(run) = view.state.run(resolved.run) {
+            self.awaited.explain(&run, &mut groups).await;
+        }
         Ok(groups)
     }
 }

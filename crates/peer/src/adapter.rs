@@ -98,6 +98,7 @@ fn caller<T>(request: &Request<T>) -> Result<CertificateInfo, Status> {
 fn status(refused: Refused) -> Status {
     match refused {
         Refused::Unavailable(why) => Status::unavailable(why),
+        Refused::NotFound(why) => Status::not_found(why),
         Refused::Forbidden(why) => Status::permission_denied(why),
     }
 }

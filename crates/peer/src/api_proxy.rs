@@ -80,6 +80,7 @@ async fn serve(state: ProxyState, mut request: Request) -> Response {
     match state.service.handle_api_request(from, request.map(Body::new)).await {
         Ok(answer) => answer.map(|body| axum::body::Body::new(PermitBody { body, _call: call })),
         Err(Refused::Unavailable(why)) => unserved_response(StatusCode::SERVICE_UNAVAILABLE, &why),
+        Err(Refused::NotFound(why)) => unserved_response(StatusCode::NOT_FOUND, &why),
         Err(Refused::Forbidden(why)) => unserved_response(StatusCode::FORBIDDEN, &why),
     }
 }

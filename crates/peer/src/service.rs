@@ -25,6 +25,9 @@ pub enum Refused {
     /// Not available on this node or at this time; another node or a later attempt may succeed.
     #[error("{0}")]
     Unavailable(String),
+    /// This node does not have what was asked for, and trying again does not help.
+    #[error("{0}")]
+    NotFound(String),
     /// Never allowed.
     #[error("{0}")]
     Forbidden(String),

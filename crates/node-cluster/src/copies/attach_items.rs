@@ -6,7 +6,6 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
-use std::time::Duration;
 
 use files::lists::{Fault, Lists};
 use model::{Items, ItemsKind};
@@ -17,9 +16,6 @@ use tokio::sync::mpsc;
 
 use crate::files::ItemLists;
 
-/// How long a worker waits for lists from other nodes. Until then it gets no further messages
-/// except acknowledgements of heartbeats.
-const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
 /// Bytes of items in one message. A supervisor accepts messages of up to 16 MiB.
 const ITEMS_BYTES_MAX: usize = 1 << 20;
 
@@ -84,7 +80,7 @@ async fn attach(
     }
 }
 
-/// Fetches lists until the timeout. Other messages are `postponed` meanwhile, except for
+/// Waits a short time for lists. Other messages are `postponed` meanwhile, except for
 /// acknowledgements of heartbeats: a node that misses them ends its tasks.
 async fn fetch(
     lists: &ItemLists,
@@ -93,13 +89,8 @@ async fn fetch(
     worker: &mpsc::UnboundedSender<ToWorker>,
     postponed: &mut VecDeque<Queued>,
 ) {
-    let fetching = async {
-        for items in missing_lists {
-            // A missing list is reported when it is read.
-            let _ = lists.count(items).await;
-        }
-    };
-    let fetching = tokio::time::timeout(FETCH_TIMEOUT, fetching);
+    // A list that stays missing is reported when it is read.
+    let fetching = lists.need(missing_lists);
     tokio::pin!(fetching);
     loop {
         tokio::select! {

@@ -1,6 +1,7 @@
 //! Keeps item lists on several nodes: fetches those that are missing here, and has others fetch one
 //! before a job may refer to it.
 
+use std::collections::BTreeSet;
 use std::io::Read;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,10 +12,10 @@ use peer::Dialer;
 use peer::service::Refused as ServiceRefusal;
 use proto::peer::Piece;
 use proto::peer::copy_request::Wanted;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 use crate::holders::Holders;
-use crate::pieces::{PIECE_BYTES, next_piece};
+use crate::pieces::{PIECE_BYTES, next_piece_or_status};
 
 /// How long another node may take to fetch a list, which has at most 256 MiB.
 const REPLICATE_TIMEOUT: Duration = Duration::from_secs(120);
@@ -22,7 +23,9 @@ const REPLICATE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The item lists of this node, with access to those of the other control nodes.
 pub struct ItemLists {
     pub local: Arc<Lists>,
-    holders: Holders,
+    pub(super) holders: Holders,
+    /// Those that tasks need, and that are being fetched.
+    pub(super) awaited: watch::Sender<BTreeSet<Items>>,
     dialer: Arc<Dialer>,
     /// Serializes fetches, so that no list is fetched twice.
     fetching: tokio::sync::Mutex<()>,
@@ -30,7 +33,13 @@ pub struct ItemLists {
 
 impl ItemLists {
     pub fn new(local: Arc<Lists>, holders: Holders, dialer: Arc<Dialer>) -> ItemLists {
-        ItemLists { local, holders, dialer, fetching: Default::default() }
+        ItemLists {
+            local,
+            holders,
+            dialer,
+            awaited: Default::default(),
+            fetching: Default::default(),
+        }
     }
 
     /// Returns the number of items in a list, and renews the time it is kept for. The list is
@@ -41,6 +50,14 @@ impl ItemLists {
 
     /// Like [`ItemLists::count`], but fetches the list only from these nodes.
     pub(crate) async fn count_from(&self, others: &[NodeId], list: Items) -> Result<u32, Fault> {
+        self.find(others, list).await.map_err(|fault| match fault {
+            Fault::Elsewhere(_) => Fault::Missing,
+            other => other,
+        })
+    }
+
+    /// Fails with [`Fault::Elsewhere`] if a node that has not answered may have the list.
+    pub(super) async fn find(&self, others: &[NodeId], list: Items) -> Result<u32, Fault> {
         if let Some(counted) = self.count_local(list).await {
             return counted;
         }
@@ -48,14 +65,16 @@ impl ItemLists {
         if let Some(counted) = self.count_local(list).await {
             return counted;
         }
+        let mut failure = Fault::Missing;
         for node in others {
             match self.fetch(*node, list).await {
                 Ok(()) => return blocking(&self.local, move |lists| lists.count(list)).await,
                 Err(full @ Fault::NoSpace(_)) => return Err(full),
+                Err(open @ Fault::Elsewhere(_)) => failure = open,
                 Err(fault) => tracing::debug!(%node, "a list was not fetched: {fault}"),
             }
         }
-        Err(Fault::Missing)
+        Err(failure)
     }
 
     /// Returns once enough control nodes have the list on disk. The others get it as well.
@@ -90,7 +109,10 @@ impl ItemLists {
                 }
             }
         });
-        sent.await.map_err(|fault| ServiceRefusal::Unavailable(fault.to_string()))
+        sent.await.map_err(|fault| match fault {
+            Fault::Missing | Fault::Changed => ServiceRefusal::NotFound(fault.to_string()),
+            _ => ServiceRefusal::Unavailable(fault.to_string()),
+        })
     }
 
     /// Returns the number of items in a local list; `None` if the list is missing or damaged.
@@ -106,9 +128,13 @@ impl ItemLists {
         let mut pieces = pieces.map_err(|error| Fault::Elsewhere(error.to_string()))?;
         let mut upload =
             blocking(&self.local, move |lists| Upload::fetch(lists, list.kind)).await?;
+        let refused = |status: tonic::Status| match status.code() {
+            tonic::Code::NotFound => Fault::Missing,
+            _ => Fault::Elsewhere(status.message().to_owned()),
+        };
         loop {
             let Piece { bytes, last, .. } =
-                next_piece(&mut pieces).await.map_err(Fault::Elsewhere)?;
+                next_piece_or_status(&mut pieces).await.map_err(refused)?;
             upload = blocking(&self.local, move |_| {
                 upload.write(&bytes)?;
                 Ok(upload)

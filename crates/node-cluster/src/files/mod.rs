@@ -9,6 +9,7 @@
 //!
 //! Workers only call, so they may be behind NAT. Everything here blocks; see [`on_thread`].
 
+mod awaited;
 mod lists;
 mod remote;
 mod upkeep;

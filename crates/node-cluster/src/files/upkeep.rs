@@ -67,11 +67,7 @@ impl Needs {
             }
             Ok(missing_lists)
         });
-        for list in missing_lists.await? {
-            if let Err(error) = self.lists.count(list).await {
-                tracing::warn!(%error, "a list that a job needs could not be fetched");
-            }
-        }
+        self.lists.need(missing_lists.await?).await;
         Ok(())
     }
 }

@@ -258,6 +258,7 @@ impl Task {
             }
             Input::SoleVoter(sole_voter) => Event::SoleVoter(sole_voter),
             Input::Close => Event::Close,
+            Input::AwaitLists(lists) => Event::AwaitLists(lists),
             Input::PausePlacement(hold) => Event::PausePlacement(hold),
             Input::ProposeFailed { number, retry } => Event::ProposeFailed { number, retry },
             Input::Planned(plan) => Event::Planned(plan),

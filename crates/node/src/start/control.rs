@@ -249,6 +249,8 @@ fn spawn_files_upkeep(parts: &Parts) {
         lists: parts.stores.lists.clone(),
     };
     spawn_until_stopped(parts, parts.stores.files.clone().upkeep(Some(needs)));
+    let (lists, control) = (parts.stores.lists.clone(), parts.inputs.clone());
+    spawn_until_stopped(parts, async move { lists.fetch_awaited(control).await });
 }
 
 fn spawn_repair(parts: &Parts, publish: mpsc::WeakSender<Publish>) {

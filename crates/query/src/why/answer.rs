@@ -61,11 +61,8 @@ pub struct Reason {
 }
 
 impl Reason {
-    pub(super) fn new(
-        code: ReasonCode,
-        text: impl Into<String>,
-        change: impl Into<String>,
-    ) -> Reason {
+    /// A reason that refers to no node, time or run.
+    pub fn new(code: ReasonCode, text: impl Into<String>, change: impl Into<String>) -> Reason {
         Reason {
             code,
             text: text.into(),
@@ -167,6 +164,8 @@ codes! {
     GoingDown = "going_down",
     /// Placement is paused after a recovery, because earlier tasks may still be running.
     Recovering = "recovering",
+    /// Its list or its files are only on a control node that is away.
+    WaitsForFiles = "waits_for_files",
     /// It was prefetched by a node and waits there for resources.
     WaitsForSeat = "waits_for_seat",
     /// It was sent to its node and has not started yet.

@@ -39,7 +39,7 @@ impl Context<'_> {
             has_offer: true,
             limits: self.view.limits(*id),
         };
-        PlacementInput { nodes: ready.map(|id| (*id, spare(id))).collect(), turn: None }
+        PlacementInput { nodes: ready.map(|id| (*id, spare(id))).collect(), ..Default::default() }
     }
 
     /// Explains why no node can take one more element of the task.

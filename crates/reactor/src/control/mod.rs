@@ -11,16 +11,17 @@ mod effect;
 mod end_rate;
 mod inline_placement;
 mod leases;
+mod planning;
 mod sessions;
 mod ticker;
 
-use machine::{Answer, Node, Refusal, State};
+use machine::{Answer, Refusal, State};
 use model::{ClusterId, NodeId};
 use proto::record::{self, Batch, Header, command::Kind};
 use proto::session::to_control::Kind as ToControlKind;
 
 use crate::Now;
-use crate::placement::Plan;
+use crate::placement::PlacementInput;
 use batch::{Batcher, Origin, unavailable};
 use cluster_clock::ClusterClock;
 pub use effect::{
@@ -69,8 +70,8 @@ pub struct Control {
     planning: Option<LeaderId>,
     /// Something has changed since the last plan was started.
     needs_plan: bool,
-    /// The last node chosen by `round_robin`.
-    turn: Option<NodeId>,
+    /// What the planner needs beside the state and the nodes.
+    placement: PlacementInput,
     /// The node is shutting down, so nothing more is placed.
     closing: bool,
     /// Placement is paused.
@@ -99,7 +100,7 @@ impl Control {
             ticker: Ticker::default(),
             planning: None,
             needs_plan: false,
-            turn: None,
+            placement: PlacementInput::default(),
             closing: false,
             placement_paused: false,
             cluster_clock: ClusterClock::default(),
@@ -171,6 +172,10 @@ impl Control {
             }
             Event::PausePlacement(pause) => {
                 self.placement_paused = pause;
+                self.needs_plan = true;
+            }
+            Event::AwaitLists(lists) => {
+                self.placement.awaited_lists = lists.into_iter().collect();
                 self.needs_plan = true;
             }
             Event::Close => self.closing = true,
@@ -371,21 +376,6 @@ impl Control {
         }
     }
 
-    fn planned(&mut self, plan: Plan) {
-        if self.planning.take() != self.leader {
-            self.needs_plan = true;
-            return; // Leadership has changed, so the plan may be for an old state.
-        }
-        if plan.is_empty() || self.closing || self.placement_paused {
-            return;
-        }
-        self.turn = plan.turn;
-        let places = plan.places.into_iter().map(Kind::Place);
-        for command in places.chain(plan.rejected.into_iter().map(Kind::RejectUnplaceable)) {
-            let _ = self.batcher.push(Origin::Plan, command);
-        }
-    }
-
     /// Commits what has become due: lost nodes, ticks, and the current time if a timer of the state
     /// waits for it and no other batch would bring it.
     fn advance_time(&mut self, now: Now, effects: &mut Vec<Effect>) {
@@ -430,16 +420,16 @@ impl Control {
         let incarnation = self.state.cluster().map_or(0, |cluster| cluster.incarnation);
         let (level, time_ms) = (self.level(), self.cluster_clock.stamp(now, self.state.time_ms()));
         let may = self.may_place() && self.planning.is_none() && !self.batcher.has_plan();
-        let (state, sessions, turn) = (&self.state, &mut self.sessions, &mut self.turn);
+        let (state, sessions, rest) = (&self.state, &mut self.sessions, &mut self.placement);
         let inline_placement = |batch: &Batch| {
-            let placement_input = || sessions.placement_input(now, *turn);
+            let placement_input = || sessions.placement_input(now, rest);
             let plan = if may {
                 inline_placement::plan(state, leader, batch, placement_input)
             } else {
                 None
             };
             let Some(plan) = plan else { return Vec::new() };
-            *turn = plan.turn;
+            rest.turn = plan.turn;
             plan.places.into_iter().map(Kind::Place).collect()
         };
         let header = Header {
@@ -465,31 +455,5 @@ impl Control {
             None => self.config.level,
             Some(_) => self.known_level.min(self.config.level).max(self.state.level()),
         }
-    }
-
-    /// Whether anything may be placed now.
-    fn may_place(&self) -> bool {
-        !self.closing && !self.placement_paused && !self.state.is_recovering()
-    }
-
-    /// Requests a plan if it could place something.
-    fn plan(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        let may =
-            self.leader.is_some() && self.caught_up && self.may_place() && self.planning.is_none();
-        // The next plan waits until the last one is applied.
-        if !may || !self.needs_plan || self.batcher.has_plan() {
-            return;
-        }
-        self.needs_plan = false;
-        if self.state.queue().is_empty() {
-            return;
-        }
-        let placement_input = self.sessions.placement_input(now, self.turn);
-        let takes_work = |id| self.state.node(id).is_some_and(Node::takes_work);
-        if !placement_input.nodes.keys().copied().any(takes_work) {
-            return;
-        }
-        self.planning = self.leader;
-        effects.push(Effect::Plan { state: self.state.clone(), placement_input });
     }
 }

@@ -1,8 +1,8 @@
 //! The input and the result of a plan.
 
-use imbl::OrdMap;
+use imbl::{OrdMap, OrdSet};
 use machine::NodeLimits;
-use model::NodeId;
+use model::{Items, NodeId, TaskSpec};
 use proto::record::{Place, RejectUnplaceable};
 
 /// What the planner needs beside the state.
@@ -13,6 +13,8 @@ pub struct PlacementInput {
     pub nodes: OrdMap<NodeId, NodeAvailability>,
     /// The last node chosen by `round_robin`.
     pub turn: Option<NodeId>,
+    /// The lists and files for standard input that the leader has yet to get from another control node.
+    pub awaited_lists: OrdSet<Items>,
 }
 
 /// What may be placed on a node.
@@ -44,7 +46,12 @@ impl PlacementInput {
             (id, NodeAvailability { prefetched, has_offer: true, ..NodeAvailability::default() })
         };
         let nodes = nodes.into_iter().map(availability).collect();
-        PlacementInput { nodes, turn: None }
+        PlacementInput { nodes, ..PlacementInput::default() }
+    }
+
+    /// Whether a task could not start, since it needs a list that is awaited.
+    pub(super) fn awaits_list(&self, task: &TaskSpec) -> bool {
+        task.uploads().any(|list| self.awaited_lists.contains(&list))
     }
 }
 

@@ -34,7 +34,9 @@ pub(super) fn plan(state: &State, input: &PlacementInput) -> Vec<Place> {
 }
 
 fn place(state: &State, input: &PlacementInput, id: RunId, child: &Run) -> Option<Place> {
-    let tasks = (0..child.tasks.len() as TaskPosition).filter(|task| child.can_place_more(*task));
+    let tasks = (0..child.tasks.len() as TaskPosition).filter(|task| {
+        child.can_place_more(*task) && !input.awaits_list(&child.spec.tasks[*task as usize])
+    });
     tasks.take_while(|_| child.parallel_left() > 0).take(EXAMINED_MAX).find_map(|task| {
         let (node, _) = state.loan_for(child, task, |node| Some(input.nodes.get(&node)?.limits))?;
         let first = child.tasks[task as usize].queued.first()?;

@@ -36,7 +36,7 @@ use std::ops::Bound;
 
 use machine::queue::QueuedTasks;
 use machine::{Demand, Shape, State};
-use model::{NodeId, RunId, TaskPosition, WhenFull};
+use model::{RunId, TaskPosition, WhenFull};
 use proto::record::{Pick, RejectUnplaceable};
 
 use candidate::STARVED_AFTER_MS;
@@ -73,7 +73,7 @@ impl Planner {
     pub fn plan(&mut self, state: &State, input: &PlacementInput) -> Plan {
         self.nodes.sync(state, input);
         let mut places = loans::plan(state, input);
-        let mut builder = PlanBuilder::new(&mut self.nodes, state, input.turn);
+        let mut builder = PlanBuilder::new(&mut self.nodes, state, input);
         // A run with a loan gets nothing else in this plan, which could pick the same element.
         let borrowers = places.iter().flat_map(|place| &place.picks);
         builder.room_in_runs = borrowers.map(|pick| (RunId(pick.run), 0)).collect();
@@ -91,6 +91,7 @@ pub fn plan(state: &State, input: &PlacementInput) -> Plan {
 /// A plan in the making.
 struct PlanBuilder<'a> {
     state: &'a State,
+    input: &'a PlacementInput,
     candidates: Candidates<'a>,
     rejected: Vec<RejectUnplaceable>,
     locks: PlannedLocks,
@@ -115,11 +116,12 @@ enum Placed {
 }
 
 impl<'a> PlanBuilder<'a> {
-    fn new(nodes: &'a mut Nodes, state: &'a State, turn: Option<NodeId>) -> PlanBuilder<'a> {
+    fn new(nodes: &'a mut Nodes, state: &'a State, input: &'a PlacementInput) -> PlanBuilder<'a> {
         let left = ELEMENTS_MAX.max(ELEMENTS_MAX_PER_NODE * nodes.ids.len() as u64);
         PlanBuilder {
             state,
-            candidates: Candidates::new(nodes, state, turn),
+            input,
+            candidates: Candidates::new(nodes, state, input.turn),
             rejected: Vec::new(),
             locks: PlannedLocks::new(state),
             room_in_runs: BTreeMap::new(),
@@ -163,7 +165,7 @@ impl<'a> PlanBuilder<'a> {
             let demand = Demand::of(shape);
             self.candidates.count_others_capacity(demand);
             let placed = match self.locks.fit_count(demand) {
-                _ if self.room_in_run(run) == 0 => Placed::All,
+                _ if self.room_in_run(run) == 0 || self.awaits_list(run, task) => Placed::All,
                 0 => Placed::Locked,
                 _ if !share::has_room(&self.candidates, demand) => Placed::NoRoom(0),
                 unlocked => self.place_task(run, task, demand, unlocked),
@@ -192,6 +194,12 @@ impl<'a> PlanBuilder<'a> {
             }
         }
         true
+    }
+
+    fn awaits_list(&self, id: RunId, task: TaskPosition) -> bool {
+        let run = || self.state.run(id);
+        !self.input.awaited_lists.is_empty()
+            && run().is_some_and(|run| self.input.awaits_list(&run.spec.tasks[task as usize]))
     }
 
     /// How many more elements of a run this plan may place.

@@ -146,3 +146,27 @@ fn a_new_control_node_receives_the_history() {
     assert_eq!(ours, theirs);
     assert_eq!(ours.matches("submit").count(), runs);
 }
+
+#[test]
+fn a_list_that_every_control_node_has_lost_is_not_waited_for() {
+    let harness = Harness::new();
+    let a = harness.start_first("a");
+    let b = harness.join("b", &a, "control");
+    std::fs::write(harness.path("list"), "an item\n").unwrap();
+    harness.json(&a, &["run", "-d", "--", "sleep", "600"]).unwrap();
+    let run = ["run", "-d", "--after", "1:all_done", "--stdin=list", "--", "true"];
+    harness.json(&a, &run).unwrap();
+    until("both have it", || (lists(&a) + lists(&b) == 2).then_some(()));
+    until("both have lost it", || {
+        for node in [&a, &b] {
+            let files = std::fs::read_dir(node.dir().join("blobs")).unwrap().flatten();
+            files.for_each(|file| _ = std::fs::remove_file(file.path()));
+        }
+        (lists(&a) + lists(&b) == 0).then_some(())
+    });
+    harness.json(&a, &["cancel", "1"]).unwrap();
+    until("it is tried again", || {
+        let status = harness.json(&a, &["status", "2"])?;
+        (status["elements"][0]["attempts"].as_array()?.len() > 1).then_some(())
+    });
+}

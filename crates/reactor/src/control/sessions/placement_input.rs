@@ -23,18 +23,18 @@ impl Sessions {
         is_offer
     }
 
-    /// Returns the input for the next plan.
+    /// Returns the input for the next plan: the nodes, and the `rest` as it is.
     pub(in crate::control) fn placement_input(
         &mut self,
         now: Now,
-        turn: Option<NodeId>,
+        rest: &PlacementInput,
     ) -> PlacementInput {
         for node in self.availability_cache.take_changed(now) {
             let availability = self.node_availability(node, now);
             self.availability_cache.update(node, availability);
         }
         debug_assert!(self.matches_full_scan(now), "a change of a session was not noted");
-        PlacementInput { nodes: self.availability_cache.nodes().clone(), turn }
+        PlacementInput { nodes: self.availability_cache.nodes().clone(), ..rest.clone() }
     }
 
     /// What may be placed on a node. `None` if it is not registered or is shutting down.

@@ -1,5 +1,6 @@
 //! Tests of plans: which element runs on which node.
 
+mod awaited_lists;
 mod incremental;
 mod limits;
 mod locks;
