@@ -4,6 +4,7 @@
 //! - [`Home`] is a temporary directory in which commands run, and [`Node`] a single node in one.
 //! - [`etcd::Etcd`] is a cluster of real members of etcd.
 //! - [`moto::Moto`] answers like the APIs of AWS.
+//! - [`Wire`] is a way to a server that can be cut or slowed down.
 //! - [`until`] and [`find`] poll for a condition.
 //! - [`skip`] reports a test that cannot run on this machine.
 //!
@@ -24,6 +25,7 @@ mod polling;
 pub mod processes;
 mod rng;
 mod skip;
+mod wire;
 
 pub use command::{CommandOutput, binary, command, text, wrap};
 pub use daemon::Daemon;
@@ -34,3 +36,4 @@ pub use polling::{Look, PATIENCE, find, find_within, pause, poll, until};
 pub use rng::Rng;
 pub use rustix::process::Signal;
 pub use skip::{SKIPPED, skip};
+pub use wire::Wire;

@@ -3,9 +3,10 @@
 use std::process::Output;
 use std::time::Duration;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::Value;
 use testkit::etcd::Etcd;
-use testkit::{Signal, text, until};
+use testkit::{Signal, Wire, text, until};
 
 use crate::harness::{Harness, Node};
 
@@ -37,7 +38,7 @@ fn status_with(harness: &Harness, node: &Node, wanted: &str) -> String {
 }
 
 /// Two control nodes that may both lead, the leader first.
-pub(crate) fn two(harness: &Harness) -> [Node; 2] {
+fn two(harness: &Harness) -> [Node; 2] {
     let a = harness.start_first("a");
     let b = harness.join("b", &a, "control,worker");
     if harness.leader(&b, 2) == "a" { [a, b] } else { [b, a] }
@@ -66,7 +67,7 @@ fn copy_keys(harness: &Harness, from: &str, to: &str) {
 }
 
 #[test]
-fn the_last_of_two_control_nodes_goes_on_and_a_task_waits_for_its_files() {
+fn the_last_of_two_control_nodes_goes_on_and_tasks_wait_for_their_files() {
     let harness = Harness::on_etcd(Etcd::start(1));
     let [mut first, mut second] = two(&harness);
     let survives = "the loss of any one control node; not the loss of a member of etcd";
@@ -80,19 +81,35 @@ fn the_last_of_two_control_nodes_goes_on_and_a_task_waits_for_its_files() {
     std::fs::write(&file, "tasks: [{name: main, approval: Go, files: [in], script: cat in}]")
         .unwrap();
     succeed(&harness, &second, &["run", "-d", "--file", &file]);
+    succeed(&harness, &second, &["run", "-d", "--file", &file]);
+    std::fs::write(harness.path("list"), "an item\n").unwrap();
+    for reads in [
+        &["--each-line", "list", "--", "printenv", "WINDLASS_ITEM"][..],
+        &["--stdin=in", "--", "cat"],
+    ] {
+        succeed(&harness, &second, &[&["run", "-d", "--after", "2:all_done"], reads].concat());
+    }
 
     second.end();
     first.restart(&harness);
     let approve = ["approve", "1/main"];
     until("it leads", || harness.ask(&first, &approve).status.success().then_some(()));
-    until("the task waits", || {
-        harness.log(first.name).contains("waits for its files").then_some(())
-    });
+    succeed(&harness, &first, &["cancel", "2"]);
+    let runs = [("1", "files"), ("3", "list of items"), ("4", "standard input")];
+    for (run, what) in runs {
+        until("the task waits", || {
+            let why = succeed(&harness, &first, &["why", run]);
+            why.contains(&format!("it waits for its {what}")).then_some(())
+        });
+    }
+    succeed(&harness, &first, &["run", "--", "true"]);
     second.restart(&harness);
-    succeed(&harness, &first, &["wait", "1"]);
-    until("it has read them", || {
-        (text(&harness.ask(&first, &["logs", "1"]).stdout) == "on one node\n").then_some(())
-    });
+    for (run, output) in [("1", "on one node\n"), ("3", "an item\n"), ("4", "on one node\n")] {
+        succeed(&harness, &first, &["wait", run]);
+        until("it has read them", || {
+            text(&harness.ask(&first, &["logs", run]).stdout).ends_with(output).then_some(())
+        });
+    }
 }
 
 #[test]
@@ -244,4 +261,58 @@ fn a_node_logs_in_to_etcd_and_shows_its_password_nowhere() {
     let remembered = std::fs::read_to_string(a.dir().join("journal")).unwrap();
     let status = succeed(&harness, &a, &["cluster", "status"]);
     assert!(![remembered, status, a.log()].concat().contains("open-sesame"));
+}
+
+#[test]
+fn a_node_shows_its_certificate_to_etcd_also_after_a_restart() {
+    // The member gets one of the next addresses of this process.
+    let std::net::IpAddr::V4(host) = testkit::unique_addr().ip() else { unreachable!() };
+    let [a, b, c, _] = host.octets();
+    let hosts: Vec<_> = (1..=u8::MAX).map(|last| format!("{a}.{b}.{c}.{last}")).collect();
+    let (made, dir) =
+        (rcgen::generate_simple_self_signed(hosts).unwrap(), tempfile::tempdir().unwrap());
+    let write = |label: &str, der: &[u8]| {
+        let (path, text) = (dir.path().join(label), BASE64_STANDARD.encode(der));
+        std::fs::write(&path, format!("-----BEGIN {label}-----\n{text}\n-----END {label}-----\n"))
+            .unwrap();
+        path.display().to_string()
+    };
+    let cert = write("CERTIFICATE", made.cert.der());
+    let key = write("PRIVATE KEY", &made.signing_key.serialize_der());
+    let harness = Harness::on_etcd(Etcd::start_tls(
+        &[
+            "--client-cert-auth",
+            "--trusted-ca-file",
+            &cert,
+            "--cert-file",
+            &cert,
+            "--key-file",
+            &key,
+        ],
+        &["--cacert", &cert, "--cert", &cert, "--key", &key],
+    ));
+    let journal = harness.journal();
+    let up = ["up", "--api", "127.0.0.1:0", "--journal", &journal];
+    let up = [&up[..], &["--journal-cert", &cert, "--journal-key", &key]].concat();
+    let refused = refusal(offline(&harness, "a", &up));
+    assert!(refused.contains("--journal-ca"), "{refused}");
+    let mut a = harness.start("a", &[&up[..], &["--journal-ca", &cert]].concat());
+    a.stop();
+    a.restart(&harness);
+    succeed(&harness, &a, &["run", "--", "true"]);
+}
+
+#[test]
+fn a_slow_etcd_and_a_silent_one_are_named() {
+    let harness = Harness::on_etcd(Etcd::start(1));
+    let wire = Wire::to(&harness.etcd().endpoints()[0]);
+    let a = harness.start("a", &["up", "--journal", &format!("etcd://{}/windlass", wire.address)]);
+    wire.set_delay(Duration::from_millis(550));
+    until("a change is committed", || harness.json(&a, &["run", "-d", "--", "true"]));
+    status_with(&harness, &a, "etcd is slow: the last commit took");
+    wire.set_cut(true);
+    status_with(&harness, &a, "\noutage    ");
+    wire.set_delay(Duration::ZERO);
+    wire.set_cut(false);
+    until("a job runs", || harness.ask(&a, &["run", "--", "true"]).status.success().then_some(()));
 }

@@ -3,12 +3,11 @@
 //! Left out are tests of votes and majorities among control nodes, and those that start nodes with
 //! commands of their own.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use testkit::etcd::Etcd;
-use testkit::{PATIENCE, Signal, text, until};
+use testkit::{PATIENCE, Signal, Wire, text, until};
 
-use crate::etcd::two;
 use crate::harness::{Harness, Node, all_on_etcd};
 
 macro_rules! again {
@@ -48,11 +47,88 @@ again! {
 const ELEMENT: &str = "sleep 0.2; echo $WINDLASS_RUN.$WINDLASS_INDEX >> $0";
 const ELEMENTS: usize = 12;
 
+/// Two control nodes, each with wires of its own to the members of etcd.
+fn wired(harness: &Harness) -> ([Node; 2], BTreeMap<&'static str, Vec<Wire>>) {
+    let mut wires = BTreeMap::new();
+    let mut start = |name, verb: &[&str]| {
+        let own: Vec<_> = harness.etcd().endpoints().iter().map(|to| Wire::to(to)).collect();
+        let addresses: Vec<_> = own.iter().map(|wire| wire.address.as_str()).collect();
+        let journal = format!("etcd://{}/windlass", addresses.join(","));
+        wires.insert(name, own);
+        let flags = ["--peer", "127.0.0.1:0", "--journal", &journal, "--journal-lock", "2s"];
+        harness.start(name, &[verb, &flags].concat())
+    };
+    let a = start("a", &["up"]);
+    let (peer, token) = (a.ready["peer"].as_str().unwrap(), harness.token(&a, &[]));
+    let b = start("b", &["join", peer, "--token", &token]);
+    ([a, b], wires)
+}
+
+fn leader_first(harness: &Harness, nodes: &mut [Node; 2]) {
+    let leader = harness.leader(&nodes[0], 2);
+    nodes.sort_by_key(|node| node.name != leader);
+}
+
+fn until_outage(harness: &Harness, node: &Node, cause: &str) {
+    until("the outage is named", || {
+        let status = harness.json(node, &["cluster", "status"])?;
+        status["etcd"]["outage"].as_str()?.contains(cause).then_some(())
+    });
+}
+
+/// Lets each part fail once. `goes_on` is called with a node that has to work then.
+fn fail_in_turn(
+    harness: &Harness,
+    nodes: &mut [Node; 2],
+    wires: &BTreeMap<&str, Vec<Wire>>,
+    goes_on: &mut impl FnMut(&Node),
+) {
+    let member = harness.etcd().leader();
+    harness.etcd().kill(member);
+    goes_on(&nodes[0]);
+    harness.etcd().restart(member);
+    harness.etcd().wait_healthy();
+
+    let member = harness.etcd().leader();
+    harness.etcd().freeze(member);
+    goes_on(&nodes[1]);
+    harness.etcd().thaw(member);
+
+    leader_first(harness, nodes);
+    nodes[0].signal(Signal::STOP);
+    goes_on(&nodes[1]);
+    nodes[0].signal(Signal::CONT);
+
+    // What the former leader has sent reaches etcd after the next one has written.
+    leader_first(harness, nodes);
+    wires[nodes[0].name].iter().for_each(|wire| wire.set_cut(true));
+    goes_on(&nodes[1]);
+    wires[nodes[0].name].iter().for_each(|wire| wire.set_cut(false));
+    goes_on(&nodes[0]);
+
+    (0..2).for_each(|member| harness.etcd().kill(member));
+    until_outage(harness, &nodes[0], "");
+    (0..2).for_each(|member| harness.etcd().restart(member));
+    goes_on(&nodes[0]);
+
+    let filler = "x".repeat(120_000);
+    while harness.etcd().try_ctl(&["put", "filler", &filler]).is_ok() {}
+    until_outage(harness, &nodes[1], "full");
+    harness.etcd().free_space();
+    goes_on(&nodes[1]);
+
+    leader_first(harness, nodes);
+    nodes[0].kill();
+    goes_on(&nodes[1]);
+    nodes[0].restart(harness);
+}
+
 #[test]
-fn nothing_is_lost_or_doubled_while_members_and_nodes_are_killed_and_frozen() {
+fn nothing_is_lost_or_doubled_while_members_and_nodes_fail() {
+    let etcd = Etcd::start_with(3, &["--quota-backend-bytes=8388608"]);
     // A task that is lost with its lease would rightly run again.
-    let harness = Harness::on_etcd(Etcd::start(3)).leasing(2 * PATIENCE);
-    let mut nodes = two(&harness);
+    let harness = Harness::on_etcd(etcd).leasing(2 * PATIENCE);
+    let (mut nodes, wires) = wired(&harness);
     let [ticks, elements] =
         ["ticks", "elements"].map(|name| harness.path(name).display().to_string());
     let lines = |file: &str| -> Vec<String> {
@@ -74,35 +150,7 @@ fn nothing_is_lost_or_doubled_while_members_and_nodes_are_killed_and_frozen() {
     };
     for _ in 0..2 {
         goes_on(&nodes[1]);
-        let member = harness.etcd().leader();
-        harness.etcd().kill(member);
-        goes_on(&nodes[0]);
-        harness.etcd().restart(member);
-        harness.etcd().wait_healthy();
-
-        let member = harness.etcd().leader();
-        harness.etcd().freeze(member);
-        goes_on(&nodes[1]);
-        harness.etcd().thaw(member);
-
-        let leader = harness.leader(&nodes[0], 2);
-        nodes.sort_by_key(|node| node.name != leader);
-        nodes[0].signal(Signal::STOP);
-        goes_on(&nodes[1]);
-        nodes[0].signal(Signal::CONT);
-
-        (0..2).for_each(|member| harness.etcd().kill(member));
-        until("the outage is named", || {
-            harness.json(&nodes[0], &["cluster", "status"])?["etcd"]["outage"].as_str().map(drop)
-        });
-        (0..2).for_each(|member| harness.etcd().restart(member));
-        goes_on(&nodes[0]);
-
-        let leader = harness.leader(&nodes[0], 2);
-        nodes.sort_by_key(|node| node.name != leader);
-        nodes[0].kill();
-        goes_on(&nodes[1]);
-        nodes[0].restart(&harness);
+        fail_in_turn(&harness, &mut nodes, &wires, &mut goes_on);
     }
     for run in &runs {
         let waited = harness.ask(&nodes[1], &["wait", run]);

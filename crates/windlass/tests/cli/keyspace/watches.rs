@@ -135,3 +135,24 @@ fn a_watch_resumes_at_another_control_node() {
     until(|| watch.applied_to(first.clone()) == at_alpha.get("--prefix /task/").0);
     assert_eq!(at_beta.json("member list")["members"].as_array().unwrap().len(), 2);
 }
+
+#[test]
+fn a_watch_goes_on_through_a_change_of_leader_on_etcd() {
+    let etcd = testkit::etcd::Etcd::start(1);
+    let journal = etcd.address("windlass");
+    let flags = ["--peer", "127.0.0.1:0", "--journal", &journal, "--journal-lock", "2s"];
+    let alpha = up(&flags);
+    let beta: Daemon = join(&alpha, "true", "control,worker", &[&KEYSPACE[..], &flags].concat());
+    let token = windlass(&alpha, "token create runs --role admin");
+    let ctl = Etcdctl::with(&beta, Some(token.trim()));
+    until(|| windlass(&alpha, "cluster status").contains("the loss of any one control node"));
+    let (first, revision) = ctl.get("--prefix /");
+    let watch = ctl.watch("/", revision);
+    windlass(&alpha, "run --array 1-5 -- true");
+    alpha.signal(Signal::KILL);
+    let run = ["run", "-N", beta.api(), "--array", "1-5", "--", "true"];
+    let mut run = alpha.home().command(&run);
+    until(|| run.env("WINDLASS_TOKEN", token.trim()).output().unwrap().status.success());
+    let keys = agree(&ctl, &watch, &first);
+    assert!(keys.keys().filter(|key| key.starts_with("/task/status/complete/")).count() >= 10);
+}
