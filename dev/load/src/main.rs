@@ -10,6 +10,7 @@ mod drain;
 mod graph;
 mod http;
 mod job_spec;
+mod keys;
 mod ping;
 mod pulse;
 mod submit;
@@ -47,6 +48,8 @@ enum Work {
     Pulse(pulse::Args),
     /// Wait until little is left to do
     Drain(drain::Args),
+    /// Page through the keys of queued elements
+    Keys(keys::Args),
 }
 
 fn main() -> Result<()> {
@@ -65,6 +68,7 @@ async fn generate(work: &Work, target: &Target) -> Result<Value> {
         Work::Http(args) => http::work(args, target).await,
         Work::Chain(args) => chain::work(args, target).await,
         Work::Pulse(args) => pulse::work(args, target).await,
+        Work::Keys(args) => keys::work(args, target).await,
         Work::Drain(args) => drain::work(args, target).await,
     }
 }

@@ -109,7 +109,7 @@ fn worker_row(harness: &Harness) -> Result<Row> {
 }
 
 /// The index of the leader.
-fn leader_of(nodes: &[Node]) -> Result<usize> {
+pub(super) fn leader_of(nodes: &[Node]) -> Result<usize> {
     let leader = harness::wait_for_voters(&nodes[0])?;
     for (place, node) in nodes.iter().enumerate() {
         let version = node.ask(&["version", "--json"])?;
@@ -121,7 +121,7 @@ fn leader_of(nodes: &[Node]) -> Result<usize> {
     bail!("none of the nodes is the one that leads: {leader}")
 }
 
-fn retry(since: Instant, mut ask: impl FnMut() -> Result<String>) -> Result<()> {
+pub(super) fn retry(since: Instant, mut ask: impl FnMut() -> Result<String>) -> Result<()> {
     loop {
         match ask() {
             Ok(_) => return Ok(()),

@@ -12,6 +12,7 @@ mod containers;
 mod crowd;
 mod dashboard;
 mod durable;
+mod etcd;
 mod failover;
 mod files;
 mod graphs;
@@ -75,6 +76,7 @@ const SCALE: &[Work] = &[
     Work { name: "processors", rows: processors::rows },
     Work { name: "dashboard", rows: dashboard::rows },
     Work { name: "scale", rows: scale::rows },
+    Work { name: "etcd", rows: etcd::rows },
     Work { name: "cluster", rows: cluster::rows },
     Work { name: "workers", rows: workers::rows },
     Work { name: "failover", rows: failover::rows },

@@ -72,6 +72,15 @@ pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
     ])
 }
 
+/// Runs an array to its end; all elements must succeed.
+pub(super) fn run(node: &Node, elements: u64) -> Result<()> {
+    let array = format!("1-{elements}");
+    let run =
+        node.ask(&["run", "--detach", "--runner", "noop", "--array", &array, "--", "noop"])?;
+    node.load(&["drain"])?;
+    node.run(&["wait", run.trim()])
+}
+
 /// The result of one round.
 struct Round {
     pace: f64,
@@ -84,14 +93,9 @@ impl Round {
     fn run(node: &Node, elements: f64) -> Result<Round> {
         let [daemon, ..] = node.pids();
         let (cpu, written) = (proc::cpu_seconds(&[daemon])?, proc::written_bytes(daemon)?);
-        let array = format!("1-{elements}");
         let start = Instant::now();
-        let run =
-            node.ask(&["run", "--detach", "--runner", "noop", "--array", &array, "--", "noop"])?;
-        node.load(&["drain"])?;
+        run(node, elements as u64)?;
         let seconds = start.elapsed().as_secs_f64();
-        // All elements must have succeeded.
-        node.run(&["wait", run.trim()])?;
         Ok(Round {
             pace: elements / seconds,
             cpu_us: (proc::cpu_seconds(&[daemon])? - cpu) * 1e6 / elements,

@@ -8,7 +8,7 @@ use super::debian;
 use crate::workspace;
 
 /// Fetches both programs, unless they are there.
-pub(super) fn fetch() -> Result<()> {
+pub(crate) fn fetch() -> Result<()> {
     let dir = workspace::target_directory()?.join("etcd");
     if dir.exists() {
         return Ok(());

@@ -4,7 +4,7 @@
 //! target directory if possible.
 
 pub(crate) mod debian;
-mod etcd;
+pub(crate) mod etcd;
 mod kernel;
 mod lanes;
 mod npm;

@@ -216,7 +216,10 @@ const CRATES: &[CrateRule] = &[
         may_use: &["splitmix", "node", "peer", "reactor", "machine", "journal", "model"],
     },
     // Calls nodes as any other client does.
-    CrateRule { name: "load", may_use: &["system", "client", "jobfile", "model", "proto"] },
+    CrateRule {
+        name: "load",
+        may_use: &["system", "client", "etcd-api", "jobfile", "model", "proto"],
+    },
     // Fuzzes the parsers of each of these crates.
     CrateRule {
         name: "fuzz",
