@@ -178,9 +178,11 @@ pub(crate) fn attempt(status: query::AttemptStatus) -> api::AttemptStatus {
         .iter_mut()
         .filter(|of| of.results.items.is_some())
         .for_each(|of| of.results.items = None);
+    let is_continued = status.state == model::TaskState::Lost
+        && outcome.as_ref().is_some_and(model::Outcome::is_checkpointed);
     api::AttemptStatus {
         number: status.number,
-        state: status.state.to_string(),
+        state: if is_continued { "checkpointed".to_owned() } else { status.state.to_string() },
         node: status.node,
         fence: status.fence.0,
         placed_ms: status.placed_ms,

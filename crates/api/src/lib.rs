@@ -20,6 +20,7 @@ mod list_text;
 mod listener;
 mod logins;
 mod metrics;
+mod moves;
 mod pages;
 mod paging;
 mod processors;

@@ -137,6 +137,14 @@ impl Windlass for Service {
         respond(Service::approve(self, &caller, request).await)
     }
 
+    async fn move_elements(
+        &self,
+        request: Request<MoveElementsRequest>,
+    ) -> Result<Response<MoveElementsResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::move_elements(self, &caller, request).await)
+    }
+
     async fn hold_runs(
         &self,
         request: Request<HoldRunsRequest>,

@@ -9,7 +9,7 @@ use std::os::unix::ffi::OsStrExt;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use model::{Attempt, Container, Element, Limits, NotStarted, RunId, Volume};
+use model::{Attempt, Checkpoint, Container, Element, Limits, NotStarted, RunId, Volume};
 use prost::Message;
 use proto::supervisor::{EngineTraits, Launch};
 
@@ -27,6 +27,8 @@ const PREFIX: &str = "TASK_";
 
 /// Where a container finds the directory of its attempt.
 const WORK_DIR: &str = "/work";
+/// Where it finds and writes its checkpoint.
+const CHECKPOINT_DIR: &str = "/checkpoint";
 /// Where it writes its results.
 pub(crate) const RESULTS_DIR: &str = "/run/windlass";
 
@@ -91,6 +93,11 @@ impl Task {
                 launch.cwd = format!("{WORK_DIR}/{}", launch.cwd).trim_end_matches('/').to_owned();
             }
         }
+        if !launch.checkpoint_dir.is_empty() {
+            let (source, target) = (launch.checkpoint_dir.clone(), CHECKPOINT_DIR.to_owned());
+            container.volumes.push(Volume { source, target, read_only: false });
+            env.push((Checkpoint::VARIABLE.into(), CHECKPOINT_DIR.into()));
+        }
         Task { launch, container, command, env, dir }
     }
 
@@ -112,6 +119,11 @@ impl Task {
 
     pub(crate) fn variable(&self, name: &str) -> Option<&OsStr> {
         self.env.iter().find(|(own, _)| own == name).map(|(_, value)| value.as_os_str())
+    }
+
+    /// Whether the node has made the source of a volume for this attempt.
+    pub(crate) fn owns(&self, volume: &Volume) -> bool {
+        [&self.launch.work_dir, &self.launch.checkpoint_dir].contains(&&volume.source)
     }
 
     /// Where a volume is on the node; `None` for one of the engine.

@@ -5,6 +5,7 @@
 //! Everything here blocks, and knows nothing of other attempts.
 
 pub mod engine;
+mod handlers;
 mod launch;
 mod processes;
 mod remains;
@@ -15,6 +16,7 @@ mod state;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
+pub use handlers::{blocks, handlers};
 pub use launch::{ENTER, SHIM, shim_environment, shim_variable};
 use model::{Ending, NotStarted, Outcome};
 pub use remains::Remains;

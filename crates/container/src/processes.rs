@@ -41,6 +41,12 @@ impl Processes {
         pids.filter(|pid| self.has(*pid)).collect()
     }
 
+    /// Whether all of them can be found, because the container has a cgroup.
+    pub(crate) fn are_known(&self) -> bool {
+        let mut cgroups = self.all().into_iter().filter_map(|pid| read(pid, "cgroup"));
+        cgroups.any(|cgroups| names_container(&cgroups, &self.id))
+    }
+
     /// Kills them as far as this user may; returns whether there were none.
     pub(crate) fn kill(&self) -> bool {
         let pids = self.all();
@@ -55,6 +61,15 @@ impl Processes {
         {
             let _ = pidfd_send_signal(process, signal);
         }
+    }
+
+    /// Sends a signal to the topmost of them that handle it. `None` if none does; otherwise whether
+    /// this user may do that.
+    pub(crate) fn signal_handlers(&self, signal: u32) -> Option<bool> {
+        let pids = crate::handlers::handlers(self.all().iter().map(|pid| pid.as_raw_pid()), signal);
+        // SAFETY: a simple system call. Unlike rustix, it takes real-time signals.
+        let send = |pid: &i32| unsafe { libc::kill(*pid, signal.cast_signed()) } == 0;
+        (!pids.is_empty()).then(|| pids.iter().filter(|pid| send(pid)).count() > 0)
     }
 
     fn has(&self, pid: Pid) -> bool {

@@ -41,6 +41,7 @@ fn stop_code(cause: Option<StopCause>) -> u64 {
         Some(StopCause::Deadline) => 4,
         Some(StopCause::Lease) => 5,
         Some(StopCause::Drain) => 6,
+        Some(StopCause::Checkpoint) => 7,
     }
 }
 
@@ -57,6 +58,7 @@ pub(crate) fn read_stop(bytes: &mut Decoder<'_>) -> Option<Option<StopCause>> {
         4 => Some(StopCause::Deadline),
         5 => Some(StopCause::Lease),
         6 => Some(StopCause::Drain),
+        7 => Some(StopCause::Checkpoint),
         _ => return None,
     })
 }

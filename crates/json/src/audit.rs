@@ -45,7 +45,7 @@ pub struct Change {
     pub index: u64,
     /// When it was made.
     pub at: Option<String>,
-    /// What was done: `submit`, `rerun`, `cancel`, `hold`, `release`, `set-priority`, `approve`,
+    /// What was done: `submit`, `rerun`, `cancel`, `hold`, `release`, `set-priority`, `approve`, `move`,
     /// `purge`,
     /// `create-token`, `revoke-token`, `expire-token`, `down`, `register-node`, `lose-node`,
     /// `create-join-token`, `admit-node`, `drain-node`, `resume-node`, `remove-node`,

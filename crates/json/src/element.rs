@@ -54,7 +54,8 @@ impl From<&api::ElementStatus> for Element {
 pub struct Attempt {
     /// Its number, starting at 1.
     pub number: u32,
-    /// Its state; `lost` for a lost attempt whose element was retried.
+    /// Its state; `lost` for a lost attempt whose element was retried, and `checkpointed` for one that
+    /// the next attempt continues.
     pub state: String,
     /// The name of its node.
     pub node: String,
@@ -106,7 +107,7 @@ pub struct Outcome {
     /// Whether the process has verifiably ended, but nobody observed how.
     pub gone: bool,
     /// Why it was stopped: `cancel`, `timeout` (`timeout_ms` or `start_timeout_ms`), `deadline`
-    /// (`total_timeout_ms`), `down`, `lease` or `drain`; `null` if it was not stopped.
+    /// (`total_timeout_ms`), `down`, `lease`, `drain` or `checkpoint`; `null` if it was not stopped.
     #[schema(example = "timeout")]
     pub stopped: Option<&'static str>,
     /// The total CPU time of its processes, in microseconds.
@@ -129,6 +130,9 @@ pub struct Outcome {
     /// Which of those files could not be kept and why, for people. Left out if all were.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub artifacts_left_out: Option<String>,
+    /// The checkpoint that it has ended with. Left out if there is none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub checkpoint: Option<Tree>,
 }
 
 impl From<&job::Outcome> for Outcome {
@@ -157,6 +161,7 @@ impl From<&job::Outcome> for Outcome {
                 job::StopCause::Deadline => Some("deadline"),
                 job::StopCause::Lease => Some("lease"),
                 job::StopCause::Drain => Some("drain"),
+                job::StopCause::Checkpoint => Some("checkpoint"),
             },
             cpu_us: outcome.cpu_us,
             memory_peak_bytes: outcome.memory_peak_bytes,
@@ -173,6 +178,11 @@ impl From<&job::Outcome> for Outcome {
                 .results
                 .as_ref()
                 .and_then(|results| text(&results.left_out)),
+            checkpoint: outcome
+                .results
+                .as_ref()
+                .and_then(|results| results.checkpoint.as_deref())
+                .map(Tree::from),
         }
     }
 }

@@ -11,6 +11,7 @@
 
 mod answer;
 mod audit;
+mod checkpoint;
 mod cluster;
 mod container;
 mod dependencies;
@@ -56,6 +57,7 @@ mod why;
 
 pub use answer::{Canceled, Cancellation, Purged, ServerVersion, Submitted, Version, Versions};
 pub use audit::{Audit, AuditPage, Change};
+pub use checkpoint::{Checkpoint, Move, Moving};
 pub use cluster::ClusterSnapshot;
 pub use container::{Container, Pull};
 pub use dependencies::{After, Approval, Rule};
@@ -120,6 +122,7 @@ allow_duplicates!(Cancel, CreateJoinToken, CreateToken, Down, Drain, Purge, Remo
 allow_duplicates!(Revoke);
 
 impl RequestBody for Approve {}
+impl RequestBody for Move {}
 impl RequestBody for Backfill {}
 impl RequestBody for ChangeRequest {}
 impl RequestBody for RunSchedule {}

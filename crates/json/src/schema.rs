@@ -44,6 +44,7 @@ pub fn schemas() -> Vec<CommandSchema> {
         one("history", schema::<History>("history")),
         one("hold", schema::<HeldRuns>("hold")),
         lines("logs", schema::<Line>("logs")),
+        one("move", schema::<crate::Moving>("move")),
         one("node drain", schema::<Node>("node drain")),
         one("node ls", schema::<Nodes>("node ls")),
         one("node add", schema::<crate::Node>("node add")),

@@ -7,6 +7,7 @@ use model::{TaskGraph, TaskSpec};
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
+use crate::checkpoint::Checkpoint;
 use crate::container::Container;
 use crate::dependencies::{self, Approval, Rule};
 use crate::files::Upload;
@@ -111,6 +112,9 @@ pub struct Task {
     pub on_lost: OnLost,
     /// Whether an attempt with an unknown outcome ends the element as `lost`.
     pub at_most_once: bool,
+    /// How it saves its state, so that it can move to another node. Responses leave it out if it cannot.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub checkpoint: Option<Checkpoint>,
     /// The names of the tasks that it waits for. With `[*]` after a name, each element waits for one
     /// element of that array. Responses leave this and the next fields out if they are not set.
     #[schema(example = json!(["fetch", "crunch[*]"]))]
@@ -215,6 +219,7 @@ impl From<&TaskSpec> for Task {
             losses_max: task.losses_max,
             on_lost: task.on_lost.into(),
             at_most_once: task.at_most_once,
+            checkpoint: task.checkpoint.as_deref().map(Checkpoint::from),
             needs: graph.needs.to_vec(),
             rule: (graph.rule != model::Rule::default()).then(|| graph.rule.into()),
             condition: text(&graph.condition),
@@ -295,6 +300,7 @@ impl Task {
             losses_max: self.losses_max,
             on_lost: self.on_lost.into(),
             at_most_once: self.at_most_once,
+            checkpoint: self.checkpoint.map(|checkpoint| Box::new(checkpoint.into())),
             graph,
         }
     }

@@ -83,6 +83,7 @@ fn full() -> job::Job {
             ..Default::default()
         })),
         placement: Some(model::Placement::parse("spread,headroom=25%").unwrap().into()),
+        checkpoint: Some(Box::new(job::Checkpoint { signal: 12, every_ms: 9_000, from: None })),
         timeout_ms: 5,
         ..Default::default()
     };

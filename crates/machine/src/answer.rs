@@ -70,6 +70,11 @@ pub enum Answer {
         /// Elements that had already ended.
         already_ended: u64,
     },
+    /// The move was recorded.
+    Moving {
+        /// How many elements are asked for a checkpoint.
+        count: u64,
+    },
     /// The run is held.
     Held {
         /// Elements that wait and are not placed now.

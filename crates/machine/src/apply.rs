@@ -107,6 +107,7 @@ impl State {
             }
             Some(Kind::Report(report)) => command::report::apply(self, context, report),
             Some(Kind::Cancel(cancel)) => command::cancel::apply(self, context, cancel),
+            Some(Kind::MoveElements(moved)) => command::move_elements::apply(self, context, moved),
             Some(Kind::HoldRun(hold)) => command::hold::hold(self, context, hold),
             Some(Kind::ReleaseRun(release)) => command::hold::release(self, context, release),
             Some(Kind::SetPriority(set)) => command::set_priority::apply(self, context, set),
@@ -159,6 +160,7 @@ impl State {
 fn level_of(kind: &Kind) -> u32 {
     match kind {
         Kind::FailWebhook(_) => LEVEL_ALERTS,
+        Kind::MoveElements(_) => model::job::level::CHECKPOINTS,
         Kind::AddProcessor(_) => LEVEL_PROCESSORS,
         Kind::Approve(_) | Kind::StageTasks(_) => LEVEL_GRAPHS,
         Kind::ApplyJobs(_)

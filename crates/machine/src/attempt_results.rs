@@ -23,6 +23,12 @@ pub(crate) fn accept(
         outcome.results = Rare::default();
         return None;
     }
+    if outcome.is_checkpointed() {
+        // Only the last attempt of an element has results.
+        let checkpoint = outcome.results.checkpoint.take();
+        outcome.results = Results { checkpoint, ..Results::default() }.into();
+        return None;
+    }
     if level < LEVEL_ATTRIBUTES && outcome.results.artifacts.is_some() {
         outcome.results.artifacts.iter_mut().for_each(|artifacts| artifacts.attributes = None);
         outcome.results.left_out.clear();

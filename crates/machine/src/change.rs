@@ -25,6 +25,8 @@ pub enum Action {
     SetPriority,
     /// A task that waited for a person was approved.
     Approve,
+    /// Elements were asked to move.
+    Move,
     /// Ended runs were deleted from history.
     Purge,
     /// A token was created.
@@ -81,7 +83,7 @@ pub enum Action {
 
 impl Action {
     /// All actions.
-    pub const ALL: [Action; 33] = [
+    pub const ALL: [Action; 34] = [
         Action::Submit,
         Action::Rerun,
         Action::Cancel,
@@ -89,6 +91,7 @@ impl Action {
         Action::Release,
         Action::SetPriority,
         Action::Approve,
+        Action::Move,
         Action::Purge,
         Action::CreateToken,
         Action::RevokeToken,
@@ -127,6 +130,7 @@ impl Action {
             Action::Release => "release",
             Action::SetPriority => "set-priority",
             Action::Approve => "approve",
+            Action::Move => "move",
             Action::Purge => "purge",
             Action::CreateToken => "create-token",
             Action::RevokeToken => "revoke-token",

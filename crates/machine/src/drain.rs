@@ -3,14 +3,15 @@
 //! Attempts that have not started are withdrawn at once. Only the node knows whether an attempt has
 //! started in the meantime, so an attempt counts as withdrawn only when the node reports it.
 //! Running attempts may continue until the drain's deadline and are then stopped. In both cases the
-//! element is queued again, and no failure is counted.
+//! element is queued again, and no failure is counted. Tasks with checkpoints do not wait for the
+//! deadline: they are asked for one at once.
 //!
 //! This module must never end an attempt itself: that happens when the node reports its end or is
 //! lost.
 
 use std::sync::Arc;
 
-use model::{Attempt, NodeId, StopCause};
+use model::{Attempt, NodeId, StopCause, TaskSpec};
 
 use crate::context::Context;
 use crate::event::Event;
@@ -19,9 +20,12 @@ use crate::run::ActiveAttempt;
 use crate::state::State;
 use crate::withdrawal;
 
-/// Withdraws all attempts that are not known to have started.
-pub(crate) fn withdraw(state: &State, context: &mut Context, node: NodeId) {
-    let attempts = attempts(state, node, withdrawal::may_withdraw);
+/// Asks for checkpoints, and withdraws all other attempts that are not known to have started.
+pub(crate) fn begin(state: &mut State, context: &mut Context, node: NodeId) {
+    let has_checkpoints =
+        |spec: &TaskSpec, live: &ActiveAttempt| spec.checkpoint.is_some() && live.stop.is_none();
+    interrupt(state, context, node, StopCause::Checkpoint, has_checkpoints);
+    let attempts = attempts(state, node, |_, live| withdrawal::may_withdraw(live));
     if !attempts.is_empty() {
         context.events.push(Event::Withdraw { node, attempts });
     }
@@ -29,21 +33,33 @@ pub(crate) fn withdraw(state: &State, context: &mut Context, node: NodeId) {
 
 /// Stops everything on the node, once the drain's deadline has passed.
 pub(crate) fn stop(state: &mut State, context: &mut Context, node: NodeId) {
-    let Some(node_entry) = state.node_mut(node) else { return };
-    let Some(drain) = &mut node_entry.drain else { return };
+    let Some(drain) = state.node_mut(node).and_then(|node| node.drain.as_mut()) else { return };
     drain.stops = true;
+    interrupt(state, context, node, StopCause::Drain, |_, live| !live.is_being_ended());
+}
+
+/// Stops the attempts on a draining node that match `filter`.
+fn interrupt(
+    state: &mut State,
+    context: &mut Context,
+    node: NodeId,
+    cause: StopCause,
+    filter: impl Fn(&TaskSpec, &ActiveAttempt) -> bool,
+) {
+    let Some(node_entry) = state.node(node) else { return };
+    let Some(drain) = &node_entry.drain else { return };
     let because = Arc::new(drain.because(&node_entry.name));
-    let attempts = attempts(state, node, |live| live.stop.is_none());
+    let attempts = attempts(state, node, filter);
     for Attempt { element, .. } in &attempts {
         let Some(run) = state.run_mut(element.run) else { continue };
         let task = element.task as usize;
         let Some(ordinal) = run.spec.tasks[task].indices().ordinal(element.index) else { continue };
         if let Some(live) = run.tasks[task].live.get_mut(&ordinal) {
-            live.stop = Some((StopCause::Drain, because.clone()));
+            live.stop = Some((cause, because.clone()));
         }
     }
     if !attempts.is_empty() {
-        context.events.push(Event::Stop { node, attempts, cause: StopCause::Drain });
+        context.events.push(Event::Stop { node, attempts, cause });
     }
 }
 
@@ -56,11 +72,16 @@ pub(crate) fn report_if_drained(state: &State, context: &mut Context, node: Node
 }
 
 /// The attempts on a node that match `filter`, in the order they were placed.
-fn attempts(state: &State, node: NodeId, filter: impl Fn(&ActiveAttempt) -> bool) -> Vec<Attempt> {
+fn attempts(
+    state: &State,
+    node: NodeId,
+    filter: impl Fn(&TaskSpec, &ActiveAttempt) -> bool,
+) -> Vec<Attempt> {
     let assigned = state.node(node).into_iter().flat_map(|node_entry| node_entry.assigned.values());
     let attempt = |at: &Assigned| {
         let run = state.runs.touched(at.run)?;
-        let live = run.tasks[at.task as usize].live.get(&at.ordinal).filter(|live| filter(live))?;
+        let (of, spec) = (&run.tasks[at.task as usize], &run.spec.tasks[at.task as usize]);
+        let live = of.live.get(&at.ordinal).filter(|live| filter(spec, live))?;
         Some(run.attempt(at.run, at.task, at.ordinal, live.number))
     };
     assigned.filter_map(attempt).collect()

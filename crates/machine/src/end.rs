@@ -14,11 +14,14 @@ use crate::event::{AttemptEnded, Event};
 use crate::fit::{Demand, Room};
 use crate::node::Node;
 use crate::record::LEVEL_LIMITS;
-use crate::run::{ActiveAttempt, Child, Failure, RetryState, Run, TaskRun};
+use crate::run::{ActiveAttempt, Child, Failure, Progress, RetryState, Run, TaskRun};
 use crate::state::State;
 use crate::termination;
 
 /// Ends a live attempt. It must be the element's current one and placed on `node`.
+///
+/// After a checkpoint its room is not given to prefetched attempts, since the next attempt may want
+/// it. The caller has to do that.
 pub(crate) fn attempt(
     state: &mut State,
     context: &mut Context,
@@ -46,6 +49,8 @@ pub(crate) fn attempt(
             Verdict::Final(state) => Verdict::Final(spec.final_state(state)),
             retry => retry,
         };
+    note_progress(spec, task, (ordinal, &live), verdict, &outcome);
+    let keeps_room = outcome.is_checkpointed();
     let mut because = because;
     match verdict {
         Verdict::Final(state) => {
@@ -90,13 +95,36 @@ pub(crate) fn attempt(
     };
     context.events.push(Event::AttemptEnded(ended));
     state.locks.release(&spec.locks);
-    if let Some(node) = state.node_mut(node) {
-        node.release(live.seq);
-    }
+    release(state, &live, keeps_room);
     drain::report_if_drained(state, context, node);
     let limits_parallel = spec.indices().parallel_max > 0;
     follow_up(state, context, element, verdict, limits_parallel);
     remove_run_if_ended(state, context, element.run);
+}
+
+fn release(state: &mut State, live: &ActiveAttempt, keeps_room: bool) {
+    match state.node_mut(live.node) {
+        Some(node) if keeps_room => _ = node.remove(live.seq),
+        Some(node) => node.release(live.seq),
+        None => {}
+    }
+}
+
+fn note_progress(
+    spec: &TaskSpec,
+    task: &mut TaskRun,
+    (ordinal, live): (u32, &ActiveAttempt),
+    verdict: Verdict,
+    outcome: &Outcome,
+) {
+    let progress = match verdict {
+        _ if spec.checkpoint.is_none() => return,
+        Verdict::Final(_) => Progress::default(),
+        Verdict::Retry { failures, .. } => {
+            task.progress.get(ordinal).after(outcome, failures > live.failures)
+        }
+    };
+    task.progress.set(ordinal, progress);
 }
 
 fn note_in_graph(
@@ -230,7 +258,8 @@ fn verdict(
     gets_more_memory: bool,
 ) -> Verdict {
     let drained = matches!(live.stop, Some((StopCause::Drain, _)));
-    let stopped = run_canceled || (live.stop.is_some() && !drained);
+    let is_ended = live.stop.as_ref().is_some_and(|(cause, _)| !cause.is_interruption());
+    let stopped = run_canceled || is_ended;
     let (failures, losses) = (live.failures, live.losses);
     if gets_more_memory && !stopped && !task.max_failed_exceeded {
         return Verdict::Retry { failures, losses, delay_ms: 0 };
@@ -263,16 +292,17 @@ fn verdict(
             false => Verdict::Final(state),
         };
     }
-    // The attempt was lost: its end was not observed, or its node was shut down or drained.
+    // The attempt has written a checkpoint, or was lost: its end was not observed, or its node was shut down or drained.
     match &live.stop {
         Some((StopCause::Deadline, _)) => return Verdict::Final(TaskState::TimedOut),
-        Some(_) if !drained => return Verdict::Final(TaskState::Canceled),
-        _ if run_canceled => return Verdict::Final(TaskState::Canceled),
+        _ if stopped => return Verdict::Final(TaskState::Canceled),
+        _ if outcome.is_checkpointed() => return Verdict::Retry { failures, losses, delay_ms: 0 },
         _ => {}
     }
     let unstarted = matches!(outcome.ending, Ending::NotStarted(NotStarted::Withdrawn));
     let lost = match outcome.stopped {
-        Some(StopCause::Lease | StopCause::Drain) => true,
+        // A checkpoint that cannot be kept counts, or its task could repeat the same work for ever.
+        Some(StopCause::Lease | StopCause::Drain | StopCause::Checkpoint) => true,
         _ => reported_as_cancel || outcome.ending == Ending::Gone,
     };
     let losses = losses + u32::from(lost && !unstarted);

@@ -76,6 +76,8 @@ impl State {
             check(all_due, "an element has a retry time but is not delayed");
             let all_wait = task.retry_state.keys().all(waits);
             check(all_wait, "an element that is not waiting has a retry state");
+            let goes_on = task.progress.iter().all(|(ordinal, _)| task.is_under_way(ordinal));
+            check(goes_on, "an element that has ended has a checkpoint");
             let parallel_max = array.parallel_max as usize;
             let is_within = parallel_max == 0 || task.live.len() <= parallel_max;
             check(is_within, "more elements are placed than its parallel limit allows");
@@ -247,7 +249,7 @@ impl State {
         let stops = |at: &Assigned| {
             let run = self.runs.touched(at.run);
             let live = run.and_then(|run| run.tasks[at.task as usize].live.get(&at.ordinal));
-            live.is_some_and(|live| live.stop.is_some())
+            live.is_some_and(|live| live.is_being_ended())
         };
         let is_over = node.drain.as_ref().is_some_and(|drain| drain.stops);
         (is_over && !node.assigned.values().all(stops))

@@ -58,7 +58,9 @@ pub use record::{
     LEVEL_JOBS, LEVEL_LIMITS, LEVEL_PROCESSORS, LEVEL_RERUN_RESULTS, LEVEL_SNAPSHOT_FILES, decode,
     decode_up_to, encode,
 };
-pub use run::{ActiveAttempt, Children, GraphRun, RetryState, Run, TaskResults, TaskRun, Verdict};
+pub use run::{
+    ActiveAttempt, Children, GraphRun, Progress, RetryState, Run, TaskResults, TaskRun, Verdict,
+};
 pub use runs::Runs;
 pub use state::{Cluster, State};
 pub use timers::{Timer, Timers};

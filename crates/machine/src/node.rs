@@ -209,7 +209,14 @@ impl Node {
 
     /// Removes an assignment and gives its resources to prefetched attempts.
     pub(crate) fn release(&mut self, seq: u64) {
-        let Some(removed) = self.assigned.remove(&seq) else { return };
+        if self.remove(seq) {
+            self.allocate();
+        }
+    }
+
+    /// Removes an assignment, and returns whether there was one.
+    pub(crate) fn remove(&mut self, seq: u64) -> bool {
+        let Some(removed) = self.assigned.remove(&seq) else { return false };
         self.counted_in_use.sub(&removed.counted);
         self.gpus_in_use.sub(removed.gpus, &removed.counted);
         if removed.prefetched {
@@ -220,7 +227,7 @@ impl Node {
         if !self.borrowers.is_empty() {
             self.end_loans(seq, removed.loan);
         }
-        self.allocate();
+        true
     }
 
     /// Those that have borrowed from an attempt that has ended keep the CPUs: as their own, or

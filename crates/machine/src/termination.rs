@@ -54,8 +54,8 @@ pub(crate) fn terminate_elements(
         stopping += ordinals.len() as u64;
         for ordinal in ordinals {
             let Some(live) = task.live.get_mut(&ordinal) else { continue };
-            // An attempt stopped by a drain would be retried, so this stop has to replace it.
-            if live.stop.as_ref().is_none_or(|(cause, _)| *cause == StopCause::Drain) {
+            // An attempt that is only interrupted would be retried, so this stop has to replace that.
+            if live.stop.as_ref().is_none_or(|(cause, _)| cause.is_interruption()) {
                 live.stop = Some((cause, because.clone()));
                 let element = Element { run: run_id, task: position, index: array.index(ordinal) };
                 stops.push((live.node, Attempt { element, number: live.number }));
@@ -176,6 +176,7 @@ fn remove_waiting(task: &mut TaskRun, ended: &RangeSet) -> Vec<(u32, u64)> {
         task.blocked.remove_range(range.clone());
         task.queued.remove_range(range.clone());
         task.delayed.remove_range(range.clone());
+        task.progress.remove(range.clone());
         let tried: Vec<u32> = task.retry_state.range(range).map(|(&ordinal, _)| ordinal).collect();
         for ordinal in tried {
             if let Some(retry_state) = task.retry_state.remove(&ordinal)

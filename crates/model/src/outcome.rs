@@ -59,6 +59,15 @@ pub enum StopCause {
     Lease,
     /// Its node is being drained, and the drain's deadline has passed.
     Drain,
+    /// It was asked for a checkpoint. Until it has written one, it may still end in any other way.
+    Checkpoint,
+}
+
+impl StopCause {
+    /// Whether the element is meant to run again, so that a stop that ends it has to replace this one.
+    pub fn is_interruption(self) -> bool {
+        matches!(self, StopCause::Drain | StopCause::Checkpoint)
+    }
 }
 
 /// The position of an attempt's `End` frame in its node's output segments.
@@ -122,11 +131,12 @@ impl Outcome {
         }
     }
 
-    /// The final state that follows from these facts; `None` if the attempt was lost, in which case
-    /// the job's `on_lost` decides. Exit codes in `success_codes` count as success, and so does 0.
+    /// The final state that follows from these facts; `None` if the attempt has ended with a
+    /// checkpoint, or was lost, in which case the job's `on_lost` decides. Exit codes in `success_codes` count as success, and so does 0.
     pub fn state(&self, success_codes: &[u8]) -> Option<TaskState> {
         match (&self.ending, self.stopped) {
             (_, Some(StopCause::Down | StopCause::Lease | StopCause::Drain))
+            | (_, Some(StopCause::Checkpoint))
             | (Ending::Gone, _) => None,
             (_, Some(StopCause::Timeout | StopCause::Deadline)) => Some(TaskState::TimedOut),
             (_, Some(StopCause::Cancel)) => Some(TaskState::Canceled),
@@ -177,6 +187,11 @@ impl Outcome {
         self.usage.oom == Some(Oom::Limit)
     }
 
+    /// Whether it has ended with a checkpoint, and that is stored.
+    pub fn is_checkpointed(&self) -> bool {
+        self.stopped == Some(StopCause::Checkpoint) && self.results.checkpoint.is_some()
+    }
+
     /// Whether the start failed because of a temporary shortage, so that it can be retried.
     pub fn is_transient(&self) -> bool {
         matches!(self.ending, Ending::NotStarted(NotStarted::Transient(_)))
@@ -201,6 +216,7 @@ impl Outcome {
 
     fn describe_ending(&self) -> String {
         match &self.ending {
+            _ if self.is_checkpointed() => "it has written a checkpoint".to_owned(),
             Ending::Exited { code } if !self.results.fault.is_empty() => {
                 format!("exit code {code}, but {}", self.results.fault)
             }

@@ -16,6 +16,8 @@ pub struct Results {
     pub artifacts: Option<Artifacts>,
     /// Which entries are missing from its artifacts and why, for people; empty if none is.
     pub left_out: String,
+    /// The checkpoint that it has ended with, once that is stored.
+    pub checkpoint: Option<Box<Artifacts>>,
     /// Why they cannot be used, which makes the attempt a failure; empty if they can.
     pub fault: String,
 }

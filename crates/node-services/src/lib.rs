@@ -20,6 +20,7 @@ pub mod hearsay;
 pub mod jobs;
 pub mod locks;
 pub mod maintenance;
+pub mod moves;
 pub mod named_secrets;
 pub mod nodes;
 pub mod parts;

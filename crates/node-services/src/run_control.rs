@@ -199,7 +199,7 @@ impl RunControl<'_> {
     }
 
     /// Commits a command for a run that had not ended when it was looked up.
-    async fn commit_for_run(
+    pub(crate) async fn commit_for_run(
         &self,
         run: RunId,
         what: &str,

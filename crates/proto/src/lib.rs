@@ -83,7 +83,8 @@ pub const SUPERVISOR_VERSION: u32 = 2;
 /// 2: tasks of level 7, [`model::job::level::PROCESS_OPTIONS`].
 /// 3: results and lists of items.
 /// 4: limits and files.
-/// 5: volumes that are parts of the attempt's directory; the times and modes of files; the traits of an engine.
+/// 5: volumes that are parts of the attempt's directory; the times and modes of files; the traits of an engine;
+/// checkpoints.
 pub const SUPERVISOR_LEVEL: u32 = 5;
 
 /// The highest level of tasks that a supervisor of this level can run.

@@ -15,6 +15,10 @@ use crate::view::View;
 /// Maximum length of a chain of reruns that is followed.
 const OLDER_RUNS_MAX: usize = 32;
 
+/// Maximum number of attempts in the status of an element; the latest are kept. Only checkpoints lead
+/// to more.
+const ATTEMPTS_MAX: usize = 2_500;
+
 /// The cause shown for an element whose records are damaged.
 const DAMAGED: (&str, &str) =
     ("history", "its records on disk are damaged, so it is unknown how it ended");
@@ -128,7 +132,9 @@ fn fill_status(
     status: &mut ElementStatus,
 ) {
     let last = facts.attempts.iter().find_map(|attempt| attempt.state);
-    status.attempts.extend(facts.attempts.into_iter().map(|fact| ended_attempt(view, spec, fact)));
+    let skipped = facts.attempts.len().saturating_sub(ATTEMPTS_MAX);
+    let latest = facts.attempts.into_iter().skip(skipped);
+    status.attempts.extend(latest.map(|fact| ended_attempt(view, spec, fact)));
     if let Some(state) = last {
         status.state = state;
     } else if let Some(end) = facts.ended {

@@ -29,9 +29,9 @@ use clap::CommandFactory;
 use cli::{Cli, Command};
 use commands::{
     apply, approve, artifact, audit, cancel, cluster, completions, config, down, events, exec,
-    graph, help, history, hold, import, job, join, lock, logs, man, node, plan, priority, ps,
-    purge, release, rerun, run, schedule, secret, status, synonyms, tasks, token, top, ui, up,
-    version, wait, why,
+    graph, help, history, hold, import, job, join, lock, logs, man, move_elements, node, plan,
+    priority, ps, purge, release, rerun, run, schedule, secret, status, synonyms, tasks, token,
+    top, ui, up, version, wait, why,
 };
 use failure::{Failure, for_task_command};
 
@@ -77,6 +77,7 @@ fn execute(line: Cli) -> Result<u8, Failure> {
         Command::Exec(args) => client(exec::execute(args, target)).map_err(for_task_command),
         Command::Wait(args) => client(wait::execute(args, target)).map_err(for_task_command),
         Command::Cancel(args) => client(cancel::execute(args, target)),
+        Command::Move(args) => client(move_elements::execute(args, target)),
         Command::Approve(args) => client(approve::execute(args, target)),
         Command::Hold(args) => client(hold::execute(args, target)),
         Command::Release(args) => client(release::execute(args, target)),

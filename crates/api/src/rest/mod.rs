@@ -27,6 +27,7 @@ mod lists;
 mod locks;
 mod logins;
 mod members;
+mod moves;
 mod nodes;
 mod output;
 mod runs;

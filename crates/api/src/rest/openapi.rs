@@ -12,7 +12,7 @@ use utoipa::{Modify, OpenApi as _};
 use super::problem::PROBLEM;
 use super::{
     audit, elements, events, files, graph, hold, job_file, jobs, lists, locks, logins, members,
-    negotiate, nodes, output, runs, schedules, secrets, security, submit, summary,
+    moves, negotiate, nodes, output, runs, schedules, secrets, security, submit, summary,
 };
 
 /// The description.
@@ -27,7 +27,7 @@ use super::{
         runs::list, submit::submit, runs::get, elements::list, elements::find,
         elements::tasks, elements::get,
         submit::cancel, submit::rerun, submit::purge, runs::wait, output::read,
-        graph::get, graph::approve, hold::hold, hold::release, hold::set_priority,
+        graph::get, graph::approve, moves::move_elements, hold::hold, hold::release, hold::set_priority,
         jobs::list, jobs::apply, jobs::get, jobs::start, jobs::remove, locks::list, locks::set,
         schedules::list, schedules::get, schedules::ticks, schedules::pause, schedules::resume,
         schedules::run, schedules::backfill, secrets::list, secrets::set, secrets::remove,

@@ -16,7 +16,7 @@ use super::problem::Problem;
 use super::state::Rest;
 use super::{
     audit, elements, events, fallback, files, graph, hold, job_file, jobs, lists, locks, logins,
-    members, negotiate, nodes, openapi, output, runs, schedules, scripts, secrets, security,
+    members, moves, negotiate, nodes, openapi, output, runs, schedules, scripts, secrets, security,
     submit, summary, warnings,
 };
 use crate::calls::Service;
@@ -37,7 +37,7 @@ pub(crate) fn is_node_local(path: &str) -> bool {
 }
 
 /// The routes that respond with JSON.
-fn json_routes() -> [(&'static str, MethodRouter<Rest>); 60] {
+fn json_routes() -> [(&'static str, MethodRouter<Rest>); 61] {
     [
         ("/v1/runs", get(runs::list).post(submit::submit)),
         ("/v1/runs/purge", post(submit::purge)),
@@ -52,6 +52,7 @@ fn json_routes() -> [(&'static str, MethodRouter<Rest>); 60] {
         ("/v1/runs/{id}/artifacts", get(files::list)),
         ("/v1/runs/{id}/approve", post(graph::approve)),
         ("/v1/runs/{id}/cancel", post(submit::cancel)),
+        ("/v1/runs/{id}/move", post(moves::move_elements)),
         ("/v1/runs/{id}/hold", post(hold::hold)),
         ("/v1/runs/{id}/release", post(hold::release)),
         ("/v1/runs/{id}/priority", post(hold::set_priority)),

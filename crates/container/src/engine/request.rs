@@ -90,8 +90,8 @@ fn add_mounts(host: &mut Value, task: &Task, results: &str, has_gpus: bool) {
         || task.container.volumes.iter().chain([&results]).map(|one| (one, task.path_of(one)));
     // Only `Binds` can ask for a label, and its parts are separated by colons.
     let takes_label = |volume: &Volume, path: &str| {
-        let is_own = volume.part().is_some()
-            || [&task.launch.work_dir, &results.source].contains(&&volume.source);
+        let is_own =
+            volume.part().is_some() || task.owns(volume) || volume.source == results.source;
         is_own && !path.contains(':') && !volume.target.contains(':')
     };
     let has_selinux = task.traits().has_selinux;

@@ -31,7 +31,7 @@ pub(super) fn check(task: &Task) -> Result<(), String> {
     if container.mounts_parts() {
         return only("mount a part of its directory");
     }
-    for volume in container.volumes.iter().filter(|volume| volume.source != launch.work_dir) {
+    for volume in container.volumes.iter().filter(|volume| !task.owns(volume)) {
         if !volume.is_path() {
             return only("use a volume of the engine");
         }

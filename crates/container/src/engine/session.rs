@@ -1,5 +1,6 @@
 //! The shim for an image: creates the container, attaches to it before its start, and follows it to its end.
 
+use std::cell::Cell;
 use std::io::{self, Read};
 use std::os::fd::AsFd;
 use std::path::Path;
@@ -37,6 +38,8 @@ struct Session<'a> {
     kernel_log: Option<KernelLog>,
     /// Output may have been written while the engine was away.
     has_gap: bool,
+    /// A checkpoint was asked for, and no process has a handler for its signal yet.
+    owes_request: Cell<bool>,
 }
 
 /// The connections by which a container is followed.
@@ -69,6 +72,7 @@ pub(crate) fn run(task: &Task, end: &EndNote) -> Result<Ending, NotStarted> {
         samples,
         kernel_log,
         has_gap: false,
+        owes_request: Cell::new(false),
     };
     let attached = session.attach(task.launch.has_stdin).map_err(not_started)?;
     let outcome = match session.call("POST", "start") {
@@ -233,14 +237,37 @@ impl Session<'_> {
             .map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN));
         let _ = poll(&mut all, Timespec::try_from(INTERVAL).ok().as_ref());
         while let Some(signal) = self.signals.next() {
-            let request = format!("POST /containers/{}/kill?signal={signal}", self.id);
-            if self.engine.with_timeout(SIGNAL_TIMEOUT).call(&request, &Value::Null).is_err()
-                && let Some((pid, signal)) = self.pid.zip(Signal::from_named_raw(signal))
-            {
-                self.processes().signal(pid, signal);
+            match signal.unsigned_abs() == self.task.launch.checkpoint_signal {
+                true => self.owes_request.set(true),
+                false => self.pass_on(signal),
             }
         }
+        if self.owes_request.get() {
+            self.owes_request.set(!self.ask_for_checkpoint());
+        }
         [0, 1].map(|at| sources[at].is_some() && !all[at].revents().is_empty())
+    }
+
+    /// Sends a signal to the command of the container.
+    fn pass_on(&self, signal: i32) {
+        let request = format!("POST /containers/{}/kill?signal={signal}", self.id);
+        if self.engine.with_timeout(SIGNAL_TIMEOUT).call(&request, &Value::Null).is_err()
+            && let Some((pid, signal)) = self.pid.zip(Signal::from_named_raw(signal))
+        {
+            self.processes().signal(pid, signal);
+        }
+    }
+
+    /// Returns whether the signal was sent. The engine passes it to the command if the shim may not
+    /// send it, or cannot tell which processes are those of the container.
+    fn ask_for_checkpoint(&self) -> bool {
+        let (processes, signal) = (self.processes(), self.task.launch.checkpoint_signal);
+        match processes.signal_handlers(signal) {
+            Some(true) => {}
+            None if processes.are_known() => return false,
+            Some(false) | None => self.pass_on(signal.cast_signed()),
+        }
+        true
     }
 
     /// Waits for the engine for as long as the container runs without it.

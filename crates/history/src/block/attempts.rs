@@ -8,7 +8,7 @@ use model::{Cause, Ending, Fence, NodeId, Outcome, OutputRef, RunId, StopCause, 
 use uuid::Uuid;
 
 use super::table::{Key, Kind, Table};
-use super::{artifacts, results, usage};
+use super::{artifacts, checkpoints, results, usage};
 use crate::bytes::{Decoder, Encoder};
 use crate::codes;
 use crate::fact::{AttemptFact, StateSet};
@@ -85,6 +85,7 @@ impl Table for Attempts {
             usage::column(rows),
             artifacts::column(rows),
             artifacts::details_column(rows),
+            checkpoints::column(rows),
         ];
         let used = later.iter().rposition(|column| !column.is_empty()).map_or(0, |last| last + 1);
         later[..used].iter().for_each(|column| out.bytes(column));
@@ -114,7 +115,13 @@ impl Table for Attempts {
             }
             found.push(row);
         }
-        for read in [results::read, usage::read, artifacts::read, artifacts::read_details] {
+        for read in [
+            results::read,
+            usage::read,
+            artifacts::read,
+            artifacts::read_details,
+            checkpoints::read,
+        ] {
             read(Decoder(if bytes.is_empty() { &[] } else { bytes.bytes()? }), &mut found)?;
         }
         columns.iter().all(Decoder::is_empty).then_some(found)
@@ -329,6 +336,12 @@ mod tests {
             outcome: Outcome {
                 results: model::Results {
                     result: Some("7".into()),
+                    checkpoint: Some(Box::new(model::Artifacts {
+                        tree: [7; 32],
+                        attributes: Some([8; 32]),
+                        files: 1,
+                        bytes: 3,
+                    })),
                     left_out: "`a` belongs to another user".into(),
                     artifacts: Some(model::Artifacts {
                         tree: [5; 32],

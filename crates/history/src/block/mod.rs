@@ -11,6 +11,7 @@
 
 mod artifacts;
 mod attempts;
+mod checkpoints;
 mod heads;
 mod jobs;
 mod names;

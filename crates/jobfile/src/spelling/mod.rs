@@ -66,6 +66,7 @@ const LISTED: &[Spelling] = &[
     spelling("Retries", "on", "on", Form::Conditions),
     spelling("Retries", "not_on", "not_on", Form::Conditions),
     spelling("Warn", "signal", "signal", Form::Signal),
+    spelling("Checkpoint", "signal", "signal", Form::Signal),
     spelling("Schedule", "every", "every_ms", Form::Duration),
     spelling("Schedule", "catch_up", "catch_up", Form::Policy("CatchUpPolicy")),
     spelling("CatchUp", "window", "window_ms", Form::Duration),

@@ -40,7 +40,7 @@ pub(crate) fn drain(
     }
     match at_once {
         true => drain::stop(state, context, node),
-        false => drain::withdraw(state, context, node),
+        false => drain::begin(state, context, node),
     }
     if !drain.resent {
         drain::report_if_drained(state, context, node);

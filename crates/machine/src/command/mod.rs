@@ -11,6 +11,7 @@ pub(crate) mod job;
 pub(crate) mod lock;
 pub(crate) mod lose_node;
 pub(crate) mod member;
+pub(crate) mod move_elements;
 pub(crate) mod place;
 pub(crate) mod recover;
 pub(crate) mod register_node;

@@ -1,8 +1,8 @@
 //! `Place`: assigns elements to a node. The leader has chosen the node; every pick is checked again
 //! here, and picks that no longer hold are dropped.
 
-use model::{Capabilities, Fence, NodeId, Resources, RunId};
-use proto::record::{Pick, Place};
+use model::{Capabilities, Fence, NodeId, Resources, RunId, TaskPosition};
+use proto::record::{Pick, Place, Range};
 
 use super::node_in_epoch;
 use crate::answer::{Answer, Refusal};
@@ -52,6 +52,23 @@ pub(crate) fn apply(
         node.allocate();
     }
     Ok(Answer::Placed { count: placed })
+}
+
+/// Places one queued element without a plan, unless a plan would be refused.
+pub(super) fn at_once(
+    state: &mut State,
+    context: &mut Context,
+    node: NodeId,
+    (run, task, ordinal): (RunId, TaskPosition, u32),
+) {
+    let ordinals = vec![Range { first: ordinal, last: ordinal }];
+    let pick = Pick { run: run.0, task, ordinals, ..Pick::default() };
+    let Some(epoch) = state.node(node).map(|node| node.epoch) else { return };
+    if !state.is_recovering && check(state, context, node, &pick).is_ok() {
+        assign(state, context, (node, epoch), &pick, None);
+        state.waiting -= 1;
+        state.update_queue(run, task);
+    }
 }
 
 fn fence(state: &State, index: u64) -> Fence {

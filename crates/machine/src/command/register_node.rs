@@ -37,7 +37,7 @@ pub(crate) fn apply(
     let capacity = proto::required(register.capacity.as_ref(), "capacity")?;
     let old = state.node(node).map(|node| (node.epoch, node.supervisor));
     for end in &register.recovered {
-        report::apply_end(state, context, node, end);
+        report::apply_end(state, context, node, end, report::Next::Queued);
     }
     if old.is_some_and(|(_, old)| old != supervisor) {
         let because = Cause::new(

@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
-use model::{Attempt, Cause, NodeId, Outcome, RunId, StopCause};
+use model::{Attempt, Cause, Element, NodeId, Outcome, RunId, StopCause};
 use proto::job::AttemptEnd;
 use proto::record::Report;
 
-use super::node_in_epoch;
+use super::{node_in_epoch, place};
 use crate::answer::{Answer, Refusal};
 use crate::context::Context;
 use crate::end;
@@ -30,9 +30,18 @@ pub(crate) fn apply(
         stale += u64::from(!taken);
     }
     for end in &report.ends {
-        stale += u64::from(!apply_end(state, context, node, end));
+        stale += u64::from(!apply_end(state, context, node, end, Next::AtOnce));
     }
     Ok(Answer::Reported { stale })
+}
+
+/// How an element that has written a checkpoint gets its next attempt, if its node is known.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Next {
+    /// In this batch, before anything else takes its room or its locks.
+    AtOnce,
+    /// From the planner, since the epoch of the node is about to end.
+    Queued,
 }
 
 /// Ends an attempt as reported; returns `false` if the report is stale.
@@ -41,11 +50,12 @@ pub(super) fn apply_end(
     context: &mut Context,
     node: NodeId,
     end: &AttemptEnd,
+    next: Next,
 ) -> bool {
     let attempt = end.attempt.map(Attempt::from);
     let outcome = end.outcome.clone().and_then(|outcome| Outcome::try_from(outcome).ok());
     match (attempt, outcome) {
-        (Some(attempt), Some(outcome)) => ended(state, context, node, attempt, outcome),
+        (Some(attempt), Some(outcome)) => ended(state, context, node, attempt, outcome, next),
         _ => false,
     }
 }
@@ -103,8 +113,9 @@ fn ended(
     node: NodeId,
     attempt: Attempt,
     outcome: Outcome,
+    next: Next,
 ) -> bool {
-    let Some((_, live)) = current(state, node, attempt) else { return false };
+    let Some((ordinal, live)) = current(state, node, attempt) else { return false };
     let because = match outcome.stopped {
         None => None,
         Some(StopCause::Timeout) => {
@@ -118,11 +129,30 @@ fn ended(
         Some(StopCause::Cancel | StopCause::Deadline) => {
             live.stop.as_ref().map(|(_, because)| because.clone())
         }
+        Some(StopCause::Checkpoint) => {
+            let asked = live.stop.as_ref().map(|(_, because)| because.clone());
+            asked.or_else(|| Some(Arc::new(Cause::new("checkpoint", "a periodic one was due"))))
+        }
         Some(StopCause::Drain) => {
             let stopped = live.stop.as_ref().map(|(_, because)| because.clone());
             stopped.or_else(|| withdrawn(state, context.level, node, attempt.element.run))
         }
     };
+    let Element { run, task, .. } = attempt.element;
+    let keeps_room = outcome.is_checkpointed();
+    // An attempt that is moved before it has started needs no checkpoint.
+    let goes_on =
+        keeps_room || outcome.stopped == Some(StopCause::Checkpoint) && outcome.started_us == 0;
+    let to = (goes_on && next == Next::AtOnce).then(|| match live.stop {
+        None => Some(node),
+        Some(_) => state.runs.touched(run)?.tasks[task as usize].progress.get(ordinal).moves_to,
+    });
     end::attempt(state, context, node, attempt, outcome, because);
+    if let Some(to) = to.flatten() {
+        place::at_once(state, context, to, (run, task, ordinal));
+    }
+    if keeps_room && let Some(node) = state.node_mut(node) {
+        node.allocate();
+    }
     true
 }

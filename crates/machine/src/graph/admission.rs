@@ -33,7 +33,7 @@ pub(crate) fn find_child(
     let Some(parent) = run.spec.graph.parent else { return Ok(None) };
     let element = parent.attempt.element;
     let (ordinal, live) = state.current_attempt(parent).ok_or(Refusal::ParentEnded)?;
-    let is_stopping = live.stop.is_some();
+    let is_stopping = live.is_being_ended();
     if waits_for_ancestor(state, &run.spec, parent) {
         return Err(Refusal::WaitsForParent);
     }

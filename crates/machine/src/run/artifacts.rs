@@ -42,10 +42,11 @@ impl Run {
         self.parents_with_artifacts(task).any(|parent| self.is_paired(task, parent))
     }
 
-    /// The trees that its tasks may still need.
+    /// The trees that its tasks may still need: artifacts of other tasks, and checkpoints.
     pub fn kept_artifacts(&self) -> impl Iterator<Item = [u8; 32]> {
         let kept = self.tasks.iter().filter_map(|task| task.results.as_ref());
-        kept.flat_map(|kept| kept.artifacts.values().chain(kept.attributes.values()).copied())
+        let kept = kept.flat_map(|kept| kept.artifacts.values().chain(kept.attributes.values()));
+        kept.copied().chain(self.tasks.iter().flat_map(|task| task.progress.trees()))
     }
 
     fn parents_with_artifacts(&self, task: TaskPosition) -> impl Iterator<Item = TaskPosition> {

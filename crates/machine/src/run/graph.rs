@@ -182,9 +182,8 @@ impl Run {
     pub fn findable_children(&self) -> impl Iterator<Item = (ChildKey, &Child)> {
         let all = self.graph.iter().flat_map(|graph| graph.children.all());
         all.map(|(key, child)| (*key, child)).filter(|((task, ordinal, _), child)| {
-            let goes_on = self.tasks.get(*task as usize).is_some_and(|of| {
-                of.live.contains_key(ordinal) || of.retry_state.contains_key(ordinal)
-            });
+            let goes_on =
+                self.tasks.get(*task as usize).is_some_and(|of| of.is_under_way(*ordinal));
             goes_on && child.is_findable()
         })
     }

@@ -8,6 +8,7 @@
 mod artifacts;
 mod children;
 mod graph;
+mod progress;
 mod results;
 mod tasks;
 mod values;
@@ -24,6 +25,7 @@ use model::{
 
 pub use children::{Child, ChildKey, Children};
 pub use graph::{GraphCounts, GraphRun};
+pub use progress::{Progress, TaskProgress};
 pub use results::TaskResults;
 pub use tasks::Tasks;
 pub use values::NoValue;
@@ -65,6 +67,8 @@ pub struct TaskRun {
     pub retry_state: OrdMap<u32, RetryState>,
     /// The current attempts of placed elements, by ordinal.
     pub live: OrdMap<u32, ActiveAttempt>,
+    /// The checkpoints of elements that have not ended.
+    pub progress: TaskProgress,
     /// The number of ended elements by final state.
     pub ended: BTreeMap<TaskState, u64>,
     /// How many of the failures in `ended` were carried over from the run that this one repeats.
@@ -138,6 +142,16 @@ pub struct ActiveAttempt {
 }
 
 impl ActiveAttempt {
+    /// Whether its processes are being ended. One that is asked for a checkpoint takes its time.
+    pub fn is_being_ended(&self) -> bool {
+        self.stop.as_ref().is_some_and(|(cause, _)| *cause != StopCause::Checkpoint)
+    }
+
+    /// Whether a move to this node, or to any, applies to it.
+    pub fn may_move(&self, to: Option<NodeId>) -> bool {
+        !self.is_being_ended() && Some(self.node) != to
+    }
+
     /// The element's state as far as it is committed.
     pub fn state(&self) -> TaskState {
         match self {
@@ -191,6 +205,11 @@ impl TaskRun {
     /// The limit of memory of a waiting element if `on_oom` has raised it, otherwise 0.
     pub fn raised_memory_bytes(&self, ordinal: u32) -> u64 {
         self.retry_state.get(&ordinal).map_or(0, |retry_state| retry_state.raised_memory_bytes)
+    }
+
+    /// Whether an element is placed, or waits for another attempt.
+    pub(crate) fn is_under_way(&self, ordinal: u32) -> bool {
+        self.live.contains_key(&ordinal) || self.retry_state.contains_key(&ordinal)
     }
 
     pub(crate) fn add_ended(&mut self, state: TaskState, count: u64) {

@@ -48,6 +48,7 @@ impl StateBuilder {
                 return self.current_run()?.add_retry_state(retry_state);
             }
             Kind::Placed(placed) => return self.placed(placed),
+            Kind::Progress(progress) => return self.current_run()?.add_progress(progress),
             _ => self.finish_run()?,
         }
         match kind {

@@ -7,8 +7,8 @@ use prost::Message;
 use proto::record::{
     EndedRun, Failure, FreshRun, Placed, RegisterNode, RetryState, RunTask, SnapshotEnd,
     SnapshotGraph, SnapshotHeader, SnapshotItem, SnapshotKey, SnapshotNode, SnapshotStaged,
-    SnapshotTimer, StateCount, TaskPlaced, TaskRetryState, TouchedRun, UnsuccessfulElements,
-    snapshot_item::Kind,
+    SnapshotTimer, StateCount, TaskPlaced, TaskProgress, TaskRetryState, TouchedRun,
+    UnsuccessfulElements, snapshot_item::Kind,
 };
 
 use super::jobs;
@@ -267,7 +267,10 @@ fn task<'a>(
         .map(move |retry_state| Kind::RetryState(TaskRetryState { task, retry_state }));
     let placed = of.live.iter().map(|(ordinal, live)| self::placed(state, *ordinal, live));
     let placed = chunks(placed).map(move |placed| Kind::Placed(TaskPlaced { task, placed }));
-    std::iter::once(Kind::Task(head)).chain(retry_state).chain(placed)
+    let progress = of.progress.iter().map(|(ordinal, progress)| progress.to_message(ordinal));
+    let progress =
+        chunks(progress).map(move |progress| Kind::Progress(TaskProgress { task, progress }));
+    std::iter::once(Kind::Task(head)).chain(retry_state).chain(placed).chain(progress)
 }
 
 fn placed(state: &State, ordinal: u32, live: &ActiveAttempt) -> Placed {

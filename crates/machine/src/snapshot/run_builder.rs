@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use model::{Cause, Fence, GpuSet, NodeId, RangeSet, RunId, StopCause, TaskSpec, TaskState};
-use proto::record::{EndedRun, Placed, RunTask, TaskPlaced, TaskRetryState, TouchedRun};
+use proto::record::{
+    EndedRun, Placed, RunTask, TaskPlaced, TaskProgress, TaskRetryState, TouchedRun,
+};
 
 use super::fields::{self, ItemResult};
 use crate::node::{Assigned, Loan};
-use crate::run::{ActiveAttempt, Failure, RetryState, Run, TaskResults, TaskRun};
+use crate::run::{ActiveAttempt, Failure, Progress, RetryState, Run, TaskResults, TaskRun};
 
 /// A run whose tasks are being read.
 #[derive(Debug)]
@@ -100,6 +102,16 @@ impl RunBuilder {
         Ok(())
     }
 
+    pub(super) fn add_progress(&mut self, item: TaskProgress) -> ItemResult {
+        let task = self.task(item.task)?;
+        for message in item.progress {
+            let ordinal = message.ordinal;
+            let progress = Progress::from_message(message).map_err(|fault| fault.to_string())?;
+            task.progress.set(ordinal, progress);
+        }
+        Ok(())
+    }
+
     /// Adds placed elements; returns their assignments.
     pub(super) fn add_placed(&mut self, item: TaskPlaced) -> Result<Vec<Assignment>, String> {
         let (run, task) = (self.id, item.task);
@@ -170,6 +182,7 @@ fn is_consistent(task: &TaskRun, spec: &TaskSpec) -> bool {
         && task.live.get_max().is_none_or(|(last, _)| exists(*last))
         && !task.live.keys().any(|ordinal| waiting.contains(*ordinal))
         && task.retry_state.keys().all(waits)
+        && task.progress.iter().all(|(ordinal, _)| task.is_under_way(ordinal))
         && task.delayed.iter().all(|ordinal| task.retry_state.contains_key(&ordinal))
 }
 

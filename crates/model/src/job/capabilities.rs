@@ -42,6 +42,8 @@ impl Capabilities {
     pub const EXEC: Self = Self(1 << 12);
     /// It ends its tasks when its lease expires, even if it is cut off. No task needs this.
     pub const LEASE: Self = Self(1 << 13);
+    /// It asks tasks for checkpoints, stores them and provides them.
+    pub const CHECKPOINTS: Self = Self(1 << 15);
 
     /// Nothing but a command with its variables.
     pub const NONE: Self = Self(0);
@@ -49,7 +51,7 @@ impl Capabilities {
     pub const ALL: Self = Self(u16::MAX);
 
     /// Those that a task can need, as users know them.
-    const NAMES: [(Self, &str); 12] = [
+    const NAMES: [(Self, &str); 13] = [
         (Self::RUN_AS, "`--run-as`"),
         (Self::RESULTS, "jobs with several tasks"),
         (Self::SECRETS, "secrets"),
@@ -59,6 +61,7 @@ impl Capabilities {
         (Self::LIMITS, "limits"),
         (Self::CHILDREN, "children"),
         (Self::WARN, "`--warn`"),
+        (Self::CHECKPOINTS, "checkpoints"),
         (Self::PROCESS_OPTIONS, "options of the process such as `--nice`"),
         (Self::RAW_WORDS, "commands that are not UTF-8"),
         (Self::NOOP, "tasks without a process"),
@@ -96,6 +99,7 @@ impl Capabilities {
             process,
             limits,
             warn,
+            checkpoint,
             graph,
             // Every executor carries these out.
             command: _,
@@ -132,6 +136,7 @@ impl Capabilities {
             .with(Self::NOOP, *runner != Runner::Process)
             .with(Self::CONTAINERS, container.get().is_some())
             .with(Self::LIMITS, limits.get().is_some())
+            .with(Self::CHECKPOINTS, checkpoint.is_some())
             .with(Self::WARN, warn.is_some());
         Self(needed.0 | Self::needed_by_graph(graph).0)
     }
@@ -187,7 +192,7 @@ impl fmt::Display for Capabilities {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::job::{RawWord, Ulimit, Warn};
+    use crate::job::{Checkpoint, RawWord, Ulimit, Warn};
 
     fn needs(change: impl FnOnce(&mut JobSpec)) -> String {
         let mut job =
@@ -219,6 +224,10 @@ mod tests {
         check(|task| task.limits.memory_bytes = 1, "limits");
         check(|task| task.graph.children = true, "children");
         check(|task| task.warn = Some(Warn { signal: 10, before_ms: 1 }), "`--warn`");
+        check(
+            |task| task.checkpoint = Some(Box::new(Checkpoint { signal: 10, every_ms: 0 })),
+            "checkpoints",
+        );
         check(|task| task.process.nice = Some(0), options);
         check(|task| task.process.umask = Some(0), options);
         check(|task| task.process.ulimits.extend(Ulimit::parse("core=0")), options);

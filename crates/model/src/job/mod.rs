@@ -6,6 +6,7 @@
 mod array;
 mod capabilities;
 mod cgroup;
+mod checkpoint;
 mod container;
 mod faults;
 mod files;
@@ -33,6 +34,7 @@ use crate::state::TaskState;
 pub use array::ArraySpec;
 pub use capabilities::Capabilities;
 pub use cgroup::{IoLimit, Limits, OnOom};
+pub use checkpoint::Checkpoint;
 pub use container::{Container, Pull, Rootfs, Volume};
 pub(crate) use faults::Faults;
 pub use faults::{Fault, is_name, is_simple_name, limits, script_position};
@@ -147,6 +149,8 @@ pub struct TaskSpec {
     /// Whether an attempt with an unknown outcome ends the element as `lost`, regardless of
     /// `on_lost`.
     pub at_most_once: bool,
+    /// How it saves its state, if it can.
+    pub checkpoint: Option<Box<Checkpoint>>,
     /// How it depends on other tasks.
     pub graph: Rare<TaskGraph>,
 }
@@ -201,6 +205,8 @@ pub mod level {
     pub const MOUNTED_PARTS: u32 = 11;
     /// Placement that counts free disk. Only control nodes need to know it.
     pub const FREE_DISK: u32 = 11;
+    /// Checkpoints.
+    pub const CHECKPOINTS: u32 = 11;
 }
 
 impl JobSpec {
@@ -368,6 +374,7 @@ impl TaskSpec {
             losses_max: Self::LOSSES_MAX_DEFAULT,
             on_lost: OnLost::default(),
             at_most_once: false,
+            checkpoint: None,
             graph: Rare::default(),
         }
     }
@@ -383,6 +390,7 @@ impl TaskSpec {
             (is_new_list || asks_of_node).then_some(level::PROCESS_OPTIONS),
             (self.has_own_files() || has_gpus).then_some(level::LIMITS_AND_FILES),
             self.container.mounts_parts().then_some(level::MOUNTED_PARTS),
+            self.checkpoint.is_some().then_some(level::CHECKPOINTS),
         ];
         levels.into_iter().flatten().max().unwrap_or(level::FIRST)
     }
@@ -413,7 +421,9 @@ impl TaskSpec {
                 counted: self.counted.clone(),
                 locks: self.locks.clone(),
                 level,
-                has_files: self.process.stdin.is_some() || self.has_own_files(),
+                has_files: self.process.stdin.is_some()
+                    || self.has_own_files()
+                    || self.checkpoint.is_some(),
                 enforced: match self.limits.is_required {
                     true => self.limits.controllers(),
                     false => Controllers::default(),

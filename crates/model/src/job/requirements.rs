@@ -43,7 +43,7 @@ pub struct Requirements {
     pub locks: Counted,
     /// The level that the node has to support.
     pub level: u32,
-    /// Whether it reads a file from standard input, or has a directory or a container of its own.
+    /// Whether it reads a file from standard input, or has a directory, a container or checkpoints.
     pub has_files: bool,
     /// The limits that the node has to enforce.
     pub enforced: Controllers,

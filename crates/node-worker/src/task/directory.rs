@@ -1,4 +1,5 @@
 //! The directory of one attempt: filled before it starts, searched for artifacts after it has ended.
+//! That of its checkpoint lies next to it.
 //!
 //! A note next to the data says where it is and what to keep of it, so that a later daemon can
 //! finish what this one has begun. Everything here blocks.
@@ -11,7 +12,7 @@ use std::sync::Arc;
 
 use files::{Error, Hash, Modes, Scan, Tree};
 use model::{Artifacts, Attempt, Element, NodeId, RunId};
-use proto::job::Upload;
+use proto::job::{Checkpoint, Upload};
 use proto::supervisor::Stage;
 use runner::containment::boot_id;
 use runner::user::User;
@@ -84,6 +85,8 @@ impl Directories {
         for upload in &wanted.uploads {
             tree.graft(upload.below.as_bytes(), &self.fetch(upload)?, b"")?;
         }
+        let checkpoint =
+            stage.checkpoint.as_deref().map(|own| self.fetch_checkpoint(own)).transpose()?;
         self.remove(attempt);
         let dir = if is_other { &self.of_others } else { &self.own }.join(name(attempt));
         let failed = |error| Error::Failed(format!("cannot make `{}`: {error}", dir.display()));
@@ -99,13 +102,34 @@ impl Directories {
         if is_other {
             self.make_shared().map_err(failed)?;
         }
-        DirBuilder::new().mode(0o700).create(&dir).map_err(failed)?;
-        files::unpack(&tree, &dir, owner, Modes::Exact, |hash| self.read(hash))?;
+        self.fill(&dir, &tree, owner)?;
+        checkpoint.map(|tree| self.fill(&checkpoint_dir(&dir), &tree, owner)).transpose()?;
+        Ok(dir)
+    }
+
+    fn fill(&self, dir: &Path, tree: &Tree, owner: Option<(u32, u32)>) -> Result<(), Error> {
+        let failed = |error| Error::Failed(format!("cannot make `{}`: {error}", dir.display()));
+        DirBuilder::new().mode(0o700).create(dir).map_err(failed)?;
+        files::unpack(tree, dir, owner, Modes::Exact, |hash| self.read(hash))?;
         // Only now can the user change anything in it.
         owner
-            .map_or(Ok(()), |(uid, gid)| std::os::unix::fs::chown(&dir, Some(uid), Some(gid)))
-            .map_err(failed)?;
-        Ok(dir)
+            .map_or(Ok(()), |(uid, gid)| std::os::unix::fs::chown(dir, Some(uid), Some(gid)))
+            .map_err(failed)
+    }
+
+    /// The checkpoint that an attempt starts from; empty for none.
+    fn fetch_checkpoint(&self, checkpoint: &Checkpoint) -> Result<Tree, Error> {
+        let Some(from) = checkpoint.from.clone() else { return Ok(Tree::default()) };
+        match self.fetch(&Upload {
+            tree: from.tree,
+            attributes: from.attributes,
+            ..Upload::default()
+        }) {
+            Err(Error::Missing) => {
+                Err(Error::Invalid("its checkpoint is no longer stored".to_owned()))
+            }
+            fetched => fetched,
+        }
     }
 
     /// Returns a tree once this node has it. Its files arrive even if their times and modes do not.
@@ -147,10 +171,7 @@ impl Directories {
     /// Brings the artifacts of an attempt whose processes are gone to a majority of the voters. With
     /// [`Error::Missing`], its directory is not as the attempt has left it.
     pub(super) fn collect(&self, attempt: Attempt) -> Result<Collected, Error> {
-        let note = fs::read(self.note_path(attempt))
-            .ok()
-            .and_then(|note| serde_json::from_slice(&note).ok());
-        let Note { dir, artifacts, owner, boot_id: boot } = note.ok_or(Error::Missing)?;
+        let Note { dir, artifacts, owner, boot_id: boot } = self.note(attempt)?;
         if artifacts.is_empty() {
             return Ok(Collected::default());
         }
@@ -158,32 +179,54 @@ impl Directories {
             return Err(Error::Missing);
         }
         let (scan, missing) = Scan::artifacts(&dir, &artifacts, owner)?;
+        Ok(Collected {
+            artifacts: Some(self.store(attempt, &scan)?),
+            missing: missing.map(str::to_owned),
+            left_out: scan.left_out.to_string(),
+        })
+    }
+
+    /// The same for its checkpoint, which is of no use unless it is whole.
+    pub(super) fn collect_checkpoint(&self, attempt: Attempt) -> Result<Artifacts, Error> {
+        let Note { dir, owner, boot_id: boot, .. } = self.note(attempt)?;
+        if boot != boot_id() {
+            return Err(Error::Missing);
+        }
+        let (scan, _) = Scan::artifacts(&checkpoint_dir(&dir), &[".".to_owned()], owner)?;
+        match scan.left_out.to_string() {
+            left_out if left_out.is_empty() => self.store(attempt, &scan),
+            left_out => Err(Error::Invalid(left_out)),
+        }
+    }
+
+    fn note(&self, attempt: Attempt) -> Result<Note, Error> {
+        let note = fs::read(self.note_path(attempt)).ok();
+        note.and_then(|note| serde_json::from_slice(&note).ok()).ok_or(Error::Missing)
+    }
+
+    fn store(&self, attempt: Attempt, scan: &Scan) -> Result<Artifacts, Error> {
         let (files, bytes) = scan.stored.tree.size();
         let deliver = |scan: &Scan| match self.files.deliver(scan) {
             Ok(_) => Ok(scan.stored.id),
             Err(Error::Missing) => Err(Error::Unavailable(Error::Missing.to_string())),
             Err(error) => Err(error),
         };
-        let tree = deliver(&scan)?;
+        let tree = deliver(scan)?;
         let attributes = match deliver(&scan.attributes()?) {
             Err(error @ Error::Unavailable(_)) => return Err(error),
             delivered => delivered
                 .inspect_err(|error| tracing::warn!(%error, %attempt, "artifacts are kept without their times and modes"))
                 .ok(),
         };
-        Ok(Collected {
-            artifacts: Some(Artifacts { tree, attributes, files, bytes }),
-            missing: missing.map(str::to_owned),
-            left_out: scan.left_out.to_string(),
-        })
+        Ok(Artifacts { tree, attributes, files, bytes })
     }
 
     /// Removes the directory of an attempt, if it has one. The note goes last, so that the next daemon
     /// tries again.
     pub(super) fn remove(&self, attempt: Attempt) {
-        for above in std::iter::once(&self.own).chain(self.owns_shared().then_some(&self.of_others))
-        {
-            let dir = above.join(name(attempt));
+        let above = std::iter::once(&self.own).chain(self.owns_shared().then_some(&self.of_others));
+        let dirs = above.map(|above| above.join(name(attempt)));
+        for dir in dirs.flat_map(|dir| [checkpoint_dir(&dir), dir]) {
             let removed = fs::remove_dir_all(&dir).or_else(|error| match error.kind() {
                 io::ErrorKind::NotFound => Ok(()),
                 io::ErrorKind::PermissionDenied => {
@@ -204,6 +247,11 @@ impl Drop for Directories {
         // It stays while tasks go on in it.
         let _ = fs::remove_dir(&self.of_others);
     }
+}
+
+/// The directory for the checkpoint of the attempt that has this directory.
+pub(super) fn checkpoint_dir(dir: &Path) -> PathBuf {
+    dir.with_extension("checkpoint")
 }
 
 fn name(Attempt { element: Element { run, task, index }, number }: Attempt) -> String {

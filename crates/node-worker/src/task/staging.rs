@@ -18,7 +18,7 @@ use proto::supervisor::{Ended, Stage, Staged};
 use tokio::sync::{Mutex, Semaphore};
 use tokio::task::JoinSet;
 
-use super::directory::{Collected, Directories};
+use super::directory::{Collected, Directories, checkpoint_dir};
 use super::images::{Images, Provided, Wanted};
 use node_cluster::files::{Files, on_thread};
 
@@ -104,6 +104,9 @@ impl Turn {
         {
             return;
         }
+        if outcome.stopped() == StopCause::Checkpoint {
+            return self.collect_checkpoint(outcome).await;
+        }
         let mut is_logged = false;
         let (artifacts, fault) = loop {
             match self.clone().run(Directories::collect).await {
@@ -132,6 +135,24 @@ impl Turn {
         results.fault = fault
             .filter(|_| results.fault.is_empty())
             .unwrap_or(std::mem::take(&mut results.fault));
+    }
+
+    /// Adds the checkpoint to an outcome, or the reason why there is none.
+    async fn collect_checkpoint(self, outcome: &mut Outcome) {
+        let (results, mut is_logged) = (outcome.results.get_or_insert_default(), false);
+        loop {
+            match self.clone().run(Directories::collect_checkpoint).await {
+                Ok(stored) => return results.checkpoint = Some(Box::new(stored.into())),
+                Err(Error::Unavailable(error)) if !std::mem::replace(&mut is_logged, true) => {
+                    tracing::warn!(error, attempt = %self.attempt, "a checkpoint could not be stored yet");
+                }
+                Err(Error::Unavailable(_)) => {}
+                Err(error) => {
+                    return results.fault = format!("its checkpoint cannot be kept: {error}");
+                }
+            }
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        }
     }
 }
 
@@ -187,7 +208,8 @@ impl Staging {
     pub(super) fn stage(&mut self, mut stage: Stage) {
         let Some(attempt) = stage.attempt else { return };
         let mut is_wanted = Weak::new();
-        if stage.files.is_some() {
+        let (has_files, has_checkpoint) = (stage.files.is_some(), stage.checkpoint.is_some());
+        if has_files || has_checkpoint {
             self.attempts.entry(attempt.into()).or_default();
             is_wanted = Arc::downgrade(self.wanted.entry(attempt.into()).or_default());
         }
@@ -206,7 +228,13 @@ impl Staging {
             // The directory comes first: the attempt may be canceled and forgotten during a long pull.
             if let Some(turn) = turn {
                 match turn.make(stage, is_wanted).await {
-                    Ok(dir) => staged.dir = dir.display().to_string(),
+                    Ok(dir) => {
+                        let named =
+                            |dir: &Path, is_used: bool| is_used.then(|| dir.display().to_string());
+                        staged.dir = named(&dir, has_files).unwrap_or_default();
+                        staged.checkpoint_dir =
+                            named(&checkpoint_dir(&dir), has_checkpoint).unwrap_or_default();
+                    }
                     Err(error) => {
                         staged.is_transient = !matches!(error, Error::Invalid(_) | Error::Missing);
                         staged.fault = format!("its files cannot be provided: {error}");

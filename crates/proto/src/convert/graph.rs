@@ -98,18 +98,21 @@ impl From<&Results> for job::Results {
             fault: results.fault.clone(),
             left_out: results.left_out.clone(),
             artifacts: results.artifacts.map(|artifacts| Box::new(artifacts.into())),
+            checkpoint: results.checkpoint.as_deref().map(|tree| Box::new((*tree).into())),
         }
     }
 }
 
 impl From<job::Results> for Results {
-    fn from(job::Results { result, items, fault, artifacts, left_out }: job::Results) -> Self {
+    fn from(results: job::Results) -> Self {
+        let job::Results { result, items, fault, artifacts, left_out, checkpoint } = results;
         let artifacts = artifacts.and_then(|artifacts| (*artifacts).try_into().ok());
         Results {
             result: result.map(Into::into),
             items: items.map(Into::into),
             artifacts,
             left_out,
+            checkpoint: checkpoint.and_then(|tree| (*tree).try_into().ok()).map(Box::new),
             fault,
         }
     }

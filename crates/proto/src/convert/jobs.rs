@@ -105,6 +105,7 @@ impl From<&TaskSpec> for job::Task {
             nodes: task.nodes.get().map(|nodes| Box::new(nodes.into())),
             files: task.files.get().map(|files| Box::new(files.into())),
             container: task.container.get().map(|container| Box::new(container.into())),
+            checkpoint: task.checkpoint.as_deref().map(|checkpoint| Box::new(checkpoint.into())),
             limits: task.limits.get().map(|limits| Box::new(limits.into())),
             graph: task.graph.get().map(Into::into),
             placement: (task.placement != Placement::default()).then(|| task.placement.into()),
@@ -177,6 +178,7 @@ impl TryFrom<job::Task> for TaskSpec {
             nodes: task.nodes.map(|nodes| NodeSelection::try_from(*nodes)).transpose()?.into(),
             files: task.files.map(|files| model::TaskFiles::try_from(*files)).transpose()?.into(),
             container: task.container.map(|container| model::Container::from(*container)).into(),
+            checkpoint: task.checkpoint.as_deref().map(|checkpoint| Box::new(checkpoint.into())),
             limits: task.limits.as_deref().map(model::Limits::from).into(),
             graph: task.graph.map(TaskGraph::try_from).transpose()?.into(),
             placement: task.placement.map(Placement::try_from).transpose()?.unwrap_or_default(),
@@ -393,6 +395,7 @@ mod tests {
         }
         .into();
         task.losses_max = 0;
+        task.checkpoint = Some(Box::new(model::Checkpoint { signal: 12, every_ms: 7_000 }));
         task.max_failed = Some(MaxFailed::Percent(5));
         task.items = Some(Items { blob_sha256: [7; 32], kind: ItemsKind::Json });
         task.runner = Runner::Noop;

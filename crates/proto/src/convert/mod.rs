@@ -1,6 +1,7 @@
 //! Conversions between the types of `model` and their messages.
 
 mod cgroup;
+mod checkpoint;
 mod container;
 mod definition;
 mod files;
@@ -88,6 +89,7 @@ impl From<Option<StopCause>> for job::StopCause {
             Some(StopCause::Deadline) => job::StopCause::Deadline,
             Some(StopCause::Lease) => job::StopCause::Lease,
             Some(StopCause::Drain) => job::StopCause::Drain,
+            Some(StopCause::Checkpoint) => job::StopCause::Checkpoint,
         }
     }
 }
@@ -102,6 +104,7 @@ impl From<job::StopCause> for Option<StopCause> {
             job::StopCause::Deadline => Some(StopCause::Deadline),
             job::StopCause::Lease => Some(StopCause::Lease),
             job::StopCause::Drain => Some(StopCause::Drain),
+            job::StopCause::Checkpoint => Some(StopCause::Checkpoint),
         }
     }
 }

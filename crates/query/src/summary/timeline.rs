@@ -32,7 +32,8 @@ pub fn timeline(view: &View, history: &History, resolved: &Resolved) -> Vec<Vec<
         let live = run.as_ref().and_then(|run| run.tasks[task].live.get(&attempt.ordinal));
         // History may be newer than the state, which is read below.
         if live.is_none_or(|live| live.number > attempt.number) {
-            let own = || outcome.state(&specs[task].success_codes);
+            let has_done_its_part = outcome.is_checkpointed().then_some(TaskState::Succeeded);
+            let own = || outcome.state(&specs[task].success_codes).or(has_done_its_part);
             let state = attempt.state.or_else(own).unwrap_or(TaskState::Lost);
             let (started_us, ended_us) =
                 (outcome.started_us, outcome.ended_us.max(outcome.started_us));

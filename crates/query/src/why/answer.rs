@@ -172,6 +172,8 @@ codes! {
     Starting = "starting",
     /// It is running.
     Runs = "runs",
+    /// It is asked for a checkpoint, to continue elsewhere.
+    Moving = "moving",
     /// It is being stopped.
     Stopping = "stopping",
     /// Its node does not respond.

@@ -1,7 +1,7 @@
 //! Explains finished elements: how they ended, who or what ended them, and what the retry policy
 //! allowed.
 
-use model::{RangeSet, TaskPosition, TaskState, text};
+use model::{Outcome, RangeSet, TaskPosition, TaskState, text};
 
 use super::super::live::ended_of;
 use super::super::select::{StateFilter, selected};
@@ -120,7 +120,12 @@ fn reason(
     }
     let succeeded = !status.state.is_unsuccessful();
     if !succeeded && status.attempts.iter().any(|attempt| attempt.outcome.is_some()) {
-        let tries = count_of(status.attempts.len() as u64, "attempt");
+        // An attempt and those that continue from its checkpoints are one try.
+        let is_continued = |attempt: &&AttemptStatus| {
+            attempt.outcome.as_ref().is_some_and(Outcome::is_checkpointed)
+        };
+        let tries = status.attempts.iter().filter(|attempt| !is_continued(attempt)).count();
+        let tries = count_of(tries.max(1) as u64, "attempt");
         text.push_str(&match (status.state, spec.retries.attempts) {
             (TaskState::Canceled, _) => String::new(),
             (_, 0) if spec.limits.on_oom.is_some() && status.attempts.len() > 1 => {

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use machine::{ActiveAttempt, Run};
+use machine::{ActiveAttempt, Progress, Run};
+use model::outcome::signal_name;
 use model::{Cause, NodeId, RangeSet, StopCause, TaskPosition, TaskState, text};
 
 use super::super::live::shown_state;
@@ -44,12 +45,12 @@ pub(super) fn groups(
             0 => live.placed_ms.saturating_mul(1000),
             started_us => started_us,
         };
-        let Some((_, first)) = lives.iter().min_by_key(|(_, live)| since_us(live)) else {
+        let Some((ordinal, first)) = lives.iter().min_by_key(|(_, live)| since_us(live)) else {
             continue;
         };
         // It is not recorded when a node stopped responding.
         group.since_ms = if state == TaskState::Unknown { 0 } else { since_us(first) / 1000 };
-        let name = context.view.node_name(node);
+        let (name, progress) = (context.view.node_name(node), task_run.progress.get(*ordinal));
         let mut reason = match state {
             TaskState::Scheduled | TaskState::Unknown
                 if !prefetched && context.has_driver(node) =>
@@ -62,7 +63,10 @@ pub(super) fn groups(
                 context.pulls(node, &name, task).unwrap_or_else(|| starting(context, first, &name))
             }
             TaskState::Scheduled => unready(&name),
-            TaskState::Running => runs(context, run, first, &name, task, &group.id),
+            TaskState::Running => runs(context, run, (first, progress), &name, task, &group.id),
+            TaskState::Stopping if !first.is_being_ended() => {
+                moving(context, (first, progress), &name, task)
+            }
             TaskState::Stopping => stopping(first, &name, context.spec(task).grace_ms),
             _ if context.has_not_rejoined(node) => not_rejoined(&name),
             _ => silent(&name),
@@ -146,7 +150,7 @@ fn unready(name: &str) -> Reason {
 fn runs(
     context: &Context<'_>,
     run: &Run,
-    live: &ActiveAttempt,
+    (live, progress): (&ActiveAttempt, Progress),
     name: &str,
     task: TaskPosition,
     id: &str,
@@ -166,6 +170,9 @@ fn runs(
             live.failures, live.losses
         )),
     }
+    if let Some(checkpoint) = progress.checkpoint {
+        description.push_str(&format!(", from a checkpoint of {}", text::size(checkpoint.bytes)));
+    }
     let timeout_ms = context.spec(task).timeout_ms;
     // An id with many ranges is too long to be copied.
     let id = match context.spec(task).array.is_some() && id.len() <= ID_CHARS_MAX {
@@ -176,7 +183,7 @@ fn runs(
     let mut change = format!("it ends by itself; `{cancel}` ends it now");
     let mut until_ms = 0;
     if timeout_ms > 0 {
-        until_ms = started_ms.saturating_add(timeout_ms);
+        until_ms = started_ms.saturating_add(timeout_ms.saturating_sub(progress.ran_ms));
         change
             .push_str(&format!(", its timeout of {} at the latest", text::duration_ms(timeout_ms)));
     }
@@ -189,6 +196,32 @@ fn runs(
         }
     }
     Reason { until_ms, ..Reason::new(ReasonCode::Runs, description, change) }
+}
+
+/// The reason for an attempt that is asked for a checkpoint.
+fn moving(
+    context: &Context<'_>,
+    (live, progress): (&ActiveAttempt, Progress),
+    name: &str,
+    task: TaskPosition,
+) -> Reason {
+    let who = live.stop.as_ref().map(|(_, because)| cause_suffix(because)).unwrap_or_default();
+    let to = progress.moves_to.map(|node| format!(" to node {}", context.view.node_name(node)));
+    let number = context.spec(task).checkpoint.as_ref().map_or(0, |checkpoint| checkpoint.signal);
+    let signal = match signal_name(number.cast_signed()) {
+        "SIG?" => format!("signal {number}"),
+        known => known.to_owned(),
+    };
+    let text = format!(
+        "it is asked for a checkpoint, to move from node {name}{}{who}",
+        to.unwrap_or_default()
+    );
+    let change = format!(
+        "it handles {signal} and exits with 85, and the checkpoint is stored; without a handler it goes on"
+    );
+    let drain = context.view.state.node(live.node).and_then(|node| node.drain.as_ref());
+    let until_ms = drain.and_then(|drain| drain.until_ms).unwrap_or(0);
+    Reason { until_ms, ..Reason::new(ReasonCode::Moving, text, change) }
 }
 
 fn stopping(live: &ActiveAttempt, name: &str, grace_ms: u64) -> Reason {

@@ -69,6 +69,8 @@ impl ContainerTask {
             container: spec.container.as_deref().cloned(),
             state_dir: state.path().to_string_lossy().into_owned(),
             work_dir: staged.dir,
+            checkpoint_dir: staged.checkpoint_dir,
+            checkpoint_signal: spec.checkpoint.as_ref().map_or(0, |checkpoint| checkpoint.signal),
             engine: staged.engine,
             image_id: staged.image_id,
             traits: staged.traits,
@@ -85,6 +87,11 @@ impl ContainerTask {
             ..Launch::default()
         };
         (task, launch)
+    }
+
+    /// Whether only the shim can reach its processes.
+    pub(super) fn has_engine(&self) -> bool {
+        self.has_engine
     }
 
     /// The limits of the shim. An engine applies those of the task to its container.

@@ -9,6 +9,7 @@
 //!
 //! It must stay small: tasks are spawned from its memory, and it runs on every node.
 
+mod checkpoint;
 mod clock;
 mod connection;
 mod contained;

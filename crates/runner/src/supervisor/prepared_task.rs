@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use container::StateDir;
-use model::{Fence, Limits, NodeId, NotStarted, ProcessOptions};
+use model::{Checkpoint, Fence, Limits, NodeId, NotStarted, ProcessOptions};
 use proto::job::{Runner, Task, Variable};
 use proto::supervisor::{Launch, Staged, Start};
 
@@ -34,6 +34,7 @@ pub(super) struct PreparedTask {
     pub(super) timeout_us: Option<u64>,
     pub(super) warn: Option<Warn>,
     pub(super) grace_us: u64,
+    pub(super) checkpoint: Option<Checkpoint>,
 }
 
 /// A signal that is sent some time before the timeout.
@@ -90,6 +91,10 @@ impl PreparedTask {
                 }
                 of_daemon.push(Variable { name: env::WORKDIR.to_owned(), value: staged.dir });
             }
+            if !staged.checkpoint_dir.is_empty() {
+                let name = Checkpoint::VARIABLE.to_owned();
+                of_daemon.push(Variable { name, value: staged.checkpoint_dir });
+            }
             let env = env::for_task(&user, host.node_id, &spec.cwd, of_job, pairs(of_daemon));
             let (user, has_items) =
                 (changes.then_some(user), spec.graph.is_some_and(|graph| graph.writes_items));
@@ -121,6 +126,7 @@ impl PreparedTask {
                 signal: warn.signal as i32,
                 before_us: warn.before_ms.saturating_mul(1000),
             }),
+            checkpoint: spec.checkpoint.as_deref().map(Checkpoint::from),
             grace_us: spec.grace_ms.unwrap_or_default().saturating_mul(1000),
         })
     }

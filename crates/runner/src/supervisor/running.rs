@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use model::{Attempt, Ending, NotStarted, StopCause};
 
+use super::checkpoint::CheckpointRequest;
 use super::contained::Contained;
 use super::prepared_task::PreparedTask;
 use super::termination::Termination;
@@ -45,6 +46,7 @@ pub(super) struct RunningAttempt {
     /// When to send the warning; `None` once it is sent.
     pub(super) warn_at: Option<u64>,
     pub(super) warn_signal: i32,
+    pub(super) checkpoint: Option<Box<CheckpointRequest>>,
     /// When to stop waiting for the pipes to be closed; set once the tree is gone.
     pub(super) pipes_deadline: Option<u64>,
     /// Its deadline in the timers.
@@ -88,6 +90,7 @@ impl RunningAttempt {
             timeout_at,
             warn_at: warn.map(|(warn, at)| at.saturating_sub(warn.before_us).max(now)),
             warn_signal: warn.map_or(0, |(warn, _)| warn.signal),
+            checkpoint: task.checkpoint.map(|own| Box::new(CheckpointRequest::new(own, now))),
             pipes_deadline: None,
             wake_at: None,
             overdue: false,
@@ -101,13 +104,35 @@ impl RunningAttempt {
 
     /// Asks the attempt to end. The first cause counts. If the main process has exited by itself,
     /// its outcome stands, and only its remaining processes are ended.
+    ///
+    /// A checkpoint is only asked for. One that a drain finds under way has the grace period, without
+    /// a SIGTERM that would cut it short.
     pub(super) fn stop(&mut self, now: u64, cause: StopCause) {
+        if cause.is_interruption()
+            && let Some(request) = &mut self.checkpoint
+        {
+            request.ask(now);
+            self.signal_for_checkpoint(now);
+        }
+        let until = now.saturating_add(self.task.grace_us);
+        match (cause, &mut self.checkpoint) {
+            (StopCause::Checkpoint, _) => {}
+            (StopCause::Drain, Some(request)) if self.main_exit.is_none() => {
+                if !request.finish_by(until) {
+                    self.terminate(now, cause);
+                }
+            }
+            _ => self.terminate(now, cause),
+        }
+    }
+
+    fn terminate(&mut self, now: u64, cause: StopCause) {
         if self.termination.stop(now) && self.main_exit.is_none() {
             self.stopped = Some(cause);
         }
     }
 
-    /// Sends the warning and enforces the timeout, if they are due.
+    /// Sends the warning, enforces the timeout and asks for a checkpoint, if they are due.
     pub(super) fn check_timeouts(&mut self, now: u64) {
         if self.next_timeout().is_none_or(|at| at > now) {
             return;
@@ -118,11 +143,37 @@ impl RunningAttempt {
         if self.timeout_at.take_if(|at| *at <= now).is_some() {
             self.stop(now, StopCause::Timeout);
         }
+        self.signal_for_checkpoint(now);
+        if self.main_exit.is_none() && self.checkpoint.as_ref().is_some_and(|it| it.is_overdue(now))
+        {
+            self.terminate(now, StopCause::Drain);
+            self.termination.force_kill(now);
+        }
+    }
+
+    /// Sends the signal for a checkpoint if that is due, and the attempt is not ending anyway.
+    fn signal_for_checkpoint(&mut self, now: u64) {
+        let goes_on = self.main_exit.is_none() && self.stopped.is_none();
+        let Some(request) = self.checkpoint.as_mut().filter(|_| goes_on) else { return };
+        let has_engine = self.task.container.as_ref().is_some_and(|task| task.has_engine());
+        request.advance(now, |signal| {
+            let pids = match has_engine {
+                true => Vec::from_iter(
+                    container::blocks(self.main_pid, signal).then_some(self.main_pid),
+                ),
+                false => container::handlers(self.tree.processes(), signal),
+            };
+            // SAFETY: a simple system call.
+            pids.iter().for_each(|pid| _ = unsafe { libc::kill(*pid, signal.cast_signed()) });
+            !pids.is_empty()
+        });
     }
 
     /// The next of the attempt's own timeouts; none once it is being stopped.
     pub(super) fn next_timeout(&self) -> Option<u64> {
-        let clocks = self.timeout_at.into_iter().chain(self.warn_at);
+        let checkpoint = self.checkpoint.as_ref().filter(|_| self.main_exit.is_none());
+        let checkpoint = checkpoint.and_then(|request| request.next());
+        let clocks = self.timeout_at.into_iter().chain(self.warn_at).chain(checkpoint);
         clocks.min().filter(|_| self.stopped.is_none())
     }
 }

@@ -103,6 +103,7 @@ mod tests {
             timeout_us: None,
             warn: None,
             grace_us: 0,
+            checkpoint: None,
         };
         let error = io::Error::from_raw_os_error(errno);
         let element = Element { run: RunId(1), task: 0, index: 0 };

@@ -4,9 +4,9 @@ use clap::{Parser, Subcommand};
 
 use crate::commands::{
     apply, approve, artifact, audit, cancel, cluster, completions, config, down, events, exec,
-    graph, help, history, hold, import, job, join, lock, logs, man, node, plan, priority, ps,
-    purge, release, rerun, run, schedule, secret, status, synonyms, tasks, token, top, ui, up,
-    version, wait, why,
+    graph, help, history, hold, import, job, join, lock, logs, man, move_elements, node, plan,
+    priority, ps, purge, release, rerun, run, schedule, secret, status, synonyms, tasks, token,
+    top, ui, up, version, wait, why,
 };
 use crate::global_flags::GlobalFlags;
 use crate::show::color;
@@ -67,6 +67,8 @@ pub(crate) enum Command {
     Wait(wait::Args),
     /// Cancel runs or parts of them
     Cancel(cancel::Args),
+    /// Let a running task continue on another node
+    Move(move_elements::Args),
     /// Let a task start that waits for a person
     Approve(approve::Args),
     /// Keep the waiting elements of runs from starting

@@ -38,6 +38,7 @@ const TOPICS: &[Topic] = &[
     topic!("placement", "how the node for a task is chosen", "concepts/placement.md"),
     topic!("limits", "limits of memory, CPUs and disks", "concepts/limits.md"),
     topic!("files", "files that travel with a job, and artifacts", "concepts/files.md"),
+    topic!("checkpoints", "tasks that save their state, and move", "concepts/checkpoints.md"),
     topic!("containers", "images, and root file systems", "concepts/containers.md"),
     topic!("processors", "nodes that are HTTP services", "reference/processor.md"),
     topic!("schedules", "cron expressions, overlap, outages and alerts", "concepts/schedules.md"),

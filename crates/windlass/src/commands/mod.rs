@@ -26,6 +26,7 @@ mod journal_args;
 pub(crate) mod lock;
 pub(crate) mod logs;
 pub(crate) mod man;
+pub(crate) mod move_elements;
 pub(crate) mod node;
 pub(crate) mod plan;
 pub(crate) mod priority;

@@ -6,7 +6,7 @@ use clap::{Arg, ArgAction, Command};
 
 /// Variables that are set for tasks or have a special meaning, and so cannot set a flag.
 /// `docs/reference/environment.md` lists those set for tasks.
-pub(super) const RESERVED: [&str; 18] = [
+pub(super) const RESERVED: [&str; 19] = [
     "WINDLASS_JOB",
     "WINDLASS_RUN",
     "WINDLASS_TASK",
@@ -21,6 +21,7 @@ pub(super) const RESERVED: [&str; 18] = [
     "WINDLASS_RESULT",
     "WINDLASS_ITEMS",
     "WINDLASS_WORKDIR",
+    model::Checkpoint::VARIABLE,
     "WINDLASS_GPU",
     model::gpus::VENDOR_VARIABLE,
     "WINDLASS_NODE_CERT",

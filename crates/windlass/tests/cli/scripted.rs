@@ -183,6 +183,13 @@ impl Windlass for Scripted {
         unexpected_call()
     }
 
+    async fn move_elements(
+        &self,
+        _: Request<proto::api::MoveElementsRequest>,
+    ) -> Result<Response<proto::api::MoveElementsResponse>, Status> {
+        unexpected_call()
+    }
+
     async fn hold_runs(
         &self,
         _: Request<HoldRunsRequest>,

@@ -1,6 +1,7 @@
 //! Validates jobs and reports all faults at once.
 
 mod cgroup;
+mod checkpoint;
 mod container;
 mod files;
 mod graph;
@@ -243,6 +244,7 @@ impl Faults {
         self.limits(task);
         self.files(task);
         self.container(task);
+        self.checkpoint(task);
         self.placement("placement.headroom", task.placement);
         self.times(task);
         let percent = |max: MaxFailed| !matches!(max, MaxFailed::Percent(101..));

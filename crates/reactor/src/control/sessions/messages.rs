@@ -1,6 +1,6 @@
 //! Builds the messages to workers, and the commands for what workers report.
 
-use machine::{Assigned, Run, State};
+use machine::{Assigned, Progress, Run, State};
 use model::job::graph::reference;
 use model::{Attempt, Container, Element, Fence, NodeId, RunId, StopCause, TaskPosition, instant};
 use prost::Message;
@@ -56,6 +56,7 @@ pub(super) fn assignments(
     let differ = spec.limits.on_oom.is_some()
         || spec.counted.get(model::gpus::NAME) > 0
         || spec.graph.children
+        || spec.checkpoint.is_some()
         || run.spec.graph.parent.is_some()
         || run.reads_element_wise(task)
         || run.gets_artifacts_element_wise(task);
@@ -125,6 +126,9 @@ fn task_for_node(state: &State, run: &Run, position: TaskPosition, ordinal: u32)
     if let Some(files) = &mut task.files {
         files.uploads.extend(run.needed_artifacts(position, ordinal));
     }
+    if task.checkpoint.is_some() {
+        resume(&mut task, run.tasks[position as usize].progress.get(ordinal));
+    }
     task.named_secrets.clear();
     let sealed = spec
         .named_secrets
@@ -140,6 +144,16 @@ fn task_for_node(state: &State, run: &Run, position: TaskPosition, ordinal: u32)
         task.env.push(job::Variable { name: "WINDLASS_TICK".to_owned(), value });
     }
     task
+}
+
+/// Lets a task continue from its checkpoint, with what is left of its timeout.
+fn resume(task: &mut job::Task, progress: Progress) {
+    task.checkpoint.iter_mut().for_each(|own| own.from = progress.checkpoint.map(Into::into));
+    if task.timeout_ms > 0 && progress.ran_ms > 0 {
+        task.timeout_ms = task.timeout_ms.saturating_sub(progress.ran_ms).max(1);
+        // It has had its warning, and another one would come before it could set a handler.
+        task.warn.take_if(|warn| warn.before_ms >= task.timeout_ms);
+    }
 }
 
 pub(super) fn stop(session: SessionId, attempts: &[Attempt], cause: StopCause) -> Effect {

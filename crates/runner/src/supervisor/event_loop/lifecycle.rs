@@ -281,6 +281,7 @@ impl EventLoop {
             ..Outcome::from_ending(Ending::Gone)
         };
         running.container.inspect(|container| container.complete(&mut outcome));
+        running.checkpoint.inspect(|request| request.complete(&mut outcome));
         self.report_end(attempt, outcome);
         if overdue {
             self.set_degraded();

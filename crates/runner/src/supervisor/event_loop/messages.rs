@@ -199,7 +199,8 @@ impl EventLoop {
         }
         let has_image =
             |spec: &Task| spec.container.as_ref().is_some_and(|it| !it.image.is_empty());
-        let waits = |spec: &Task| spec.files.is_some() || has_image(spec);
+        let waits =
+            |spec: &Task| spec.files.is_some() || spec.checkpoint.is_some() || has_image(spec);
         match spec.is_some_and(|spec| waits(spec) && check_secrets(spec).is_ok()) {
             true => self.stage(start, items),
             false => self.enqueue(start, Staged::default(), items),

@@ -51,6 +51,7 @@ fn request(attempt: Attempt, start: &Start) -> Event {
         files,
         run_as: start.run_as.clone(),
         container: start.spec.as_ref().and_then(|spec| spec.container.clone()),
+        checkpoint: start.spec.as_ref().and_then(|spec| spec.checkpoint.clone()),
         registry_secret: login
             .map(|login| Secret { value: login.value.clone().into(), ..Secret::default() }),
     })

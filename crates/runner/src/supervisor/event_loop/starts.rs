@@ -127,7 +127,7 @@ impl EventLoop {
         let due = self.pending_starts.due(now, has_executed);
         for (attempt, pid) in due {
             if let Some(State::Starting(stop)) = self.held.get_mut(&attempt) {
-                stop.get_or_insert(StopCause::Timeout);
+                note_stop(stop, StopCause::Timeout);
             }
             // Killing it by pid is safe: it has no children yet, and only this loop reaps it.
             if let Some(pid) = pid.and_then(RustixPid::from_raw) {
@@ -142,8 +142,10 @@ impl EventLoop {
     /// Asks an attempt to stop whose process is being spawned. The first cause counts.
     pub(super) fn stop_start(&mut self, attempt: Attempt, cause: StopCause) {
         if let Some(State::Starting(stop)) = self.held.get_mut(&attempt) {
-            stop.get_or_insert(cause);
-            self.pending_starts.shorten_deadline(attempt, clock::boot_us() + STOPPED_START_US);
+            note_stop(stop, cause);
+            if cause != StopCause::Checkpoint {
+                self.pending_starts.shorten_deadline(attempt, clock::boot_us() + STOPPED_START_US);
+            }
         }
     }
 
@@ -252,6 +254,13 @@ impl EventLoop {
                 self.daemon.flush_soon();
             }
         }
+    }
+}
+
+/// The first cause counts, unless it only asks for a checkpoint.
+fn note_stop(stop: &mut Option<StopCause>, cause: StopCause) {
+    if matches!(stop, None | Some(StopCause::Checkpoint)) {
+        *stop = Some(cause);
     }
 }
 

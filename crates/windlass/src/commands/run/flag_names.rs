@@ -12,8 +12,11 @@ use super::process::ProcessArgs;
 use crate::failure::Failure;
 
 /// Fields of the task whose flags do not follow from their names.
-const OTHER_NAMES: [(&str, &str); 10] = [
+const OTHER_NAMES: [(&str, &str); 13] = [
     ("artifacts", "--get"),
+    ("checkpoint", "--checkpoint"),
+    ("checkpoint.every_ms", "--checkpoint-every"),
+    ("checkpoint.signal", "--checkpoint"),
     ("container.user", "--container-user"),
     ("files", "--upload"),
     ("limits.cpu_milli", "--cpus-max"),

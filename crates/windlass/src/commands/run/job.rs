@@ -7,6 +7,7 @@ use clap_complete::ArgValueCandidates;
 use model::job::{ArraySpec, OnLost, parse_lock};
 use model::{Items, ItemsKind, JobId, JobSpec, Runner, Secret, TaskGraph, TaskSpec};
 
+use super::checkpoint::CheckpointArgs;
 use super::container::ContainerArgs;
 use super::env::EnvArgs;
 use super::files::FileArgs;
@@ -62,6 +63,8 @@ pub(super) struct JobArgs {
     process: ProcessArgs,
     #[command(flatten)]
     policy: PolicyArgs,
+    #[command(flatten)]
+    checkpoint: CheckpointArgs,
     /// Priority from 0 to 100; higher ones start first (default: 50)
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(0..=100))]
     #[arg(allow_negative_numbers = true)]
@@ -217,6 +220,7 @@ impl JobArgs {
             array.parallel_max = most;
         }
         self.policy.fill(&mut task);
+        task.checkpoint = self.checkpoint.checkpoint();
         task.runner = match self.runner {
             RunnerArg::Process => Runner::Process,
             RunnerArg::Noop => Runner::Noop,

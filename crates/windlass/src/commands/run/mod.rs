@@ -1,6 +1,7 @@
 //! `windlass run`: submits a command, prints its output, and exits with its exit code.
 
 mod after;
+mod checkpoint;
 mod container;
 mod env;
 mod file;

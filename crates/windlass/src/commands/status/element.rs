@@ -3,10 +3,11 @@
 use model::Usage;
 use model::text::{duration_ms, size};
 use proto::api::{AttemptStatus, ElementStatus};
-use proto::job::Outcome;
 use proto::job::outcome::Ending;
+use proto::job::{Artifacts, Outcome};
 
 use super::attempt::{attempt_took, because};
+use super::checkpoints;
 use crate::show::table::truncate;
 use crate::show::time;
 
@@ -29,6 +30,7 @@ pub(super) fn paragraphs(element: &ElementStatus, now_ms: u64) -> Vec<Facts> {
         first.push(("because", because_of(&because.actor, &because.reason)));
     }
     first.extend(written(element).map(|text| ("wrote", truncate(text, RESULT_CHARS_MAX))));
+    first.extend(checkpoints::facts(&element.attempts));
     let skipped = element.attempts.len().saturating_sub(ATTEMPTS_MAX);
     if skipped > 0 {
         first.push(("earlier", format!("{skipped} attempts, see `--json`")));
@@ -81,12 +83,15 @@ fn attempt(attempt: &AttemptStatus, now_ms: u64) -> Facts {
         facts.push(("output", output(outcome)));
         let artifacts = outcome.results.as_ref().and_then(|results| results.artifacts.as_ref());
         let plural = |files| if files == 1 { "" } else { "s" };
-        facts.extend(artifacts.map(|left| {
-            (
-                "artifacts",
-                format!("{} file{}, {}", left.files, plural(left.files), size(left.bytes)),
-            )
-        }));
+        for (name, left) in [
+            ("artifacts", artifacts.map(AsRef::as_ref)),
+            ("checkpoint", checkpoints::stored(attempt)),
+        ] {
+            let text = |left: &Artifacts| {
+                format!("{} file{}, {}", left.files, plural(left.files), size(left.bytes))
+            };
+            facts.extend(left.map(|left| (name, text(left))));
+        }
         let left_out = outcome.results.as_ref().map(|results| results.left_out.clone());
         facts.extend(left_out.filter(|text| !text.is_empty()).map(|text| ("left out", text)));
     }

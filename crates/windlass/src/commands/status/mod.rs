@@ -1,6 +1,7 @@
 //! `windlass status`: a run and the selected elements.
 
 mod attempt;
+mod checkpoints;
 mod element;
 mod elements;
 mod spec;

@@ -53,6 +53,7 @@ pub(super) fn facts(job: &Job, task: Option<&str>) -> Facts {
         tell("at most", limits(&task.limits));
         tell("files", task.files.uploads.iter().map(|upload| upload.path.clone()).collect());
         tell("keeps", task.files.artifacts.clone());
+        tell("checkpoint", task.checkpoint.as_deref().map(checkpoint).unwrap_or_default());
         tell("process", process(&task.process));
     }
     let keep = |keep: Keep| format!("{} days or {} runs", keep.days, keep.runs);
@@ -65,6 +66,14 @@ pub(super) fn facts(job: &Job, task: Option<&str>) -> Facts {
         },
     );
     facts
+}
+
+fn checkpoint(&model::Checkpoint { signal, every_ms }: &model::Checkpoint) -> Vec<String> {
+    let on = match signal_name(signal.cast_signed()) {
+        "SIG?" => format!("on signal {signal}"),
+        name => format!("on {name}"),
+    };
+    [on].into_iter().chain((every_ms > 0).then(|| format!("every {}", time(every_ms)))).collect()
 }
 
 fn container(container: &model::Container) -> Vec<String> {

@@ -1,0 +1,153 @@
+//! Moving elements to another node by way of a checkpoint.
+//!
+//! A move that would stop a task for nothing is refused before the task is asked.
+
+use machine::{Answer, Demand, Misfit, Room, Run};
+use model::job::level;
+use model::{Cause, NodeId, RangeSet, Refused, RunId, TaskPosition};
+use node_cluster::commit::{check_lengths, unexpected};
+use proto::record::{MoveElements, command::Kind};
+use query::View;
+
+use crate::run_control::RunControl;
+
+/// The answer to a move.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Moved {
+    pub run: RunId,
+    /// Elements that are asked for a checkpoint.
+    pub moving: u64,
+    /// Elements that stay on their node.
+    pub staying: u64,
+}
+
+/// The ordinals of each task that has any.
+type Elements = Vec<(TaskPosition, RangeSet)>;
+
+impl RunControl<'_> {
+    /// Moves the placed elements that `id` refers to: to the node with this name or id, or to any.
+    pub async fn move_elements(
+        &self,
+        id: &str,
+        to: Option<&str>,
+        because: Cause,
+    ) -> Result<Moved, Refused> {
+        check_lengths(&because)?;
+        let view = self.state.view().await?;
+        let resolved = self.history.resolve(&view, id).await?;
+        if let Some(number) = resolved.attempt {
+            return Err(Refused::Invalid(format!(
+                "cannot move a single attempt: leave out `#{number}` to move its element"
+            )));
+        }
+        let run =
+            view.state.run(resolved.run).ok_or_else(|| Refused::has_ended(resolved.run, "move"))?;
+        let to = to
+            .map(|name| crate::nodes::find(query::nodes(&view), name).map(|node| node.id))
+            .transpose()?;
+        let (placed, elements) = movable(&run, &resolved.tasks, to)?;
+        if run.held.is_some() {
+            let run = resolved.run;
+            return Err(Refused::Conflict(format!(
+                "run {run} is held, so it would not start again\nhint: `windlass release {run}` lets it go on"
+            )));
+        }
+        to.map_or(Ok(()), |node| check_room(&view, node, &run, &elements))?;
+        self.committer.require_level(level::CHECKPOINTS).await?;
+        let mut moving = 0;
+        for (task, ordinals) in elements {
+            let command = MoveElements {
+                run: resolved.run.0,
+                task,
+                ordinals: proto::ranges(&ordinals),
+                node_id: to.map(|node| node.to_bytes()).unwrap_or_default(),
+                because: Some(because.clone().into()),
+                from: self.committer.source(),
+            };
+            match self.commit_for_run(resolved.run, "move", Kind::MoveElements(command)).await? {
+                Answer::Moving { count } => moving += count,
+                other => return Err(unexpected(other)),
+            }
+        }
+        Ok(Moved { run: resolved.run, moving, staying: placed - moving })
+    }
+}
+
+/// How many of the selected elements are placed, and those that can move.
+fn movable(run: &Run, selected: &Elements, to: Option<NodeId>) -> Result<(u64, Elements), Refused> {
+    let has_checkpoints = |task: TaskPosition| run.spec.tasks[task as usize].checkpoint.is_some();
+    if !selected.iter().any(|(task, _)| has_checkpoints(*task)) {
+        let why = "it has no checkpoints, so it would start from the beginning\nhint: submit it with `--checkpoint`; see `windlass help checkpoints`";
+        return Err(Refused::Conflict(why.to_owned()));
+    }
+    let (mut placed, mut is_there, mut elements) = (0, false, Elements::new());
+    for (task, ordinals) in selected {
+        let mut moving = RangeSet::new();
+        for (ordinal, live) in
+            ordinals.ranges().flat_map(|range| run.tasks[*task as usize].live.range(range))
+        {
+            placed += 1;
+            is_there |= has_checkpoints(*task) && Some(live.node) == to;
+            if has_checkpoints(*task) && live.may_move(to) {
+                moving.insert(*ordinal);
+            }
+        }
+        elements.extend((!moving.is_empty()).then_some((*task, moving)));
+    }
+    let why = match (elements.is_empty(), is_there) {
+        (false, _) => return Ok((placed, elements)),
+        (true, true) => "it is on that node already",
+        (true, false) => {
+            "nothing of it that has checkpoints is running\nhint: `windlass why` says what it is doing"
+        }
+    };
+    Err(Refused::Conflict(why.to_owned()))
+}
+
+/// Checks that the node could take all these elements now.
+fn check_room(view: &View, id: NodeId, run: &Run, elements: &Elements) -> Result<(), Refused> {
+    let refuse = |why: &str| Refused::Conflict(format!("node {} {why}", view.node_name(id)));
+    let node = view.state.node(id).ok_or_else(|| refuse("runs no tasks"))?;
+    if node.drain.is_some() {
+        return Err(refuse("is drained"));
+    }
+    if node.is_lost || !view.is_ready(id) {
+        return Err(refuse("does not respond"));
+    }
+    let (mut allocated, mut counted) = (node.allocated, node.counted_in_use.clone());
+    for (task, ordinals) in elements {
+        let (of, spec) = (&run.tasks[*task as usize], &run.spec.tasks[*task as usize]);
+        let raised = ordinals.iter().filter_map(|at| Some(of.live.get(&at)?.raised_memory_bytes));
+        let (requirements, count) = (spec.requirements(), ordinals.len());
+        let demand = Demand::new(&run.spec, spec, requirements.as_deref());
+        let demand = demand.raised(spec, raised.max().unwrap_or(0));
+        let room = Room { allocated, counted: &counted, ..Room::now(node, view.limits(id)) };
+        match room.fit(&demand, count) {
+            Ok(fit) if fit == count => {}
+            Ok(fit) => {
+                return Err(refuse(&format!(
+                    "has room for only {fit} of {count} elements\nhint: move fewer, as `ID[FIRST-LAST]`"
+                )));
+            }
+            Err(misfit) => return Err(refuse(&describe(&misfit))),
+        }
+        allocated.add(demand.wants.times(count));
+        counted.add(&spec.counted.times(count));
+    }
+    Ok(())
+}
+
+fn describe(misfit: &Misfit) -> String {
+    match misfit {
+        Misfit::OtherNode => "is not among those that the job names".to_owned(),
+        Misfit::Constraint(constraint) => format!("does not meet the constraint `{constraint}`"),
+        Misfit::Unsupported(lacking) => format!("does not support {lacking}"),
+        Misfit::Version => "has an older version, which lacks an option of this task".to_owned(),
+        Misfit::NotEnforced(limits) => format!("does not enforce its limits of {limits}"),
+        Misfit::TooSmall | Misfit::TooSmallForHeadroom | Misfit::TooFew(_) => {
+            "is too small for it".to_owned()
+        }
+        _ => "has no room for it now\nhint: without `--to`, it waits in the queue for any node"
+            .to_owned(),
+    }
+}

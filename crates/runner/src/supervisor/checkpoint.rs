@@ -1,0 +1,130 @@
+//! The request for a checkpoint to one running attempt, as a pure state machine.
+//!
+//! ```text
+//! Idle ──asked, or due──▶ Wanted ──a process handles the signal──▶ Signaled ──exit code 85──▶ checkpoint
+//! ```
+//!
+//! The signal is sent once, so that it never interrupts the writing that it has caused. The attempt may
+//! take any time to answer, unless a drain reaches its deadline.
+
+use model::{Checkpoint, Ending, Outcome, Results, StopCause};
+
+/// The shortest and the longest pause between two searches for a handler, in microseconds.
+const SEARCH_US: (u64, u64) = (10_000, 2_000_000);
+
+#[derive(Debug)]
+pub(super) struct CheckpointRequest {
+    signal: u32,
+    phase: Phase,
+    /// When the attempt is killed for a drain.
+    kill_at: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    Idle { due_at: Option<u64> },
+    Wanted { since: u64, search_at: u64 },
+    Signaled,
+}
+
+impl CheckpointRequest {
+    /// For an attempt that starts `now`.
+    pub(super) fn new(checkpoint: Checkpoint, now: u64) -> CheckpointRequest {
+        let every_us = checkpoint.every_ms.saturating_mul(1000);
+        let due_at = (every_us > 0).then(|| now.saturating_add(every_us));
+        CheckpointRequest {
+            signal: checkpoint.signal,
+            phase: Phase::Idle { due_at },
+            kill_at: None,
+        }
+    }
+
+    /// Asks for a checkpoint now.
+    pub(super) fn ask(&mut self, now: u64) {
+        if self.phase != Phase::Signaled {
+            self.phase = Phase::Wanted { since: now, search_at: now };
+        }
+    }
+
+    /// Tries to `send` the signal if that is due; it returns whether any process has got it.
+    pub(super) fn advance(&mut self, now: u64, send: impl FnOnce(u32) -> bool) {
+        let since = match self.phase {
+            Phase::Idle { due_at: Some(at) } if at <= now => now,
+            Phase::Wanted { since, search_at } if search_at <= now => since,
+            _ => return,
+        };
+        let search_at = now + ((now - since) / 2).clamp(SEARCH_US.0, SEARCH_US.1);
+        self.phase =
+            if send(self.signal) { Phase::Signaled } else { Phase::Wanted { since, search_at } };
+    }
+
+    /// Lets an attempt that has got its signal go on until then. Returns whether it has got it.
+    pub(super) fn finish_by(&mut self, at: u64) -> bool {
+        if self.phase == Phase::Signaled {
+            self.kill_at.get_or_insert(at);
+        }
+        self.kill_at.is_some()
+    }
+
+    /// Whether the time of [`CheckpointRequest::finish_by`] is over.
+    pub(super) fn is_overdue(&self, now: u64) -> bool {
+        self.kill_at.is_some_and(|at| at <= now)
+    }
+
+    /// When there is something to do.
+    pub(super) fn next(&self) -> Option<u64> {
+        match self.phase {
+            Phase::Idle { due_at } => due_at,
+            Phase::Wanted { search_at, .. } => Some(search_at),
+            Phase::Signaled => self.kill_at,
+        }
+    }
+
+    /// Marks the outcome if the attempt has answered. After a kill for memory, its state is not trusted.
+    pub(super) fn complete(&self, outcome: &mut Outcome) {
+        let answer = Ending::Exited { code: Checkpoint::EXIT_CODE.into() };
+        if outcome.ending != answer || outcome.stopped.is_some() || outcome.exceeded_memory() {
+            return;
+        }
+        match self.phase {
+            Phase::Signaled => {
+                (outcome.stopped, outcome.results) =
+                    (Some(StopCause::Checkpoint), Default::default());
+            }
+            _ => outcome.results = Results::refused("it was not asked for a checkpoint").into(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn after_85(request: &CheckpointRequest) -> Outcome {
+        let mut outcome = Outcome::from_ending(Ending::Exited { code: 85 });
+        request.complete(&mut outcome);
+        outcome
+    }
+
+    #[test]
+    fn the_signal_waits_for_a_handler_and_is_sent_once() {
+        let mut request = CheckpointRequest::new(Checkpoint { signal: 10, every_ms: 1_000 }, 5);
+        request.advance(1_000_004, |_| unreachable!("it is not due"));
+        request.advance(1_000_005, |_| false);
+        assert_eq!(request.next(), Some(1_010_005));
+        assert!(!request.finish_by(9), "a drain stops it like any task");
+        assert_eq!(
+            after_85(&request).describe(),
+            "exit code 85, but it was not asked for a checkpoint"
+        );
+        request.advance(1_010_005, |signal| signal == 10);
+        request.ask(2_000_000);
+        request.advance(2_000_000, |_| unreachable!("it has got its signal"));
+        assert_eq!(
+            (request.next(), after_85(&request).stopped),
+            (None, Some(StopCause::Checkpoint))
+        );
+        assert!(request.finish_by(3_000_000) && request.finish_by(4_000_000));
+        assert!(!request.is_overdue(2_999_999) && request.is_overdue(3_000_000));
+    }
+}
