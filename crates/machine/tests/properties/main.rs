@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod allocation;
+mod checkpoints;
 mod damaged;
 mod drained;
 mod full;

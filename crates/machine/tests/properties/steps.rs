@@ -64,6 +64,10 @@ pub(crate) enum Step {
         first: u8,
         last: u8,
     },
+    Move {
+        run: u8,
+        to: Option<u8>,
+    },
     Hold {
         run: u8,
     },
@@ -110,16 +114,17 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
         1 => (0..4u8).prop_map(|node| Step::Resume { node }),
         1 => (0..3u8, prop::bool::weighted(0.3), prop::bool::weighted(0.1))
             .prop_map(|(node, force, stale)| Step::Remove { node, force, stale }),
-        2 => (1..12u8, 1..3u8, 0..4u8, 0..384u16)
+        2 => (1..12u8, 1..3u8, 0..4u8, 0..768u16)
             .prop_map(|(elements, cpus, key, flavor)| Step::Submit { elements, cpus, key, flavor }),
         6 => (0..3u8, 0..3u8, 1..5u8, any::<bool>(), prop::bool::weighted(0.1))
             .prop_map(|(node, skip, count, prefetched, stale)| Step::Place { node, skip, count, prefetched, stale }),
         2 => (0..3u8, 0..12u8, 0..12u8)
             .prop_map(|(skip, first, last)| Step::RejectUnplaceable { skip, first, last }),
-        6 => (0..3u8, any::<u8>(), 0..12u8, prop::bool::weighted(0.1))
+        8 => (0..3u8, any::<u8>(), 0..17u8, prop::bool::weighted(0.1))
             .prop_map(|(node, which, how, stale)| Step::Report { node, which, how, stale }),
         1 => (any::<u8>(), 0..12u8, 0..12u8)
             .prop_map(|(run, first, last)| Step::Cancel { run, first, last }),
+        2 => (any::<u8>(), prop::option::of(0..4u8)).prop_map(|(run, to)| Step::Move { run, to }),
         1 => any::<u8>().prop_map(|run| Step::Hold { run }),
         1 => any::<u8>().prop_map(|run| Step::Release { run }),
         1 => (any::<u8>(), 49..102u8)
@@ -248,6 +253,9 @@ pub(crate) fn submit(elements: u8, cpus: u8, key: u8, flavor: u16) -> Kind {
         task.counted = [("license".to_owned(), 1)].into_iter().collect();
         task.nodes.constraints = vec![Constraint::parse("disk=ssd").unwrap()];
     }
+    if upper & 32 > 0 {
+        task.checkpoint = Some(Box::new(model::Checkpoint { signal: 10, every_ms: 1_000 }));
+    }
     let name = if flavor.is_multiple_of(5) { "nightly" } else { "" }.to_owned();
     let owner = format!("u{}", flavor % 2);
     let spec = JobSpec { name, owner, tasks: vec![task], ..JobSpec::default() };
@@ -350,9 +358,18 @@ pub(crate) fn report(state: &State, node: u8, which: u8, how: u8, stale: bool) -
         8 => (Ending::Signaled(9), StopCause::Deadline),
         9 => (Ending::Signaled(15), StopCause::Drain),
         10 => (Ending::NotStarted(NotStarted::default()), StopCause::Drain),
+        12 => (Ending::NotStarted(NotStarted::default()), StopCause::Checkpoint),
+        13.. => (Ending::Exited(85), StopCause::Checkpoint),
         _ => (Ending::Signaled(9), StopCause::Timeout),
     };
-    let outcome = Outcome { ending: Some(ending), stopped: stopped as i32, ..Outcome::default() };
+    let mut outcome =
+        Outcome { ending: Some(ending), stopped: stopped as i32, ..Outcome::default() };
+    if how >= 13 {
+        (outcome.started_us, outcome.ended_us) = (7, 5_007);
+        // The first could not be stored. Each of the others has the number of its attempt as its hash.
+        let stored = proto::job::Artifacts { tree: vec![number as u8; 32], ..Default::default() };
+        outcome.results.get_or_insert_default().checkpoint = (how > 13).then(|| Box::new(stored));
+    }
     report.ends.push(proto::job::AttemptEnd { attempt: Some(attempt), outcome: Some(outcome) });
     Some(Kind::Report(report))
 }
@@ -360,6 +377,15 @@ pub(crate) fn report(state: &State, node: u8, which: u8, how: u8, stale: bool) -
 /// One of the runs that were ever submitted.
 fn some_run(state: &State, run: u8) -> u64 {
     1 + u64::from(run) % state.last_run().0.max(1)
+}
+
+pub(crate) fn move_all(state: &State, run: u8, to: Option<u8>) -> Kind {
+    Kind::MoveElements(record::MoveElements {
+        run: some_run(state, run),
+        ordinals: vec![record::Range { first: 0, last: 11 }],
+        node_id: to.map(|node| node_id(node).to_bytes()).unwrap_or_default(),
+        ..Default::default()
+    })
 }
 
 pub(crate) fn hold(state: &State, run: u8) -> Kind {

@@ -197,6 +197,7 @@ impl World {
                 report(&self.state, node, which, how, stale)
             }
             Step::Cancel { run, first, last } => Some(cancel(&self.state, run, first, last)),
+            Step::Move { run, to } => Some(crate::steps::move_all(&self.state, run, to)),
             Step::Hold { run } => Some(hold(&self.state, run)),
             Step::Release { run } => Some(release(&self.state, run)),
             Step::SetPriority { run, priority } => Some(set_priority(&self.state, run, priority)),
