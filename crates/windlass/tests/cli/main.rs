@@ -15,6 +15,7 @@ mod access;
 mod arrays;
 mod audit;
 mod capacity;
+mod checkpoints;
 mod config;
 mod containers;
 mod dashboard;

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod certificates;
+mod checkpoints;
 mod clocks;
 mod drain_and_remove;
 mod etcd;

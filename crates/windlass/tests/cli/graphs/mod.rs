@@ -3,7 +3,7 @@
 mod children;
 mod commands;
 mod reruns;
-mod restores;
+pub(crate) mod restores;
 mod results;
 mod rules;
 #[path = "../../cluster/workflows.rs"]

@@ -16,7 +16,7 @@ const WARNING: &str = "the snapshot lacks the files of job `nightly`, run 1 (`g`
 
 /// Saves a snapshot, and continues from it in the same place with nothing else of the data. Also
 /// returns all that `save`, `check` and `restore` have printed.
-pub(super) fn restored(mut node: Node, flags: &[&str]) -> (Node, [String; 3]) {
+pub(crate) fn restored(mut node: Node, flags: &[&str]) -> (Node, [String; 3]) {
     let saved = node.windlass(&[&["cluster", "snapshot", "save", "c.snap"], flags].concat());
     done(node.windlass(&["down"]));
     node.ended();
