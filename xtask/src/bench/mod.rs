@@ -22,6 +22,7 @@ mod http;
 mod idle;
 mod latency;
 mod limits;
+mod moves;
 mod noop;
 mod options;
 mod pairs;
@@ -72,6 +73,7 @@ const SCALE: &[Work] = &[
     Work { name: "graphs", rows: graphs::rows },
     Work { name: "limits", rows: limits::rows },
     Work { name: "files", rows: files::rows },
+    Work { name: "moves", rows: moves::rows },
     Work { name: "containers", rows: containers::rows },
     Work { name: "processors", rows: processors::rows },
     Work { name: "dashboard", rows: dashboard::rows },
