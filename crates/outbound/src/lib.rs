@@ -133,12 +133,16 @@ fn for_origin(request: Request<Vec<u8>>) -> Option<Request<Full<Bytes>>> {
     let url = std::mem::take(&mut head.uri);
     let query = url.query().map(|query| format!("?{query}")).unwrap_or_default();
     head.uri = format!("{}{query}", url.path()).parse().ok()?;
-    head.headers.extend([
+    let own = [
         (header::HOST, url.authority()?.as_str().parse().ok()?),
         (header::CONNECTION, HeaderValue::from_static("close")),
         (header::CONTENT_LENGTH, body.len().into()),
         (header::USER_AGENT, concat!("windlass/", env!("CARGO_PKG_VERSION")).parse().ok()?),
-    ]);
+    ];
+    // A signed request has its host already, and servers refuse one that names it twice.
+    for (name, value) in own {
+        head.headers.insert(name, value);
+    }
     Some(Request::from_parts(head, Full::from(body)))
 }
 

@@ -51,6 +51,14 @@ async fn a_request_names_its_host_and_a_response_is_read_up_to_the_limit() {
 }
 
 #[tokio::test]
+async fn a_request_that_names_its_host_itself_has_it_once() {
+    let (address, server) = serve(OK, None);
+    let request = Request::post(format!("http://{address}")).header("host", address.to_string());
+    client().send(request.body(BODY.into()).unwrap()).await.unwrap();
+    assert_eq!(server.join().unwrap().matches("\r\nhost: ").count(), 1);
+}
+
+#[tokio::test]
 async fn a_request_that_may_have_arrived_is_not_called_unreachable() {
     for response in ["", "HTTP/1.1 200 OK\r\ncontent-length: 3\r\n\r\na"] {
         let (address, _) = serve(response, None);
