@@ -18,9 +18,10 @@ mod space;
 mod stream;
 mod write;
 
+pub use mark::was_stored;
 pub use read::{
-    AttemptReader, Chunk, FileGroup, FileGroupKind, FoundEnd, Limits, Merge, ReadError,
-    ReadPosition, Recovered, SaveError, Store, SweepResult, Tail,
+    AttemptReader, Chunk, Cursor, Entry, FileGroup, FileGroupKind, FoundEnd, Limits, Merge,
+    Portion, PortionLimit, ReadError, ReadPosition, Recovered, SaveError, Store, SweepResult, Tail,
 };
 pub use space::{DiskSpace, SpaceShortage};
 pub use stream::Stream;

@@ -26,6 +26,8 @@ pub(super) enum GapReason {
     Removed,
     /// The supervisor was killed, and the output was not found in what it left.
     NotFound,
+    /// It was deleted or damaged before it was read for forwarding.
+    Overtaken,
 }
 
 /// The last line of an attempt whose supervisor was killed.
@@ -35,6 +37,17 @@ pub(super) const SUPERVISOR_ENDED: &str =
 /// The mark for an attempt whose output cannot be located.
 pub(super) fn unlisted(why: &str) -> String {
     format!("[windlass: the output of this attempt is missing: {why}]")
+}
+
+/// Whether this mark stands for output that was stored once, so that a copy of it may exist. Only its
+/// text tells, since that is all that other nodes send.
+pub fn was_stored(mark: &[u8]) -> bool {
+    use GapReason::{Damaged, Gone, NotFound, Removed, Rotated, Unreadable};
+    let mark = String::from_utf8_lossy(mark);
+    let reasons = [Rotated, Gone, Damaged, Unreadable, Removed, NotFound];
+    mark.starts_with(unlisted("").trim_end_matches(']'))
+        || mark == Removed.mark_unknown()
+        || reasons.iter().any(|reason| mark.ends_with(&format!(": {}]", reason.description())))
 }
 
 impl GapReason {
@@ -54,6 +67,7 @@ impl GapReason {
             GapReason::NotFound => {
                 "it was not found again after its supervisor had ended".to_owned()
             }
+            GapReason::Overtaken => "its node had dropped it before it was forwarded".to_owned(),
         }
     }
 
@@ -68,7 +82,8 @@ impl GapReason {
             | GapReason::Unreadable
             | GapReason::NeverWritten
             | GapReason::Removed
-            | GapReason::NotFound => "missing",
+            | GapReason::NotFound
+            | GapReason::Overtaken => "missing",
         };
         format!("[windlass: {} of output {what} here: {}]", size(missing_bytes), self.description())
     }
@@ -103,6 +118,14 @@ fn size(bytes: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_output_that_was_stored_can_have_a_copy() {
+        let stored = [unlisted("x"), GapReason::Removed.mark_unknown(), GapReason::Rotated.mark(9)];
+        assert!(stored.iter().all(|mark| was_stored(mark.as_bytes())));
+        let others = [GapReason::Full.mark(9), SUPERVISOR_ENDED.to_owned()];
+        assert!(!others.iter().any(|mark| was_stored(mark.as_bytes())));
+    }
 
     #[test]
     fn a_mark_says_how_much_and_why() {

@@ -4,8 +4,10 @@
 //! valid checksum, and must never show a byte that the attempt did not write at that place.
 
 mod blocks;
+mod cursor;
 mod ends;
 mod error;
+mod feed;
 mod file_groups;
 pub(super) mod fuzz;
 mod lost;
@@ -19,8 +21,10 @@ mod store;
 mod sweep;
 mod tail;
 
+pub use cursor::Cursor;
 pub use ends::FoundEnd;
 pub use error::{ReadError, SaveError};
+pub use feed::{Entry, Portion, PortionLimit};
 pub use file_groups::{FileGroup, FileGroupKind};
 pub use merge::Merge;
 pub use reader::{AttemptReader, Chunk, ReadPosition};

@@ -70,6 +70,12 @@ impl Removed {
         self.ranges.iter().any(|range| (range.first..=range.last).contains(&number))
     }
 
+    /// Whether one of these segments was removed.
+    pub(super) fn has_any(&self, numbers: std::ops::Range<u32>) -> bool {
+        let overlaps = |range: &Range| range.first < numbers.end && numbers.start <= range.last;
+        self.ranges.iter().any(overlaps)
+    }
+
     pub(super) fn insert(&mut self, number: u32) {
         if self.contains(number) {
             return;

@@ -39,9 +39,17 @@ pub(super) fn scan_frames_from(
     dir: &Path,
     id: FileId,
     from: u64,
+    each: impl FnMut(&mut Window, u64, &Header) -> io::Result<bool>,
+) -> io::Result<()> {
+    scan_window(&mut Window::new(id, File::open(id.path(dir))?, WINDOW_BYTES)?, from, each)
+}
+
+/// As [`scan_frames_from`], in a file that is open.
+pub(super) fn scan_window(
+    window: &mut Window,
+    from: u64,
     mut each: impl FnMut(&mut Window, u64, &Header) -> io::Result<bool>,
 ) -> io::Result<()> {
-    let mut window = Window::new(id, File::open(id.path(dir))?, WINDOW_BYTES)?;
     let mut offset = from.max(FILE_HEADER.len() as u64);
     while offset < window.length {
         let length = window.length;
@@ -50,7 +58,7 @@ pub(super) fn scan_frames_from(
             offset = window.next_magic(offset + 1)?;
             continue;
         };
-        if !each(&mut window, offset, &header)? {
+        if !each(window, offset, &header)? {
             break;
         }
         offset += header.frame_length();
@@ -95,11 +103,21 @@ impl Window {
         Ok(bytes.and_then(|bytes| Header::decode(bytes, id, offset)))
     }
 
-    /// The payload of an end frame, if it is valid.
-    pub(super) fn end(&mut self, offset: u64, header: &Header) -> io::Result<Option<End>> {
+    /// The length of the file when it was opened.
+    pub(super) fn length(&self) -> u64 {
+        self.length
+    }
+
+    /// The payload of a frame, if it is valid.
+    pub(super) fn payload(&mut self, offset: u64, header: &Header) -> io::Result<Option<&[u8]>> {
         let length = (header.length as usize).min(PAYLOAD_MAX);
         let payload = self.at(offset + FRAME_HEADER as u64, length)?;
-        Ok(header.matches_payload(payload).then(|| End::decode(payload).ok()).flatten())
+        Ok(header.matches_payload(payload).then_some(payload))
+    }
+
+    /// The payload of an end frame, if it is valid.
+    pub(super) fn end(&mut self, offset: u64, header: &Header) -> io::Result<Option<End>> {
+        Ok(self.payload(offset, header)?.and_then(|payload| End::decode(payload).ok()))
     }
 
     /// Where the next frame may begin, or the end of the file.

@@ -9,8 +9,10 @@ use model::{Attempt, Outcome, OutputRef};
 use proto::supervisor::Extent;
 
 use super::blocks::BlockCache;
+use super::cursor::Cursor;
 use super::ends::{self, FoundEnd};
 use super::error::{ReadError, SaveError};
+use super::feed::{self, Portion, PortionLimit};
 use super::file_groups::{self, FileGroup};
 use super::reader::AttemptReader;
 use super::sweep::{self, Limits, SweepResult, SweepState};
@@ -111,6 +113,16 @@ impl Store {
     /// At most `limit` attempts that have ended with output, from `next` on, which is moved past them.
     pub fn ends(&self, next: &mut OutputRef, limit: usize) -> Vec<FoundEnd> {
         ends::list(self.blocks.dir(), next, limit)
+    }
+
+    /// Reads a portion of the output of all attempts, and moves the cursor past it.
+    pub fn read_all(&self, cursor: &mut Cursor, limit: PortionLimit) -> Portion {
+        feed::read(self.blocks.dir(), cursor, limit)
+    }
+
+    /// About how many bytes of files lie beyond the cursor; 0 only if there are none.
+    pub fn unread_bytes(&self, cursor: &Cursor) -> io::Result<u64> {
+        feed::unread_bytes(self.blocks.dir(), cursor)
     }
 
     /// All files in the groups that are kept or removed together, the oldest first.

@@ -5,6 +5,7 @@
 
 mod damage;
 mod disruptions;
+mod feed;
 mod full;
 mod fuzzed;
 mod limits;
