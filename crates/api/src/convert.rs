@@ -225,6 +225,7 @@ pub(crate) fn node(node: query::NodeStatus) -> api::NodeStatus {
         }
         .map(Into::into),
         heard: node.heard.as_ref().map(heard),
+        forwarding: node.connection.iter().flat_map(|one| one.forwarding.clone()).collect(),
         enforcement: node.connection.map(|connection| connection.enforcement),
     }
 }

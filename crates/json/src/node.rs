@@ -8,6 +8,7 @@ use utoipa::ToSchema;
 
 use crate::element::{Because, Element};
 use crate::format::{at_ms, text};
+use crate::forwarding::Forwarding;
 use crate::heard::Heard;
 use crate::limits::{Enforcement, Load};
 use crate::shape::Resources;
@@ -78,6 +79,9 @@ pub struct Node {
     /// What gossip says about it. Left out for a processor, and for the only member of a cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub heard: Option<Heard>,
+    /// Where it forwards output to. Left out if nowhere, or if it is not connected.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub forwarding: Option<Vec<Forwarding>>,
 }
 
 /// The drain of a node.
@@ -268,6 +272,8 @@ impl From<&api::NodeStatus> for Node {
             load: node.load.map(Load::from),
             url: node.processor.as_ref().map(|processor| processor.url.clone()),
             heard: node.heard.as_ref().map(Heard::from),
+            forwarding: (!node.forwarding.is_empty())
+                .then(|| node.forwarding.iter().map(Forwarding::from).collect()),
         }
     }
 }

@@ -41,9 +41,10 @@ impl LeaderConnections {
                     free_disk_percent: load.and_then(|load| load.free_disk_percent()),
                 };
                 let (ready, degraded) = (one.ready, one.degraded);
+                let (pulls, forwarding) = (one.pulls, one.forwarding);
                 Some((
                     node,
-                    Connection { ready, degraded, limits, enforcement, load, pulls: one.pulls },
+                    Connection { ready, degraded, limits, enforcement, load, pulls, forwarding },
                 ))
             });
             *known = (confirmed.version, each.collect());

@@ -52,6 +52,7 @@ impl Collector for Gauges {
         self.queue(&view, &mut out)?;
         self.jobs(&view, &mut out)?;
         self.nodes(&view, &mut out)?;
+        forwarding(&view, &mut out)?;
         self.disk(&view, &mut out)?;
         self.memory(&mut out)
     }
@@ -168,6 +169,22 @@ impl Gauges {
         let encoder = out.0.encode_descriptor("build", "The binary", None, MetricType::Info)?;
         prometheus_client::metrics::info::Info::new(labels).encode(encoder)
     }
+}
+
+fn forwarding(view: &View, out: &mut GaugeWriter<'_, '_>) -> fmt::Result {
+    let help = "Bytes of output that connected nodes have yet to forward";
+    let behind = view.connections.values().map(|one| one.unforwarded_bytes());
+    out.gauge("forwarding_behind_bytes", help, behind.fold(0, u64::saturating_add))?;
+    let places = || view.connections.values().flat_map(|one| &one.forwarding);
+    let help = "Places that a connected node cannot forward to, counted for each node";
+    let failing = places().filter(|place| !place.failure.is_empty());
+    out.gauge("forwarding_failing", help, failing.count() as u64)?;
+    let help = "Gaps that connected nodes have marked in what they have forwarded";
+    out.gauge(
+        "forwarding_gaps",
+        help,
+        places().map(|place| place.gaps).fold(0, u64::saturating_add),
+    )
 }
 
 /// Writes gauges.

@@ -160,6 +160,16 @@ pub struct Connection {
     pub load: Option<model::Load>,
     /// The images that it is pulling.
     pub pulls: Vec<proto::job::ImagePull>,
+    /// Where it forwards output to, and how far it has got.
+    pub forwarding: Vec<proto::job::Forwarding>,
+}
+
+impl Connection {
+    /// About how much of the node's output has not reached all places that it forwards to. It is above
+    /// 0 from the end of an attempt until they have that output.
+    pub fn unforwarded_bytes(&self) -> u64 {
+        self.forwarding.iter().map(|one| one.behind_bytes).max().unwrap_or(0)
+    }
 }
 
 /// Why a request was not answered.

@@ -53,6 +53,8 @@ pub enum Event {
     Measured(Load),
     /// The images that the node is pulling have changed, or their progress.
     Pulling(Vec<ImagePull>),
+    /// The forwarding of output has got further, or has fallen behind.
+    Forwarding(Vec<proto::job::Forwarding>),
     /// Which limits the container engine enforces, if there is one.
     EngineEnforces(Option<EngineEnforcement>),
     /// The time of the last [`Effect::Timer`] has come.
@@ -95,6 +97,7 @@ pub struct Worker {
     leaving: bool,
     load: Option<Load>,
     pulls: Vec<ImagePull>,
+    forwarding: Vec<proto::job::Forwarding>,
     /// Which limits the container engine enforces.
     engine: Option<EngineEnforcement>,
     /// The time of the current timer, on the monotonic clock.
@@ -120,6 +123,7 @@ impl Worker {
             leaving: false,
             load: None,
             pulls: Vec::new(),
+            forwarding: Vec::new(),
             engine: None,
             timer_at_ms: None,
         }
@@ -193,6 +197,10 @@ impl Worker {
                 self.pulls = pulls;
                 self.condition(effects);
             }
+            Event::Forwarding(forwarding) => {
+                self.forwarding = forwarding;
+                self.condition(effects);
+            }
             Event::Timer => self.timer_at_ms = None,
             Event::Down => {
                 // Stop further placements before ending the tasks.
@@ -241,6 +249,7 @@ impl Worker {
                 .map(|own| Enforcement { engine: self.engine.clone(), ..own }),
             load: self.load.map(Into::into),
             pulls: self.pulls.clone(),
+            forwarding: self.forwarding.clone(),
         };
         self.lease.sent(LeaseRequest::Hello(self.last_hello), now.steady_ms);
         self.epoch = None;
@@ -257,7 +266,8 @@ impl Worker {
         };
         let (degraded, load) = (supervisor.degraded.clone(), self.load.map(Into::into));
         let (pulls, engine) = (self.pulls.clone(), self.engine.clone());
-        let condition = Condition { degraded, leaving: self.leaving, load, pulls, engine };
+        let (leaving, forwarding) = (self.leaving, self.forwarding.clone());
+        let condition = Condition { degraded, leaving, load, pulls, engine, forwarding };
         effects.push(to_control(to_control::Kind::Condition(condition)));
     }
 
