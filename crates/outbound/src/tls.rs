@@ -29,11 +29,8 @@ impl Authorities {
         (!roots.is_empty()).then(|| Authorities(Some(config(roots))))
     }
 
-    pub(crate) async fn secure(
-        &self,
-        host: &str,
-        stream: TcpStream,
-    ) -> io::Result<TlsStream<TcpStream>> {
+    /// Speaks TLS on a connection, if one of the authorities vouches for `host`.
+    pub async fn secure(&self, host: &str, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
         let config = self.0.clone().unwrap_or_else(|| OF_SYSTEM.clone());
         TlsConnector::from(config).connect(name, stream).await

@@ -49,6 +49,11 @@ const CRATES: &[CrateRule] = &[
     CrateRule { name: "aws", may_use: &["system", "outbound"] },
     CrateRule { name: "processor", may_use: &["model", "driver", "conformance", "outbound"] },
     CrateRule { name: "webhook", may_use: &["outbound"] },
+    // Knows the files of a node and its receivers, and nothing of the cluster.
+    CrateRule {
+        name: "forwarding",
+        may_use: &["system", "model", "proto", "segments", "outbound", "aws"],
+    },
     CrateRule { name: "dashboard", may_use: &[] },
     CrateRule { name: "browser", may_use: &[] },
     // Uses `reactor` to explain placement by the rules that decide it.
@@ -58,7 +63,17 @@ const CRATES: &[CrateRule] = &[
     },
     CrateRule {
         name: "output",
-        may_use: &["system", "model", "proto", "history", "machine", "segments", "peer", "query"],
+        may_use: &[
+            "system",
+            "model",
+            "proto",
+            "history",
+            "machine",
+            "segments",
+            "peer",
+            "query",
+            "forwarding",
+        ],
     },
     CrateRule {
         name: "node-base",
@@ -93,6 +108,7 @@ const CRATES: &[CrateRule] = &[
             "container",
             "driver",
             "files",
+            "forwarding",
             "model",
             "node-base",
             "node-cluster",
@@ -133,6 +149,7 @@ const CRATES: &[CrateRule] = &[
         may_use: &[
             "driver",
             "files",
+            "forwarding",
             "history",
             "journal",
             "journal-etcd",

@@ -1,0 +1,84 @@
+//! What each answer of a collector leads to.
+
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::net::TcpListener;
+
+use super::messages::ExportLogsPartialSuccess;
+use super::*;
+use crate::parcel::examples::{entry, origin};
+
+/// Answers one request; returns the body of its first record.
+async fn answer(listener: &TcpListener, status: &str, body: &[u8]) -> String {
+    let mut stream = BufReader::new(listener.accept().await.unwrap().0);
+    let mut head = String::new();
+    while !head.ends_with("\r\n\r\n") {
+        assert_ne!(stream.read_line(&mut head).await.unwrap(), 0);
+    }
+    let length = head.lines().find_map(|line| line.strip_prefix("content-length: "));
+    let mut request = vec![0; length.unwrap().parse().unwrap()];
+    stream.read_exact(&mut request).await.unwrap();
+    let head = format!("HTTP/1.1 {status}\r\ncontent-length: {}\r\n\r\n", body.len());
+    stream.write_all(&[head.as_bytes(), body].concat()).await.unwrap();
+    let request = ExportLogsServiceRequest::decode(&request[..]).unwrap();
+    request.resource_logs[0].scope_logs[0].log_records[0].body.string_value.clone().unwrap()
+}
+
+/// Sends a line to a collector with these answers; returns the result and what it has received.
+async fn send(answers: &[(&str, &[u8])]) -> (Result<Option<String>, Failure>, Vec<String>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut key = HeaderValue::from_static("Bearer hidden");
+    key.set_sensitive(true);
+    let headers = HeaderMap::from_iter([(header::AUTHORIZATION, key)]);
+    let url = format!("http://{}/v1/logs", listener.local_addr().unwrap());
+    let otlp = Otlp::new(url, headers, Authorities::default());
+    let (origin, names) = (origin(), Names::default());
+    let parcels = encode(&[entry(Stream::Stdout, 0, b"line")], &origin, &names);
+    let collect = async {
+        let mut received = Vec::new();
+        for (status, body) in answers {
+            received.push(answer(&listener, status, body).await);
+        }
+        received
+    };
+    tokio::join!(otlp.send(&parcels[0], &origin, &names), collect)
+}
+
+#[tokio::test]
+async fn a_busy_collector_gets_its_pause_and_a_wrong_key_loses_nothing() {
+    let (sent, _) = send(&[("429 Busy\r\nretry-after: 7", b"")]).await;
+    assert_eq!(sent.unwrap_err().pause, Duration::from_secs(7));
+    let status = Status { message: "who is hidden?".into() }.encode_to_vec();
+    let (sent, _) = send(&[("401 No", &status)]).await;
+    assert_eq!(sent.unwrap_err().why, "the receiver answers 401 Unauthorized");
+}
+
+#[tokio::test]
+async fn refused_records_are_given_up_only_for_a_mark_that_is_taken() {
+    let status = Status { message: "too old".into() }.encode_to_vec();
+    let (sent, received) = send(&[("400 No", &status), ("200 OK", b"")]).await;
+    let why = "the receiver answers 400 Bad Request: too old";
+    assert_eq!(sent.unwrap().unwrap(), why);
+    assert_eq!(
+        received,
+        ["line", &format!("[windlass: output may be missing from here on: {why}]")]
+    );
+    assert!(send(&[("400 No", b""), ("400 No", b"")]).await.0.is_err());
+}
+
+#[tokio::test]
+async fn a_partial_success_is_marked_and_never_repeated() {
+    let part = |rejected_log_records| {
+        let part = ExportLogsPartialSuccess { rejected_log_records, error_message: "odd".into() };
+        ExportLogsServiceResponse { partial_success: Some(part) }.encode_to_vec()
+    };
+    let (sent, received) = send(&[("200 OK", &part(1)), ("503 Away", b"")]).await;
+    assert!(sent.unwrap().is_some() && received[1].contains("rejected 1 of the records: odd"));
+    assert_eq!(send(&[("200 OK", &part(0))]).await.0.unwrap(), None, "it is only a warning");
+}
+
+#[test]
+fn requests_stay_below_a_mebibyte() {
+    let lines = vec![entry(Stream::Stdout, 0, &[0xff; LINE_BYTES_MAX]); 200];
+    let parcels = encode(&lines, &origin(), &Names::default());
+    assert!(parcels.len() == 4 && parcels.iter().all(|parcel| parcel.body.len() < 1 << 20));
+}
