@@ -31,6 +31,7 @@ up:
 #:   history-keep-of: { team-a: "365,10000" }
   history-disk: 10GiB
   output-disk: 10GiB
+#:   forward: ["syslog://logs.example.org"]
 
 #:   log: info,journal=debug
 #:   log-format: json

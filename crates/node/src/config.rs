@@ -35,6 +35,8 @@ pub struct Config {
     pub version: String,
     /// Limits and retention of what the node stores.
     pub storage: StorageConfig,
+    /// Where output is forwarded to, and read back from.
+    pub forward: Vec<forwarding::Destination>,
     /// Additional workers that run nothing, for benchmarks.
     #[cfg(feature = "noop-workers")]
     pub noop: NoopWorkers,

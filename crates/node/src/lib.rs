@@ -24,6 +24,7 @@ pub use config::NoopWorkers;
 pub use config::{ApiCertificate, Config, LocalApi, StorageConfig};
 pub use etcd::EtcdSettings;
 /// The record format level that this version writes.
+pub use forwarding::Destination;
 pub use machine::LEVEL;
 pub use node_base::error::StartError;
 pub use node_base::info::Info;

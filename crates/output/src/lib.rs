@@ -5,6 +5,7 @@
 //! LocalOutput ─▶ OutputServer ─▶ Outbound ═══════▶ Inbound ─▶ RemoteOutput ─┐
 //!                                         session  LocalOutput (its own) ───┼─▶ OutputMerger
 //!                                                  ControlPeers ────────────┤
+//!                                                  Forwarded (archives) ────┤
 //!                                                  Tails (unreachable node) ┘
 //! ```
 //!
@@ -16,6 +17,7 @@
 mod budget;
 mod chunk;
 mod control_peers;
+mod forwarded;
 mod inbound;
 mod live;
 mod local;
@@ -39,6 +41,7 @@ use budget::ReaderBudget;
 pub use chunk::{Chunk, Streams};
 #[cfg(test)]
 pub(crate) use control_peers::ControlPeers;
+use forwarded::Forwarded;
 pub use inbound::Inbound;
 pub use live::LiveOutput;
 pub use local::LocalOutput;

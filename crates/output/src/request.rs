@@ -32,6 +32,8 @@ pub(crate) struct EndedAttempt {
     pub(crate) output_index: OutputIndex,
     /// The total size of its output, if known.
     pub(crate) bytes: u64,
+    /// When it started, Unix microseconds; 0 if that is not known.
+    pub(crate) started_us: u64,
     /// When it ended, Unix microseconds.
     pub(crate) ended_us: u64,
 }

@@ -7,6 +7,7 @@ use proto::session::{Output, OutputRequest};
 use tokio::sync::{mpsc, watch};
 
 use crate::control_peers::ControlPeers;
+use crate::forwarded::Forwarded;
 use crate::local::LocalOutput;
 use crate::processors::{self, ProcessorLogs};
 use crate::reader::{OutputReader, ReadError};
@@ -26,6 +27,8 @@ pub struct OutputSources {
     pub remote: Arc<RemoteOutput>,
     /// The last output of attempts on other nodes, in case those are lost.
     pub tails: Arc<Tails>,
+    /// Where the nodes forward their output to, as far as it can be read back.
+    pub archives: Vec<forwarding::Archive>,
     /// `None` if there are no other control nodes.
     pub control_peers: Option<Arc<dyn ControlPeers>>,
     /// The logs of processors, once the node has its state.
@@ -53,9 +56,11 @@ impl OutputSources {
     pub(crate) fn read_fallback(
         &self,
         unreachable: UnreachableNode,
+        forwarded: Option<Forwarded>,
         request: ReadRequest,
     ) -> OutputReader {
-        unreachable::read(self.tails.clone(), self.control_peers.clone(), unreachable, request)
+        let (tails, control_peers) = (self.tails.clone(), self.control_peers.clone());
+        unreachable::read(tails, control_peers, forwarded, unreachable, request)
     }
 
     /// Whether a node has a session here.

@@ -1,5 +1,5 @@
-//! Shows what is known of an unreachable node's output: the stored tails, and marks in place of the
-//! rest.
+//! Shows what is known of an unreachable node's output: what it has forwarded, the stored tails,
+//! and marks in place of the rest.
 //!
 //! Missing output must always be marked, so that output without marks is known to be complete.
 
@@ -13,6 +13,7 @@ use tokio::sync::mpsc;
 
 use crate::chunk::{Chunk, Piece, PositionedChunk};
 use crate::control_peers::ControlPeers;
+use crate::forwarded::Forwarded;
 use crate::reader::{OutputReader, ReadError};
 use crate::request::{EndedAttempt, OutputIndex, ReadRequest};
 use crate::tails::{self, TailLocation, Tails};
@@ -29,8 +30,10 @@ pub(crate) struct UnreachableNode {
     pub(crate) node: NodeId,
     /// The node and why it is unreachable, such as `node w1, which is gone`.
     pub(crate) description: String,
-    /// Attempts running there, of which no output can be shown.
+    /// Attempts running there, of which only what was forwarded can be shown.
     pub(crate) running: BTreeSet<Attempt>,
+    /// The reader waits for the rest of their output, so that needs no mark.
+    pub(crate) is_followed: bool,
 }
 
 /// Reads the stored tails of the requested finished attempts, fetching missing ones from other
@@ -38,11 +41,20 @@ pub(crate) struct UnreachableNode {
 pub(crate) fn read(
     tails: Arc<Tails>,
     control_peers: Option<Arc<dyn ControlPeers>>,
+    forwarded: Option<Forwarded>,
     unreachable: UnreachableNode,
-    request: ReadRequest,
+    mut request: ReadRequest,
 ) -> OutputReader {
     let (sender, pieces) = mpsc::channel(PIECES_MAX);
     tokio::spawn(async move {
+        if let Some(forwarded) = forwarded {
+            let ended = request.ended.iter().map(|ended| ended.attempt);
+            let attempts = ended.chain(unreachable.running.iter().copied()).collect();
+            tokio::select! {
+                _ = forwarded.copy(&attempts, &mut request, &sender) => {}
+                () = sender.closed() => return,
+            }
+        }
         if let Some(control_peers) = control_peers {
             tokio::select! {
                 () = tails::fetch(&tails, &*control_peers, unreachable.node, &request) => {}
@@ -79,8 +91,13 @@ pub(crate) fn read(
 
 /// One mark for all running attempts, placed at the first of them.
 fn running(unreachable: &UnreachableNode, request: &ReadRequest) -> Option<PositionedChunk> {
-    let first = *unreachable.running.first()?;
+    let first = *unreachable.running.first().filter(|_| !unreachable.is_followed)?;
+    let is_shown = |attempt| request.positions.get(attempt).is_some_and(|at| at.bytes > 0);
     let subject = match unreachable.running.len() {
+        1 if is_shown(&first) => "what else one attempt has".to_owned(),
+        count if unreachable.running.iter().any(is_shown) => {
+            format!("what else {count} attempts have")
+        }
         1 => "what one attempt has".to_owned(),
         count => format!("what {count} attempts have"),
     };

@@ -108,7 +108,13 @@ impl ReadRequest {
             let output_index =
                 at.map_or(OutputIndex::Lost { was_running: one.was_running }, OutputIndex::End);
             if attempt.element.run == self.run {
-                self.ended.push(EndedAttempt { attempt, output_index, bytes: 0, ended_us: 0 });
+                self.ended.push(EndedAttempt {
+                    attempt,
+                    output_index,
+                    bytes: 0,
+                    started_us: 0,
+                    ended_us: 0,
+                });
             }
         }
         for one in message.places {

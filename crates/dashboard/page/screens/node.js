@@ -1,7 +1,7 @@
 // One node: its room, what runs there, and its drain.
 
 import { get, post } from "../lib/api.js";
-import { cause, count, parseDuration, printable, resources } from "../lib/format.js";
+import { bytes, cause, count, parseDuration, printable, resources } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
 import { hasRole } from "../lib/login.js";
 import { link } from "../lib/route.js";
@@ -37,6 +37,11 @@ function Actions({ node: { name, drain }, elements }) {
   <//>`;
 }
 
+function forwarding({ url, behind_bytes, failure }) {
+  const progress = behind_bytes > 0 ? `${bytes(behind_bytes)} behind` : "up to date";
+  return html`<div>${printable([url, progress, failure].filter(Boolean).join(": "))}</div>`;
+}
+
 function Body({ node, elements }) {
   const { drain } = node;
   const facts = {
@@ -51,6 +56,7 @@ function Body({ node, elements }) {
     Version: node.version,
     Processor: node.url,
     Containment: node.containment,
+    Forwarding: node.forwarding?.map(forwarding),
     Labels: printable(
       Object.entries(node.labels)
         .map((label) => label.join("="))

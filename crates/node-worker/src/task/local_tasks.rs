@@ -27,6 +27,7 @@ pub struct LocalTasks {
     pub assignments: AssignmentSource,
     pub output: Arc<Store>,
     pub live: Arc<LiveOutput>,
+    pub forwarder: Option<forwarding::Forwarder>,
     pub staging: Staging,
     pub execs: LocalExecs,
     pub host_change: HostChangeGuard,
@@ -59,6 +60,7 @@ impl LocalTasks {
                 None
             }
             Some(from_supervisor::Kind::Ended(ended)) => {
+                self.forwarder.iter().for_each(forwarding::Forwarder::has_ended);
                 let ended = self.staging.ended(ended)?;
                 Some(FromSupervisor { kind: Some(from_supervisor::Kind::Ended(ended)) })
             }
@@ -69,6 +71,24 @@ impl LocalTasks {
             }
             _ => Some(message),
         }
+    }
+
+    /// Tells the forwarder what a task that starts is called.
+    pub(super) fn name(&self, message: &ToSupervisor) {
+        let (Some(forwarder), Some(to_supervisor::Kind::Start(start))) =
+            (&self.forwarder, &message.kind)
+        else {
+            return;
+        };
+        // The node's own variables come after the secrets, which may have any name.
+        let job = start.env.iter().rfind(|variable| variable.name == "WINDLASS_JOB");
+        let task = start.spec.as_ref().map_or("", |spec| &spec.name);
+        forwarder.starts(
+            model::RunId(start.run),
+            start.task,
+            job.map_or("", |job| &job.value),
+            task,
+        );
     }
 
     /// Attempts that the supervisor may forget are committed, so nothing follows their output here

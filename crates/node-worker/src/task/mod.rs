@@ -4,6 +4,7 @@
 //! down and the supervisor has exited.
 
 mod assignments;
+mod conditions;
 mod directory;
 mod images;
 pub mod load;
@@ -16,6 +17,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 pub use assignments::AssignmentSource;
+use conditions::Conditions;
 pub use images::Images;
 pub use local_tasks::LocalTasks;
 use proto::session::{ToWorker, to_worker};
@@ -176,12 +178,9 @@ impl<C: Connector> Task<C> {
     async fn serve(&mut self, mut connection: C::Connection) -> ConnectionEnd<C::Connection> {
         let mut down = self.signals.down.clone();
         down.mark_changed();
-        let mut engine = self.local.as_ref().map(|local| local.staging.images.enforcement());
+        let mut conditions = self.local.as_ref().map(Conditions::of).unwrap_or_default();
         let mut out = self.supervisor_up(&connection).await;
         let mut ended_at = None;
-        let mut loads = self.local.as_ref().map(|local| local.loads.clone());
-        let mut pulls = self.local.as_ref().map(|local| local.staging.images.progress());
-        pulls.iter_mut().for_each(watch::Receiver::mark_changed);
         loop {
             if !out.is_empty() && connection.send(std::mem::take(&mut out)).await.is_err() {
                 return ConnectionEnd::Lost;
@@ -215,9 +214,7 @@ impl<C: Connector> Task<C> {
                     }
                     Done::Collected(ended) => from_supervisor(from_supervisor::Kind::Ended(ended)),
                 },
-                load = next_value(&mut loads) => Event::Measured(load),
-                pulls = next_value(&mut pulls) => Event::Pulling(pulls),
-                engine = next_value(&mut engine) => Event::EngineEnforces(engine),
+                event = conditions.next() => event,
                 Ok(()) = down.changed() => {
                     if !*down.borrow_and_update() {
                         continue;
@@ -295,6 +292,7 @@ impl<C: Connector> Task<C> {
                 Effect::ToSupervisor(mut message) => {
                     move_secrets_to_env(&mut message);
                     if let Some(local) = &mut self.local {
+                        local.name(&message);
                         local.forget(&message);
                     }
                     out.push(*message);
@@ -342,15 +340,6 @@ async fn next_done(local: &mut Option<LocalTasks>) -> Done {
         Some(local) => local.staging.next().await,
         None => std::future::pending().await,
     }
-}
-
-async fn next_value<T: Clone>(values: &mut Option<watch::Receiver<T>>) -> T {
-    if let Some(values) = values
-        && values.changed().await.is_ok()
-    {
-        return values.borrow_and_update().clone();
-    }
-    std::future::pending().await
 }
 
 /// Completes some time after the node was told to shut down.

@@ -59,6 +59,7 @@ pub(super) struct Control {
     pub(super) handle: Handle,
     pub(super) parts: Arc<Parts>,
     pub(super) traced: Option<mpsc::Receiver<traces::Record>>,
+    forwarder: Option<forwarding::Forwarder>,
     publisher: std::thread::JoinHandle<()>,
     /// Stops the node if it is removed from the cluster.
     removal_watch: tokio::task::JoinHandle<()>,
@@ -74,6 +75,9 @@ impl Control {
         let publisher = self.publisher;
         // The publisher ends with the control part, which ends with the journal.
         let _ = tokio::task::spawn_blocking(move || publisher.join()).await;
+        if let Some(forwarder) = self.forwarder {
+            forwarder.close().await;
+        }
     }
 }
 
@@ -135,6 +139,7 @@ pub(super) async fn start(
     spawn_files_upkeep(&parts);
     spawn_repair(&parts, publish);
     spawn_cluster(&config, data_dir, &parts, this_node.clone());
+    let forwarder = worker_part.as_ref().and_then(|part| part.forwarder.clone());
     let (last_contact_ms, supervisor_pid) = match worker_part {
         Some(WorkerPart { last_contact_ms, supervisor_pid, registered, .. }) => {
             wait_registered(registered, parts.stopped.subscribe()).await?;
@@ -143,7 +148,7 @@ pub(super) async fn start(
         None => (Arc::default(), watch::channel(0).1),
     };
     register_gauges(&parts, &info, last_contact_ms, supervisor_pid.clone());
-    Ok((Control { handle, parts, traced, publisher, removal_watch }, supervisor_pid))
+    Ok((Control { handle, parts, traced, forwarder, publisher, removal_watch }, supervisor_pid))
 }
 
 /// Opens the listener, announces the node, and waits until it has applied everything that is

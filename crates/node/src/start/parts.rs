@@ -156,7 +156,7 @@ fn open_stores(
         history_writer,
         lists: Arc::new(lists),
         files: Files::open(data_dir, config.storage.for_files(), this_node.clone(), Some(holders))?,
-        outputs: outputs(data_dir, this_node, leader),
+        outputs: outputs(config, data_dir, this_node, leader),
         secrets: Arc::new(Secrets::open(data_dir)?),
     };
     Ok((stores, history_thread))
@@ -261,6 +261,7 @@ fn publisher(
 
 /// The sources of output: this node's own, and those of other nodes.
 fn outputs(
+    config: &Config,
     data_dir: &Path,
     this_node: &Arc<NodeIdentity>,
     leader: &LeaderClient,
@@ -273,6 +274,7 @@ fn outputs(
         local: output::LocalOutput { store, live: Arc::default() },
         remote: output::RemoteOutput::new(),
         tails: Arc::new(output::Tails::open(data_dir.join("tails"))),
+        archives: config.forward.iter().filter_map(forwarding::Destination::archive).collect(),
         control_peers: Some(Arc::new(peers)),
         processors: Default::default(),
     })

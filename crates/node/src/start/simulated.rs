@@ -182,6 +182,7 @@ fn config(setup: &Setup) -> Config {
         storage: StorageConfig { checkpoint_bytes, ..StorageConfig::default() },
         #[cfg(feature = "noop-workers")]
         noop: Default::default(),
+        forward: Vec::new(),
         etcd: None,
         cluster_config: ClusterConfig {
             roles: None,

@@ -44,6 +44,7 @@ const SWEEP_EVERY: Duration = Duration::from_secs(10);
 pub(super) struct Worker {
     pub(super) handle: WorkerHandle,
     pub(super) peer_listener: PeerListener,
+    forwarder: Option<forwarding::Forwarder>,
     tasks: Vec<tokio::task::JoinHandle<()>>,
 }
 
@@ -51,6 +52,9 @@ impl Worker {
     pub(super) async fn close(self) {
         self.peer_listener.close().await;
         self.tasks.iter().for_each(tokio::task::JoinHandle::abort);
+        if let Some(forwarder) = self.forwarder {
+            forwarder.close().await;
+        }
     }
 }
 
@@ -94,7 +98,7 @@ pub(super) async fn start(
         stopped: stopped_tx,
     };
     let life = data_dir.next_life()?;
-    let WorkerPart { supervisor_pid, registered, session: session_client, .. } =
+    let WorkerPart { supervisor_pid, registered, session: session_client, forwarder, .. } =
         worker_part::start(&config, data_dir, &info, life, links);
     spawn_shutdown(down_rx, None, closed);
     let tasks = vec![
@@ -115,7 +119,7 @@ pub(super) async fn start(
         api_proxy: Arc::new(api_proxy),
     };
     wait_registered(registered, stopped).await?;
-    Ok((Worker { handle, peer_listener, tasks }, supervisor_pid))
+    Ok((Worker { handle, peer_listener, forwarder, tasks }, supervisor_pid))
 }
 
 /// The listener for peers, which is open only if a socket is given.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use forwarding::{Forwarder, Origin};
 use output::LiveOutput;
 use segments::Store;
 use tokio::sync::watch;
@@ -52,6 +53,8 @@ pub(super) struct WorkerPart {
     pub(super) registered: watch::Receiver<bool>,
     /// Keeps the session open.
     pub(super) session: JoinHandle<()>,
+    /// `None` if output is not forwarded.
+    pub(super) forwarder: Option<Forwarder>,
 }
 
 /// The variables by which a task finds this program and this node, to submit children.
@@ -115,7 +118,10 @@ pub(super) fn start(
     let (pid_tx, supervisor_pid) = watch::channel(0);
     let (registered_tx, registered) = watch::channel(false);
     let images = Images::open(config.container_engine.clone(), &data_dir.path, info.node);
+    let origin = Origin { cluster: info.cluster, node: info.node, name: info.name.clone() };
+    let forwarder = Forwarder::start(origin, &data_dir.path.join("output"), &config.forward);
     let local = LocalTasks {
+        forwarder: forwarder.clone(),
         assignments,
         output,
         live,
@@ -129,7 +135,7 @@ pub(super) fn start(
     let signals = Signals { running, registered: registered_tx, down };
     let worker = task::Task::new(reactor_config, connector, worker_session, signals, Some(local));
     task::spawn(worker, stopped);
-    WorkerPart { last_contact_ms, supervisor_pid, registered, session }
+    WorkerPart { last_contact_ms, supervisor_pid, registered, session, forwarder }
 }
 
 /// Waits until the node is registered, or has taken too long.

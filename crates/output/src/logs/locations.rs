@@ -48,6 +48,7 @@ pub(super) fn ended(resolved: &Resolved, history: &History, own: NodeId) -> Ende
                         attempt: attempt(fact.ordinal, fact.number),
                         output_index,
                         bytes: fact.outcome.output_bytes,
+                        started_us: fact.outcome.started_us,
                         ended_us: fact.outcome.ended_us,
                     };
                     found.entry(fact.node).or_default().push(ended);
@@ -59,8 +60,13 @@ pub(super) fn ended(resolved: &Resolved, history: &History, own: NodeId) -> Ende
                         let first = (*first.start()).max(*range.start());
                         let attempt = attempt(first, resolved.attempt.unwrap_or(1));
                         let output_index = OutputIndex::Damaged;
-                        let ended =
-                            EndedAttempt { attempt, output_index, bytes: u64::MAX, ended_us: 0 };
+                        let ended = EndedAttempt {
+                            attempt,
+                            output_index,
+                            bytes: u64::MAX,
+                            started_us: 0,
+                            ended_us: 0,
+                        };
                         found.entry(own).or_default().push(ended);
                     }
                 }

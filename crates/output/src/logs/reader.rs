@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use super::locations::{self, EndedByNode};
 use super::retries::{PendingRead, RetryAction, RetryQueue};
 use crate::{
-    BufferPermit, Chunk, EndedAttempt, Finished, LISTED_MAX, OutputIndex, OutputMerger,
+    BufferPermit, Chunk, EndedAttempt, Finished, Forwarded, LISTED_MAX, OutputIndex, OutputMerger,
     OutputSources, ReadRequest, ReaderBudget, Step, Streams, UnreachableNode,
 };
 
@@ -190,9 +190,22 @@ impl Reader {
         request.ended.retain(|ended| self.is_unread(ended));
         self.set_positions(node, &mut request);
         match self.context.sources.read(node, &request) {
-            Some(reader) => self.merger.add(node, request, reader),
+            Some(mut reader) => {
+                if let Some(forwarded) = self.forwarded(node) {
+                    let sources = self.context.sources.clone();
+                    let ask_again = move |request: &ReadRequest| sources.read(node, request);
+                    reader = forwarded.fill(ask_again, request.clone(), reader);
+                }
+                self.merger.add(node, request, reader);
+            }
             None => self.retries.add(node, request, "it has no session".to_owned(), false),
         }
+    }
+
+    /// `None` if this node knows no archive.
+    fn forwarded(&self, node: NodeId) -> Option<Forwarded> {
+        let archives = Some(self.context.sources.archives.clone()).filter(|all| !all.is_empty())?;
+        Some(Forwarded { archives, cluster: self.view().state.cluster()?.id, node })
     }
 
     fn set_positions(&self, node: NodeId, request: &mut ReadRequest) {
@@ -359,14 +372,18 @@ impl Reader {
         self.marked_lost.extend(lost.map(|ended| ended.attempt));
         let live = std::mem::take(&mut entry.request.live);
         let ended = std::mem::take(&mut entry.request.ended);
-        let running = match live.is_empty() || entry.request.follow {
+        let running = match live.is_empty() {
             true => BTreeSet::new(),
             false => locations::placed(&self.resolved, view).remove(&node).unwrap_or_default(),
         };
         let mut request = self.request(ended, false);
         self.set_positions(node, &mut request);
-        let unreachable = UnreachableNode { node, description, running };
-        let reader = self.context.sources.read_fallback(unreachable, request.clone());
+        let known = |attempt: &Attempt| Some((*attempt, self.merger.position(*attempt)?));
+        request.positions.extend(running.iter().filter_map(known));
+        let is_followed = entry.request.follow;
+        let unreachable = UnreachableNode { node, description, running, is_followed };
+        let forwarded = self.forwarded(node);
+        let reader = self.context.sources.read_fallback(unreachable, forwarded, request.clone());
         self.merger.add(node, request, reader);
         if entry.request.follow {
             // New output can still be read if the node returns.

@@ -125,6 +125,7 @@ impl Control {
             remote: RemoteOutput::new(),
             tails,
             control_peers,
+            archives: Vec::new(),
             processors: Default::default(),
         };
         Control { sources: Arc::new(sources), replicator, _dir: dir }
@@ -205,6 +206,7 @@ pub(crate) fn ended(attempt: Attempt, outcome: &Outcome) -> EndedAttempt {
         attempt,
         output_index: OutputIndex::End(outcome.output.unwrap()),
         bytes: outcome.output_bytes,
+        started_us: outcome.started_us,
         ended_us: outcome.ended_us,
     }
 }

@@ -175,6 +175,7 @@ async fn missing_tails_are_fetched_from_other_control_nodes() {
     session.hear().await;
     session.disconnect().await;
     let unreachable = UnreachableNode {
+        is_followed: false,
         node: node(2),
         description: "node two".to_owned(),
         running: BTreeSet::new(),
@@ -184,7 +185,7 @@ async fn missing_tails_are_fetched_from_other_control_nodes() {
         ended: vec![ended(attempt(1), &outcomes[0]), ended(attempt(2), &outcomes[1])],
         ..ReadRequest::default()
     };
-    let mut reader = pair.follower.sources.read_fallback(unreachable, request);
+    let mut reader = pair.follower.sources.read_fallback(unreachable, None, request);
     let mut all = String::new();
     while let Some(piece) = some(&mut reader).await {
         all += &text(&piece.unwrap());

@@ -170,6 +170,7 @@ async fn unrecoverable_output_is_marked() {
         attempt: attempt(index),
         output_index: OutputIndex::Lost { was_running },
         bytes: 0,
+        started_us: 0,
         ended_us: 0,
     };
     // The second attempt was never known to start, so nothing can be missing.

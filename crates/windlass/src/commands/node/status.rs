@@ -4,7 +4,7 @@ use client::{Client, Target};
 use model::counted::{shown_amount, shown_name};
 use model::{Controllers, Counted, text};
 use proto::api::{Drain, GetNodeRequest, GetServerRequest, NodeStatus};
-use proto::job::{Load, Resources};
+use proto::job::{Forwarding, Load, Resources};
 
 use crate::commands::status::attempt_took;
 use crate::failure::Failure;
@@ -115,6 +115,7 @@ fn facts(node: &NodeStatus, now_ms: u64) -> Vec<(&'static str, String)> {
         ("version", printable(&node.version)),
         ("epoch", node.epoch.to_string()),
     ];
+    facts.splice(8..8, node.forwarding.iter().map(|one| ("forwarding", forwarding(one))));
     let engine = node.enforcement.iter().filter_map(|own| own.engine.as_ref());
     facts.splice(
         7..7,
@@ -140,6 +141,22 @@ fn limits(controllers: u32, reason: &str) -> String {
         Controllers::ALL => format!("not enforced: {reason}"),
         others => format!("{enforced}; not {others}: {reason}"),
     }
+}
+
+/// How far the node has got with one place that it forwards to.
+fn forwarding(one: &Forwarding) -> String {
+    let progress = match one.behind_bytes {
+        0 => "up to date".to_owned(),
+        1..1024 => "less than 1 KiB behind".to_owned(),
+        bytes => format!("{} behind", text::size(bytes)),
+    };
+    let gaps = match one.gaps {
+        0 => String::new(),
+        1 => ", 1 gap marked".to_owned(),
+        gaps => format!(", {gaps} gaps marked"),
+    };
+    let semicolon = if one.failure.is_empty() { "" } else { "; " };
+    printable(&format!("{}: {progress}{gaps}{semicolon}{}", one.url, one.failure))
 }
 
 /// How busy the machine is, with tasks and with everything else.

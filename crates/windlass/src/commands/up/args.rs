@@ -144,6 +144,12 @@ pub(crate) struct Args {
     /// Beyond that, the oldest output is deleted.
     #[arg(long, value_name = "SIZE", value_parser = text::parse_size, hide_short_help = true)]
     output_disk: Option<u64>,
+    /// Send the output of tasks to URL as well (can be repeated)
+    ///
+    /// `file:///DIR`, `s3://BUCKET/PREFIX?region=REGION`, `syslog://HOST`, `syslog+tls://HOST`, `otlp+http://HOST` or
+    /// `otlp+https://HOST`. Give it to every node: control nodes read output back from a directory or a bucket.
+    #[arg(long, value_name = "URL", hide_short_help = true)]
+    forward: Vec<String>,
     /// Disk space for uploaded files and artifacts (default: 10GiB)
     ///
     /// Beyond that, what has been unused for longest is deleted, unless a job still needs it.
@@ -246,6 +252,9 @@ impl Args {
             exe,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             storage: self.storage_config(),
+            // clap would repeat a URL that it refuses, with any password in it.
+            forward: node::Destination::parse_all(&self.forward)
+                .map_err(|error| Failure::usage(format!("`--forward`: {error}")))?,
             cluster_config,
             on_leader: (self.on_leader.clone())
                 .map(|command| HookConfig { command, timeout: self.on_leader_timeout }),

@@ -1,0 +1,47 @@
+//! What a node reports about itself whenever it changes.
+
+use proto::job::{EngineEnforcement, Forwarding, ImagePull};
+use reactor::worker::Event;
+use tokio::sync::watch;
+
+use super::local_tasks::LocalTasks;
+
+/// The sources of a node's condition. An executor that runs nothing on this machine has none.
+#[derive(Default)]
+pub(super) struct Conditions {
+    loads: Option<watch::Receiver<model::Load>>,
+    pulls: Option<watch::Receiver<Vec<ImagePull>>>,
+    engine: Option<watch::Receiver<Option<EngineEnforcement>>>,
+    forwarding: Option<watch::Receiver<Vec<Forwarding>>>,
+}
+
+impl Conditions {
+    /// Begins with the present pulls and forwarding.
+    pub(super) fn of(local: &LocalTasks) -> Conditions {
+        let mut pulls = local.staging.images.progress();
+        let mut forwarding = local.forwarder.as_ref().map(forwarding::Forwarder::status);
+        pulls.mark_changed();
+        forwarding.iter_mut().for_each(watch::Receiver::mark_changed);
+        let (loads, engine) = (local.loads.clone(), local.staging.images.enforcement());
+        Conditions { loads: Some(loads), pulls: Some(pulls), engine: Some(engine), forwarding }
+    }
+
+    /// The next change. Cancel safe.
+    pub(super) async fn next(&mut self) -> Event {
+        tokio::select! {
+            load = next_value(&mut self.loads) => Event::Measured(load),
+            pulls = next_value(&mut self.pulls) => Event::Pulling(pulls),
+            engine = next_value(&mut self.engine) => Event::EngineEnforces(engine),
+            all = next_value(&mut self.forwarding) => Event::Forwarding(all),
+        }
+    }
+}
+
+async fn next_value<T: Clone>(values: &mut Option<watch::Receiver<T>>) -> T {
+    if let Some(values) = values
+        && values.changed().await.is_ok()
+    {
+        return values.borrow_and_update().clone();
+    }
+    std::future::pending().await
+}
