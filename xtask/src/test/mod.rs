@@ -9,6 +9,7 @@ mod kernel;
 mod lanes;
 mod npm;
 mod python;
+mod receivers;
 mod summary;
 
 use std::io::{BufRead as _, BufReader, PipeReader};
@@ -88,6 +89,8 @@ fn install() {
         ("npm", npm::install()),
         ("kernel", kernel::fetch()),
         ("etcd", etcd::fetch()),
+        ("rsyslog", receivers::fetch_rsyslog()),
+        ("MinIO", receivers::fetch_minio()),
     ] {
         if let Err(error) = done {
             eprintln!("warning: what the tests need is not all there, {what}: {error:#}");

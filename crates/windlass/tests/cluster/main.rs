@@ -10,6 +10,7 @@ mod drain_and_remove;
 mod etcd;
 mod exec;
 mod files;
+mod forwarding;
 mod full;
 mod gossip;
 mod graphs;
