@@ -15,6 +15,7 @@ mod durable;
 mod etcd;
 mod failover;
 mod files;
+mod forwarding;
 mod graphs;
 mod harness;
 mod history;
@@ -74,6 +75,7 @@ const SCALE: &[Work] = &[
     Work { name: "limits", rows: limits::rows },
     Work { name: "files", rows: files::rows },
     Work { name: "moves", rows: moves::rows },
+    Work { name: "forwarding", rows: forwarding::rows },
     Work { name: "containers", rows: containers::rows },
     Work { name: "processors", rows: processors::rows },
     Work { name: "dashboard", rows: dashboard::rows },
