@@ -80,10 +80,15 @@ impl Announcement {
                 known = members;
             }
             for (node, _) in this_node.contacts.all() {
-                let command = record::Command { kind: Some(self.command()) };
-                let answer =
-                    ask_node(&this_node.dialer, node, request::Kind::Command(command)).await;
-                if let Ok(response::Kind::Committed(_)) = answer {
+                // With a journal in etcd the listener may open later. Without an address the others
+                // would forget this node, and take the files that only it has for lost.
+                let listens = !self.address.borrow().is_empty();
+                let command =
+                    request::Kind::Command(record::Command { kind: Some(self.command()) });
+                if listens
+                    && let Ok(response::Kind::Committed(_)) =
+                        ask_node(&this_node.dialer, node, command).await
+                {
                     return;
                 }
                 let answer =

@@ -15,7 +15,7 @@ const SHORT_LEASE: Duration = Duration::from_secs(2);
 
 fn succeed(harness: &Harness, node: &Node, words: &[&str]) -> String {
     let done = harness.ask(node, words);
-    assert!(done.status.success(), "{words:?}: {}", text(&done.stderr));
+    assert!(done.status.success(), "{words:?}: {}{}", text(&done.stdout), text(&done.stderr));
     text(&done.stdout)
 }
 
