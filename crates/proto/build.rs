@@ -64,6 +64,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".windlass.supervisor.v1.Stage.checkpoint")
         .boxed(".windlass.supervisor.v1.Stage.container")
         .boxed(".windlass.job.v1.Results.artifacts")
+        .boxed(".windlass.job.v1.Outcome.remote")
+        .boxed(".windlass.job.v1.Processor.ecs")
         .bytes(".windlass.v1.Chunks.chunks")
         .bytes(".windlass.peer.v1.FilesRequest.values")
         .bytes(".windlass.peer.v1.FilesReply.values")

@@ -57,7 +57,7 @@ pub use lease::{
     LEASE_MARGIN_MS, LEASE_MS_DEFAULT, LEASE_MS_MAX, LEASE_MS_MIN, lease_heartbeat_ms,
     lease_kill_ms, lease_term_ms,
 };
-pub use outcome::{Ending, NotStarted, Outcome, OutputRef, StopCause};
+pub use outcome::{Ending, NotStarted, Outcome, OutputRef, RemoteJob, StopCause};
 pub use ranges::RangeSet;
 pub use rare::Rare;
 pub use refused::{Missing, Refused, split_hint};

@@ -79,6 +79,17 @@ pub struct OutputRef {
     pub offset: u64,
 }
 
+/// The job of an attempt, at a service that names its jobs itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RemoteJob {
+    /// That name, by which its output is found when the service has forgotten the job.
+    pub id: String,
+    /// Why the service has ended it before its time; empty if it has not.
+    pub interruption: String,
+}
+
+crate::rare::shared_default!(RemoteJob);
+
 /// The facts about an ended attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
@@ -103,6 +114,8 @@ pub struct Outcome {
     /// Whether the output may be incomplete: the pipes were still open after the grace period, or
     /// processes that the task had left behind had to be killed.
     pub output_truncated: bool,
+    /// Its job, if it ran at such a service.
+    pub remote: Rare<RemoteJob>,
     /// What it has written for other tasks.
     pub results: Rare<Results>,
     /// What the kernel has counted for it.
@@ -126,6 +139,7 @@ impl Outcome {
             output_bytes: 0,
             output_dropped_bytes: 0,
             output_truncated: false,
+            remote: Rare::default(),
             results: Rare::default(),
             usage: Rare::default(),
         }
@@ -229,6 +243,9 @@ impl Outcome {
                 | NotStarted::Refused(why)
                 | NotStarted::Transient(why),
             ) => why.clone(),
+            Ending::Gone if !self.remote.interruption.is_empty() => {
+                format!("interrupted: {}", self.remote.interruption)
+            }
             Ending::Gone => "its processes are gone and nobody saw how they ended".to_owned(),
         }
     }

@@ -45,7 +45,7 @@ impl Forwarded {
         for ended in request.ended.iter().filter(|ended| attempts.contains(&ended.attempt)) {
             match is_complete(ended, request) {
                 true => wanted.remove(&ended.attempt),
-                false => wanted.insert(ended.attempt, Some(*ended)),
+                false => wanted.insert(ended.attempt, Some(ended.clone())),
             };
         }
         let mut failure = None;
@@ -69,7 +69,8 @@ impl Forwarded {
             );
             let position = request.positions.entry(*attempt).or_default();
             position.marks += 1;
-            let chunk = Chunk::mark(*attempt, ended.map_or(0, |ended| ended.ended_us), &words);
+            let chunk =
+                Chunk::mark(*attempt, ended.as_ref().map_or(0, |ended| ended.ended_us), &words);
             send(pieces, vec![PositionedChunk { chunk, position: *position }]).await?;
         }
         Ok(())
@@ -156,9 +157,9 @@ fn add(
     chunks: &mut Vec<PositionedChunk>,
 ) {
     let segments::Chunk { attempt, stream, time_us, mut data } = entry.chunk;
-    let Some(ended) = wanted.get(&attempt).copied() else { return };
+    let Some(ended) = wanted.get(&attempt).map(Option::as_ref) else { return };
     let position = request.positions.entry(attempt).or_default();
-    let is_early = |ended: EndedAttempt| time_us.saturating_add(EARLY_US_MAX) < ended.started_us;
+    let is_early = |ended: &EndedAttempt| time_us.saturating_add(EARLY_US_MAX) < ended.started_us;
     if entry.after <= *position || ended.is_some_and(is_early) {
         return;
     }
@@ -177,7 +178,7 @@ fn add(
     *position = entry.after;
     let chunk = Chunk { attempt, stream: stream as u8, time_us, data };
     chunks.push(PositionedChunk { chunk, position: entry.after });
-    if ended.is_some_and(|ended| is_complete(&ended, request)) {
+    if ended.is_some_and(|ended| is_complete(ended, request)) {
         wanted.remove(&attempt);
     }
 }

@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 
 use crate::chunk::{Chunk, Piece, PositionedChunk};
 use crate::reader::{OutputReader, ReadError};
-use crate::request::{OutputIndex, ReadRequest};
+use crate::request::{EndedAttempt, OutputIndex, ReadRequest};
 
 /// The pause before a log that is followed is fetched again. It grows while there is nothing new.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
@@ -24,10 +24,12 @@ pub trait ProcessorLogs: Send + Sync {
     /// The attempts of a run that have started there, and not ended.
     fn running(&self, node: NodeId, run: RunId) -> Vec<Attempt>;
     /// A part of a log from `offset` on; empty at its end, or if the processor does not know the attempt.
+    /// `remote_id` is that of its outcome, if it has one.
     fn fetch(
         &self,
         node: NodeId,
         attempt: Attempt,
+        remote_id: Option<&str>,
         offset: u64,
     ) -> BoxFuture<'static, Result<Vec<u8>, String>>;
 }
@@ -66,7 +68,7 @@ impl Reading {
             } else {
                 ended.bytes
             };
-            self.copy(ended.attempt, size, Some(ended.ended_us)).await?;
+            self.copy(ended.attempt, size, Some(ended)).await?;
             let missing = ended.bytes.saturating_sub(self.position(ended.attempt).bytes);
             if missing > 0 {
                 let words = format!(
@@ -111,14 +113,16 @@ impl Reading {
         &mut self,
         attempt: Attempt,
         size: u64,
-        time_us: Option<u64>,
+        ended: Option<&EndedAttempt>,
     ) -> Result<bool, ReadError> {
         let first = self.position(attempt).bytes;
         let mut offset = first;
+        let time_us = ended.map(|ended| ended.ended_us);
+        let remote_id = ended.and_then(|ended| ended.remote_id.as_deref());
         while offset < size {
             let mut part = self
                 .logs
-                .fetch(self.node, attempt, offset)
+                .fetch(self.node, attempt, remote_id, offset)
                 .await
                 .map_err(ReadError::interrupted)?;
             part.truncate((size - offset).try_into().unwrap_or(usize::MAX));

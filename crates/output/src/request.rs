@@ -26,7 +26,7 @@ pub(crate) enum OutputIndex {
 }
 
 /// A finished attempt that may have produced output.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct EndedAttempt {
     pub(crate) attempt: Attempt,
     pub(crate) output_index: OutputIndex,
@@ -36,6 +36,9 @@ pub(crate) struct EndedAttempt {
     pub(crate) started_us: u64,
     /// When it ended, Unix microseconds.
     pub(crate) ended_us: u64,
+    /// What the service that ran it calls its job. Every control node asks that service itself, so
+    /// this is never sent.
+    pub(crate) remote_id: Option<Box<str>>,
 }
 
 /// A request to read output of one run from one node.

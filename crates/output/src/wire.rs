@@ -114,6 +114,7 @@ impl ReadRequest {
                     bytes: 0,
                     started_us: 0,
                     ended_us: 0,
+                    remote_id: None,
                 });
             }
         }

@@ -8,7 +8,7 @@ use model::{Cause, Ending, Fence, NodeId, Outcome, OutputRef, RunId, StopCause, 
 use uuid::Uuid;
 
 use super::table::{Key, Kind, Table};
-use super::{artifacts, checkpoints, results, usage};
+use super::{artifacts, checkpoints, remote, results, usage};
 use crate::bytes::{Decoder, Encoder};
 use crate::codes;
 use crate::fact::{AttemptFact, StateSet};
@@ -54,7 +54,9 @@ impl Table for Attempts {
         let results = &row.outcome.results;
         let results = results.bytes() + results.fault.len() + results.left_out.len();
         let usage = row.outcome.usage.get().map_or(0, std::mem::size_of_val);
+        let remote = row.outcome.remote.id.len() + row.outcome.remote.interruption.len();
         usage
+            + remote
             + std::mem::size_of::<AttemptFact>()
             + failure_text(&row.outcome.ending).len()
             + results
@@ -86,6 +88,7 @@ impl Table for Attempts {
             artifacts::column(rows),
             artifacts::details_column(rows),
             checkpoints::column(rows),
+            remote::column(rows),
         ];
         let used = later.iter().rposition(|column| !column.is_empty()).map_or(0, |last| last + 1);
         later[..used].iter().for_each(|column| out.bytes(column));
@@ -121,6 +124,7 @@ impl Table for Attempts {
             artifacts::read,
             artifacts::read_details,
             checkpoints::read,
+            remote::read,
         ] {
             read(Decoder(if bytes.is_empty() { &[] } else { bytes.bytes()? }), &mut found)?;
         }
@@ -154,6 +158,7 @@ impl Previous {
             output_bytes,
             output_dropped_bytes,
             output_truncated: _,
+            remote: _,
             results: _,
             usage: _,
         } = &row.outcome;
@@ -220,6 +225,7 @@ impl Previous {
             output_bytes: from[15].number()?,
             output_dropped_bytes: from[16].number()?,
             output_truncated: shape.truncated,
+            remote: model::Rare::default(),
             results: model::Rare::default(),
             usage: model::Rare::default(),
         };
@@ -352,6 +358,7 @@ mod tests {
                     ..Default::default()
                 }
                 .into(),
+                remote: model::RemoteJob { id: "arn".into(), interruption: "spot".into() }.into(),
                 usage: model::Usage {
                     read_bytes: 9,
                     oom: Some(model::Oom::Machine),

@@ -7,11 +7,12 @@
 use std::fmt;
 
 use super::graph::TaskGraph;
-use super::{JobSpec, ProcessOptions, Runner, TaskFiles, TaskSpec};
+use super::{Container, JobSpec, ProcessOptions, Pull, Runner, TaskFiles, TaskSpec};
+use crate::resources::Resources;
 
 /// A set of capabilities: those that a node has, or those that a task needs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Capabilities(u16);
+pub struct Capabilities(u32);
 
 impl Capabilities {
     /// It runs tasks as the user that their job names.
@@ -45,19 +46,42 @@ impl Capabilities {
     /// It asks tasks for checkpoints, stores them and provides them.
     pub const CHECKPOINTS: Self = Self(1 << 15);
 
-    /// Nothing but a command with its variables.
+    /// It runs a command that names no container.
+    pub const NO_IMAGE: Self = Self(1 << 24);
+    /// Its containers can use paths, networks, images and logins that the node has.
+    pub const LOCAL_CONTAINERS: Self = Self(1 << 25);
+    /// It runs tasks that are larger than [`Capabilities::SMALL_MAX`].
+    pub const LARGE: Self = Self(1 << 26);
+    /// It waits for longer than [`Capabilities::SHORT_GRACE_MS_MAX`] before it kills.
+    pub const LONG_GRACE: Self = Self(1 << 27);
+
+    /// The largest task of AWS Fargate.
+    pub const SMALL_MAX: Resources = Resources { cpu_milli: 16_000, memory_bytes: 120 << 30 };
+    /// The longest grace of AWS Fargate.
+    pub const SHORT_GRACE_MS_MAX: u64 = 120_000;
+
+    /// The empty set.
     pub const NONE: Self = Self(0);
+    /// Nothing but any command with its variables.
+    pub const COMMANDS: Self = Self(Self::NO_IMAGE.0 | Self::LARGE.0 | Self::LONG_GRACE.0);
     /// What a node with a supervisor has.
-    pub const ALL: Self = Self(u16::MAX);
+    pub const ALL: Self = Self(u32::MAX);
 
     /// Those that a task can need, as users know them.
-    const NAMES: [(Self, &str); 13] = [
+    const NAMES: [(Self, &str); 17] = [
         (Self::RUN_AS, "`--run-as`"),
         (Self::RESULTS, "jobs with several tasks"),
         (Self::SECRETS, "secrets"),
         (Self::FILES, "files"),
         (Self::STDIN, "standard input"),
         (Self::CONTAINERS, "containers"),
+        (
+            Self::LOCAL_CONTAINERS,
+            "`--rootfs`, `--volume`, `--network`, `--pull never` and `--registry-secret`",
+        ),
+        (Self::NO_IMAGE, "tasks without `--image`"),
+        (Self::LARGE, "more than 16 CPUs or 120 GiB for one task"),
+        (Self::LONG_GRACE, "a grace of more than 2 min"),
         (Self::LIMITS, "limits"),
         (Self::CHILDREN, "children"),
         (Self::WARN, "`--warn`"),
@@ -101,15 +125,15 @@ impl Capabilities {
             warn,
             checkpoint,
             graph,
+            resources,
+            grace_ms,
             // Every executor carries these out.
             command: _,
             env: _,
             items: _,
-            resources: _,
             priority: _,
             start_timeout_ms: _,
             timeout_ms: _,
-            grace_ms: _,
             // The command line always sets it, so a node that chooses the directory ignores it.
             cwd: _,
             // The control part carries these out.
@@ -130,11 +154,15 @@ impl Capabilities {
         } = task;
         // Uploads and artifacts give it a directory.
         let TaskFiles { has_directory, uploads: _, artifacts: _ } = &**files;
+        let is_large = resources.cpu_milli.max(limits.cpu_milli) > Self::SMALL_MAX.cpu_milli
+            || resources.memory_bytes.max(limits.memory_bytes) > Self::SMALL_MAX.memory_bytes;
         let needed = Self::needed_by_process(process)
+            .with(Self::LARGE, is_large)
+            .with(Self::LONG_GRACE, *grace_ms > Self::SHORT_GRACE_MS_MAX)
+            .with(container.get().map_or(Self::NO_IMAGE, Self::needed_by_container), true)
             .with(Self::SECRETS, !secrets.is_empty() || !named_secrets.is_empty())
             .with(Self::FILES, *has_directory)
             .with(Self::NOOP, *runner != Runner::Process)
-            .with(Self::CONTAINERS, container.get().is_some())
             .with(Self::LIMITS, limits.get().is_some())
             .with(Self::CHECKPOINTS, checkpoint.is_some())
             .with(Self::WARN, warn.is_some());
@@ -148,6 +176,24 @@ impl Capabilities {
             .with(Self::STDIN, stdin.is_some())
             .with(Self::PROCESS_OPTIONS, umask.is_some() || nice.is_some() || !ulimits.is_empty())
             .with(Self::RAW_WORDS, !raw_words.is_empty())
+    }
+
+    fn needed_by_container(container: &Container) -> Self {
+        let Container {
+            rootfs,
+            pull,
+            registry_secret,
+            volumes,
+            network,
+            // Whatever runs containers carries these out.
+            image: _,
+            user: _,
+            no_init: _,
+            entrypoint: _,
+        } = container;
+        let has_paths = !rootfs.is_empty() || !volumes.is_empty();
+        let needs_engine = !network.is_empty() || *pull == Pull::Never || registry_secret.is_some();
+        Self::CONTAINERS.with(Self::LOCAL_CONTAINERS, has_paths || needs_engine)
     }
 
     fn needed_by_graph(graph: &TaskGraph) -> Self {
@@ -165,7 +211,9 @@ impl Capabilities {
         Self::NONE.with(Self::CHILDREN, *children)
     }
 
-    fn with(self, other: Self, applies: bool) -> Self {
+    /// Those of `other` too, if that applies.
+    #[must_use]
+    pub fn with(self, other: Self, applies: bool) -> Self {
         if applies { Self(self.0 | other.0) } else { self }
     }
 
@@ -198,7 +246,7 @@ mod tests {
         let mut job =
             JobSpec { tasks: vec![TaskSpec::new(vec!["true".into()])], ..JobSpec::default() };
         change(&mut job);
-        Capabilities::needed_by(&job, &job.tasks[0]).to_string()
+        Capabilities::needed_by(&job, &job.tasks[0]).without(Capabilities::NO_IMAGE).to_string()
     }
 
     #[test]
@@ -220,7 +268,16 @@ mod tests {
         check(|task| task.named_secrets.push(Default::default()), "secrets");
         check(|task| task.files.has_directory = true, "files");
         check(|task| task.process.stdin = Some([0; 32]), "standard input");
-        check(|task| task.container.rootfs = "/root".into(), "containers");
+        check(|task| task.container.image = "busybox".into(), "containers");
+        check(
+            |task| task.container.rootfs = "/root".into(),
+            "containers or `--rootfs`, `--volume`, `--network`, `--pull never` and `--registry-secret`",
+        );
+        check(
+            |task| task.resources.cpu_milli = 16_001,
+            "more than 16 CPUs or 120 GiB for one task",
+        );
+        check(|task| task.grace_ms = 120_001, "a grace of more than 2 min");
         check(|task| task.limits.memory_bytes = 1, "limits");
         check(|task| task.graph.children = true, "children");
         check(|task| task.warn = Some(Warn { signal: 10, before_ms: 1 }), "`--warn`");

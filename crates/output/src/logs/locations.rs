@@ -50,6 +50,7 @@ pub(super) fn ended(resolved: &Resolved, history: &History, own: NodeId) -> Ende
                         bytes: fact.outcome.output_bytes,
                         started_us: fact.outcome.started_us,
                         ended_us: fact.outcome.ended_us,
+                        remote_id: fact.outcome.remote.get().map(|job| job.id.as_str().into()),
                     };
                     found.entry(fact.node).or_default().push(ended);
                 }
@@ -66,6 +67,7 @@ pub(super) fn ended(resolved: &Resolved, history: &History, own: NodeId) -> Ende
                             bytes: u64::MAX,
                             started_us: 0,
                             ended_us: 0,
+                            remote_id: None,
                         };
                         found.entry(own).or_default().push(ended);
                     }
@@ -85,6 +87,10 @@ fn output_index(fact: &AttemptFact) -> Option<OutputIndex> {
     let is_of_a_loss = || matches!(actor(), Some("node-lost" | "node-removed"));
     match outcome.output {
         Some(at) => Some(OutputIndex::End(at)),
+        // Its output may still be on its way into the service's store, so it has no size.
+        None if outcome.remote.get().is_some() && outcome.started_us > 0 => {
+            Some(OutputIndex::Lost { was_running: false })
+        }
         None if outcome.ending == Ending::Gone => {
             Some(OutputIndex::Lost { was_running: outcome.started_us > 0 && is_of_a_loss() })
         }

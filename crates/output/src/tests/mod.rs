@@ -203,6 +203,7 @@ pub(crate) fn live(follow: bool) -> ReadRequest {
 /// The entry of a finished attempt in a request.
 pub(crate) fn ended(attempt: Attempt, outcome: &Outcome) -> EndedAttempt {
     EndedAttempt {
+        remote_id: None,
         attempt,
         output_index: OutputIndex::End(outcome.output.unwrap()),
         bytes: outcome.output_bytes,

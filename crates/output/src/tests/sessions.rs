@@ -167,6 +167,7 @@ async fn unrecoverable_output_is_marked() {
     worker.local.live.forget(&[attempt(1)]);
     let _session = Session::open(&worker, 2, &control);
     let lost = |index, was_running| EndedAttempt {
+        remote_id: None,
         attempt: attempt(index),
         output_index: OutputIndex::Lost { was_running },
         bytes: 0,

@@ -138,6 +138,9 @@ impl From<Outcome> for job::Outcome {
             output_bytes: outcome.output_bytes,
             output_dropped_bytes: outcome.output_dropped_bytes,
             output_truncated: outcome.output_truncated,
+            remote: outcome.remote.get().cloned().map(|model::RemoteJob { id, interruption }| {
+                Box::new(job::RemoteJob { id, interruption })
+            }),
             results: outcome.results.get().map(Into::into),
             usage: outcome.usage.get().map(Into::into),
         }
@@ -177,6 +180,9 @@ impl TryFrom<job::Outcome> for Outcome {
             output_bytes: outcome.output_bytes,
             output_dropped_bytes: outcome.output_dropped_bytes,
             output_truncated: outcome.output_truncated,
+            remote: (outcome.remote)
+                .map(|job| model::RemoteJob { id: job.id, interruption: job.interruption })
+                .into(),
             results: outcome.results.map(model::Results::from).into(),
             usage: outcome.usage.map(model::Usage::from).into(),
         })
