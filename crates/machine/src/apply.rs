@@ -161,6 +161,9 @@ fn level_of(kind: &Kind) -> u32 {
     match kind {
         Kind::FailWebhook(_) => LEVEL_ALERTS,
         Kind::MoveElements(_) => model::job::level::CHECKPOINTS,
+        Kind::AddProcessor(add) if add.processor.as_ref().is_some_and(|it| it.ecs.is_some()) => {
+            crate::record::LEVEL_ECS
+        }
         Kind::AddProcessor(_) => LEVEL_PROCESSORS,
         Kind::Approve(_) | Kind::StageTasks(_) => LEVEL_GRAPHS,
         Kind::ApplyJobs(_)

@@ -64,6 +64,8 @@ pub enum Misfit {
     OtherNode,
     /// The labels of the node do not meet this constraint.
     Constraint(Constraint),
+    /// The node costs money, and the job does not ask for it.
+    NotAsked,
     /// The task needs these capabilities, which the node lacks.
     Unsupported(Capabilities),
     /// The node, or its supervisor, has a version that is too old for the task.
@@ -174,9 +176,11 @@ impl<'a> Room<'a> {
         let limit = demand.placement.limit(capacity);
         let mut most = most;
         let lacking = demand.capabilities.without(self.node.capabilities());
-        if lacking != Capabilities::NONE {
+        let is_unasked = self.node.ecs().is_some_and(|ecs| !ecs.overflow)
+            && !self.node.is_asked_for(demand.requirements);
+        if is_unasked || lacking != Capabilities::NONE {
             demand.requirements.map_or(Ok(()), |requirements| self.node.accepts(requirements))?;
-            return Err(Misfit::Unsupported(lacking));
+            return Err(if is_unasked { Misfit::NotAsked } else { Misfit::Unsupported(lacking) });
         }
         if let Some(requirements) = demand.requirements {
             most = self.fit_requirements(requirements, most)?;
@@ -239,6 +243,20 @@ impl Node {
         }
         let unmet = nodes.constraints.iter().find(|constraint| !constraint.is_met(&self.labels));
         unmet.map_or(Ok(()), |constraint| Err(Misfit::Constraint(constraint.clone())))
+    }
+
+    /// Whether a task that accepts this node names it, or requires or prefers a label that it has.
+    /// The label that every task with an image requires does not count, nor does one that it lacks.
+    pub fn is_asked_for(&self, requirements: Option<&Requirements>) -> bool {
+        let Some(requirements) = requirements else { return false };
+        let names_label = |constraint: &Constraint| {
+            matches!(constraint, Constraint::Is(..) | Constraint::Has(_))
+                && !constraint.is_for_engine()
+        };
+        let nodes = &requirements.nodes;
+        !nodes.names.is_empty()
+            || nodes.constraints.iter().any(names_label)
+            || (nodes.prefer.iter().any(names_label) && self.is_preferred(requirements))
     }
 
     /// Whether it is one of the nodes that a task prefers.

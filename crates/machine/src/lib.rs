@@ -54,9 +54,9 @@ pub use node::{Assigned, Drain, Loan, Node};
 pub use queue::{Queue, Shape};
 pub use record::LEVEL_ALERTS;
 pub use record::{
-    DecodeError, FIRST_LEVEL, LEVEL, LEVEL_ATTRIBUTES, LEVEL_EXEC, LEVEL_GRAPHS, LEVEL_HOLD,
-    LEVEL_JOBS, LEVEL_LIMITS, LEVEL_PROCESSORS, LEVEL_RERUN_RESULTS, LEVEL_SNAPSHOT_FILES, decode,
-    decode_up_to, encode,
+    DecodeError, FIRST_LEVEL, LEVEL, LEVEL_ATTRIBUTES, LEVEL_ECS, LEVEL_EXEC, LEVEL_GRAPHS,
+    LEVEL_HOLD, LEVEL_JOBS, LEVEL_LIMITS, LEVEL_PROCESSORS, LEVEL_RERUN_RESULTS,
+    LEVEL_SNAPSHOT_FILES, decode, decode_up_to, encode,
 };
 pub use run::{
     ActiveAttempt, Children, GraphRun, Progress, RetryState, Run, TaskResults, TaskRun, Verdict,

@@ -137,10 +137,23 @@ impl Node {
 
     /// What it can do beyond running a command with its variables.
     pub fn capabilities(&self) -> Capabilities {
-        match self.processor {
-            Some(_) => Capabilities::NONE,
+        match self.ecs() {
+            Some(ecs) => Capabilities::CONTAINERS
+                .with(Capabilities::LIMITS, true)
+                .with(Capabilities::NO_IMAGE, !ecs.default_image.is_empty()),
+            None if self.has_driver() => Capabilities::COMMANDS,
             None => Capabilities::ALL,
         }
+    }
+
+    /// How it runs tasks on AWS ECS, if it does. Each of them costs money there.
+    pub fn ecs(&self) -> Option<&proto::job::Ecs> {
+        self.processor.as_ref()?.ecs.as_deref()
+    }
+
+    /// Whether it takes tasks that do not ask for it only if no other node has room for them.
+    pub fn is_overflow(&self) -> bool {
+        self.ecs().is_some_and(|ecs| ecs.overflow)
     }
 
     /// The name of the secret that its driver authenticates with.

@@ -26,6 +26,8 @@ pub const LEVEL_LIMITS: u32 = model::job::level::LIMITS_AND_FILES;
 pub const LEVEL_ATTRIBUTES: u32 = 11;
 /// From this level on, a node may be a processor.
 pub const LEVEL_PROCESSORS: u32 = 10;
+/// The level from which a cluster of AWS ECS can be a node.
+pub const LEVEL_ECS: u32 = 11;
 /// From this level on, a pick for a processor is refused if its job names a user or has several tasks.
 pub(crate) const LEVEL_NEEDS_OF_JOBS: u32 = 11;
 /// From this level on, commands can be run inside of tasks.

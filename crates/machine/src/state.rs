@@ -110,6 +110,12 @@ impl State {
         self.is_recovering
     }
 
+    /// The nodes on ECS that may still run tasks of a former incarnation. Those have no lease, so a
+    /// recovery lasts until each such node has stopped them and is registered, or is removed.
+    pub fn unswept_nodes(&self) -> impl Iterator<Item = &Node> {
+        self.nodes.values().map(|node| &**node).filter(|node| node.is_lost && node.ecs().is_some())
+    }
+
     /// The level that a binary needs to read this state.
     pub fn level(&self) -> u32 {
         self.level

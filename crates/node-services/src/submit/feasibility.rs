@@ -84,12 +84,29 @@ fn fault(nodes: &[&Node], job: &JobSpec, task: &TaskSpec) -> Option<Fault> {
         let problem = format!("no node has {wants}; the most there is: {most}");
         return fault(&format!("resources{which}"), problem);
     }
+    excluded(nodes, &misfits, task)
+}
+
+/// The fault of a task that no node comes into question for, whatever its size.
+fn excluded(nodes: &[&Node], misfits: &[Misfit], task: &TaskSpec) -> Option<Fault> {
+    let has = |wanted: fn(&Misfit) -> bool| misfits.iter().find(|misfit| wanted(misfit));
+    let fault = |field: &str, problem: String| Some(Fault { field: field.to_owned(), problem });
     if let Some(Misfit::Unsupported(lacking)) =
         has(|misfit| matches!(misfit, Misfit::Unsupported(_)))
     {
+        let is_ecs = |(node, misfit): (&&Node, &Misfit)| {
+            node.ecs().is_some() && *misfit == Misfit::Unsupported(*lacking)
+        };
+        let topic = if nodes.iter().zip(misfits).any(is_ecs) { "cloud" } else { "processors" };
         let problem = format!(
-            "the nodes that could take it do not support {lacking}; see `windlass help processors`"
+            "the nodes that could take it do not support {lacking}; see `windlass help {topic}`"
         );
+        return fault("nodes", problem);
+    }
+    if let Some(at) = misfits.iter().position(|misfit| *misfit == Misfit::NotAsked) {
+        let name = &nodes[at].name;
+        let problem =
+            format!("only `{name}` is left, which costs money; `--on {name}` asks for that node");
         return fault("nodes", problem);
     }
     if let Some(Misfit::Constraint(constraint)) =

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use machine::node::Assigned;
 use machine::{Demand, Misfit, Node, Room};
 use model::counted::{shown_amount, shown_name};
-use model::{NodeId, Resources, RunId, TaskSpec, text};
+use model::{Capabilities, NodeId, Resources, RunId, TaskSpec, text};
 use reactor::placement::{NodeAvailability, PlacementInput};
 
 use super::super::nodes::describe_drain;
@@ -93,6 +93,14 @@ impl Context<'_> {
                 ),
                 format!("`windlass node resume {name}` takes it back"),
             )
+        } else if node.is_lost && node.ecs().is_some() {
+            Reason::new(
+                ReasonCode::NodeNotReady,
+                format!("node {name} has not stopped its tasks from before the recovery yet"),
+                format!(
+                    "ECS says that they have stopped; if they surely have, `windlass node rm --force {name}`"
+                ),
+            )
         } else if !self.view.is_ready(id) {
             Reason::new(
                 ReasonCode::NodeNotReady,
@@ -132,11 +140,8 @@ impl Context<'_> {
                 format!("node {name} does not meet the constraint `{constraint}`"),
                 "submit it again with another `--constraint`, or start the node with other labels",
             ),
-            Misfit::Unsupported(lacking) => Reason::new(
-                ReasonCode::NodeExcluded,
-                format!("node {name} does not support {lacking}"),
-                "submit it again without that; `windlass help processors` lists what a processor lacks",
-            ),
+            Misfit::NotAsked => not_asked(name),
+            Misfit::Unsupported(lacking) => unsupported(name, node, lacking),
             Misfit::Version => Reason::new(
                 ReasonCode::NodeTooOld,
                 format!("node {name} has an older version, which lacks an option of this task"),
@@ -263,6 +268,26 @@ fn free_of(node: &Node) -> Resources {
         cpu_milli: node.capacity.cpu_milli.saturating_sub(node.allocated.cpu_milli),
         memory_bytes: node.capacity.memory_bytes.saturating_sub(node.allocated.memory_bytes),
     }
+}
+
+fn not_asked(name: &str) -> Reason {
+    Reason::new(
+        ReasonCode::NodeExcluded,
+        format!("node {name} costs money, and takes only jobs that ask for it"),
+        format!("submit it again with `--on {name}`, or with a `--constraint` for a label of it"),
+    )
+}
+
+fn unsupported(name: &str, node: &Node, lacking: Capabilities) -> Reason {
+    let help = match node.ecs() {
+        Some(_) => "`windlass help cloud` lists what ECS lacks",
+        None => "`windlass help processors` lists what a processor lacks",
+    };
+    Reason::new(
+        ReasonCode::NodeExcluded,
+        format!("node {name} does not support {lacking}"),
+        format!("submit it again without that; {help}"),
+    )
 }
 
 fn busy(name: &str, foreign: Resources) -> Reason {

@@ -123,7 +123,20 @@ impl Context<'_> {
 
 fn at_processor(context: &Context<'_>, node: NodeId, name: &str) -> Reason {
     let connection = context.view.connections.get(&node);
+    let is_ecs = context.view.state.node(node).is_some_and(|node| node.ecs().is_some());
     match connection.map(|connection| connection.degraded.as_str()).filter(|why| !why.is_empty()) {
+        None if is_ecs => Reason::new(
+            ReasonCode::Starting,
+            format!("ECS has not said that it runs on node {name}"),
+            "ECS finds a machine and pulls its image, or says why not",
+        ),
+        Some(why) if is_ecs => Reason::new(
+            ReasonCode::NodeSilent,
+            format!("it may be running on node {name}, but {why}"),
+            format!(
+                "ECS answers; if nothing runs there, `windlass node rm --force {name}` vouches for that"
+            ),
+        ),
         None => Reason::new(
             ReasonCode::Starting,
             format!("the processor {name} has not said that it runs"),

@@ -21,7 +21,10 @@ impl Context<'_> {
         let limits = crate::limits::unenforced(self.view, node, task);
         let why = crate::limits::reason(self.view, node, task);
         let text = format!("node {name} cannot enforce its limits of {limits}{why}");
-        let change = "the node gets cgroups of its own, as `windlass help limits` describes";
+        let change = match self.view.state.node(node).and_then(|node| node.ecs()) {
+            Some(_) => "submit it again without them, or for another node",
+            None => "the node gets cgroups of its own, as `windlass help limits` describes",
+        };
         Reason { node: name, ..Reason::new(ReasonCode::NotEnforced, text, change) }
     }
 }
@@ -66,7 +69,12 @@ fn memory(task: &TaskSpec, outcome: &Outcome) -> Option<Reason> {
 
 fn cpus(task: &TaskSpec, outcome: &Outcome) -> Option<Reason> {
     let ran_us = outcome.ended_us.saturating_sub(outcome.started_us);
-    (outcome.started_us > 0 && ran_us >= RUN_US_MIN && outcome.stopped.is_none()).then_some(())?;
+    // Nothing was measured at another service.
+    (outcome.remote.get().is_none()
+        && outcome.started_us > 0
+        && ran_us >= RUN_US_MIN
+        && outcome.stopped.is_none())
+    .then_some(())?;
     let (reserved, used) = (task.resources.cpu_milli, outcome.cpu_us.saturating_mul(1000) / ran_us);
     let is_far = reserved >= used.saturating_mul(FAR) || used >= reserved.saturating_mul(2);
     (is_far && reserved.abs_diff(used) >= CPU_MILLI_MIN).then(|| {

@@ -206,7 +206,14 @@ impl Context<'_> {
                 ),
             ));
         }
-        if self.view.state.is_recovering() {
+        if let Some(node) = self.view.state.unswept_nodes().next() {
+            let name = &node.name;
+            reasons.push(Reason::new(
+                ReasonCode::Recovering,
+                format!("nothing is placed because the cluster was recovered: earlier tasks may still be running on node {name}"),
+                "the leader stops them; its log says why if it cannot",
+            ));
+        } else if self.view.state.is_recovering() {
             reasons.push(Reason::new(
                 ReasonCode::Recovering,
                 "nothing is placed because the cluster was recovered: earlier tasks may still be running until the leases of their nodes expire",

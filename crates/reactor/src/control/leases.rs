@@ -183,8 +183,10 @@ impl Leases {
             self.recovery_ms = Some(expires_ms);
             return;
         }
-        let end = record::EndRecovery { incarnation: cluster.incarnation.into() };
-        let _ = batcher.push(Origin::Internal, Kind::EndRecovery(end));
+        if state.unswept_nodes().next().is_none() {
+            let end = record::EndRecovery { incarnation: cluster.incarnation.into() };
+            let _ = batcher.push(Origin::Internal, Kind::EndRecovery(end));
+        }
         self.retry_end_ms = now_ms + CHECK_MS_MAX;
         self.recovery_ms = Some(self.retry_end_ms);
     }

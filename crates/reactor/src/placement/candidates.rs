@@ -44,6 +44,8 @@ pub(super) struct Request<'a> {
     pub(super) preferred_only: bool,
     /// Whether their run lets them wait on a node.
     pub(super) may_prefetch: bool,
+    /// Nodes for overflow come into question, although the task does not ask for them.
+    pub(super) overflows: bool,
 }
 
 /// A node with free resources for some of the requested elements.
@@ -85,7 +87,7 @@ impl<'a> Candidates<'a> {
     /// Counts how many elements fit on nodes that have not made an offer yet. Only needed where
     /// elements may be prefetched.
     pub(super) fn count_others_capacity(&mut self, demand: Demand<'a>) {
-        let request = Request { count: self.waiting, ..Request::one(demand) };
+        let request = Request { count: self.waiting, overflows: false, ..Request::one(demand) };
         if !request.is_pull()
             || self.others_capacity.contains_key(&demand)
             || self.ranked(&request).next().is_none()
@@ -177,7 +179,9 @@ impl<'a> Candidates<'a> {
             u64::MAX
         };
         let left = candidate.prefetched_max(self.is_urgent).saturating_sub(candidate.prefetched);
+        // A new leader asks for all that is placed on a node with a driver, whatever its slots are.
         let may = request.may_use(candidate)
+            && candidate.node.ecs().is_none()
             && candidate.can_start_more()
             && candidate.empty_room().fit(&request.demand, 1).is_ok()
             && self.accepts(candidate);
@@ -248,6 +252,7 @@ impl<'a> Request<'a> {
             avoid,
             preferred_only,
             may_prefetch: true,
+            overflows: true,
         }
     }
 
@@ -257,7 +262,12 @@ impl<'a> Request<'a> {
             let requirements = self.demand.requirements;
             requirements.is_none_or(|requirements| candidate.node.is_preferred(requirements))
         };
-        Some(candidate.id) != self.avoid && (!self.preferred_only || is_preferred())
+        let node = &candidate.node;
+        Some(candidate.id) != self.avoid
+            && (!self.preferred_only || is_preferred())
+            && (self.overflows
+                || !node.is_overflow()
+                || node.is_asked_for(self.demand.requirements))
     }
 
     /// The same request, first for the nodes that suit it best, then for all others.

@@ -241,6 +241,7 @@ impl<'a> PlanBuilder<'a> {
                 avoid: chunk.last_node,
                 preferred_only: false,
                 may_prefetch: run.allows_prefetch(position),
+                overflows: false,
             };
             for share in share::distribute(&mut self.candidates, request) {
                 let ordinals = vec![chunk.split(share.count)];

@@ -24,6 +24,8 @@ pub(super) struct Nodes {
     input_nodes: OrdMap<NodeId, NodeAvailability>,
     /// Number of nodes in the state that take work, connected or not.
     eligible: usize,
+    /// Number of nodes in the state that are there for overflow.
+    overflow: usize,
     /// The connected nodes that take work. Vacant slots are in no ranking.
     pub(super) candidates: Vec<Candidate>,
     vacant: Vec<Slot>,
@@ -52,6 +54,8 @@ impl Nodes {
             let (id, before, after) = diff_parts(item);
             self.eligible -= usize::from(before.is_some_and(|node| node.takes_work()));
             self.eligible += usize::from(after.is_some_and(|node| node.takes_work()));
+            self.overflow -= usize::from(before.is_some_and(|node| node.is_overflow()));
+            self.overflow += usize::from(after.is_some_and(|node| node.is_overflow()));
             changed.push(id);
         }
         changed.extend(self.input_nodes.diff(&input.nodes).map(|item| diff_parts(item).0));
@@ -68,6 +72,12 @@ impl Nodes {
     /// Whether every node that takes work is connected.
     pub(super) fn all_connected(&self) -> bool {
         self.eligible == self.slots.len()
+    }
+
+    /// Whether what has no room may overflow. A node that is not connected, as after a change of
+    /// the leader, may have room, so it is waited for until it is lost.
+    pub(super) fn may_overflow(&self) -> bool {
+        self.overflow > 0 && self.all_connected()
     }
 
     /// Changes a node on behalf of the current plan.

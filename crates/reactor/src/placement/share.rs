@@ -2,12 +2,13 @@
 //!
 //! The policy chooses a node and how many elements go there, and is asked again until all are
 //! placed or no node fits. Then the remaining elements are prefetched, if their job allows that.
+//! Nodes for overflow come last.
 
 use machine::Demand;
 use model::{NodeId, Policy};
 
 use super::candidates::{Candidates, Request};
-use super::ranked::Slot;
+use super::ranked::{NodeFilter, Slot};
 use super::{pack, prefetched, pull, random, round_robin, spread};
 
 /// Consecutive elements that go to one node.
@@ -62,8 +63,19 @@ fn next(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<Share> {
     if let Some(found) = request.by_preference().find_map(|one| choose(candidates, &one)) {
         return Some(share(found, false));
     }
-    let found = request.by_preference().find_map(|one| prefetched::next(candidates, &one))?;
-    Some(share(found, true))
+    if let Some(found) = request.by_preference().find_map(|one| prefetched::next(candidates, &one))
+    {
+        return Some(share(found, true));
+    }
+    overflow(candidates, request).map(|found| share(found, false))
+}
+
+/// A node for overflow, unless another has room and will soon ask for work.
+fn overflow(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<(Slot, u64)> {
+    let anywhere = Request { avoid: None, ..*request };
+    let is_full = || candidates.fits(&anywhere, NodeFilter::All).next().is_none();
+    (candidates.nodes.may_overflow() && is_full()).then_some(())?;
+    Request { overflows: true, ..*request }.by_preference().find_map(|one| choose(candidates, &one))
 }
 
 fn choose(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<(Slot, u64)> {
