@@ -8,7 +8,7 @@ use model::{
     Attempt, Element, Ending, NodeId, NotStarted, Outcome, Resources, RunId, StopCause,
     SupervisorId, lease_term_ms,
 };
-use proto::job::{OnLost, Runner};
+use proto::job::{Enforcement, OnLost, Runner};
 use proto::supervisor::{
     Condition, Ended, FromSupervisor, Greeting, Hello, Lease, Start, Started, ToSupervisor,
     from_supervisor::Kind as Event, to_supervisor::Kind as Request,
@@ -28,13 +28,24 @@ pub(super) struct Now {
     pub(super) steady_ms: u64,
 }
 
+/// What the state says of an attempt that an earlier executor may have asked for.
+#[derive(Clone, Copy, Debug)]
+pub struct Adopted {
+    /// When it was placed, in Unix milliseconds.
+    pub placed_ms: u64,
+    /// When it has started, in Unix microseconds; 0 if that is not known.
+    pub started_us: u64,
+}
+
 /// Everything that an executor knows.
 pub(super) struct Attempts {
     id: SupervisorId,
     /// The node, if it has a driver.
     remote: Option<NodeId>,
-    /// The attempts of earlier executors that were not assigned again yet, each with its start or 0.
-    adopted: BTreeMap<Attempt, u64>,
+    /// The attempts of earlier executors that were not assigned again yet.
+    adopted: BTreeMap<Attempt, Adopted>,
+    /// Which limits its service enforces.
+    enforcement: Option<Enforcement>,
     /// Why its service does not answer; empty if it does.
     degraded: String,
     /// The version of the protocol in the daemon's greeting; `None` before that.
@@ -76,6 +87,7 @@ impl Attempts {
             id,
             remote: None,
             adopted: BTreeMap::new(),
+            enforcement: None,
             degraded: String::new(),
             daemon_version: None,
             seen: LastAssignment::default(),
@@ -91,10 +103,17 @@ impl Attempts {
 
     pub(super) fn remote(
         node: NodeId,
-        adopted: BTreeMap<Attempt, u64>,
+        adopted: BTreeMap<Attempt, Adopted>,
+        enforcement: Option<Enforcement>,
         degraded: String,
     ) -> Attempts {
-        Attempts { remote: Some(node), adopted, degraded, ..Attempts::new(SupervisorId(node.0)) }
+        Attempts {
+            remote: Some(node),
+            adopted,
+            enforcement,
+            degraded,
+            ..Attempts::new(SupervisorId(node.0))
+        }
     }
 
     /// Whether it was told to shut down, and nothing is left.
@@ -126,7 +145,7 @@ impl Attempts {
         match request.kind {
             Some(Request::Greeting(greeting)) => self.greet(greeting),
             _ if self.daemon_version != Some(SUPERVISOR_VERSION) => return,
-            Some(Request::Start(start)) => self.accept(&start),
+            Some(Request::Start(start)) => self.accept(now, &start),
             Some(Request::Stop(stop)) => {
                 let cause: Option<StopCause> = stop.cause().into();
                 let attempts = stop.attempts.into_iter().map(Attempt::from);
@@ -186,6 +205,7 @@ impl Attempts {
             held: self.held.keys().map(|attempt| (*attempt).into()).collect(),
             lease: Some(self.lease),
             level: SUPERVISOR_LEVEL,
+            enforcement: self.enforcement.clone(),
             ..Hello::default()
         }
     }
@@ -208,7 +228,7 @@ impl Attempts {
     }
 
     /// Queues the attempts that have not been seen before.
-    fn accept(&mut self, start: &Start) {
+    fn accept(&mut self, now: Now, start: &Start) {
         let spec = start.spec.as_ref();
         let is_noop = spec.is_some_and(|spec| spec.runner() == Runner::Noop);
         let outlives_lease = spec.is_some_and(|spec| spec.on_lost() == OnLost::Wait);
@@ -222,17 +242,22 @@ impl Attempts {
             if self.held.contains_key(&attempt) {
                 continue;
             }
+            let adopted = self.adopted.remove(&attempt);
+            let placed_ms = adopted.map_or(now.unix_us / 1000, |adopted| adopted.placed_ms);
             let job = || match self.remote {
-                Some(node) => Job::of(node, attempt, start, item.item.as_deref()),
+                Some(node) => Job::of(node, attempt, start, item.item.as_deref(), placed_ms),
                 None => Err(NotStarted::Refused(RUNS_NOTHING.to_owned())),
             };
             let work = (!is_noop).then(|| Box::new(job()));
-            match (self.adopted.remove(&attempt), self.remote, work) {
+            match (adopted, self.remote, work) {
                 // It may be running there, so it is followed at once, whatever else waits.
-                (Some(started_us), Some(node), Some(job)) => {
+                (Some(Adopted { started_us, .. }), Some(node), Some(job)) => {
                     self.slots.enqueue(attempt, seq, u32::MAX, wants);
                     let refusal = job.as_ref().as_ref().err().cloned();
-                    let job = job.unwrap_or_else(|_| Job::new(job_id(node, attempt), Vec::new()));
+                    let job = job.unwrap_or_else(|_| Job {
+                        placed_ms,
+                        ..Job::new(job_id(node, attempt), Vec::new())
+                    });
                     let knowledge = match started_us {
                         0 => Knowledge::MayExist,
                         _ => Knowledge::Started(started_us),

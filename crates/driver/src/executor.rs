@@ -14,7 +14,7 @@ use proto::supervisor::{
 use tokio::sync::{Notify, mpsc};
 use tokio::task::JoinSet;
 
-use crate::attempts::{Attempts, Now};
+use crate::attempts::{Adopted, Attempts, Now};
 use crate::follower::News;
 use crate::interface::Driver;
 
@@ -28,8 +28,8 @@ pub struct Remote {
     pub node: NodeId,
     /// What calls its service.
     pub driver: Arc<dyn Driver>,
-    /// The attempts that were placed there before, each with its start or 0.
-    pub adopted: BTreeMap<Attempt, u64>,
+    /// The attempts that were placed there before.
+    pub adopted: BTreeMap<Attempt, Adopted>,
 }
 
 /// Speaks the protocol in `supervisor.proto`, and has been greeted. Jobs go on when it is dropped.
@@ -63,8 +63,9 @@ impl Executor {
             probe_now: Arc::default(),
         });
         let (now, news) = (calls.probe_now.clone(), calls.news.0.clone());
+        let enforcement = driver.traits().enforcement;
         calls.tasks.spawn(probe(driver, degraded.is_none(), now, news));
-        let attempts = Attempts::remote(node, adopted, degraded.unwrap_or_default());
+        let attempts = Attempts::remote(node, adopted, enforcement, degraded.unwrap_or_default());
         Executor::greeted(attempts, capacity, Some(calls))
     }
 

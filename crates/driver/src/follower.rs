@@ -11,7 +11,7 @@ use system::now_us;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-use crate::interface::{Driver, Error, Status};
+use crate::interface::{Driver, End, Error, Status};
 use crate::job::Job;
 
 /// The pause between two looks at a job: an eighth of the time since anything happened, within these bounds.
@@ -98,7 +98,10 @@ impl Follower {
             let before = (self.knowledge, self.is_killed);
             let timeout = self.is_overdue().then_some(StopCause::Timeout);
             self.stopped = self.stopped.or(*stop.borrow_and_update()).or(timeout);
-            let step = self.step(&*driver).await;
+            let step = match self.step(&*driver).await {
+                Err(Error::Busy) if !is_silent => Ok(None),
+                step => step,
+            };
             if std::mem::replace(&mut is_silent, step.is_err()) != step.is_err() {
                 let answer = step.as_ref().map(drop).map_err(ToString::to_string);
                 let _ = news.send(News::Answer(Some(attempt), answer));
@@ -141,21 +144,23 @@ impl Follower {
         }
         if self.stopped.is_some() && !self.is_killed {
             // It may have ended by itself while nobody looked.
-            if let Status::Stopped { ending, log_bytes } = driver.status(&self.job.id).await? {
-                self.stopped = None;
-                return self.ended(driver, ending, log_bytes).await.map(Some);
+            if let Status::Stopped(end) = driver.status(&self.job).await? {
+                self.stopped = self.stopped.filter(|_| end.was_killed == Some(true));
+                return self.ended(driver, *end).await.map(Some);
             }
-            self.is_killed = driver.kill(&self.job.id).await?;
+            self.is_killed = driver.kill(&self.job).await?;
         }
         let is_unconfirmed = matches!(self.knowledge, Knowledge::Unsent | Knowledge::MayExist);
         if is_unconfirmed && self.stopped.is_none() && self.refusal.is_none() {
             self.ask(driver).await?;
         }
-        self.knowledge = match (driver.status(&self.job.id).await?, self.knowledge) {
+        if self.knowledge == Knowledge::Refused && driver.traits().refusals_are_final {
+            return Ok(Some(self.outcome(self.never_found())));
+        }
+        self.knowledge = match (driver.status(&self.job).await?, self.knowledge) {
+            (Status::Forgotten(said), _) => return self.forgotten(said).map(Some),
             (Status::NotFound(said), _) => return self.not_found(driver, said).await.map(Some),
-            (Status::Stopped { ending, log_bytes }, _) => {
-                return self.ended(driver, ending, log_bytes).await.map(Some);
-            }
+            (Status::Stopped(end), _) => return self.ended(driver, *end).await.map(Some),
             (_, started @ Knowledge::Started(_)) => started,
             (Status::Running, _) => Knowledge::Started(now_us()),
             (Status::Queued, _) => Knowledge::Exists,
@@ -170,15 +175,15 @@ impl Follower {
 
     /// Handles a job that is not found. That counts as no answer for as long as the job may run.
     async fn not_found(&mut self, driver: &dyn Driver, said: String) -> Result<Outcome, Error> {
-        let (id, is_known) = (&self.job.id, self.is_known());
+        let (job, is_known) = (&self.job, self.is_known());
         if self.knowledge == Knowledge::Refused {
             // A request that is still on its way must not start it after all.
-            driver.kill(id).await?;
+            driver.kill(job).await?;
             return Ok(self.outcome(self.never_found()));
         }
         let missing = self.missing.get_or_insert(Missing { since: Instant::now(), killed: None });
         let is_wanted = is_known && self.stopped.is_none() && missing.since.elapsed() < ASK_AGAIN;
-        if missing.killed.is_none() && !is_wanted && driver.kill(id).await? {
+        if missing.killed.is_none() && !is_wanted && driver.kill(job).await? {
             missing.killed = Some(Instant::now());
             self.is_given_up |= self.stopped.is_none();
         }
@@ -186,6 +191,16 @@ impl Follower {
             true => Ok(self.outcome(self.never_found())),
             false => Err(Error::Unknown(said)),
         }
+    }
+
+    /// Nothing can prove any more that the job is gone. A cancel vouches for it, since nothing replaces
+    /// what is canceled, and a sweep ends the job if it appears after all.
+    fn forgotten(&mut self, said: String) -> Result<Outcome, Error> {
+        if *self.stop.borrow() != Some(StopCause::Cancel) {
+            return Err(Error::Unknown(said));
+        }
+        self.stopped = Some(StopCause::Cancel);
+        Ok(self.outcome(Ending::Gone))
     }
 
     /// The ending of a job of which the service has no trace.
@@ -199,7 +214,7 @@ impl Follower {
         let answer = driver.start(&self.job).await;
         self.knowledge = match &answer {
             Ok(None) => Knowledge::Exists,
-            Err(Error::Unreachable(_)) => self.knowledge,
+            Err(Error::Unreachable(_) | Error::Busy) => self.knowledge,
             Ok(Some(_)) if self.knowledge == Knowledge::Unsent => Knowledge::Refused,
             Ok(Some(_)) | Err(Error::Unknown(_)) => Knowledge::MayExist,
         };
@@ -207,12 +222,12 @@ impl Follower {
         Ok(())
     }
 
-    async fn ended(
-        &mut self,
-        driver: &dyn Driver,
-        ending: Ending,
-        log_bytes: Option<u64>,
-    ) -> Result<Outcome, Error> {
+    async fn ended(&mut self, driver: &dyn Driver, end: End) -> Result<Outcome, Error> {
+        let End { ending, log_bytes, was_killed, started_us, remote, usage } = end;
+        // The service may say so only some time after the job has ended by itself.
+        if was_killed == Some(false) && !matches!(ending, Ending::NotStarted(_)) {
+            (self.stopped, self.is_given_up) = (None, false);
+        }
         let was_missing = self.missing.is_some() || matches!(self.knowledge, Knowledge::Started(_));
         let ending = match ending {
             // This is what a kill leaves of an id that is unknown, also the kill of an earlier leader.
@@ -221,12 +236,14 @@ impl Follower {
                 Ending::NotStarted(NotStarted::Withdrawn)
             }
             Ending::NotStarted(_) => ending,
+            // Its exit code is its answer to a signal, for which this leader knows no reason.
+            _ if was_killed == Some(true) && self.stopped.is_none() => Ending::Gone,
             _ if self.is_given_up => Ending::Gone,
             _ => ending,
         };
         let mut output_bytes = log_bytes.unwrap_or(0).min(1 << 50);
         while log_bytes.is_none() && output_bytes < COUNTED_BYTES_MAX {
-            match driver.log(&self.job.id, output_bytes).await?.len() {
+            match driver.log(&self.job.id, None, output_bytes).await?.len() {
                 0 => break,
                 more => output_bytes += more as u64,
             }
@@ -235,10 +252,11 @@ impl Follower {
             (&ending, self.knowledge),
             (Ending::NotStarted(_), _) | (_, Knowledge::Started(_))
         ) {
-            self.knowledge = Knowledge::Started(self.begun_us);
+            self.knowledge = Knowledge::Started(started_us.unwrap_or(self.begun_us));
         }
         let output_truncated = log_bytes.is_none() && output_bytes >= COUNTED_BYTES_MAX;
-        Ok(Outcome { output_bytes, output_truncated, ..self.outcome(ending) })
+        let (remote, usage) = (remote.into(), usage.into());
+        Ok(Outcome { output_bytes, output_truncated, remote, usage, ..self.outcome(ending) })
     }
 
     fn outcome(&self, ending: Ending) -> Outcome {

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use model::{Attempt, Element, NodeId, NotStarted, TaskSpec};
+use model::{Attempt, Element, NodeId, NotStarted, Resources, TaskSpec};
+use proto::job::{Container, Limits};
 use proto::supervisor::Start;
 
-/// An attempt as a driver sees it. It is the same whichever leader makes it.
+/// An attempt as a driver sees it. But for `placed_ms`, it is the same whichever leader makes it.
 #[derive(Clone, Debug, Default)]
 pub struct Job {
     /// See [`job_id`].
@@ -16,6 +17,16 @@ pub struct Job {
     pub environment: BTreeMap<String, String>,
     /// The time between SIGTERM and SIGKILL when it is killed.
     pub grace_ms: u64,
+    /// What it reserves.
+    pub resources: Resources,
+    /// The most that it may use.
+    pub limits: Option<Box<Limits>>,
+    /// Its container.
+    pub container: Option<Box<Container>>,
+    /// Its working directory in that container; empty for that of the image.
+    pub cwd: String,
+    /// Nobody has asked for it before this time, in Unix milliseconds.
+    pub placed_ms: u64,
     pub(crate) start_timeout_ms: u64,
     pub(crate) timeout_ms: u64,
 }
@@ -29,7 +40,8 @@ pub fn job_id(node: NodeId, attempt: Attempt) -> String {
 impl Job {
     /// A job without variables or timeouts.
     pub fn new(id: String, command: Vec<String>) -> Job {
-        Job { id, command, grace_ms: TaskSpec::GRACE_MS_DEFAULT, ..Job::default() }
+        let (grace_ms, placed_ms) = (TaskSpec::GRACE_MS_DEFAULT, system::now_us() / 1000);
+        Job { id, command, grace_ms, placed_ms, ..Job::default() }
     }
 
     /// The job for an attempt of an assignment, or why there can be none.
@@ -38,6 +50,7 @@ impl Job {
         attempt: Attempt,
         start: &Start,
         item: Option<&[u8]>,
+        placed_ms: u64,
     ) -> Result<Job, NotStarted> {
         let refused = |why: &str| NotStarted::Refused(why.to_owned());
         let transient = |why: &str| NotStarted::Transient(why.to_owned());
@@ -74,6 +87,12 @@ impl Job {
             command,
             environment: given.map(|variable| (variable.name, variable.value)).chain(own).collect(),
             grace_ms: spec.grace_ms.unwrap_or(TaskSpec::GRACE_MS_DEFAULT),
+            resources: spec.resources.as_ref().map(Resources::from).unwrap_or_default(),
+            limits: spec.limits,
+            // Without a container it is the directory that the job was submitted from.
+            cwd: if spec.container.is_some() { spec.cwd } else { String::new() },
+            container: spec.container,
+            placed_ms,
             start_timeout_ms: spec.start_timeout_ms,
             timeout_ms: spec.timeout_ms,
         })

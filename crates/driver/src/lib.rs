@@ -11,6 +11,7 @@ mod follower;
 mod interface;
 mod job;
 
+pub use attempts::Adopted;
 pub use executor::{Executor, Remote};
-pub use interface::{Call, Driver, Error, Status};
+pub use interface::{Call, Driver, End, Error, Status, Sweep, Traits};
 pub use job::{Job, job_id};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use driver::{Call, Driver, Error};
+use driver::{Call, Driver, End, Error};
 use http::{HeaderValue, Method, StatusCode, Uri, header};
 use model::{Ending, NotStarted, TaskSpec};
 use outbound::Authorities;
@@ -104,8 +104,9 @@ impl Driver for Client {
         })
     }
 
-    fn status<'a>(&'a self, id: &'a str) -> Call<'a, driver::Status> {
+    fn status<'a>(&'a self, job: &'a driver::Job) -> Call<'a, driver::Status> {
         Box::pin(async move {
+            let id = &job.id;
             let Some(body) = self.find(Method::GET, &format!("job/{id}/status")).await? else {
                 return Ok(driver::Status::NotFound(format!("it answers 404 for the job `{id}`")));
             };
@@ -115,19 +116,21 @@ impl Driver for Client {
                 State::Queued => driver::Status::Queued,
                 State::Running => driver::Status::Running,
                 State::Stopped => {
-                    driver::Status::Stopped { ending: ending(&status), log_bytes: status.log_bytes }
+                    let end = End { log_bytes: status.log_bytes, ..ending(&status).into() };
+                    driver::Status::Stopped(Box::new(end))
                 }
             })
         })
     }
 
-    fn kill<'a>(&'a self, id: &'a str) -> Call<'a, bool> {
+    fn kill<'a>(&'a self, job: &'a driver::Job) -> Call<'a, bool> {
+        let id = &job.id;
         Box::pin(
             async move { Ok(self.find(Method::POST, &format!("job/{id}/kill")).await?.is_some()) },
         )
     }
 
-    fn log<'a>(&'a self, id: &'a str, offset: u64) -> Call<'a, Vec<u8>> {
+    fn log<'a>(&'a self, id: &'a str, _: Option<&'a str>, offset: u64) -> Call<'a, Vec<u8>> {
         Box::pin(async move {
             let path = format!("job/{id}/log?offset={offset}");
             Ok(self.find(Method::GET, &path).await?.unwrap_or_default())
@@ -135,7 +138,8 @@ impl Driver for Client {
     }
 
     fn probe(&self) -> Call<'_, ()> {
-        Box::pin(async move { self.status(PROBE_ID).await.map(drop) })
+        let job = driver::Job::new(PROBE_ID.to_owned(), Vec::new());
+        Box::pin(async move { self.status(&job).await.map(drop) })
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-use driver::{Driver, Job, Remote, Status, job_id};
+use driver::{Adopted, Driver, Job, Remote, Status, job_id};
 use model::{Ending, NodeId, StopCause, TaskSpec};
 use tokio::runtime::Runtime;
 
@@ -34,18 +34,18 @@ impl Service {
     }
 
     fn status(&self, job: &Job) -> Status {
-        self.runtime.block_on(self.remote.driver.status(&job.id)).unwrap()
+        self.runtime.block_on(self.remote.driver.status(job)).unwrap()
     }
 
     fn kill(&self, job: &Job) {
-        assert!(self.runtime.block_on(self.remote.driver.kill(&job.id)).unwrap());
+        assert!(self.runtime.block_on(self.remote.driver.kill(job)).unwrap());
     }
 
     /// The output so far, from `offset` on.
     fn log(&self, job: &Job, offset: u64) -> String {
         let mut log = Vec::new();
         loop {
-            let part = self.remote.driver.log(&job.id, offset + log.len() as u64);
+            let part = self.remote.driver.log(&job.id, None, offset + log.len() as u64);
             match self.runtime.block_on(part).unwrap() {
                 part if part.is_empty() => return String::from_utf8(log).unwrap(),
                 part => log.extend(part),
@@ -55,7 +55,7 @@ impl Service {
 
     fn ending(&self, job: &Job) -> Ending {
         until(|| match self.status(job) {
-            Status::Stopped { ending, .. } => Some(ending),
+            Status::Stopped(end) => Some(end.ending),
             _ => None,
         })
     }
@@ -116,7 +116,8 @@ pub(crate) fn a_job_outlives_its_executor(service: &Service) {
     until(|| (service.log(&job, 0) == "up\n").then_some(()));
     drop(older);
 
-    let adopted = [(attempt(1), started_us), (attempt(2), 0)].into();
+    let adopted = |started_us| Adopted { placed_ms: job.placed_ms, started_us };
+    let adopted = [(attempt(1), adopted(started_us)), (attempt(2), adopted(0))].into();
     let mut newer = Relay::remote(Remote { adopted, ..service.remote.clone() });
     let (mut daemon, second) = Daemon::greeted(&mut newer, 0);
     assert_eq!(first.supervisor_id, second.supervisor_id);
@@ -127,7 +128,8 @@ pub(crate) fn a_job_outlives_its_executor(service: &Service) {
     daemon.send(stop(1, StopCause::Cancel));
     let outcome = daemon.end(1).outcome;
     assert_eq!((outcome.stopped, outcome.started_us), (Some(StopCause::Cancel), started_us));
-    assert_eq!(outcome.output_bytes, 3);
+    // The output of a job with a name of its own is read to its end, and not counted.
+    assert_eq!(outcome.output_bytes, if outcome.remote.id.is_empty() { 3 } else { 0 });
 }
 
 pub(crate) fn jobs_wait_for_slots_and_time_out(service: &Service) {
