@@ -23,6 +23,7 @@ pub fn command(program: &Path, home: &Path) -> Command {
         .env("USER", "ann")
         // The engine of this machine is not the tests' to use.
         .env("WINDLASS_UP_CONTAINER_ENGINE", "none")
+        .env("AWS_EC2_METADATA_DISABLED", "true")
         .current_dir(home)
         .stdin(Stdio::null());
     command

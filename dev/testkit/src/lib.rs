@@ -3,7 +3,7 @@
 //! - [`Daemon`] is the process of a node with its files. Every suite starts its nodes with it.
 //! - [`Home`] is a temporary directory in which commands run, and [`Node`] a single node in one.
 //! - [`etcd::Etcd`] is a cluster of real members of etcd.
-//! - [`moto::Moto`] answers like the APIs of AWS.
+//! - [`moto::Moto`] answers like the APIs of AWS, and [`ecs::Ecs`] runs tasks like ECS.
 //! - [`Wire`] is a way to a server that can be cut or slowed down.
 //! - [`until`] and [`find`] poll for a condition.
 //! - [`skip`] reports a test that cannot run on this machine.
@@ -16,6 +16,7 @@
 
 mod command;
 mod daemon;
+pub mod ecs;
 pub mod etcd;
 mod home;
 pub mod moto;
