@@ -48,6 +48,10 @@ const CRATES: &[CrateRule] = &[
     CrateRule { name: "outbound", may_use: &[] },
     CrateRule { name: "aws", may_use: &["system", "outbound"] },
     CrateRule { name: "processor", may_use: &["model", "driver", "conformance", "outbound"] },
+    CrateRule {
+        name: "ecs",
+        may_use: &["system", "model", "proto", "driver", "aws", "conformance", "testkit"],
+    },
     CrateRule { name: "webhook", may_use: &["outbound"] },
     // Knows the files of a node and its receivers, and nothing of the cluster.
     CrateRule {
@@ -126,6 +130,7 @@ const CRATES: &[CrateRule] = &[
         name: "node-services",
         may_use: &[
             "driver",
+            "ecs",
             "files",
             "history",
             "journal",
