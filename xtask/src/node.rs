@@ -54,6 +54,7 @@ impl Node {
 
     fn serve(&mut self, verb: &[&str], api: &str) -> Result<()> {
         let mut command = Command::new(&self.programs.windlass);
+        command.env("AWS_EC2_METADATA_DISABLED", "true");
         self.daemon.spawn(command.args(verb).args(["--api", api]).args(&self.args))?;
         self.daemon.wait_ready(self.start_max)?;
         let supervisor = self.daemon.supervisor_pid() as u32;

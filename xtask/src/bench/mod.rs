@@ -12,6 +12,7 @@ mod containers;
 mod crowd;
 mod dashboard;
 mod durable;
+mod ecs;
 mod etcd;
 mod failover;
 mod files;
@@ -78,6 +79,7 @@ const SCALE: &[Work] = &[
     Work { name: "forwarding", rows: forwarding::rows },
     Work { name: "containers", rows: containers::rows },
     Work { name: "processors", rows: processors::rows },
+    Work { name: "ecs", rows: ecs::rows },
     Work { name: "dashboard", rows: dashboard::rows },
     Work { name: "scale", rows: scale::rows },
     Work { name: "etcd", rows: etcd::rows },
