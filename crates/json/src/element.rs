@@ -124,6 +124,13 @@ pub struct Outcome {
     /// What the kernel has counted for it. Left out if that is nothing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub usage: Option<Usage>,
+    /// The ARN of its task, if it ran on ECS. Its use of CPUs and memory and the size of its output
+    /// are then not known, and 0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub remote_id: Option<String>,
+    /// Why ECS has ended it before its time. Left out if it has not.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub interruption: Option<String>,
     /// The files that it has left. Left out if its task names none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub artifacts: Option<Tree>,
@@ -169,6 +176,8 @@ impl From<&job::Outcome> for Outcome {
             output_dropped_bytes: outcome.output_dropped_bytes,
             output_truncated: outcome.output_truncated,
             usage: outcome.usage.map(Usage::from),
+            remote_id: outcome.remote.as_ref().map(|job| job.id.clone()),
+            interruption: outcome.remote.as_ref().and_then(|job| text(&job.interruption)),
             artifacts: outcome
                 .results
                 .as_ref()

@@ -15,6 +15,7 @@ mod checkpoint;
 mod cluster;
 mod container;
 mod dependencies;
+mod ecs;
 mod element;
 mod etcd;
 mod event;

@@ -6,6 +6,7 @@ use proto::api;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::ecs::Ecs;
 use crate::element::{Because, Element};
 use crate::format::{at_ms, text};
 use crate::forwarding::Forwarding;
@@ -73,9 +74,12 @@ pub struct Node {
     /// How busy its machine is. Left out if it is not connected, or has not measured that yet.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub load: Option<Load>,
-    /// The URL of a node that is a processor. Left out for others.
+    /// The URL of a node that is a processor, or `ecs://CLUSTER`. Left out for others.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub url: Option<String>,
+    /// How it runs tasks on AWS ECS. Left out for other nodes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ecs: Option<Ecs>,
     /// What gossip says about it. Left out for a processor, and for the only member of a cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub heard: Option<Heard>,
@@ -190,11 +194,12 @@ pub struct Resume {
     pub actor: Option<String>,
 }
 
-/// A processor to add as a node: an HTTP service that runs commands.
+/// What to add as a node: a processor, which is an HTTP service that runs commands, or a cluster of
+/// AWS ECS.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct AddNode {
-    /// What comes before `/job/new`.
+    /// What comes before `/job/new`, or `ecs://CLUSTER`.
     #[schema(example = "http://127.0.0.1:1/processor")]
     pub url: String,
     /// The name of the node. No other may have it.
@@ -205,10 +210,12 @@ pub struct AddNode {
     pub memory_bytes: u64,
     /// The labels of the node.
     pub labels: BTreeMap<String, String>,
-    /// The named secret with its bearer token.
+    /// The named secret with its bearer token, or for ECS with `ACCESS_KEY_ID:SECRET_ACCESS_KEY`.
     pub secret: Option<String>,
     /// The authorities of its certificate in PEM, instead of those of the system.
     pub ca: Option<String>,
+    /// How tasks are run, if the URL is `ecs://CLUSTER`.
+    pub ecs: Option<Ecs>,
     /// A human-readable reason.
     pub reason: Option<String>,
     /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
@@ -229,6 +236,7 @@ impl From<AddNode> for api::AddProcessorRequest {
                 memory_bytes: add.memory_bytes,
                 secret,
                 ca,
+                ecs: add.ecs.map(|ecs| Box::new(ecs.into())),
             }),
             labels: add.labels.into_iter().collect(),
             reason: add.reason.unwrap_or_default(),
@@ -271,6 +279,7 @@ impl From<&api::NodeStatus> for Node {
             limits: node.enforcement.as_ref().map(Enforcement::from),
             load: node.load.map(Load::from),
             url: node.processor.as_ref().map(|processor| processor.url.clone()),
+            ecs: node.processor.as_ref().and_then(|it| it.ecs.as_deref()).map(Ecs::from),
             heard: node.heard.as_ref().map(Heard::from),
             forwarding: (!node.forwarding.is_empty())
                 .then(|| node.forwarding.iter().map(Forwarding::from).collect()),

@@ -1,11 +1,11 @@
-//! Adds processors.
+//! Adds processors and clusters of ECS as nodes, and makes their drivers.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use machine::LEVEL_PROCESSORS;
+use machine::{LEVEL_ECS, LEVEL_PROCESSORS};
 use model::job::limits::{LABELS_MAX, NAME_BYTES_MAX};
-use model::{Cause, NodeId, Refused};
+use model::{Cause, Container, NodeId, Refused};
 use proto::job::{Label, Processor};
 use proto::record::{AddProcessor, command::Kind};
 
@@ -37,9 +37,15 @@ impl Processors<'_> {
         &self,
         name: String,
         mut processor: Processor,
-        labels: Vec<Label>,
+        mut labels: Vec<Label>,
         because: Cause,
     ) -> Result<NodeId, Refused> {
+        if processor.url.starts_with(ecs::SCHEME) || processor.ecs.is_some() {
+            ecs::complete(&mut processor).map_err(Refused::Invalid)?;
+            if labels.iter().all(|label| label.key != Container::ENGINE_LABEL) {
+                labels.push(Label { key: Container::ENGINE_LABEL.into(), value: "ecs".into() });
+            }
+        }
         check(&name, &processor, &labels).map_err(|why| Refused::Invalid(why.to_owned()))?;
         let view = self.state.view().await?;
         if query::nodes(&view).iter().any(|node| node.name == name) {
@@ -58,17 +64,9 @@ impl Processors<'_> {
                 view.state.secrets().get(&secret.name).ok_or_else(unknown)?.owner.clone();
         }
         let node = NodeId(uuid::Uuid::new_v4());
-        let driver = driver(&processor, self.state.views(), self.secrets.clone())
-            .map_err(Refused::Invalid)?;
-        driver.probe().await.map_err(|why| {
-            let hint =
-                "check that it runs, that the URL is what comes before `/job/new`, and its token";
-            Refused::Invalid(format!(
-                "no processor answers at `{}`: {why}\nhint: {hint}",
-                processor.url
-            ))
-        })?;
-        self.committer.require_level(LEVEL_PROCESSORS).await?;
+        self.probe(&processor).await.map_err(Refused::Invalid)?;
+        let level = if processor.ecs.is_some() { LEVEL_ECS } else { LEVEL_PROCESSORS };
+        self.committer.require_level(level).await?;
         let (because, from) = (Some(because.into()), self.committer.source());
         let add = AddProcessor {
             node_id: node.to_bytes(),
@@ -86,6 +84,18 @@ impl Processors<'_> {
         let _ =
             tokio::time::timeout(READY_TIMEOUT, self.state.views().wait_for(is_connected)).await;
         Ok(node)
+    }
+
+    async fn probe(&self, processor: &Processor) -> Result<(), String> {
+        let (views, secrets) = (self.state.views(), self.secrets.clone());
+        if processor.ecs.is_some() {
+            return ecs_client(processor, views, secrets)?.check().await;
+        }
+        driver(processor, views, secrets)?.probe().await.map_err(|why| {
+            let hint =
+                "check that it runs, that the URL is what comes before `/job/new`, and its token";
+            format!("no processor answers at `{}`: {why}\nhint: {hint}", processor.url)
+        })
     }
 }
 
@@ -110,20 +120,43 @@ fn check(name: &str, processor: &Processor, labels: &[Label]) -> Result<(), &'st
     }
 }
 
-/// The driver for a processor. Its token is read from the current state for each request.
+/// The driver for a node. Its secret is read from the current state for each request.
 pub fn driver(
     processor: &Processor,
     views: watch::Receiver<Arc<View>>,
     secrets: Arc<Secrets>,
 ) -> Result<Arc<dyn Driver>, String> {
+    if processor.ecs.is_some() {
+        return Ok(Arc::new(ecs_client(processor, views, secrets)?));
+    }
     let client = processor::Client::new(&processor.url, &processor.ca)?;
-    let Some(secret) = processor.secret.clone().map(SecretRef::from) else {
-        return Ok(Arc::new(client));
-    };
-    Ok(Arc::new(client.with_token(move || {
+    Ok(Arc::new(match secret(processor, views, secrets) {
+        Some(token) => client.with_token(token),
+        None => client,
+    }))
+}
+
+fn ecs_client(
+    processor: &Processor,
+    views: watch::Receiver<Arc<View>>,
+    secrets: Arc<Secrets>,
+) -> Result<ecs::Client, String> {
+    let cluster = views.borrow().state.cluster().ok_or("the cluster is not founded yet")?;
+    let settings = ecs::Settings::new(processor, cluster.id, cluster.incarnation);
+    Ok(ecs::Client::new(settings.ok_or("it is not on ECS")?, secret(processor, views, secrets)))
+}
+
+/// What gives the current value of a node's secret, if it has one.
+fn secret(
+    processor: &Processor,
+    views: watch::Receiver<Arc<View>>,
+    secrets: Arc<Secrets>,
+) -> Option<ecs::SecretKeys> {
+    let secret = SecretRef::from(processor.secret.clone()?);
+    Some(Box::new(move || {
         let sealed = views.borrow().state.secrets().sealed(&secret.name, &secret);
-        let token = secrets.unseal(&sealed).ok().map(|token| token.value);
+        let value = secrets.unseal(&sealed).ok().map(|variable| variable.value);
         let missing = || format!("the secret `{}` is gone, or cannot be opened", secret.name);
-        token.filter(|token| !token.is_empty()).ok_or_else(missing)
-    })))
+        value.filter(|value| !value.is_empty()).ok_or_else(missing)
+    }))
 }

@@ -1,10 +1,10 @@
-//! Runs a worker part for each processor while this node leads, and reads their logs on any control node.
+//! Runs a worker part for each node with a driver while this node leads, and reads their logs on any control node.
 
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use driver::{Driver, Remote};
+use driver::{Adopted, Driver, Remote, Sweep};
 use futures::future::BoxFuture;
 use journal::{Leadership, while_leading};
 use machine::{Node, State};
@@ -22,6 +22,10 @@ use node_worker::task::{Signals, Task};
 
 /// Keeps the search for new processors from waking for every commit.
 const PAUSE: Duration = Duration::from_millis(100);
+/// The pause between two searches for jobs without an attempt: usually, and while there are some.
+const SWEEP_PAUSE: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(1));
+/// For how long the jobs of a node that was removed are stopped.
+const LAST_SWEEP: Duration = Duration::from_secs(600);
 
 /// The worker parts of processors.
 pub(crate) struct Processors {
@@ -32,9 +36,24 @@ pub(crate) struct Processors {
 
 /// Fetches logs from processors.
 pub(crate) struct Logs {
-    pub(crate) views: watch::Receiver<Arc<View>>,
-    pub(crate) secrets: Arc<Secrets>,
+    views: watch::Receiver<Arc<View>>,
+    secrets: Arc<Secrets>,
+    drivers: Mutex<Drivers>,
 }
+
+/// Each driver with the incarnation that it is for. All callers share it, and with it its pace.
+type Drivers = HashMap<NodeId, (u16, Arc<dyn Driver>)>;
+
+/// Ends the jobs of one node's service that have no attempt.
+#[derive(Clone)]
+struct Sweeper {
+    name: String,
+    driver: Arc<dyn Driver>,
+    state: StateReader,
+}
+
+/// The task of a worker part, and what cleans up after it.
+type Hosted = (AbortHandle, Option<Sweeper>);
 
 impl Processors {
     /// Runs until the journal ends. The worker parts end when this node stops to lead, and their jobs go on.
@@ -44,12 +63,17 @@ impl Processors {
 
     async fn host_all(&self) {
         let mut views = self.logs.views.clone();
-        let (mut tasks, mut hosted) = (JoinSet::new(), HashMap::<NodeId, AbortHandle>::new());
+        let (mut tasks, mut hosted) = (JoinSet::new(), HashMap::<NodeId, Hosted>::new());
         loop {
             let view = views.borrow_and_update().clone();
-            hosted
-                .extract_if(|id, _| view.state.node(*id).is_none())
-                .for_each(|(_, task)| task.abort());
+            for (_, (task, sweeper)) in hosted.extract_if(|id, _| view.state.node(*id).is_none()) {
+                task.abort();
+                // Whoever has removed it by force may have been wrong.
+                tasks.spawn(async move {
+                    let Some(sweeper) = sweeper else { return };
+                    let _ = tokio::time::timeout(LAST_SWEEP, sweeper.until_clean(false)).await;
+                });
+            }
             while tasks.try_join_next().is_some() {}
             let is_new = |node: &&Arc<Node>| node.has_driver() && !hosted.contains_key(&node.id);
             let has_new = view.state.nodes().values().any(|node| is_new(&node));
@@ -61,10 +85,15 @@ impl Processors {
                     continue;
                 };
                 let new: Vec<_> = view.state.nodes().values().filter(is_new).collect();
-                hosted.extend(
-                    new.into_iter()
-                        .map(|node| (node.id, tasks.spawn(self.worker_part(&view.state, node)))),
-                );
+                for node in new {
+                    let sweeper = self.logs.driver(node.id).map(|driver| Sweeper {
+                        name: node.name.clone(),
+                        driver,
+                        state: self.state.clone(),
+                    });
+                    let task = tasks.spawn(self.worker_part(&view.state, node, sweeper.clone()));
+                    hosted.insert(node.id, (task, sweeper.ok()));
+                }
             }
             tokio::time::sleep(PAUSE).await;
             if views.changed().await.is_err() {
@@ -73,7 +102,12 @@ impl Processors {
         }
     }
 
-    fn worker_part(&self, state: &State, node: &Node) -> impl Future<Output = ()> + use<> {
+    fn worker_part(
+        &self,
+        state: &State,
+        node: &Node,
+        sweeper: Result<Sweeper, String>,
+    ) -> impl Future<Output = ()> + use<> {
         let config = reactor::worker::Config {
             node: node.id,
             name: node.name.clone(),
@@ -82,19 +116,28 @@ impl Processors {
             gpus: Default::default(),
             tasks_max: node.processor.as_ref().map(|processor| processor.slots.into()),
             labels: node.labels.clone().into_iter().collect(),
-            version: "http".to_owned(),
+            version: if node.ecs().is_some() { "ecs" } else { "http" }.to_owned(),
             children_env: Vec::new(),
             life: (node.hello >> 32) as u32 + 1,
         };
         let (adopted, capacity) = (attempts(state, node).collect(), node.capacity);
-        let (driver, sessions) = (self.logs.driver(node.id), self.sessions.clone());
+        let (is_recovered, sessions) = (node.is_lost, self.sessions.clone());
         async move {
             let (node, name) = (config.node, config.name.clone());
             let served = async {
-                let connector =
-                    RemoteConnector(Remote { node, driver: driver?, adopted }, capacity);
+                let sweeper = sweeper?;
+                if is_recovered {
+                    // Its registration ends the attempts of the former incarnation.
+                    sweeper.until_clean(true).await;
+                }
+                let driver = sweeper.driver.clone();
+                let connector = RemoteConnector(Remote { node, driver, adopted }, capacity);
                 let (session, _) = SessionClient::start(node, ControlEndpoints::Local(sessions));
-                Task::new(config, connector, session, Signals::unused(), None).run().await
+                let task = Task::new(config, connector, session, Signals::unused(), None);
+                tokio::select! {
+                    ended = task.run() => ended,
+                    () = sweeper.run() => Ok(()),
+                }
             };
             if let Err(error) = served.await {
                 tracing::warn!(node = name, error, "a processor cannot be used");
@@ -103,24 +146,78 @@ impl Processors {
     }
 }
 
-/// The attempts that are placed on a node, each with its start or 0.
-fn attempts<'a>(state: &'a State, node: &'a Node) -> impl Iterator<Item = (Attempt, u64)> + 'a {
+impl Sweeper {
+    /// Runs for ever. A request of a deposed leader may start a job at any time, or show it late.
+    async fn run(&self) {
+        loop {
+            let is_recovering = self.state.applied_view().state.is_recovering();
+            tokio::time::sleep(if is_recovering { SWEEP_PAUSE.1 } else { SWEEP_PAUSE.0 }).await;
+            self.until_clean(false).await;
+        }
+    }
+
+    /// Returns once no job without an attempt can still run.
+    async fn until_clean(&self, is_thorough: bool) {
+        let mut has_warned = false;
+        loop {
+            let wanted = Box::pin(async {
+                // Only a confirmed state has all attempts that any leader has asked for.
+                let view = self.state.view().await;
+                let view = view.map_err(|error| driver::Error::Unknown(error.to_string()))?;
+                // Several nodes may share a service.
+                let nodes = view.state.nodes().values().filter(|node| node.has_driver());
+                let ids = nodes.flat_map(|node| {
+                    attempts(&view.state, node).map(|(attempt, _)| driver::job_id(node.id, attempt))
+                });
+                Ok(ids.collect())
+            });
+            match self.driver.sweep(Sweep { wanted, is_thorough }).await {
+                Ok(0) => return,
+                Err(error) if !std::mem::replace(&mut has_warned, true) => {
+                    tracing::warn!(node = self.name, %error, "cannot stop tasks that have no attempt");
+                }
+                Ok(_) | Err(_) => {}
+            }
+            tokio::time::sleep(SWEEP_PAUSE.1).await;
+        }
+    }
+}
+
+/// The attempts that are placed on a node.
+fn attempts<'a>(state: &'a State, node: &'a Node) -> impl Iterator<Item = (Attempt, Adopted)> + 'a {
     node.assigned.values().filter_map(|at| {
         let run = state.run(at.run)?;
         let live = run.tasks[at.task as usize].live.get(&at.ordinal)?;
         let index = run.spec.tasks[at.task as usize].indices().index(at.ordinal);
         Some((
             Attempt { element: Element { run: at.run, task: at.task, index }, number: live.number },
-            live.started_us,
+            Adopted { placed_ms: live.placed_ms, started_us: live.started_us },
         ))
     })
 }
 
 impl Logs {
+    pub(crate) fn new(views: watch::Receiver<Arc<View>>, secrets: Arc<Secrets>) -> Logs {
+        Logs { views, secrets, drivers: Mutex::default() }
+    }
+
+    fn drivers(&self) -> MutexGuard<'_, Drivers> {
+        self.drivers.lock().expect("nothing panics with this lock")
+    }
+
     fn driver(&self, node: NodeId) -> Result<Arc<dyn Driver>, String> {
-        let processor =
-            self.views.borrow().state.node(node).and_then(|node| node.processor.clone());
-        driver(&*processor.ok_or("it was removed")?, self.views.clone(), self.secrets.clone())
+        let view = self.views.borrow().clone();
+        let processor = view.state.node(node).and_then(|node| node.processor.as_ref());
+        let processor = processor.ok_or("it was removed")?;
+        let incarnation = view.state.cluster().map_or(0, |cluster| cluster.incarnation);
+        let mut drivers = self.drivers();
+        if let Some((_, driver)) = drivers.get(&node).filter(|(made, _)| *made == incarnation) {
+            return Ok(driver.clone());
+        }
+        let driver = driver(processor, self.views.clone(), self.secrets.clone())?;
+        drivers.retain(|id, _| view.state.node(*id).is_some());
+        drivers.insert(node, (incarnation, driver.clone()));
+        Ok(driver)
     }
 }
 
@@ -132,7 +229,7 @@ impl output::ProcessorLogs for Logs {
     fn running(&self, node: NodeId, run: RunId) -> Vec<Attempt> {
         let view = self.views.borrow().clone();
         let all = view.state.node(node).into_iter().flat_map(|node| attempts(&view.state, node));
-        all.filter(|(attempt, started_us)| attempt.element.run == run && *started_us > 0)
+        all.filter(|(attempt, live)| attempt.element.run == run && live.started_us > 0)
             .map(|(attempt, _)| attempt)
             .collect()
     }
@@ -141,9 +238,13 @@ impl output::ProcessorLogs for Logs {
         &self,
         node: NodeId,
         attempt: Attempt,
+        remote_id: Option<&str>,
         offset: u64,
     ) -> BoxFuture<'static, Result<Vec<u8>, String>> {
         let (driver, id) = (self.driver(node), driver::job_id(node, attempt));
-        Box::pin(async move { driver?.log(&id, offset).await.map_err(|error| error.to_string()) })
+        let remote_id = remote_id.map(str::to_owned);
+        Box::pin(async move {
+            driver?.log(&id, remote_id.as_deref(), offset).await.map_err(|error| error.to_string())
+        })
     }
 }

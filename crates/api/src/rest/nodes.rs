@@ -80,9 +80,9 @@ pub(super) async fn drain(
     Ok(Json(Node::from(&rest.service.drain_node(&caller, request).await?)))
 }
 
-/// Add a processor as a node
+/// Add a processor or a cluster of ECS as a node
 ///
-/// The processor has to answer. Requires the role admin.
+/// It has to answer. Requires the role admin.
 #[utoipa::path(post, path = "/v1/nodes", tag = "nodes", operation_id = "add_node",
     request_body = json::AddNode,
     responses((status = 201, description = "The node", body = Node)))]

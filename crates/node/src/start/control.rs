@@ -166,10 +166,7 @@ async fn join_group(
         open_listener(config, parts, socket.take()).await?;
     }
     super::gossip::spawn_on_control_node(parts, &data_dir.path);
-    let logs = Arc::new(processors::Logs {
-        views: parts.views.clone(),
-        secrets: parts.stores.secrets.clone(),
-    });
+    let logs = Arc::new(processors::Logs::new(parts.views.clone(), parts.stores.secrets.clone()));
     let _ = parts.stores.outputs.processors.set(logs.clone());
     let (state, sessions) = (parts.peers.state.clone(), parts.peers.sessions.clone());
     tokio::spawn(processors::Processors { state, sessions, logs }.run(parts.journal.leadership()));

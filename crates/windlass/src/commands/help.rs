@@ -41,6 +41,7 @@ const TOPICS: &[Topic] = &[
     topic!("checkpoints", "tasks that save their state, and move", "concepts/checkpoints.md"),
     topic!("containers", "images, and root file systems", "concepts/containers.md"),
     topic!("processors", "nodes that are HTTP services", "reference/processor.md"),
+    topic!("cloud", "tasks on AWS ECS", "guides/cloud.md"),
     topic!("schedules", "cron expressions, overlap, outages and alerts", "concepts/schedules.md"),
     topic!("graphs", "rules, results, children and `finally`", "concepts/dependencies.md"),
     topic!("job-file", "the fields of a job file", "reference/job-file.md"),

@@ -21,7 +21,7 @@ const LEFT_OUT: [(&str, &str); 4] = [
 const USUAL: &str = "127.0.0.1:7400";
 
 /// Blocks of other languages with lines that look like commands, and why they are not run.
-const NOT_RUN: [(&str, &str); 7] = [
+const NOT_RUN: [(&str, &str); 8] = [
     (
         "docs/concepts/containers.md",
         "it takes an engine and a registry; `containers` gives the same commands",
@@ -35,6 +35,7 @@ const NOT_RUN: [(&str, &str); 7] = [
         "it takes another machine; `processors` gives the same commands",
     ),
     ("CONTRIBUTING.md", "it builds and tests Windlass itself, and these tests are a part of that"),
+    ("docs/guides/cloud.md", "it takes an account at AWS; `ecs` gives the same commands to a mock"),
     ("docs/guides/etcd.md", "it takes an etcd; `tests/cluster` gives the same commands"),
     ("docs/guides/leader.md", "it takes three machines and a load balancer in front of them"),
     ("docs/guides/cluster.md", "it takes three machines; `tests/cluster` gives the same commands"),

@@ -22,6 +22,7 @@ mod dashboard;
 mod disconnects;
 mod documented;
 mod drain;
+mod ecs;
 mod ended_runs;
 mod exec;
 mod files;

@@ -7,6 +7,7 @@ mod certificates;
 mod checkpoints;
 mod clocks;
 mod drain_and_remove;
+mod ecs;
 mod etcd;
 mod exec;
 mod files;

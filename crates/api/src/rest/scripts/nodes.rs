@@ -61,6 +61,7 @@ pub(super) async fn available(
         let api = member.map(|member| &member.api_address).filter(|address| !address.is_empty());
         let uri = node
             .processor
+            .filter(|processor| processor.ecs.is_none())
             .map(|processor| processor.url)
             .or(api.map(|api| format!("https://{api}/processor")));
         let of_uri = uri

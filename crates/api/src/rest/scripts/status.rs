@@ -112,8 +112,9 @@ pub(super) async fn of(service: &Service, caller: &Caller, run: u64) -> Result<J
         let code =
             if is_good { Some(0) } else { summary.exit_code.filter(|_| has_run && !status.lost) };
         status.exit_code = code.and_then(|code| code.try_into().ok());
-        status.log_bytes =
-            (summary.elements == 1).then(|| outcome.map_or(0, |outcome| outcome.output_bytes));
+        let has_size = outcome.is_none_or(|outcome| outcome.remote.get().is_none());
+        status.log_bytes = (summary.elements == 1 && has_size)
+            .then(|| outcome.map_or(0, |outcome| outcome.output_bytes));
         status.message = last
             .filter(|_| !is_good && !is_forbidden)
             .map(|_| outcome.map(Outcome::describe).unwrap_or_default());

@@ -34,7 +34,7 @@ enum Command {
     Ls(ListArgs),
     /// Show the details of a node, and what is running there
     Status(status::Args),
-    /// Add a processor: an HTTP service that runs commands
+    /// Add an HTTP service that runs commands, or a cluster of AWS ECS
     Add(add::Args),
     /// Take a node out of service, and wait until it is empty
     Drain(drain::Args),

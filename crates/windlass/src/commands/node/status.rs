@@ -127,9 +127,32 @@ fn facts(node: &NodeStatus, now_ms: u64) -> Vec<(&'static str, String)> {
     );
     facts.splice(5..5, node.load.iter().map(|load| ("machine", machine(load))));
     facts.splice(5..5, counted(&has, &taken).map(|text| ("counted", text)));
+    facts.splice(3..3, node.processor.iter().filter_map(|it| it.ecs.as_deref()).flat_map(ecs));
     facts.splice(3..3, node.processor.iter().map(|processor| ("url", printable(&processor.url))));
     facts.splice(3..3, heard.into_iter().chain(drain));
     facts
+}
+
+/// The settings of a node on ECS, without those that are not set.
+fn ecs(ecs: &proto::job::Ecs) -> Vec<(&'static str, String)> {
+    let takes = match ecs.overflow {
+        true => "jobs that ask for it, and tasks for which no other node has room",
+        false => "only jobs that ask for it by name or label",
+    };
+    let public = ecs.public_ip.then_some("public addresses");
+    let network = ecs.subnets.iter().chain(&ecs.security_groups).map(String::as_str).chain(public);
+    let facts = [
+        ("runs on", format!("{} in {}", ecs.launch_type, ecs.region)),
+        ("takes", takes.to_owned()),
+        ("image", ecs.default_image.clone()),
+        ("network", network.collect::<Vec<_>>().join(", ")),
+        ("pulls as", ecs.execution_role.clone()),
+        ("task role", ecs.task_role.clone()),
+        ("log group", ecs.log_group.clone()),
+        ("endpoint", ecs.endpoint.clone()),
+    ];
+    let set = facts.into_iter().filter(|(_, value)| !value.is_empty());
+    set.map(|(name, value)| (name, printable(&value))).collect()
 }
 
 /// Which limits of tasks the node enforces, and why not the others.

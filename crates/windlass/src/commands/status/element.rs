@@ -67,6 +67,8 @@ fn attempt(attempt: &AttemptStatus, now_ms: u64) -> Facts {
     if let Some(because) = &attempt.because {
         facts.push(("because", because_of(&because.actor, &because.reason)));
     }
+    let remote = attempt.outcome.as_ref().and_then(|outcome| outcome.remote.as_ref());
+    facts.extend(remote.map(|job| ("on ECS", job.id.clone())));
     if let Some(outcome) = attempt.outcome.as_ref().filter(|outcome| is_measured(attempt, outcome))
     {
         facts.push(("cpu", duration_ms(outcome.cpu_us / 1000)));
@@ -111,7 +113,9 @@ fn memory(largest_bytes: u64, usage: Usage) -> String {
 
 /// Whether the start and the end were observed, so that the resource usage is known.
 fn is_measured(attempt: &AttemptStatus, outcome: &Outcome) -> bool {
-    attempt.started_us > 0 && !matches!(outcome.ending, Some(Ending::Gone(_)))
+    outcome.remote.is_none()
+        && attempt.started_us > 0
+        && !matches!(outcome.ending, Some(Ending::Gone(_)))
 }
 
 fn because_of(actor: &str, reason: &str) -> String {
