@@ -14,7 +14,7 @@ use super::frame::{
     FILE_HEADER, FRAME_HEADER, FRAME_MAGIC, FileId, Header, Kind, PAYLOAD_MAX, fix_checksums,
 };
 use super::read::fuzz::{frames_of, list};
-use super::read::{Limits, Store};
+use super::read::{Cursor, Limits, PortionLimit, Store};
 use super::stream::Stream;
 
 /// How many attempts of one file are read.
@@ -32,6 +32,7 @@ pub fn segment(bytes: &[u8]) {
 /// Reads the bytes as each of the small lists that lie beside the segments.
 pub fn lists(bytes: &[u8]) {
     list(bytes);
+    Cursor::from_bytes(bytes).as_ref().map(Cursor::to_bytes);
 }
 
 fn check(bytes: &[u8]) {
@@ -63,6 +64,7 @@ fn check(bytes: &[u8]) {
             read(&store, attempt, &extents, bytes.len());
         }
     }
+    read_all(&store, bytes.len());
     let first = attempts.first().copied();
     let limits = Limits { bytes_max: 0, oldest_us: 0 };
     let kept = |store: &Store| {
@@ -83,6 +85,22 @@ fn read(store: &Store, attempt: Attempt, extents: &[Extent], length: usize) {
         bytes += if chunk.stream == Stream::Mark { 0 } else { chunk.data.len() };
     }
     assert!(bytes <= length * extents.len().max(1), "{bytes} bytes of output in {length}");
+}
+
+/// Reads as for forwarding, which must get to the end and show no frame twice.
+fn read_all(store: &Store, length: usize) {
+    let (mut cursor, mut bytes) = (Cursor::default(), 0);
+    for _ in 0..=length / FRAME_HEADER {
+        let portion = store.read_all(&mut cursor, PortionLimit { cost_max: 100, cost: |_| 10 });
+        let chunks = portion.entries.iter().map(|entry| &entry.chunk);
+        let output = chunks.filter(|chunk| chunk.stream != Stream::Mark);
+        bytes += output.map(|chunk| chunk.data.len()).sum::<usize>();
+        if portion.is_all {
+            break;
+        }
+    }
+    assert!(bytes <= length, "{bytes} bytes of output in {length}");
+    assert_eq!(store.unread_bytes(&cursor).ok(), Some(0));
 }
 
 /// A copy in which everything that looks like a frame has valid checksums.
