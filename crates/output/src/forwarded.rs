@@ -200,3 +200,46 @@ async fn pass_on(mut reader: OutputReader, pieces: &Pieces) -> Result<(), Reader
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::attempt;
+
+    const STARTED_US: u64 = 60_000_000;
+
+    /// What a reader gets of an attempt of 6 bytes from these records: time, position and data.
+    fn shown(records: &[(u64, u64, &str)]) -> String {
+        let attempt = attempt(0);
+        let (output_index, started_us) = (OutputIndex::Unwritten, STARTED_US);
+        let ended = EndedAttempt {
+            attempt,
+            output_index,
+            bytes: 6,
+            started_us,
+            ended_us: 0,
+            remote_id: None,
+        };
+        let mut wanted = BTreeMap::from([(attempt, Some(ended))]);
+        let (mut request, mut chunks) = (ReadRequest::default(), Vec::new());
+        for &(time_us, position, data) in records {
+            let after = ReadPosition { bytes: position + data.len() as u64, marks: 0 };
+            let (stream, data) = (Stream::Stdout, data.into());
+            let chunk = segments::Chunk { attempt, stream, time_us, data };
+            add(Entry { chunk, position, after }, &mut wanted, &mut request, &mut chunks);
+        }
+        assert!(wanted.is_empty(), "nothing more is fetched for it");
+        String::from_utf8(chunks.into_iter().flat_map(|one| one.chunk.data).collect()).unwrap()
+    }
+
+    #[test]
+    fn what_was_sent_twice_is_shown_once() {
+        let records = [(0, "ab"), (2, "cd"), (0, "ab"), (2, "cd"), (3, "def")];
+        assert_eq!(shown(&records.map(|(position, data)| (STARTED_US, position, data))), "abcdef");
+    }
+
+    #[test]
+    fn a_forgotten_attempt_with_the_same_number_is_not_shown() {
+        assert_eq!(shown(&[(1, 0, "former"), (STARTED_US, 0, "latter")]), "latter");
+    }
+}
