@@ -5,11 +5,24 @@ use std::path::PathBuf;
 use prost_types::FileDescriptorSet;
 use prost_types::field_descriptor_proto::Type;
 
+/// These messages may contain secrets in plain text; their `Debug` is implemented by hand.
+const REDACTED: &[&str] = &[
+    "windlass.job.v1.Secret",
+    "windlass.v1.SetSecretRequest",
+    "windlass.v1.SubmitRequest",
+    "windlass.v1.JobToRegister",
+    "windlass.supervisor.v1.Start",
+    "windlass.peer.v1.JoinRequest",
+    "windlass.session.v1.OutputChunk",
+];
+
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let files = [
         "windlass/job/v1/job.proto",
         "windlass/job/v1/definition.proto",
+        "windlass/job/v1/pool.proto",
         "windlass/record/v1/jobs.proto",
+        "windlass/record/v1/pools.proto",
         "windlass/record/v1/record.proto",
         "windlass/record/v1/snapshot.proto",
         "windlass/record/v1/source.proto",
@@ -21,6 +34,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "windlass/v1/processors.proto",
         "windlass/v1/exec.proto",
         "windlass/v1/logins.proto",
+        "windlass/v1/pools.proto",
     ];
     println!("cargo::rerun-if-changed=proto");
     let descriptors = protox::compile(files, ["proto"])?;
@@ -34,25 +48,17 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     for (message, field) in jobs {
         leave_encoded(&mut descriptors, message, field).ok_or("a message lacks its job")?;
     }
-    // These messages may contain secrets in plain text; their `Debug` is implemented by hand.
-    let redacted = [
-        "windlass.job.v1.Secret",
-        "windlass.v1.SetSecretRequest",
-        "windlass.v1.SubmitRequest",
-        "windlass.v1.JobToRegister",
-        "windlass.supervisor.v1.Start",
-        "windlass.peer.v1.JoinRequest",
-        "windlass.session.v1.OutputChunk",
-    ];
     let mut config = tonic_prost_build::Config::new();
     config.enable_type_names();
     tonic_prost_build::configure()
         .codec_path("crate::codec::Codec")
-        .skip_debug(redacted)
+        .skip_debug(REDACTED.iter().copied())
         .bytes(".windlass.v1.SubmitRequest.job")
         .bytes(".windlass.record.v1.SubmitJob.job")
         .bytes(".windlass.record.v1.TouchedRun.job")
         .bytes(".windlass.record.v1.StageTasks.part")
+        .boxed(".windlass.record.v1.Command.kind.set_pool")
+        .boxed(".windlass.record.v1.SnapshotItem.kind.pool")
         .boxed(".windlass.job.v1.Task.retries")
         .boxed(".windlass.job.v1.Task.process")
         .boxed(".windlass.job.v1.Task.nodes")

@@ -335,6 +335,20 @@ pub enum Refusal {
     /// The job has ticks that are due and not in the ledger, which a change could make it forget.
     #[error("the job has ticks that are not recorded yet")]
     TicksDue,
+    /// There is no such pool.
+    #[error("there is no pool `{name}`")]
+    UnknownPool {
+        /// Its name.
+        name: String,
+    },
+    /// The state of a pool does not allow it.
+    #[error("the pool `{name}` {why}")]
+    Pool {
+        /// Its name.
+        name: String,
+        /// The rest of the sentence.
+        why: &'static str,
+    },
     /// A limit is reached.
     #[error("there are as many {what} as may be")]
     Full {

@@ -3,13 +3,13 @@
 use proto::record::{Batch, command::Kind};
 
 use crate::answer::{Answer, Refusal};
-use crate::command;
+use crate::command::{self, pool};
 use crate::context::Context;
 use crate::event::Event;
 use crate::fire;
 use crate::graph;
 use crate::record::{
-    LEVEL_ALERTS, LEVEL_APPROVAL_LIMITS, LEVEL_GRAPHS, LEVEL_JOBS, LEVEL_PROCESSORS,
+    LEVEL_ALERTS, LEVEL_APPROVAL_LIMITS, LEVEL_GRAPHS, LEVEL_JOBS, LEVEL_POOLS, LEVEL_PROCESSORS,
 };
 use crate::scheduling;
 use crate::state::State;
@@ -138,6 +138,13 @@ impl State {
             Some(Kind::StageTasks(stage)) => {
                 self.staged.add(stage, context.now_ms).map(|()| Answer::Done)
             }
+            Some(Kind::SetPool(set)) => pool::set(self, context, set),
+            Some(Kind::RemovePool(remove)) => pool::remove(self, context, remove),
+            Some(Kind::StartMachines(start)) => pool::start_machines(self, context, start),
+            Some(Kind::ConfirmMachine(confirm)) => pool::confirm_machine(self, confirm),
+            Some(Kind::EndMachine(end)) => pool::end_machine(self, context, end),
+            Some(Kind::RemoveMachine(remove)) => pool::remove_machine(self, context, remove),
+            Some(Kind::ReportPool(report)) => pool::report(self, report),
             None => Err(Refusal::Invalid(proto::InvalidField("command"))),
         };
         self.settle(context);
@@ -164,6 +171,13 @@ fn level_of(kind: &Kind) -> u32 {
         Kind::AddProcessor(add) if add.processor.as_ref().is_some_and(|it| it.ecs.is_some()) => {
             crate::record::LEVEL_ECS
         }
+        Kind::SetPool(_)
+        | Kind::RemovePool(_)
+        | Kind::StartMachines(_)
+        | Kind::ConfirmMachine(_)
+        | Kind::EndMachine(_)
+        | Kind::RemoveMachine(_)
+        | Kind::ReportPool(_) => LEVEL_POOLS,
         Kind::AddProcessor(_) => LEVEL_PROCESSORS,
         Kind::Approve(_) | Kind::StageTasks(_) => LEVEL_GRAPHS,
         Kind::ApplyJobs(_)

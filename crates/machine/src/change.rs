@@ -75,6 +75,14 @@ pub enum Action {
     RemoveSecret,
     /// The size of a lock was set.
     SetLock,
+    /// A pool was added, or has got other settings.
+    AddPool,
+    /// A pool was removed.
+    RemovePool,
+    /// A pool has requested a machine.
+    StartMachine,
+    /// A pool has begun to end a machine.
+    EndMachine,
     /// A processor was added.
     AddNode,
     /// A command was run inside of a task.
@@ -83,7 +91,7 @@ pub enum Action {
 
 impl Action {
     /// All actions.
-    pub const ALL: [Action; 34] = [
+    pub const ALL: [Action; 38] = [
         Action::Submit,
         Action::Rerun,
         Action::Cancel,
@@ -116,6 +124,10 @@ impl Action {
         Action::SetSecret,
         Action::RemoveSecret,
         Action::SetLock,
+        Action::AddPool,
+        Action::RemovePool,
+        Action::StartMachine,
+        Action::EndMachine,
         Action::AddNode,
         Action::Exec,
     ];
@@ -155,6 +167,10 @@ impl Action {
             Action::SetSecret => "set-secret",
             Action::RemoveSecret => "remove-secret",
             Action::SetLock => "set-lock",
+            Action::AddPool => "add-pool",
+            Action::RemovePool => "remove-pool",
+            Action::StartMachine => "start-machine",
+            Action::EndMachine => "end-machine",
             Action::AddNode => "add-node",
             Action::Exec => "exec",
         }

@@ -28,6 +28,7 @@ pub mod locks;
 pub mod members;
 mod new_run;
 pub mod node;
+pub mod pools;
 pub mod queue;
 mod record;
 pub mod run;
@@ -51,8 +52,10 @@ pub use jobs::{JobVersion, Jobs, RegisteredJob, Schedule, Sparse, Succession};
 pub use locks::Locks;
 pub use members::{JoinToken, Member, Members};
 pub use node::{Assigned, Drain, Loan, Node};
+pub use pools::{Machine, Pool, Pools};
 pub use queue::{Queue, Shape};
 pub use record::LEVEL_ALERTS;
+pub use record::LEVEL_POOLS;
 pub use record::{
     DecodeError, FIRST_LEVEL, LEVEL, LEVEL_ATTRIBUTES, LEVEL_ECS, LEVEL_EXEC, LEVEL_GRAPHS,
     LEVEL_HOLD, LEVEL_JOBS, LEVEL_LIMITS, LEVEL_PROCESSORS, LEVEL_RERUN_RESULTS,

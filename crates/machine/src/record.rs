@@ -24,6 +24,8 @@ pub const LEVEL_GRAPHS: u32 = model::job::level::GRAPHS;
 pub const LEVEL_LIMITS: u32 = model::job::level::LIMITS_AND_FILES;
 /// From this level on, files have times and modes, and artifacts say what they lack.
 pub const LEVEL_ATTRIBUTES: u32 = 11;
+/// From this level on, there are pools.
+pub const LEVEL_POOLS: u32 = 11;
 /// From this level on, a node may be a processor.
 pub const LEVEL_PROCESSORS: u32 = 10;
 /// The level from which a cluster of AWS ECS can be a node.

@@ -15,6 +15,7 @@ use crate::keys::{IdempotencyKeys, KeyHash};
 use crate::locks::Locks;
 use crate::members::{JoinToken, JoinTokenId, Members};
 use crate::node::{Drain, Node};
+use crate::pools::Pools;
 use crate::queue::{Queue, Shape};
 use crate::run::{ActiveAttempt, Child, ChildKey, Run};
 use crate::runs::{Runs, StoredRun};
@@ -52,6 +53,7 @@ pub struct State {
     pub(crate) webhooks: Webhooks,
     pub(crate) secrets: NamedSecrets,
     pub(crate) locks: Locks,
+    pub(crate) pools: Pools,
     /// The highest epoch of any removed node.
     pub(crate) epoch_floor: u64,
 }
@@ -244,6 +246,11 @@ impl State {
         &self.locks
     }
 
+    /// The pools.
+    pub fn pools(&self) -> &Pools {
+        &self.pools
+    }
+
     /// The uploaded lists and files that runs and registered jobs refer to.
     pub fn uploads(&self) -> BTreeSet<Items> {
         let mut uploads = BTreeSet::new();
@@ -314,6 +321,13 @@ impl State {
     pub(crate) fn insert_join_token(&mut self, id: JoinTokenId, token: JoinToken) {
         self.timers.set(Timer::JoinToken { at_ms: token.expires_ms, id });
         self.members.insert_token(id, token);
+    }
+
+    /// Removes a join token before it expires.
+    pub(crate) fn remove_join_token(&mut self, id: JoinTokenId) {
+        let Some(token) = self.members.join_token(id) else { return };
+        self.timers.clear(&Timer::JoinToken { at_ms: token.expires_ms, id });
+        self.members.remove_token(id);
     }
 
     /// Removes all members and join tokens.

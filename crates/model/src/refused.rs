@@ -91,10 +91,12 @@ pub enum Missing {
     Secret,
     /// Uploaded files or artifacts.
     File,
+    /// A pool.
+    Pool,
 }
 
 impl Missing {
-    const NAMES: [(Missing, &str); 9] = [
+    const NAMES: [(Missing, &str); 10] = [
         (Missing::Run, "run"),
         (Missing::Element, "element"),
         (Missing::Job, "job"),
@@ -104,6 +106,7 @@ impl Missing {
         (Missing::Token, "token"),
         (Missing::Secret, "secret"),
         (Missing::File, "file"),
+        (Missing::Pool, "pool"),
     ];
 
     /// The name in all interfaces.

@@ -234,6 +234,7 @@ fn is_idempotent(command: &Kind) -> bool {
         Kind::SetMember(_) | Kind::AdmitNode(_) | Kind::Cancel(_) => true,
         Kind::DrainNode(_) | Kind::ResumeNode(_) | Kind::AddProcessor(_) => true,
         Kind::Approve(_) | Kind::StageTasks(_) => true,
+        Kind::SetPool(_) => true,
         Kind::HoldRun(_) | Kind::ReleaseRun(_) | Kind::SetPriority(_) => true,
         Kind::ApplyJobs(apply) => apply.jobs.iter().all(|job| job.if_version.is_none()),
         Kind::PauseSchedule(_) | Kind::EndWebhook(_) | Kind::SetSecret(_) | Kind::SetLock(_) => {
@@ -258,7 +259,9 @@ fn refused(refusal: Refusal) -> Refused {
             Refused::NotFound(Missing::Schedule, refusal.to_string())
         }
         Refusal::UnknownSecret { .. } => Refused::NotFound(Missing::Secret, refusal.to_string()),
+        Refusal::UnknownPool { .. } => Refused::NotFound(Missing::Pool, refusal.to_string()),
         Refusal::OtherOwner { .. }
+        | Refusal::Pool { .. }
         | Refusal::OtherVersion { .. }
         | Refusal::AuthorRevoked { .. }
         | Refusal::NotAwaitingApproval { .. }

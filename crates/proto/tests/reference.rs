@@ -84,9 +84,11 @@ fn files() -> Vec<File> {
         "windlass/v1/processors.proto",
         "windlass/v1/exec.proto",
         "windlass/v1/logins.proto",
+        "windlass/v1/pools.proto",
         "/job.proto",
         "/definition.proto",
         "job/v1/exec.proto",
+        "job/v1/pool.proto",
     ];
     let files =
         wanted.iter().flat_map(|name| set.file.iter().filter(|f| f.name().ends_with(*name)));

@@ -59,6 +59,10 @@ pub(crate) fn resume(
     if state.members.is_revoked(node) {
         return Err(Refusal::NodeRevoked { node });
     }
+    if let Some(pool) = state.pools.ending(node) {
+        let why = "is ending this machine, and starts another one if work waits";
+        return Err(Refusal::Pool { name: pool.spec.name.clone(), why });
+    }
     if clear_drain(state, node).is_none() {
         return Ok(Answer::Resumed { was_drained: false });
     }

@@ -66,6 +66,7 @@ pub(crate) fn admit(
     member.joined_ms = now_ms;
     let on = format!("{} ({node}, {})", member.name, member.roles);
     state.members.set(node, member);
+    state.pools.admit(token_id, node);
     let because = model::Cause::new("node", "it has shown a join token").into();
     context.record_change(Change::new(Action::AdmitNode, on, &because, None));
     Ok(Answer::Admitted)

@@ -13,6 +13,7 @@ pub(crate) mod lose_node;
 pub(crate) mod member;
 pub(crate) mod move_elements;
 pub(crate) mod place;
+pub(crate) mod pool;
 pub(crate) mod recover;
 pub(crate) mod register_node;
 pub(crate) mod reject_unplaceable;

@@ -67,6 +67,7 @@ impl StateBuilder {
             Kind::Webhook(webhook) => jobs::add_webhook(&mut self.state, webhook),
             Kind::Secret(secret) => jobs::add_secret(&mut self.state, secret),
             Kind::Lock(lock) => jobs::add_lock(&mut self.state, &lock),
+            Kind::Pool(pool) => crate::pools::snapshot::add(&mut self.state.pools, *pool),
             Kind::Staged(staged) => {
                 let added = self.state.staged.add(&staged.part.unwrap_or_default(), staged.at_ms);
                 added.map_err(|refusal| refusal.to_string())

@@ -54,6 +54,7 @@ pub fn encode_with_unsuccessful<'a>(
         .chain(state.tokens.iter().map(|token| Kind::Token(self::token(token))))
         .chain(members(state))
         .chain(jobs::items(state))
+        .chain(crate::pools::snapshot::items(&state.pools))
         .chain(
             state
                 .staged
