@@ -12,6 +12,7 @@
 pub mod clock_skew;
 pub mod control;
 pub mod placement;
+pub mod pools;
 pub mod voters;
 pub mod worker;
 

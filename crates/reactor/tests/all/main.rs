@@ -4,6 +4,7 @@ mod control;
 mod drain;
 mod leases;
 mod placement;
+mod pools;
 mod pull;
 mod versions;
 mod worker;

@@ -1,0 +1,236 @@
+//! What to do next about one machine.
+
+use machine::{Machine, Node, Pool};
+use model::pool::{CallError, Listed, ListedState, incarnation_of};
+use model::text::exact_duration_ms;
+use proto::job::pool::Provider;
+use proto::record::command::Kind;
+use proto::record::{ConfirmMachine, EndMachine, RemoveMachine};
+
+use super::calls::Calls;
+use super::{Call, Facts, Reply, Step};
+
+/// How long a machine that was asked for may be missing from the list. EC2 is eventually
+/// consistent; a program may still run for a leader that has died.
+const LAG_MS_EC2: u64 = 120_000;
+const LAG_MS_PROGRAM: u64 = 10_000;
+/// How long tasks may go on once an interruption is known. EC2 warns two minutes ahead; the
+/// rest is for the next list and for their grace period.
+const INTERRUPTED_WAIT_MS: u64 = 60_000;
+/// How long a machine that is ready to be stopped waits for its output to be forwarded.
+const FORWARDING_MS_MAX: u64 = 15 * 60_000;
+/// When to stop a machine again that is still listed as running.
+const STOP_AGAIN_MS: u64 = 10_000;
+
+/// What this leader has seen of a machine, and asked about it. Times are those of the steady clock.
+#[derive(Debug, Default)]
+pub(super) struct Tracked {
+    pub(super) calls: Calls,
+    /// What `start` has answered for good.
+    started: Option<Result<String, String>>,
+    /// The last time at which a `start` may have had an effect; `None` if none has.
+    asked_ms: Option<u64>,
+    /// It was in a list.
+    pub(super) is_seen: bool,
+    /// Since when it is ending and has no tasks.
+    done_ms: Option<u64>,
+    /// When `stop` has first succeeded.
+    stopped_ms: Option<u64>,
+    /// Since when its node is empty, with the epoch and the number of its last assignment.
+    empty: Option<(u64, (u64, u64))>,
+}
+
+/// A machine, with all that is known about it now.
+pub(super) struct Subject<'a> {
+    pub(super) facts: Facts<'a>,
+    pub(super) pool: &'a Pool,
+    pub(super) machine: &'a Machine,
+    pub(super) node: Option<&'a Node>,
+    /// Its entry in the last list, and when that was asked for.
+    pub(super) listed: Option<&'a Listed>,
+    pub(super) listed_ms: Option<u64>,
+}
+
+impl Subject<'_> {
+    /// Whether it was started before a restore or a recovery.
+    pub(super) fn is_outdated(&self) -> bool {
+        incarnation_of(&self.pool.spec.name, &self.machine.id) != Some(self.facts.incarnation())
+    }
+
+    pub(super) fn end(&self, reason: impl Into<String>) -> EndMachine {
+        let (pool, id) = (self.pool.spec.name.clone(), self.machine.id.clone());
+        EndMachine { pool, id, reason: reason.into(), ..EndMachine::default() }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.node.is_none_or(|node| node.assigned.is_empty())
+    }
+
+    fn is_listed_as(&self, state: ListedState) -> bool {
+        self.listed.is_some_and(|listed| listed.state == state)
+    }
+}
+
+impl Tracked {
+    /// For a machine that an earlier leader may have asked for until now.
+    pub(super) fn inherited(now_ms: u64) -> Tracked {
+        Tracked { asked_ms: Some(now_ms), ..Tracked::default() }
+    }
+
+    pub(super) fn answered(&mut self, call: &Call, result: Result<Reply, CallError>, now_ms: u64) {
+        if self.calls.end(result.as_ref().err(), now_ms).is_none() {
+            return;
+        }
+        match (call, result) {
+            (Call::Start(_), Err(CallError::Refused(why))) => {
+                (self.started, self.calls) = (Some(Err(why)), Calls::default());
+            }
+            (Call::Start(_), Err(CallError::TryAgain(_))) => self.asked_ms = Some(now_ms),
+            (_, Ok(Reply::Started(instance))) => {
+                (self.started, self.asked_ms) = (Some(Ok(instance)), Some(now_ms));
+            }
+            (_, Ok(Reply::Stopped)) => _ = self.stopped_ms.get_or_insert(now_ms),
+            _ => {}
+        }
+    }
+
+    /// For how long its node has been empty; `None` if it is not.
+    pub(super) fn idle_ms(&mut self, subject: &Subject<'_>) -> Option<u64> {
+        let now_ms = subject.facts.now.steady_ms;
+        let node = subject.node.filter(|node| node.assigned.is_empty());
+        self.empty = node
+            .map(|node| (node.epoch, node.last_seq))
+            .map(|mark| self.empty.filter(|(_, before)| *before == mark).unwrap_or((now_ms, mark)));
+        self.empty.map(|(since_ms, _)| now_ms - since_ms)
+    }
+
+    /// Whether the last list would show the machine if the provider had it.
+    fn list_counts(&self, subject: &Subject<'_>) -> bool {
+        let lag_ms = match subject.pool.spec.provider {
+            Some(Provider::Ec2(_)) => LAG_MS_EC2,
+            _ => LAG_MS_PROGRAM,
+        };
+        let is_late = |listed_ms| self.asked_ms.is_none_or(|ms| listed_ms >= ms + lag_ms);
+        subject.listed_ms.is_some_and(|listed_ms| self.is_seen || is_late(listed_ms))
+    }
+
+    /// A node that answers is there, whatever the list says.
+    fn is_missing(&self, subject: &Subject<'_>) -> bool {
+        let is_absent = subject.listed.is_none() || subject.is_listed_as(ListedState::Stopping);
+        let answers = subject.node.is_some_and(|node| subject.facts.is_ready(node));
+        subject.machine.boot.is_none() && is_absent && self.list_counts(subject) && !answers
+    }
+
+    /// Why the machine has to end whether or not it is needed.
+    pub(super) fn fault(&self, subject: &Subject<'_>) -> Option<EndMachine> {
+        let Subject { facts, pool, machine, node, .. } = subject;
+        let has_deadline = node
+            .is_some_and(|node| node.drain.as_ref().is_some_and(|drain| drain.until_ms.is_some()));
+        if subject.is_listed_as(ListedState::Interrupted)
+            && (machine.ending.is_none() || !subject.is_empty() && !has_deadline)
+        {
+            let end = subject.end("the provider takes it away");
+            return Some(EndMachine { wait_ms: Some(INTERRUPTED_WAIT_MS), ..end });
+        }
+        let timeout_ms = pool.spec.start_timeout_ms;
+        let is_late = facts.now.unix_ms >= machine.requested_ms.saturating_add(timeout_ms);
+        let (reason, is_failure) = match (node, &self.started) {
+            _ if machine.ending.is_some() => return None,
+            _ if subject.is_outdated() => {
+                ("the cluster was restored or recovered".to_owned(), false)
+            }
+            _ if machine.node.is_some_and(|id| facts.state.members().get(id).is_none()) => {
+                ("its node was removed".to_owned(), false)
+            }
+            (None, Some(Err(why))) if machine.node.is_none() => (why.clone(), true),
+            (None, _) if self.is_missing(subject) => {
+                (format!("{} has stopped before it joined", machine.id), true)
+            }
+            (None, _) if is_late => {
+                let time = exact_duration_ms(timeout_ms);
+                let why = self.calls.error.as_ref().map(|why| format!(": {why}"));
+                (
+                    format!(
+                        "{} has not joined within {time}{}",
+                        machine.id,
+                        why.unwrap_or_default()
+                    ),
+                    true,
+                )
+            }
+            (Some(_), _) if self.is_missing(subject) => {
+                ("the provider no longer has it".to_owned(), false)
+            }
+            (Some(node), _) if node.is_lost && subject.is_empty() => {
+                ("its node is lost".to_owned(), false)
+            }
+            _ => return None,
+        };
+        Some(EndMachine { is_failure, ..subject.end(reason) })
+    }
+
+    /// The next step for a machine that is to stay.
+    pub(super) fn start(&mut self, subject: &Subject<'_>, may_call: bool) -> Option<Step> {
+        let Subject { pool, machine, listed, .. } = subject;
+        let answered = self.started.as_ref().and_then(|started| started.as_ref().ok());
+        let known = listed.map(|listed| &listed.instance).filter(|instance| !instance.is_empty());
+        let Some(instance) = known.or(answered).or(listed.map(|listed| &listed.instance)) else {
+            // A machine that an earlier leader has asked for is looked for first.
+            let is_due = machine.boot.is_some() && subject.listed_ms.is_some() && may_call;
+            let begins = is_due && self.calls.begin(subject.facts.now.steady_ms, 0);
+            return begins.then(|| Step::Call(Call::Start(machine.id.clone())));
+        };
+        self.calls.error = None;
+        let is_news = machine.boot.is_some() || machine.instance.is_empty() && !instance.is_empty();
+        is_news.then(|| {
+            let (pool, id, instance) =
+                (pool.spec.name.clone(), machine.id.clone(), instance.clone());
+            Step::Commit(Kind::ConfirmMachine(ConfirmMachine { pool, id, instance }))
+        })
+    }
+
+    /// The next step for a machine that is ending.
+    pub(super) fn finish(&mut self, subject: &Subject<'_>, may_call: bool) -> Option<Step> {
+        let is_lost = subject.node.is_some_and(|node| node.is_lost);
+        // Tasks with `on_lost: wait` may still run on a lost node.
+        let is_done =
+            subject.is_empty() || is_lost && (subject.is_outdated() || self.is_missing(subject));
+        if !is_done || self.calls.is_busy() {
+            return None;
+        }
+        let is_listed_since = self.stopped_ms.is_some_and(|ms| subject.listed_ms >= Some(ms));
+        if is_listed_since && subject.listed.is_none() && self.list_counts(subject) {
+            let (pool, id) = (subject.pool.spec.name.clone(), subject.machine.id.clone());
+            return Some(Step::Commit(Kind::RemoveMachine(RemoveMachine { pool, id })));
+        }
+        let now_ms = subject.facts.now.steady_ms;
+        let is_overdue = now_ms >= *self.done_ms.get_or_insert(now_ms) + FORWARDING_MS_MAX;
+        let may_stop = may_call && (is_overdue || !self.may_have_output(subject));
+        may_stop.then(|| self.stop(&subject.machine.id, subject.listed, now_ms)).flatten()
+    }
+
+    /// Whether it may still be forwarding output. A node that is not connected cannot say that it
+    /// is not, as after a change of leader.
+    fn may_have_output(&self, subject: &Subject<'_>) -> bool {
+        let Some(node) = subject.node.filter(|node| !node.is_lost) else { return false };
+        match subject.facts.connections.get(&node.id) {
+            Some(connection) => connection.unforwarded_bytes() > 0,
+            None => !self.is_missing(subject),
+        }
+    }
+
+    /// Stops a machine once, and again for as long as it is listed as running.
+    pub(super) fn stop(&mut self, id: &str, listed: Option<&Listed>, now_ms: u64) -> Option<Step> {
+        let runs = listed.is_some_and(|listed| listed.state != ListedState::Stopping);
+        let begins = match self.stopped_ms {
+            None => self.calls.begin(now_ms, 0),
+            Some(_) => runs && self.calls.begin(now_ms, STOP_AGAIN_MS),
+        };
+        begins.then(|| Step::Call(Call::Stop(id.to_owned())))
+    }
+
+    /// Whether a list is awaited to tell that it has gone.
+    pub(super) fn is_stopped(&self) -> bool {
+        self.stopped_ms.is_some()
+    }
+}

@@ -1,0 +1,170 @@
+//! Decides, on the leader, which machines of pools to start and to end, and what to ask their
+//! providers.
+//!
+//! Whatever must outlast a leader is in the state. A [`Scaler`] only remembers what it has seen and
+//! asked in one term, so a new one knows less and therefore waits longer, but never does more.
+//! It must never ask a provider for a machine that is not committed.
+
+mod calls;
+mod demand;
+mod lifecycle;
+mod watch;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use machine::{Node, Pool, State};
+use model::pool::{CallError, Listed};
+use proto::record::command::Kind;
+
+use crate::Now;
+use crate::control::Connections;
+use watch::Watch;
+
+/// The pause after a failed start. It doubles with each further one.
+const RETRY_MS_MIN: u64 = 5_000;
+const RETRY_MS_MAX: u64 = 15 * 60_000;
+/// How long a new leader expects nodes to connect, before it starts machines in their place.
+const RECONNECT_MS: u64 = 10_000;
+
+/// What the leader has to do.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Step {
+    /// Make join tokens for this many machines, and commit `StartMachines`.
+    Grow(u64),
+    /// Commit this command.
+    Commit(Kind),
+    /// Call the provider, and pass the result to [`Scaler::answered`].
+    Call(Call),
+}
+
+/// A call to a provider.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Call {
+    /// List the machines of the pool.
+    List,
+    /// Start the machine with this id, unless that has been done.
+    Start(String),
+    /// Stop the machine with this id, if there is one.
+    Stop(String),
+}
+
+/// The result of a call.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Reply {
+    /// The machines. The next state has to include all that was committed when they were listed,
+    /// or the machines of a later leader would be taken for strays.
+    Listed(Vec<Listed>),
+    /// The provider has the machine, under this name of its own.
+    Started(String),
+    /// The machine is stopped, or being stopped.
+    Stopped,
+}
+
+/// The decisions of one leader about all pools.
+#[derive(Debug)]
+pub struct Scaler {
+    since_ms: u64,
+    watches: BTreeMap<String, Watch>,
+}
+
+/// What a decision is based on.
+#[derive(Clone, Copy)]
+struct Facts<'a> {
+    state: &'a State,
+    connections: &'a Connections,
+    now: Now,
+}
+
+impl Facts<'_> {
+    fn is_ready(&self, node: &Node) -> bool {
+        let connection = self.connections.get(&node.id).filter(|connection| connection.ready);
+        connection.is_some_and(|connection| connection.degraded.is_empty() || !node.has_driver())
+    }
+
+    fn limits(&self, node: &Node) -> machine::NodeLimits {
+        self.connections.get(&node.id).map(|connection| connection.limits).unwrap_or_default()
+    }
+
+    fn incarnation(&self) -> u16 {
+        self.state.cluster().map_or(0, |cluster| cluster.incarnation)
+    }
+}
+
+/// Until when a pool starts no machine because of its failures, Unix milliseconds; 0 without any.
+pub fn retry_ms(pool: &Pool) -> u64 {
+    let Some(doublings) = pool.failures.count.checked_sub(1) else { return 0 };
+    pool.failures.at_ms.saturating_add((RETRY_MS_MIN << doublings.min(16)).min(RETRY_MS_MAX))
+}
+
+/// The number of its machines that are on their way to take work.
+pub fn starting(state: &State, pool: &Pool) -> u64 {
+    let machines = pool.machines.values().filter(|machine| machine.ending.is_none());
+    machines.filter(|machine| machine.node.and_then(|id| state.node(id)).is_none()).count() as u64
+}
+
+impl Scaler {
+    /// For a node that leads from now on.
+    pub fn new(now: Now) -> Scaler {
+        Scaler { since_ms: now.steady_ms, watches: BTreeMap::new() }
+    }
+
+    /// The next steps, each with its pool. The state has to include the commands of the last ones.
+    pub fn decide(
+        &mut self,
+        state: &State,
+        connections: &Connections,
+        now: Now,
+    ) -> Vec<(Arc<proto::job::Pool>, Step)> {
+        let facts = Facts { state, connections, now };
+        let is_same = |pool: &Pool, watch: &Watch| pool.spec.provider == watch.provider;
+        self.watches
+            .retain(|name, watch| state.pools().get(name).is_some_and(|p| is_same(p, watch)));
+        for pool in state.pools().iter() {
+            let watch = self.watches.entry(pool.spec.name.clone());
+            watch.or_insert_with(|| Watch::new(pool, now)).follow(pool, facts);
+        }
+        let mut supplies: Vec<_> = state
+            .pools()
+            .iter()
+            .map(|pool| self.watches[&pool.spec.name].supply(pool, facts))
+            .collect();
+        // The smallest machine is likely the cheapest, and one without GPUs all the more.
+        supplies.sort_by_key(|supply| {
+            (!supply.pool.template.counted.is_empty(), supply.pool.template.capacity)
+        });
+        let is_new = now.steady_ms < self.since_ms + RECONNECT_MS;
+        let is_expected = |node: &Node| is_new || node.labels.contains_key(model::pool::LABEL);
+        let nodes = state.nodes().values().map(|node| &**node);
+        let nodes =
+            nodes.filter(|node| node.takes_work() && (facts.is_ready(node) || is_expected(node)));
+        let needs = demand::needs(state, nodes.map(|node| (node, facts.limits(node))), supplies);
+        let mut steps = Vec::new();
+        for (pool, watch) in state.pools().iter().zip(self.watches.values_mut()) {
+            let of_pool = watch.steps(pool, facts, &needs);
+            steps.extend(of_pool.into_iter().map(|step| (pool.spec.clone(), step)));
+        }
+        steps
+    }
+
+    /// Takes the result of a call.
+    pub fn answered(
+        &mut self,
+        pool: &proto::job::Pool,
+        call: &Call,
+        result: Result<Reply, CallError>,
+        now: Now,
+    ) {
+        let watch = self.watches.get_mut(&pool.name);
+        if let Some(watch) = watch.filter(|watch| watch.provider == pool.provider) {
+            watch.answered(call, result, now.steady_ms);
+        }
+    }
+
+    /// Takes the reason why a step for a pool could not be committed, to show it to users.
+    pub fn refused(&mut self, pool: &str, why: String, now: Now) {
+        if let Some(watch) = self.watches.get_mut(pool) {
+            watch.refusal = Some((why, now.steady_ms));
+        }
+    }
+}

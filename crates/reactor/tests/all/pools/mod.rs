@@ -1,0 +1,7 @@
+//! Pools: the decisions of the leader, together with the state that checks them.
+
+#![allow(clippy::unwrap_used)]
+
+mod faults;
+mod growth;
+mod world;
