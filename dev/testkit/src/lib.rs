@@ -23,6 +23,7 @@ pub mod moto;
 mod mount;
 mod node;
 mod polling;
+pub mod pools;
 pub mod processes;
 mod rng;
 mod skip;

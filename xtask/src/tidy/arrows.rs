@@ -52,6 +52,7 @@ const CRATES: &[CrateRule] = &[
         name: "ecs",
         may_use: &["system", "model", "proto", "driver", "aws", "conformance", "testkit"],
     },
+    CrateRule { name: "provider", may_use: &["model", "proto", "aws", "testkit"] },
     CrateRule { name: "webhook", may_use: &["outbound"] },
     // Knows the files of a node and its receivers, and nothing of the cluster.
     CrateRule {
@@ -142,6 +143,7 @@ const CRATES: &[CrateRule] = &[
             "peer",
             "processor",
             "proto",
+            "provider",
             "query",
             "reactor",
             "system",
@@ -167,6 +169,7 @@ const CRATES: &[CrateRule] = &[
             "output",
             "peer",
             "proto",
+            "provider",
             "query",
             "reactor",
             "runner",
