@@ -23,6 +23,7 @@ mod metrics;
 mod moves;
 mod pages;
 mod paging;
+mod pools;
 mod processors;
 mod protocol;
 mod server;

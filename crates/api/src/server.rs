@@ -13,6 +13,7 @@ use proto::api::exec_server::ExecServer;
 use proto::api::files_server::FilesServer;
 use proto::api::jobs_server::JobsServer;
 use proto::api::logins_server::LoginsServer;
+use proto::api::pools_server::PoolsServer;
 use proto::api::processors_server::ProcessorsServer;
 use proto::api::windlass_server::WindlassServer;
 use tonic::service::Routes;
@@ -215,6 +216,7 @@ fn calls(service: Arc<Service>) -> Routes {
         .max_decoding_message_size(files::BATCH_BYTES + (1 << 20));
     let processors = ProcessorsServer::from_arc(service.clone());
     let exec = ExecServer::from_arc(service.clone()).max_decoding_message_size(1 << 20);
+    let pools = PoolsServer::from_arc(service.clone());
     let logins = LoginsServer::from_arc(service.clone());
     let jobs = JobsServer::from_arc(service)
         .max_decoding_message_size(REQUEST_BYTES_MAX)
@@ -224,6 +226,7 @@ fn calls(service: Arc<Service>) -> Routes {
         .add_service(files)
         .add_service(processors)
         .add_service(exec)
+        .add_service(pools)
         .add_service(logins)
 }
 

@@ -26,6 +26,7 @@ use proto::api::exec_client::ExecClient;
 use proto::api::files_client::FilesClient;
 use proto::api::jobs_client::JobsClient;
 use proto::api::logins_client::LoginsClient;
+use proto::api::pools_client::PoolsClient;
 use proto::api::processors_client::ProcessorsClient;
 use proto::api::windlass_client::WindlassClient;
 use tonic::transport::Endpoint;
@@ -124,6 +125,11 @@ impl Client {
     /// The node's address with its scheme.
     pub fn url(&self) -> String {
         format!("{}://{}", self.scheme, self.addr)
+    }
+
+    /// The calls for pools.
+    pub fn pools(&self) -> PoolsClient<AuthorizedChannel> {
+        PoolsClient::new(self.channel.clone())
     }
 
     /// The calls for processors.

@@ -51,6 +51,7 @@ pub struct Change {
     /// `create-join-token`, `admit-node`, `drain-node`, `resume-node`, `remove-node`,
     /// `cut-off-node`, `restore`, `recover`, `apply-job`, `remove-job`, `pause-schedule`,
     /// `resume-schedule`, `run-schedule`, `backfill`, `set-secret`, `remove-secret`, `set-lock`,
+    /// `add-pool`, `remove-pool`, `start-machine`, `end-machine`,
     /// `add-node` or `exec`.
     #[schema(example = "cancel")]
     pub action: String,

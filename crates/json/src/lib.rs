@@ -38,6 +38,7 @@ mod node_selection;
 mod output;
 mod page;
 mod placement;
+mod pool;
 mod process;
 mod read;
 mod read_job;
@@ -94,6 +95,9 @@ pub use page::{
     RunList, TaskList, TaskOfRun, Waited,
 };
 pub use placement::{By, Placement, Policy, WhenFull};
+pub use pool::{
+    AddPool, Pool, PoolMachine, PoolSettings, Pools, ProviderEc2, ProviderProgram, RemovePool,
+};
 pub use process::{Process, SoftAndHard, Ulimit};
 pub use read::{Parsed, RequestBody, duplicate_fault, name, read};
 pub use read_job::read_job;

@@ -182,12 +182,16 @@ pub struct TaskNodes {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schema(required = false)]
     pub unenforced: Vec<String>,
+    /// The pools on whose machines it fits. Left out if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    pub pools: Vec<String>,
 }
 
 impl From<&api::TaskNodes> for TaskNodes {
     fn from(nodes: &api::TaskNodes) -> TaskNodes {
-        let api::TaskNodes { task, free, busy, names, unenforced } = nodes.clone();
-        TaskNodes { task, free, busy, nodes: names, unenforced }
+        let api::TaskNodes { task, free, busy, names, unenforced, pools } = nodes.clone();
+        TaskNodes { task, free, busy, nodes: names, unenforced, pools }
     }
 }
 

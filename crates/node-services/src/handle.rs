@@ -18,6 +18,7 @@ use crate::maintenance::Maintenance;
 use crate::named_secrets::NamedSecrets;
 use crate::nodes::Nodes;
 use crate::parts::Parts;
+use crate::pools::Pools;
 use crate::processors::Processors;
 use crate::purge::Purges;
 use crate::rerun::Reruns;
@@ -157,6 +158,15 @@ impl Handle {
     /// Adds processors.
     pub fn processors(&self) -> Processors<'_> {
         Processors {
+            state: &self.state,
+            committer: &self.committer,
+            secrets: &self.parts.stores.secrets,
+        }
+    }
+
+    /// Adds, lists and removes pools.
+    pub fn pools(&self) -> Pools<'_> {
+        Pools {
             state: &self.state,
             committer: &self.committer,
             secrets: &self.parts.stores.secrets,

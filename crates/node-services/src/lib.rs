@@ -24,6 +24,7 @@ pub mod moves;
 pub mod named_secrets;
 pub mod nodes;
 pub mod parts;
+pub mod pools;
 pub mod processors;
 pub mod purge;
 pub mod rerun;

@@ -92,6 +92,12 @@ impl NamedSecrets<'_> {
                 node.name
             )));
         }
+        if let Some(pool) = view.state.pools().iter().find(|pool| pool.secret() == Some(name)) {
+            return Err(Refused::Conflict(format!(
+                "the secret `{name}` has the keys of the pool `{}`\nhint: remove that pool first",
+                pool.spec.name
+            )));
+        }
         let (name, owner) = (name.to_owned(), owner.to_owned());
         let remove = record::RemoveSecret {
             name,

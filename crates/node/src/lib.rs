@@ -12,6 +12,7 @@ mod etcd;
 #[doc(hidden)]
 pub mod fuzz;
 mod journal_snapshot;
+mod pools;
 mod processors;
 mod publish;
 pub mod recovery;

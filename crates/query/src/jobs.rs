@@ -192,6 +192,9 @@ pub fn task_nodes(view: &View, job: &model::JobSpec, task: &TaskSpec) -> api::Ta
     });
     api::TaskNodes {
         task: task.name.clone(),
+        pools: crate::pools::suitable(&view.state, demand)
+            .map(|pool| pool.spec.name.clone())
+            .collect(),
         free: free.len() as u32,
         busy: busy.len() as u32,
         names: free.iter().chain(&busy).take(NAMES_MAX).map(|node| node.name.clone()).collect(),

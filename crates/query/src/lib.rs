@@ -21,6 +21,7 @@ mod live;
 pub mod locks;
 mod nodes;
 mod page;
+pub mod pools;
 pub mod rerun;
 mod resolve;
 mod runs;

@@ -172,6 +172,22 @@ pub(crate) fn locks() -> Vec<CompletionCandidate> {
     distinct(locks.unwrap_or_default().into_iter().map(|lock| lock.name))
 }
 
+/// The pools.
+pub(crate) fn pools() -> Vec<CompletionCandidate> {
+    let pools = query_node(async |client: &mut Client| {
+        Some(
+            client
+                .pools()
+                .list_pools(proto::api::ListPoolsRequest {})
+                .await
+                .ok()?
+                .into_inner()
+                .pools,
+        )
+    });
+    distinct(pools.unwrap_or_default().into_iter().filter_map(|status| Some(status.pool?.name)))
+}
+
 /// The roles a token can have.
 pub(crate) fn roles() -> Vec<CompletionCandidate> {
     model::Role::ALL.iter().map(|role| CompletionCandidate::new(role.name())).collect()

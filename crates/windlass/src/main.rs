@@ -30,8 +30,8 @@ use cli::{Cli, Command};
 use commands::{
     apply, approve, artifact, audit, cancel, cluster, completions, config, down, events, exec,
     graph, help, history, hold, import, job, join, lock, logs, man, move_elements, node, plan,
-    priority, ps, purge, release, rerun, run, schedule, secret, status, synonyms, tasks, token,
-    top, ui, up, version, wait, why,
+    pool, priority, ps, purge, release, rerun, run, schedule, secret, status, synonyms, tasks,
+    token, top, ui, up, version, wait, why,
 };
 use failure::{Failure, for_task_command};
 
@@ -93,6 +93,7 @@ fn execute(line: Cli) -> Result<u8, Failure> {
         Command::Lock(args) => client(lock::execute(args, target)),
         Command::Artifact(args) => client(artifact::execute(args, target)),
         Command::Node(args) => client(node::execute(args, target)),
+        Command::Pool(args) => client(pool::execute(args, target)),
         Command::Cluster(args) => client(cluster::execute(args, target)),
         Command::Audit(args) => client(audit::execute(args, target)),
         Command::Token(args) => client(token::execute(args, target)),

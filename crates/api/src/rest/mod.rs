@@ -42,6 +42,7 @@ mod binary;
 mod cursor;
 mod limiter;
 mod negotiate;
+mod pools;
 mod positions;
 mod problem;
 mod query;

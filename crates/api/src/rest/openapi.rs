@@ -12,7 +12,7 @@ use utoipa::{Modify, OpenApi as _};
 use super::problem::PROBLEM;
 use super::{
     audit, elements, events, files, graph, hold, job_file, jobs, lists, locks, logins, members,
-    moves, negotiate, nodes, output, runs, schedules, secrets, security, submit, summary,
+    moves, negotiate, nodes, output, pools, runs, schedules, secrets, security, submit, summary,
 };
 
 /// The description.
@@ -38,6 +38,7 @@ use super::{
         files::upload, files::list, files::download,
         nodes::list, nodes::add, nodes::get, nodes::elements, nodes::drain, nodes::resume, nodes::remove,
         nodes::down, nodes::cluster, members::list, members::create_token, nodes::snapshot, nodes::authority, nodes::version,
+        pools::list, pools::add, pools::remove,
         security::list, security::create, security::revoke, audit::list, audit::follow, serve,
     ),
     components(schemas(super::Problem, json::Output, json::Event)),
@@ -97,6 +98,7 @@ const BODY_OPTIONAL: &[&str] = &[
     "drain_node",
     "resume_node",
     "remove_node",
+    "remove_pool",
     "start_job",
     "remove_job",
     "pause_schedule",
@@ -123,6 +125,9 @@ fn refusals(path: &str, operation: &mut Operation) {
     }
     if operation.operation_id.as_deref() == Some("add_node") {
         common.push(("409", "Another node has that name"));
+    }
+    if operation.operation_id.as_deref() == Some("resume_node") {
+        common.push(("409", "A pool is ending its machine"));
     }
     if operation.operation_id.as_deref() == Some("remove_node") {
         common.push(("409", "Tasks may still be running on the node"));

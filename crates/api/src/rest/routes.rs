@@ -16,8 +16,8 @@ use super::problem::Problem;
 use super::state::Rest;
 use super::{
     audit, elements, events, fallback, files, graph, hold, job_file, jobs, lists, locks, logins,
-    members, moves, negotiate, nodes, openapi, output, runs, schedules, scripts, secrets, security,
-    submit, summary, warnings,
+    members, moves, negotiate, nodes, openapi, output, pools, runs, schedules, scripts, secrets,
+    security, submit, summary, warnings,
 };
 use crate::calls::Service;
 
@@ -37,7 +37,7 @@ pub(crate) fn is_node_local(path: &str) -> bool {
 }
 
 /// The routes that respond with JSON.
-fn json_routes() -> [(&'static str, MethodRouter<Rest>); 61] {
+fn json_routes() -> [(&'static str, MethodRouter<Rest>); 63] {
     [
         ("/v1/runs", get(runs::list).post(submit::submit)),
         ("/v1/runs/purge", post(submit::purge)),
@@ -88,6 +88,8 @@ fn json_routes() -> [(&'static str, MethodRouter<Rest>); 61] {
         ("/v1/nodes/{node}/drain", post(nodes::drain)),
         ("/v1/nodes/{node}/resume", post(nodes::resume)),
         ("/v1/nodes/{node}/remove", post(nodes::remove)),
+        ("/v1/pools", get(pools::list).post(pools::add)),
+        ("/v1/pools/{pool}/remove", post(pools::remove)),
         (DOWN, post(nodes::down)),
         ("/v1/tokens", get(security::list).post(security::create)),
         ("/v1/tokens/{token}/revoke", post(security::revoke)),

@@ -52,6 +52,24 @@ impl Joins<'_> {
         new: NewJoinToken,
         because: Cause,
     ) -> Result<(JoinToken, String), Refused> {
+        let (token, stored, address) = self.make_token(new).await?;
+        let create = record::CreateJoinToken {
+            token: Some(stored),
+            because: Some(because.into()),
+            from: self.committer.source(),
+        };
+        match self.committer.commit(Kind::CreateJoinToken(create)).await? {
+            Answer::JoinTokenCreated => Ok((token, address)),
+            other => Err(unexpected(other)),
+        }
+    }
+
+    /// Makes a join token, which is valid once its record is committed, and opens the listener.
+    /// Returns both, and the address of the listener.
+    pub async fn make_token(
+        &self,
+        new: NewJoinToken,
+    ) -> Result<(JoinToken, record::JoinToken, String), Refused> {
         let this_node = self.this_node;
         let authority = this_node.authority.as_ref().ok_or_else(|| {
             Refused::Failed(
@@ -76,17 +94,8 @@ impl Joins<'_> {
                 "cannot listen for peers: {error}\nhint: start the node with another `--peer ADDR`"
             ))
         })?;
-        let create = record::CreateJoinToken {
-            token: Some(as_record(&stored)),
-            because: Some(because.into()),
-            from: self.committer.source(),
-        };
-        match self.committer.commit(Kind::CreateJoinToken(create)).await? {
-            Answer::JoinTokenCreated => {}
-            other => return Err(unexpected(other)),
-        }
         let address = self.peer_listener.address().borrow().clone();
-        Ok((token, address))
+        Ok((token, as_record(&stored), address))
     }
 
     /// Admits a node that has proved possession of its key, or refuses it.

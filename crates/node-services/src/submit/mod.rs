@@ -104,7 +104,15 @@ impl Submissions<'_> {
         tasks: TasksToRun<'_>,
     ) -> Result<Vec<Fault>, Refused> {
         let view = self.state.applied_view();
-        let mut faults = feasibility::faults(view.state.nodes().values(), tasks);
+        let unfit = |state: &machine::State| {
+            let machines = state.pools().open().map(|pool| &pool.template);
+            feasibility::faults(state.nodes().values().chain(machines), tasks)
+        };
+        let mut faults = unfit(&view.state);
+        if !faults.is_empty() {
+            // A pool or a node may just have been added through another control node.
+            faults = unfit(&self.state.view().await?.state);
+        }
         if tasks.iter().any(|(_, task)| !task.locks.is_empty()) {
             faults.extend(feasibility::lock_faults(self.state.view().await?.state.locks(), tasks));
         }

@@ -138,6 +138,7 @@ pub(super) async fn start(
     spawn_upkeep(&config, &parts, info.node);
     spawn_files_upkeep(&parts);
     spawn_repair(&parts, publish);
+    spawn_until_stopped(&parts, crate::pools::run(parts.clone()));
     spawn_cluster(&config, data_dir, &parts, this_node.clone());
     let forwarder = worker_part.as_ref().and_then(|part| part.forwarder.clone());
     let (last_contact_ms, supervisor_pid) = match worker_part {

@@ -136,6 +136,10 @@ codes! {
     NodeBusy = "node_busy",
     /// The resources of a node are reserved for something that has waited for long.
     KeptFree = "kept_free",
+    /// A pool is starting machines that would fit it, or can do so.
+    PoolStarting = "pool_starting",
+    /// A pool whose machines would fit it cannot start another one now.
+    PoolCannotGrow = "pool_cannot_grow",
     /// Other elements are ahead of it.
     Behind = "behind",
     /// The parallelism limit of the array is reached.

@@ -14,6 +14,7 @@ mod locks;
 mod obstacles;
 mod overdue;
 mod placed;
+mod pools;
 mod queue_position;
 #[cfg(test)]
 mod tests;

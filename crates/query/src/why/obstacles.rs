@@ -47,7 +47,8 @@ impl Context<'_> {
         let nodes = self.view.state.nodes();
         let mut obstacles =
             Obstacles { reasons: Vec::new(), prefetched: Vec::new(), any_free: false };
-        if nodes.is_empty() {
+        let pools = self.pools(task);
+        if nodes.is_empty() && pools.is_empty() {
             obstacles.reasons.push(Reason::new(
                 ReasonCode::NoNode,
                 "there is no node that could run it",
@@ -77,6 +78,9 @@ impl Context<'_> {
                 format!("{} more cannot take it either", count_of(omitted, "node")),
                 "`windlass node ls` shows them",
             ));
+        }
+        if !obstacles.any_free {
+            obstacles.reasons.splice(..0, pools);
         }
         obstacles
     }

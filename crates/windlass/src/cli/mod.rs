@@ -5,16 +5,15 @@ use clap::{Parser, Subcommand};
 use crate::commands::{
     apply, approve, artifact, audit, cancel, cluster, completions, config, down, events, exec,
     graph, help, history, hold, import, job, join, lock, logs, man, move_elements, node, plan,
-    priority, ps, purge, release, rerun, run, schedule, secret, status, synonyms, tasks, token,
-    top, ui, up, version, wait, why,
+    pool, priority, ps, purge, release, rerun, run, schedule, secret, status, synonyms, tasks,
+    token, top, ui, up, version, wait, why,
 };
 use crate::global_flags::GlobalFlags;
 use crate::show::color;
 
 const EXIT_CODES: &str = "\
 Exit codes: 0 success, 1 failure, 2 incorrect usage, 3 no node answers.
-`run` and `wait` exit with the task's own code; see their help.
-`windlass help` also lists other topics, such as selectors, states, json.";
+`run` and `wait` exit with the task's code. `windlass help` lists more topics.";
 
 /// Run commands on one machine or a cluster, and keep every result
 #[derive(Debug, Parser)]
@@ -102,6 +101,8 @@ pub(crate) enum Command {
     /// List and manage nodes
     #[command(visible_alias = "workers")]
     Node(node::Args),
+    /// Manage pools of machines that grow and shrink
+    Pool(pool::Args),
     /// Manage the cluster: members, snapshots and recovery
     Cluster(cluster::Args),
     /// Watch runs, nodes and output live

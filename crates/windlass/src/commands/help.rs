@@ -42,6 +42,7 @@ const TOPICS: &[Topic] = &[
     topic!("containers", "images, and root file systems", "concepts/containers.md"),
     topic!("processors", "nodes that are HTTP services", "reference/processor.md"),
     topic!("cloud", "tasks on AWS ECS", "guides/cloud.md"),
+    topic!("pools", "machines that start and end with the work", "guides/pools.md"),
     topic!("schedules", "cron expressions, overlap, outages and alerts", "concepts/schedules.md"),
     topic!("graphs", "rules, results, children and `finally`", "concepts/dependencies.md"),
     topic!("job-file", "the fields of a job file", "reference/job-file.md"),

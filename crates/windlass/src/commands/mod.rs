@@ -29,6 +29,7 @@ pub(crate) mod man;
 pub(crate) mod move_elements;
 pub(crate) mod node;
 pub(crate) mod plan;
+pub(crate) mod pool;
 pub(crate) mod priority;
 pub(crate) mod ps;
 pub(crate) mod purge;

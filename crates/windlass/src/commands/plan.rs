@@ -79,6 +79,9 @@ fn text(job: &AppliedJob, shown: &json::AppliedJob) -> String {
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
         let nodes = format!("{}{more}", task.nodes.join(", "));
         let place = match (task.free, task.busy) {
+            (0, 0) if !task.pools.is_empty() => {
+                format!("would wait for a machine of the pool {}", task.pools.join(" or "))
+            }
             (0, 0) => "would wait: no node that takes work is suitable".to_owned(),
             (0, _) => format!("would wait for room on {nodes}"),
             (_, 0) => format!("can run now on {nodes}"),

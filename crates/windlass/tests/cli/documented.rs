@@ -21,7 +21,11 @@ const LEFT_OUT: [(&str, &str); 4] = [
 const USUAL: &str = "127.0.0.1:7400";
 
 /// Blocks of other languages with lines that look like commands, and why they are not run.
-const NOT_RUN: [(&str, &str); 8] = [
+const NOT_RUN: [(&str, &str); 9] = [
+    (
+        "docs/guides/pools.md",
+        "it takes an account at AWS; `tests/cluster` gives the same commands to a mock",
+    ),
     (
         "docs/concepts/containers.md",
         "it takes an engine and a registry; `containers` gives the same commands",
@@ -166,13 +170,20 @@ const ELSEWHERE: &str = "alpha:7400";
 /// The page about the labels and resources of nodes, and those that its node has.
 const PLACEMENT: &str = "docs/concepts/placement.md";
 const OFFERED: [&str; 4] = ["--label", "gpu=a100", "--resource", "license=4"];
+/// The page whose node starts workers.
+const POOLS: &str = "docs/guides/pools.md";
 
 fn page(name: &str, mut steps: Vec<Step>) {
     let mut node = match name {
         REMOTE => Home::new().up_listening_at("0.0.0.0:0", &[]),
         PLACEMENT => Home::new().up_with(&OFFERED),
+        POOLS => {
+            let path = testkit::pools::path(&root());
+            Home::new().up_with_env(&[("PATH", &path), ("WINDLASS_UP_PEER", "127.0.0.1:0")])
+        }
         _ => Home::new().up(),
     };
+    let machines = testkit::pools::LocalMachines(node.home().path().join("state/windlass-pools"));
     // The pages use the default address, but each test has its own.
     let api = node.api().replace("0.0.0.0", "127.0.0.1");
     for step in &mut steps {
@@ -192,6 +203,7 @@ fn page(name: &str, mut steps: Vec<Step>) {
     }
     assert!(faults.is_empty(), "{name}:\n{faults}");
     assert_eq!(results.len(), steps.len(), "{name}: the shell exited early");
+    testkit::until("no machine of a pool is left", || machines.dirs().is_empty());
     if steps.iter().any(|step| step.command.starts_with("windlass down")) {
         node.ended();
         node.into_home();

@@ -110,6 +110,20 @@ fn json_output_about_jobs_matches_the_schemas() {
 }
 
 #[test]
+fn json_output_about_pools_matches_the_schemas() {
+    let home = Home::new();
+    let bin = home.path().join("bin");
+    testkit::pools::write_script(&bin.join("windlass-provider-none"), "");
+    let path = testkit::pools::path(&bin);
+    let node = home.up_with_env(&[("PATH", &path), ("WINDLASS_UP_PEER", "127.0.0.1:0")]);
+    let add = "pool add p --provider none --min 1 --max 1 --cpus 1 --memory 1GiB --json";
+    check(&node, "pool-add", &add.split(' ').collect::<Vec<_>>());
+    node.until(&["pool", "ls", "--json"], |list| list["pools"][0]["machines"][0].is_object());
+    check(&node, "pool-ls", &["pool", "ls", "--json"]);
+    check(&node, "pool-rm", &["pool", "rm", "p", "--json"]);
+}
+
+#[test]
 fn the_schemas_reject_other_documents() {
     assert!(!schema("ps").is_valid(&serde_json::json!({ "runs": [{}], "next_before": null })));
     assert!(!schema("run").is_valid(&serde_json::json!({ "event": "weather" })));
