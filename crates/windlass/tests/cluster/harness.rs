@@ -92,9 +92,12 @@ impl Harness {
         self.home.path().join(name)
     }
 
-    /// The binary, with a clean environment.
+    /// The binary, with a clean environment. It finds providers in `bin`.
     pub(crate) fn windlass(&self) -> Command {
-        testkit::command(&self.binary, &self.home.path())
+        let mut command = testkit::command(&self.binary, &self.home.path());
+        command.env("PATH", testkit::pools::path(&self.path("bin")));
+        command.env("AWS_EC2_METADATA_DISABLED", "true");
+        command
     }
 
     /// Starts the first node of a cluster with a clock that is off by `off`.

@@ -21,6 +21,7 @@ mod leader_change;
 mod local_copies;
 mod on_etcd;
 mod permanent_loss;
+mod pools;
 mod processors;
 mod rejoin;
 mod repair;
