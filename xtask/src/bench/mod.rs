@@ -28,6 +28,7 @@ mod moves;
 mod noop;
 mod options;
 mod pairs;
+mod pools;
 mod processors;
 mod queued;
 mod rest;
@@ -80,6 +81,7 @@ const SCALE: &[Work] = &[
     Work { name: "containers", rows: containers::rows },
     Work { name: "processors", rows: processors::rows },
     Work { name: "ecs", rows: ecs::rows },
+    Work { name: "pools", rows: pools::rows },
     Work { name: "dashboard", rows: dashboard::rows },
     Work { name: "scale", rows: scale::rows },
     Work { name: "etcd", rows: etcd::rows },
