@@ -104,7 +104,7 @@ fn paging_rows(harness: &Harness, etcd: &Etcd, rounds: usize) -> Result<[Row; 2]
     let node = harness.held_node("keyspace", &["--keyspace", "127.0.0.1:0"])?;
     let keys = harness.scaled(KEYS);
     node.run(&["run", "--detach", "--array", &format!("1-{keys}"), "--", "true"])?;
-    let before = harness::stable_memory_mib(&node)?;
+    let before = proc::peak_mib(node.pids()[0])?;
     let ours = node.daemon.ready["keyspace"].as_str().unwrap_or_default();
     let theirs = format!("http://{}", etcd.endpoints()[0]);
     let page = |args: &[&str]| {
@@ -124,7 +124,7 @@ fn paging_rows(harness: &Harness, etcd: &Etcd, rounds: usize) -> Result<[Row; 2]
     harness.end(node)?;
     let work = format!("paging through {keys} keys");
     let memory =
-        Row::new(format!("{work}: memory at its peak, over idle"), format!("{grown:.0} MiB"))
+        Row::new(format!("{work}: growth of the peak of memory"), format!("{grown:.0} MiB"))
             .target(
                 format!("at most {PAGING_MIB_MAX} MiB"),
                 harness.verdict(grown <= PAGING_MIB_MAX),
