@@ -103,9 +103,9 @@ fn commands_of_other_programs_are_translated() {
     ");
     let ids = no_node.windlass(&["help", "ids"]).stdout();
     assert_eq!(ids, no_node.windlass(&["help", "selectors"]).stdout());
-    let help = no_node.windlass(&["--help"]).stdout();
-    let topics = help.split("lists other topics, such as ").nth(1).unwrap();
-    for topic in topics.trim_end_matches(['.', '\n']).split(", ") {
+    let help = no_node.windlass(&["help"]).stdout();
+    let topics = help.split("`windlass help TOPIC`:\n").nth(1).unwrap();
+    for topic in topics.lines().filter_map(|line| line.split_whitespace().next()) {
         let help = no_node.windlass(&["help", topic]);
         assert!(help.0.status.success(), "{topic}: {help}");
     }
