@@ -21,7 +21,8 @@ fn add(harness: &Harness, node: &Node, mock: &Mock) -> String {
 
 #[test]
 fn lost_answers_throttling_and_late_visibility_start_one_instance_and_leave_none() {
-    let harness = Harness::with_lease(PATIENCE);
+    // A machine that falls silent while it is being stopped is waited for until its lease expires.
+    let harness = Harness::with_lease(PATIENCE / 4);
     let up = |peer: &str| harness.start("a", &["up", "--peer", peer]);
     let (mock, mut a) = (Mock::start(harness.path("ec2")), up(&unique_addr().to_string()));
     fs::write(harness.path("setup"), "until test -e ../go; do sleep 0.1; done").unwrap();
@@ -29,7 +30,7 @@ fn lost_answers_throttling_and_late_visibility_start_one_instance_and_leave_none
     let throttled = || Fault::Error(503, "RequestLimitExceeded");
     let lost = std::iter::repeat_with(|| Fault::LostAnswer).take(100);
     mock.cloud().faults.insert("RunInstances", [throttled()].into_iter().chain(lost).collect());
-    mock.cloud().faults.insert("TerminateInstances", [throttled(), Fault::LostAnswer].into());
+    mock.cloud().faults.insert("TerminateInstances", (0..100).map(|_| throttled()).collect());
     done(&harness, &a, "run -d --constraint pool -- /bin/true");
     until("an instance runs", || !mock.cloud().instances.is_empty());
     a.kill();
@@ -44,6 +45,11 @@ fn lost_answers_throttling_and_late_visibility_start_one_instance_and_leave_none
     until_pool(&a, |pool| pool["machines"][0]["state"] == "ending");
     refused(&harness, &a, "secret rm aws", "the keys of the pool `p`");
     mock.cloud().instances[0].is_visible = true;
+    // One that ends before any list has shown it would count for two more minutes.
+    let lists = mock.cloud().lists;
+    until("it is listed", || mock.cloud().lists > lists);
+    until("a stop is throttled", || mock.cloud().faults["TerminateInstances"].len() < 100);
+    mock.cloud().faults.insert("TerminateInstances", [Fault::LostAnswer].into());
     until_pool(&a, is_empty);
     assert_eq!(mock.cloud().instances.iter().map(|one| one.runs()).collect::<Vec<_>>(), [false]);
 }

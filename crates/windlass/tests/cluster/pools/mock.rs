@@ -36,6 +36,8 @@ pub(super) struct Instance {
 pub(super) struct Cloud {
     dir: PathBuf,
     pub(super) instances: Vec<Instance>,
+    /// How often all instances of the pool were asked for.
+    pub(super) lists: usize,
     /// For the next requests of each action.
     pub(super) faults: BTreeMap<&'static str, VecDeque<Fault>>,
 }
@@ -144,6 +146,8 @@ impl Cloud {
             // One instance on each page, and no filter is applied.
             "DescribeInstances" => {
                 let number: usize = form.get("NextToken").map_or(0, |token| token.parse().unwrap());
+                let is_for_one = form.values().any(|value| value == "tag:windlass:machine");
+                self.lists += usize::from(number == 0 && !is_for_one);
                 let Some(instance) = self.instances.get(number) else {
                     return Ok("<reservationSet/>".into());
                 };
