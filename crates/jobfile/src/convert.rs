@@ -11,6 +11,7 @@ use serde_json::{Map, Number, Value, json};
 use crate::faults::Faults;
 use crate::schema::{self, Alternative, EXTENSION, alternatives};
 use crate::spelling;
+use crate::unknown_key::{self, Advice};
 
 /// Up to this value, a float represents every integer exactly.
 const WHOLE_MAX: f64 = (1_u64 << 53) as f64;
@@ -88,11 +89,20 @@ impl<'a, 'b> Converter<'a, 'b> {
             ),
             Node::List(_) => (
                 format!("must be {expected}, not a list"),
-                wants_text.then_some("a text that begins with `[` needs quotes"),
+                match self.path.rsplit('.').next() {
+                    Some("env") => Some("write a map such as `{NAME: value}`"),
+                    _ => wants_text.then_some("a text that begins with `[` needs quotes"),
+                },
             ),
             Node::Map(_) => (
                 format!("must be {expected}, not a map"),
-                wants_text.then_some("a text that begins with `{` or contains `: ` needs quotes"),
+                match self.path.as_str() {
+                    "tasks" | "finally" => {
+                        Some("begin each task with a line such as `- name: build`")
+                    }
+                    _ => wants_text
+                        .then_some("a text that begins with `{` or contains `: ` needs quotes"),
+                },
             ),
         };
         self.faults.add_with_hint(&self.path, &problem, hint.map(str::to_owned));
@@ -177,35 +187,14 @@ impl<'a, 'b> Converter<'a, 'b> {
         if self.faults.is_full() {
             return;
         }
-        let keys = |object: &Value| -> Vec<String> {
-            let all = object["properties"].as_object().into_iter().flatten();
-            all.map(|(key, _)| key.clone()).collect()
-        };
-        let known = keys(object.schema);
+        let Advice { hint, meant } = unknown_key::advice(key, object);
         let outer = &self.path[..self.path.len() - key.len()];
-        let belongs_to =
-            |name: &str| keys(&schema::root()["$defs"][name]).iter().any(|one| one == key);
-        let home = match object.name {
-            "Job" => [("Task", "a task in `tasks`"), ("Schedule", "`schedule`")].as_slice(),
-            "Task" => &[
-                ("Resources", "`resources`"),
-                ("Limits", "`limits`"),
-                ("Process", "`process`"),
-                ("Job", "the top of the job"),
-            ],
-            _ => &[],
-        };
-        let hint = if let Some((_, place)) = home.iter().find(|(name, _)| belongs_to(name)) {
-            Some(format!("it is a field of {place}"))
-        } else if let Some(meant) = closest(&key.to_lowercase(), &known) {
+        for meant in &meant {
             let long = spelling::of(object.name).find(|one| one.short == meant).map(|one| one.long);
-            for meant in long.into_iter().chain([meant]) {
+            for meant in long.into_iter().chain([meant.as_str()]) {
                 self.faults.leave_out_if_missing(&format!("{outer}{meant}"));
             }
-            Some(format!("did you mean `{meant}`?"))
-        } else {
-            (known.len() <= 10).then(|| format!("the fields are `{}`", known.join("`, `")))
-        };
+        }
         self.faults.add_at_key(&self.path, "there is no such field", hint);
     }
 }

@@ -21,6 +21,7 @@ mod params;
 mod schedules;
 mod script;
 mod tasks;
+mod unknown_key;
 mod yaml;
 mod zone;
 

@@ -180,11 +180,15 @@ const CRATES: &[CrateRule] = &[
     },
     CrateRule { name: "json", may_use: &["model", "calendar", "timetable", "proto"] },
     CrateRule { name: "document", may_use: &[] },
+    CrateRule { name: "synonyms", may_use: &[] },
     // Knows neither `node` nor `api`, so that it builds beside them and can use only the public API.
     CrateRule { name: "client", may_use: &["model", "proto", "document"] },
     CrateRule { name: "import", may_use: &["model", "calendar", "timetable", "document"] },
     // Uses `json`, so that the JSON of a job is a valid file and its fields are defined only once.
-    CrateRule { name: "jobfile", may_use: &["model", "calendar", "timetable", "json", "document"] },
+    CrateRule {
+        name: "jobfile",
+        may_use: &["model", "calendar", "timetable", "json", "document", "synonyms"],
+    },
     // Knows the services of a node, but not how it starts, so that it builds beside `node`.
     CrateRule {
         name: "api",
@@ -227,6 +231,7 @@ const CRATES: &[CrateRule] = &[
             "node",
             "runner",
             "segments",
+            "synonyms",
             "model",
             "calendar",
             "timetable",

@@ -5,5 +5,6 @@ mod helpers;
 mod limits;
 mod reading;
 mod reference;
+mod synonyms;
 mod warnings;
 mod writing;
