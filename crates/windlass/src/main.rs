@@ -21,17 +21,19 @@ mod user;
 mod working_dir;
 mod zone;
 
+use std::ffi::OsString;
 use std::future::Future;
 use std::process::ExitCode;
 
 use clap::CommandFactory;
+use clap::error::ErrorKind;
 
 use cli::{Cli, Command};
 use commands::{
     apply, approve, artifact, audit, cancel, cluster, completions, config, down, events, exec,
     graph, help, history, hold, import, job, join, lock, logs, man, move_elements, node, plan,
-    pool, priority, ps, purge, release, rerun, run, schedule, secret, status, synonyms, tasks,
-    token, top, ui, up, version, wait, why,
+    pool, priority, ps, purge, release, rerun, run, schedule, secret, status, tasks, token, top,
+    ui, up, version, wait, why,
 };
 use failure::{Failure, for_task_command};
 
@@ -44,7 +46,7 @@ fn main() -> ExitCode {
     let words: Vec<_> = std::env::args_os().collect();
     let line = match run::words::check(&words, Cli::command) {
         Some(failure) => Err(failure),
-        None => settings::command_line::<Cli>(),
+        None => settings::command_line::<Cli>(|error| not_parsed(&words, &error)),
     };
     match line.and_then(execute) {
         Ok(code) => ExitCode::from(code),
@@ -53,6 +55,17 @@ fn main() -> ExitCode {
             ExitCode::from(failure.exit)
         }
     }
+}
+
+/// Prints the help or the error that clap has instead of a command and exits, unless there is a better error.
+fn not_parsed(words: &[OsString], error: &clap::Error) -> Failure {
+    if let ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand =
+        error.kind()
+        && let Err(help) = cli::for_help().try_get_matches_from(words)
+    {
+        help.exit();
+    }
+    cli::unknown::by_meaning(&Cli::command(), words, error).unwrap_or_else(|| error.exit())
 }
 
 /// Runs a command and returns the exit code of the process.
@@ -98,13 +111,12 @@ fn execute(line: Cli) -> Result<u8, Failure> {
         Command::Audit(args) => client(audit::execute(args, target)),
         Command::Token(args) => client(token::execute(args, target)),
         Command::Completions(args) => completions::execute(&args),
-        Command::Help(args) => help::execute(&args, Cli::command()),
-        Command::Man(args) => man::execute(&args, Cli::command()),
+        Command::Help(args) => help::execute(&args, cli::for_help()),
+        Command::Man(args) => man::execute(&args, cli::for_help()),
         Command::Top(args) => client(top::execute(args, target)),
         Command::Ui(args) => client(ui::execute(args, target)),
         Command::Config(args) => config::execute(&args, &line.flags, &Cli::command()),
         Command::Version(args) => client(version::execute(args, target)),
-        Command::Synonym(args) => synonyms::execute(&args),
     }
 }
 

@@ -1,12 +1,15 @@
 //! The subcommands. The flags of each are defined next to its implementation.
 
-use clap::{Parser, Subcommand};
+mod groups;
+pub(crate) mod unknown;
+
+use clap::{CommandFactory, Parser, Subcommand};
 
 use crate::commands::{
     apply, approve, artifact, audit, cancel, cluster, completions, config, down, events, exec,
     graph, help, history, hold, import, job, join, lock, logs, man, move_elements, node, plan,
-    pool, priority, ps, purge, release, rerun, run, schedule, secret, status, synonyms, tasks,
-    token, top, ui, up, version, wait, why,
+    pool, priority, ps, purge, release, rerun, run, schedule, secret, status, tasks, token, top,
+    ui, up, version, wait, why,
 };
 use crate::global_flags::GlobalFlags;
 use crate::show::color;
@@ -124,9 +127,11 @@ pub(crate) enum Command {
     /// Write manual pages
     #[command(hide = true)]
     Man(man::Args),
-    /// Names that similar programs use
-    #[command(name = "__other", aliases = synonyms::names(), hide = true)]
-    Synonym(synonyms::Args),
+}
+
+/// The command line as its help shows it.
+pub(crate) fn for_help() -> clap::Command {
+    groups::with_groups(Cli::command())
 }
 
 #[cfg(test)]

@@ -85,7 +85,7 @@ fn the_short_help_of_each_command_is_one_screen() {
         let help = command.render_help().to_string();
         let lines = help.lines().count();
         // `run` has the longest help; it must still fit a typical window.
-        assert!(lines <= 60, "`{path} -h` has {lines} lines");
+        assert!(lines <= 60, "`{path} -h` has {lines} lines; give a flag `hide_short_help`");
         all.push_str(&format!("$ {path} -h\n{}\n\n", own(&help)));
     });
     insta::assert_snapshot!("short_help", all);
@@ -110,7 +110,7 @@ fn each(visit: &mut impl FnMut(&str, &mut Command)) {
             walk(sub, &path, visit);
         }
     }
-    let mut root = Cli::command().term_width(80);
+    let mut root = super::for_help().term_width(80);
     root.build();
     walk(&mut root, "windlass", visit);
 }

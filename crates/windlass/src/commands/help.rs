@@ -67,7 +67,7 @@ pub(crate) struct Args {
 pub(crate) fn execute(args: &Args, mut root: Command) -> Result<u8, Failure> {
     root.build();
     if args.words.is_empty() {
-        let help = root.render_help();
+        let help = root.render_long_help();
         out::data(format!("{help}\n{}", topics()))?;
         return Ok(0);
     }

@@ -24,8 +24,10 @@ use crate::show::out;
 use layers::Layers;
 use tree::Tree;
 
-/// Parses the command line with settings applied. Exits like clap on usage errors and for help.
-pub(crate) fn command_line<C: CommandFactory + FromArgMatches>() -> Result<C, Failure> {
+/// Parses the command line with settings applied. `not_parsed` gets usage errors, and requests for help.
+pub(crate) fn command_line<C: CommandFactory + FromArgMatches>(
+    not_parsed: impl FnOnce(clap::Error) -> Failure,
+) -> Result<C, Failure> {
     let words: Vec<OsString> = std::env::args_os().collect();
     let bare = C::command();
     let mut command = match PreParsed::of(&bare, &words) {
@@ -49,7 +51,7 @@ pub(crate) fn command_line<C: CommandFactory + FromArgMatches>() -> Result<C, Fa
     let matches = command
         .try_get_matches_from_mut(&words)
         .or_else(|error| layers::with_required(&command, &words, &error).unwrap_or(Err(error)));
-    let matches = matches.unwrap_or_else(|error| error.exit());
+    let matches = matches.map_err(not_parsed)?;
     Ok(C::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()))
 }
 

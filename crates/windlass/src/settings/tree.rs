@@ -131,7 +131,7 @@ impl Tree {
         self.settings.extend(flags);
         for below in command.get_subcommands() {
             let name = below.get_name();
-            if ["help", JOIN, CONFIG].contains(&name) || name.starts_with("__") {
+            if ["help", JOIN, CONFIG].contains(&name) {
                 continue;
             }
             let path: Vec<_> = path.iter().cloned().chain([name.to_owned()]).collect();

@@ -68,24 +68,14 @@ fn commands_of_other_programs_are_translated() {
     check!(no_node, ["run", "--gpus", "1", "--", "make"], @r"
     exit code: 2
     --- stderr ---
-    error: unexpected argument '--gpus <N>' found
-
-      tip: `--reserve gpu=1` reserves one
-
-    Usage: windlass run [OPTIONS] [JOB | -- COMMAND...]
-
-    For more information, try '--help'.
+    error: `run` has no flag `--gpus`
+    hint: `--reserve gpu=1` reserves one
     ");
     check!(no_node, ["run", "--follow", "--", "make"], @r"
     exit code: 2
     --- stderr ---
-    error: unexpected argument '--follow' found
-
-      tip: `run` follows by default, unless you use `--detach`; `windlass logs -f ID` follows later
-
-    Usage: windlass run [OPTIONS] [JOB | -- COMMAND...]
-
-    For more information, try '--help'.
+    error: `run` has no flag `--follow`
+    hint: `run` follows by default, unless you use `--detach`; `windlass logs -f ID` follows later
     ");
     check!(no_node, ["run", "--memory", "2GB", "--", "make"], @r"
     exit code: 2

@@ -14,7 +14,6 @@ pub(super) struct ContainerArgs {
     ///
     /// Without a command, the image's own runs. See `windlass help containers`.
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
-    #[arg(hide_short_help = true)]
     image: Option<String>,
     /// Run in a copy of these files of the node: DIR, FILE.tar or oci:DIR:TAG
     ///

@@ -40,7 +40,7 @@ const OF_SESSION_PREFIXES: [&str; 7] =
 
 #[derive(clap::Args, Debug)]
 pub(super) struct EnvArgs {
-    /// Set an environment variable, or pass on yours if VALUE is omitted
+    /// Set a variable, or without VALUE pass on yours
     #[arg(short, long, value_name = "NAME[=VALUE]")]
     env: Vec<String>,
     /// Pass on all your variables, except those of the terminal and login

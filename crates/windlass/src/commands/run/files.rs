@@ -15,17 +15,17 @@ use crate::transfer;
 
 #[derive(clap::Args, Clone, Debug, Default)]
 pub(super) struct FileArgs {
-    /// Take a file or directory along; the task starts in a copy
+    /// Take a file or directory along
     ///
-    /// Only what the cluster lacks is sent, and nothing that git or `.windlassignore` ignores. DEST is its path in
+    /// The task starts in a copy. Only what the cluster lacks is sent, and nothing that git or `.windlassignore` ignores. DEST is its path in
     /// the task's directory. This can be repeated; see `windlass help files`.
-    #[arg(long, value_name = "PATH[=DEST]", value_parser = upload, hide_short_help = true)]
+    #[arg(long, value_name = "PATH[=DEST]", value_parser = upload)]
     upload: Vec<Upload>,
-    /// Fetch PATH from the task's directory when it has ended
+    /// Fetch PATH from the task when it has ended
     ///
     /// PATH may be a pattern such as `'*.png'`; HERE is then a directory. The files of an array go to `HERE/INDEX/PATH`.
     /// With `--detach`, `windlass artifact get` fetches them later. This can be repeated.
-    #[arg(long, value_name = "PATH[=HERE]", value_parser = get, hide_short_help = true)]
+    #[arg(long, value_name = "PATH[=HERE]", value_parser = get)]
     get: Vec<Get>,
 }
 

@@ -19,7 +19,6 @@ use super::process::ProcessArgs;
 use super::secret::SecretArgs;
 use super::{flag_names, words};
 use crate::commands::filter;
-use crate::commands::synonyms::UnsupportedRunFlags;
 use crate::failure::Failure;
 use crate::show::command;
 use crate::user;
@@ -43,6 +42,7 @@ pub(super) struct JobArgs {
     parallel: Option<u32>,
     /// Add a label, to find the run by (can be repeated)
     #[arg(long = "label", value_name = "KEY=VALUE", value_parser = filter::label)]
+    #[arg(hide_short_help = true)]
     labels: Vec<(String, String)>,
     #[command(flatten)]
     env: EnvArgs,
@@ -65,7 +65,9 @@ pub(super) struct JobArgs {
     policy: PolicyArgs,
     #[command(flatten)]
     checkpoint: CheckpointArgs,
-    /// Priority from 0 to 100; higher ones start first (default: 50)
+    /// Priority from 0 to 100 (default: 50)
+    ///
+    /// Higher ones start first.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(0..=100))]
     #[arg(allow_negative_numbers = true)]
     priority: Option<u32>,
@@ -94,8 +96,6 @@ pub(super) struct JobArgs {
     /// Let the command call `windlass run`; what it submits belongs to this run
     #[arg(long, hide_short_help = true)]
     children: bool,
-    #[command(flatten)]
-    _other: UnsupportedRunFlags,
     /// What runs the task: `process`, or `noop` for nothing, in benchmarks
     #[arg(long, value_name = "WHAT", default_value = "process", hide = true)]
     runner: RunnerArg,

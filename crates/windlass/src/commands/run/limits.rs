@@ -10,7 +10,9 @@ pub(super) struct LimitArgs {
     /// Reserve N CPUs for each element (default: 1)
     #[arg(long, value_name = "N", value_parser = text::parse_cpus, allow_negative_numbers = true)]
     cpus: Option<u64>,
-    /// Reserve SIZE of memory for each element: `256MiB` (default: 0)
+    /// Reserve memory for each element: `256MiB`
+    ///
+    /// By default none is reserved.
     #[arg(long, value_name = "SIZE", value_parser = model::text::parse_size, allow_negative_numbers = true)]
     memory: Option<u64>,
     /// Reserve N of a resource for each element: `gpu=1`, `license=1`

@@ -74,7 +74,7 @@ Examples:
 #[command(after_help = EXIT_CODES_SHORT, after_long_help = format!("{EXIT_CODES}\n\n{EXAMPLES}"))]
 #[command(override_usage = "windlass run [OPTIONS] [JOB | -- COMMAND...]")]
 pub(crate) struct Args {
-    /// Print the number of the run and exit without waiting
+    /// Print the number of the run and do not wait
     #[arg(short, long)]
     detach: bool,
     #[command(flatten)]
@@ -82,9 +82,9 @@ pub(crate) struct Args {
     /// Run the job in FILE without registering it
     #[arg(long, value_name = "FILE", conflicts_with_all = ["words", "command"])]
     file: Option<PathBuf>,
-    /// Give a value to a parameter of a registered job or a job file
+    /// Set a parameter of a registered job or a job file
     #[arg(long = "param", value_name = "NAME=VALUE", value_parser = param)]
-    #[arg(conflicts_with = "command", hide_short_help = true)]
+    #[arg(conflicts_with = "command")]
     params: Vec<(String, String)>,
     #[command(flatten)]
     schedule: schedule::ScheduleArgs,
@@ -101,10 +101,10 @@ pub(crate) struct Args {
     ///
     /// Lines of different elements are never mixed, so that CSV and JSON can be collected. A line of more than 16 MiB is
     /// split into several, with a note on stderr. The output of a single element is printed byte for byte.
-    #[arg(long)]
+    #[arg(long, hide_short_help = true)]
     raw: bool,
     /// Print one JSON object per line, or a single one with `--detach`
-    #[arg(long, conflicts_with = "raw")]
+    #[arg(long, conflicts_with = "raw", hide_short_help = true)]
     json: bool,
 }
 

@@ -4,7 +4,7 @@ use model::{Constraint, NodeSelection};
 
 #[derive(clap::Args, Debug)]
 pub(super) struct NodeArgs {
-    /// Run only on nodes whose labels match: `gpu=a100`, `!gpu`
+    /// Choose nodes by label: `gpu=a100`, `!gpu`
     ///
     /// Conditions are `gpu=a100`, `gpu!=a100`, `gpu` for any value, and `!gpu` for nodes without this label. If there are
     /// several, a node has to meet all of them. `windlass node status NAME` shows the labels of a node.

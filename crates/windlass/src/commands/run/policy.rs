@@ -5,7 +5,7 @@ use model::{Placement, TaskSpec, Warn, WhenFull, text};
 
 #[derive(clap::Args, Debug)]
 pub(super) struct PolicyArgs {
-    /// Stop an attempt that runs longer than TIME: `90s`, `1h30m`
+    /// Stop an attempt after TIME: `90s`, `1h30m`
     #[arg(long, value_name = "TIME", value_parser = text::parse_duration_ms)]
     #[arg(allow_negative_numbers = true)]
     timeout: Option<u64>,
@@ -49,7 +49,7 @@ pub(super) struct PolicyArgs {
     no_retry_on: Option<Conditions>,
     /// End the others if more than N elements, or N% of them, have failed
     #[arg(long, value_name = "N|N%", value_parser = MaxFailed::parse)]
-    #[arg(allow_negative_numbers = true)]
+    #[arg(allow_negative_numbers = true, hide_short_help = true)]
     max_failed: Option<MaxFailed>,
     /// How often an element may lose its node before it ends (default: 5)
     #[arg(long, value_name = "N", allow_negative_numbers = true, hide_short_help = true)]

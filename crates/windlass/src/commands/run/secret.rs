@@ -15,7 +15,7 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 #[derive(clap::Args, Debug)]
 pub(super) struct SecretArgs {
     /// Pass your variable NAME, or the text of FILE, as a secret variable
-    #[arg(long = "secret-env", value_name = "NAME[=@FILE]")]
+    #[arg(long = "secret-env", value_name = "NAME[=@FILE]", hide_short_help = true)]
     secret_env: Vec<String>,
     /// Pass the text of FILE as a secret variable
     #[arg(long = "secret-file", value_name = "NAME=FILE", hide_short_help = true)]

@@ -55,9 +55,15 @@ pub(crate) fn check(words: &[OsString], line: impl Fn() -> Command) -> Option<Fa
     Some(Failure { message, ..no_job(before, command) })
 }
 
-/// The error for a command without `--`, with the corrected command line.
+/// The error for a command without `--` or a file without `--file`, with the corrected command line.
 pub(super) fn no_job(flags: &[&str], command: &[&str]) -> Failure {
     let first = command.first().copied().unwrap_or_default();
+    if [".yaml", ".yml", ".json"].iter().any(|ending| first.ends_with(ending)) {
+        let line = ["windlass", "run"].iter().chain(flags).chain(&["--file"]).chain(command);
+        let (run, apply) = (shell_line(line.copied()), shell_line(["windlass", "apply", first]));
+        return Failure::usage(format!("`{first}` is not a registered job"))
+            .hint(format!("`{apply}` registers the job of a file; to run it once: {run}"));
+    }
     let is_line = |word: &str| word.contains(char::is_whitespace) || word.contains(SHELL_CHARS);
     let shell_command = ["sh", "-c", first];
     let command = if command.len() == 1 && is_line(first) { &shell_command } else { command };
@@ -119,6 +125,7 @@ mod tests {
         );
         check(&["run", "--stdin", "sort", "-n"], Some("windlass run --stdin -- sort -n"));
         check(&["run", "--cpus", "2", "make"], Some("windlass run --cpus 2 -- make"));
+        check(&["run", "-d", "./etl.yaml"], Some("windlass run -d --file ./etl.yaml"));
         for other in [
             &["run", "-d", "nightly@3", "--param", "day=today", "-v"][..],
             &["run", "--file", "job.yaml", "--env", "A=1"],

@@ -1,0 +1,105 @@
+//! Answers a command or a flag that does not exist by its meaning. clap goes by spelling alone.
+
+use std::ffi::OsString;
+
+use clap::Command;
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use synonyms::Place;
+
+use crate::failure::Failure;
+
+/// The error for a word of another program, if that is what clap has refused in these words.
+pub(crate) fn by_meaning(
+    root: &Command,
+    words: &[OsString],
+    error: &clap::Error,
+) -> Option<Failure> {
+    let context = match error.kind() {
+        ErrorKind::InvalidSubcommand => ContextKind::InvalidSubcommand,
+        ErrorKind::UnknownArgument => ContextKind::InvalidArg,
+        _ => return None,
+    };
+    let Some(ContextValue::String(unknown)) = error.get(context) else { return None };
+    let (mut command, mut path) = (root, Vec::new());
+    for word in words.iter().skip(1).take_while(|word| *word != unknown.as_str()) {
+        if let Some(below) = command.find_subcommand(word) {
+            command = below;
+            path.push(below.get_name());
+        }
+    }
+    let (kind, hint) = match (unknown.starts_with('-'), path.as_slice()) {
+        (true, ["run"]) => ("flag", synonyms::hint(Place::Flag, unknown)?.to_owned()),
+        (true, _) => return None,
+        (false, []) => ("command", synonyms::hint(Place::Command, unknown)?.to_owned()),
+        (false, _) => {
+            let mut names = synonyms::hint(Place::Subcommand, unknown)?.split(' ');
+            let meant = names.find(|name| command.find_subcommand(name).is_some())?;
+            ("command", format!("it is called `windlass {} {meant}`", path.join(" ")))
+        }
+    };
+    let owner =
+        if path.is_empty() { "there is".to_owned() } else { format!("`{}` has", path.join(" ")) };
+    Some(Failure::usage(format!("{owner} no {kind} `{unknown}`")).hint(hint))
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    use super::*;
+    use crate::cli::Cli;
+
+    fn hint(line: &str) -> Option<String> {
+        let words =
+            Vec::from_iter(["windlass"].into_iter().chain(line.split(' ')).map(OsString::from));
+        let error = Cli::command().try_get_matches_from(&words).unwrap_err();
+        by_meaning(&Cli::command(), &words, &error)?.hint
+    }
+
+    #[test]
+    fn meaning_comes_before_spelling() {
+        for (line, meant) in [
+            ("backfill nightly --from 2026-01-01", "windlass schedule backfill"),
+            ("-N alpha sbatch x", "windlass run -d"),
+            ("run --timezone=UTC -- x", "--zone"),
+            ("run -d --mem 4G -- x", "--memory"),
+            ("run -f -- x", "follows by default"),
+            ("job delete x", "windlass job rm"),
+            ("secret create x", "windlass secret set"),
+            ("node list", "windlass node ls"),
+        ] {
+            assert!(
+                hint(line).is_some_and(|hint| hint.contains(meant)),
+                "{line}: {:?}",
+                hint(line)
+            );
+        }
+        for line in ["statsu", "run --memroy 1G -- x", "logs 1 --mem", "job enable x"] {
+            assert_eq!(hint(line), None, "{line}");
+        }
+    }
+
+    #[test]
+    fn hints_name_commands_and_flags_that_exist() {
+        let root = Cli::command();
+        let all = [Place::Flag, Place::Command, Place::Field].into_iter().flat_map(synonyms::hints);
+        for example in all.flat_map(|hint| hint.split('`').skip(1).step_by(2)) {
+            let mut words = example.split(' ').take_while(|word| *word != "--").peekable();
+            let mut command = match words.next_if_eq(&"windlass") {
+                Some(_) => &root,
+                None if example.starts_with("--") => root.find_subcommand("run").unwrap(),
+                None => continue,
+            };
+            for word in words {
+                if let Some(long) = word.strip_prefix("--") {
+                    assert!(
+                        command.get_arguments().any(|arg| arg.get_long() == Some(long)),
+                        "{example}"
+                    );
+                } else if command.has_subcommands() {
+                    command = command.find_subcommand(word).expect(example);
+                }
+            }
+        }
+    }
+}
