@@ -8,7 +8,7 @@ use crate::helpers::{job, task, within};
 /// The hint of the only fault.
 #[track_caller]
 fn hint(text: &str) -> String {
-    let faults = jobfile::read(text, &Options::default()).unwrap_err();
+    let faults = jobfile::read(text, &Options::default()).expect_err("the text has a fault");
     assert_eq!(faults.len(), 1, "{faults:#?}");
     faults[0].hint.clone().unwrap_or_default()
 }
