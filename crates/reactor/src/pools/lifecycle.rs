@@ -34,6 +34,8 @@ pub(super) struct Tracked {
     pub(super) is_seen: bool,
     /// Since when it is ending and has no tasks.
     done_ms: Option<u64>,
+    /// A `stop` may have had an effect.
+    was_asked_to_stop: bool,
     /// When `stop` has first succeeded.
     stopped_ms: Option<u64>,
     /// Since when its node is empty, with the epoch and the number of its last assignment.
@@ -210,12 +212,12 @@ impl Tracked {
     }
 
     /// Whether it may still be forwarding output. A node that is not connected cannot say that it
-    /// is not, as after a change of leader.
+    /// is not, as after a change of leader, unless it has said so before a `stop` whose answer was lost.
     fn may_have_output(&self, subject: &Subject<'_>) -> bool {
         let Some(node) = subject.node.filter(|node| !node.is_lost) else { return false };
         match subject.facts.connections.get(&node.id) {
             Some(connection) => connection.unforwarded_bytes() > 0,
-            None => !self.is_missing(subject),
+            None => !self.was_asked_to_stop && !self.is_missing(subject),
         }
     }
 
@@ -226,6 +228,7 @@ impl Tracked {
             None => self.calls.begin(now_ms, 0),
             Some(_) => runs && self.calls.begin(now_ms, STOP_AGAIN_MS),
         };
+        self.was_asked_to_stop |= begins;
         begins.then(|| Step::Call(Call::Stop(id.to_owned())))
     }
 

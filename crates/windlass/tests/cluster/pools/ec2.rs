@@ -21,8 +21,7 @@ fn add(harness: &Harness, node: &Node, mock: &Mock) -> String {
 
 #[test]
 fn lost_answers_throttling_and_late_visibility_start_one_instance_and_leave_none() {
-    // A machine that falls silent while it is being stopped is waited for until its lease expires.
-    let harness = Harness::with_lease(PATIENCE / 4);
+    let harness = Harness::with_lease(PATIENCE);
     let up = |peer: &str| harness.start("a", &["up", "--peer", peer]);
     let (mock, mut a) = (Mock::start(harness.path("ec2")), up(&unique_addr().to_string()));
     fs::write(harness.path("setup"), "until test -e ../go; do sleep 0.1; done").unwrap();
