@@ -53,7 +53,11 @@ impl Machine {
 
     /// Starts a node that joins the cluster of another machine.
     pub(crate) fn join(&self, of: &Machine) {
-        let made = of.windlass(&["cluster", "token", "--roles", self.roles]).output().unwrap();
+        let made = find(|| {
+            let made = of.windlass(&["cluster", "token", "--roles", self.roles]).output().unwrap();
+            // A disruption may swallow the answer.
+            (!text(&made.stderr).contains("the outcome is unknown")).then_some(made)
+        });
         assert!(made.status.success(), "{}", text(&made.stderr));
         let token = String::from_utf8(made.stdout).unwrap();
         self.spawn(&["join", &of.peer(), "--token", token.trim()]);
