@@ -18,6 +18,8 @@ impl Machine {
         for part in ["upper", "work", "root"] {
             std::fs::create_dir(machine.path(part)).unwrap();
         }
+        // The host may have a node of its own.
+        machine.run("rm -rf /var/lib/windlass /etc/windlass");
         machine
     }
 
