@@ -5,13 +5,17 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// A task that gets this signal writes its state to `$WINDLASS_CHECKPOINT` and exits with 85. Its next
-/// attempt finds that directory again, on any node.
+/// attempt finds that directory again, on any node. With `criu`, its processes are dumped instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Checkpoint {
-    /// The number of the signal.
+    /// The number of the signal; `null` with `criu`.
+    #[serde(default)]
     #[schema(example = 10)]
-    pub signal: u32,
+    pub signal: Option<u32>,
+    /// Whether CRIU dumps a program that knows nothing of checkpoints.
+    #[serde(default)]
+    pub criu: bool,
     /// How long an attempt runs until it is asked for a checkpoint, in milliseconds; `null` for only
     /// on a drain or a move.
     #[serde(default)]
@@ -19,14 +23,16 @@ pub struct Checkpoint {
 }
 
 impl From<&model::Checkpoint> for Checkpoint {
-    fn from(&model::Checkpoint { signal, every_ms }: &model::Checkpoint) -> Checkpoint {
-        Checkpoint { signal, every_ms: (every_ms > 0).then_some(every_ms) }
+    fn from(&model::Checkpoint { signal, criu, every_ms }: &model::Checkpoint) -> Checkpoint {
+        let (signal, every_ms) =
+            ((signal > 0).then_some(signal), (every_ms > 0).then_some(every_ms));
+        Checkpoint { signal, criu, every_ms }
     }
 }
 
 impl From<Checkpoint> for model::Checkpoint {
-    fn from(Checkpoint { signal, every_ms }: Checkpoint) -> model::Checkpoint {
-        model::Checkpoint { signal, every_ms: every_ms.unwrap_or_default() }
+    fn from(Checkpoint { signal, criu, every_ms }: Checkpoint) -> model::Checkpoint {
+        model::Checkpoint { signal: signal.unwrap_or(0), criu, every_ms: every_ms.unwrap_or(0) }
     }
 }
 

@@ -83,7 +83,9 @@ fn full() -> job::Job {
             ..Default::default()
         })),
         placement: Some(model::Placement::parse("spread,headroom=25%").unwrap().into()),
-        checkpoint: Some(Box::new(job::Checkpoint { signal: 12, every_ms: 9_000, from: None })),
+        checkpoint: Some(Box::new(
+            (&model::Checkpoint { signal: 12, criu: true, every_ms: 9_000 }).into(),
+        )),
         timeout_ms: 5,
         ..Default::default()
     };

@@ -252,6 +252,7 @@ impl Node {
         let names_label = |constraint: &Constraint| {
             matches!(constraint, Constraint::Is(..) | Constraint::Has(_))
                 && !constraint.is_for_engine()
+                && constraint.lack_of_criu().is_none()
         };
         let nodes = &requirements.nodes;
         !nodes.names.is_empty()

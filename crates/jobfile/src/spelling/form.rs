@@ -20,6 +20,8 @@ pub(crate) enum Form {
     Percent,
     /// `USR1`.
     Signal,
+    /// `criu`, in place of an object that only has this flag.
+    Criu,
     /// A script for `/bin/sh`, or for the program in its `#!` line.
     Script,
     /// `1-500%40`.
@@ -61,6 +63,7 @@ impl Form {
             Form::Counted => json!({ "type": "object" }),
             Form::Percent => scalar("percentage", "integer", json!("25%")),
             Form::Signal => scalar("signal name", "integer", json!("USR1")),
+            Form::Criu => json!({ "type": "string", "enum": ["criu"] }),
             Form::Script => json!({ "type": "string" }),
             Form::Array => scalar("range", "integer", json!("1-500%40")),
             Form::MaxFailed => scalar("count or percentage", "integer", json!("5%")),
@@ -97,6 +100,7 @@ impl Form {
                 .map(Value::from)
                 .ok_or_else(|| invalid(text, "a signal such as `USR1`, `SIGTERM` or `10`")),
             Form::Factor => OnOom::parse_factor(text).map(Value::from),
+            Form::Criu => Ok(json!({ "criu": true })),
             Form::Counted => Ok(amounts(value, fault)),
             Form::Script => Ok(script::command(text).into()),
             Form::Array => ArraySpec::parse(text).map(|array| json!(json::Array::from(array))),
@@ -132,6 +136,7 @@ impl Form {
             }
             Form::Percent => format!("{value}%").into(),
             Form::Signal => signal_name(value)?.into(),
+            Form::Criu => only("criu").map(|_| "criu")?.into(),
             Form::Script => script::of(&Vec::from_iter(texts(value).map(str::to_owned)))?.into(),
             Form::Array => {
                 let part =

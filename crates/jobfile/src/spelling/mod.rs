@@ -52,6 +52,7 @@ const LISTED: &[Spelling] = &[
     spelling("Task", "max_failed", "max_failed", Form::MaxFailed),
     spelling("Task", "locks", "locks", Form::Locks),
     spelling("Task", "placement", "placement", Form::Policy("Policy")),
+    spelling("Task", "checkpoint", "checkpoint", Form::Criu),
     spelling("Task", "retries", "retries", Form::Attempts),
     spelling(TIMEOUTS, "run", "timeout_ms", Form::Duration),
     spelling(TIMEOUTS, "pending", "pending_timeout_ms", Form::Duration),

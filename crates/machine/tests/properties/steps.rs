@@ -254,7 +254,8 @@ pub(crate) fn submit(elements: u8, cpus: u8, key: u8, flavor: u16) -> Kind {
         task.nodes.constraints = vec![Constraint::parse("disk=ssd").unwrap()];
     }
     if upper & 32 > 0 {
-        task.checkpoint = Some(Box::new(model::Checkpoint { signal: 10, every_ms: 1_000 }));
+        task.checkpoint =
+            Some(Box::new(model::Checkpoint { signal: 10, criu: false, every_ms: 1_000 }));
     }
     let name = if flavor.is_multiple_of(5) { "nightly" } else { "" }.to_owned();
     let owner = format!("u{}", flavor % 2);

@@ -281,10 +281,7 @@ mod tests {
         check(|task| task.limits.memory_bytes = 1, "limits");
         check(|task| task.graph.children = true, "children");
         check(|task| task.warn = Some(Warn { signal: 10, before_ms: 1 }), "`--warn`");
-        check(
-            |task| task.checkpoint = Some(Box::new(Checkpoint { signal: 10, every_ms: 0 })),
-            "checkpoints",
-        );
+        check(|task| task.checkpoint = Some(Box::new(Checkpoint::default())), "checkpoints");
         check(|task| task.process.nice = Some(0), options);
         check(|task| task.process.umask = Some(0), options);
         check(|task| task.process.ulimits.extend(Ulimit::parse("core=0")), options);

@@ -413,9 +413,7 @@ impl TaskSpec {
         let level = self.level();
         (level > level::FIRST || !self.locks.is_empty()).then(|| {
             let mut nodes = NodeSelection::clone(&self.nodes);
-            if !self.container.image.is_empty() {
-                nodes.constraints.push(Constraint::Has(Container::ENGINE_LABEL.to_owned()));
-            }
+            nodes.constraints.extend(Constraint::implied(&self.container, &self.checkpoint));
             Arc::new(Requirements {
                 nodes,
                 counted: self.counted.clone(),

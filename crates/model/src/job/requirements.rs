@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use super::checkpoint::Checkpoint;
+use super::container::Container;
 use crate::controllers::Controllers;
 use crate::counted::Counted;
 use crate::text::InvalidAmount;
@@ -82,9 +84,36 @@ impl Constraint {
         })
     }
 
+    /// Those that a task has without naming them.
+    pub(super) fn implied(
+        container: &Container,
+        checkpoint: &Option<Box<Checkpoint>>,
+    ) -> impl Iterator<Item = Constraint> + use<> {
+        let has_image = !container.image.is_empty();
+        let criu = if has_image { Checkpoint::CRIU_ENGINE_LABEL } else { Checkpoint::CRIU_LABEL };
+        let criu = checkpoint.as_ref().is_some_and(|own| own.criu).then_some(criu);
+        let keys = has_image.then_some(Container::ENGINE_LABEL).into_iter().chain(criu);
+        keys.map(|key| Constraint::Has(key.to_owned()))
+    }
+
     /// Whether it is the one that every task with an image has.
     pub fn is_for_engine(&self) -> bool {
-        matches!(self, Constraint::Has(key) if key == super::container::Container::ENGINE_LABEL)
+        matches!(self, Constraint::Has(key) if key == Container::ENGINE_LABEL)
+    }
+
+    /// If it is one that `checkpoint: criu` implies: what a node lacks that does not meet it, and the cure.
+    pub fn lack_of_criu(&self) -> Option<(&'static str, &'static str)> {
+        match self {
+            Constraint::Has(key) if key == Checkpoint::CRIU_LABEL => Some((
+                "a CRIU that works",
+                "install CRIU, and start the node again as root; its log says why a trial fails",
+            )),
+            Constraint::Has(key) if key == Checkpoint::CRIU_ENGINE_LABEL => Some((
+                "a Docker that takes checkpoints",
+                "install CRIU, start Docker with `--experimental`, and start the node again as root",
+            )),
+            _ => None,
+        }
     }
 
     fn key(&self) -> &str {

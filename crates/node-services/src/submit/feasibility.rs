@@ -116,6 +116,9 @@ fn excluded(nodes: &[&Node], misfits: &[Misfit], task: &TaskSpec) -> Option<Faul
             let problem = "no node that could run it has a container engine; install Docker or Podman, and start the node again";
             return fault("container.image", problem.to_owned());
         }
+        if let Some((lacking, cure)) = constraint.lack_of_criu() {
+            return fault("checkpoint", format!("no node that could run it has {lacking}; {cure}"));
+        }
         let problem = format!("no node has labels that meet `{constraint}` and the others");
         return fault("nodes.constraints", problem);
     }

@@ -5,13 +5,15 @@ use model::Checkpoint;
 use crate::job;
 
 impl From<&Checkpoint> for job::Checkpoint {
-    fn from(&Checkpoint { signal, every_ms }: &Checkpoint) -> Self {
-        job::Checkpoint { signal, every_ms, from: None }
+    fn from(&Checkpoint { signal, criu, every_ms }: &Checkpoint) -> Self {
+        job::Checkpoint { signal, criu, every_ms, from: None, key: None }
     }
 }
 
 impl From<&job::Checkpoint> for Checkpoint {
-    fn from(&job::Checkpoint { signal, every_ms, from: _ }: &job::Checkpoint) -> Self {
-        Checkpoint { signal, every_ms }
+    fn from(
+        &job::Checkpoint { signal, criu, every_ms, from: _, key: _ }: &job::Checkpoint,
+    ) -> Self {
+        Checkpoint { signal, criu, every_ms }
     }
 }

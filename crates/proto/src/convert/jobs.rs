@@ -395,7 +395,8 @@ mod tests {
         }
         .into();
         task.losses_max = 0;
-        task.checkpoint = Some(Box::new(model::Checkpoint { signal: 12, every_ms: 7_000 }));
+        task.checkpoint =
+            Some(Box::new(model::Checkpoint { signal: 12, criu: true, every_ms: 7_000 }));
         task.max_failed = Some(MaxFailed::Percent(5));
         task.items = Some(Items { blob_sha256: [7; 32], kind: ItemsKind::Json });
         task.runner = Runner::Noop;

@@ -134,16 +134,7 @@ impl Context<'_> {
                 format!("node {name} is not named by the job: {}", task.nodes.names.join(", ")),
                 "submit it again with another `--on`",
             ),
-            Misfit::Constraint(constraint) if constraint.is_for_engine() => Reason::new(
-                ReasonCode::NodeExcluded,
-                format!("node {name} has no container engine for its image"),
-                "install Docker or Podman there, and start the node again",
-            ),
-            Misfit::Constraint(constraint) => Reason::new(
-                ReasonCode::NodeExcluded,
-                format!("node {name} does not meet the constraint `{constraint}`"),
-                "submit it again with another `--constraint`, or start the node with other labels",
-            ),
+            Misfit::Constraint(constraint) => unmet(name, &constraint),
             Misfit::NotAsked => not_asked(name),
             Misfit::Unsupported(lacking) => unsupported(name, node, lacking),
             Misfit::Version => Reason::new(
@@ -272,6 +263,21 @@ fn free_of(node: &Node) -> Resources {
         cpu_milli: node.capacity.cpu_milli.saturating_sub(node.allocated.cpu_milli),
         memory_bytes: node.capacity.memory_bytes.saturating_sub(node.allocated.memory_bytes),
     }
+}
+
+fn unmet(name: &str, constraint: &model::Constraint) -> Reason {
+    let (fact, change) = match constraint.lack_of_criu() {
+        Some((lacking, cure)) => (format!("lacks {lacking}"), cure),
+        None if constraint.is_for_engine() => (
+            "has no container engine for its image".to_owned(),
+            "install Docker or Podman there, and start the node again",
+        ),
+        None => (
+            format!("does not meet the constraint `{constraint}`"),
+            "submit it again with another `--constraint`, or start the node with other labels",
+        ),
+    };
+    Reason::new(ReasonCode::NodeExcluded, format!("node {name} {fact}"), change)
 }
 
 fn not_asked(name: &str) -> Reason {

@@ -220,18 +220,22 @@ fn moving(
 ) -> Reason {
     let who = live.stop.as_ref().map(|(_, because)| cause_suffix(because)).unwrap_or_default();
     let to = progress.moves_to.map(|node| format!(" to node {}", context.view.node_name(node)));
-    let number = context.spec(task).checkpoint.as_ref().map_or(0, |checkpoint| checkpoint.signal);
-    let signal = match signal_name(number.cast_signed()) {
-        "SIG?" => format!("signal {number}"),
+    let checkpoint = context.spec(task).checkpoint.as_deref().copied().unwrap_or_default();
+    let signal = match signal_name(checkpoint.signal.cast_signed()) {
+        "SIG?" => format!("signal {}", checkpoint.signal),
         known => known.to_owned(),
     };
     let text = format!(
         "it is asked for a checkpoint, to move from node {name}{}{who}",
         to.unwrap_or_default()
     );
-    let change = format!(
-        "it handles {signal} and exits with 85, and the checkpoint is stored; without a handler it goes on"
-    );
+    let change = match checkpoint.criu {
+        true => "its dump is stored; if that fails it goes on, and `windlass logs` has the reason"
+            .to_owned(),
+        false => format!(
+            "it handles {signal} and exits with 85, and the checkpoint is stored; without a handler it goes on"
+        ),
+    };
     let drain = context.view.state.node(live.node).and_then(|node| node.drain.as_ref());
     let until_ms = drain.and_then(|drain| drain.until_ms).unwrap_or(0);
     Reason { until_ms, ..Reason::new(ReasonCode::Moving, text, change) }

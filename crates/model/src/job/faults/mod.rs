@@ -119,6 +119,7 @@ impl JobSpec {
             // Paths are only made for what is faulty, because there may be many tasks.
             let known = faults.0.len();
             faults.task(task);
+            faults.checkpoint(task, &self.run_as);
             for fault in &mut faults.0[known..] {
                 fault.field = format!("{}.{}", super::task_field(at, main), fault.field);
             }
@@ -244,7 +245,6 @@ impl Faults {
         self.limits(task);
         self.files(task);
         self.container(task);
-        self.checkpoint(task);
         self.placement("placement.headroom", task.placement);
         self.times(task);
         let percent = |max: MaxFailed| !matches!(max, MaxFailed::Percent(101..));
