@@ -6,14 +6,16 @@ use std::ffi::{OsStr, OsString};
 use std::fmt::Display;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use model::{Attempt, Checkpoint, Container, Element, Limits, NotStarted, RunId, Volume};
 use prost::Message;
 use proto::supervisor::{EngineTraits, Launch};
+use rustix::process::Pid;
 
-use crate::state::{AttemptDir, StateDir};
+use crate::state::{self, AttemptDir, StateDir};
 
 /// The hidden command that runs a shim. Its arguments are the command of the task.
 pub const SHIM: &str = "__shim";
@@ -31,6 +33,13 @@ const WORK_DIR: &str = "/work";
 const CHECKPOINT_DIR: &str = "/checkpoint";
 /// Where it writes its results.
 pub(crate) const RESULTS_DIR: &str = "/run/windlass";
+/// Where a process that CRIU dumps finds both instead. They must have the same paths in all its attempts.
+pub(crate) const DUMPED_WORK_DIR: &str = "/run/windlass-task/work";
+pub(crate) const DUMPED_RESULTS_DIR: &str = "/run/windlass-task/results";
+
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+/// How often namespaces are looked for that a shim is still making.
+const TRIES_MAX: usize = 500;
 
 /// The variables of a shim, given those of its task. The supervisor adds those of the attempt.
 pub fn shim_environment(
@@ -80,20 +89,25 @@ impl Task {
         command: Vec<OsString>,
         mut env: Vec<(OsString, OsString)>,
     ) -> Task {
+        let (work_dir, results_dir) = match launch.container {
+            Some(_) => (WORK_DIR, RESULTS_DIR),
+            None => (DUMPED_WORK_DIR, DUMPED_RESULTS_DIR),
+        };
         let mut container = Container::from(launch.container.take().unwrap_or_default());
         let dir = StateDir::at(&launch.state_dir).attempt(attempt);
-        let file = |kind| format!("{RESULTS_DIR}/{}.{kind}", dir.name).into();
+        let name = if launch.dump_key.is_some() { state::DUMPED } else { &dir.name };
+        let file = |kind| format!("{results_dir}/{name}.{kind}").into();
         let items = if launch.writes_items { file("items") } else { "/dev/null".into() };
         env.extend([("WINDLASS_RESULT".into(), file("result")), ("WINDLASS_ITEMS".into(), items)]);
         if !launch.work_dir.is_empty() && !container.mounts_parts() {
-            let (source, target) = (launch.work_dir.clone(), WORK_DIR.to_owned());
+            let (source, target) = (launch.work_dir.clone(), work_dir.to_owned());
             container.volumes.insert(0, Volume { source, target, read_only: false });
-            env.push(("WINDLASS_WORKDIR".into(), WORK_DIR.into()));
+            env.push(("WINDLASS_WORKDIR".into(), work_dir.into()));
             if !launch.cwd.starts_with('/') {
-                launch.cwd = format!("{WORK_DIR}/{}", launch.cwd).trim_end_matches('/').to_owned();
+                launch.cwd = format!("{work_dir}/{}", launch.cwd).trim_end_matches('/').to_owned();
             }
         }
-        if !launch.checkpoint_dir.is_empty() {
+        if !launch.checkpoint_dir.is_empty() && launch.dump_key.is_none() {
             let (source, target) = (launch.checkpoint_dir.clone(), CHECKPOINT_DIR.to_owned());
             container.volumes.push(Volume { source, target, read_only: false });
             env.push((Checkpoint::VARIABLE.into(), CHECKPOINT_DIR.into()));
@@ -106,6 +120,18 @@ impl Task {
         let attempt = Attempt { element: Element { run: RunId(1), task: 0, index: 0 }, number: 1 };
         let env = env.iter().map(|(name, value)| (name.into(), value.into()));
         Task::new(launch, attempt, Vec::new(), env.collect())
+    }
+
+    /// Process 1 of the namespaces that its shim makes.
+    pub(crate) fn first_process(&self) -> Result<Pid, NotStarted> {
+        let pause = || {
+            std::thread::sleep(RETRY_INTERVAL);
+            None
+        };
+        let looks = std::iter::repeat_with(|| self.dir.read(state::FIRST).or_else(pause));
+        let pid = looks.take(TRIES_MAX).flatten().next();
+        pid.and_then(|pid| Pid::from_raw(pid.trim().parse().ok().filter(|pid| *pid > 0)?))
+            .ok_or_else(|| NotStarted::Refused("its container does not run yet".to_owned()))
     }
 
     /// Those of its engine.

@@ -1,10 +1,13 @@
-//! Runs one attempt in a container.
+//! Runs one attempt in a container, or in namespaces from which CRIU can dump it.
 //!
 //! The supervisor starts a *shim* in place of the task's program. The shim has the container started, passes output and
 //! signals on, and notes how it ended. Then the supervisor has the [`Remains`] removed, whatever became of the shim.
 //! Everything here blocks, and knows nothing of other attempts.
 
+pub mod criu;
+mod dump;
 pub mod engine;
+mod fork;
 mod handlers;
 mod launch;
 mod processes;
@@ -16,6 +19,7 @@ mod state;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
+pub use dump::Handover;
 pub use handlers::{blocks, handlers};
 pub use launch::{ENTER, SHIM, shim_environment, shim_variable};
 use model::{Ending, NotStarted, Outcome};
@@ -39,9 +43,12 @@ pub fn shim(command: impl Iterator<Item = OsString>) -> ExitCode {
             return ExitCode::from(125);
         }
     };
-    let ended = match task.container.image.is_empty() {
-        true => rootfs::run(&task, umask, &end),
-        false => engine::run(&task, &end),
+    let ended = if !task.container.image.is_empty() {
+        engine::run(&task, &end)
+    } else if task.launch.dump_key.is_some() {
+        criu::run(&task, umask, &end)
+    } else {
+        rootfs::run(&task, umask, &end)
     };
     let ending = ended.unwrap_or_else(|why| {
         let ending = Ending::NotStarted(why);
@@ -61,10 +68,12 @@ pub fn enter(command: impl Iterator<Item = OsString>) -> ExitCode {
     };
     (task.container.entrypoint, task.launch.nice) = (Some(String::new()), None);
     let umask = rustix::process::umask(rustix::fs::Mode::from_raw_mode(0o077));
-    let ended = if task.container.image.is_empty() {
-        rootfs::enter(&task, umask)
-    } else {
+    let ended = if !task.container.image.is_empty() {
         engine::enter(&task)
+    } else if task.launch.dump_key.is_some() {
+        criu::enter(&task, umask)
+    } else {
+        rootfs::enter(&task, umask)
     };
     let (why, code) = match ended {
         Ok(ending) => return ExitCode::from(signals::exit_code(&ending)),

@@ -74,7 +74,16 @@ impl Remains {
 
     /// The directory with its results, and the user whose directory that is.
     pub fn results(&self) -> Option<(PathBuf, u32)> {
-        self.dir.scratch().map(|(uid, scratch)| (scratch.join("results"), uid))
+        let (uid, scratch) = self.dir.scratch()?;
+        let results = scratch.join("results");
+        if scratch.join(state::DUMPED).exists() {
+            for kind in ["result", "items"] {
+                let file = |name: &str| results.join(format!("{name}.{kind}"));
+                // Most tasks write neither.
+                let _ = std::fs::rename(file(state::DUMPED), file(&self.dir.name));
+            }
+        }
+        Some((results, uid))
     }
 
     /// Removes its files. The notes go last, so that the next supervisor finishes what this has begun.

@@ -3,8 +3,10 @@
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, FromRawFd, OwnedFd};
 use std::process::ExitCode;
+use std::time::Duration;
 
 use model::Ending;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 /// The signals that have reached this process, which blocks all of them.
 pub struct Signals(OwnedFd);
@@ -35,6 +37,12 @@ impl Signals {
         }
     }
 
+    /// Waits until a signal has arrived, or until the time is over.
+    pub(crate) fn wait(&self, time: Option<Duration>) {
+        let time = time.and_then(|time| Timespec::try_from(time).ok());
+        let _ = poll(&mut [PollFd::new(&self.0, PollFlags::IN)], time.as_ref());
+    }
+
     /// Sends those that have arrived so far to a process that did not exist then.
     pub(crate) fn pass_on(&self, pid: i32) {
         while let Some(signal) = self.next() {
@@ -63,6 +71,16 @@ fn set_mask(fill: unsafe extern "C" fn(*mut libc::sigset_t) -> i32) -> libc::sig
 /// Lets all signals through again, for a program that is about to be executed.
 pub fn unblock() {
     set_mask(libc::sigemptyset);
+}
+
+/// Lets only these signals through.
+pub(crate) fn unblock_only(signals: &[i32]) {
+    let mut set = set_mask(libc::sigfillset);
+    // SAFETY: the set is initialised, and the calls use only that.
+    unsafe {
+        signals.iter().for_each(|signal| _ = libc::sigdelset(&mut set, *signal));
+        libc::pthread_sigmask(libc::SIG_SETMASK, &set, std::ptr::null_mut());
+    }
 }
 
 /// The code with which a shell would report an ending.

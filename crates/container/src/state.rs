@@ -26,6 +26,8 @@ pub(crate) const ID: &str = "id";
 pub(crate) const FIRST: &str = "first";
 /// The note with the pid and the start time of process 1 in a container that may have no cgroup.
 pub(crate) const INIT: &str = "init";
+/// What the results of a task that CRIU dumps are named after, since it never learns of a later attempt.
+pub(crate) const DUMPED: &str = "dumped";
 const USER: &str = "user";
 const END: &str = "end";
 const NOTE_BYTES_MAX: u64 = 8 << 10;

@@ -1,5 +1,6 @@
 //! Containers of an engine that speaks Docker's API on a Unix socket, as Docker and Podman do.
 
+mod checkpoint;
 mod client;
 mod enter;
 mod images;

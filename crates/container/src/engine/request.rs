@@ -42,6 +42,9 @@ pub(super) fn create(task: &Task, results: &Path) -> Option<Value> {
         "Ulimits": ulimits.map(|one| json!({ "Name": one.name, "Soft": one.soft as i64, "Hard": one.hard as i64 })).collect::<Vec<_>>(),
     });
     add_mounts(&mut host, task, results.to_str()?, gpus.is_some());
+    if launch.dump_key.is_some() {
+        super::checkpoint::resolve_mounts(&mut host);
+    }
     add_limits(&mut host, &task.limits(), launch.weight, Controllers::from_bits(traits.unenforced));
     gpus.inspect(|ids| add_gpus(&mut host, ids, has_amd_gpus, &traits));
     let mut user = container.user.clone();

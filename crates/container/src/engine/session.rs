@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::io::{self, Read};
+use std::ops::ControlFlow;
 use std::os::fd::AsFd;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -11,11 +12,13 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, Signal};
 use serde_json::{Value, json};
 
+use super::checkpoint::Checkpoint;
 use super::client::{Body, Engine, Error, escape};
 use super::kernel_log::KernelLog;
 use super::streams::Streams;
 use super::usage::Samples;
 use super::{libpod, parts, request, rights, traits};
+use crate::dump::{self, Dumps, NotStored};
 use crate::launch::{Task, cannot};
 use crate::processes::Processes;
 use crate::signals::Signals;
@@ -40,6 +43,10 @@ struct Session<'a> {
     has_gap: bool,
     /// A checkpoint was asked for, and no process has a handler for its signal yet.
     owes_request: Cell<bool>,
+    /// Only for a task that CRIU dumps.
+    dumps: Option<Dumps<'a>>,
+    /// The dump that has ended the container.
+    dumped: Cell<Option<Checkpoint>>,
 }
 
 /// The connections by which a container is followed.
@@ -53,7 +60,7 @@ struct Attached {
 pub(crate) fn run(task: &Task, end: &EndNote) -> Result<Ending, NotStarted> {
     rights::check(task).map_err(NotStarted::Refused)?;
     parts::prepare(task)?;
-    let engine = Engine::new(&task.launch.engine);
+    let (engine, dumps) = (Engine::new(&task.launch.engine), Dumps::of(task)?);
     let (id, unenforced) = create(task, &engine)?;
     if task.limits().is_required && !unenforced.is_empty() {
         return Err(NotStarted::Transient(format!(
@@ -73,13 +80,12 @@ pub(crate) fn run(task: &Task, end: &EndNote) -> Result<Ending, NotStarted> {
         kernel_log,
         has_gap: false,
         owes_request: Cell::new(false),
+        dumps,
+        dumped: Cell::new(None),
     };
-    let attached = session.attach(task.launch.has_stdin).map_err(not_started)?;
-    let outcome = match session.call("POST", "start") {
-        // The program may have run.
-        Err(Error::NoAnswer(_)) => Outcome::from_ending(Ending::Gone),
-        Err(error) => return Err(not_started(error)),
-        Ok(_) => session.follow(attached),
+    let outcome = match session.restore() {
+        Some(attached) => session.follow(attached),
+        None => session.start()?,
     };
     end.write(outcome.clone());
     Ok(outcome.ending)
@@ -176,9 +182,64 @@ impl Session<'_> {
         Ok(Attached { streams, events })
     }
 
+    /// Runs the container from its beginning.
+    fn start(&mut self) -> Result<Outcome, NotStarted> {
+        let attached = self.attach(self.task.launch.has_stdin).map_err(not_started)?;
+        match self.call("POST", "start") {
+            // The program may have run.
+            Err(Error::NoAnswer(_)) => Ok(Outcome::from_ending(Ending::Gone)),
+            Err(error) => Err(not_started(error)),
+            Ok(_) => Ok(self.follow(attached)),
+        }
+    }
+
+    /// Starts the container from the dump of an earlier attempt, if there is one that works.
+    fn restore(&self) -> Option<Attached> {
+        let dumps = self.dumps.as_ref()?;
+        dumps.restore(|| {
+            let checkpoint = Checkpoint::of(&self.engine, &self.id)?;
+            let copied = checkpoint.copy_from(&dumps.images());
+            copied.map_err(|error| format!("cannot give it to the engine: {error}"))?;
+            self.resume(&checkpoint)
+        })
+    }
+
+    fn resume(&self, checkpoint: &Checkpoint) -> Result<Attached, String> {
+        let attached = self.attach(false).map_err(|error| error.to_string())?;
+        checkpoint.restore().map(|()| attached)
+    }
+
+    /// Has the dump stored that has ended the container, or lets the container go on from it.
+    fn store(&self, dumps: &Dumps<'_>, checkpoint: &Checkpoint) -> ControlFlow<Outcome, Attached> {
+        let ending = match dumps.store(&checkpoint.images, &self.signals) {
+            Ok(()) => {
+                let ended = self.outcome(&Value::Null);
+                let (cpu_us, usage) = (ended.cpu_us, ended.usage);
+                return ControlFlow::Break(Outcome { cpu_us, usage, ..dump::checkpointed() });
+            }
+            Err(NotStored::Terminated) => Ending::Signaled { signal: libc::SIGTERM },
+            Err(NotStored::Failed(why)) => {
+                dumps.failed(&why);
+                match self.resume(checkpoint) {
+                    Ok(attached) => return ControlFlow::Continue(attached),
+                    Err(why) => eprintln!("windlass: its container cannot go on: {why}"),
+                }
+                Ending::Gone
+            }
+        };
+        ControlFlow::Break(Outcome::from_ending(ending))
+    }
+
     fn follow(&mut self, mut attached: Attached) -> Outcome {
         loop {
             let state = self.until_exit(attached.streams).and_then(|()| self.call("GET", "json"));
+            if let Some((dumps, checkpoint)) = self.dumps.as_ref().zip(self.dumped.take()) {
+                match self.store(dumps, &checkpoint) {
+                    ControlFlow::Break(outcome) => return outcome,
+                    ControlFlow::Continue(again) => attached = again,
+                }
+                continue;
+            }
             if let Ok(found) = state
                 && found["State"]["Running"] == false
                 && (is_open(&mut attached.events) || self.is_podman())
@@ -261,6 +322,11 @@ impl Session<'_> {
     /// Returns whether the signal was sent. The engine passes it to the command if the shim may not
     /// send it, or cannot tell which processes are those of the container.
     fn ask_for_checkpoint(&self) -> bool {
+        if let Some(dumps) = &self.dumps {
+            let dumped = self.dumped.take().map_or_else(|| self.dump(), Ok);
+            self.dumped.set(dumped.inspect_err(|why| dumps.failed(why)).ok());
+            return true;
+        }
         let (processes, signal) = (self.processes(), self.task.launch.checkpoint_signal);
         match processes.signal_handlers(signal) {
             Some(true) => {}
@@ -268,6 +334,11 @@ impl Session<'_> {
             Some(false) | None => self.pass_on(signal.cast_signed()),
         }
         true
+    }
+
+    fn dump(&self) -> Result<Checkpoint, String> {
+        let checkpoint = Checkpoint::of(&self.engine, &self.id)?;
+        checkpoint.create().map(|()| checkpoint)
     }
 
     /// Waits for the engine for as long as the container runs without it.

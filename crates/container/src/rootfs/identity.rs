@@ -11,7 +11,7 @@ use rustix::fs::{FileType, Mode, OFlags, ResolveFlags, Stat};
 use rustix::process::{DumpableBehavior, Gid, Signal, Uid, getegid, geteuid};
 use rustix::thread::{self, UnshareFlags};
 
-use super::fork;
+use crate::fork;
 use crate::launch::{Task, cannot};
 
 const TABLE_BYTES_MAX: u64 = 16 << 20;

@@ -1,22 +1,22 @@
 //! Process 1 of a container: starts the command, reaps orphans, and notes the end.
 
 use std::ffi::OsString;
-use std::io::{self, PipeWriter, Write};
+use std::io::{self, PipeWriter};
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 use model::{Ending, NotStarted, Outcome};
 use rustix::fs::Mode;
-use rustix::process::{WaitOptions, geteuid};
+use rustix::process::geteuid;
 
-use super::fork;
 use super::identity::{self, User};
 use super::oci::Config;
+use crate::fork;
 use crate::launch::{Task, cannot};
 use crate::signals::{self, Signals};
 use crate::state::EndNote;
 
-pub(super) const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+pub(crate) const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// The command of the task, completed from its image as Docker does it.
 pub(super) fn command(
@@ -68,7 +68,7 @@ pub(super) fn run(
     mut command: Command,
     signals: &Signals,
     end: &EndNote,
-    mut linger: PipeWriter,
+    linger: PipeWriter,
 ) -> Result<Ending, NotStarted> {
     if let Some(dir) = command.get_current_dir() {
         std::fs::create_dir_all(dir).map_err(cannot(format!("change to `{}`", dir.display())))?;
@@ -82,11 +82,7 @@ pub(super) fn run(
     signals.pass_on(main);
     let ended = std::iter::from_fn(|| fork::wait(-1)).find(|(pid, _)| *pid == main);
     let ending = ended.map_or(Ending::Gone, |(_, ending)| ending);
-    end.write(Outcome { cpu_us: children_cpu_us(), ..Outcome::from_ending(ending.clone()) });
-    if rustix::process::wait(WaitOptions::NOHANG).is_ok() {
-        let _ = linger.write_all(&[signals::exit_code(&ending)]);
-        while fork::wait(-1).is_some() {}
-    }
+    fork::finish(Outcome::from_ending(ending.clone()), end, linger);
     Ok(ending)
 }
 
@@ -99,17 +95,4 @@ pub(super) fn not_executed(command: &Command, error: io::Error) -> NotStarted {
         (_, NotStarted::Refused(why)) => NotStarted::NotExecutable(why),
         (_, why) => why,
     }
-}
-
-fn children_cpu_us() -> u64 {
-    // SAFETY: all zeros is a valid `rusage`, which the call fills in.
-    let usage = unsafe {
-        let mut usage = std::mem::zeroed::<libc::rusage>();
-        libc::getrusage(libc::RUSAGE_CHILDREN, &mut usage);
-        usage
-    };
-    [usage.ru_utime, usage.ru_stime]
-        .iter()
-        .map(|time| (time.tv_sec * 1_000_000 + time.tv_usec).unsigned_abs())
-        .sum()
 }

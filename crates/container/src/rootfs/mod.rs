@@ -6,7 +6,6 @@
 mod cache;
 mod compression;
 mod enter;
-mod fork;
 mod identity;
 mod init;
 mod mounts;
@@ -17,16 +16,18 @@ mod unpack;
 mod writable;
 
 use std::fs::File;
-use std::io::{Read, Write};
+use std::io::Write;
 use std::path::Path;
 
 pub use cache::remove_unused_rootfs;
 pub(crate) use enter::enter;
 pub use identity::{limit_itself, set_ids};
+pub(crate) use init::PATH;
 use model::{Ending, NotStarted, Outcome};
 use rustix::fs::Mode;
 use rustix::thread::UnshareFlags;
 
+use crate::fork;
 use crate::launch::{Task, cannot};
 use crate::signals::{self, Signals};
 use crate::state::{self, EndNote};
@@ -38,7 +39,7 @@ pub(crate) fn run(task: &Task, umask: Mode, end: &EndNote) -> Result<Ending, Not
     let (image, user, command) = prepare::command(task, umask)?;
     identity::enter_user_namespace(user.uid, user.gid)?;
     fork::unshare(UnshareFlags::NEWPID).map_err(cannot("make a namespace for its processes"))?;
-    let (mut lingers, linger) = std::io::pipe().map_err(cannot("make a pipe"))?;
+    let (lingers, linger) = std::io::pipe().map_err(cannot("make a pipe"))?;
     let signals = Signals::block().map_err(cannot("watch for signals"))?;
     let first = fork::spawn(|| {
         // The node's `/proc` has the pid under which the node knows this process.
@@ -54,10 +55,5 @@ pub(crate) fn run(task: &Task, umask: Mode, end: &EndNote) -> Result<Ending, Not
     });
     let first = first.map_err(cannot("make a process"))?;
     signals.pass_on(first);
-    // The init stays while the command has left processes, which the supervisor treats like those of any task.
-    let mut code = [0];
-    match lingers.read(&mut code) {
-        Ok(1) => Ok(Ending::Exited { code: code[0].into() }),
-        _ => Ok(fork::wait(first).map_or(Ending::Gone, |(_, ending)| ending)),
-    }
+    Ok(fork::until_finished(first, lingers))
 }

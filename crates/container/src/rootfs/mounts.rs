@@ -14,7 +14,8 @@ use rustix::mount::{
 };
 use rustix::thread::UnshareFlags;
 
-use super::{fork, writable};
+use super::writable;
+use crate::fork;
 use crate::launch::{RESULTS_DIR, Task, cannot};
 use crate::state;
 

@@ -14,8 +14,9 @@ use rustix::fs::{AtFlags, CWD, FileType, Mode, Timespec, Timestamps};
 use tar::{Archive, Entry, Header};
 
 use super::compression::{Source, first_block, is_tar};
+use super::identity;
 use super::sparse::Sparse;
-use super::{fork, identity};
+use crate::fork;
 
 /// A file with this before its name removes one of a lower layer.
 const WHITEOUT: &[u8] = b".wh.";
