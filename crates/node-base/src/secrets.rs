@@ -135,6 +135,10 @@ impl Secrets {
         let Some(to_worker::Kind::Assign(assign)) = &mut message.kind else { return };
         for assignment in &mut assign.assignments {
             let Some(spec) = &mut assignment.spec else { continue };
+            if let Some(checkpoint) = spec.checkpoint.as_mut().filter(|own| own.criu) {
+                let value = self.dump_key(assignment.run, assignment.task);
+                checkpoint.key = Some(job::Secret { value, ..job::Secret::default() });
+            }
             for secret in spec.secrets.iter_mut().filter(|secret| secret.key != 0) {
                 match self.unseal(secret) {
                     Ok(variable) => (secret.value, secret.key) = (variable.value.into_bytes(), 0),
@@ -144,6 +148,12 @@ impl Secrets {
                 }
             }
         }
+    }
+
+    /// The key for the dumps of one task, which opens nothing else. The hashes of payloads are stored,
+    /// but no protobuf message begins with a NUL.
+    fn dump_key(&self, run: u64, task: u32) -> Vec<u8> {
+        self.hash(format!("\0dump {run} {task}").as_bytes())
     }
 
     /// Decrypts a sealed secret.

@@ -29,6 +29,8 @@ pub struct Config {
     pub device_dir: Option<PathBuf>,
     /// The socket of the container engine, if the node has one.
     pub container_engine: Option<PathBuf>,
+    /// A CRIU that has passed its trial.
+    pub criu: Option<PathBuf>,
     /// The binary to start as the supervisor.
     pub exe: PathBuf,
     /// The version of this binary.

@@ -14,7 +14,7 @@
 //! | `WINDLASS_ITEM` | the element's item, if its array has a list of items; any bytes but NUL |
 //! | `WINDLASS_RESULT`, `WINDLASS_ITEMS` | the files for its result and its list of items |
 //! | `WINDLASS_WORKDIR` | the directory of the attempt, if its job has files or artifacts |
-//! | `WINDLASS_CHECKPOINT` | the directory for its state, if its task has checkpoints |
+//! | `WINDLASS_CHECKPOINT` | the directory for its state, if its task writes checkpoints |
 //!
 //! `TMPDIR` is not set. A task also starts with: a session of its own; standard input from
 //! `/dev/null`, standard output and error in pipes, and no other descriptors; the job's working

@@ -38,6 +38,9 @@ struct Note {
     owner: Option<u32>,
     /// After a restart of the machine, files may lack what was last written to them.
     boot_id: String,
+    /// Whether CRIU dumps the attempt.
+    #[serde(default)]
+    is_dumped: bool,
 }
 
 /// What an attempt has left.
@@ -95,6 +98,7 @@ impl Directories {
             artifacts: wanted.artifacts,
             owner: owner.map(|(uid, _)| uid),
             boot_id: boot_id(),
+            is_dumped: stage.checkpoint.as_ref().is_some_and(|own| own.criu),
         };
         DirBuilder::new().recursive(true).mode(0o700).create(&self.own).map_err(failed)?;
         let note = serde_json::to_vec(&note).map_err(io::Error::other).map_err(failed)?;
@@ -171,7 +175,7 @@ impl Directories {
     /// Brings the artifacts of an attempt whose processes are gone to a majority of the voters. With
     /// [`Error::Missing`], its directory is not as the attempt has left it.
     pub(super) fn collect(&self, attempt: Attempt) -> Result<Collected, Error> {
-        let Note { dir, artifacts, owner, boot_id: boot } = self.note(attempt)?;
+        let Note { dir, artifacts, owner, boot_id: boot, .. } = self.note(attempt)?;
         if artifacts.is_empty() {
             return Ok(Collected::default());
         }
@@ -197,6 +201,16 @@ impl Directories {
             left_out if left_out.is_empty() => self.store(attempt, &scan),
             left_out => Err(Error::Invalid(left_out)),
         }
+    }
+
+    /// Whether CRIU dumps the attempt.
+    pub(super) fn is_dumped(&self, attempt: Attempt) -> bool {
+        self.note(attempt).is_ok_and(|note| note.is_dumped)
+    }
+
+    /// Where an attempt of the node's own user has its checkpoint.
+    pub(super) fn own_checkpoint_dir(&self, attempt: Attempt) -> PathBuf {
+        checkpoint_dir(&self.own.join(name(attempt)))
     }
 
     fn note(&self, attempt: Attempt) -> Result<Note, Error> {
@@ -238,6 +252,7 @@ impl Directories {
                 return tracing::warn!(%error, dir = %dir.display(), "the directory of an attempt could not be removed");
             }
         }
+        container::Handover::of(&self.own_checkpoint_dir(attempt)).withdraw();
         let _ = fs::remove_file(self.note_path(attempt));
     }
 }

@@ -1,5 +1,6 @@
 //! Stands between the supervisor and the reactor for attempts that have a directory or an image: it
-//! answers the request for them, and holds an end back until the artifacts are stored.
+//! answers the request for them, and holds an end back until the artifacts are stored. It also stores
+//! the dumps that frozen attempts wait with.
 //!
 //! The supervisor repeats requests and ends on each new connection, so what was begun for an earlier
 //! one is dropped.
@@ -9,9 +10,10 @@ use std::path::Path;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use container::Handover;
 use container::engine::PullError;
 use files::Error;
-use model::{Attempt, NodeId};
+use model::{Artifacts, Attempt, NodeId};
 use proto::job::outcome::Ending;
 use proto::job::{AttemptEnd, Outcome, StopCause};
 use proto::supervisor::{Ended, Stage, Staged};
@@ -26,6 +28,8 @@ use node_cluster::files::{Files, on_thread};
 const AT_ONCE_MAX: usize = 8;
 /// The pause before files are fetched or artifacts are sent again, while control nodes are away.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// How often an attempt that CRIU dumps is looked at.
+const DUMP_INTERVAL: Duration = Duration::from_millis(100);
 
 /// What has been done for an attempt.
 pub(super) enum Done {
@@ -38,6 +42,8 @@ pub(super) enum Done {
 /// The attempts that have a directory, and the work on them.
 pub struct Staging {
     pub(super) images: Arc<Images>,
+    /// The node's CRIU; empty if it has none.
+    criu: String,
     directories: Arc<Directories>,
     /// Each with the lock for its directory.
     attempts: BTreeMap<Attempt, Arc<Mutex<()>>>,
@@ -46,6 +52,8 @@ pub struct Staging {
     /// Those of a former supervisor. They stay until their ends are committed.
     former: Vec<Attempt>,
     collecting: BTreeSet<Attempt>,
+    /// For each attempt that CRIU dumps, the task that stores its dumps. It ends when this is dropped.
+    dumped: BTreeMap<Attempt, JoinSet<()>>,
     work: JoinSet<Done>,
     /// Ends have slots of their own, so that they never wait behind large uploads.
     starts: Arc<Semaphore>,
@@ -139,25 +147,49 @@ impl Turn {
 
     /// Adds the checkpoint to an outcome, or the reason why there is none.
     async fn collect_checkpoint(self, outcome: &mut Outcome) {
-        let (results, mut is_logged) = (outcome.results.get_or_insert_default(), false);
+        let results = outcome.results.get_or_insert_default();
+        match self.store_checkpoint().await {
+            Ok(stored) => results.checkpoint = Some(Box::new(stored.into())),
+            Err(error) => results.fault = format!("its checkpoint cannot be kept: {error}"),
+        }
+    }
+
+    /// Control nodes that are away are waited for.
+    async fn store_checkpoint(&self) -> Result<Artifacts, Error> {
+        let mut is_logged = false;
         loop {
             match self.clone().run(Directories::collect_checkpoint).await {
-                Ok(stored) => return results.checkpoint = Some(Box::new(stored.into())),
                 Err(Error::Unavailable(error)) if !std::mem::replace(&mut is_logged, true) => {
                     tracing::warn!(error, attempt = %self.attempt, "a checkpoint could not be stored yet");
                 }
                 Err(Error::Unavailable(_)) => {}
-                Err(error) => {
-                    return results.fault = format!("its checkpoint cannot be kept: {error}");
-                }
+                stored => return stored,
             }
             tokio::time::sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    /// Stores each dump that the shim asks for, and tells it whether it may end its task.
+    async fn store_dumps(self) {
+        let handover = Handover::of(&self.directories.own_checkpoint_dir(self.attempt));
+        loop {
+            tokio::time::sleep(DUMP_INTERVAL).await;
+            if handover.is_asked() {
+                let stored = self.store_checkpoint().await;
+                handover.answer(stored.map(drop).map_err(|error| error.to_string()));
+            }
         }
     }
 }
 
 impl Staging {
-    pub fn open(files: Arc<Files>, images: Arc<Images>, data_dir: &Path, node: NodeId) -> Staging {
+    pub fn open(
+        files: Arc<Files>,
+        images: Arc<Images>,
+        criu: Option<&Path>,
+        data_dir: &Path,
+        node: NodeId,
+    ) -> Staging {
         let directories = Arc::new(Directories::new(files, data_dir, node));
         Staging {
             attempts: directories
@@ -167,6 +199,8 @@ impl Staging {
                 .collect(),
             directories,
             images,
+            criu: criu.map(|path| path.display().to_string()).unwrap_or_default(),
+            dumped: BTreeMap::new(),
             wanted: BTreeMap::new(),
             former: Vec::new(),
             collecting: BTreeSet::new(),
@@ -181,6 +215,13 @@ impl Staging {
         Some(Turn { attempt, directories: self.directories.clone(), lock, slots: slots.clone() })
     }
 
+    fn watch_dumps(&mut self, attempt: Attempt) {
+        let Some(turn) = self.turn(attempt, &self.ends) else { return };
+        let mut task = JoinSet::new();
+        task.spawn(turn.store_dumps());
+        self.dumped.insert(attempt, task);
+    }
+
     /// Starts anew with a supervisor that holds these attempts, and completes the ends of its
     /// predecessor.
     pub(super) async fn connected(
@@ -193,6 +234,12 @@ impl Staging {
             let turn = attempt.and_then(|attempt| self.turn(attempt.into(), &self.ends));
             if let Some((turn, outcome)) = turn.zip(outcome.as_mut()) {
                 turn.collect(outcome).await;
+            }
+        }
+        self.dumped.clear();
+        for attempt in &held {
+            if self.attempts.contains_key(attempt) && self.directories.is_dumped(*attempt) {
+                self.watch_dumps(*attempt);
             }
         }
         self.former =
@@ -213,7 +260,11 @@ impl Staging {
             self.attempts.entry(attempt.into()).or_default();
             is_wanted = Arc::downgrade(self.wanted.entry(attempt.into()).or_default());
         }
+        if stage.checkpoint.as_ref().is_some_and(|own| own.criu) {
+            self.watch_dumps(attempt.into());
+        }
         let (turn, images) = (self.turn(attempt.into(), &self.starts), self.images.clone());
+        let criu = self.criu.clone();
         let container = stage.container.take().filter(|container| !container.image.is_empty());
         let wanted = container.map(|container| Wanted {
             task: (attempt.run, attempt.task),
@@ -224,7 +275,7 @@ impl Staging {
                 .and_then(|secret| String::from_utf8(secret.value).ok()),
         });
         self.work.spawn(async move {
-            let mut staged = Staged { attempt: Some(attempt), ..Staged::default() };
+            let mut staged = Staged { attempt: Some(attempt), criu, ..Staged::default() };
             // The directory comes first: the attempt may be canceled and forgotten during a long pull.
             if let Some(turn) = turn {
                 match turn.make(stage, is_wanted).await {
@@ -263,6 +314,7 @@ impl Staging {
         let turn = ended.attempt.and_then(|attempt| self.turn(attempt.into(), &self.ends));
         let Some(turn) = turn else { return Some(ended) };
         self.collecting.insert(turn.attempt);
+        self.dumped.remove(&turn.attempt);
         self.work.spawn(async move {
             if let Some(outcome) = &mut ended.outcome {
                 turn.collect(outcome).await;
@@ -294,6 +346,7 @@ impl Staging {
         let Some(turn) = self.turn(attempt, &self.ends) else { return };
         self.attempts.remove(&attempt);
         self.wanted.remove(&attempt);
+        self.dumped.remove(&attempt);
         tokio::spawn(turn.run(|directories, attempt| {
             directories.remove(attempt);
             Ok(())

@@ -177,6 +177,7 @@ fn config(setup: &Setup) -> Config {
         capacity: Resources::default(),
         counted: Counted::default(),
         container_engine: None,
+        criu: None,
         exe: PathBuf::new(),
         version: String::new(),
         storage: StorageConfig { checkpoint_bytes, ..StorageConfig::default() },

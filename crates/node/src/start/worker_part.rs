@@ -126,7 +126,7 @@ pub(super) fn start(
         output,
         live,
         execs,
-        staging: Staging::open(files, images, &data_dir.path, info.node),
+        staging: Staging::open(files, images, config.criu.as_deref(), &data_dir.path, info.node),
         host_change: HostChangeGuard::open(&data_dir.path),
         loads: task::load::watch(data_dir.path.clone()),
         supervisor_pid: pid_tx,

@@ -6,6 +6,9 @@
 //!
 //! The signal is sent once, so that it never interrupts the writing that it has caused. The attempt may
 //! take any time to answer, unless a drain reaches its deadline.
+//!
+//! With CRIU the signal goes to the shim, which tells the answer by itself. A dump may fail while the attempt goes on,
+//! so that signal is sent for each request and each interval.
 
 use model::{Checkpoint, Ending, Outcome, Results, StopCause};
 
@@ -14,7 +17,8 @@ const SEARCH_US: (u64, u64) = (10_000, 2_000_000);
 
 #[derive(Debug)]
 pub(super) struct CheckpointRequest {
-    signal: u32,
+    checkpoint: Checkpoint,
+    is_signaled: bool,
     phase: Phase,
     /// When the attempt is killed for a drain.
     kill_at: Option<u64>,
@@ -24,24 +28,18 @@ pub(super) struct CheckpointRequest {
 enum Phase {
     Idle { due_at: Option<u64> },
     Wanted { since: u64, search_at: u64 },
-    Signaled,
 }
 
 impl CheckpointRequest {
     /// For an attempt that starts `now`.
     pub(super) fn new(checkpoint: Checkpoint, now: u64) -> CheckpointRequest {
-        let every_us = checkpoint.every_ms.saturating_mul(1000);
-        let due_at = (every_us > 0).then(|| now.saturating_add(every_us));
-        CheckpointRequest {
-            signal: checkpoint.signal,
-            phase: Phase::Idle { due_at },
-            kill_at: None,
-        }
+        let phase = Phase::Idle { due_at: due_at(checkpoint, now) };
+        CheckpointRequest { checkpoint, is_signaled: false, phase, kill_at: None }
     }
 
     /// Asks for a checkpoint now.
     pub(super) fn ask(&mut self, now: u64) {
-        if self.phase != Phase::Signaled {
+        if !self.is_signaled || self.checkpoint.criu {
             self.phase = Phase::Wanted { since: now, search_at: now };
         }
     }
@@ -53,14 +51,18 @@ impl CheckpointRequest {
             Phase::Wanted { since, search_at } if search_at <= now => since,
             _ => return,
         };
-        let search_at = now + ((now - since) / 2).clamp(SEARCH_US.0, SEARCH_US.1);
-        self.phase =
-            if send(self.signal) { Phase::Signaled } else { Phase::Wanted { since, search_at } };
+        self.phase = if send(self.checkpoint.request_signal()) {
+            self.is_signaled = true;
+            Phase::Idle { due_at: due_at(self.checkpoint, now).filter(|_| self.checkpoint.criu) }
+        } else {
+            let search_at = now + ((now - since) / 2).clamp(SEARCH_US.0, SEARCH_US.1);
+            Phase::Wanted { since, search_at }
+        };
     }
 
     /// Lets an attempt that has got its signal go on until then. Returns whether it has got it.
     pub(super) fn finish_by(&mut self, at: u64) -> bool {
-        if self.phase == Phase::Signaled {
+        if self.is_signaled {
             self.kill_at.get_or_insert(at);
         }
         self.kill_at.is_some()
@@ -73,27 +75,32 @@ impl CheckpointRequest {
 
     /// When there is something to do.
     pub(super) fn next(&self) -> Option<u64> {
-        match self.phase {
+        let request_at = match self.phase {
             Phase::Idle { due_at } => due_at,
             Phase::Wanted { search_at, .. } => Some(search_at),
-            Phase::Signaled => self.kill_at,
-        }
+        };
+        request_at.into_iter().chain(self.kill_at).min()
     }
 
     /// Marks the outcome if the attempt has answered. After a kill for memory, its state is not trusted.
     pub(super) fn complete(&self, outcome: &mut Outcome) {
         let answer = Ending::Exited { code: Checkpoint::EXIT_CODE.into() };
-        if outcome.ending != answer || outcome.stopped.is_some() || outcome.exceeded_memory() {
+        let has_answered = outcome.ending == answer && !self.checkpoint.criu;
+        if !has_answered || outcome.stopped.is_some() || outcome.exceeded_memory() {
             return;
         }
-        match self.phase {
-            Phase::Signaled => {
-                (outcome.stopped, outcome.results) =
-                    (Some(StopCause::Checkpoint), Default::default());
-            }
-            _ => outcome.results = Results::refused("it was not asked for a checkpoint").into(),
+        if self.is_signaled {
+            (outcome.stopped, outcome.results) = (Some(StopCause::Checkpoint), Default::default());
+        } else {
+            outcome.results = Results::refused("it was not asked for a checkpoint").into();
         }
     }
+}
+
+/// When the next periodic checkpoint is due.
+fn due_at(checkpoint: Checkpoint, now: u64) -> Option<u64> {
+    let every_us = checkpoint.every_ms.saturating_mul(1000);
+    (every_us > 0).then(|| now.saturating_add(every_us))
 }
 
 #[cfg(test)]
@@ -108,7 +115,8 @@ mod tests {
 
     #[test]
     fn the_signal_waits_for_a_handler_and_is_sent_once() {
-        let mut request = CheckpointRequest::new(Checkpoint { signal: 10, every_ms: 1_000 }, 5);
+        let checkpoint = Checkpoint { signal: 10, criu: false, every_ms: 1_000 };
+        let mut request = CheckpointRequest::new(checkpoint, 5);
         request.advance(1_000_004, |_| unreachable!("it is not due"));
         request.advance(1_000_005, |_| false);
         assert_eq!(request.next(), Some(1_010_005));
@@ -126,5 +134,16 @@ mod tests {
         );
         assert!(request.finish_by(3_000_000) && request.finish_by(4_000_000));
         assert!(!request.is_overdue(2_999_999) && request.is_overdue(3_000_000));
+    }
+
+    #[test]
+    fn a_dump_is_asked_for_again_and_85_means_nothing() {
+        let checkpoint = Checkpoint { signal: 0, criu: true, every_ms: 1_000 };
+        let mut request = CheckpointRequest::new(checkpoint, 0);
+        request.advance(1_000_000, |signal| signal == 64);
+        assert_eq!(request.next(), Some(2_000_000));
+        request.ask(1_500_000);
+        assert_eq!(request.next(), Some(1_500_000));
+        assert_eq!(after_85(&request), Outcome::from_ending(Ending::Exited { code: 85 }));
     }
 }

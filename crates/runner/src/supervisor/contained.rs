@@ -1,11 +1,11 @@
-//! Attempts in containers. Their main process is a shim, and they end only when their container is gone too.
+//! Attempts in containers, and those that CRIU dumps. Their main process is a shim, and they end only when their container is gone too.
 //!
 //! That takes calls to an engine and work on a disk, so a thread does it for each such attempt.
 
 use std::sync::{Arc, OnceLock};
 
 use container::{Remains, StateDir};
-use model::{Attempt, Ending, Outcome, Results};
+use model::{Attempt, Ending, Outcome, Results, StopCause};
 use proto::job::Task;
 use proto::supervisor::{Launch, Rlimit, Staged};
 
@@ -26,6 +26,7 @@ pub(super) struct ContainerTask {
     /// Whether the end of its command is always noted: by the shim for an engine, or by an init.
     notes_its_end: bool,
     has_items: bool,
+    is_dumped: bool,
 }
 
 /// The container of a running attempt.
@@ -58,19 +59,25 @@ impl ContainerTask {
             soft: ulimit.soft,
             hard: ulimit.hard,
         };
+        let checkpoint = spec.checkpoint.as_deref();
+        let dumps = checkpoint.filter(|own| own.criu);
         let task = ContainerTask {
             state: state.clone(),
             has_engine: !staged.engine.is_empty(),
             notes_its_end: !staged.engine.is_empty()
-                || spec.container.as_ref().is_some_and(|own| !own.no_init),
+                || spec.container.as_ref().is_none_or(|own| !own.no_init),
             has_items,
+            is_dumped: dumps.is_some(),
         };
         let launch = Launch {
             container: spec.container.as_deref().cloned(),
             state_dir: state.path().to_string_lossy().into_owned(),
             work_dir: staged.dir,
             checkpoint_dir: staged.checkpoint_dir,
-            checkpoint_signal: spec.checkpoint.as_ref().map_or(0, |checkpoint| checkpoint.signal),
+            checkpoint_signal: checkpoint
+                .map_or(0, |own| model::Checkpoint::from(own).request_signal()),
+            dump_key: dumps.map(|own| own.key.clone().unwrap_or_default()),
+            criu: staged.criu,
             engine: staged.engine,
             image_id: staged.image_id,
             traits: staged.traits,
@@ -89,9 +96,9 @@ impl ContainerTask {
         (task, launch)
     }
 
-    /// Whether only the shim can reach its processes.
-    pub(super) fn has_engine(&self) -> bool {
-        self.has_engine
+    /// Whether a request for a checkpoint goes to the shim: only that can reach its processes, or dump them.
+    pub(super) fn takes_requests(&self) -> bool {
+        self.has_engine || self.is_dumped
     }
 
     /// The limits of the shim. An engine applies those of the task to its container.
@@ -149,6 +156,9 @@ impl Contained {
                 outcome.ending = end.ending.clone();
                 outcome.cpu_us = outcome.cpu_us.max(end.cpu_us);
                 outcome.output_truncated |= end.output_truncated;
+                if end.stopped == Some(StopCause::Checkpoint) && outcome.stopped.is_none() {
+                    (outcome.stopped, outcome.results) = (end.stopped, Default::default());
+                }
             }
             // Something has killed the shim, which is not the fault of the task.
             None if self.task.notes_its_end

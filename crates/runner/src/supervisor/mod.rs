@@ -55,6 +55,7 @@ pub fn start(mut arguments: impl Iterator<Item = OsString>) -> Option<ExitCode> 
         crate::exec::EXEC => return Some(crate::exec::main()),
         container::ENTER => return Some(container::enter(arguments)),
         container::SHIM => return Some(container::shim(arguments)),
+        container::criu::TRIAL => return Some(container::criu::trial(arguments)),
         _ => return None,
     };
     let Some(args) = Args::parse(arguments) else {

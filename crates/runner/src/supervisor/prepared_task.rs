@@ -73,12 +73,16 @@ impl PreparedTask {
         let mut settings = Settings::new(limits, reserved, options.nice).map_err(refused)?;
         let (fence, mut container) = (Fence(start.fence), None);
         let (of_job, mut of_daemon) = (pairs(std::mem::take(&mut spec.env)), start.env);
-        let template = if spec.container.is_some() {
+        let checkpoint = spec.checkpoint.as_deref().map(Checkpoint::from);
+        let template = if spec.container.is_some() || checkpoint.is_some_and(|own| own.criu) {
             let (task, launch) =
                 ContainerTask::new(&host.containers, &spec, &options, (&user, changes), staged);
             let (node_id, weight) = (host.node_id.to_string(), settings.weight);
             let launch = Launch { node_id, run: start.run, task: start.task, weight, ..launch };
-            let env = env::for_container(host.node_id, of_job, pairs(of_daemon));
+            let env = match spec.container {
+                Some(_) => env::for_container(host.node_id, of_job, pairs(of_daemon)),
+                None => env::for_task(&user, host.node_id, &spec.cwd, of_job, pairs(of_daemon)),
+            };
             let env = container::shim_environment(&launch, env.into_iter());
             (settings, container) = (task.settings(settings), Some(Arc::new(task)));
             ProcessTemplate::new(&spec.command, &env, "", None, fence, &options)
@@ -113,7 +117,7 @@ impl PreparedTask {
         }
         let some_us = |ms: u64| (ms > 0).then(|| ms.saturating_mul(1000));
         let timeout_us = some_us(spec.timeout_ms);
-        let warn = spec.warn.filter(|warn| (1..=SIGNALS).contains(&warn.signal));
+        let warn = spec.warn.and_then(Warn::new);
         Ok(PreparedTask {
             template,
             settings,
@@ -122,13 +126,17 @@ impl PreparedTask {
             // A start that takes longer than the run itself may is of no use either.
             start_timeout_us: some_us(spec.start_timeout_ms).into_iter().chain(timeout_us).min(),
             timeout_us,
-            warn: warn.map(|warn| Warn {
-                signal: warn.signal as i32,
-                before_us: warn.before_ms.saturating_mul(1000),
-            }),
-            checkpoint: spec.checkpoint.as_deref().map(Checkpoint::from),
+            warn,
+            checkpoint,
             grace_us: spec.grace_ms.unwrap_or_default().saturating_mul(1000),
         })
+    }
+}
+
+impl Warn {
+    fn new(proto::job::Warn { signal, before_ms }: proto::job::Warn) -> Option<Warn> {
+        let before_us = before_ms.saturating_mul(1000);
+        (1..=SIGNALS).contains(&signal).then_some(Warn { signal: signal as i32, before_us })
     }
 }
 

@@ -155,9 +155,9 @@ impl RunningAttempt {
     fn signal_for_checkpoint(&mut self, now: u64) {
         let goes_on = self.main_exit.is_none() && self.stopped.is_none();
         let Some(request) = self.checkpoint.as_mut().filter(|_| goes_on) else { return };
-        let has_engine = self.task.container.as_ref().is_some_and(|task| task.has_engine());
+        let is_for_shim = self.task.container.as_ref().is_some_and(|task| task.takes_requests());
         request.advance(now, |signal| {
-            let pids = match has_engine {
+            let pids = match is_for_shim {
                 true => Vec::from_iter(
                     container::blocks(self.main_pid, signal).then_some(self.main_pid),
                 ),

@@ -4,12 +4,12 @@ use model::{Checkpoint, text};
 
 #[derive(clap::Args, Debug)]
 pub(super) struct CheckpointArgs {
-    /// Ask the task with SIGNAL to save its state, so that it can move: `USR1`
+    /// Ask the task with SIGNAL to save its state, so that it can move: `USR1`, or `criu`
     ///
     /// It writes to the directory `$WINDLASS_CHECKPOINT` and exits with 85, and its next attempt finds that directory
-    /// again. See `windlass help checkpoints`.
-    #[arg(long, value_name = "SIGNAL", value_parser = signal, hide_short_help = true)]
-    checkpoint: Option<u32>,
+    /// again. With `criu` its processes are dumped, and it need know nothing of that. See `windlass help checkpoints`.
+    #[arg(long, value_name = "SIGNAL", value_parser = kind, hide_short_help = true)]
+    checkpoint: Option<Checkpoint>,
     /// Ask for a checkpoint whenever it has run for TIME, not only to move it
     #[arg(long, value_name = "TIME", value_parser = text::parse_duration_ms)]
     #[arg(requires = "checkpoint", allow_negative_numbers = true, hide_short_help = true)]
@@ -19,13 +19,16 @@ pub(super) struct CheckpointArgs {
 impl CheckpointArgs {
     pub(super) fn checkpoint(&self) -> Option<Box<Checkpoint>> {
         let every_ms = self.checkpoint_every.unwrap_or(0);
-        self.checkpoint.map(|signal| Box::new(Checkpoint { signal, every_ms }))
+        self.checkpoint.map(|kind| Box::new(Checkpoint { every_ms, ..kind }))
     }
 }
 
-fn signal(name: &str) -> Result<u32, String> {
+fn kind(name: &str) -> Result<Checkpoint, String> {
+    if name == "criu" {
+        return Ok(Checkpoint { criu: true, ..Checkpoint::default() });
+    }
     let number = name.parse().ok().or_else(|| text::parse_signal(name).map(u32::from));
-    number.ok_or_else(|| {
-        format!("`{name}` is not a signal: give the one that the program handles, such as `USR1`")
+    number.map(|signal| Checkpoint { signal, ..Checkpoint::default() }).ok_or_else(|| {
+        format!("`{name}` is not a signal: give the one that the program handles, such as `USR1`, or `criu`")
     })
 }

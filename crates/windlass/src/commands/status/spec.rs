@@ -68,8 +68,9 @@ pub(super) fn facts(job: &Job, task: Option<&str>) -> Facts {
     facts
 }
 
-fn checkpoint(&model::Checkpoint { signal, every_ms }: &model::Checkpoint) -> Vec<String> {
+fn checkpoint(&model::Checkpoint { signal, criu, every_ms }: &model::Checkpoint) -> Vec<String> {
     let on = match signal_name(signal.cast_signed()) {
+        _ if criu => "by CRIU".to_owned(),
         "SIG?" => format!("on signal {signal}"),
         name => format!("on {name}"),
     };

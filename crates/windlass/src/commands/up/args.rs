@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use client::addr;
 use model::job::limits::{LABELS_MAX, NAME_BYTES_MAX};
-use model::{Container, Counted, Keep, Resources, Retention, counted, gpus, text};
+use model::{Counted, Keep, Resources, Retention, counted, gpus, text};
 use node::{ClusterConfig, Config, HookConfig, StorageConfig};
 
 use super::keyspace_args::KeyspaceArgs;
 use super::peer_args::PeerArgs;
+use super::runtime_args::RuntimeArgs;
 use super::tls_args::TlsArgs;
 use crate::commands::journal_args::JournalArgs;
 use crate::commands::run::policy::keep;
@@ -87,11 +88,8 @@ pub(crate) struct Args {
     /// Look for the device files of GPUs in DIR
     #[arg(long, value_name = "DIR", default_value = "/dev", hide_short_help = true)]
     device_dir: PathBuf,
-    /// Run images with the Docker or Podman at this socket, or with `none`
-    ///
-    /// Default: the socket in DOCKER_HOST, or the usual one of either if it is there.
-    #[arg(long, value_name = "SOCKET", value_parser = engine, hide_short_help = true)]
-    container_engine: Option<PathBuf>,
+    #[command(flatten)]
+    runtimes: RuntimeArgs,
     /// Set the lease of nodes to TIME, from 1s to 10m (default: 30s)
     ///
     /// A node that has had no contact with the cluster for this long ends its tasks.
@@ -186,11 +184,6 @@ impl Args {
         self.joined_labels.iter().filter(holds).chain(&self.labels).cloned().collect()
     }
 
-    fn engine(&self) -> Option<PathBuf> {
-        let socket = self.container_engine.clone().or_else(container::engine::find);
-        socket.filter(|socket| socket.is_absolute())
-    }
-
     /// The default retention of ended runs.
     fn retention(&self) -> Retention {
         let success = self.history_keep.unwrap_or_default();
@@ -227,18 +220,15 @@ impl Args {
         })?;
         let capacity =
             Resources { cpu_milli: self.cpus.unwrap_or(0), memory_bytes: self.memory.unwrap_or(0) };
-        let (container_engine, mut labels) = (self.engine(), self.all_labels());
-        if let Some(socket) = &container_engine
-            && labels.len() < LABELS_MAX
-            && labels.iter().all(|(key, _)| key != Container::ENGINE_LABEL)
-        {
-            labels.push((
-                Container::ENGINE_LABEL.to_owned(),
-                container::engine::kind(socket).to_owned(),
-            ));
+        let (runtimes, mut labels) = (self.runtimes.find(&exe)?, self.all_labels());
+        for (key, value) in runtimes.labels {
+            if labels.len() < LABELS_MAX && labels.iter().all(|(given, _)| given != key) {
+                labels.push((key.to_owned(), value));
+            }
         }
         Ok(Config {
-            container_engine,
+            container_engine: runtimes.engine,
+            criu: runtimes.criu,
             data_dir,
             name: self.name.clone().unwrap_or_else(machine_name),
             labels,
@@ -337,13 +327,6 @@ fn resource(text: &str) -> Result<(String, u64), String> {
         return Err("a node has a whole number of GPUs, at most 64".to_owned());
     }
     Ok((name, amount))
-}
-
-fn engine(text: &str) -> Result<PathBuf, String> {
-    match text.strip_prefix("unix://").unwrap_or(text) {
-        path if path.starts_with('/') || text == "none" => Ok(path.into()),
-        _ => Err("expected the absolute path of a socket on this machine, or `none`".to_owned()),
-    }
 }
 
 fn lease(text: &str) -> Result<u64, String> {
