@@ -21,8 +21,9 @@ pub fn command(program: &Path, home: &Path) -> Command {
         .env("HOME", home)
         .env("XDG_STATE_HOME", home.join("state"))
         .env("USER", "ann")
-        // The engine of this machine is not the tests' to use.
+        // The engine and the CRIU of this machine are not the tests' to use.
         .env("WINDLASS_UP_CONTAINER_ENGINE", "none")
+        .env("WINDLASS_UP_CRIU", "none")
         .env("AWS_EC2_METADATA_DISABLED", "true")
         .current_dir(home)
         .stdin(Stdio::null());

@@ -3,6 +3,7 @@
 //! This only needs cargo, so it works in a fresh clone. Further requirements of the tests are installed here, below the
 //! target directory if possible.
 
+mod criu;
 pub(crate) mod debian;
 pub(crate) mod etcd;
 mod kernel;
@@ -88,6 +89,7 @@ fn install() {
         ("programs", debian::install_missing()),
         ("npm", npm::install()),
         ("kernel", kernel::fetch()),
+        ("CRIU", criu::fetch()),
         ("etcd", etcd::fetch()),
         ("rsyslog", receivers::fetch_rsyslog()),
         ("MinIO", receivers::fetch_minio()),

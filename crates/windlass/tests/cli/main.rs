@@ -18,6 +18,7 @@ mod capacity;
 mod checkpoints;
 mod config;
 mod containers;
+mod criu;
 mod dashboard;
 mod disconnects;
 mod documented;

@@ -89,3 +89,8 @@ pub(crate) fn without_load(node: &serde_json::Value) -> serde_json::Value {
     fields.remove("load");
     fields.into()
 }
+
+/// The CRIU that `cargo xtask test` has fetched.
+pub(crate) fn criu() -> std::path::PathBuf {
+    testkit::binary().ancestors().nth(2).unwrap().join("criu/bin/criu")
+}

@@ -55,7 +55,7 @@ impl Engine {
         }
     }
 
-    fn socket(&self) -> PathBuf {
+    pub(crate) fn socket(&self) -> PathBuf {
         self.dir.path().join("sock")
     }
 
@@ -114,6 +114,8 @@ fn spawn(dir: &TempDir, flags: &[String]) -> Child {
         command.arg(flag).arg(path(name));
     }
     command.arg(format!("--host=unix://{}", path("sock").display()));
+    let criu = crate::node::criu().with_file_name("");
+    command.env("PATH", format!("{}:{}", criu.display(), std::env::var("PATH").unwrap()));
     command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap()
 }
 
