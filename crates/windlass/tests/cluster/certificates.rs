@@ -5,7 +5,7 @@ use testkit::until;
 use crate::harness::Harness;
 
 #[test]
-fn certificates_are_renewed_without_affecting_tasks() {
+pub(crate) fn certificates_are_renewed_without_affecting_tasks() {
     let harness = Harness::new();
     let place = ["up", "--peer", "127.0.0.1:0", "--roles", "control", "--certificate-life", "4s"];
     let a = harness.start("a", &place);
@@ -27,7 +27,7 @@ fn certificates_are_renewed_without_affecting_tasks() {
 }
 
 #[test]
-fn a_worker_with_an_expired_certificate_explains_how_to_rejoin() {
+pub(crate) fn a_worker_with_an_expired_certificate_explains_how_to_rejoin() {
     let harness = Harness::new();
     let a = harness.start("a", &["up", "--peer", "127.0.0.1:0", "--certificate-life", "6s"]);
     let mut w = harness.join("w", &a, "worker");
@@ -45,7 +45,7 @@ fn a_worker_with_an_expired_certificate_explains_how_to_rejoin() {
 }
 
 #[test]
-fn a_control_node_with_an_expired_certificate_rejoins_by_join() {
+pub(crate) fn a_control_node_with_an_expired_certificate_rejoins_by_join() {
     let harness = Harness::new();
     let a = harness.start("a", &["up", "--peer", "127.0.0.1:0", "--certificate-life", "6s"]);
     let token = harness.token(&a, &["--roles", "control"]);

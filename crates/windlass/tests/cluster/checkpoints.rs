@@ -45,7 +45,7 @@ fn until_ready(harness: &Harness, node: &Node, count: usize) {
 }
 
 #[test]
-fn a_counter_is_moved_ten_times_and_prints_every_number_once() {
+pub(crate) fn a_counter_is_moved_ten_times_and_prints_every_number_once() {
     let harness = Harness::with_lease(PATIENCE);
     let a = harness.start_first("a");
     let _worker = harness.join("w", &a, "worker");
@@ -82,7 +82,7 @@ fn a_counter_is_moved_ten_times_and_prints_every_number_once() {
 }
 
 #[test]
-fn a_checkpoint_outlives_the_leader_that_has_stored_it_and_run_its_task() {
+pub(crate) fn a_checkpoint_outlives_the_leader_that_has_stored_it_and_run_its_task() {
     let harness = Harness::new();
     let [mut leader, b, c] = harness.three();
     until_ready(&harness, &b, 3);

@@ -6,7 +6,7 @@ use testkit::{PATIENCE, text, until};
 use crate::harness::Harness;
 
 #[test]
-fn the_next_leader_finds_the_tasks_on_ecs_and_starts_none_again() {
+pub(crate) fn the_next_leader_finds_the_tasks_on_ecs_and_starts_none_again() {
     let (harness, ecs) = (Harness::with_lease(PATIENCE), Ecs::start());
     let mut nodes = Vec::from(harness.three());
     let (keys, go) = (harness.path("keys"), harness.path("go"));

@@ -27,7 +27,7 @@ fn named<'a>(list: &'a Value, name: &str) -> &'a Value {
 }
 
 #[test]
-fn the_cluster_finds_itself_after_every_control_node_has_moved() {
+pub(crate) fn the_cluster_finds_itself_after_every_control_node_has_moved() {
     let harness = Harness::new();
     let mut controls = harness.three();
     let listens = listening_worker(&harness, "listens", &controls[0]);
@@ -98,7 +98,7 @@ fn without_a_leader_the_members_are_shown_as_they_were_heard() {
 }
 
 #[test]
-fn a_worker_that_listens_learns_which_nodes_were_removed() {
+pub(crate) fn a_worker_that_listens_learns_which_nodes_were_removed() {
     let harness = Harness::new();
     let a = harness.start_first("a");
     let [mut stays, mut goes] = ["stays", "goes"].map(|name| listening_worker(&harness, name, &a));

@@ -67,6 +67,18 @@ impl Harness {
         self.etcd.as_ref().unwrap().lock().unwrap()
     }
 
+    /// What `cluster status` says that three control nodes survive, with all copies and without.
+    pub(crate) fn survived(&self) -> [String; 2] {
+        let (lost, store) = match self.etcd {
+            Some(_) => ("control node", "; not the loss of a member of etcd"),
+            None => ("machine", ""),
+        };
+        [
+            format!("the loss of any one {lost}{store}"),
+            format!("any crash, but not the loss of a {lost} while copies are missing{store}"),
+        ]
+    }
+
     /// The address of the cluster's journal in etcd.
     pub(crate) fn journal(&self) -> String {
         self.etcd().address("windlass")
@@ -75,10 +87,14 @@ impl Harness {
     /// Whether this is the first start of a control node, and the harness has to name its journal.
     fn lacks_journal(&self, name: &str, words: &[&str]) -> bool {
         let is_worker = |word: &&str| {
-            *word == "worker" || self.worker_tokens.lock().unwrap().iter().any(|one| one == word)
+            let read = word.strip_prefix('@').and_then(|file| std::fs::read_to_string(file).ok());
+            let token = read.as_deref().map_or(*word, str::trim);
+            *word == "worker" || self.worker_tokens.lock().unwrap().iter().any(|one| one == token)
         };
+        let has = |file: &str| self.path(name).join(file).exists();
         self.etcd.is_some()
-            && !self.path(name).join("journal").exists()
+            && (has("secrets.key") || !has("peer"))
+            && !has("journal")
             && !words.contains(&"--journal")
             && !words.iter().any(is_worker)
     }

@@ -14,7 +14,7 @@ fn known(harness: &Harness, first: &Node, worker: &Node) -> Option<(Value, Value
 }
 
 #[test]
-fn a_restarted_node_keeps_the_flags_of_its_join() {
+pub(crate) fn a_restarted_node_keeps_the_flags_of_its_join() {
     let harness = Harness::new();
     let first = harness.start_first("a");
     let start = |words: &[&str]| {

@@ -52,7 +52,7 @@ pub(crate) fn the_hook_and_the_route_follow_the_leader() {
 }
 
 #[test]
-fn a_failing_hook_is_shown_at_every_control_node_and_repeated_until_it_succeeds() {
+pub(crate) fn a_failing_hook_is_shown_at_every_control_node_and_repeated_until_it_succeeds() {
     let harness = Harness::new();
     let repaired = harness.path("repaired");
     let hook = format!("test -e {} && exit; echo password >&2; exit 7", repaired.display());

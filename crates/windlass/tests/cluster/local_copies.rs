@@ -74,7 +74,7 @@ fn a_list_must_be_on_two_of_three_control_nodes() {
 }
 
 #[test]
-fn a_control_node_that_lost_its_lists_fetches_them() {
+pub(crate) fn a_control_node_that_lost_its_lists_fetches_them() {
     let harness = Harness::new();
     let a = harness.start_first("a");
     let b = harness.join("b", &a, "control,worker");
@@ -148,7 +148,7 @@ fn a_new_control_node_receives_the_history() {
 }
 
 #[test]
-fn a_list_that_every_control_node_has_lost_is_not_waited_for() {
+pub(crate) fn a_list_that_every_control_node_has_lost_is_not_waited_for() {
     let harness = Harness::new();
     let a = harness.start_first("a");
     let b = harness.join("b", &a, "control");

@@ -1,7 +1,7 @@
 //! The long tests with etcd: those of other files once more, and failures of all parts in turn.
 //!
-//! Left out are tests of votes and majorities among control nodes, and those that start nodes with
-//! commands of their own.
+//! Left out are tests of votes and majorities among control nodes, those that read the files of the
+//! built-in journal, those of forwarding and calendars that ask nothing of a journal, and other long ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,10 +11,10 @@ use testkit::{PATIENCE, Signal, Wire, text, until};
 use crate::harness::{Harness, Node, all_on_etcd};
 
 macro_rules! again {
-    ($($($module:ident)? : $test:ident,)*) => {$(
+    ($($($module:ident)::* : $test:ident,)*) => {$(
         #[test]
         fn $test() {
-            all_on_etcd(crate::$($module::)?$test);
+            all_on_etcd(crate::$($module::)*$test);
         }
     )*};
 }
@@ -24,23 +24,66 @@ again! {
     :acknowledged_runs_are_visible_at_every_node,
     :tasks_of_a_dead_leader_move_without_overlapping,
     :a_worker_runs_tasks_without_a_peer_listener,
+    :heartbeats_continue_after_the_supervisor_was_killed,
+    :joining_needs_a_valid_token,
+    certificates: certificates_are_renewed_without_affecting_tasks,
+    certificates: a_worker_with_an_expired_certificate_explains_how_to_rejoin,
+    certificates: a_control_node_with_an_expired_certificate_rejoins_by_join,
+    checkpoints: a_counter_is_moved_ten_times_and_prints_every_number_once,
+    checkpoints: a_checkpoint_outlives_the_leader_that_has_stored_it_and_run_its_task,
     clocks: a_leader_with_a_wrong_clock_steps_down,
     drain_and_remove: a_drained_leader_hands_over_before_stopping_tasks,
     drain_and_remove: only_an_unreachable_control_node_can_be_removed,
     drain_and_remove: a_removed_worker_is_cut_off_before_its_tasks_move,
+    ecs: the_next_leader_finds_the_tasks_on_ecs_and_starts_none_again,
     exec: every_node_reaches_a_task_on_every_other,
     files: files_and_artifacts_survive_the_node_that_took_them,
+    forwarding::directory: output_waits_for_a_receiver_that_is_gone_and_what_is_dropped_meanwhile_is_marked,
+    forwarding::directory: a_node_is_behind_from_the_end_of_a_task_and_sends_the_rest_when_it_stops,
+    forwarding::directory: the_output_of_a_node_that_is_gone_is_read_back,
+    forwarding::directory: output_that_its_node_has_dropped_is_read_back,
+    gossip: the_cluster_finds_itself_after_every_control_node_has_moved,
+    gossip: a_worker_that_listens_learns_which_nodes_were_removed,
     graphs: a_workflow_runs_each_task_once_while_leaders_are_killed,
     graphs: results_lists_and_children_cross_nodes,
+    join_settings: a_restarted_node_keeps_the_flags_of_its_join,
     leader_change: the_hook_and_the_route_follow_the_leader,
+    leader_change: a_failing_hook_is_shown_at_every_control_node_and_repeated_until_it_succeeds,
     local_copies: an_item_list_survives_the_node_that_received_it,
     local_copies: a_purge_affects_all_nodes_permanently,
+    local_copies: a_control_node_that_lost_its_lists_fetches_them,
+    local_copies: a_list_that_every_control_node_has_lost_is_not_waited_for,
     permanent_loss: moved_nodes_find_each_other_through_the_remaining_one,
+    permanent_loss: tasks_of_a_dead_machine_restart_right_after_its_lease,
+    pools::ec2: lost_answers_throttling_and_late_visibility_start_one_instance_and_leave_none,
+    pools::ec2: the_warning_of_a_spot_instance_becomes_a_drain,
+    pools::program: after_a_restore_the_machines_from_before_are_stopped_first,
+    pools::program: why_says_what_the_pool_does_for_a_job_that_only_it_fits,
     processors: the_next_leader_takes_over_the_jobs_of_a_processor,
+    rejoin: join_restarts_a_member_and_never_creates_a_cluster,
+    rejoin: a_moved_data_directory_gets_tasks_after_its_old_lease,
     repair: a_drain_hands_over_what_only_that_node_has,
+    repair: new_nodes_have_everything_once_the_status_promises_it,
+    repair: a_returning_node_copies_what_it_has_missed,
+    repair: the_end_of_output_outlives_the_leader_on_which_it_was_written,
+    repair: the_status_and_a_drain_say_what_has_no_room_elsewhere,
+    repair: history_that_could_not_be_copied_at_first_is_copied_later,
+    repair: only_the_artifacts_of_runs_that_have_ended_expire,
     rolling_restart: a_rolling_restart_does_not_disturb_tasks,
     schedules: no_tick_is_lost_or_doubled_while_leaders_are_killed,
+    secured: one_ca_file_is_valid_for_all_nodes,
+    secured: a_revoked_token_is_soon_rejected_by_all_nodes,
+    secured: a_cluster_restored_without_its_authority_rejects_old_nodes,
+    secured: a_worker_rejoins_a_restored_cluster_and_stops_old_tasks,
+    secured: the_cluster_knows_the_api_addresses_of_its_nodes,
+    secured: a_redirecting_node_only_answers_requests_about_itself,
+    stale_reads: a_resumed_leader_does_not_treat_old_data_as_current,
     worker_nodes: it_switches_to_another_control_node,
+    worker_nodes: requests_are_forwarded_with_the_permissions_of_their_sender,
+    worker_nodes: requests_without_a_token_are_rejected,
+    worker_nodes: node_tokens_are_local_and_web_pages_are_rejected,
+    worker_nodes: its_own_token_can_stop_it_and_its_tasks_move,
+    worker_nodes: the_leader_measures_leases,
 }
 
 /// Each element notes that it has run.

@@ -20,7 +20,7 @@ fn now() -> Duration {
 }
 
 #[test]
-fn tasks_of_a_dead_machine_restart_right_after_its_lease() {
+pub(crate) fn tasks_of_a_dead_machine_restart_right_after_its_lease() {
     let least = Duration::from_millis(LEASE_MS - lease_term_ms(LEASE_MS) + LEASE_MARGIN_MS);
     let most = LEASE + Duration::from_millis(LEASE_MARGIN_MS) + ELSEWHERE_WITHIN;
     // A busy machine can make a restart late, but never early.

@@ -10,7 +10,7 @@ use crate::harness::{Harness, LEASE};
 const MARGIN: Duration = Duration::from_millis(model::LEASE_MARGIN_MS);
 
 #[test]
-fn join_restarts_a_member_and_never_creates_a_cluster() {
+pub(crate) fn join_restarts_a_member_and_never_creates_a_cluster() {
     let harness = Harness::new();
     let mut a = harness.start_first("a");
     let token = harness.token(&a, &["--expires", "5s"]);
@@ -44,7 +44,7 @@ fn join_restarts_a_member_and_never_creates_a_cluster() {
 }
 
 #[test]
-fn a_moved_data_directory_gets_tasks_after_its_old_lease() {
+pub(crate) fn a_moved_data_directory_gets_tasks_after_its_old_lease() {
     let harness = Harness::new();
     let a = harness.start_first("a");
     let mut w = harness.join("w", &a, "worker");

@@ -46,7 +46,7 @@ fn assert_data_is_there(harness: &Harness, node: &Node) {
 fn until_one_loss_is_survived(harness: &Harness, node: &Node) {
     until("the loss of a machine is survived", || {
         let status = harness.json(node, &["cluster", "status"])?;
-        (status["survives"] == "the loss of any one machine").then_some(())
+        (status["survives"] == harness.survived()[0]).then_some(())
     });
 }
 
@@ -76,7 +76,7 @@ pub(crate) fn a_drain_hands_over_what_only_that_node_has() {
 }
 
 #[test]
-fn new_nodes_have_everything_once_the_status_promises_it() {
+pub(crate) fn new_nodes_have_everything_once_the_status_promises_it() {
     let harness = Harness::new();
     let a = harness.start_first("a");
     leave_data(&harness, &a);
@@ -87,7 +87,7 @@ fn new_nodes_have_everything_once_the_status_promises_it() {
 }
 
 #[test]
-fn a_returning_node_copies_what_it_has_missed() {
+pub(crate) fn a_returning_node_copies_what_it_has_missed() {
     let harness = Harness::new();
     let mut a = harness.start_first("a");
     let [mut b, mut c] = ["b", "c"].map(|name| harness.join(name, &a, "control"));
@@ -97,7 +97,7 @@ fn a_returning_node_copies_what_it_has_missed() {
     c.restart(&harness);
     until("nothing is missing", || {
         let status = harness.json(&c, &["cluster", "status"])?;
-        let is_whole = status["survives"] == "the loss of any one machine";
+        let is_whole = status["survives"] == harness.survived()[0];
         (is_whole && status["missing"] == json!([])).then_some(())
     });
     // The remaining voter keeps only its journal and its history.
@@ -113,7 +113,7 @@ fn a_returning_node_copies_what_it_has_missed() {
 }
 
 #[test]
-fn the_end_of_output_outlives_the_leader_on_which_it_was_written() {
+pub(crate) fn the_end_of_output_outlives_the_leader_on_which_it_was_written() {
     let harness = Harness::new();
     let [mut leader, other, _third] = harness.three();
     succeed(&harness, &other, &["run", "--on", leader.name, "--", "echo", "precious"]);
@@ -125,7 +125,7 @@ fn the_end_of_output_outlives_the_leader_on_which_it_was_written() {
 }
 
 #[test]
-fn the_status_and_a_drain_say_what_has_no_room_elsewhere() {
+pub(crate) fn the_status_and_a_drain_say_what_has_no_room_elsewhere() {
     let harness = Harness::new();
     let mut a = harness.start_first("a");
     let get = format!("out={}", harness.path("first").display());
@@ -140,8 +140,8 @@ fn the_status_and_a_drain_say_what_has_no_room_elsewhere() {
         let status = succeed(&harness, &b, &["cluster", "status"]).0;
         (status.matches("`up --files-disk` allows").count() == 2).then_some(status)
     });
-    let expected = "survives  any crash, but not the loss of a machine while copies are missing\nmissing   `b` lacks 6.";
-    assert!(status.contains(expected), "{status}");
+    let expected = format!("survives  {}\nmissing   `b` lacks 6.", harness.survived()[1]);
+    assert!(status.contains(&expected), "{status}");
     let notes = succeed(&harness, &b, &["node", "drain", "a"]).1;
     assert!(notes.contains("stay there: `b` cannot copy them: files that are in use"), "{notes}");
 
@@ -153,7 +153,7 @@ fn the_status_and_a_drain_say_what_has_no_room_elsewhere() {
 }
 
 #[test]
-fn history_that_could_not_be_copied_at_first_is_copied_later() {
+pub(crate) fn history_that_could_not_be_copied_at_first_is_copied_later() {
     let harness = Harness::new();
     let a = harness.start_first("a");
     let mut b = harness.join("b", &a, "control");
@@ -169,7 +169,7 @@ fn history_that_could_not_be_copied_at_first_is_copied_later() {
 }
 
 #[test]
-fn only_the_artifacts_of_runs_that_have_ended_expire() {
+pub(crate) fn only_the_artifacts_of_runs_that_have_ended_expire() {
     let harness = Harness::new();
     let mut a = harness.start_first("a");
     let job = "tasks: [{name: build, script: echo built > bin, artifacts: [bin]}, {name: ok, approval: true}]";

@@ -27,7 +27,7 @@ fn run_elsewhere(harness: &Harness, token: &str, words: &[&str]) -> Output {
 }
 
 #[test]
-fn one_ca_file_is_valid_for_all_nodes() {
+pub(crate) fn one_ca_file_is_valid_for_all_nodes() {
     let harness = Harness::new();
     let a = start_on_all_addresses(&harness, "a", &["up"]);
     let token = harness.token(&a, &["--roles", "control,worker"]);
@@ -66,7 +66,7 @@ fn one_ca_file_is_valid_for_all_nodes() {
 }
 
 #[test]
-fn a_revoked_token_is_soon_rejected_by_all_nodes() {
+pub(crate) fn a_revoked_token_is_soon_rejected_by_all_nodes() {
     let harness = Harness::new();
     let a = harness.start_first("a");
     let b = harness.join("b", &a, "control,worker");
@@ -137,7 +137,7 @@ fn secrets_are_encrypted_on_disk_and_workers_have_no_key() {
 }
 
 #[test]
-fn a_cluster_restored_without_its_authority_rejects_old_nodes() {
+pub(crate) fn a_cluster_restored_without_its_authority_rejects_old_nodes() {
     let harness = Harness::new();
     let a = harness.start_first("a");
     let _w = harness.join("w", &a, "worker");
@@ -166,7 +166,7 @@ fn a_cluster_restored_without_its_authority_rejects_old_nodes() {
 }
 
 #[test]
-fn a_worker_rejoins_a_restored_cluster_and_stops_old_tasks() {
+pub(crate) fn a_worker_rejoins_a_restored_cluster_and_stops_old_tasks() {
     let harness = Harness::new();
     let a = harness.start("a", &["up", "--peer", "127.0.0.1:0"]);
     let mut w = harness.join("w", &a, "worker");
@@ -214,7 +214,7 @@ fn a_worker_rejoins_a_restored_cluster_and_stops_old_tasks() {
 }
 
 #[test]
-fn the_cluster_knows_the_api_addresses_of_its_nodes() {
+pub(crate) fn the_cluster_knows_the_api_addresses_of_its_nodes() {
     let harness = Harness::new();
     let named = ["up", "--api-name", "alpha.example"];
     let a = start_on_all_addresses(&harness, "a", &named);
@@ -240,7 +240,7 @@ fn the_cluster_knows_the_api_addresses_of_its_nodes() {
 }
 
 #[test]
-fn a_redirecting_node_only_answers_requests_about_itself() {
+pub(crate) fn a_redirecting_node_only_answers_requests_about_itself() {
     let harness = Harness::new();
     let a =
         start_on_all_addresses(&harness, "a", &["up", "--redirect", "--api-name", "alpha.example"]);

@@ -56,7 +56,7 @@ fn an_isolated_node_serves_stale_reads_with_their_age() {
 
 /// After a pause of the leader, messages that arrived before or during the pause are outdated.
 #[test]
-fn a_resumed_leader_does_not_treat_old_data_as_current() {
+pub(crate) fn a_resumed_leader_does_not_treat_old_data_as_current() {
     let harness = Harness::with_lease(Duration::from_secs(30));
     let [leader, other, _third] = harness.three();
     leader.signal(Signal::STOP);

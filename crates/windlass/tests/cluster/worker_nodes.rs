@@ -41,7 +41,7 @@ fn send_with(node: &Node, head: &str, token: &str, body: &str) -> (u16, String) 
 }
 
 #[test]
-fn requests_are_forwarded_with_the_permissions_of_their_sender() {
+pub(crate) fn requests_are_forwarded_with_the_permissions_of_their_sender() {
     let harness = Harness::new();
     let a = harness.start_first("a");
     let w = harness.join("w", &a, "worker");
@@ -88,7 +88,7 @@ fn requests_are_forwarded_with_the_permissions_of_their_sender() {
 }
 
 #[test]
-fn requests_without_a_token_are_rejected() {
+pub(crate) fn requests_without_a_token_are_rejected() {
     let harness = Harness::new();
     let a = harness.start_first("a");
     let w = harness.join("w", &a, "worker");
@@ -115,7 +115,7 @@ fn requests_without_a_token_are_rejected() {
 }
 
 #[test]
-fn node_tokens_are_local_and_web_pages_are_rejected() {
+pub(crate) fn node_tokens_are_local_and_web_pages_are_rejected() {
     let harness = Harness::new();
     let a = harness.start_first("a");
     let w = harness.join("w", &a, "worker");
@@ -146,7 +146,7 @@ fn node_tokens_are_local_and_web_pages_are_rejected() {
 }
 
 #[test]
-fn its_own_token_can_stop_it_and_its_tasks_move() {
+pub(crate) fn its_own_token_can_stop_it_and_its_tasks_move() {
     let harness = Harness::new();
     let a = harness.start_first("a");
     let mut w = harness.join("w", &a, "worker");
@@ -188,7 +188,7 @@ pub(crate) fn it_switches_to_another_control_node() {
 }
 
 #[test]
-fn the_leader_measures_leases() {
+pub(crate) fn the_leader_measures_leases() {
     let harness = Harness::new();
     let a = harness.start_first("a");
     let _worker = harness.join("w", &a, "worker");

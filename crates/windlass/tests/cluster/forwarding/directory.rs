@@ -41,7 +41,7 @@ fn metric(node: &Node, name: &str) -> u64 {
 }
 
 #[test]
-fn output_waits_for_a_receiver_that_is_gone_and_what_is_dropped_meanwhile_is_marked() {
+pub(crate) fn output_waits_for_a_receiver_that_is_gone_and_what_is_dropped_meanwhile_is_marked() {
     let harness = Harness::new();
     let mut a = start(&harness, &url(&harness));
     let small = run(&harness, &a, &["--name", "nightly", "--array", "7"], "echo oh >&2");
@@ -76,7 +76,7 @@ fn output_waits_for_a_receiver_that_is_gone_and_what_is_dropped_meanwhile_is_mar
 }
 
 #[test]
-fn a_node_is_behind_from_the_end_of_a_task_and_sends_the_rest_when_it_stops() {
+pub(crate) fn a_node_is_behind_from_the_end_of_a_task_and_sends_the_rest_when_it_stops() {
     let harness = Harness::new();
     fs::create_dir(harness.path("archive")).unwrap();
     let mut a = start(&harness, &url(&harness).replace("100ms", "10m"));
@@ -88,7 +88,7 @@ fn a_node_is_behind_from_the_end_of_a_task_and_sends_the_rest_when_it_stops() {
 }
 
 #[test]
-fn the_output_of_a_node_that_is_gone_is_read_back() {
+pub(crate) fn the_output_of_a_node_that_is_gone_is_read_back() {
     let harness = Harness::new();
     fs::create_dir(harness.path("archive")).unwrap();
     let a = start(&harness, &url(&harness));
@@ -119,7 +119,7 @@ fn the_output_of_a_node_that_is_gone_is_read_back() {
 }
 
 #[test]
-fn output_that_its_node_has_dropped_is_read_back() {
+pub(crate) fn output_that_its_node_has_dropped_is_read_back() {
     let harness = Harness::new();
     fs::create_dir(harness.path("archive")).unwrap();
     let a = start(&harness, &url(&harness));

@@ -1,6 +1,6 @@
 //! Forwarding output to real receivers, and reading it back.
 
-mod directory;
+pub(crate) mod directory;
 mod otlp;
 mod s3;
 mod server;

@@ -20,7 +20,7 @@ fn add(harness: &Harness, node: &Node, mock: &Mock) -> String {
 }
 
 #[test]
-fn lost_answers_throttling_and_late_visibility_start_one_instance_and_leave_none() {
+pub(crate) fn lost_answers_throttling_and_late_visibility_start_one_instance_and_leave_none() {
     let harness = Harness::with_lease(PATIENCE);
     let up = |peer: &str| harness.start("a", &["up", "--peer", peer]);
     let (mock, mut a) = (Mock::start(harness.path("ec2")), up(&unique_addr().to_string()));
@@ -54,7 +54,7 @@ fn lost_answers_throttling_and_late_visibility_start_one_instance_and_leave_none
 }
 
 #[test]
-fn the_warning_of_a_spot_instance_becomes_a_drain() {
+pub(crate) fn the_warning_of_a_spot_instance_becomes_a_drain() {
     let harness = Harness::with_lease(PATIENCE);
     let (mock, a) = (Mock::start(harness.path("ec2")), harness.start_first("a"));
     done(&harness, &a, &add(&harness, &a, &mock));

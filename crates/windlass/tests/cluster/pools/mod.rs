@@ -1,8 +1,8 @@
 //! Pools of real workers, which a program or a mock of EC2 starts.
 
-mod ec2;
+pub(crate) mod ec2;
 mod mock;
-mod program;
+pub(crate) mod program;
 
 use serde_json::Value;
 use testkit::text;

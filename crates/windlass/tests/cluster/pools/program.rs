@@ -67,7 +67,7 @@ fn a_pool_grows_to_five_and_back_under_two_thousand_tasks_while_leaders_are_kill
 }
 
 #[test]
-fn after_a_restore_the_machines_from_before_are_stopped_first() {
+pub(crate) fn after_a_restore_the_machines_from_before_are_stopped_first() {
     let harness = Harness::new();
     let machines = logged(&harness);
     let mut a = harness.start_first("a");
@@ -110,7 +110,7 @@ fn after_a_restore_the_machines_from_before_are_stopped_first() {
 }
 
 #[test]
-fn why_says_what_the_pool_does_for_a_job_that_only_it_fits() {
+pub(crate) fn why_says_what_the_pool_does_for_a_job_that_only_it_fits() {
     let harness = Harness::new();
     let script = "test $1 = start || exit 0; until test -e $HOME/go; do sleep 0.1; done; echo sold out >&2; exit 1";
     write_script(&harness.path("bin/windlass-provider-slow"), script);
