@@ -20,7 +20,8 @@ impl Configured {
 
     fn windlass(&self, args: &[&str]) -> CommandOutput {
         let mut command = self.0.command(args);
-        CommandOutput(command.env_remove("WINDLASS_UP_CONTAINER_ENGINE").output().unwrap())
+        command.env_remove("WINDLASS_UP_CONTAINER_ENGINE").env_remove("WINDLASS_UP_CRIU");
+        CommandOutput(command.output().unwrap())
     }
 
     /// The effective value of a setting and its source.

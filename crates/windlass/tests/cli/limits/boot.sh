@@ -11,7 +11,7 @@ strip -o root/bin/windlass "$program"
 for library in $(ldd "$program" /bin/busybox 2> /dev/null | grep -o '[[:space:]]/[^ :]*'); do
     install -D "$library" "root$library"
 done
-cp "$(find "$kernel" -name 'loop.ko*')" root/
+cp "$(find "$kernel/" -name 'loop.ko*')" root/
 echo 'root:x:0:0::/:/bin/sh' > root/etc/passwd
 install "$init" root/init
 (cd root && find . | busybox cpio -o -H newc 2> /dev/null) > initramfs
