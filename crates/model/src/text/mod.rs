@@ -1,28 +1,13 @@
 //! Parses and formats amounts: durations, sizes and CPUs.
 
-mod respell;
-
 /// The text is not a valid amount.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{text}` is not {expected}{}", self.advice())]
+#[error("`{text}` is not {expected}")]
 pub struct InvalidAmount {
     /// The text.
     pub text: String,
     /// What was expected, with an example.
     pub expected: &'static str,
-}
-
-impl InvalidAmount {
-    /// The spelling to use for an amount that is written as for another program.
-    fn advice(&self) -> String {
-        let advice = match self.expected {
-            DURATION => respell::duration(&self.text).map(|meant| format!("; write `{meant}`")),
-            SIZE => respell::size(&self.text)
-                .map(|meant| format!("; write `{meant}`, whose unit is a power of 1024")),
-            _ => None,
-        };
-        advice.unwrap_or_default()
-    }
 }
 
 /// Of a longer message, only this many bytes at the start and at the end are kept.
@@ -34,51 +19,67 @@ const DURATION_WITH_UNIT: &str =
 const SIZE: &str = "a size such as `512MiB`, `4GiB` or `1000` (bytes)";
 const CPUS: &str = "a number of CPUs such as `2` or `0.5` (three decimals at most)";
 
-/// Parses a duration into milliseconds: `90s`, `1h30m`, `250ms`, `2d`. A number without a unit is
+/// Parses a duration into milliseconds: `90s`, `1h30m`, `1.5h`, `2 hours`. A number without a unit is
 /// refused, except for 0, because other programs interpret it as seconds, minutes or milliseconds.
 pub fn parse_duration_ms(text: &str) -> Result<u64, InvalidAmount> {
-    let fault = || InvalidAmount { text: text.to_owned(), expected: DURATION };
     if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
         let unit = InvalidAmount { text: text.to_owned(), expected: DURATION_WITH_UNIT };
         return if text.bytes().all(|byte| byte == b'0') { Ok(0) } else { Err(unit) };
     }
-    let mut total = 0u64;
-    let mut rest = text;
-    while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit()).ok_or_else(fault)?;
-        let number: u64 = rest[..digits].parse().map_err(|_| fault())?;
-        rest = &rest[digits..];
-        let letters = rest.find(|c: char| c.is_ascii_digit()).unwrap_or(rest.len());
-        let unit_ms = match &rest[..letters] {
-            "ms" => 1,
-            "s" => 1000,
-            "m" | "min" => 60_000,
-            "h" => 3_600_000,
-            "d" => 86_400_000,
-            _ => return Err(fault()),
-        };
-        rest = &rest[letters..];
-        total = number.checked_mul(unit_ms).and_then(|n| total.checked_add(n)).ok_or_else(fault)?;
-    }
-    if text.is_empty() { Err(fault()) } else { Ok(total) }
+    sum_ms(text).ok_or_else(|| InvalidAmount { text: text.to_owned(), expected: DURATION })
 }
 
-/// Parses a size into bytes: `512MiB`, `4G`, `1.5GiB`, `1000`. `K`, `M`, `G` and `T` are powers of
-/// 1024.
+fn sum_ms(text: &str) -> Option<u64> {
+    let (mut rest, mut total_ms) = (text, 0_u64);
+    loop {
+        let (number, unit);
+        (number, unit, rest) = first_amount(rest);
+        let unit_ms: u128 = match unit.to_ascii_lowercase().as_str() {
+            "ms" | "msec" | "millisecond" | "milliseconds" => 1,
+            "s" | "sec" | "secs" | "second" | "seconds" => 1_000,
+            // A capital `M` may be a month.
+            "m" | "min" | "mins" | "minute" | "minutes" if unit != "M" => 60_000,
+            "h" | "hr" | "hrs" | "hour" | "hours" => 3_600_000,
+            "d" | "day" | "days" => 86_400_000,
+            "w" | "week" | "weeks" => 7 * 86_400_000,
+            _ => return None,
+        };
+        let us = parse_thousandths(number)?.checked_mul(unit_ms)?;
+        // Rounded down, `0.5ms` would mean no limit.
+        let ms = us.is_multiple_of(1_000).then_some(us / 1_000)?;
+        total_ms = total_ms.checked_add(ms.try_into().ok()?)?;
+        if rest.is_empty() {
+            return Some(total_ms);
+        }
+    }
+}
+
+/// Parses a size into bytes: `512MiB`, `4G`, `500MB`, `1.5 gb`, `1000`. Every unit is a power of 1024,
+/// as for Docker and Slurm, so that four tasks of `4G` fit a node of `16GB`.
 pub fn parse_size(text: &str) -> Result<u64, InvalidAmount> {
     let fault = || InvalidAmount { text: text.to_owned(), expected: SIZE };
-    let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
-    let shift = match &text[digits..] {
-        "" | "B" => 0,
-        "K" | "KiB" => 10,
-        "M" | "MiB" => 20,
-        "G" | "GiB" => 30,
-        "T" | "TiB" => 40,
+    let (number, unit, "") = first_amount(text) else { return Err(fault()) };
+    let unit = unit.to_ascii_uppercase();
+    let shift = match unit.strip_suffix('B').unwrap_or(&unit) {
+        "" => 0,
+        "K" | "KI" => 10,
+        "M" | "MI" => 20,
+        "G" | "GI" => 30,
+        "T" | "TI" => 40,
         _ => return Err(fault()),
     };
-    let milli = parse_milli(&text[..digits]).ok_or_else(fault)?;
+    let milli = parse_milli(number).ok_or_else(fault)?;
     let bytes = (u128::from(milli) << shift) / 1000;
     u64::try_from(bytes).map_err(|_| fault())
+}
+
+/// The number and the unit that a text begins with, and what follows them.
+fn first_amount(text: &str) -> (&str, &str, &str) {
+    let after = text.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
+    let number = &text[..text.len() - after.len()];
+    let after = after.trim_start();
+    let rest = after.trim_start_matches(|c: char| c.is_ascii_alphabetic());
+    (number, &after[..after.len() - rest.len()], rest.trim_start())
 }
 
 /// Parses a number of CPUs into thousandths: `2`, `0.5`.
@@ -87,13 +88,17 @@ pub fn parse_cpus(text: &str) -> Result<u64, InvalidAmount> {
 }
 
 fn parse_milli(text: &str) -> Option<u64> {
+    parse_thousandths(text)?.try_into().ok()
+}
+
+fn parse_thousandths(text: &str) -> Option<u128> {
     let (whole, part) = text.split_once('.').unwrap_or((text, ""));
     let is_digits = |s: &str| s.bytes().all(|b| b.is_ascii_digit());
     if whole.is_empty() || !is_digits(whole) || !is_digits(part) || part.len() > 3 {
         return None;
     }
-    let whole: u64 = whole.parse().ok()?;
-    let part: u64 = format!("{part:0<3}").parse().ok()?;
+    let whole: u128 = whole.parse().ok()?;
+    let part: u128 = format!("{part:0<3}").parse().ok()?;
     whole.checked_mul(1000)?.checked_add(part)
 }
 
@@ -206,6 +211,30 @@ mod tests {
         assert_eq!(parse_cpus("0.5"), Ok(500));
         assert_eq!(parse_cpus("64"), Ok(64_000));
         assert!(parse_cpus("0.0005").is_err() && parse_cpus("-1").is_err());
+    }
+
+    #[test]
+    fn amounts_may_be_written_as_for_other_programs() {
+        for (text, same) in
+            [("1.5h", "90m"), ("2 hours", "2h"), ("1h 5 min", "65m"), ("2 Weeks", "14d")]
+        {
+            assert_eq!(parse_duration_ms(text).unwrap(), parse_duration_ms(same).unwrap());
+        }
+        for (text, bytes) in
+            [("500MB", 500 << 20), ("1.5 gb", 3 << 29), ("4Gi", 4 << 30), ("2k", 2048)]
+        {
+            assert_eq!(parse_size(text), Ok(bytes), "{text}");
+        }
+    }
+
+    #[test]
+    fn an_amount_whose_meaning_is_unclear_is_refused() {
+        for text in ["1M", "1:30", "1,5h", "0.5ms", "1 month", "1 2h", "1.2.3s"] {
+            assert!(parse_duration_ms(text).is_err(), "{text}");
+        }
+        for text in ["MB", "1,5G", "5 bits", "1G 2M", "1iB", "99999999999TB"] {
+            assert!(parse_size(text).is_err(), "{text}");
+        }
     }
 
     #[test]
