@@ -93,10 +93,12 @@ pub enum Missing {
     File,
     /// A pool.
     Pool,
+    /// A named receiver of alerts.
+    Receiver,
 }
 
 impl Missing {
-    const NAMES: [(Missing, &str); 10] = [
+    const NAMES: [(Missing, &str); 11] = [
         (Missing::Run, "run"),
         (Missing::Element, "element"),
         (Missing::Job, "job"),
@@ -107,6 +109,7 @@ impl Missing {
         (Missing::Secret, "secret"),
         (Missing::File, "file"),
         (Missing::Pool, "pool"),
+        (Missing::Receiver, "receiver"),
     ];
 
     /// The name in all interfaces.

@@ -4,7 +4,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::alerts::{Alert, AlertTarget};
 use super::params::{self, ParamSpec, ParamType};
 use super::references::{Piece, pieces};
 use super::schedule::{Deadline, Overlap, ScheduleSpec, Timing};
@@ -14,6 +13,8 @@ use crate::job::{Fault, Faults, Tally, TaskSpec, script_position};
 
 /// Any tick will do for validation: its text always has the same form.
 const SAMPLE: Moment = Moment { at_ms: 1_800_000_000_000, offset_s: 0 };
+
+const YEAR_10000_MS: u64 = 253_402_300_800_000;
 
 impl JobDefinition {
     /// All faults of the definition, but for those of cron expressions and zones.
@@ -185,7 +186,7 @@ impl Faults {
                 self.check(good, &field("every"), "must be whole seconds, from 1s to ten years");
             }
             Timing::At(ms) => {
-                let good = ms % 1_000 == 0 && ms < 253_402_300_800_000;
+                let good = ms % 1_000 == 0 && ms < YEAR_10000_MS;
                 self.check(good, &field("at"), "must be a whole second before the year 10000");
             }
             Timing::Cron { .. } => {}
@@ -205,17 +206,16 @@ impl Faults {
             Deadline::After(ms) => (1..=DURATION_MS_MAX).contains(&ms),
         });
         self.check(is_deadline, &field("deadline"), "must be a time of day, or at most ten years");
-        let few = schedule.alerts.len() <= limits::ALERTS_MAX;
-        self.check(few, &field("on"), "has more than 16 receivers");
-        for Alert { on, target } in schedule.alerts.iter().take(limits::ALERTS_MAX) {
-            if let AlertTarget::Webhook { url, secret } = target {
-                let field = field(&format!("on.{on}"));
-                let problem =
-                    format!("`{url}` is not an `http://` or `https://` URL without a user");
-                self.check(is_url(url), &field, &problem);
-                secret.iter().for_each(|secret| self.secret_name(&field, &secret.name));
-            }
+        self.alerts(&field(""), &schedule.alerts);
+        for (name, ms) in [("from", schedule.from_ms), ("until", schedule.until_ms)] {
+            let Some(ms) = ms else { continue };
+            let good = ms % 1_000 == 0 && ms < YEAR_10000_MS;
+            self.check(good, &field(name), "must be a whole second before the year 10000");
+            let repeats = !matches!(schedule.timing, Timing::At(_));
+            self.check(repeats, &field(name), "is only for `cron` and `every`");
         }
+        let (from_ms, until_ms) = (schedule.from_ms, schedule.until_ms.unwrap_or(u64::MAX));
+        self.check(from_ms.unwrap_or(0) <= until_ms, &field("until"), "is before `from`");
     }
 
     /// Checks the jobs that are made from the definition: one with sample values, and that of each
@@ -272,11 +272,4 @@ fn sample(param: &ParamSpec) -> (String, String) {
     };
     let known = param.default.as_ref().or(param.choices.first());
     (param.name.clone(), known.map_or(any, String::as_str).to_owned())
-}
-
-fn is_url(url: &str) -> bool {
-    let rest = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"));
-    let host = rest.and_then(|rest| rest.split(['/', '?', '#']).next()).unwrap_or_default();
-    let is_printable = url.bytes().all(|byte| byte.is_ascii_graphic());
-    is_printable && url.len() <= limits::URL_BYTES_MAX && !host.is_empty() && !host.contains('@')
 }

@@ -12,9 +12,7 @@ pub const CHOICES_MAX: usize = 1_000;
 pub const SCHEDULES_MAX: usize = 100;
 /// The maximum number of dates and expressions that a schedule excludes.
 pub const EXCLUSIONS_MAX: usize = 1_000;
-/// The maximum number of alerts of a schedule.
-pub const ALERTS_MAX: usize = 16;
 /// The maximum number of ticks that are caught up, or queued behind a run.
 pub const QUEUED_TICKS_MAX: u32 = 10_000;
-/// The maximum length of the URL of a webhook, in bytes.
-pub const URL_BYTES_MAX: usize = 2_000;
+/// The maximum number of ticks of backfills of one schedule that run at once.
+pub const BACKFILL_PARALLEL_MAX: u32 = 100;

@@ -3,23 +3,21 @@
 //! A definition is not run itself. [`JobDefinition::instantiate`] fills in its parameters, and the
 //! result is an ordinary job.
 
-mod alerts;
 mod faults;
-mod id;
 pub mod limits;
 mod params;
 mod references;
 mod schedule;
 
-pub use alerts::{Alert, AlertKind, AlertTarget};
-pub use id::{InvalidId, JobId, ScheduleId};
+pub use crate::job::alerts::{Alert, AlertKind, AlertTarget};
+pub use crate::job::id::{InvalidId, JobId, ScheduleId};
 pub use params::{ParamSpec, ParamType};
 pub use references::escape;
 pub use schedule::{
     CatchUp, CatchUpPolicy, Deadline, DstGap, DstOverlap, Overlap, ScheduleSpec, Timing,
 };
 
-use crate::job::{Fault, JobSpec, SecretRef, TaskSpec};
+use crate::job::{Fault, JobSpec, SecretRef, TaskSpec, alerts};
 use references::Values;
 
 /// A job with its parameters and schedules.
@@ -103,17 +101,72 @@ impl JobDefinition {
         self.instantiate(&schedule.params.iter().map(filled).collect::<Vec<_>>(), tick)
     }
 
-    /// The named secrets that its tasks and its webhooks use, each with the field that names it.
+    /// The values that its parameters have in a run, which may be of another version.
+    pub fn params_in(&self, run: &JobSpec) -> Vec<(String, String)> {
+        let used = run.params();
+        let value = |param: &ParamSpec| {
+            let (_, value) =
+                used.iter().find(|(name, _)| name.eq_ignore_ascii_case(&param.name))?;
+            Some((param.name.clone(), value.clone()))
+        };
+        self.params.iter().filter_map(value).collect()
+    }
+
+    /// The named secrets that its tasks and its alerts use, each with the field that names it.
     pub fn named_secrets(&mut self) -> Vec<(String, &mut SecretRef)> {
-        let mut secrets = self.job.named_secrets();
+        let mut secrets = self.job.all_named_secrets();
         for (at, schedule) in self.schedules.iter_mut().enumerate() {
-            for Alert { on, target } in &mut schedule.alerts {
-                if let AlertTarget::Webhook { secret: Some(secret), .. } = target {
-                    secrets.push((format!("schedule[{at}].on.{on}"), secret));
-                }
-            }
+            secrets
+                .extend(alerts::named_secrets(&format!("schedule[{at}]."), &mut schedule.alerts));
         }
         secrets
+    }
+
+    /// The alerts of the job and of its schedules, each with its field.
+    pub fn alerts(&self) -> impl Iterator<Item = (String, &Alert)> {
+        let of_schedules = self.schedules.iter().enumerate().flat_map(|(at, schedule)| {
+            schedule.alerts.iter().map(move |one| (format!("schedule[{at}].on.{}", one.on), one))
+        });
+        self.job.alerts.iter().map(|one| (format!("on.{}", one.on), one)).chain(of_schedules)
+    }
+
+    /// The alerts for the ticks of a schedule: its own, and the job's for the kinds that it lacks.
+    pub fn alerts_of<'a>(&'a self, schedule: &'a ScheduleSpec) -> impl Iterator<Item = &'a Alert> {
+        let lacks = |of_job: &&Alert| schedule.alerts.iter().all(|own| own.on != of_job.on);
+        schedule.alerts.iter().chain(self.job.alerts.iter().filter(lacks))
+    }
+
+    /// Whether an alert for the ticks of a schedule goes to this receiver.
+    pub fn has_receiver(&self, schedule: &ScheduleSpec, receiver: &str) -> bool {
+        self.alerts_of(schedule).any(|alert| alert.target.receiver() == receiver)
+    }
+
+    /// The named secrets that sign its webhooks.
+    pub fn signing_secrets(&self) -> impl Iterator<Item = &SecretRef> {
+        self.alerts().filter_map(|(_, alert)| match &alert.target {
+            AlertTarget::Webhook(webhook) => webhook.secret.as_ref(),
+            _ => None,
+        })
+    }
+
+    /// Hides the URLs and headers of its webhooks, which often contain a credential.
+    pub fn hide_urls(&mut self) {
+        self.job.alerts.iter_mut().for_each(|alert| *alert = alert.public());
+        self.schedules.iter_mut().for_each(ScheduleSpec::hide_urls);
+    }
+
+    /// Whether its alerts or its schedules need [`alerts::LEVEL`].
+    pub fn needs_alerts_level(&self) -> bool {
+        let needs = |schedule: &ScheduleSpec| {
+            schedule.from_ms.or(schedule.until_ms).is_some()
+                || schedule.alerts.iter().any(Alert::needs_level)
+        };
+        !self.job.alerts.is_empty() || self.schedules.iter().any(needs)
+    }
+
+    /// The level that every control node has to support to register it.
+    pub fn level(&self) -> u32 {
+        self.job.level().max(if self.needs_alerts_level() { alerts::LEVEL } else { 0 })
     }
 
     /// The schedule with this name.

@@ -73,6 +73,18 @@ pub(super) fn variable(name: &str) -> String {
     format!("PARAM_{}", name.to_ascii_uppercase())
 }
 
+impl crate::JobSpec {
+    /// The parameters of a run, by their names in lower case. Each task has them as variables.
+    pub fn params(&self) -> Vec<(String, String)> {
+        // The others have them with escapes.
+        let plain = self.tasks.iter().find(|task| !task.graph.reads_results());
+        let param = |(name, value): &(String, String)| {
+            Some((name.strip_prefix("PARAM_")?.to_ascii_lowercase(), value.clone()))
+        };
+        plain.iter().flat_map(|task| &task.env).filter_map(param).collect()
+    }
+}
+
 /// The value of each parameter: the given one, or else its default.
 pub(super) fn resolve(
     params: &[ParamSpec],

@@ -152,6 +152,13 @@ pub(super) fn fill_job(job: &mut JobSpec, values: &Values<'_>) -> Result<(), Vec
                 format!("must not contain `{replace}`, which stands for an item in this job");
             return Err(fault(&format!("params.{name}"), &problem));
         }
+        let blank = |(param, value): &'_ (String, String)| {
+            Some((param.clone(), task.sweep.get()?.name_in(value)?.to_owned()))
+        };
+        if let Some((param, name)) = values.params.iter().find_map(blank) {
+            let problem = format!("must not contain `{{{name}}}`, which this job replaces");
+            return Err(fault(&format!("params.{param}"), &problem));
+        }
         if !task.graph.condition.is_empty() {
             task.graph.condition = condition::fill(&task.graph.condition, |of| values.get(of));
             added += task.graph.condition.len();

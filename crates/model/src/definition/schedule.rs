@@ -1,8 +1,7 @@
 //! When a job runs by itself, and what happens if it cannot.
 
-use super::alerts::{Alert, AlertTarget};
-use super::id::ScheduleId;
-use crate::job::SecretRef;
+use crate::job::alerts::Alert;
+use crate::job::id::ScheduleId;
 use crate::named::named_enum;
 use crate::text::{self, InvalidAmount};
 
@@ -13,6 +12,10 @@ pub struct ScheduleSpec {
     pub name: String,
     /// Its ticks.
     pub timing: Timing,
+    /// It has no tick before this instant, from which an interval counts; Unix milliseconds.
+    pub from_ms: Option<u64>,
+    /// It has no tick after this instant, Unix milliseconds.
+    pub until_ms: Option<u64>,
     /// The IANA zone of its local times.
     pub zone: String,
     /// What happens to local times that do not exist; `None` to decide by the expression.
@@ -45,7 +48,8 @@ pub enum Timing {
         /// Whether its first field is for seconds.
         seconds: bool,
     },
-    /// At this interval in milliseconds, counted from when the schedule was first applied.
+    /// At this interval in milliseconds, counted from `from_ms`, or else from when the schedule was
+    /// first applied.
     Every(u64),
     /// Once, Unix milliseconds.
     At(u64),
@@ -129,6 +133,8 @@ impl ScheduleSpec {
         ScheduleSpec {
             name: ScheduleId::FIRST_NAME.to_owned(),
             timing,
+            from_ms: None,
+            until_ms: None,
             zone: "UTC".to_owned(),
             dst_gap: None,
             dst_overlap: None,
@@ -144,30 +150,14 @@ impl ScheduleSpec {
 
     /// Hides the URLs of its webhooks, which often contain a credential.
     pub fn hide_urls(&mut self) {
-        for alert in &mut self.alerts {
-            if let AlertTarget::Webhook { url, .. } = &mut alert.target {
-                "hidden".clone_into(url);
-            }
-        }
-    }
-
-    /// Whether one of its alerts goes to this URL or job.
-    pub fn has_receiver(&self, receiver: &str) -> bool {
-        self.alerts.iter().any(|alert| alert.target.receiver() == receiver)
-    }
-
-    /// The named secrets that sign its webhooks.
-    pub fn webhook_secrets(&self) -> impl Iterator<Item = &SecretRef> {
-        self.alerts.iter().filter_map(|alert| match &alert.target {
-            AlertTarget::Webhook { secret, .. } => secret.as_ref(),
-            AlertTarget::Job(_) => None,
-        })
+        self.alerts.iter_mut().for_each(|alert| *alert = alert.public());
     }
 
     /// Whether both have their ticks at the same times.
     pub fn has_same_ticks(&self, other: &ScheduleSpec) -> bool {
         (&self.timing, &self.zone, self.dst_gap, self.dst_overlap)
             == (&other.timing, &other.zone, other.dst_gap, other.dst_overlap)
+            && (self.from_ms, self.until_ms) == (other.from_ms, other.until_ms)
     }
 }
 

@@ -120,10 +120,10 @@ fn a_schedule_must_give_what_has_no_default() {
 #[test]
 fn every_fault_of_a_schedule_is_listed() {
     let mut definition = definition(&["true"]);
-    let target = AlertTarget::Webhook { url: "https://ann@example.org/".into(), secret: None };
+    let target = AlertTarget::webhook("https://ann@example.org/");
     let schedule = ScheduleSpec {
         overlap: Overlap::QueueAll(0),
-        alerts: vec![Alert { on: AlertKind::Late, target }],
+        alerts: vec![Alert::new(AlertKind::Late, target)],
         ..ScheduleSpec::new(Timing::Every(1_500))
     };
     definition.schedules = vec![schedule, ScheduleSpec::new(Timing::cron("@daily"))];

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::JobSpec;
+use super::{JobSpec, TaskSpec, task_field};
 
 /// An environment variable whose value is never stored in plain text.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -33,6 +33,12 @@ impl SecretRef {
 }
 
 impl JobSpec {
+    /// The named secrets that its tasks use, each with the field that names it.
+    pub fn named_secrets(&mut self) -> Vec<(String, &mut SecretRef)> {
+        let main = self.main_tasks();
+        of_tasks(&mut self.tasks, main)
+    }
+
     /// The named secrets that its tasks use, also to pull their images.
     pub fn used_secrets(&self) -> impl Iterator<Item = &SecretRef> {
         self.tasks.iter().flat_map(|task| {
@@ -40,6 +46,20 @@ impl JobSpec {
             of_variables.chain(&task.container.registry_secret)
         })
     }
+}
+
+pub(super) fn of_tasks(tasks: &mut [TaskSpec], main: usize) -> Vec<(String, &mut SecretRef)> {
+    let mut secrets = Vec::new();
+    for (at, task) in tasks.iter_mut().enumerate() {
+        for (_, secret) in &mut task.named_secrets {
+            secrets.push((format!("{}.named_secrets", task_field(at, main)), secret));
+        }
+        if task.container.registry_secret.is_some() {
+            let field = format!("{}.container.registry_secret", task_field(at, main));
+            secrets.extend(task.container.registry_secret.as_mut().map(|secret| (field, secret)));
+        }
+    }
+    secrets
 }
 
 /// Omits the value, because the debug output of a job may end up anywhere.

@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use crate::job::is_name;
+use super::faults::is_name;
 
 /// The namespace that ids leave out.
 const DEFAULT: &str = "default";
