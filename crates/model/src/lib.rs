@@ -49,10 +49,11 @@ pub use ids::{
 };
 pub use job::graph::{After, JobGraph, Parent, ParentEnd, Rule, TaskGraph, Topology};
 pub use job::{
-    ArraySpec, By, Capabilities, Checkpoint, Constraint, Container, IoLimit, Items, ItemsKind,
-    JobSpec, Keep, Limits, MaxFailed, NodeSelection, OnLost, OnOom, Placement, Policy,
+    ArraySpec, By, Capabilities, Checkpoint, Constraint, Container, Indices, IoLimit, Items,
+    ItemsKind, JobSpec, Keep, Limits, MaxFailed, NodeSelection, OnLost, OnOom, Placement, Policy,
     ProcessOptions, Pull, RawWord, Requirements, Retention, Retries, Rootfs, Runner, Secret,
-    SecretRef, Source, TaskFiles, TaskSpec, Ulimit, UlimitResource, Upload, Volume, Warn, WhenFull,
+    SecretRef, Source, Sweep, TaskFiles, TaskSpec, Ulimit, UlimitResource, Upload, Volume, Warn,
+    WhenFull,
 };
 pub use lease::{
     LEASE_MARGIN_MS, LEASE_MS_DEFAULT, LEASE_MS_MAX, LEASE_MS_MIN, lease_heartbeat_ms,

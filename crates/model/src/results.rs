@@ -42,7 +42,7 @@ impl Results {
     pub const RESULT_BYTES_MAX: usize = 64 << 10;
     /// The maximum size of a list, in bytes. It is part of one record of the journal.
     pub const ITEMS_BYTES_MAX: usize = 4 << 20;
-    /// The maximum size of all results and lists of a run, in bytes.
+    /// The maximum size of the results and lists of a run that its tasks refer to, in bytes.
     pub const RUN_BYTES_MAX: u64 = 16 << 20;
 
     /// Results that cannot be used.
@@ -70,6 +70,19 @@ pub fn select(result: &str, path: &str) -> Option<String> {
     Some(unquoted(value))
 }
 
+/// The fields of a JSON object in their order, with values as [`select`] gives them; `None` for any other text.
+pub fn fields(json: &str) -> Option<Vec<(String, String)>> {
+    let mut all = Vec::from_iter(serde_json::from_str::<BTreeMap<String, &RawValue>>(json).ok()?);
+    all.sort_by_key(|(_, value)| value.get().as_ptr());
+    Some(all.into_iter().map(|(name, value)| (name, unquoted(value))).collect())
+}
+
+/// An item for people: `lr=0.1 seed=3` if it has fields, and otherwise as it is.
+pub fn describe_item(item: &str) -> String {
+    let field = |(name, value): &(String, String)| format!("{name}={value}");
+    fields(item).map_or(item.to_owned(), |all| Vec::from_iter(all.iter().map(field)).join(" "))
+}
+
 /// A JSON list of results. Those that are not JSON become strings, and missing ones `null`.
 pub fn json_list<'a>(results: impl Iterator<Item = Option<&'a str>>) -> String {
     let json = |result: Option<&str>| match result {
@@ -84,7 +97,8 @@ fn elements(json: &str) -> Option<Vec<&RawValue>> {
 }
 
 fn unquoted(value: &RawValue) -> String {
-    serde_json::from_str(value.get()).unwrap_or_else(|_| value.get().to_owned())
+    let text = value.get().starts_with('"').then(|| serde_json::from_str(value.get()).ok());
+    text.flatten().unwrap_or_else(|| value.get().to_owned())
 }
 
 /// A list that a task has written: a JSON array, or else one item per line.

@@ -51,7 +51,7 @@ impl ArraySpec {
     pub fn parse(text: &str) -> Result<ArraySpec, text::InvalidAmount> {
         let fault = || text::InvalidAmount {
             text: text.to_owned(),
-            expected: "an array such as `1-1000`, `0-98:2` (step) or `1-1000%50` (at most 50 at once)",
+            expected: "an array such as `1-1000`, `1,3,5-7`, `0-98:2` (step) or `1-1000%50` (at most 50 at once)",
         };
         let number = |text: &str| text.parse::<u32>().map_err(|_| fault());
         let (rest, parallel_max) = match text.split_once('%') {

@@ -102,9 +102,11 @@ impl Capabilities {
             actor: _,
             origin: _,
             name: _,
+            description: _,
             labels: _,
             retention: _,
             source: _,
+            alerts: _,
             graph: _,
         } = job;
         Self::needed_by_task(task)
@@ -139,6 +141,7 @@ impl Capabilities {
             // The control part carries these out.
             name: _,
             array: _,
+            sweep: _,
             max_failed: _,
             counted: _,
             locks: _,
@@ -153,7 +156,7 @@ impl Capabilities {
             at_most_once: _,
         } = task;
         // Uploads and artifacts give it a directory.
-        let TaskFiles { has_directory, uploads: _, artifacts: _ } = &**files;
+        let TaskFiles { has_directory, uploads: _, artifacts: _, optional_count: _ } = &**files;
         let is_large = resources.cpu_milli.max(limits.cpu_milli) > Self::SMALL_MAX.cpu_milli
             || resources.memory_bytes.max(limits.memory_bytes) > Self::SMALL_MAX.memory_bytes;
         let needed = Self::needed_by_process(process)

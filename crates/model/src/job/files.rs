@@ -11,6 +11,8 @@ pub struct TaskFiles {
     pub uploads: Vec<Upload>,
     /// The paths and patterns of what is kept of it at the end.
     pub artifacts: Vec<String>,
+    /// How many of them, at the end of the list, need not name anything.
+    pub optional_count: usize,
     /// Whether there is one. Each task has one if any task of its job has uploads or artifacts.
     pub has_directory: bool,
 }
@@ -54,6 +56,24 @@ impl JobSpec {
 impl TaskFiles {
     /// The maximum number of uploads, and of artifacts.
     pub const ENTRIES_MAX: usize = 1_000;
+
+    /// The files of a task with these uploads, and with artifacts that must and that may exist.
+    pub fn new(uploads: Vec<Upload>, required: Vec<String>, optional: Vec<String>) -> TaskFiles {
+        let (mut artifacts, optional_count) = (required, optional.len());
+        artifacts.extend(optional);
+        TaskFiles { uploads, artifacts, optional_count, has_directory: false }
+    }
+
+    /// The artifacts that must exist, and those that may.
+    pub fn required_and_optional(&self) -> (&[String], &[String]) {
+        self.artifacts.split_at(self.artifacts.len().saturating_sub(self.optional_count))
+    }
+
+    /// The field that names the artifact at this position.
+    pub fn artifact_field(&self, position: usize) -> &'static str {
+        let is_optional = position >= self.required_and_optional().0.len();
+        if is_optional { "optional_artifacts" } else { "artifacts" }
+    }
 
     /// Whether it names any uploads or artifacts.
     pub fn names_any(&self) -> bool {

@@ -3,6 +3,7 @@
 //! [`JobSpec::faults`] is called when a job is submitted, never by the replicated state machine:
 //! the rules may change between versions, but a job that was accepted stays accepted.
 
+pub mod alerts;
 mod array;
 mod capabilities;
 mod cgroup;
@@ -11,7 +12,11 @@ mod container;
 mod faults;
 mod files;
 pub mod graph;
+pub(crate) mod id;
+mod indices;
 mod items;
+pub mod level;
+pub mod limits;
 mod locks;
 mod placement;
 mod process;
@@ -20,13 +25,13 @@ mod retention;
 mod retry;
 mod secret;
 mod source;
+pub mod sweep;
 mod tally;
 
 use std::sync::Arc;
 
 use crate::controllers::Controllers;
 use crate::counted::Counted;
-use crate::ranges::RangeSet;
 use crate::rare::{Rare, shared_default};
 use crate::resources::Resources;
 use crate::state::TaskState;
@@ -37,9 +42,10 @@ pub use cgroup::{IoLimit, Limits, OnOom};
 pub use checkpoint::Checkpoint;
 pub use container::{Container, Pull, Rootfs, Volume};
 pub(crate) use faults::Faults;
-pub use faults::{Fault, is_name, is_simple_name, limits, script_position};
+pub use faults::{Fault, is_name, is_simple_name, script_position};
 pub use files::{TaskFiles, Upload, normal_path};
 use graph::{JobGraph, TaskGraph};
+pub use indices::{IndexList, Indices};
 pub use items::{Items, ItemsKind};
 pub use locks::parse_lock;
 pub use placement::{By, Placement, Policy, WhenFull};
@@ -49,6 +55,7 @@ pub use retention::{Keep, Retention};
 pub use retry::{Conditions, FailureClass, Retries};
 pub use secret::{Secret, SecretRef};
 pub use source::Source;
+pub use sweep::Sweep;
 pub use tally::{Tally, TooLarge};
 
 /// A job: named tasks that form one run when it is started.
@@ -66,6 +73,8 @@ pub struct JobSpec {
     pub origin: String,
     /// Its name; empty for an ad-hoc run.
     pub name: String,
+    /// What it is for; may be empty.
+    pub description: String,
     /// Labels for finding its runs. Keys are unique.
     pub labels: Vec<(String, String)>,
     /// How long history keeps its runs, if this differs from the namespace or the cluster.
@@ -76,6 +85,8 @@ pub struct JobSpec {
     pub source: Option<Box<Source>>,
     /// What applies to its run as a whole.
     pub graph: Rare<JobGraph>,
+    /// Who is told when its run ends.
+    pub alerts: Vec<alerts::Alert>,
 }
 
 /// A task of a job.
@@ -101,6 +112,8 @@ pub struct TaskSpec {
     pub array: Option<ArraySpec>,
     /// The items that the elements of the array receive in addition to their index.
     pub items: Option<Items>,
+    /// Items of its own, the names of their values, and indices with gaps.
+    pub sweep: Rare<Sweep>,
     /// How many elements may fail before the remaining ones are terminated.
     pub max_failed: Option<MaxFailed>,
     /// What executes the task.
@@ -187,28 +200,6 @@ pub enum MaxFailed {
     Percent(u32),
 }
 
-/// The levels at which features of jobs were added. Parts of the cluster that run an older version
-/// support only a lower level.
-pub mod level {
-    /// Everything that the first release offers.
-    pub const FIRST: u32 = 6;
-    /// Options for the process, requirements on the node, counted resources, and lists whose items
-    /// are separated by NUL.
-    pub const PROCESS_OPTIONS: u32 = 7;
-    /// Registered jobs, schedules, named secrets and locks. Only control nodes need to know them.
-    pub const REGISTERED_JOBS: u32 = 8;
-    /// Graphs, results, children and large jobs. Only control nodes need to know them.
-    pub const GRAPHS: u32 = 9;
-    /// Limits, GPUs, placement by measured load, files and containers.
-    pub const LIMITS_AND_FILES: u32 = 10;
-    /// Volumes that are parts of the attempt's directory.
-    pub const MOUNTED_PARTS: u32 = 11;
-    /// Placement that counts free disk. Only control nodes need to know it.
-    pub const FREE_DISK: u32 = 11;
-    /// Checkpoints.
-    pub const CHECKPOINTS: u32 = 11;
-}
-
 impl JobSpec {
     /// Whether it has tasks, and each of them has elements. The state machine relies on that.
     pub fn has_elements(&self) -> bool {
@@ -228,22 +219,6 @@ impl JobSpec {
         if self.tasks.iter().any(|task| task.files.has_directory || task.files.names_any()) {
             self.tasks.iter_mut().for_each(|task| task.files.has_directory = true);
         }
-    }
-
-    /// The named secrets that its tasks use, each with the field that names it.
-    pub fn named_secrets(&mut self) -> Vec<(String, &mut SecretRef)> {
-        let (mut secrets, main) = (Vec::new(), self.main_tasks());
-        for (at, task) in self.tasks.iter_mut().enumerate() {
-            for (_, secret) in &mut task.named_secrets {
-                secrets.push((format!("{}.named_secrets", task_field(at, main)), secret));
-            }
-            if task.container.registry_secret.is_some() {
-                let field = format!("{}.container.registry_secret", task_field(at, main));
-                secrets
-                    .extend(task.container.registry_secret.as_mut().map(|secret| (field, secret)));
-            }
-        }
-        secrets
     }
 
     /// The number of tasks before those of `finally`.
@@ -266,8 +241,17 @@ impl JobSpec {
     /// The level that every control node has to support to accept it.
     pub fn level(&self) -> u32 {
         let of_tasks = self.tasks.iter().map(TaskSpec::level).max().unwrap_or(level::FIRST);
+        if !self.alerts.is_empty() {
+            return of_tasks.max(alerts::LEVEL);
+        }
         if self.tasks.iter().any(|task| task.placement.count_disk) {
             return of_tasks.max(level::FREE_DISK);
+        }
+        if self.tasks.iter().any(|task| task.sweep.get().is_some()) {
+            return of_tasks.max(Sweep::LEVEL);
+        }
+        if !self.description.is_empty() {
+            return of_tasks.max(level::DESCRIPTIONS);
         }
         let is_measured = |task: &TaskSpec| task.placement.by == By::Measured;
         if of_tasks > level::GRAPHS || self.tasks.iter().any(is_measured) {
@@ -352,6 +336,7 @@ impl TaskSpec {
             files: Rare::default(),
             array: None,
             items: None,
+            sweep: Rare::default(),
             max_failed: None,
             runner: Runner::Process,
             container: Rare::default(),
@@ -391,6 +376,7 @@ impl TaskSpec {
             (self.has_own_files() || has_gpus).then_some(level::LIMITS_AND_FILES),
             self.container.mounts_parts().then_some(level::MOUNTED_PARTS),
             self.checkpoint.is_some().then_some(level::CHECKPOINTS),
+            (self.files.optional_count > 0).then_some(level::OPTIONAL_ARTIFACTS),
         ];
         levels.into_iter().flatten().max().unwrap_or(level::FIRST)
     }
@@ -467,20 +453,5 @@ impl TaskSpec {
             (self.pending_timeout_ms, TaskState::Dead),
         ];
         limits.into_iter().filter(|(ms, _)| *ms > 0).min_by_key(|(ms, _)| *ms)
-    }
-
-    /// Its indices; only index 0 if the task is not an array.
-    pub fn indices(&self) -> ArraySpec {
-        self.array.unwrap_or(ArraySpec::SINGLE)
-    }
-
-    /// The ordinals of those `indices` that exist in the task; of all elements if `indices` is
-    /// `None`.
-    pub fn ordinals(&self, indices: Option<&RangeSet>) -> RangeSet {
-        let array = self.indices();
-        match indices {
-            None => RangeSet::from_iter([0..=array.count() - 1]),
-            Some(wanted) => (wanted.ranges()).filter_map(|range| array.ordinals(range)).collect(),
-        }
     }
 }

@@ -24,11 +24,11 @@ impl Faults {
                 self.check(false, "files", &invalid.to_string());
             }
         }
-        for path in artifacts.iter().take(TaskFiles::ENTRIES_MAX) {
+        for (at, path) in artifacts.iter().enumerate().take(TaskFiles::ENTRIES_MAX) {
             if path.is_empty() || path.len() > PATH_BYTES_MAX || normal_path(path).is_none() {
                 self.check(
                     false,
-                    "artifacts",
+                    task.files.artifact_field(at),
                     &format!("`{path}` is not a path within the task's directory"),
                 );
             }

@@ -6,7 +6,9 @@ mod container;
 mod files;
 mod graph;
 mod process;
+mod sweep;
 
+use super::limits;
 use std::collections::BTreeSet;
 
 pub use process::script_position;
@@ -32,59 +34,6 @@ impl Fault {
     }
 }
 
-/// Limits on the contents of a job.
-pub mod limits {
-    /// The maximum number of tasks.
-    pub const TASKS_MAX: usize = 200_000;
-    /// The maximum number of dependencies between them.
-    pub const EDGES_MAX: usize = 2_000_000;
-    /// The maximum number of values in the lists and maps of all tasks, apart from `needs`.
-    pub const JOB_VALUES_MAX: usize = 3_000_000;
-    /// The maximum number of values in one task, and in a request or a file apart from its tasks.
-    pub const PART_VALUES_MAX: usize = 250_000;
-    /// The maximum number of tasks that take their items from another one.
-    pub const FAN_OUTS_MAX: usize = 1_000;
-    /// The maximum number of runs that a run waits for.
-    pub const AFTER_MAX: usize = 1_000;
-    /// The maximum length of a condition with the values of its parameters, in bytes.
-    pub const CONDITION_BYTES_MAX: usize = 128 << 10;
-    /// The maximum size of a job that is submitted, in bytes.
-    pub const JOB_BYTES_MAX: usize = 32 << 20;
-    /// The maximum number of elements in an array.
-    pub const ELEMENTS_MAX: u32 = 10_000_000;
-    /// The maximum size of a command with its environment, in bytes. The limit in Linux is about 2
-    /// MiB.
-    pub const COMMAND_BYTES_MAX: usize = 1 << 20;
-    /// The maximum size of a file for standard input, in bytes. Nodes receive it in the message that
-    /// assigns the task, which has at most 8 MiB.
-    pub const STDIN_BYTES_MAX: u64 = 4 << 20;
-    /// The maximum number of secrets per task.
-    pub const SECRETS_MAX: usize = 100;
-    /// The maximum number of labels.
-    pub const LABELS_MAX: usize = 64;
-    /// The maximum number of constraints, of preferences and of named nodes.
-    pub const NODE_RULES_MAX: usize = 64;
-    /// The maximum number of counted resources that a task reserves.
-    pub const COUNTED_MAX: usize = 16;
-    /// The maximum number of locks that a task holds.
-    pub const LOCKS_MAX: usize = 16;
-    /// The maximum size of a lock.
-    pub const LOCK_SIZE_MAX: u64 = 1_000_000;
-    /// The maximum size of a named secret, in bytes. Linux allows 128 KiB for one variable.
-    pub const NAMED_SECRET_BYTES_MAX: usize = 64 << 10;
-    /// The maximum number of retries per element.
-    pub const RETRIES_MAX: u32 = 1_000;
-    /// The maximum length of a name, in bytes.
-    pub const NAME_BYTES_MAX: usize = 200;
-    /// The maximum length of a reason given by a user, in bytes. It is stored with every attempt it
-    /// ended.
-    pub const REASON_BYTES_MAX: usize = 1_000;
-    /// The maximum number of faults that are reported.
-    pub const FAULTS_MAX: usize = 100;
-    /// The maximum duration, in milliseconds: ten years.
-    pub const DURATION_MS_MAX: u64 = 10 * 365 * 86_400_000;
-}
-
 impl JobSpec {
     /// All faults of the job, at most [`limits::FAULTS_MAX`]; empty if it is valid.
     pub fn faults(&self) -> Vec<Fault> {
@@ -108,7 +57,10 @@ impl JobSpec {
             let good = text.len() <= limits::NAME_BYTES_MAX && !text.contains(char::is_control);
             faults.check(good, field, "must be at most 200 bytes without control characters");
         }
+        let is_short = self.description.len() <= limits::DESCRIPTION_BYTES_MAX;
+        faults.check(is_short, "description", "must be at most 4 KiB");
         faults.labels(&self.labels);
+        faults.alerts_of_runs(&self.alerts);
         faults.check(!self.tasks.is_empty(), "tasks", "a job needs at least one task");
         if self.tasks.len() > limits::TASKS_MAX {
             faults.check(false, "tasks", "more than 200,000 tasks");
@@ -241,6 +193,7 @@ impl Faults {
         }
         self.check(task.priority <= 100, "priority", "must be 0 to 100");
         self.process(task);
+        self.sweep(task);
         self.requirements(task);
         self.limits(task);
         self.files(task);

@@ -6,6 +6,7 @@ use super::reference::{self, Part};
 use super::{TaskGraph, condition};
 use crate::ids::TaskPosition;
 use crate::job::{JobSpec, TaskSpec};
+use crate::ranges::RangeSet;
 
 /// One end of a dependency.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -139,9 +140,30 @@ impl Topology {
 
     /// Whether another task takes its items from this one.
     pub fn writes_items(&self, job: &JobSpec, task: TaskPosition) -> bool {
+        self.fan_outs(job, task).next().is_some()
+    }
+
+    /// The tasks that take their items from this one.
+    pub fn fan_outs<'a>(
+        &'a self,
+        job: &'a JobSpec,
+        task: TaskPosition,
+    ) -> impl Iterator<Item = &'a TaskSpec> {
         let name = &job.tasks[task as usize].name;
-        let each = |child: &Edge| job.tasks[child.task as usize].graph.each.as_deref();
-        self.children(task).iter().filter_map(each).any(|each| each.task == *name)
+        let children = self.children(task).iter().map(|child| &job.tasks[child.task as usize]);
+        children
+            .filter(move |child| child.graph.each.as_ref().is_some_and(|each| each.task == *name))
+    }
+
+    /// A task and all that it needs, directly or not.
+    pub fn with_ancestors(&self, task: TaskPosition) -> RangeSet {
+        let (mut found, mut open) = (RangeSet::new(), vec![task]);
+        while let Some(task) = open.pop() {
+            if found.insert(task) {
+                open.extend(self.parents(task).iter().map(|parent| parent.task));
+            }
+        }
+        found
     }
 
     /// Whether another task depends on the elements of this one individually.

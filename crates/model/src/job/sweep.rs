@@ -1,0 +1,177 @@
+//! Sweeps: items that a job has itself, and the names by which a command refers to their values.
+//!
+//! A matrix is stored as its values, and an item is computed from its ordinal. So a million
+//! combinations cost what an array does.
+
+use serde_json::Value;
+
+use super::array::ArraySpec;
+use super::indices::IndexList;
+use super::limits::COMMAND_BYTES_MAX;
+use crate::rare::shared_default;
+use crate::results;
+
+/// What the elements of an array get, beyond a range of indices and an uploaded list.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Sweep {
+    /// Each name with its values, sorted by name. There is an element for each combination, and the
+    /// last name changes first.
+    pub matrix: Vec<(String, Vec<String>)>,
+    /// Items that are written out.
+    pub list: Vec<String>,
+    /// The fields that each item has, which is then a JSON object.
+    pub fields: Vec<String>,
+    /// The indices, if they have gaps. The task's `array` then only counts them.
+    pub indices: Option<IndexList>,
+}
+
+shared_default!(Sweep);
+
+/// The name of an item as a whole, in a list without fields.
+pub(super) const WHOLE: &str = "item";
+
+impl Sweep {
+    /// The level that all control nodes need. Workers get commands that are complete.
+    pub const LEVEL: u32 = 11;
+    /// The maximum number of values of a matrix, and of items of a list.
+    pub const VALUES_MAX: usize = 10_000;
+    /// The maximum number of names.
+    pub const NAMES_MAX: usize = 200;
+
+    /// The array with an element for each of its own items; `None` if it has none.
+    pub fn array(&self, parallel_max: u32) -> Option<ArraySpec> {
+        let sizes = self.matrix.iter().map(|(_, values)| values.len());
+        let count = sizes.reduce(usize::saturating_mul).unwrap_or(self.list.len());
+        let last = u32::try_from(count).unwrap_or(u32::MAX);
+        (last > 0).then_some(ArraySpec { first: 1, last, step: 1, parallel_max })
+    }
+
+    /// Its own item for the element with this ordinal.
+    pub fn item(&self, ordinal: u32) -> Option<String> {
+        if self.matrix.is_empty() {
+            return self.list.get(ordinal as usize).cloned();
+        }
+        let (mut rest, mut fields) = (ordinal as usize, Vec::new());
+        for (name, values) in self.matrix.iter().rev() {
+            fields.push((name.as_str(), values[rest.checked_rem(values.len())?].as_str()));
+            rest /= values.len();
+        }
+        Some(object(fields.into_iter().rev()))
+    }
+
+    /// The fields of its items.
+    pub fn field_names(&self) -> impl Iterator<Item = &str> {
+        self.matrix.iter().map(|(name, _)| name).chain(&self.fields).map(String::as_str)
+    }
+
+    /// The names that are replaced.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.field_names().chain((!self.list.is_empty() && self.fields.is_empty()).then_some(WHOLE))
+    }
+
+    /// The first of its names that stands in a text as `{NAME}`.
+    pub fn name_in<'a>(&self, text: &'a str) -> Option<&'a str> {
+        blanks(text).map(|(_, name)| name).find(|name| self.names().any(|own| own == *name))
+    }
+
+    /// The number of its values.
+    pub fn values(&self) -> usize {
+        self.list.len() + self.matrix.iter().map(|(_, values)| values.len()).sum::<usize>()
+    }
+}
+
+/// A JSON object with these texts, in this order.
+pub fn object<'a>(fields: impl Iterator<Item = (&'a str, &'a str)>) -> String {
+    let field = |(name, value)| format!("{}:{}", Value::from(name), Value::from(value));
+    format!("{{{}}}", Vec::from_iter(fields.map(field)).join(","))
+}
+
+/// The variable that has the value of a name.
+pub fn variable(name: &str, sweep: &Sweep) -> String {
+    if sweep.field_names().next().is_none() {
+        "WINDLASS_ITEM".to_owned()
+    } else {
+        field_variable(name)
+    }
+}
+
+/// The variable that has the value of a field.
+pub fn field_variable(name: &str) -> String {
+    let letter = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_uppercase() } else { '_' };
+    format!("WINDLASS_ITEM_{}", String::from_iter(name.chars().map(letter)))
+}
+
+/// The values of one item, by name.
+#[derive(Debug)]
+pub struct Values<'a>(pub Vec<(&'a str, String)>);
+
+impl<'a> Values<'a> {
+    /// Those of these fields, or without any the item as a whole. The error continues "the item".
+    pub fn of(item: &[u8], fields: &'a [String]) -> Result<Values<'a>, String> {
+        let item = String::from_utf8_lossy(item);
+        if fields.is_empty() {
+            return Ok(Values(vec![(WHOLE, item.into_owned())]));
+        }
+        let all = results::fields(&item).ok_or("is not a JSON object")?;
+        let value = |name: &'a String| match all.iter().find(|(own, _)| own == name) {
+            Some((_, value)) if value.contains('\0') => Err(format!("has a NUL byte in `{name}`")),
+            Some((_, value)) => Ok((name.as_str(), value.clone())),
+            None => Err(format!("has no field `{name}`")),
+        };
+        fields.iter().map(value).collect::<Result<_, _>>().map(Values)
+    }
+
+    /// The text with each `{NAME}` replaced; `None` if that is too large for a command. A value is not
+    /// read again.
+    pub fn fill(&self, text: &str) -> Option<String> {
+        let (mut filled, mut done) = (String::new(), 0);
+        for (at, name) in blanks(text) {
+            let Some((_, value)) = self.0.iter().find(|(own, _)| *own == name) else { continue };
+            filled.extend([&text[done..at], value]);
+            done = at + name.len() + 2;
+            (filled.len() <= COMMAND_BYTES_MAX).then_some(())?;
+        }
+        Some(filled + &text[done..])
+    }
+}
+
+/// Each `{NAME}` of a text with its position, but neither `${NAME}` nor `{{NAME}}`.
+pub(super) fn blanks(text: &str) -> impl Iterator<Item = (usize, &str)> {
+    text.match_indices('{').filter_map(|(at, _)| {
+        let rest = &text[at + 1..];
+        let end = rest.find(['{', '}'])?;
+        let is_blank = rest[end..].starts_with('}') && !text[..at].ends_with(['$', '{']);
+        is_blank.then(|| (at, &rest[..end]))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn texts(words: &str) -> Vec<String> {
+        words.split(' ').map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn a_matrix_has_each_combination_once() {
+        let matrix = vec![("lr".to_owned(), texts("0.10 \"")), ("seed".to_owned(), texts("1 2 3"))];
+        let sweep = Sweep { matrix, ..Sweep::default() };
+        assert_eq!(sweep.array(0).map(|array| array.count()), Some(6));
+        let items = std::collections::BTreeSet::from_iter((0..6).filter_map(|at| sweep.item(at)));
+        assert_eq!(items.len(), 6);
+        assert_eq!(sweep.item(1).unwrap(), r#"{"lr":"0.10","seed":"2"}"#);
+        assert_eq!(sweep.item(3).unwrap(), r#"{"lr":"\"","seed":"1"}"#);
+    }
+
+    #[test]
+    fn only_declared_names_are_replaced_and_only_once() {
+        let fields = texts("a b");
+        let values = Values::of(br#"{"a": "{b} $(x)", "b": 1.50, "c": 3}"#, &fields).unwrap();
+        let filled = values.fill(r#"{a}/{b} {c} ${a} {{a}} {"k":{b}} {a"#).unwrap();
+        assert_eq!(filled, r#"{b} $(x)/1.50 {c} ${a} {{a}} {"k":1.50} {a"#);
+        assert_eq!(Values::of(b"x y", &[]).unwrap().fill("<{item}>").unwrap(), "<x y>");
+        assert_eq!(Values::of(br#"{"a": 1}"#, &fields).unwrap_err(), "has no field `b`");
+        assert!(Values::of(&[b'x'; 100_000], &[]).unwrap().fill(&"{item}".repeat(20)).is_none());
+    }
+}
