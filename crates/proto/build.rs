@@ -16,35 +16,43 @@ const REDACTED: &[&str] = &[
     "windlass.session.v1.OutputChunk",
 ];
 
+/// All files but that of the protocol between nodes.
+const FILES: [&str; 18] = [
+    "windlass/job/v1/job.proto",
+    "windlass/job/v1/definition.proto",
+    "windlass/job/v1/pool.proto",
+    "windlass/record/v1/jobs.proto",
+    "windlass/record/v1/pools.proto",
+    "windlass/record/v1/record.proto",
+    "windlass/record/v1/snapshot.proto",
+    "windlass/record/v1/source.proto",
+    "windlass/session/v1/session.proto",
+    "windlass/supervisor/v1/supervisor.proto",
+    "windlass/v1/windlass.proto",
+    "windlass/v1/jobs.proto",
+    "windlass/v1/alerts.proto",
+    "windlass/v1/files.proto",
+    "windlass/v1/processors.proto",
+    "windlass/v1/exec.proto",
+    "windlass/v1/logins.proto",
+    "windlass/v1/pools.proto",
+];
+
 fn main() -> Result<(), Box<dyn std::error::Error>> {
-    let files = [
-        "windlass/job/v1/job.proto",
-        "windlass/job/v1/definition.proto",
-        "windlass/job/v1/pool.proto",
-        "windlass/record/v1/jobs.proto",
-        "windlass/record/v1/pools.proto",
-        "windlass/record/v1/record.proto",
-        "windlass/record/v1/snapshot.proto",
-        "windlass/record/v1/source.proto",
-        "windlass/session/v1/session.proto",
-        "windlass/supervisor/v1/supervisor.proto",
-        "windlass/v1/windlass.proto",
-        "windlass/v1/jobs.proto",
-        "windlass/v1/files.proto",
-        "windlass/v1/processors.proto",
-        "windlass/v1/exec.proto",
-        "windlass/v1/logins.proto",
-        "windlass/v1/pools.proto",
-    ];
     println!("cargo::rerun-if-changed=proto");
-    let descriptors = protox::compile(files, ["proto"])?;
+    let descriptors = protox::compile(FILES, ["proto"])?;
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
     std::fs::write(out.join("windlass.bin"), prost::Message::encode_to_vec(&descriptors))?;
     // The protocol between nodes is served on another listener, so it is not part of the
     // descriptors for reflection.
-    let with_peers = files.into_iter().chain(["windlass/peer/v1/peer.proto"]);
+    let with_peers = FILES.into_iter().chain(["windlass/peer/v1/peer.proto"]);
     let mut descriptors = protox::compile(with_peers, ["proto"])?;
-    let jobs = [("SubmitRequest", "job"), ("TouchedRun", "job"), ("JobToRegister", "definition")];
+    let jobs = [
+        ("SubmitRequest", "job"),
+        ("RerunRequest", "job"),
+        ("TouchedRun", "job"),
+        ("JobToRegister", "definition"),
+    ];
     for (message, field) in jobs {
         leave_encoded(&mut descriptors, message, field).ok_or("a message lacks its job")?;
     }
@@ -53,14 +61,24 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     tonic_prost_build::configure()
         .codec_path("crate::codec::Codec")
         .skip_debug(REDACTED.iter().copied())
+        // They are part of the replicated state, and prost gives up on `Eq` at a list of messages.
+        .message_attribute(".windlass.job.v1.Receiver", "#[derive(Eq)]")
+        .message_attribute(".windlass.record.v1.Webhook", "#[derive(Eq)]")
+        .message_attribute(".windlass.record.v1.EndedAlert", "#[derive(Eq)]")
         .bytes(".windlass.v1.SubmitRequest.job")
+        .bytes(".windlass.v1.RerunRequest.job")
         .bytes(".windlass.record.v1.SubmitJob.job")
         .bytes(".windlass.record.v1.TouchedRun.job")
         .bytes(".windlass.record.v1.StageTasks.part")
         .boxed(".windlass.record.v1.Command.kind.set_pool")
         .boxed(".windlass.record.v1.SnapshotItem.kind.pool")
+        .boxed(".windlass.record.v1.Command.kind.set_receiver")
+        .boxed(".windlass.record.v1.Command.kind.set_mail_server")
+        .boxed(".windlass.record.v1.Command.kind.test_alert")
+        .boxed(".windlass.record.v1.SnapshotItem.kind.alerts")
         .boxed(".windlass.job.v1.Task.retries")
         .boxed(".windlass.job.v1.Task.process")
+        .boxed(".windlass.job.v1.Task.sweep")
         .boxed(".windlass.job.v1.Task.nodes")
         .boxed(".windlass.job.v1.Task.limits")
         .boxed(".windlass.job.v1.Task.files")

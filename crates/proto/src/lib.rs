@@ -84,7 +84,7 @@ pub const SUPERVISOR_VERSION: u32 = 2;
 /// 3: results and lists of items.
 /// 4: limits and files.
 /// 5: volumes that are parts of the attempt's directory; the times and modes of files; the traits of an engine;
-/// checkpoints.
+/// checkpoints; optional artifacts; masked secrets.
 pub const SUPERVISOR_LEVEL: u32 = 5;
 
 /// The highest level of tasks that a supervisor of this level can run.

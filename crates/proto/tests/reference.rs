@@ -80,6 +80,7 @@ fn files() -> Vec<File> {
     let wanted = [
         "/v1/windlass.proto",
         "windlass/v1/jobs.proto",
+        "windlass/v1/alerts.proto",
         "windlass/v1/files.proto",
         "windlass/v1/processors.proto",
         "windlass/v1/exec.proto",

@@ -2,9 +2,7 @@
 
 use std::str::FromStr;
 
-use model::definition::{
-    Alert, AlertTarget, CatchUp, Deadline, Overlap, ParamSpec, ParamType, Timing,
-};
+use model::definition::{CatchUp, Deadline, Overlap, ParamSpec, ParamType, Timing};
 use model::{JobDefinition, JobSpec, Moment, RunId, ScheduleId, ScheduleSpec, TickRecord};
 use prost::Message;
 
@@ -56,9 +54,10 @@ pub fn count_tasks(definition: &[u8]) -> Result<usize, InvalidField> {
     Ok(definition.job.tasks.len())
 }
 
-/// A definition as clients see it: without the values of its secrets.
+/// A definition as clients see it: without the values of its secrets, but with its URLs.
 pub fn public_definition(definition: &JobDefinition) -> job::Definition {
-    with_job(definition, public_job(&definition.job))
+    let alerts = definition.job.alerts.iter().map(Into::into).collect();
+    with_job(definition, job::Job { alerts, ..public_job(&definition.job) })
 }
 
 fn with_job(definition: &JobDefinition, job: job::Job) -> job::Definition {
@@ -142,6 +141,8 @@ impl From<&ScheduleSpec> for job::Schedule {
             name: schedule.name.clone(),
             timing: Some(timing),
             seconds,
+            from_ms: schedule.from_ms,
+            until_ms: schedule.until_ms,
             zone: schedule.zone.clone(),
             dst_gap: text_or_empty(schedule.dst_gap),
             dst_overlap: text_or_empty(schedule.dst_overlap),
@@ -177,6 +178,8 @@ impl TryFrom<job::Schedule> for ScheduleSpec {
         Ok(ScheduleSpec {
             name: schedule.name,
             timing,
+            from_ms: schedule.from_ms,
+            until_ms: schedule.until_ms,
             zone: if schedule.zone.is_empty() { "UTC".to_owned() } else { schedule.zone },
             dst_gap: named(&schedule.dst_gap, "schedules.dst_gap")?,
             dst_overlap: named(&schedule.dst_overlap, "schedules.dst_overlap")?,
@@ -191,38 +194,6 @@ impl TryFrom<job::Schedule> for ScheduleSpec {
             deadline: deadline.transpose().map_err(|_| InvalidField("schedules.deadline"))?,
             alerts: schedule.alerts.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
         })
-    }
-}
-
-impl From<&Alert> for job::Alert {
-    fn from(alert: &Alert) -> Self {
-        use job::alert::Target;
-        let (target, secret) = match &alert.target {
-            AlertTarget::Webhook { url, secret } => (Target::Webhook(url.clone()), secret.as_ref()),
-            AlertTarget::Job(job) => (Target::Job(job.to_string()), None),
-        };
-        job::Alert {
-            on: alert.on.to_string(),
-            target: Some(target),
-            secret: secret.map(Into::into),
-        }
-    }
-}
-
-impl TryFrom<job::Alert> for Alert {
-    type Error = InvalidField;
-
-    fn try_from(alert: job::Alert) -> Result<Self, InvalidField> {
-        use job::alert::Target;
-        let target = match required(alert.target, "alerts.target")? {
-            Target::Webhook(url) => {
-                AlertTarget::Webhook { url, secret: alert.secret.map(Into::into) }
-            }
-            Target::Job(job) => {
-                AlertTarget::Job(job.parse().map_err(|_| InvalidField("alerts.job"))?)
-            }
-        };
-        Ok(Alert { on: required(named(&alert.on, "alerts.on")?, "alerts.on")?, target })
     }
 }
 
@@ -265,7 +236,7 @@ impl TryFrom<job::TickRecord> for TickRecord {
 
 #[cfg(test)]
 mod tests {
-    use model::definition::{AlertKind, CatchUpPolicy, DstGap, DstOverlap};
+    use model::definition::{Alert, AlertKind, AlertTarget, CatchUpPolicy, DstGap, DstOverlap};
     use model::{SecretRef, TaskSpec};
 
     use super::*;
@@ -276,12 +247,16 @@ mod tests {
         let mut task = TaskSpec::new(vec!["true".into()]);
         task.named_secrets = vec![("PASSWORD".into(), secret.clone())];
         task.locks = [("db".to_owned(), 2)].into_iter().collect();
-        let webhook =
-            AlertTarget::Webhook { url: "https://a.example/".into(), secret: Some(secret) };
+        let mut webhook = AlertTarget::webhook("https://a.example/");
+        if let AlertTarget::Webhook(webhook) = &mut webhook {
+            webhook.secret = Some(secret);
+        }
         let job = AlertTarget::Job("a/page".parse().unwrap());
         let full = ScheduleSpec {
             name: "weekend".into(),
             timing: Timing::Cron { expression: "* * * * * *".into(), seconds: true },
+            from_ms: Some(0),
+            until_ms: Some(9_000),
             zone: "Europe/Berlin".into(),
             dst_gap: Some(DstGap::Skip),
             dst_overlap: Some(DstOverlap::Last),
@@ -291,10 +266,7 @@ mod tests {
             catch_up: CatchUp { policy: CatchUpPolicy::All, window_ms: 5, max: 6 },
             pause_after_failures: 2,
             deadline: Some(Deadline::After(90_500)),
-            alerts: vec![
-                Alert { on: AlertKind::Late, target: webhook },
-                Alert { on: AlertKind::Failed, target: job },
-            ],
+            alerts: vec![Alert::new(AlertKind::Late, webhook), Alert::new(AlertKind::Failed, job)],
         };
         let day = ParamSpec {
             name: "day".into(),

@@ -13,9 +13,11 @@ impl From<&TaskFiles> for job::Files {
             below: String::new(),
             attributes: upload.attributes.map(Vec::from).unwrap_or_default(),
         };
+        let (required, optional) = files.required_and_optional();
         job::Files {
             uploads: files.uploads.iter().map(upload).collect(),
-            artifacts: files.artifacts.clone(),
+            artifacts: required.to_vec(),
+            optional_artifacts: optional.to_vec(),
         }
     }
 }
@@ -29,7 +31,8 @@ impl TryFrom<job::Files> for TaskFiles {
             Ok(Upload { path, tree, attributes: hash(attributes, "files.attributes")? })
         };
         let uploads = files.uploads.into_iter().map(upload).collect::<Result<_, _>>()?;
-        Ok(TaskFiles { uploads, artifacts: files.artifacts, has_directory: true })
+        let files = TaskFiles::new(uploads, files.artifacts, files.optional_artifacts);
+        Ok(TaskFiles { has_directory: true, ..files })
     }
 }
 

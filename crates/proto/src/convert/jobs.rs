@@ -2,17 +2,18 @@
 
 use model::job::{Conditions, FailureClass};
 use model::{
-    ArraySpec, Counted, Items, ItemsKind, JobGraph, JobSpec, Keep, MaxFailed, NodeSelection,
-    OnLost, Placement, ProcessOptions, Retention, Retries, Runner, Secret, TaskGraph, TaskSpec,
-    Warn,
+    Counted, Items, ItemsKind, JobGraph, JobSpec, Keep, MaxFailed, NodeSelection, OnLost,
+    Placement, ProcessOptions, Retention, Retries, Runner, Secret, TaskGraph, TaskSpec, Warn,
 };
 
 use super::{InvalidField, required, resources};
 use crate::job;
 
-/// A job as clients see it: without the values of its secrets, sealed or not.
+/// A job as clients see it: without the values of its secrets, sealed or not, and without the
+/// URLs of its alerts.
 pub fn public_job(spec: &JobSpec) -> job::Job {
     let mut job = job::Job::from(spec);
+    job.alerts = spec.alerts.iter().map(|alert| (&alert.public()).into()).collect();
     for secret in job.tasks.iter_mut().flat_map(|task| &mut task.secrets) {
         (secret.key, secret.value) = (0, Vec::new());
     }
@@ -27,11 +28,13 @@ pub(super) fn head(spec: &JobSpec) -> job::Job {
         actor: spec.actor.clone(),
         origin: spec.origin.clone(),
         name: spec.name.clone(),
+        description: spec.description.clone(),
         tasks: Vec::new(),
         labels: variables(&spec.labels),
         retention: spec.retention.map(job::Retention::from),
         source: spec.source.as_deref().map(job::Source::from),
         graph: spec.graph.get().map(Into::into),
+        alerts: spec.alerts.iter().map(Into::into).collect(),
     }
 }
 
@@ -57,11 +60,13 @@ impl TryFrom<job::Job> for JobSpec {
             actor: job.actor,
             origin: job.origin,
             name: job.name,
+            description: job.description,
             tasks,
             labels: pairs(job.labels),
             retention: job.retention.map(Retention::from),
             source: job.source.map(|source| Box::new(source.into())),
             graph: job.graph.map(JobGraph::try_from).transpose()?.into(),
+            alerts: job.alerts.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
         })
     }
 }
@@ -73,7 +78,8 @@ impl From<&TaskSpec> for job::Task {
             command: task.command.clone(),
             env: variables(&task.env),
             cwd: task.cwd.clone(),
-            array: task.array.map(job::Array::from),
+            array: task.array_indices().map(job::Array::from),
+            sweep: task.sweep.get().and_then(super::sweep::message),
             resources: Some(resources::message(task.resources, &task.counted)),
             priority: Some(task.priority),
             timeout_ms: task.timeout_ms,
@@ -116,7 +122,7 @@ impl From<&TaskSpec> for job::Task {
 impl From<&Secret> for job::Secret {
     fn from(secret: &Secret) -> Self {
         let Secret { name, key, value } = secret.clone();
-        job::Secret { name, key, value, from: String::new() }
+        job::Secret { name, key, value, ..job::Secret::default() }
     }
 }
 
@@ -138,12 +144,14 @@ impl TryFrom<job::Task> for TaskSpec {
             Err(_) => return Err(InvalidField("on_lost")),
         };
         let resources = required(task.resources, "resources")?;
-        Ok(TaskSpec {
+        let indices = task.array.map(model::Indices::try_from).transpose()?;
+        let mut spec = TaskSpec {
             name: task.name,
             command: task.command.into_boxed_slice().into_vec(),
             env: pairs(task.env),
             cwd: task.cwd,
-            array: task.array.map(ArraySpec::from),
+            array: None,
+            sweep: task.sweep.map(|sweep| model::Sweep::from(*sweep)).into(),
             counted: Counted::from(&resources),
             resources: resources.into(),
             // A missing priority or grace period means 0: the API has filled in their defaults. The
@@ -182,21 +190,9 @@ impl TryFrom<job::Task> for TaskSpec {
             limits: task.limits.as_deref().map(model::Limits::from).into(),
             graph: task.graph.map(TaskGraph::try_from).transpose()?.into(),
             placement: task.placement.map(Placement::try_from).transpose()?.unwrap_or_default(),
-        })
-    }
-}
-
-impl From<ArraySpec> for job::Array {
-    fn from(array: ArraySpec) -> Self {
-        let ArraySpec { first, last, step, parallel_max } = array;
-        job::Array { first, last, step, parallel_max }
-    }
-}
-
-impl From<job::Array> for ArraySpec {
-    fn from(array: job::Array) -> Self {
-        let job::Array { first, last, step, parallel_max } = array;
-        ArraySpec { first, last, step, parallel_max }
+        };
+        indices.into_iter().for_each(|indices| spec.set_indices(indices));
+        Ok(spec)
     }
 }
 
@@ -381,7 +377,9 @@ mod tests {
     fn jobs_round_trip() {
         let mut task = TaskSpec::new(vec!["echo".into(), "hi".into()]);
         task.env = vec![("A".into(), "1".into())];
-        task.array = Some(ArraySpec { first: 1, last: 9, step: 2, parallel_max: 3 });
+        task.set_indices(model::Indices::parse("1,3,5-7%3").unwrap());
+        task.sweep.matrix = vec![("a".into(), vec!["1".into()])];
+        (task.sweep.list, task.sweep.fields) = (vec!["b".into()], vec!["c".into()]);
         task.on_lost = OnLost::Wait;
         task.success_codes = vec![3];
         task.warn = Some(Warn { signal: 10, before_ms: 5_000 });
@@ -407,7 +405,8 @@ mod tests {
             tree: Some([3; 32]),
             attributes: Some([4; 32]),
         }];
-        (task.files.artifacts, task.files.has_directory) = (vec!["out".into()], true);
+        (task.files.artifacts, task.files.has_directory) = (vec!["out".into(), "log".into()], true);
+        task.files.optional_count = 1;
         task.limits.io = vec![model::IoLimit { device: "8:0".into(), rates: [2, 3, 4, 5] }];
         task.counted = [("license".to_owned(), 2)].into_iter().collect();
         let constraint = |text| Constraint::parse(text).unwrap();
@@ -432,7 +431,7 @@ mod tests {
         .into();
         let mut spec = JobSpec { owner: "ann".into(), tasks: vec![task], ..JobSpec::default() };
         spec.labels = vec![("team".into(), "a".into())];
-        spec.retention = Some(Retention::default());
+        (spec.retention, spec.description) = (Some(Retention::default()), "for tests".into());
         assert_eq!(JobSpec::try_from(job::Job::from(&spec)), Ok(spec));
     }
 

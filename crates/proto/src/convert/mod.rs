@@ -1,5 +1,6 @@
 //! Conversions between the types of `model` and their messages.
 
+mod alerts;
 mod cgroup;
 mod checkpoint;
 mod container;
@@ -12,6 +13,7 @@ mod placement;
 mod process;
 mod references;
 pub(crate) mod resources;
+mod sweep;
 
 use std::ops::RangeInclusive;
 

@@ -25,7 +25,8 @@ fn down_honors_the_grace_period_and_tasks_restart_later() {
     let stubborn = client.submit(&stubborn, "");
     // More elements than fit, so that some have never started.
     let mut many = task_log.job(1, 600.0, "first");
-    let array = proto::job::Array { first: 1, last: 20, step: 1, parallel_max: 0 };
+    let array =
+        proto::job::Array { first: 1, last: 20, step: 1, parallel_max: 0, indices: String::new() };
     task(&mut many).array = Some(array);
     let many = client.submit(&many, "");
     for run in [tidy, stubborn, many] {

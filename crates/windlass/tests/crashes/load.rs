@@ -172,7 +172,13 @@ impl<'a> Load<'a> {
             6 => wanted.lines = rng.from(5_000, 60_000) as u32,
             7 => {
                 let last = rng.from(2, 13) as u32;
-                array = Some(Array { first: 1, last, step: 1, parallel_max: 0 });
+                array = Some(Array {
+                    first: 1,
+                    last,
+                    step: 1,
+                    parallel_max: 0,
+                    indices: String::new(),
+                });
                 wanted.indices = (1..=last).collect();
                 wanted.end = End::ByIndex;
                 wanted.seconds = rng.from(0, 2) as f64 / 20.0;
