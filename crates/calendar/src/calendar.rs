@@ -41,19 +41,32 @@ pub struct Calendar {
     pub dst_overlap: Option<DstOverlap>,
     /// Local times at which it does not run.
     pub exclusions: Exclusions,
+    /// It has no tick before this instant, in milliseconds since 1970 in UTC.
+    pub first_ms: u64,
+    /// It has none after this one.
+    pub last_ms: u64,
 }
 
 impl Calendar {
     /// A schedule in UTC without exclusions.
     pub fn new(schedule: Schedule) -> Calendar {
         let (zone, exclusions) = (Zone::default(), Exclusions::default());
-        Calendar { schedule, zone, dst_gap: None, dst_overlap: None, exclusions }
+        Calendar {
+            schedule,
+            zone,
+            dst_gap: None,
+            dst_overlap: None,
+            exclusions,
+            first_ms: 0,
+            last_ms: u64::MAX,
+        }
     }
 
     /// The first tick after an instant, in milliseconds since 1970 in UTC; `None` if there is none in the next hundred
     /// years, beyond which it does not search.
     pub fn next(&self, after_ms: u64) -> Option<Tick> {
-        match &self.schedule {
+        let after_ms = after_ms.max(self.first_ms.saturating_sub(1));
+        let tick = match &self.schedule {
             Schedule::Expression(expression) => {
                 self.times(expression.pattern()).next(second(after_ms))
             }
@@ -62,13 +75,17 @@ impl Calendar {
                 let is_due = *at_ms > after_ms && self.not_excluded_from(*at_ms) == Some(*at_ms);
                 is_due.then(|| self.tick(*at_ms))
             }
-        }
+        };
+        tick.filter(|tick| tick.at_ms <= self.last_ms)
     }
 
     /// The number of ticks after the first and up to the second instant. The ticks of an expression are not visited one
     /// by one. Those of an interval with exclusions are, so at most a million of them are counted.
     pub fn count(&self, after_ms: u64, until_ms: u64) -> u64 {
+        let (after_ms, until_ms) =
+            (after_ms.max(self.first_ms.saturating_sub(1)), until_ms.min(self.last_ms));
         match &self.schedule {
+            _ if until_ms <= after_ms => 0,
             Schedule::Expression(expression) => {
                 self.times(expression.pattern()).count(second(after_ms), second(until_ms))
             }

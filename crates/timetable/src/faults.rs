@@ -40,6 +40,14 @@ pub fn parse_time(text: &str, zone: &Zone) -> Option<u64> {
     if offset.starts_with('+') { ms.checked_sub(ahead_ms) } else { Some(ms + ahead_ms) }
 }
 
+/// Like [`parse_time`] for the end of a period: a date stands for its last second, which is not always 24 hours later.
+pub fn parse_end(text: &str, zone: &Zone) -> Option<u64> {
+    match calendar::Date::parse(text) {
+        Some(_) => zone.instant_ms(instant::parse_ms(text)? + 86_400_000)?.checked_sub(1_000),
+        None => parse_time(text, zone),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use model::definition::Timing;
@@ -64,6 +72,29 @@ mod tests {
         for bad in ["24.12.2026", "2026-12-24T18:00+1", "2026-12-24T18:00Z+01:00", ""] {
             check(bad, None);
         }
+    }
+
+    #[test]
+    fn a_schedule_has_no_tick_outside_of_its_period() {
+        let berlin = Zone::find("Europe/Berlin").unwrap();
+        let check = |timing, from: &str, until: &str, expected: &[&str]| {
+            let (from_ms, until_ms) = (parse_time(from, &berlin), parse_end(until, &berlin));
+            let zone = berlin.name().into();
+            let spec = ScheduleSpec { zone, from_ms, until_ms, ..ScheduleSpec::new(timing) };
+            let timetable = Timetable::new(&spec, "a", 1_234_000, &mut Zones::default()).unwrap();
+            let shown =
+                |tick: calendar::Tick| instant::rfc3339_seconds(tick.at_ms)[8..16].to_owned();
+            assert_eq!(Vec::from_iter(timetable.ticks(0).map(shown)), expected);
+            assert_eq!(Vec::from_iter(timetable.past_ticks(1).map(shown)), expected);
+            assert_eq!(timetable.calendar().count(0, u64::MAX), expected.len() as u64);
+        };
+        check(Timing::cron("0 0 * * *"), "2026-03-29", "2026-03-30", &["28T23:00", "29T22:00"]);
+        check(
+            Timing::Every(25_200_000),
+            "2026-12-24T10:15",
+            "2026-12-24",
+            &["24T09:15", "24T16:15"],
+        );
     }
 
     #[test]

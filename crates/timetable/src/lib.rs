@@ -14,6 +14,6 @@ mod preview;
 mod timetable;
 
 pub use due::{Due, DueTick, Leadership, Progress};
-pub use faults::{faults, parse_time};
+pub use faults::{faults, parse_end, parse_time};
 pub use preview::Preview;
 pub use timetable::{Timetable, Zones, moment};

@@ -47,7 +47,7 @@ impl Zones {
 
 impl Timetable {
     /// The timetable of a schedule of the job with this name, or the faults in its fields. An
-    /// interval counts from `first_applied_ms`.
+    /// interval without a beginning counts from `first_applied_ms`.
     pub fn new(
         spec: &ScheduleSpec,
         job_name: &str,
@@ -73,7 +73,10 @@ impl Timetable {
                 )
             }
             Timing::Every(ms) => {
-                let every = Every::new(*ms, first_applied_ms / 1_000 * 1_000);
+                let every = match spec.from_ms {
+                    Some(from_ms) => Every::new(*ms, from_ms).since_1970(),
+                    None => Every::new(*ms, first_applied_ms / 1_000 * 1_000),
+                };
                 (Some(Schedule::Every(every)), Description::Every(*ms))
             }
             Timing::At(ms) => (Some(Schedule::At(*ms)), Description::At(*ms)),
@@ -96,7 +99,9 @@ impl Timetable {
             return Err(faults);
         };
         let (dst_gap, dst_overlap) = (spec.dst_gap.map(gap), spec.dst_overlap.map(overlap));
-        let calendar = Calendar { schedule, zone, dst_gap, dst_overlap, exclusions };
+        let (first_ms, last_ms) = (spec.from_ms.unwrap_or(0), spec.until_ms.unwrap_or(u64::MAX));
+        let calendar =
+            Calendar { schedule, zone, dst_gap, dst_overlap, exclusions, first_ms, last_ms };
         Ok(Timetable { calendar, catch_up: spec.catch_up, deadline: spec.deadline, description })
     }
 
@@ -123,12 +128,18 @@ impl Timetable {
 
     /// The ticks in words: `at 02:30, Monday to Friday`.
     pub fn describe(&self) -> String {
-        match (self.description, &self.calendar.schedule) {
+        let mut words = match (self.description, &self.calendar.schedule) {
             (Description::Every(ms), _) => format!("every {}", text::exact_duration_ms(ms)),
             (Description::At(ms), _) => format!("once, at {}", instant::human_utc_ms(ms)),
             (Description::Expression, Schedule::Expression(expression)) => expression.describe(),
             (Description::Expression, _) => String::new(),
+        };
+        for (word, ms) in [("from", self.calendar.first_ms), ("until", self.calendar.last_ms)] {
+            if (1..u64::MAX).contains(&ms) {
+                words.push_str(&format!(", {word} {}", instant::human_utc_ms(ms)));
+            }
         }
+        words
     }
 
     /// When a run of the tick at this instant must have succeeded.

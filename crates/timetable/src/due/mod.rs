@@ -111,9 +111,9 @@ impl Timetable {
     }
 
     fn without_exclusions(&self) -> Calendar {
-        let Calendar { schedule, zone, dst_gap, dst_overlap, .. } = &self.calendar;
+        let Calendar { schedule, zone, .. } = &self.calendar;
         let (schedule, zone, exclusions) = (schedule.clone(), zone.clone(), Exclusions::default());
-        Calendar { schedule, zone, dst_gap: *dst_gap, dst_overlap: *dst_overlap, exclusions }
+        Calendar { schedule, zone, exclusions, ..self.calendar }
     }
 
     /// How old the latest tick may be to be caught up. By default it is the time to the tick after
