@@ -1,8 +1,10 @@
 //! Accepts or refuses what an attempt has written for other tasks.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{ItemList, Outcome, Rare, Results, Runner, TaskPosition, TaskState};
+use model::job::sweep::Values;
+use model::{ItemList, Outcome, Rare, Results, Runner, Sweep, TaskPosition, TaskSpec, TaskState};
 
 use crate::record::{LEVEL_ATTRIBUTES, LEVEL_GRAPHS};
 use crate::run::Run;
@@ -42,13 +44,18 @@ pub(crate) fn accept(
     }
     let is_kept = outcome.results.artifacts.is_some() && is_needed(run, task);
     let kept_bytes = usize::from(is_kept) * 3 * (ARTIFACTS_BYTES + spec.name.len());
-    let bytes = run.results_bytes + (outcome.results.bytes() + kept_bytes) as u64;
+    // Only history gets a result that no task refers to.
+    let unread =
+        outcome.results.result.as_ref().filter(|_| level >= Sweep::LEVEL && !is_read(run, task));
+    let counted = outcome.results.bytes() - unread.map_or(0, |result| result.len());
+    let bytes = run.results_bytes + (counted + kept_bytes) as u64;
     if bytes > Results::RUN_BYTES_MAX {
         outcome.results =
             Results::refused("the results of its run would have more than 16 MiB together").into();
         return None;
     }
-    run.results_bytes = bytes;
+    // A snapshot of the cluster only looks for the results of runs that have counted any.
+    run.results_bytes = bytes.max((outcome.results.bytes() > 0).into());
     let graph = run.graph.as_ref()?;
     if !succeeded(outcome) || !graph.topology.writes_items(&run.spec, task) {
         return None;
@@ -60,8 +67,23 @@ pub(crate) fn accept(
         .ok_or_else(|| "its node is too old to take a list from it".to_owned());
     written
         .and_then(ItemList::parse)
+        .and_then(|list| with_fields(list, graph.topology.fan_outs(&run.spec, task)))
         .map_err(|fault| outcome.results = Results::refused(fault).into())
         .ok()
+}
+
+/// The list, if each of its items has the fields that these tasks name.
+fn with_fields<'a>(
+    list: ItemList,
+    fan_outs: impl Iterator<Item = &'a TaskSpec>,
+) -> Result<ItemList, String> {
+    let fields = BTreeSet::from_iter(fan_outs.flat_map(|task| task.sweep.fields.iter().cloned()));
+    let fields = Vec::from_iter(fields);
+    for ordinal in (0..list.count()).take_while(|_| !fields.is_empty()) {
+        let values = Values::of(list.get(ordinal).unwrap_or_default().as_bytes(), &fields);
+        values.map_err(|problem| format!("item {} of its list {problem}", ordinal + 1))?;
+    }
+    Ok(list)
 }
 
 /// Keeps what other tasks will read of the last attempt of an element.
@@ -71,8 +93,7 @@ pub(crate) fn keep(
     outcome: &Outcome,
     list: Option<ItemList>,
 ) {
-    let is_read = run.graph.as_ref().is_some_and(|graph| graph.topology.is_read(task));
-    let result = outcome.results.result.clone().filter(|_| is_read);
+    let result = outcome.results.result.clone().filter(|_| is_read(run, task));
     let artifacts = outcome.results.artifacts.filter(|_| is_needed(run, task));
     if result.is_some() || list.is_some() || artifacts.is_some() {
         let kept = run.tasks[task as usize].results.get_or_insert_default();
@@ -80,6 +101,10 @@ pub(crate) fn keep(
         kept.add_artifacts(ordinal, artifacts);
         kept.list = list.map(Arc::new);
     }
+}
+
+fn is_read(run: &Run, task: TaskPosition) -> bool {
+    run.graph.as_ref().is_some_and(|graph| graph.topology.is_read(task))
 }
 
 fn is_needed(run: &Run, task: TaskPosition) -> bool {

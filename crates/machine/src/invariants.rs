@@ -78,7 +78,7 @@ impl State {
             check(all_wait, "an element that is not waiting has a retry state");
             let goes_on = task.progress.iter().all(|(ordinal, _)| task.is_under_way(ordinal));
             check(goes_on, "an element that has ended has a checkpoint");
-            let parallel_max = array.parallel_max as usize;
+            let parallel_max = array.parallel_max() as usize;
             let is_within = parallel_max == 0 || task.live.len() <= parallel_max;
             check(is_within, "more elements are placed than its parallel limit allows");
             let is_in_queue = queue.contains(&(Shape::of(&run.spec, spec), id, position));

@@ -22,7 +22,7 @@ impl Run {
                 let tree = kept.artifacts.get(&at)?.into();
                 Some(Upload { below, tree, attributes, path: String::new() })
             };
-            match spec.array.filter(|_| !self.is_paired(task, parent)) {
+            match spec.array_indices().filter(|_| !self.is_paired(task, parent)) {
                 Some(array) => trees.extend(
                     kept.artifacts
                         .keys()

@@ -272,7 +272,7 @@ impl Run {
     /// Whether more elements of a task can be placed now.
     pub fn can_place_more(&self, task: TaskPosition) -> bool {
         let (of, spec) = (&self.tasks[task as usize], &self.spec.tasks[task as usize]);
-        let is_left = of.parallel_left(spec.indices().parallel_max) > 0;
+        let is_left = of.parallel_left(spec.indices().parallel_max()) > 0;
         self.held.is_none() && !of.queued.is_empty() && is_left
     }
 

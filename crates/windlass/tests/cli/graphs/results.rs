@@ -93,7 +93,7 @@ fn results_are_limited_alone_and_together() {
     let node = Home::new().up();
     let job = |array: &str, bytes: usize| {
         format!(
-            "tasks: [{{name: a, array: {array}, script: 'yes | head -c {bytes} > $WINDLASS_RESULT'}}, {{name: b, needs: [a], script: exit 0}}]"
+            "tasks: [{{name: a, array: {array}, script: 'yes | head -c {bytes} > $WINDLASS_RESULT'}}, {{name: b, needs: [a], env: {{R: '${{tasks.a.result}}'}}, script: exit 0}}]"
         )
     };
     refused(run(&node, &job("1-1", 70_000)), "64 KiB");
