@@ -3,7 +3,7 @@
 use proto::record::{Batch, command::Kind};
 
 use crate::answer::{Answer, Refusal};
-use crate::command::{self, pool};
+use crate::command::{self, alert, pool};
 use crate::context::Context;
 use crate::event::Event;
 use crate::fire;
@@ -130,6 +130,9 @@ impl State {
             Some(Kind::BackfillSchedule(fill)) => command::schedule::backfill(self, context, fill),
             Some(Kind::EndWebhook(end)) => Ok(command::webhook::end(self, context, end)),
             Some(Kind::FailWebhook(fail)) => Ok(command::webhook::fail(self, context, fail)),
+            Some(Kind::SetReceiver(set)) => alert::set_receiver(self, context, set),
+            Some(Kind::SetMailServer(set)) => Ok(alert::set_mail_server(self, context, set)),
+            Some(Kind::TestAlert(test)) => alert::test(self, context, test),
             Some(Kind::SetSecret(set)) => command::secret::set(self, context, set),
             Some(Kind::RemoveSecret(remove)) => command::secret::remove(self, context, remove),
             Some(Kind::SetLock(set)) => command::lock::set(self, context, set),
@@ -167,9 +170,13 @@ impl State {
 fn level_of(kind: &Kind) -> u32 {
     match kind {
         Kind::FailWebhook(_) => LEVEL_ALERTS,
+        Kind::SetReceiver(_) | Kind::SetMailServer(_) | Kind::TestAlert(_) => LEVEL_ALERTS,
         Kind::MoveElements(_) => model::job::level::CHECKPOINTS,
         Kind::AddProcessor(add) if add.processor.as_ref().is_some_and(|it| it.ecs.is_some()) => {
             crate::record::LEVEL_ECS
+        }
+        Kind::SetSecret(set) if set.secret.as_ref().is_some_and(|secret| secret.is_masked) => {
+            model::job::level::MASKS
         }
         Kind::SetPool(_)
         | Kind::RemovePool(_)

@@ -87,11 +87,21 @@ pub enum Action {
     AddNode,
     /// A command was run inside of a task.
     Exec,
+    /// A named receiver of alerts was set.
+    SetReceiver,
+    /// A named receiver of alerts was removed.
+    RemoveReceiver,
+    /// The mail server was set.
+    SetMailServer,
+    /// The mail server was removed.
+    RemoveMailServer,
+    /// A message was sent to test a receiver.
+    TestAlert,
 }
 
 impl Action {
     /// All actions.
-    pub const ALL: [Action; 38] = [
+    pub const ALL: [Action; 43] = [
         Action::Submit,
         Action::Rerun,
         Action::Cancel,
@@ -130,6 +140,11 @@ impl Action {
         Action::EndMachine,
         Action::AddNode,
         Action::Exec,
+        Action::SetReceiver,
+        Action::RemoveReceiver,
+        Action::SetMailServer,
+        Action::RemoveMailServer,
+        Action::TestAlert,
     ];
 
     /// The name used in the API, the command line and the documentation.
@@ -173,6 +188,11 @@ impl Action {
             Action::EndMachine => "end-machine",
             Action::AddNode => "add-node",
             Action::Exec => "exec",
+            Action::SetReceiver => "set-receiver",
+            Action::RemoveReceiver => "remove-receiver",
+            Action::SetMailServer => "set-mail-server",
+            Action::RemoveMailServer => "remove-mail-server",
+            Action::TestAlert => "test-alert",
         }
     }
 }

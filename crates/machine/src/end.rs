@@ -97,7 +97,7 @@ pub(crate) fn attempt(
     state.locks.release(&spec.locks);
     release(state, &live, keeps_room);
     drain::report_if_drained(state, context, node);
-    let limits_parallel = spec.indices().parallel_max > 0;
+    let limits_parallel = spec.indices().parallel_max() > 0;
     follow_up(state, context, element, verdict, limits_parallel);
     remove_run_if_ended(state, context, element.run);
 }

@@ -48,7 +48,9 @@ pub use apply::{Applied, BatchRefusal};
 pub use change::{Action, Change};
 pub use event::{AttemptEnded, Event, JobChange, JobEvent, PickRefusal, RaisedAlert};
 pub use fit::{Demand, Misfit, NodeLimits, Room};
-pub use jobs::{JobVersion, Jobs, RegisteredJob, Schedule, Sparse, Succession};
+pub use jobs::{
+    Alerts, JobVersion, Jobs, RegisteredJob, Schedule, Sparse, Succession, receiver_of,
+};
 pub use locks::Locks;
 pub use members::{JoinToken, Member, Members};
 pub use node::{Assigned, Drain, Loan, Node};

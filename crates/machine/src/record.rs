@@ -45,7 +45,8 @@ pub const LEVEL_SNAPSHOT_FILES: u32 = 11;
 /// From this level on, an alert checks its rights when it starts a job, and deadlines also count
 /// ticks that did not run and reruns. The ticks of a pause are one entry of the ledger. A schedule
 /// keeps its state when it moves within its job, and remembers alerts that were not delivered.
-pub const LEVEL_ALERTS: u32 = 11;
+/// Any run can have alerts, with receivers of all kinds, and backfills can run in parallel.
+pub const LEVEL_ALERTS: u32 = model::job::alerts::LEVEL;
 
 /// Why a record cannot be applied by this binary.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

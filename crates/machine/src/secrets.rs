@@ -30,6 +30,13 @@ impl NamedSecrets {
         // Any key but 0 says that the value is not usable as it is.
         let (key, value) =
             found.map_or((1, Vec::new()), |secret| (secret.key, secret.value.clone()));
-        proto::job::Secret { name: variable.to_owned(), key, value, from: wanted.name.clone() }
+        proto::job::Secret {
+            name: variable.to_owned(),
+            key,
+            value,
+            from: wanted.name.clone(),
+            is_masked: found.is_some_and(|secret| secret.is_masked),
+            masked_value: String::new(),
+        }
     }
 }

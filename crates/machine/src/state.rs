@@ -10,7 +10,7 @@ use imbl::{OrdMap, OrdSet};
 use model::{ClusterId, Items, JobId, JobSpec, NodeId, Parent, RunId, TaskPosition, TaskSpec};
 
 use crate::answer::AppliedJob;
-use crate::jobs::{JobVersion, Jobs, Webhooks};
+use crate::jobs::{Alerts, JobVersion, Jobs, Webhooks};
 use crate::keys::{IdempotencyKeys, KeyHash};
 use crate::locks::Locks;
 use crate::members::{JoinToken, JoinTokenId, Members};
@@ -51,6 +51,7 @@ pub struct State {
     pub(crate) members: Members,
     pub(crate) jobs: Jobs,
     pub(crate) webhooks: Webhooks,
+    pub(crate) alerts: Alerts,
     pub(crate) secrets: NamedSecrets,
     pub(crate) locks: Locks,
     pub(crate) pools: Pools,
@@ -229,6 +230,11 @@ impl State {
         let is_same = current.is_some_and(|now| now.digest == digest && self.is_authorized(now));
         let version = current.map_or(0, |current| current.number) + u64::from(!is_same);
         AppliedJob { version, changed: !is_same }
+    }
+
+    /// The settings for alerts, and those that have ended last.
+    pub fn alerts(&self) -> &Alerts {
+        &self.alerts
     }
 
     /// The alerts that wait for the leader to post them.

@@ -135,7 +135,7 @@ fn add_version(
         continued.flat_map(|at| old[at].active.iter().map(|(run, _)| *run)).collect();
     let schedules = definition.schedules.iter().enumerate().map(|(position, spec)| {
         if let Some(at) = succession.predecessor(position) {
-            return continue_as(old[at].clone(), &earlier[at], spec, now_ms);
+            return continue_as(old[at].clone(), &earlier[at], (definition, spec), now_ms);
         }
         let mut active = surviving_runs(state, definition, &spec.name);
         active.retain(|(run, _)| !taken.contains(run));
@@ -167,7 +167,7 @@ fn add_version(
 fn continue_as(
     mut schedule: Arc<Schedule>,
     earlier: &ScheduleSpec,
-    spec: &ScheduleSpec,
+    (definition, spec): (&JobDefinition, &ScheduleSpec),
     now_ms: u64,
 ) -> Arc<Schedule> {
     if earlier.name != spec.name {
@@ -182,7 +182,9 @@ fn continue_as(
         Arc::make_mut(&mut schedule).deadlines.clear();
     }
     if !schedule.undelivered.is_empty() {
-        Arc::make_mut(&mut schedule).undelivered.retain(|one| spec.has_receiver(&one.receiver));
+        Arc::make_mut(&mut schedule)
+            .undelivered
+            .retain(|one| definition.has_receiver(spec, &one.receiver));
     }
     schedule
 }

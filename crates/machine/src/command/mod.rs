@@ -1,6 +1,7 @@
 //! The commands, one per file. Each validates everything before it changes the state.
 
 pub(crate) mod add_processor;
+pub(crate) mod alert;
 pub(crate) mod approve;
 pub(crate) mod audit_entry;
 pub(crate) mod cancel;

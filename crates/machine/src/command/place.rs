@@ -137,7 +137,7 @@ fn check(
     if count > state.locks.fit_count(&spec.locks) {
         return Err(PickRefusal::Locked);
     }
-    match count <= task.parallel_left(spec.indices().parallel_max).min(run.parallel_left()) {
+    match count <= task.parallel_left(spec.indices().parallel_max()).min(run.parallel_left()) {
         true => Ok((count, loan.map(|(_, loan)| loan))),
         false => Err(PickRefusal::Parallel),
     }

@@ -10,6 +10,7 @@ use crate::answer::{Answer, Refusal};
 use crate::change::{Action, Change};
 use crate::context::Context;
 use crate::jobs::{PendingTick, Schedule};
+use crate::record::LEVEL_ALERTS;
 use crate::scheduling::Scheduler;
 use crate::state::State;
 
@@ -124,7 +125,9 @@ pub(crate) fn backfill(
     if waiting + backfill.ticks.len() > Schedule::WAITING_MAX {
         return Err(Refusal::Full { what: "ticks of backfills for this schedule" });
     }
+    let parallel = if context.level >= LEVEL_ALERTS { backfill.parallel } else { 0 };
     Scheduler::with(state, context, &id, position, |scheduler| {
+        scheduler.schedule.backfill_parallel = parallel;
         let ticks = backfill.ticks.iter().map(|tick| pending(tick, Trigger::Backfill));
         scheduler.schedule.backfill.extend(ticks);
     });

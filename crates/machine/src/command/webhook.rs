@@ -6,10 +6,12 @@ use proto::record::{EndWebhook, FailWebhook, Undelivered, Webhook};
 use crate::answer::Answer;
 use crate::context::Context;
 use crate::event::{Event, JobChange};
+use crate::record::LEVEL_ALERTS;
 use crate::scheduling::{ACTOR, Scheduler};
 use crate::state::State;
 
 pub(crate) fn fail(state: &mut State, context: &mut Context, fail: &FailWebhook) -> Answer {
+    state.webhooks.set_error(fail.id, &fail.error);
     if let Some(webhook) = state.webhooks.get(fail.id).cloned()
         && let Ok(job) = webhook.job.parse()
     {
@@ -28,9 +30,14 @@ pub(crate) fn fail(state: &mut State, context: &mut Context, fail: &FailWebhook)
 
 pub(crate) fn end(state: &mut State, context: &mut Context, end: &EndWebhook) -> Answer {
     let Some(webhook) = state.webhooks.remove(end.id) else { return Answer::Done };
+    if context.level >= LEVEL_ALERTS {
+        state.alerts.note_end(&webhook, &end.error, context.now_ms);
+    }
     let Ok(job) = webhook.job.parse() else { return Answer::Done };
     if end.error.is_empty() {
-        note_delivery(state, context, &job, &webhook.url);
+        if !webhook.schedule.is_empty() {
+            note_delivery(state, context, &job, &webhook.url);
+        }
     } else {
         let why = format!("the webhook for `{}` was not delivered: {}", webhook.kind, end.error);
         context.events.push(Event::job(&job, JobChange::AlertUndelivered, &Cause::new(ACTOR, why)));
@@ -58,10 +65,13 @@ fn note_failure(
     failure: Undelivered,
     schedule: &str,
 ) {
-    let Some(job) = state.jobs.get(id) else { return };
-    let specs = job.current().definition().schedules;
+    let Some(job) = state.jobs.get(id).filter(|_| !schedule.is_empty()) else { return };
+    let definition = job.current().definition();
+    let specs = &definition.schedules;
     let mut positions = job.position(schedule).into_iter().chain(0..specs.len());
-    if let Some(position) = positions.find(|at| specs[*at].has_receiver(&failure.receiver)) {
+    if let Some(position) =
+        positions.find(|at| definition.has_receiver(&specs[*at], &failure.receiver))
+    {
         Scheduler::with(state, context, id, position, |of| of.note_undelivered(failure));
     }
 }

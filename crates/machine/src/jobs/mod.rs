@@ -3,6 +3,7 @@
 //! A definition is stored encoded, which takes a tenth of the memory, and is decoded when one of
 //! its schedules has a tick.
 
+mod alerts;
 mod schedule;
 mod sparse;
 mod succession;
@@ -12,8 +13,10 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
+use model::job::alerts::AlertAuthor;
 use model::{Cause, JobDefinition, JobId, ScheduleId};
 
+pub use alerts::{Alerts, receiver_of};
 pub use schedule::{Pause, PendingTick, Schedule};
 pub use sparse::Sparse;
 pub use succession::Succession;
@@ -75,6 +78,12 @@ impl JobVersion {
     /// The size of the encoded definition, in bytes.
     pub fn bytes(&self) -> usize {
         self.definition.len()
+    }
+
+    /// The rights of its alerts, if its job has this owner.
+    pub fn alert_author(&self, owner: &str) -> AlertAuthor {
+        let (owner, token) = (owner.to_owned(), self.token.to_string());
+        AlertAuthor { owner, token, is_operator: self.is_operator, chain: Vec::new() }
     }
 
     /// Decodes the definition.

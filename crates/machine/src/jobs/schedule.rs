@@ -36,6 +36,8 @@ pub struct Schedule {
     pub waiting: Sparse<PendingTick>,
     /// The ticks of backfills that have not started. They run beside the others.
     pub backfill: Sparse<PendingTick>,
+    /// How many of those run at once; 0 for one.
+    pub backfill_parallel: u32,
     /// Deadlines that have not been met, earliest first, each with its tick.
     pub deadlines: Sparse<(u64, u64)>,
     /// For each of its receivers that the last alert has not reached, why.
@@ -105,6 +107,7 @@ impl Schedule {
             active: Sparse::default(),
             waiting: Sparse::default(),
             backfill: Sparse::default(),
+            backfill_parallel: 0,
             deadlines: Sparse::default(),
             undelivered: Sparse::default(),
             last: None,

@@ -10,16 +10,18 @@ use proto::record::Webhook;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Webhooks {
     by_id: OrdMap<u64, Arc<Webhook>>,
-    /// How many there are for each job.
-    by_job: OrdMap<String, u32>,
+    /// How many there are in each group.
+    by_group: OrdMap<String, u32>,
     /// The id of the latest one.
     pub(crate) last_id: u64,
 }
 
 impl Webhooks {
-    /// The maximum number of all of them, and of those of one job.
+    /// The maximum number of all of them, of those of one job's schedules, and of those that the runs
+    /// of one owner have for one receiver.
     const MAX: usize = 100_000;
     const PER_JOB_MAX: u32 = 100;
+    const PER_RECEIVER_MAX: u32 = 1_000;
 
     /// The number of webhooks.
     pub fn len(&self) -> usize {
@@ -45,24 +47,44 @@ impl Webhooks {
         self.by_id.range(id + 1..).map(|(_, webhook)| webhook)
     }
 
-    /// Whether another one of this job may wait.
-    pub(crate) fn has_room(&self, job: &str) -> bool {
-        let of_job = self.by_job.get(job).copied().unwrap_or(0);
-        self.len() < Webhooks::MAX && of_job < Webhooks::PER_JOB_MAX
+    /// Whether this one may wait too.
+    pub(crate) fn has_room(&self, webhook: &Webhook) -> bool {
+        let most = match webhook.schedule.is_empty() {
+            true => Webhooks::PER_RECEIVER_MAX,
+            false => Webhooks::PER_JOB_MAX,
+        };
+        self.len() < Webhooks::MAX && self.by_group.get(&group(webhook)).is_none_or(|n| *n < most)
     }
 
     /// Adds one with an id that no other has.
     pub(crate) fn insert(&mut self, webhook: Webhook) {
-        *self.by_job.entry(webhook.job.clone()).or_default() += 1;
+        *self.by_group.entry(group(&webhook)).or_default() += 1;
         self.by_id.insert(webhook.id, Arc::new(webhook));
+    }
+
+    /// Notes why the last try has failed.
+    pub(crate) fn set_error(&mut self, id: u64, error: &str) {
+        if let Some(webhook) = self.by_id.get_mut(&id) {
+            error.clone_into(&mut Arc::make_mut(webhook).error);
+        }
     }
 
     pub(crate) fn remove(&mut self, id: u64) -> Option<Arc<Webhook>> {
         let webhook = self.by_id.remove(&id)?;
-        match self.by_job.get_mut(&webhook.job) {
+        let group = group(&webhook);
+        match self.by_group.get_mut(&group) {
             Some(count) if *count > 1 => *count -= 1,
-            _ => _ = self.by_job.remove(&webhook.job),
+            _ => _ = self.by_group.remove(&group),
         }
         Some(webhook)
+    }
+}
+
+/// Those of one group share a limit. Anybody can give a run any name, so runs do not count for the
+/// job of that name.
+fn group(webhook: &Webhook) -> String {
+    match webhook.schedule.is_empty() {
+        true => format!("{}\n{}", webhook.owner, webhook.url),
+        false => webhook.job.clone(),
     }
 }

@@ -12,6 +12,7 @@
 //! changes the state, so that a new leader has nothing to reconstruct.
 
 mod alerts;
+mod dispatch;
 mod overlap;
 mod pause;
 mod results;
@@ -33,6 +34,7 @@ use crate::record::LEVEL_ALERTS;
 use crate::runs::Runs;
 use crate::state::State;
 
+pub(crate) use dispatch::enqueue;
 pub(crate) use results::{mark_restored, pause_unauthorized, settle};
 
 /// The actor of what a schedule does.
@@ -203,7 +205,7 @@ impl Scheduler<'_> {
 fn with_authors_rights(
     state: &State,
     version: &JobVersion,
-    job: JobSpec,
+    mut job: JobSpec,
     source: Source,
 ) -> Result<JobSpec, String> {
     if !state.is_authorized(version) {
@@ -212,6 +214,7 @@ fn with_authors_rights(
     if state.runs.len() >= Runs::MAX || state.runs.bytes() >= Runs::BYTES_MAX {
         return Err("the cluster has as many unfinished runs as it can hold".to_owned());
     }
+    job.set_alert_author(&version.alert_author(&job.owner));
     let (actor, origin) = (ACTOR.to_owned(), ACTOR.to_owned());
     Ok(JobSpec { actor, origin, source: Some(Box::new(source)), ..job })
 }

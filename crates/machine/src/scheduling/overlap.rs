@@ -87,7 +87,9 @@ impl Scheduler<'_> {
         {
             self.start(pending);
         }
-        while !self.schedule.active.iter().any(|(_, active)| active.trigger == Trigger::Backfill)
+        let parallel = self.schedule.backfill_parallel.max(1) as usize;
+        while !self.schedule.backfill.is_empty()
+            && self.schedule.active.len() - self.schedule.running().count() < parallel
             && let Some(pending) = self.schedule.backfill.pop_front()
         {
             self.start(pending);

@@ -5,37 +5,43 @@ use std::sync::Arc;
 use model::definition::AlertKind;
 use model::{Cause, JobId, RunId, Source, TaskState, TickOutcome, Trigger, instant};
 
-use super::Scheduler;
+use super::{Scheduler, dispatch};
 use crate::context::Context;
 use crate::event::Event;
 use crate::jobs::{Pause, RegisteredJob, Schedule, Succession};
 use crate::run::Run;
 use crate::state::State;
 
-/// Tells the schedules about the runs that have ended since the last call.
+/// Tells the schedules about the runs that have ended since the last call, and raises their alerts.
 ///
 /// This follows each command, and is not part of the end of a run: a schedule may end a run itself,
 /// in the middle of its own change.
 pub(crate) fn settle(state: &mut State, context: &mut Context) {
-    if state.jobs.is_empty() {
-        context.settled = context.events.len();
-    }
     while let Some(event) = context.events.get(context.settled) {
         context.settled += 1;
         let Event::RunEnded { run, last, .. } = event else { continue };
-        let Some(source) = &last.spec.source else { continue };
-        let id = JobId::new(&last.spec.namespace, &last.spec.name);
-        let position = state.jobs.get(&id).and_then(|job| match last.rerun_of {
-            Some(_) => position_now(job, source, context.level),
-            None => position_with_run(job, *run, source),
-        });
-        if let Some(position) = position {
-            let (run, last) = (*run, last.clone());
-            Scheduler::with(state, context, &id, position, |scheduler| {
-                scheduler.run_ended(run, &last)
-            });
+        if last.spec.source.is_none() && last.spec.alerts.is_empty() {
+            continue;
+        }
+        let (run, last) = (*run, last.clone());
+        let is_tick = tell_schedule(state, context, run, &last);
+        if !is_tick && !last.spec.alerts.is_empty() {
+            dispatch::run_ended(state, context, run, &last);
         }
     }
+}
+
+/// Returns whether the run was that of a tick, whose schedule has raised its alerts.
+fn tell_schedule(state: &mut State, context: &mut Context, run: RunId, last: &Run) -> bool {
+    let Some(source) = &last.spec.source else { return false };
+    let id = JobId::new(&last.spec.namespace, &last.spec.name);
+    let position = state.jobs.get(&id).and_then(|job| match last.rerun_of {
+        Some(_) => position_now(job, source, context.level),
+        None => position_with_run(job, run, source),
+    });
+    position.is_some_and(|position| {
+        Scheduler::with(state, context, &id, position, |scheduler| scheduler.run_ended(run, last))
+    })
 }
 
 /// The schedule that waits for the end of this run. It may have had another name when that began.
@@ -89,26 +95,30 @@ impl Scheduler<'_> {
         }
     }
 
-    fn run_ended(&mut self, run: RunId, last: &Run) {
+    /// Returns whether it counts as the run of a tick. Reruns and backfills do not.
+    fn run_ended(&mut self, run: RunId, last: &Run) -> bool {
         if last.rerun_of.is_some() {
-            return self.rerun_ended(run, last);
+            self.rerun_ended(run, last);
+            return false;
         }
         let at = self.schedule.active.iter().position(|(active, _)| *active == run);
-        let Some((_, pending)) = at.and_then(|at| self.schedule.active.remove(at)) else { return };
-        let tick_ms = pending.tick.at_ms;
-        let verdict = last.verdict();
-        let succeeded = verdict.state == TaskState::Succeeded;
-        let has_failed = last.canceled.is_none() && verdict.state != TaskState::Canceled;
-        if succeeded {
+        let Some((_, pending)) = at.and_then(|at| self.schedule.active.remove(at)) else {
+            return false;
+        };
+        let (tick_ms, alert) = (pending.tick.at_ms, dispatch::alert_of_end(run, last));
+        if matches!(alert, Some((AlertKind::Succeeded, _))) {
             self.schedule.deadlines.retain(|(_, of_tick_ms)| *of_tick_ms > tick_ms);
         }
-        match succeeded {
-            _ if pending.trigger == Trigger::Backfill => {}
-            true => self.succeeded(run, tick_ms),
-            false if has_failed => self.failed(run, tick_ms, &verdict.summary),
-            // A run that was canceled says nothing about the job.
-            false => {}
+        match alert {
+            _ if pending.trigger == Trigger::Backfill => return false,
+            Some((AlertKind::Succeeded, summary)) => {
+                self.succeeded(run, tick_ms);
+                self.tell(AlertKind::Succeeded, tick_ms, Some(run), summary);
+            }
+            Some((_, summary)) => self.failed(run, tick_ms, &summary),
+            None => {}
         }
+        true
     }
 
     /// A rerun does not belong to the schedule, but its success counts for its tick. It is no
@@ -136,12 +146,7 @@ impl Scheduler<'_> {
         let (failures, most) = (self.schedule.failures, self.spec().pause_after_failures);
         let pauses = most > 0 && failures >= most && self.schedule.paused.is_none();
         let consequence = if pauses { "; the schedule is paused" } else { "" };
-        self.raise(
-            AlertKind::Failed,
-            tick_ms,
-            Some(run),
-            format!("run {run} {summary}{consequence}"),
-        );
+        self.raise(AlertKind::Failed, tick_ms, Some(run), format!("{summary}{consequence}"));
         if pauses {
             let reason = match failures {
                 1 => format!("run {run} has failed"),

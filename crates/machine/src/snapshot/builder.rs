@@ -65,6 +65,7 @@ impl StateBuilder {
             Kind::Version(version) => jobs::add_version(&mut self.state, version),
             Kind::Schedule(schedule) => jobs::add_schedule(&mut self.state, schedule),
             Kind::Webhook(webhook) => jobs::add_webhook(&mut self.state, webhook),
+            Kind::Alerts(item) => jobs::add_alerts(&mut self.state, *item),
             Kind::Secret(secret) => jobs::add_secret(&mut self.state, secret),
             Kind::Lock(lock) => jobs::add_lock(&mut self.state, &lock),
             Kind::Pool(pool) => crate::pools::snapshot::add(&mut self.state.pools, *pool),

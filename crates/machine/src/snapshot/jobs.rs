@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use model::{Cause, JobId, Moment, RunId, TickRecord};
+use proto::record::snapshot_alerts::Kind as AlertsKind;
 use proto::record::{
-    NamedSecret, SnapshotSchedule, SnapshotTick, SnapshotVersion, TickDeadline, Webhook,
-    snapshot_item::Kind,
+    NamedSecret, SetReceiver, SnapshotAlerts, SnapshotSchedule, SnapshotTick, SnapshotVersion,
+    TickDeadline, Webhook, snapshot_item::Kind,
 };
 
 use super::fields::ItemResult;
@@ -22,7 +23,30 @@ pub(super) fn items(state: &State) -> impl Iterator<Item = Kind> + '_ {
     let secrets = state.secrets.iter().cloned().map(Kind::Secret);
     let lock =
         |(name, amount): (&str, u64)| Kind::Lock(proto::job::Counted { name: name.into(), amount });
-    jobs.chain(webhooks).chain(secrets).chain(state.locks.sizes().map(lock))
+    jobs.chain(webhooks).chain(secrets).chain(state.locks.sizes().map(lock)).chain(alerts(state))
+}
+
+fn alerts(state: &State) -> impl Iterator<Item = Kind> + '_ {
+    let receivers = state.alerts.receivers().map(|(name, target)| {
+        let (name, receiver) = (name.clone(), Some(target.into()));
+        AlertsKind::Receiver(SetReceiver { name, receiver, ..SetReceiver::default() })
+    });
+    receivers
+        .chain(state.alerts.mail_server().cloned().map(AlertsKind::MailServer))
+        .chain(state.alerts.ended().cloned().map(AlertsKind::Ended))
+        .map(|kind| Kind::Alerts(Box::new(SnapshotAlerts { kind: Some(kind) })))
+}
+
+pub(super) fn add_alerts(state: &mut State, item: SnapshotAlerts) -> ItemResult {
+    match item.kind.ok_or("an item of alerts is empty")? {
+        AlertsKind::Receiver(SetReceiver { name, receiver, .. }) => {
+            let target = receiver.and_then(|receiver| receiver.try_into().ok());
+            state.alerts.receivers.insert(name, target.ok_or("a receiver is invalid")?);
+        }
+        AlertsKind::MailServer(server) => state.alerts.mail_server = Some(Arc::new(server)),
+        AlertsKind::Ended(ended) => state.alerts.push_ended(ended),
+    }
+    Ok(())
 }
 
 fn version_item(version: &JobVersion) -> SnapshotVersion {
@@ -62,6 +86,7 @@ fn schedule_item(job: &JobId, schedule: &Schedule) -> SnapshotSchedule {
         active: schedule.active.iter().map(|(run, pending)| tick(*run, pending)).collect(),
         waiting: schedule.waiting.iter().map(|pending| tick(RunId(0), pending)).collect(),
         backfill: schedule.backfill.iter().map(|pending| tick(RunId(0), pending)).collect(),
+        backfill_parallel: schedule.backfill_parallel,
         deadlines: schedule.deadlines.iter().map(deadline).collect(),
         undelivered: schedule.undelivered.iter().cloned().collect(),
         last: schedule.last.as_deref().map(Into::into),
@@ -129,6 +154,7 @@ pub(super) fn add_schedule(state: &mut State, item: SnapshotSchedule) -> ItemRes
         active: item.active.iter().map(active).collect::<Result<_, _>>()?,
         waiting: item.waiting.iter().map(pending).collect::<Result<_, _>>()?,
         backfill: item.backfill.iter().map(pending).collect::<Result<_, _>>()?,
+        backfill_parallel: item.backfill_parallel,
         deadlines: item.deadlines.iter().map(|one| (one.deadline_ms, one.tick_ms)).collect(),
         undelivered: item.undelivered.into_iter().collect(),
         last: last.map(Box::new),

@@ -18,7 +18,7 @@ pub(crate) fn queue(state: &State) -> Vec<QueuedTask> {
     let mut queue = Vec::new();
     for (id, run) in state.runs().iter() {
         for ((task, spec), position) in run.tasks.iter().zip(&run.spec.tasks).zip(0..) {
-            let most = spec.indices().parallel_max as usize;
+            let most = spec.indices().parallel_max() as usize;
             let is_free = most == 0 || task.live.len() < most;
             if !task.queued.is_empty() && is_free && run.held.is_none() {
                 let requirements = spec.requirements();

@@ -95,7 +95,7 @@ impl Store {
 
     /// `put /task/ID, put /task/status/queued/ID` for each element, unless it exists.
     fn submit(&mut self, run: RunId, job: &JobSpec, rerun: Option<&record::Rerun>) {
-        let array = job.tasks[0].indices();
+        let array = job.tasks[0].indices().bounds();
         let step = array.step.max(1);
         self.arrays.insert(run, (array.first, step));
         let all = (array.last - array.first) / step + 1;

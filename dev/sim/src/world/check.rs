@@ -64,7 +64,7 @@ impl World {
             *count += u32::from(counts);
             let run = self.oracle.state.run(element.run);
             let most =
-                run.map_or(0, |run| run.spec.tasks[element.task as usize].indices().parallel_max);
+                run.map_or(0, |run| run.spec.tasks[element.task as usize].indices().parallel_max());
             if most > 0 && *count > most {
                 broken = Some(format!("more than {most} processes of {element:?}'s task live"));
             }

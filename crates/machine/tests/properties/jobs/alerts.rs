@@ -11,7 +11,7 @@ use crate::steps::{create_token, revoke_token};
 use crate::world::{World, rendered, restored};
 
 fn start(on: AlertKind, job: &str) -> Alert {
-    Alert { on, target: AlertTarget::Job(job.parse().unwrap()) }
+    Alert::new(on, AlertTarget::Job(job.parse().unwrap()))
 }
 
 /// Raises one alert of each kind.

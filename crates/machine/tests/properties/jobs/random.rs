@@ -52,7 +52,7 @@ fn version(policy: usize, flavor: u8) -> Kind {
         schedule.pause_after_failures = u32::from(flavor & 1);
         schedule.deadline = Some(Deadline::After(2_000));
         let target = AlertTarget::Job("nightly".parse().unwrap());
-        schedule.alerts = vec![webhook(AlertKind::Missed), Alert { on: AlertKind::Failed, target }];
+        schedule.alerts = vec![webhook(AlertKind::Missed), Alert::new(AlertKind::Failed, target)];
     });
     if flavor & 2 > 0 {
         definition.job.tasks[0].locks = [("db".to_owned(), 1)].into_iter().collect();

@@ -33,7 +33,7 @@ pub(super) fn overlapping(overlap: Overlap) -> JobDefinition {
 
 pub(super) fn webhook(on: AlertKind) -> Alert {
     let url = format!("https://alerts.invalid/{on}");
-    Alert { on, target: AlertTarget::Webhook { url, secret: None } }
+    Alert::new(on, AlertTarget::webhook(&url))
 }
 
 pub(super) fn to_apply(definition: &JobDefinition) -> record::JobToApply {
@@ -104,8 +104,15 @@ pub(super) fn run_now(second: u64, force: bool) -> Kind {
 pub(super) fn backfill(seconds: impl IntoIterator<Item = u64>) -> Kind {
     let ((job, schedule, owner), because) = (names(), by_ann());
     let ticks = seconds.into_iter().map(|second| due(second, Trigger::Backfill)).collect();
-    let from = None;
-    Kind::BackfillSchedule(record::BackfillSchedule { job, schedule, owner, ticks, because, from })
+    let backfill = record::BackfillSchedule::default();
+    Kind::BackfillSchedule(record::BackfillSchedule {
+        job,
+        schedule,
+        owner,
+        ticks,
+        because,
+        ..backfill
+    })
 }
 
 pub(super) fn set_lock(name: &str, size: u64) -> Kind {

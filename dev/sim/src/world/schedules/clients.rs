@@ -164,6 +164,7 @@ impl World {
                     ticks,
                     because,
                     from,
+                    parallel: 0,
                 })
             }
             19 => remove(job),

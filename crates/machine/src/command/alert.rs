@@ -1,0 +1,79 @@
+//! `SetReceiver`, `SetMailServer` and `TestAlert`.
+
+use std::sync::Arc;
+
+use model::definition::AlertTarget;
+use proto::record::{SetMailServer, SetReceiver, TestAlert, Webhook};
+
+use crate::answer::{Answer, Refusal};
+use crate::change::{Action, Change};
+use crate::context::Context;
+use crate::jobs::Alerts;
+use crate::scheduling::enqueue;
+use crate::state::State;
+
+pub(crate) fn set_receiver(
+    state: &mut State,
+    context: &mut Context,
+    set: &SetReceiver,
+) -> Result<Answer, Refusal> {
+    let receivers = &mut state.alerts.receivers;
+    let action = match set.receiver.clone().map(AlertTarget::try_from).transpose()? {
+        Some(_)
+            if receivers.len() >= Alerts::RECEIVERS_MAX && !receivers.contains_key(&set.name) =>
+        {
+            return Err(Refusal::Full { what: "named receivers" });
+        }
+        Some(target) => {
+            receivers.insert(set.name.clone(), target);
+            Action::SetReceiver
+        }
+        None => {
+            receivers.remove(&set.name);
+            Action::RemoveReceiver
+        }
+    };
+    let because = set.because.clone().unwrap_or_default();
+    context.record_change(Change::new(action, set.name.clone(), &because, set.from.as_ref()));
+    Ok(Answer::Done)
+}
+
+pub(crate) fn set_mail_server(
+    state: &mut State,
+    context: &mut Context,
+    set: &SetMailServer,
+) -> Answer {
+    let before = std::mem::replace(&mut state.alerts.mail_server, set.server.clone().map(Arc::new));
+    let (action, server) = match &set.server {
+        Some(server) => (Action::SetMailServer, Some(server)),
+        None => (Action::RemoveMailServer, before.as_deref()),
+    };
+    let on = server.map(|server| server.host.clone()).unwrap_or_default();
+    let because = set.because.clone().unwrap_or_default();
+    context.record_change(Change::new(action, on, &because, set.from.as_ref()));
+    Answer::Done
+}
+
+pub(crate) fn test(
+    state: &mut State,
+    context: &mut Context,
+    test: &TestAlert,
+) -> Result<Answer, Refusal> {
+    let target = AlertTarget::try_from(proto::required(test.receiver.clone(), "receiver")?)?;
+    let because = test.because.clone().unwrap_or_default();
+    let webhook = Webhook {
+        kind: "test".to_owned(),
+        raised_ms: context.now_ms,
+        summary: format!("{} is testing this receiver", because.actor),
+        url: target.receiver(),
+        allow_loopback: test.is_operator,
+        receiver: Some((&target).into()),
+        owner: test.owner.clone(),
+        test: test.test,
+        ..Webhook::default()
+    };
+    enqueue(state, &webhook).map_err(|_| Refusal::Full { what: "alerts that wait" })?;
+    let on = target.to_string();
+    context.record_change(Change::new(Action::TestAlert, on, &because, test.from.as_ref()));
+    Ok(Answer::Done)
+}

@@ -1,0 +1,70 @@
+//! What the cluster has for all alerts: named receivers, a mail server, and the latest outcomes.
+
+use std::sync::Arc;
+
+use imbl::OrdMap;
+use model::definition::AlertTarget;
+use proto::job::MailServer;
+use proto::record::{EndedAlert, Webhook};
+
+/// The settings for alerts, and those that have ended last.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Alerts {
+    pub(crate) receivers: OrdMap<String, AlertTarget>,
+    pub(crate) mail_server: Option<Arc<MailServer>>,
+    ended: imbl::Vector<Arc<EndedAlert>>,
+}
+
+impl Alerts {
+    /// The maximum number of named receivers.
+    pub(crate) const RECEIVERS_MAX: usize = 1_000;
+    /// How many ended alerts are kept.
+    const ENDED_MAX: usize = 1_000;
+
+    /// The named receivers, by name.
+    pub fn receivers(&self) -> impl Iterator<Item = (&String, &AlertTarget)> {
+        self.receivers.iter()
+    }
+
+    /// The receiver with this name.
+    pub fn receiver(&self, name: &str) -> Option<&AlertTarget> {
+        self.receivers.get(name)
+    }
+
+    /// The mail server, if an operator has set one.
+    pub fn mail_server(&self) -> Option<&MailServer> {
+        self.mail_server.as_deref()
+    }
+
+    /// The alerts that were delivered or given up, in the order of their ends.
+    pub fn ended(&self) -> impl DoubleEndedIterator<Item = &EndedAlert> {
+        self.ended.iter().map(|ended| &**ended)
+    }
+
+    /// Keeps the outcome of an alert, but nothing that could be a credential.
+    pub(crate) fn note_end(&mut self, webhook: &Webhook, error: &str, ended_ms: u64) {
+        let receiver = receiver_of(webhook).to_string();
+        let (url, error) = (String::new(), error.to_owned());
+        let alert = Webhook { url, secret: None, receiver: None, error, ..webhook.clone() };
+        self.push_ended(EndedAlert { alert: Some(alert), receiver, ended_ms });
+    }
+
+    pub(crate) fn push_ended(&mut self, ended: EndedAlert) {
+        self.ended.push_back(Arc::new(ended));
+        if self.ended.len() > Alerts::ENDED_MAX {
+            self.ended.pop_front();
+        }
+    }
+}
+
+/// Where an alert goes. One from before level 11 has only a URL and a secret.
+pub fn receiver_of(webhook: &Webhook) -> AlertTarget {
+    let known = webhook.receiver.clone().and_then(|receiver| receiver.try_into().ok());
+    known.unwrap_or_else(|| {
+        let mut plain = AlertTarget::webhook(&webhook.url);
+        if let AlertTarget::Webhook(plain) = &mut plain {
+            plain.secret = webhook.secret.clone().map(Into::into);
+        }
+        plain
+    })
+}

@@ -1,0 +1,180 @@
+//! Passes an alert to its receivers: as a message for the leader to send, or as a run of a job.
+
+use model::definition::{AlertKind, AlertTarget};
+use model::job::alerts::{AlertAuthor, CHAIN_MAX};
+use model::{Cause, JobId, JobSpec, Moment, RunId, SecretRef, Source, TaskState, instant};
+use proto::record::Webhook;
+
+use super::{ACTOR, with_authors_rights};
+use crate::context::Context;
+use crate::event::{Event, JobChange};
+use crate::new_run;
+use crate::record::LEVEL_ALERTS;
+use crate::run::Run;
+use crate::state::State;
+
+/// An alert, and whose rights it has.
+pub(super) struct Outgoing<'a> {
+    /// What it says. The fields about its receiver are empty.
+    pub(super) message: &'a Webhook,
+    /// The job that it is about.
+    pub(super) job: &'a JobSpec,
+    pub(super) author: &'a AlertAuthor,
+}
+
+/// The alert that the end of a run raises. One that was canceled says nothing about its job.
+pub(super) fn alert_of_end(run: RunId, last: &Run) -> Option<(AlertKind, String)> {
+    let verdict = last.verdict();
+    match verdict.state {
+        TaskState::Succeeded => Some((AlertKind::Succeeded, format!("run {run} succeeded"))),
+        state if state == TaskState::Canceled || last.canceled.is_some() => None,
+        _ => Some((AlertKind::Failed, format!("run {run} {}", verdict.summary))),
+    }
+}
+
+/// Raises the alerts that a run has itself.
+pub(super) fn run_ended(state: &mut State, context: &mut Context, run: RunId, last: &Run) {
+    let Some((kind, summary)) = alert_of_end(run, last) else { return };
+    let job = &*last.spec;
+    for alert in job.alerts.iter().filter(|alert| alert.on == kind) {
+        let message = Webhook {
+            job: id_of(job).map(|id| id.to_string()).unwrap_or_default(),
+            kind: kind.to_string(),
+            raised_ms: context.now_ms,
+            tick_ms: job.source.as_ref().map_or(0, |source| source.tick_ms),
+            run: run.0,
+            summary: summary.clone(),
+            owner: job.owner.clone(),
+            ..Webhook::default()
+        };
+        let outgoing = Outgoing { message: &message, job, author: &alert.author };
+        // The outcome is kept with those of all alerts.
+        let _ = outgoing.send(state, context, &alert.target);
+    }
+}
+
+fn id_of(job: &JobSpec) -> Option<JobId> {
+    JobId::new(&job.namespace, &job.name).as_str().parse().ok()
+}
+
+/// Lets a message wait for the leader.
+pub(crate) fn enqueue(state: &mut State, webhook: &Webhook) -> Result<(), String> {
+    let webhooks = &mut state.webhooks;
+    if !webhooks.has_room(webhook) {
+        return Err("too many alerts wait for their delivery".to_owned());
+    }
+    webhooks.last_id += 1;
+    webhooks.insert(Webhook { id: webhooks.last_id, ..webhook.clone() });
+    Ok(())
+}
+
+impl Outgoing<'_> {
+    /// Queues the message or starts the job. Otherwise it reports why not, and returns that.
+    pub(super) fn send(
+        &self,
+        state: &mut State,
+        context: &mut Context,
+        target: &AlertTarget,
+    ) -> Result<(), String> {
+        let has_level = context.level >= LEVEL_ALERTS;
+        let webhook = Webhook {
+            url: target.receiver(),
+            secret: match target {
+                AlertTarget::Webhook(webhook) => webhook.secret.as_ref().map(Into::into),
+                _ => None,
+            },
+            allow_loopback: self.author.is_operator,
+            receiver: has_level.then(|| target.into()),
+            ..self.message.clone()
+        };
+        let sent = match target {
+            AlertTarget::Job(id) => self.start_job(state, context, id),
+            _ => enqueue(state, &webhook),
+        };
+        if has_level && (sent.is_err() || matches!(target, AlertTarget::Job(_))) {
+            let error = sent.as_ref().err().map_or("", String::as_str);
+            state.alerts.note_end(&webhook, error, context.now_ms);
+        }
+        if let (Err(error), Some(id)) = (&sent, id_of(self.job)) {
+            let why = format!("the alert `{}` was dropped: {error}", webhook.kind);
+            let why = Cause::new(ACTOR, why);
+            context.events.push(Event::job(&id, JobChange::AlertUndelivered, &why));
+        }
+        sent
+    }
+
+    /// The run belongs to no schedule, so only the alerts of its job can continue a chain.
+    fn start_job(
+        &self,
+        state: &mut State,
+        context: &mut Context,
+        id: &JobId,
+    ) -> Result<(), String> {
+        let AlertAuthor { owner, chain, .. } = self.author;
+        // `apply` refuses circles, but it does not see other requests, or the runs of old versions.
+        if chain.contains(id) {
+            return Err(format!("`{id}` has led to this run, so it would go round in a circle"));
+        }
+        if chain.len() + 1 >= CHAIN_MAX {
+            return Err(format!("{CHAIN_MAX} runs in a row have started one another"));
+        }
+        let target = state.jobs.get(id).filter(|target| *target.owner == **owner);
+        let version = target.ok_or_else(|| format!("`{owner}` has no job `{id}`"))?.current();
+        let now = Moment { at_ms: context.now_ms, offset_s: 0 };
+        let job = version.definition().instantiate(&[], now);
+        let mut job = job.map_err(|_| format!("`{id}` needs values for its parameters"))?;
+        if context.level >= LEVEL_ALERTS {
+            self.check_rights(state, id, &job)?;
+        }
+        add_variables(&mut job, self.message);
+        let source = Source { version: version.number, ..Source::default() };
+        let mut job = with_authors_rights(state, version, job, source)?;
+        for alert in &mut job.alerts {
+            alert.author.chain = chain.iter().chain([id]).cloned().collect();
+        }
+        new_run::create(state, context, job);
+        Ok(())
+    }
+
+    /// Checks that the author of the alert could start the job, which somebody with more rights may
+    /// have changed since. An author whose token is gone keeps only the user and the owner of the
+    /// alert's own job, so that an alert can still tell about the pause of its schedule.
+    fn check_rights(&self, state: &State, id: &JobId, job: &JobSpec) -> Result<(), String> {
+        if self.author.token.is_empty() {
+            return Ok(());
+        }
+        let (token, author) = (state.tokens.get(&self.author.token), "the author of the alert");
+        let is_allowed = token.is_some_and(|token| token.allows_user(&job.run_as));
+        if job.run_as != self.job.run_as && !is_allowed {
+            return Err(match job.run_as.as_str() {
+                "" => format!("{author} may not start `{id}` as the node's own user"),
+                user => format!("{author} may not start `{id}` as `{user}`"),
+            });
+        }
+        let may_use_all = self.author.is_operator && token.is_some();
+        match job.used_secrets().find(|secret| !may_use_all && secret.owner != self.author.owner) {
+            Some(SecretRef { name, .. }) => {
+                Err(format!("{author} may not start `{id}` with the secret `{name}`"))
+            }
+            None => Ok(()),
+        }
+    }
+}
+
+/// Tells the tasks what the alert is about.
+fn add_variables(job: &mut JobSpec, alert: &Webhook) {
+    let has_tick = !alert.schedule.is_empty() || alert.tick_ms > 0;
+    let tick = has_tick.then(|| instant::rfc3339_seconds(alert.tick_ms));
+    let variables = [
+        ("ALERT_KIND", alert.kind.clone()),
+        ("ALERT_JOB", alert.job.clone()),
+        ("ALERT_SCHEDULE", alert.schedule.clone()),
+        ("ALERT_TICK", tick.unwrap_or_default()),
+        ("ALERT_RUN", if alert.run > 0 { alert.run.to_string() } else { String::new() }),
+        ("ALERT_SUMMARY", alert.summary.replace('\0', "")),
+    ];
+    for task in &mut job.tasks {
+        task.env.retain(|(name, _)| !variables.iter().any(|(own, _)| own == name));
+        variables.iter().for_each(|(name, value)| task.add_variable(name, value));
+    }
+}
