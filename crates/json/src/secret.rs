@@ -31,6 +31,10 @@ pub struct Secret {
     pub set_at: Option<String>,
     /// Who has last set it.
     pub set_by: String,
+    /// Whether its value is replaced by `***` in output and results. Left out if it is not.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[schema(required = false)]
+    pub masked: bool,
     /// Only when it is set: what the caller should know about the value. Left out if there is nothing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
@@ -38,8 +42,16 @@ pub struct Secret {
 
 impl From<&api::SecretStatus> for Secret {
     fn from(secret: &api::SecretStatus) -> Secret {
-        let api::SecretStatus { name, owner, set_ms, author, warning } = secret.clone();
-        Secret { name, owner, set_at: at_ms(set_ms), set_by: author, warning: text(&warning) }
+        let api::SecretStatus { name, owner, set_ms, author, warning, is_masked: masked } =
+            secret.clone();
+        Secret {
+            name,
+            owner,
+            set_at: at_ms(set_ms),
+            set_by: author,
+            masked,
+            warning: text(&warning),
+        }
     }
 }
 
@@ -51,6 +63,9 @@ pub struct SetSecret {
     #[schema(required, value_type = String)]
     #[serde(deserialize_with = "value")]
     pub value: Option<String>,
+    /// Whether the value is replaced by `***` in the output and the results of tasks that get it. It
+    /// must have from 4 bytes to 8 KiB then. With `null`, the secret stays masked if it was.
+    pub mask: Option<bool>,
     /// The owner of a new secret; `null` for the caller. Only operators may name another.
     pub owner: Option<String>,
     /// A human-readable reason.

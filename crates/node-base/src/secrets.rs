@@ -131,6 +131,7 @@ impl Secrets {
 
     /// Opens the secrets in a message to a worker, which has no keys. The connection to the worker
     /// is encrypted. A secret that cannot be opened stays sealed, and its task is not started.
+    /// One that is masked looks like that to a node that is too old to mask it.
     pub fn unseal_for_worker(&self, message: &mut ToWorker) {
         let Some(to_worker::Kind::Assign(assign)) = &mut message.kind else { return };
         for assignment in &mut assign.assignments {
@@ -141,6 +142,7 @@ impl Secrets {
             }
             for secret in spec.secrets.iter_mut().filter(|secret| secret.key != 0) {
                 match self.unseal(secret) {
+                    Ok(variable) if secret.is_masked => secret.masked_value = variable.value,
                     Ok(variable) => (secret.value, secret.key) = (variable.value.into_bytes(), 0),
                     Err(error) => {
                         tracing::error!(run = assignment.run, %error, "a task cannot be started");
@@ -258,6 +260,22 @@ mod tests {
         let other = Secrets::open(other.path()).unwrap();
         assert!(matches!(other.unseal(&one), Err(UnsealError::NoKey { .. })));
         assert_ne!(other.hash(b"x"), secrets.hash(b"x"));
+    }
+
+    #[test]
+    fn a_masked_secret_stays_sealed_for_nodes_that_cannot_mask_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let secrets = Secrets::open(dir.path()).unwrap();
+        let masked = job::Secret { is_masked: true, ..sealed(&secrets) };
+        let message = |secret| {
+            let spec = Some(job::Task { secrets: vec![secret], ..Default::default() });
+            let assignments = vec![proto::session::Assignment { spec, ..Default::default() }];
+            let assign = proto::session::Assign { assignments, ..Default::default() };
+            ToWorker { kind: Some(to_worker::Kind::Assign(assign)) }
+        };
+        let mut sent = message(masked.clone());
+        secrets.unseal_for_worker(&mut sent);
+        assert_eq!(sent, message(job::Secret { masked_value: "hidden".into(), ..masked }));
     }
 
     #[test]

@@ -1,8 +1,8 @@
 //! Named secrets: they are sealed here, and no request returns a value.
 
 use machine::LEVEL_JOBS;
-use model::job::is_simple_name;
-use model::job::limits::NAMED_SECRET_BYTES_MAX;
+use model::job::limits::{MASKED_SECRET_BYTES, NAMED_SECRET_BYTES_MAX};
+use model::job::{is_simple_name, level};
 use model::{Cause, Refused};
 use proto::record::{self, NamedSecret, command::Kind};
 use system::blocking::in_place;
@@ -21,11 +21,13 @@ pub struct NamedSecrets<'a> {
 
 impl NamedSecrets<'_> {
     /// Sets a secret that is new or has this owner. Attempts that are assigned from now on get it.
+    /// Without `mask` it stays masked if it was, so that a new value does not appear in output.
     pub async fn set(
         &self,
         name: &str,
         owner: &str,
         value: &[u8],
+        mask: Option<bool>,
         because: Cause,
     ) -> Result<(), Refused> {
         let invalid = |why: String| Err(Refused::Invalid(why));
@@ -40,13 +42,35 @@ impl NamedSecrets<'_> {
                 "the value of `{name}` must be UTF-8 without a NUL byte, and at most 64 KiB\nhint: encode other data with `base64`"
             ));
         }
-        self.committer.require_level(LEVEL_JOBS).await?;
+        let view = self.state.view().await?;
+        let was_masked = view.state.secrets().get(name).is_some_and(|secret| secret.is_masked);
+        let is_masked = mask.unwrap_or(was_masked);
+        let (least, most) = MASKED_SECRET_BYTES;
+        if is_masked && (value.trim_ascii().len() < least || value.len() > most) {
+            return invalid(format!(
+                "to be masked, the value of `{name}` must have from 4 bytes to 8 KiB\nhint: `--no-mask` sets it without masking"
+            ));
+        }
+        let is_older = |node: &&std::sync::Arc<machine::Node>| {
+            view.is_ready(node.id) && view.limits(node.id).task_level < level::MASKS
+        };
+        if is_masked
+            && !was_masked
+            && let Some(node) = view.state.nodes().values().find(is_older)
+        {
+            return Err(Refused::Conflict(format!(
+                "node `{}` has an older version, which cannot mask secrets\nhint: upgrade it, and let the tasks end that it started before",
+                node.name
+            )));
+        }
+        self.committer.require_level(if is_masked { level::MASKS } else { LEVEL_JOBS }).await?;
         let (key, value) = self.secrets.seal_named(name, value)?;
         let secret = NamedSecret {
             name: name.to_owned(),
             owner: owner.to_owned(),
             key,
             value,
+            is_masked,
             ..NamedSecret::default()
         };
         let set = record::SetSecret {
@@ -61,8 +85,7 @@ impl NamedSecrets<'_> {
     pub async fn warning(&self, name: &str, value: &[u8]) -> Result<Option<String>, Refused> {
         let view = self.state.view().await?;
         let signs = |job: &machine::RegisteredJob| {
-            let schedules = job.current().definition().schedules;
-            schedules.iter().flat_map(|one| one.webhook_secrets()).any(|secret| secret.name == name)
+            job.current().definition().signing_secrets().any(|secret| secret.name == name)
         };
         // No job uses a secret that is new.
         let is_used = || {
@@ -97,6 +120,10 @@ impl NamedSecrets<'_> {
                 "the secret `{name}` has the keys of the pool `{}`\nhint: remove that pool first",
                 pool.spec.name
             )));
+        }
+        if let Some(user) = crate::alerts::user_of_secret(&view.state, name) {
+            let why = format!("{user} uses the secret `{name}`\nhint: change or remove that first");
+            return Err(Refused::Conflict(why));
         }
         let (name, owner) = (name.to_owned(), owner.to_owned());
         let remove = record::RemoveSecret {

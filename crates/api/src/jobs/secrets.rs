@@ -16,7 +16,7 @@ impl Service {
         caller: &Caller,
         request: SetSecretRequest,
     ) -> Result<SecretStatus, Refused> {
-        let SetSecretRequest { name, value, owner: wanted, reason, actor } = request;
+        let SetSecretRequest { name, value, owner: wanted, reason, actor, mask } = request;
         caller.require_role(Role::Submitter, "set a secret")?;
         let because = caller.cause(&actor, reason)?;
         if wanted.len() > NAME_BYTES_MAX || wanted.contains(char::is_control) {
@@ -33,7 +33,7 @@ impl Service {
             return Err(Refused::Conflict(why));
         }
         let warning = self.handle.named_secrets().warning(&name, &value).await?.unwrap_or_default();
-        self.handle_for(caller).named_secrets().set(&name, &owner, &value, because).await?;
+        self.handle_for(caller).named_secrets().set(&name, &owner, &value, mask, because).await?;
         let set = self.secret(&name).await?;
         let set = set.unwrap_or(SecretStatus { name, owner, ..SecretStatus::default() });
         Ok(SecretStatus { warning, ..set })
@@ -69,12 +69,13 @@ impl Service {
 }
 
 fn status(secret: &NamedSecret) -> SecretStatus {
-    let NamedSecret { name, owner, set_ms, author, .. } = secret;
+    let NamedSecret { name, owner, set_ms, author, is_masked, .. } = secret;
     SecretStatus {
         name: name.clone(),
         owner: owner.clone(),
         set_ms: *set_ms,
         author: author.clone(),
         warning: String::new(),
+        is_masked: *is_masked,
     }
 }

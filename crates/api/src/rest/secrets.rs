@@ -27,17 +27,18 @@ pub(super) async fn list(
     params(("secret" = String, Path, description = "The name of the secret")),
     request_body = SetSecret,
     responses((status = 200, description = "The secret", body = Secret),
-        (status = 409, description = "It has another owner, or a control node has an older version", body = super::Problem, content_type = "application/problem+json")))]
+        (status = 409, description = "It has another owner, or a node has an older version", body = super::Problem, content_type = "application/problem+json")))]
 pub(super) async fn set(
     State(rest): State<Rest>,
     caller: Caller,
     Path(name): Path<String>,
     body: Body<SetSecret>,
 ) -> Result<Json<Secret>, Problem> {
-    let SetSecret { value, owner, reason, actor } = body.validated()?;
+    let SetSecret { value, mask, owner, reason, actor } = body.validated()?;
     let request = api::SetSecretRequest {
         name,
         value: value.ok_or_else(|| Problem::parameter("value", "is missing"))?.into(),
+        mask,
         owner: owner.unwrap_or_default(),
         reason: reason.unwrap_or_default(),
         actor: actor.unwrap_or_default(),

@@ -24,6 +24,7 @@ mod lease;
 mod leftovers;
 mod lock;
 mod log;
+mod mask;
 mod pending_starts;
 mod poll;
 mod prepared_task;

@@ -8,6 +8,7 @@ use proto::job::{Runner, Task, Variable};
 use proto::supervisor::{Launch, Staged, Start};
 
 use super::contained::ContainerTask;
+use super::mask::Masks;
 use super::result_dirs::ResultDirs;
 use super::stdin_files::StdinFiles;
 use crate::containment::Settings;
@@ -35,6 +36,7 @@ pub(super) struct PreparedTask {
     pub(super) warn: Option<Warn>,
     pub(super) grace_us: u64,
     pub(super) checkpoint: Option<Checkpoint>,
+    pub(super) masks: Option<Box<Masks>>,
 }
 
 /// A signal that is sent some time before the timeout.
@@ -62,7 +64,7 @@ impl PreparedTask {
         stdin_files: &mut StdinFiles,
     ) -> Result<PreparedTask, NotStarted> {
         let mut spec = start.spec.ok_or_else(|| refused("the assignment has no task"))?;
-        check_secrets(&spec)?;
+        let masks = masks(&spec)?;
         let noop = spec.runner() == Runner::Noop;
         let (user, changes) = User::resolve(&start.run_as, &host.user).map_err(refused)?;
         let options =
@@ -128,6 +130,7 @@ impl PreparedTask {
             timeout_us,
             warn,
             checkpoint,
+            masks,
             grace_us: spec.grace_ms.unwrap_or_default().saturating_mul(1000),
         })
     }
@@ -144,9 +147,17 @@ fn pairs(variables: Vec<Variable>) -> impl Iterator<Item = (String, String)> {
     variables.into_iter().map(|variable| (variable.name, variable.value))
 }
 
-/// The daemon has moved those to the variables that it could open.
+/// The masks for a task, unless it lacks a secret.
+fn masks(spec: &Task) -> Result<Option<Box<Masks>>, NotStarted> {
+    check_secrets(spec)?;
+    Masks::new(spec.secrets.iter().map(|secret| secret.masked_value.as_str())).map_err(refused)
+}
+
+/// The daemon has moved those to the variables that it could open, unless they are masked.
 pub(super) fn check_secrets(spec: &Task) -> Result<(), NotStarted> {
-    let Some(secret) = spec.secrets.first() else { return Ok(()) };
+    let Some(secret) = spec.secrets.iter().find(|secret| secret.masked_value.is_empty()) else {
+        return Ok(());
+    };
     let (name, key) = (&secret.name, secret.key);
     Err(refused(match secret.from.as_str() {
         from if secret.value.is_empty() && !from.is_empty() => {

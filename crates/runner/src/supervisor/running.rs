@@ -35,6 +35,8 @@ pub(super) struct RunningAttempt {
     /// The read ends of standard output and standard error; `None` after end of file, or if both
     /// share the first one.
     pub(super) pipes: [Option<OwnedFd>; 2],
+    /// For each, what has been read and may be the beginning of a masked secret.
+    pub(super) held_back: [Vec<u8>; 2],
     /// Whether epoll watches the pipes.
     pub(super) pipes_watched: bool,
     /// Whether epoll watches the tree for changes.
@@ -82,6 +84,7 @@ impl RunningAttempt {
             start,
             container: task.container.as_ref().map(Contained::new),
             pipes: [None, None],
+            held_back: Default::default(),
             pipes_watched: false,
             tree_watched: false,
             stopped: None,

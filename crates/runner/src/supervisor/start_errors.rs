@@ -104,6 +104,7 @@ mod tests {
             warn: None,
             grace_us: 0,
             checkpoint: None,
+            masks: None,
         };
         let error = io::Error::from_raw_os_error(errno);
         let element = Element { run: RunId(1), task: 0, index: 0 };

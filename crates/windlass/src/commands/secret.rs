@@ -17,7 +17,7 @@ use crate::{complete, job_file};
 const EXAMPLES: &str = "\
 Examples:
   windlass secret set db-password
-  windlass secret set api-token --file token.txt
+  windlass secret set api-token --mask --file token.txt
   pass show db | windlass secret set db-password --owner ci
   windlass run --secret PGPASSWORD=db-password -- psql -c 'select 1'
 
@@ -55,6 +55,14 @@ struct SetArgs {
     /// Read the value from FILE; a single line loses its line break
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
+    /// Replace the value by `***` in output, results and alerts
+    ///
+    /// This applies to the tasks that get the secret, and stays so when the value is set again.
+    #[arg(long)]
+    mask: bool,
+    /// Stop masking the secret
+    #[arg(long, conflicts_with = "mask")]
+    no_mask: bool,
     /// Owner of a new secret (default: you)
     #[arg(long, value_name = "USER", default_value = "", hide_default_value = true)]
     owner: String,
@@ -96,7 +104,8 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 }
 
 async fn set(args: SetArgs, target: &Target) -> Result<(), Failure> {
-    let SetArgs { name, value, file, owner, reason, json } = args;
+    let SetArgs { name, value, file, mask, no_mask, owner, reason, json } = args;
+    let mask = (mask || no_mask).then_some(mask);
     if !value.is_empty() || name.contains('=') {
         return Err(Failure::usage("others could see a value on the command line")
             .hint("leave it out to be asked for it, or use `--file FILE` or a pipe"));
@@ -119,10 +128,15 @@ async fn set(args: SetArgs, target: &Target) -> Result<(), Failure> {
     let client = Client::connect(target).await?;
     let what = format!("set the secret `{name}`");
     let request =
-        SetSecretRequest { name, value: value.into(), owner, reason, actor: user::actor() };
+        SetSecretRequest { name, value: value.into(), owner, reason, actor: user::actor(), mask };
     let secret =
         client.jobs().set_secret(request).await.map_err(|status| client.failure(&what, &status))?;
-    print(secret.get_ref(), "set", json)
+    let secret = secret.into_inner();
+    if mask == Some(true) && !secret.is_masked {
+        return Err(Failure::new(format!("`{}` is set, but not masked", secret.name))
+            .hint("the node may have an older version: see `windlass version`"));
+    }
+    print(&secret, if secret.is_masked { "set, and masked" } else { "set" }, json)
 }
 
 /// The secret in a text. A password is meant without the end of its line, but a key of several lines needs all of them.
@@ -160,9 +174,11 @@ async fn list(client: &Client, json: bool) -> Result<(), Failure> {
     if json {
         return out::json(&json::Secrets::from(&answer));
     }
-    let mut table = Table::new(&["NAME", "OWNER", "SET", "BY"].map(|name| (name, Align::Left)));
-    for SecretStatus { name, owner, set_ms, author, .. } in answer.secrets {
-        table.row(vec![name, owner, time::ago(system::now_ms(), set_ms), author]);
+    let mut table =
+        Table::new(&["NAME", "OWNER", "SET", "BY", "MASKED"].map(|name| (name, Align::Left)));
+    for SecretStatus { name, owner, set_ms, author, is_masked, .. } in answer.secrets {
+        let masked = if is_masked { "yes" } else { "no" }.to_owned();
+        table.row(vec![name, owner, time::ago(system::now_ms(), set_ms), author, masked]);
     }
     out::data(table.render())
 }

@@ -56,8 +56,12 @@ impl EventLoop {
             let Some(pipe) = &running.pipes[pipe_index] else { return };
             match rustix::io::read(pipe, &mut self.buffer[..]) {
                 Ok(length) if length > 0 => {
-                    let now = clock::unix_us();
-                    self.writer.append(running.attempt, stream, now, &self.buffer[..length]);
+                    let bytes = &self.buffer[..length];
+                    let bytes = match &running.task.masks {
+                        Some(masks) => masks.apply(&mut running.held_back[pipe_index], bytes),
+                        None => bytes.into(),
+                    };
+                    self.writer.append(running.attempt, stream, clock::unix_us(), &bytes);
                     read += length;
                     if length < self.buffer.len() && running.main_exit.is_none() {
                         return;
@@ -282,6 +286,12 @@ impl EventLoop {
         };
         running.container.inspect(|container| container.complete(&mut outcome));
         running.checkpoint.inspect(|request| request.complete(&mut outcome));
+        if let Some(masks) = &running.task.masks {
+            for (stream, held) in [Stream::Stdout, Stream::Stderr].iter().zip(&running.held_back) {
+                self.writer.append(attempt, *stream, outcome.ended_us, &masks.apply_to_last(held));
+            }
+            masks.apply_to_results(&mut outcome);
+        }
         self.report_end(attempt, outcome);
         if overdue {
             self.set_degraded();

@@ -14,6 +14,7 @@ use super::EventLoop;
 use crate::containment::boot_id;
 use crate::supervisor::held::{HELD_MAX, State};
 use crate::supervisor::log;
+use crate::supervisor::mask;
 use crate::supervisor::prepared_task::{PreparedTask, check_secrets};
 use segments::Written;
 
@@ -188,6 +189,7 @@ impl EventLoop {
             }
             return;
         }
+        mask::add_variables(&mut start);
         let spec = start.spec.as_ref();
         if spec.is_some_and(|spec| spec.on_lost() == OnLost::Wait) {
             self.lease_exempt.extend(items.iter().map(|(_, attempt, _)| *attempt));

@@ -1,7 +1,7 @@
 //! Named secrets.
 
 use super::{apply, done, refused, write};
-use crate::node::Home;
+use crate::node::{Home, until};
 
 #[test]
 fn a_job_gets_the_current_value_and_nobody_else_sees_it() {
@@ -44,4 +44,36 @@ fn a_secret_of_several_lines_arrives_whole() {
             node.windlass(&[&run[..], &["--", "sh", "-c", r#"printf %s "$A$B$C""#]].concat());
         assert_eq!(done(shown), expected.repeat(3));
     }
+}
+
+#[test]
+fn a_masked_secret_is_stored_neither_in_output_nor_in_results() {
+    let node = Home::new().up();
+    let set = |value: &str, flags: &[&str]| {
+        write(&node, "value", value);
+        node.windlass(&[&["secret", "set", "db", "--file", "value"], flags].concat())
+    };
+    refused(set("abc", &["--mask"]), "from 4 bytes");
+    done(set("first-value", &["--mask"]));
+    // The rest is only written once the beginning has been read.
+    let script = r#"printf 'is %s' "${PW%-*}"; until test -e go; do sleep 0.05; done
+        printf -- '-value; fir'; echo "$PW" >&2; echo "[$PW]" > "$WINDLASS_RESULT""#;
+    done(node.windlass(&["run", "-d", "--secret", "PW=db", "--", "sh", "-c", script]));
+    until(|| node.windlass(&["logs", "1"]).stdout().starts_with("is").then_some(()));
+    write(&node, "go", "");
+    done(node.windlass(&["wait", "1"]));
+    assert_eq!(done(node.windlass(&["logs", "--stdout", "1"])).trim_end(), "is ***; fir");
+    assert!(done(node.windlass(&["status", "1"])).contains("[***]"));
+
+    let print = ["run", "--secret", "PW=db", "--get-optional", "none", "--", "printenv", "PW"];
+    done(set("second-value", &[]));
+    assert_eq!(done(node.windlass(&print)), "***\n", "it stays masked");
+    assert_eq!(node.windlass(&["secret", "ls", "--json"]).json()["secrets"][0]["masked"], true);
+    let mut search = std::process::Command::new("grep");
+    search.args(["-rlE", "(first|second)-value"]).arg(node.home().path().join("data"));
+    let found = search.output().unwrap();
+    assert_eq!((found.status.code(), found.stdout), (Some(1), Vec::new()));
+
+    done(set("third-value", &["--no-mask"]));
+    assert_eq!(done(node.windlass(&print)), "third-value\n");
 }

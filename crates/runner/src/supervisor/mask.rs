@@ -1,0 +1,196 @@
+//! Replaces the values of masked secrets in the output and the results of a task, before they are stored.
+//!
+//! This guards against accidents such as `set -x`. A task that wants to reveal a secret can encode it.
+
+use std::borrow::Cow;
+use std::fmt;
+use std::sync::Arc;
+
+use aho_corasick::{AhoCorasick, AhoCorasickKind, BuildError, MatchKind};
+use model::Outcome;
+use proto::job::Variable;
+use proto::supervisor::Start;
+
+const MARK: &[u8] = b"***";
+/// Shorter lines of a value, such as `{`, are not masked by themselves.
+const LINE_BYTES_MIN: usize = 8;
+
+/// The texts that must not be stored.
+pub(super) struct Masks {
+    /// In order, and none is empty.
+    texts: Vec<Vec<u8>>,
+    /// Whether any of them begins with each byte.
+    is_first: [bool; 256],
+    longest: usize,
+    searcher: AhoCorasick,
+}
+
+/// Gives a task its masked secrets as variables. The daemon leaves that to the supervisor, so that one
+/// which cannot mask them never starts the task.
+pub(super) fn add_variables(start: &mut Start) {
+    let secrets = start.spec.iter().flat_map(|spec| &spec.secrets);
+    for secret in secrets.filter(|secret| !secret.masked_value.is_empty()) {
+        let (name, value) = (secret.name.clone(), secret.masked_value.clone());
+        start.env.insert(0, Variable { name, value });
+    }
+}
+
+impl Masks {
+    /// The masks for these values; `None` if there is nothing to mask.
+    pub(super) fn new<'a>(
+        values: impl Iterator<Item = &'a str>,
+    ) -> Result<Option<Box<Masks>>, BuildError> {
+        let mut texts: Vec<_> = values.flat_map(forms).map(String::into_bytes).collect();
+        texts.retain(|text| !text.is_empty());
+        texts.sort_unstable();
+        texts.dedup();
+        let Some(longest) = texts.iter().map(Vec::len).max() else { return Ok(None) };
+        let mut is_first = [false; 256];
+        texts.iter().for_each(|text| is_first[usize::from(text[0])] = true);
+        // A DFA would take megabytes for a key.
+        let searcher = AhoCorasick::builder()
+            .kind(Some(AhoCorasickKind::ContiguousNFA))
+            .match_kind(MatchKind::LeftmostLongest)
+            .build(&texts)?;
+        Ok(Some(Box::new(Masks { texts, is_first, longest, searcher })))
+    }
+
+    /// Masks the next bytes of a stream. An end that may be the beginning of a secret is left in
+    /// `held`, and comes before the next bytes.
+    pub(super) fn apply<'a>(&self, held: &mut Vec<u8>, bytes: &'a [u8]) -> Cow<'a, [u8]> {
+        if held.is_empty() {
+            return self.replace(bytes, Some(held));
+        }
+        let mut joined = std::mem::take(held);
+        joined.extend_from_slice(bytes);
+        self.replace(&joined, Some(held)).into_owned().into()
+    }
+
+    /// Masks bytes that nothing follows.
+    pub(super) fn apply_to_last<'a>(&self, bytes: &'a [u8]) -> Cow<'a, [u8]> {
+        self.replace(bytes, None)
+    }
+
+    /// Masks the result and the list of items.
+    pub(super) fn apply_to_results(&self, outcome: &mut Outcome) {
+        if outcome.results.bytes() == 0 {
+            return;
+        }
+        let results = &mut *outcome.results;
+        for text in [&mut results.result, &mut results.items].into_iter().flatten() {
+            *text = Arc::from(String::from_utf8_lossy(&self.apply_to_last(text.as_bytes())));
+        }
+    }
+
+    fn replace<'a>(&self, bytes: &'a [u8], held: Option<&mut Vec<u8>>) -> Cow<'a, [u8]> {
+        let end_from =
+            |from| if held.is_some() { self.undecided(bytes, from) } else { bytes.len() };
+        let (mut masked, mut done, mut end) = (Vec::new(), 0, end_from(0));
+        for found in self.searcher.find_iter(bytes) {
+            if found.start() >= end {
+                break;
+            }
+            masked.extend_from_slice(&bytes[done..found.start()]);
+            masked.extend_from_slice(MARK);
+            done = found.end();
+            if done > end {
+                end = end_from(done);
+            }
+        }
+        if let Some(held) = held {
+            held.extend_from_slice(&bytes[end..]);
+        }
+        if done == 0 {
+            return bytes[..end].into();
+        }
+        masked.extend_from_slice(&bytes[done..end]);
+        masked.into()
+    }
+
+    /// The first position at or after `from` whose rest is the beginning of a longer text, or the end.
+    fn undecided(&self, bytes: &[u8], from: usize) -> usize {
+        let may_go_on = |at: &usize| {
+            let rest = &bytes[*at..];
+            let next = || self.texts.get(self.texts.partition_point(|text| &text[..] <= rest));
+            self.is_first[usize::from(rest[0])] && next().is_some_and(|text| text.starts_with(rest))
+        };
+        let first = from.max((bytes.len() + 1).saturating_sub(self.longest));
+        (first..bytes.len()).find(may_go_on).unwrap_or(bytes.len())
+    }
+}
+
+/// Omits the texts.
+impl fmt::Debug for Masks {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Masks").finish_non_exhaustive()
+    }
+}
+
+/// How a value may appear: as it is, within JSON, and line by line, since programs indent lines.
+fn forms(value: &str) -> impl Iterator<Item = String> {
+    let value = value.trim_ascii();
+    let escapes = [('\\', r"\\"), ('"', "\\\""), ('\n', r"\n"), ('\r', r"\r"), ('\t', r"\t")];
+    let in_json = escapes.iter().fold(value.to_owned(), |text, (from, to)| text.replace(*from, to));
+    let lines = value.lines().map(str::trim).filter(|line| line.len() >= LINE_BYTES_MIN);
+    lines.chain([value]).map(str::to_owned).chain([in_json])
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn masks(values: &[&str]) -> Box<Masks> {
+        Masks::new(values.iter().copied()).unwrap().unwrap()
+    }
+
+    fn masked(values: &[&str], writes: &[&str]) -> String {
+        let (masks, mut held, mut all) = (masks(values), Vec::new(), Vec::new());
+        for write in writes {
+            all.extend_from_slice(&masks.apply(&mut held, write.as_bytes()));
+        }
+        all.extend_from_slice(&masks.apply_to_last(&held));
+        String::from_utf8(all).unwrap()
+    }
+
+    #[test]
+    fn a_value_is_masked_wherever_the_writes_end() {
+        assert_eq!(
+            masked(&["sesame"], &["open ses", "a", "me, sesame! ses"]),
+            "open ***, ***! ses"
+        );
+        assert_eq!(masked(&["sesame", "sesame-oil"], &["sesame", "-oil sesame"]), "*** ***");
+    }
+
+    #[test]
+    fn only_what_may_become_a_secret_is_held_back() {
+        let (masks, mut held) = (masks(&["sesame"]), Vec::new());
+        assert_eq!(&*masks.apply(&mut held, b"50% sesame"), b"50% ***");
+        assert_eq!(&*masks.apply(&mut held, b" says ses"), b" says ");
+        assert_eq!(&*masks.apply(&mut held, b"sion"), b"session");
+    }
+
+    #[test]
+    fn lines_of_a_value_and_its_form_in_json_are_masked() {
+        let key = "{\n  first line\n  second line\n}\n";
+        assert_eq!(masked(&[key], &[key]), "***\n");
+        assert_eq!(masked(&[key], &["> {\r\n> second line\r\n"]), "> {\r\n> ***\r\n");
+        assert_eq!(masked(&[r#"a"b\c"#], &[r#"{"key": "a\"b\\c"}"#]), r#"{"key": "***"}"#);
+    }
+
+    proptest! {
+        #[test]
+        fn the_output_does_not_depend_on_the_writes(
+            values in prop::collection::vec("[ab]{2,6}", 1..4),
+            writes in prop::collection::vec("[abc]{0,7}", 0..8),
+        ) {
+            let [values, writes] =
+                [&values, &writes].map(|all| Vec::from_iter(all.iter().map(String::as_str)));
+            let (found, whole) = (masked(&values, &writes), writes.concat());
+            let at_once = masks(&values).apply_to_last(whole.as_bytes());
+            prop_assert_eq!(found.as_bytes(), &*at_once);
+            prop_assert!(values.iter().all(|value| !found.contains(value)));
+        }
+    }
+}
