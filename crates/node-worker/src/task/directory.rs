@@ -34,6 +34,8 @@ pub(super) struct Directories {
 struct Note {
     dir: PathBuf,
     artifacts: Vec<String>,
+    #[serde(default)]
+    optional_artifacts: Vec<String>,
     /// The task's user, if that is not the node's own.
     owner: Option<u32>,
     /// After a restart of the machine, files may lack what was last written to them.
@@ -96,6 +98,7 @@ impl Directories {
         let note = Note {
             dir: dir.clone(),
             artifacts: wanted.artifacts,
+            optional_artifacts: wanted.optional_artifacts,
             owner: owner.map(|(uid, _)| uid),
             boot_id: boot_id(),
             is_dumped: stage.checkpoint.as_ref().is_some_and(|own| own.criu),
@@ -175,17 +178,19 @@ impl Directories {
     /// Brings the artifacts of an attempt whose processes are gone to a majority of the voters. With
     /// [`Error::Missing`], its directory is not as the attempt has left it.
     pub(super) fn collect(&self, attempt: Attempt) -> Result<Collected, Error> {
-        let Note { dir, artifacts, owner, boot_id: boot, .. } = self.note(attempt)?;
-        if artifacts.is_empty() {
+        let Note { dir, artifacts, optional_artifacts, owner, boot_id: boot, .. } =
+            self.note(attempt)?;
+        let all = [&artifacts[..], &optional_artifacts].concat();
+        if all.is_empty() {
             return Ok(Collected::default());
         }
         if boot != boot_id() {
             return Err(Error::Missing);
         }
-        let (scan, missing) = Scan::artifacts(&dir, &artifacts, owner)?;
+        let (scan, missing) = Scan::artifacts(&dir, &all, owner)?;
         Ok(Collected {
             artifacts: Some(self.store(attempt, &scan)?),
-            missing: missing.map(str::to_owned),
+            missing: missing.map(str::to_owned).filter(|path| artifacts.contains(path)),
             left_out: scan.left_out.to_string(),
         })
     }

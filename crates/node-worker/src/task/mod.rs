@@ -313,7 +313,7 @@ impl<C: Connector> Task<C> {
 }
 
 /// Moves the secrets of a start into its environment. The control part has opened them; one that is
-/// still sealed stays, and the supervisor refuses the start.
+/// still sealed stays, and the supervisor refuses the start. One that is masked is left to the supervisor.
 fn move_secrets_to_env(message: &mut ToSupervisor) {
     let Some(to_supervisor::Kind::Start(start)) = &mut message.kind else { return };
     let Some(spec) = &mut start.spec else { return };

@@ -27,6 +27,9 @@ pub(super) struct FileArgs {
     /// With `--detach`, `windlass artifact get` fetches them later. This can be repeated.
     #[arg(long, value_name = "PATH[=HERE]", value_parser = get)]
     get: Vec<Get>,
+    /// Like `--get`, but the task does not fail without PATH
+    #[arg(long, value_name = "PATH[=HERE]", value_parser = get, hide_short_help = true)]
+    get_optional: Vec<Get>,
 }
 
 #[derive(Clone, Debug)]
@@ -54,17 +57,15 @@ fn get(text: &str) -> Result<Get, String> {
 impl FileArgs {
     pub(super) fn files(&self) -> TaskFiles {
         let path = |get: &Get| if get.path.is_empty() { ".".to_owned() } else { get.path.clone() };
-        let files = TaskFiles {
-            uploads: self.upload.clone(),
-            artifacts: self.get.iter().map(path).collect(),
-            has_directory: false,
-        };
+        let [required, optional] =
+            [&self.get, &self.get_optional].map(|gets| gets.iter().map(path).collect());
+        let files = TaskFiles::new(self.upload.clone(), required, optional);
         TaskFiles { has_directory: files.names_any(), ..files }
     }
 
     /// Downloads what `--get` names of a run that has ended.
     pub(super) async fn fetch(&self, client: &mut Client, run: u64) -> Result<(), Failure> {
-        if self.get.is_empty() {
+        if self.get.is_empty() && self.get_optional.is_empty() {
             return Ok(());
         }
         // Ctrl-C no longer ends the process by itself, since the run was followed.
@@ -80,7 +81,7 @@ impl FileArgs {
         for element in
             transfer::list(client, &run.to_string(), false).await.map_err(later)?.elements
         {
-            let (gets, index) = (self.get.clone(), element.index);
+            let (gets, index) = ([&self.get[..], &self.get_optional].concat(), element.index);
             let place = move |all: Tree| gets.iter().map(|get| get.place(&all, index)).collect();
             transfer::download(client, &element, place).await.map_err(later)?;
         }
