@@ -1,16 +1,21 @@
-//! Posts signed JSON to a URL, as [Standard Webhooks](https://www.standardwebhooks.com) specifies.
+//! Sends one alert: as JSON that is signed as [Standard Webhooks](https://www.standardwebhooks.com)
+//! specifies, as a message for a chat, or as mail.
 //!
 //! The URL comes from a user, and the request leaves from a control node. So this crate must never
 //! follow a redirect, return the body of a response, or connect to an address that it has not
 //! checked.
 
 mod address;
+pub mod chat;
+pub mod mail;
+mod message;
 mod signature;
 
 use std::time::Duration;
 
-use http::{StatusCode, header};
+use http::{HeaderName, StatusCode};
 
+pub use message::Message;
 pub use signature::is_standard_secret;
 
 /// How long a request may take, from looking up the host to the status of the response.
@@ -24,12 +29,31 @@ pub struct Request {
     pub id: String,
     /// The time of this attempt, in seconds since 1970.
     pub timestamp_s: u64,
-    /// JSON.
-    pub body: String,
+    /// What is sent.
+    pub body: Body,
+    /// The headers of the user, which replace those of the body.
+    pub headers: Vec<(String, String)>,
     /// The secret that signs it.
     pub secret: Option<String>,
     /// Whether it may go to this machine itself.
     pub allow_loopback: bool,
+}
+
+/// The content of a request.
+#[derive(Clone, Debug)]
+pub struct Body {
+    text: String,
+    headers: Vec<(&'static str, String)>,
+    /// A chat service that has refused a message will do so again.
+    is_for_chat: bool,
+}
+
+impl Body {
+    /// JSON for any receiver.
+    pub fn json(value: &serde_json::Value) -> Body {
+        let headers = vec![("content-type", "application/json".to_owned())];
+        Body { text: value.to_string(), headers, is_for_chat: false }
+    }
 }
 
 /// Why a message was not delivered.
@@ -50,25 +74,30 @@ pub async fn post(request: Request) -> Result<(), Error> {
         true => |address| address::refusal(address, true),
         false => |address| address::refusal(address, false),
     };
-    let message = message(request).map_err(|_| outbound::Error::InvalidUrl)?;
-    match client.send(message).await?.status() {
-        status if status.is_success() => Ok(()),
-        StatusCode::GONE => Err(Error::Permanent("the response was 410 Gone".to_owned())),
-        status => Err(Error::Retry(format!("the response was {status}"))),
+    let is_for_chat = request.body.is_for_chat;
+    let invalid = || Error::Permanent("its URL or one of its headers is not valid".to_owned());
+    let status = client.send(message(request).ok_or_else(invalid)?).await?.status();
+    let is_passing = [StatusCode::REQUEST_TIMEOUT, StatusCode::TOO_MANY_REQUESTS].contains(&status);
+    let is_refused = is_for_chat && status.is_client_error() && !is_passing;
+    let error = format!("the response was {status}");
+    match status {
+        _ if status.is_success() => Ok(()),
+        _ if is_refused || status == StatusCode::GONE => Err(Error::Permanent(error)),
+        _ => Err(Error::Retry(error)),
     }
 }
 
-fn message(request: Request) -> http::Result<http::Request<Vec<u8>>> {
-    let Request { url, id, timestamp_s, body, secret, .. } = request;
-    let mut message = http::Request::post(url)
-        .header(header::CONTENT_TYPE, "application/json")
-        .header("webhook-id", &id)
-        .header("webhook-timestamp", timestamp_s);
-    if let Some(secret) = secret {
-        message =
-            message.header("webhook-signature", signature::sign(&secret, &id, timestamp_s, &body));
+fn message(request: Request) -> Option<http::Request<Vec<u8>>> {
+    let Request { url, id, timestamp_s, body, headers, secret, .. } = request;
+    let signature = secret.map(|secret| signature::sign(&secret, &id, timestamp_s, &body.text));
+    let own = [("webhook-id", id), ("webhook-timestamp", timestamp_s.to_string())];
+    let own =
+        body.headers.into_iter().chain(own).chain(signature.map(|it| ("webhook-signature", it)));
+    let mut message = http::Request::post(url).body(body.text.into_bytes()).ok()?;
+    for (name, value) in own.map(|(name, value)| (name.to_owned(), value)).chain(headers) {
+        message.headers_mut().insert(name.parse::<HeaderName>().ok()?, value.parse().ok()?);
     }
-    message.body(body.into_bytes())
+    Some(message)
 }
 
 impl From<outbound::Error> for Error {

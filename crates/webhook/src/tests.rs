@@ -24,8 +24,9 @@ fn serve(status: &'static str) -> (u16, JoinHandle<String>) {
 }
 
 fn request(url: String) -> Request {
-    let (id, body, secret) = ("a".to_owned(), BODY.to_owned(), Some("key".to_owned()));
-    Request { url, id, timestamp_s: 1, body, secret, allow_loopback: true }
+    let (id, body, secret) =
+        ("a".to_owned(), Body::json(&BODY.parse().unwrap()), Some("key".to_owned()));
+    Request { url, id, timestamp_s: 1, body, headers: Vec::new(), secret, allow_loopback: true }
 }
 
 #[tokio::test]
