@@ -1,7 +1,7 @@
 //! Explains finished elements: how they ended, who or what ended them, and what the retry policy
 //! allowed.
 
-use model::{Outcome, RangeSet, TaskPosition, TaskState, text};
+use model::{Ending, NotStarted, Outcome, RangeSet, TaskPosition, TaskState, text};
 
 use super::super::live::ended_of;
 use super::super::select::{StateFilter, selected};
@@ -142,6 +142,10 @@ fn reason(
         });
     }
     let change = match succeeded {
+        false if may_miss_its_files(spec, status) => {
+            text.push_str("; it started in a new directory, as each task of a job with `artifacts` or `files` does, and no file was sent along");
+            "if it misses its script or its input, name them in `files:`, or with `--upload`, and run the job again".to_owned()
+        }
         true => format!("nothing, it is final; `windlass rerun {run}` repeats it as a new run"),
         false => format!(
             "nothing, it is final; `windlass rerun --failed {run}` repeats what did not succeed as a new run"
@@ -152,6 +156,18 @@ fn reason(
         reason.node.clone_from(&last.node);
     }
     reason
+}
+
+/// Whether a task without uploads has ended as a shell or an interpreter does that misses a script.
+fn may_miss_its_files(spec: &model::TaskSpec, status: &ElementStatus) -> bool {
+    let outcome = status.attempts.last().and_then(|last| last.outcome.as_ref());
+    let is_bare = spec.files.has_directory && spec.files.uploads.is_empty();
+    is_bare
+        && !spec.cwd.starts_with('/')
+        && matches!(
+            outcome.map(|outcome| &outcome.ending),
+            Some(Ending::Exited { code: 2 | 127 } | Ending::NotStarted(NotStarted::NotFound(_)))
+        )
 }
 
 /// Describes how an element ended. With `is_one` this includes its node and run time; without,

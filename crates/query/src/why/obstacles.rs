@@ -55,7 +55,7 @@ impl Context<'_> {
                 "start one with `windlass up`",
             ));
         }
-        let mut omitted = 0;
+        let (mut omitted, mut omitted_code) = (0, None);
         for (id, node) in nodes {
             let reason = match self.obstacle(*id, node, task) {
                 None => {
@@ -69,12 +69,16 @@ impl Context<'_> {
             }
             match obstacles.reasons.len() < NODES_MAX {
                 true => obstacles.reasons.push(reason),
-                false => omitted += 1,
+                false => {
+                    let is_alike = omitted_code.is_none_or(|code| code == reason.code);
+                    omitted_code = Some(if is_alike { reason.code } else { ReasonCode::NoRoom });
+                    omitted += 1;
+                }
             }
         }
-        if omitted > 0 {
+        if let Some(code) = omitted_code {
             obstacles.reasons.push(Reason::new(
-                ReasonCode::NoRoom,
+                code,
                 format!("{} more cannot take it either", count_of(omitted, "node")),
                 "`windlass node ls` shows them",
             ));

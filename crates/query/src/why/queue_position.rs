@@ -2,7 +2,8 @@
 
 use std::cmp::Reverse;
 
-use model::{RunId, TaskPosition, TaskSpec};
+use machine::{Demand, Room};
+use model::{JobSpec, RunId, TaskPosition, TaskSpec};
 
 use super::answer::{Reason, ReasonCode, count_of};
 use super::context::Context;
@@ -21,6 +22,8 @@ pub(super) struct QueuePosition {
     pub(super) tasks: u64,
     /// The number of tasks with a higher priority.
     pub(super) higher: u64,
+    /// The highest priority among them.
+    priority_max: u32,
     /// Their queued elements; `None` if there are too many tasks to count them.
     pub(super) elements: Option<u64>,
     /// The first run that has waited for long with nothing placed.
@@ -28,8 +31,15 @@ pub(super) struct QueuePosition {
 }
 
 impl Context<'_> {
+    /// Whether there are nodes, and none would take the task even if it were idle.
+    pub(super) fn suits_no_node(&self, job: &JobSpec, task: &TaskSpec) -> bool {
+        let (nodes, requirements) = (self.view.state.nodes(), task.requirements());
+        let demand = Demand::new(job, task, requirements.as_deref());
+        !nodes.is_empty() && nodes.values().all(|node| Room::empty(node).fit(&demand, 1).is_err())
+    }
+
     /// Determines what is ahead of a task: tasks with a higher priority, and older runs with the
-    /// same priority.
+    /// same priority. Those that suit no node are in nobody's way.
     pub(super) fn queue_position(&self, task: TaskPosition, spec: &TaskSpec) -> QueuePosition {
         let state = &self.view.state;
         let own_place = (self.resolved.run, task);
@@ -41,10 +51,19 @@ impl Context<'_> {
             }
             let higher = shape.priority < Reverse(spec.priority);
             let end = if higher { (RunId(u64::MAX), TaskPosition::MAX) } else { own_place };
+            let first = tasks.range(..end).next().filter(|_| scanned < SCANNED_MAX);
+            if let Some((other, position)) =
+                first.and_then(|(run, at)| Some((state.run(*run)?, at)))
+                && self.suits_no_node(&other.spec, &other.spec.tasks[*position as usize])
+            {
+                scanned += 1;
+                continue;
+            }
             let room = COUNTED_MAX.saturating_sub(queue_position.tasks as usize);
             for (run, position) in tasks.range(..end).take(room) {
                 queue_position.tasks += 1;
                 queue_position.higher += u64::from(higher);
+                queue_position.priority_max = queue_position.priority_max.max(shape.priority.0);
                 scanned += 1;
                 if scanned > SCANNED_MAX {
                     queue_position.elements = None;
@@ -80,9 +99,11 @@ impl QueuePosition {
         if self.higher > 0 {
             text.push_str(&format!(", {} of higher priority", self.higher));
         }
-        let change = format!(
-            "those before it are placed or canceled; to pass them, `windlass cancel {run}` and submit it again with a higher `--priority`"
-        );
+        let cure = match self.priority_max + 1 {
+            above @ ..=100 => format!("`windlass priority {above} {run}` lets it pass them"),
+            _ => "`windlass priority` can lower theirs".to_owned(),
+        };
+        let change = format!("those before it are placed or canceled; {cure}");
         Some(Reason::new(ReasonCode::Behind, text, change))
     }
 }

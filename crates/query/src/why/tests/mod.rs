@@ -18,6 +18,7 @@ use super::*;
 
 mod locks;
 mod planner;
+mod queue;
 
 /// A cluster in which some nodes may be disconnected.
 struct World {
@@ -226,7 +227,7 @@ fn a_queued_element_lists_missing_headroom() {
     assert!(reason.text.contains("would not keep 25% free: it wants cpus 2, the node has cpus 4"));
     assert_eq!((reason.node.as_str(), reason.holders[0].run), ("n0", RunId(1)));
     world.submit(roomy(2_000, "spread,headroom=51%"));
-    assert_eq!(world.codes("3"), (Queued, vec![NodeTooSmall, Behind]));
+    assert_eq!(world.codes("3"), (Queued, vec![NodeTooSmall]));
     world.submit(roomy(1_000, "spread,headroom=25%"));
     assert_eq!(world.codes("4"), (Queued, vec![BeingPlaced]));
 }

@@ -39,7 +39,7 @@ fn explanations_agree_with_the_planner() {
             kept += 1;
             let spec = &of.spec.tasks[0];
             let has = |code| waits.reasons.iter().any(|reason| reason.code == code);
-            let at_limit = of.tasks[0].parallel_left(spec.indices().parallel_max) <= now;
+            let at_limit = of.tasks[0].parallel_left(spec.indices().parallel_max()) <= now;
             assert_eq!(has(ArrayLimit), at_limit, "run {run}: {waits:#?}");
             let free = world.view.state.nodes().iter().any(|(id, node)| {
                 world.view.is_ready(*id) && node.capacity.has_room(node.allocated, spec.resources)

@@ -1,0 +1,55 @@
+//! What is said about the tasks that stand before a task.
+
+use super::*;
+
+fn with_label() -> TaskSpec {
+    let mut task = task(1_000);
+    task.nodes.constraints = vec![model::Constraint::parse("gpu=a100").unwrap()];
+    task
+}
+
+/// A node that is full.
+fn busy() -> World {
+    let mut world = World::new(&[1]);
+    world.submit(task(1_000));
+    world.place();
+    world
+}
+
+#[test]
+fn the_priority_that_passes_the_others_is_named() {
+    let mut world = busy();
+    world.submit(TaskSpec { priority: 70, ..task(1_000) });
+    world.submit(task(1_000));
+    let change = |world: &World| world.why("3")[0].reasons[1].change.clone();
+    assert!(change(&world).ends_with("`windlass priority 71 3` lets it pass them"));
+    world.submit(TaskSpec { priority: 100, ..task(1_000) });
+    assert!(change(&world).ends_with("can lower theirs"));
+}
+
+#[test]
+fn a_run_that_waits_for_a_label_is_neither_before_nor_behind_others() {
+    let mut world = busy();
+    world.submit(with_label());
+    world.submit(task(1_000));
+    world.submit(with_label());
+    assert_eq!(world.codes("3"), (Queued, vec![NoRoom]));
+    assert_eq!(world.codes("4"), (Queued, vec![NodeExcluded]));
+}
+
+#[test]
+fn a_run_that_waits_for_a_label_keeps_no_node_free() {
+    let mut world = World::new(&[4]);
+    world.submit(with_label());
+    world.conditions.now_ms += 60_000;
+    world.submit(array(1_000, 2, 1));
+    world.place();
+    assert_eq!(world.codes("2/main[2]"), (Queued, vec![ArrayLimit]));
+}
+
+#[test]
+fn many_nodes_without_a_label_are_not_called_full() {
+    let mut world = World::new(&[1; 20]);
+    world.submit(with_label());
+    assert_eq!(world.codes("1"), (Queued, vec![NodeExcluded; 17]));
+}
