@@ -4,7 +4,7 @@ use bytes::Bytes;
 use machine::keyspace::{self, Key};
 use machine::{ActiveAttempt, AttemptEnded, State};
 use model::{
-    ArraySpec, Cause, Element, Fence, NodeId, Outcome, RunId, TaskPosition, TaskSpec, TaskState,
+    Cause, Element, Fence, Indices, NodeId, Outcome, RunId, TaskPosition, TaskSpec, TaskState,
 };
 use proto::api;
 use serde::Serialize;
@@ -17,7 +17,7 @@ pub(crate) struct Elements {
     run: RunId,
     task: TaskPosition,
     task_name: String,
-    array: Option<ArraySpec>,
+    array: Option<Indices>,
     state: TaskState,
     attempt: Option<Box<Attempt>>,
     /// Who ended them without an attempt.
@@ -75,7 +75,7 @@ struct DrainJson {
 impl Elements {
     /// Elements that are neither placed nor ended.
     pub(crate) fn new(run: RunId, task: TaskPosition, spec: &TaskSpec, state: TaskState) -> Self {
-        let (task_name, array) = (spec.name.clone(), spec.array);
+        let (task_name, array) = (spec.name.clone(), spec.array_indices());
         Elements { run, task, task_name, array, state, attempt: None, because: None, ended_ms: 0 }
     }
 
@@ -113,7 +113,7 @@ impl Elements {
     }
 
     pub(crate) fn element(&self, ordinal: u32) -> Element {
-        let index = self.array.unwrap_or(ArraySpec::SINGLE).index(ordinal);
+        let index = self.array.as_ref().map_or(ordinal, |array| array.index(ordinal));
         Element { run: self.run, task: self.task, index }
     }
 

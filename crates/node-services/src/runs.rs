@@ -14,6 +14,7 @@ use tokio::sync::watch;
 
 use crate::awaited::Awaited;
 use crate::hearsay::Hearsay;
+use crate::items::ItemReader;
 use node_base::disk::Disk;
 use node_base::stopping::StopReason;
 use node_cluster::read::StateReader;
@@ -33,6 +34,10 @@ pub struct Runs<'a> {
 }
 
 impl Runs<'_> {
+    fn items<'a>(&'a self, view: &'a query::View) -> ItemReader<'a> {
+        ItemReader { view, history: self.history, lists: self.awaited.lists }
+    }
+
     /// Returns runs with ids below `before` (0: no bound) that match the filter, latest first. With
     /// `all`, ended runs are included.
     pub async fn list(
@@ -64,9 +69,11 @@ impl Runs<'_> {
         let view = self.state.view().await?;
         let read = |history: &_| {
             let resolved = query::resolve(&view, history, id)?;
-            Ok(query::detail(&view, history, &resolved, states, limit))
+            Ok::<_, Refused>(query::detail(&view, history, &resolved, states, limit))
         };
-        self.history.read(read).await
+        let mut detail = self.history.read(read).await?;
+        self.items(&view).of_elements(&mut detail.elements).await;
+        Ok(detail)
     }
 
     /// Answers a query from the state and from history.
@@ -178,10 +185,10 @@ impl Runs<'_> {
                     .to_owned(),
             ));
         }
-        Ok(self
-            .history
-            .read(|history| query::elements(&view, history, &resolved, states, after, limit))
-            .await)
+        let read = |history: &_| query::elements(&view, history, &resolved, states, after, limit);
+        let mut page = self.history.read(read).await;
+        self.items(&view).of_elements(&mut page.elements).await;
+        Ok(page)
     }
 
     /// At most `limit` elements of all runs that are in one of these states and, if `node` is given,
@@ -199,9 +206,10 @@ impl Runs<'_> {
         if filter.needs_history() {
             self.history.require_complete()?;
         }
-        self.history
-            .read(|history| query::find_elements(&view, history, filter, cursor, limit))
-            .await
+        let read = |history: &_| query::find_elements(&view, history, filter, cursor, limit);
+        let mut found = self.history.read(read).await?;
+        self.items(&view).of_elements(&mut found.elements).await;
+        Ok(found)
     }
 
     /// Explains the state of what `id` selects. Elements with the same explanation form one group,
@@ -218,6 +226,7 @@ impl Runs<'_> {
         let mut groups =
             self.history.read(|history| query::why(&view, history, &resolved, &conditions)).await;
         self.hearsay.explain(&view, &mut groups);
+        self.items(&view).of_groups(resolved.run, &mut groups).await;
         if let Some(run) = view.state.run(resolved.run) {
             self.awaited.explain(&run, &mut groups).await;
         }

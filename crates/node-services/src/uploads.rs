@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use files::lists::{Fault, StoredList, Upload};
 use model::job::Fault as JobFault;
+use model::job::sweep::Values;
 use model::{Items, ItemsKind, Refused, TaskSpec};
+use system::blocking::in_place;
 
 use super::tasks_to_run::TasksToRun;
 use node_cluster::files::ItemLists;
@@ -57,6 +59,24 @@ impl Uploads<'_> {
         Ok(faults)
     }
 
+    /// Checks that the item of each element has the fields that its task names.
+    fn check_fields(&self, task: &TaskSpec, items: Items) -> Result<(), String> {
+        let (fields, indices) = (&task.sweep.fields, task.indices());
+        if fields.is_empty() {
+            return Ok(());
+        }
+        let list = self.lists.local.list(items).map_err(|fault| fault.to_string())?;
+        for first in (0..indices.count()).step_by(256) {
+            let ordinals = first..indices.count().min(first + 256);
+            let numbers = Vec::from_iter(ordinals.map(|ordinal| indices.index(ordinal)));
+            let found = list.items(&numbers).map_err(|fault| fault.to_string())?;
+            for (number, item) in numbers.iter().zip(found) {
+                Values::of(&item, fields).map_err(|problem| format!("item {number} {problem}"))?;
+            }
+        }
+        Ok(())
+    }
+
     /// Validates a list or file that a task needs: the field at fault and what is wrong, if
     /// anything is.
     async fn upload_fault(
@@ -65,10 +85,13 @@ impl Uploads<'_> {
         items: Items,
     ) -> Result<Option<(&'static str, String)>, Refused> {
         let lists = self.lists;
-        let (last, is_file) = (task.indices().last, items.kind == ItemsKind::File);
+        let (last, is_file) = (task.indices().bounds().last, items.kind == ItemsKind::File);
         let (field, what) = if is_file { ("process.stdin", "file") } else { ("items", "list") };
         match lists.count(items).await {
             Ok(count) if is_file || last <= count => {
+                if !is_file && let Err(problem) = in_place(|| self.check_fields(task, items)) {
+                    return Ok(Some(("fields", problem)));
+                }
                 lists.replicate(items).await?;
                 Ok(None)
             }

@@ -5,10 +5,11 @@ use std::ops::RangeInclusive;
 
 use history::{AttemptFact, ElementRecord, ElementsEnd, History, StateSet};
 use machine::{ActiveAttempt, TaskRun};
-use model::{Cause, Element, RangeSet, RunId, TaskPosition, TaskSpec, TaskState};
+use model::{Cause, Element, ItemList, RangeSet, RunId, TaskPosition, TaskSpec, TaskState};
 
+use crate::item::Item;
 use crate::live::{ended_of, shown_state};
-use crate::resolve::{Resolved, ended_run, rerun_of};
+use crate::resolve::{Resolved, ended_run, rerun_of, resolve};
 use crate::status::{AttemptStatus, ElementStatus};
 use crate::view::View;
 
@@ -72,6 +73,14 @@ pub(crate) fn statuses(
     ordinals.iter().map(status).collect()
 }
 
+/// The list that a task of a run has written.
+pub fn written_list(view: &View, history: &History, run: RunId, task: &str) -> Option<ItemList> {
+    let resolved = resolve(view, history, &format!("{run}/{task}")).ok()?;
+    let (position, ordinals) = resolved.tasks.first()?;
+    let mut element = statuses(view, history, &resolved, *position, ordinals).pop()?;
+    ItemList::parse(element.attempts.pop()?.outcome?.results.items.clone()?).ok()
+}
+
 /// The status of an element without attempts.
 pub(crate) fn queued_status(
     run: RunId,
@@ -88,6 +97,7 @@ pub(crate) fn queued_status(
         element: Element { run, task, index },
         id,
         task: spec.name.clone(),
+        item: Item::of(spec, ordinal),
         state: TaskState::Queued,
         attempts: Vec::new(),
         because: None,

@@ -190,6 +190,7 @@ pub(crate) fn live_summary(view: &View, id: RunId, run: &machine::Run) -> RunSum
             spec.tasks.len() > 1 && !run.tasks[task as usize].live.is_empty()
         }),
         awaiting_approval: names(&|task| run.awaits_approval(task)),
+        awaiting_retry: run.tasks.iter().map(|task| task.delayed.len()).sum(),
         run: id,
         name: spec.name.clone(),
         owner: spec.owner.clone(),
@@ -232,5 +233,6 @@ pub(crate) fn ended_summary(head: &RunHead) -> RunSummary {
         tasks: profile.counts.len() as u64,
         running_tasks: Vec::new(),
         awaiting_approval: Vec::new(),
+        awaiting_retry: 0,
     }
 }

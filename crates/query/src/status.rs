@@ -44,6 +44,8 @@ pub struct RunSummary {
     pub running_tasks: Vec<String>,
     /// The names of the first few tasks that wait for nothing but a person.
     pub awaiting_approval: Vec<String>,
+    /// How many of the queued elements wait for the delay before their next attempt to pass.
+    pub awaiting_retry: u64,
 }
 
 /// A page of a list of runs.
@@ -103,6 +105,8 @@ pub struct ElementStatus {
     pub id: String,
     /// The name of its task.
     pub task: String,
+    /// Its item.
+    pub item: Option<crate::item::Item>,
     /// The state.
     pub state: TaskState,
     /// Its attempts, oldest first.

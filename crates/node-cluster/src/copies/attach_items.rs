@@ -9,11 +9,13 @@ use std::sync::Arc;
 
 use files::lists::{Fault, Lists};
 use model::{Items, ItemsKind};
+use prost::Message;
 use proto::job::AssignedElement;
 use proto::session::to_worker::Kind;
 use proto::session::{Assign, Assignment, ToWorker};
 use tokio::sync::mpsc;
 
+use super::fill_names::for_each_element;
 use crate::files::ItemLists;
 
 /// Bytes of items in one message. A supervisor accepts messages of up to 16 MiB.
@@ -111,7 +113,9 @@ trait WantsItems {
 
 impl WantsItems for Assign {
     fn wants_items(&self) -> bool {
-        self.assignments.iter().any(|assignment| uploads_of(assignment).next().is_some())
+        let has_names =
+            |one: &Assignment| one.spec.as_ref().is_some_and(|task| task.sweep.is_some());
+        self.assignments.iter().any(|one| has_names(one) || uploads_of(one).next().is_some())
     }
 
     fn missing_lists(&self, stored: &Lists) -> BTreeSet<Items> {
@@ -154,9 +158,8 @@ fn fill(stored: &Lists, assign: Assign) -> Vec<ToWorker> {
                 Err(fault) => _ = faults.entry(blob).or_insert((assignment.run, fault)),
             }
         }
-        for part in parts(assignment) {
-            let stdin = part.stdin.as_ref().map_or(0, Vec::len);
-            let bytes = stdin + part.items.iter().map(item_bytes).sum::<usize>();
+        for part in for_each_element(assignment).into_iter().flat_map(parts) {
+            let bytes = part.encoded_len();
             if size > 0 && size + bytes > ITEMS_BYTES_MAX {
                 messages.push(Vec::new());
                 size = 0;

@@ -10,6 +10,7 @@
 //! History that lacks requested entries must be rejected.
 
 mod attach_items;
+mod fill_names;
 mod history;
 mod server;
 

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use files::{Error, Hash, Store};
-use history::History;
+use history::{History, Lookup, RunFilter};
 use machine::State;
+use model::{Items, RunId};
 
 use super::{Files, ItemLists, Nowhere, on_thread};
 use crate::read::StateReader;
@@ -15,6 +16,9 @@ use crate::read::StateReader;
 const INTERVAL: Duration = Duration::from_secs(Store::IN_USE.as_secs() / 5);
 /// When to try again while it is unknown what is needed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How often the lists of ended runs are touched. Unused lists are kept for a week.
+const ENDED_INTERVAL: Duration = Duration::from_secs(86_400);
 
 /// How a control node knows what is needed.
 pub struct Needs {
@@ -27,6 +31,7 @@ impl Files {
     /// Runs for ever. A control node also fetches what is needed and missing here. A node
     /// that only works has no `needs`, and can fetch everything again.
     pub async fn upkeep(self: Arc<Self>, needs: Option<Needs>) {
+        let mut next_ended = Instant::now();
         loop {
             let files = self.clone();
             let swept = match &needs {
@@ -34,7 +39,11 @@ impl Files {
                 // Only a state that the leader has confirmed names everything that is needed.
                 Some(needs) => match needs.state.view().await {
                     Ok(view) if !needs.history.is_copy_pending() => {
-                        needs.keep(files, view.state.clone()).await
+                        let with_ended = Instant::now() >= next_ended;
+                        if with_ended {
+                            next_ended = Instant::now() + ENDED_INTERVAL;
+                        }
+                        needs.keep(files, view.state.clone(), with_ended).await
                     }
                     _ => {
                         tokio::time::sleep(RETRY_INTERVAL).await;
@@ -52,13 +61,18 @@ impl Files {
 
 impl Needs {
     /// Touches all that is needed before it removes or fetches anything, which may need room.
-    async fn keep(&self, files: Arc<Files>, state: State) -> Result<(), Error> {
+    async fn keep(&self, files: Arc<Files>, state: State, with_ended: bool) -> Result<(), Error> {
         let (history, lists) = (self.history.clone(), self.lists.local.clone());
         let missing_lists = on_thread(move || {
             let (mut trees, mut missing_lists) = (state.trees(), state.uploads());
             trees.extend(artifacts_of_unfinished_runs(&state, &history));
             trees.retain(|id| files::pull(*id, &Nowhere, &files.store).is_err());
             missing_lists.retain(|list| !lists.store.touch(&list.blob_sha256));
+            if with_ended && lists.store.bytes() > 0 {
+                visit_lists_of_ended_runs(&history, |list| {
+                    _ = lists.store.touch(&list.blob_sha256)
+                });
+            }
             files.store.sweep(SystemTime::now())?;
             lists.store.sweep(SystemTime::now())?;
             let fetch = |failure, id| files.fetch(id).err().or(failure);
@@ -69,6 +83,19 @@ impl Needs {
         });
         self.lists.need(missing_lists.await?).await;
         Ok(())
+    }
+}
+
+/// The items of a run are shown for as long as history has it.
+fn visit_lists_of_ended_runs(history: &History, mut visit: impl FnMut(Items)) {
+    let mut before = Some(RunId(u64::MAX));
+    while let Some(page) = before.map(|before| history.list(&RunFilter::default(), before, 1_000)) {
+        for head in page.heads {
+            let Lookup::Found(job) = history.job(head.run) else { continue };
+            let tasks = proto::decode_job(&job).map(|job| job.tasks).unwrap_or_default();
+            tasks.iter().filter_map(|task| task.items).for_each(&mut visit);
+        }
+        before = page.next;
     }
 }
 

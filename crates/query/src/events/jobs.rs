@@ -35,7 +35,8 @@ pub(super) fn alert(alert: &RaisedAlert, time_ms: u64) -> Event {
         AlertKind::Missed => EventKind::ScheduleMissed,
         AlertKind::Late => EventKind::ScheduleLate,
         AlertKind::Failed => EventKind::ScheduleFailed,
-        AlertKind::Recovered => EventKind::ScheduleRecovered,
+        // A success is only raised as a recovery. Otherwise the end of its run is the event.
+        AlertKind::Recovered | AlertKind::Succeeded => EventKind::ScheduleRecovered,
     };
     let (name, summary) =
         (alert.schedule.job.name().into(), format!("{}: {}", alert.schedule, alert.summary));

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use history::{ElementRecord, History, StateSet};
-use model::{ArraySpec, Outcome, RangeSet, Refused, TaskState};
+use model::{Indices, Outcome, RangeSet, Refused, TaskState};
 
 use crate::element::older_runs;
 use crate::live::shown_state;
@@ -27,7 +27,7 @@ pub enum Measure {
 #[derive(Clone, Debug)]
 pub struct Map {
     /// The indices of the whole task.
-    pub indices: ArraySpec,
+    pub indices: Indices,
     /// The number of elements in this part.
     pub count: u32,
     /// Their ordinals by state, in order.

@@ -29,6 +29,8 @@ pub struct Why {
     pub usual: Option<Usual>,
     /// The attempts so far, if the group is a single element.
     pub attempts: Vec<AttemptStatus>,
+    /// The items of the first few elements, each with its index.
+    pub items: Vec<(u32, crate::item::Item)>,
 }
 
 /// Typical times.

@@ -10,6 +10,8 @@ use crate::view::View;
 
 /// Maximum number of element ranges in a group.
 pub(super) const RANGES_MAX: usize = 256;
+/// The number of elements of a group whose items are shown.
+const ITEMS_MAX: usize = 5;
 
 /// Conditions of this node that are not part of the view.
 #[derive(Clone, Debug, Default)]
@@ -62,6 +64,9 @@ impl Context<'_> {
             reasons: Vec::new(),
             usual: None,
             attempts: Vec::new(),
+            items: (ordinals.iter().take(ITEMS_MAX))
+                .filter_map(|ordinal| Some((index(ordinal), crate::item::Item::of(spec, ordinal)?)))
+                .collect(),
         };
         if group.count == 1 {
             let resolved = self.resolved.only(task, ordinals.clone());

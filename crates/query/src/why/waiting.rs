@@ -8,6 +8,7 @@ use model::{RangeSet, RunId, TaskPosition, TaskState, text};
 
 use super::answer::{Reason, ReasonCode, Why, count_of};
 use super::context::Context;
+use super::queue_position::QueuePosition;
 
 /// Maximum number of elements examined individually.
 const SCANNED_MAX: usize = 10_000;
@@ -54,7 +55,11 @@ pub(super) fn groups(
     }
     let mut group = context.group(task, &rest, TaskState::Queued);
     group.since_ms = since(run, task_run, &rest);
-    let queue_position = context.queue_position(task, context.spec(task));
+    // If no node suits it, its place in the queue does not matter.
+    let queue_position = match context.suits_no_node(&run.spec, context.spec(task)) {
+        true => QueuePosition::default(),
+        false => context.queue_position(task, context.spec(task)),
+    };
     group.reasons = obstacles(context, run, task, &queue_position, chosen.len());
     let prefetched = queue_position.elements.map(|elements| elements + chosen.len());
     group.usual = context.usual(task, prefetched);
@@ -66,7 +71,7 @@ fn obstacles(
     context: &Context<'_>,
     whole: &Run,
     task: TaskPosition,
-    queue_position: &super::queue_position::QueuePosition,
+    queue_position: &QueuePosition,
     chosen: u64,
 ) -> Vec<Reason> {
     let spec = context.spec(task);
@@ -87,7 +92,7 @@ fn obstacles(
         );
         reasons.push(Reason::new(ReasonCode::RunLimit, text, "one of them ends"));
     }
-    let most = spec.indices().parallel_max;
+    let most = spec.indices().parallel_max();
     if whole.tasks[task as usize].parallel_left(most) <= chosen {
         reasons.push(Reason::new(
             ReasonCode::ArrayLimit,

@@ -223,7 +223,7 @@ impl<'a> PlanBuilder<'a> {
         let Some(run) = self.state.run(id) else { return Placed::All };
         let task = &run.tasks[position as usize];
         let spec = &run.spec.tasks[position as usize];
-        let parallel = task.parallel_left(spec.indices().parallel_max);
+        let parallel = task.parallel_left(spec.indices().parallel_max());
         let placeable = task.queued.len().min(parallel).min(self.left).min(self.room_in_run(id));
         let done = if unlocked < placeable { Placed::Locked } else { Placed::All };
         let mut wanted = placeable.min(unlocked);
@@ -285,7 +285,7 @@ impl<'a> PlanBuilder<'a> {
         }
         let Some(run) = self.state.run(id) else { return true };
         let of = &run.tasks[task as usize];
-        let most = of.parallel_left(run.spec.tasks[task as usize].indices().parallel_max);
+        let most = of.parallel_left(run.spec.tasks[task as usize].indices().parallel_max());
         let ordinals = when_full::never_placed(of, from, most - placed);
         if !ordinals.is_empty() {
             self.rejected.push(RejectUnplaceable { run: id.0, task, ordinals });

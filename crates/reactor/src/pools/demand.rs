@@ -128,7 +128,7 @@ impl Packing<'_> {
         let (task, spec) = (&run.tasks[at as usize], &run.spec.tasks[at as usize]);
         let unlocked = self.locks.fit_count(&spec.locks);
         let room_in_run = self.room_in_runs.entry(id).or_insert_with(|| run.parallel_left());
-        let parallel = task.parallel_left(spec.indices().parallel_max);
+        let parallel = task.parallel_left(spec.indices().parallel_max());
         let mut count = task.queued.len().min(parallel).min(unlocked).min(*room_in_run);
         *room_in_run -= count;
         self.locks.take(&spec.locks, count);

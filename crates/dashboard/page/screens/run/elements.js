@@ -34,14 +34,30 @@ function outcomeOf({ element, attempt }) {
     ${result && html`<div>result: <code>${printable(result)}</code></div>`}`;
 }
 
+/** Longer items are cut off. */
+const ITEM_CHARS_MAX = 200;
+
+/** `lr=0.1 seed=3` for an item with fields, and any other as it is. */
+function describe(item) {
+  const field = ([name, value]) => `${name}=${typeof value === "string" ? value : JSON.stringify(value)}`;
+  let text = item;
+  try {
+    if (item.startsWith("{")) text = Object.entries(JSON.parse(item)).map(field).join(" ");
+  } catch {
+    // It only begins like JSON.
+  }
+  return text.length > ITEM_CHARS_MAX ? `${text.slice(0, ITEM_CHARS_MAX)}…` : text;
+}
+
 function Attempts({ run, elements }) {
   const rows = elements.flatMap((element) =>
     element.attempts.length ? element.attempts.map((attempt) => ({ element, attempt })) : [{ element }],
   );
-  const name = ({ element: { id, task, index }, attempt }) => {
+  const name = ({ element: { id, task, index, item }, attempt }) => {
     const query = { index: id.endsWith("]") && index };
     return html`<a href=${link(["runs", run, "tasks", task], query)}>${id.slice(id.indexOf("/") + 1)}</a>
-      ${attempt && html`<small> #${attempt.number} · <a href=${link(["runs", run, "log"], { task, ...query })}>log</a></small>`}`;
+      ${attempt && html`<small> #${attempt.number} · <a href=${link(["runs", run, "log"], { task, ...query })}>log</a></small>`}
+      ${item && html`<div><small>${printable(describe(item))}</small></div>`}`;
   };
   const used = (show) => (row) => (row.attempt?.outcome ? show(row.attempt.outcome) : "");
   const columns = [

@@ -82,6 +82,22 @@ function drawCells(canvas, colors, { columns, rows, top }) {
   canvas.getContext("2d").putImageData(new ImageData(inView, columns), 0, 0);
 }
 
+/** Converts between the positions of an array and its indices, which may be a list such as `1,3,5-7`. */
+function indicesOf({ first, step, indices }) {
+  if (!indices) return { indexAt: (at) => first + at * step, positionOf: (index) => (index - first) / step };
+  let count = 0;
+  const spans = indices.split(",").map((range) => {
+    const [from, to = from] = range.split("-").map(Number);
+    const span = { from, to, offset: from - count };
+    count += to - from + 1;
+    return span;
+  });
+  return {
+    indexAt: (at) => at + spans.find(({ to, offset }) => at + offset <= to).offset,
+    positionOf: (index) => index - spans.find(({ from, to }) => from <= index && index <= to)?.offset,
+  };
+}
+
 function Cells({ map, by, chosen, open }) {
   const [frame, canvas] = [useRef(), useRef()];
   const { width } = useSize(frame);
@@ -92,9 +108,10 @@ function Cells({ map, by, chosen, open }) {
   const columns = Math.max(1, Math.min(COLUMNS_MAX, Math.floor(width / cell)));
   const allRows = Math.ceil(map.count / columns);
   const rows = Math.min(allRows, Math.floor(HEIGHT_MAX / cell));
-  const indexOf = (at) => map.first + (map.from + at) * map.step;
+  const { indexAt, positionOf } = useMemo(() => indicesOf(map), [map]);
+  const indexOf = (at) => indexAt(map.from + at);
   const within = (at) => (Number.isInteger(at) && at >= 0 && at < map.count ? at : undefined);
-  const marked = within(pointed) ?? within((chosen - map.first) / map.step - map.from);
+  const marked = within(pointed) ?? within(positionOf(chosen) - map.from);
   const first = Math.min(top, allRows - rows);
   useLayoutEffect(
     () => drawCells(canvas.current, colors, { columns, rows, top: first }),

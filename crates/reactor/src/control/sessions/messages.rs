@@ -68,6 +68,7 @@ pub(super) fn assignments(
             && (items.is_empty() || !(differ || bytes >= ITEMS_BYTES_MAX))
         {
             let item = list.and_then(|list| list.get(ordinal(index))).map(Vec::from);
+            let item = item.or_else(|| spec.sweep.get()?.item(ordinal(index)).map(Vec::from));
             bytes += item.as_ref().map_or(0, Vec::len);
             items.push(AssignedElement { index, attempt, item });
         }
@@ -123,6 +124,8 @@ fn task_for_node(state: &State, run: &Run, position: TaskPosition, ordinal: u32)
         children,
         ..Default::default()
     });
+    task.array.iter_mut().for_each(|array| array.indices.clear());
+    task.sweep.iter_mut().for_each(|sweep| **sweep = names_to_fill(spec));
     if let Some(files) = &mut task.files {
         files.uploads.extend(run.needed_artifacts(position, ordinal));
     }
@@ -144,6 +147,20 @@ fn task_for_node(state: &State, run: &Run, position: TaskPosition, ordinal: u32)
         task.env.push(job::Variable { name: "WINDLASS_TICK".to_owned(), value });
     }
     task
+}
+
+/// Where the task itself has the names of its items. The result of another task may only look like one.
+fn names_to_fill(spec: &model::TaskSpec) -> job::Sweep {
+    let has_name = |(at, text): (u32, &String)| spec.sweep.name_in(text).map(|_| at);
+    job::Sweep {
+        fields: spec.sweep.field_names().map(str::to_owned).collect(),
+        words: (0..).zip(&spec.command).filter_map(has_name).collect(),
+        variables: (0..)
+            .zip(spec.env.iter().map(|(_, value)| value))
+            .filter_map(has_name)
+            .collect(),
+        ..job::Sweep::default()
+    }
 }
 
 /// Lets a task continue from its checkpoint, with what is left of its timeout.
