@@ -5,11 +5,23 @@
 //! history knows those results, so [`query::rerun`] looks them up, and they are committed with the
 //! new run.
 
-use model::{JobSpec, Refused, TaskState};
-use query::HistoryReader;
+use model::{JobId, JobSpec, Refused, TaskSpec, TaskState};
+use query::rerun::Plan;
+use query::{HistoryReader, View};
 
 use super::submit::{Origin, Submissions, Submitted};
 use node_cluster::read::StateReader;
+
+/// What is different in a rerun.
+#[derive(Debug, Default)]
+pub struct Changes {
+    /// Its job, which is valid and authorized; `None` for that of the old run.
+    pub job: Option<JobSpec>,
+    /// Whether the caller has just uploaded files for that job.
+    pub has_new_files: bool,
+    /// The memory that the repeated tasks reserve.
+    pub memory_bytes: Option<u64>,
+}
 
 /// Repeats runs that have ended.
 #[derive(Clone, Copy)]
@@ -26,6 +38,7 @@ impl Reruns<'_> {
         &self,
         id: &str,
         states: &[TaskState],
+        changes: Changes,
         actor: String,
         key: &str,
     ) -> Result<Submitted, Refused> {
@@ -48,10 +61,10 @@ impl Reruns<'_> {
             )));
         }
         let (history, chosen) = (self.history.unlimited(), states.to_vec());
-        let read =
-            tokio::task::spawn_blocking(move || query::rerun::plan(history, &resolved, &chosen));
-        let Some((spec, rerun)) =
-            read.await.map_err(|error| Refused::Failed(error.to_string()))??
+        let Changes { job, has_new_files, memory_bytes } = changes;
+        let plan = move || query::rerun::plan(history, &resolved, &chosen, job);
+        let read = tokio::task::spawn_blocking(plan);
+        let Some(mut plan) = read.await.map_err(|error| Refused::Failed(error.to_string()))??
         else {
             let ended = match states {
                 [] | TaskState::UNSUCCESSFUL => "failed".to_owned(),
@@ -63,7 +76,49 @@ impl Reruns<'_> {
             let what = format!("nothing that `{id}` selects {ended}");
             return Err(Refused::Invalid(format!("{what}: there is nothing to repeat")));
         };
-        let spec = JobSpec { actor, origin: "rerun".to_owned(), ..spec };
-        self.submissions.submit_with(spec, key, Origin::Rerun(rerun)).await
+        let tasks = plan.spec.tasks.iter_mut().zip(&plan.rerun.tasks);
+        let (mut has_old_files, repeated) =
+            (false, tasks.filter(|(_, of)| !of.ordinals.is_empty()));
+        for (task, _) in repeated {
+            has_old_files |= !has_new_files && !task.files.uploads.is_empty();
+            memory_bytes.into_iter().for_each(|bytes| set_memory(task, bytes));
+        }
+        let warnings = warnings(&view, &plan, has_old_files);
+        let spec = JobSpec { actor, origin: "rerun".to_owned(), ..plan.spec };
+        let mut submitted =
+            self.submissions.submit_with(spec, key, Origin::Rerun(plan.rerun)).await?;
+        submitted.warnings.extend(warnings);
+        Ok(submitted)
     }
+}
+
+fn set_memory(task: &mut TaskSpec, bytes: u64) {
+    task.resources.memory_bytes = bytes;
+    if (1..bytes).contains(&task.limits.memory_bytes) {
+        task.limits.memory_bytes = bytes;
+    }
+}
+
+/// What is not as new as somebody who has fixed a job may think.
+fn warnings(view: &View, plan: &Plan, has_old_files: bool) -> Vec<String> {
+    let (mut all, id) = (Vec::new(), JobId::new(&plan.spec.namespace, &plan.spec.name));
+    let latest = view.state.jobs().get(&id).map(|job| job.current().number);
+    match plan.spec.source.as_ref().map(|source| source.version).zip(latest) {
+        Some((used, latest)) if used != latest => all.push(format!(
+            "this repeats version {used} of `{id}`, although there is version {latest}; `--latest` takes that"
+        )),
+        None if has_old_files => all.push(format!(
+            "this uses the files that were uploaded for run {}; `--upload PATH` or `--file FILE` sends them anew",
+            plan.rerun.of
+        )),
+        _ => {}
+    }
+    if let [first, others @ ..] = &plan.changed_but_kept[..] {
+        let who = match others.len() {
+            0 => format!("`{first}` has changed, but keeps its results"),
+            more => format!("`{first}` and {more} more have changed, but keep their results"),
+        };
+        all.push(format!("{who}; `--from {first}` repeats it"));
+    }
+    all
 }

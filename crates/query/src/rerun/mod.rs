@@ -1,5 +1,6 @@
 //! Works out for each task what a rerun repeats and what it carries over.
 
+mod changed;
 mod past;
 
 use std::sync::Arc;
@@ -12,17 +13,28 @@ use proto::record;
 
 use crate::Resolved;
 
-/// The job of a rerun and what it repeats; `None` if no selected element ended in one of `states`.
-/// It reads history, which may take long.
+/// A rerun.
+#[derive(Debug)]
+pub struct Plan {
+    /// Its job.
+    pub spec: JobSpec,
+    /// What it repeats, and what it carries over.
+    pub rerun: record::Rerun,
+    /// The tasks that are different in its job, and of which nothing is repeated.
+    pub changed_but_kept: Vec<String>,
+}
+
+/// Plans a rerun, with another job if one is given; `None` if no selected element ended in one of
+/// `states`. It reads history, which may take long.
 pub fn plan(
     history: Arc<History>,
     resolved: &Resolved,
     states: &[TaskState],
-) -> Result<Option<(JobSpec, record::Rerun)>, Refused> {
+    other: Option<JobSpec>,
+) -> Result<Option<Plan>, Refused> {
     let past = &Past::new(history);
-    let mut spec = JobSpec::clone(&resolved.spec);
-    let tasks = 0..spec.tasks.len() as TaskPosition;
-    let ends =
+    let tasks = 0..resolved.spec.tasks.len() as TaskPosition;
+    let mut ends =
         tasks.map(|task| past.final_states(resolved, task)).collect::<Result<Vec<_>, _>>()?;
     let mut repeated = vec![RangeSet::new(); ends.len()];
     for (task, selected) in &resolved.tasks {
@@ -31,6 +43,14 @@ pub fn plan(
     if repeated.iter().all(RangeSet::is_empty) {
         return Ok(None);
     }
+    let mut spec = match other {
+        Some(mut other) => {
+            repeated = changed::align(&resolved.spec, &mut other, repeated)?;
+            ends.resize_with(repeated.len(), FinalStates::default);
+            other
+        }
+        None => JobSpec::clone(&resolved.spec),
+    };
     // A person asks for it now, so it waits for no other run, and is nobody's child.
     spec.graph =
         JobGraph { after: Vec::new(), parent: None, ..JobGraph::clone(&spec.graph) }.into();
@@ -40,8 +60,8 @@ pub fn plan(
     for ((ends, repeated), task) in ends.into_iter().zip(&repeated).zip(0..) {
         let is_whole = repeated.len() == u64::from(spec.tasks[task as usize].indices().count());
         let carried = if is_whole { FinalStates::default() } else { ends.without(repeated) };
-        let results =
-            topology.as_ref().map(|topology| results(past, resolved, (topology, task), &carried));
+        let results = (topology.as_ref().filter(|_| !is_whole))
+            .map(|topology| results(past, resolved, (&spec, topology, task), &carried));
         let failure = carried.first_failure().map(|ordinal| past.failure(resolved, task, ordinal));
         tasks.push(record::RerunTask {
             ordinals: proto::ranges(repeated),
@@ -50,7 +70,8 @@ pub fn plan(
             results: results.transpose()?.flatten(),
         });
     }
-    Ok(Some((spec, record::Rerun { of: resolved.run.0, tasks })))
+    let changed_but_kept = changed::but_kept(&resolved.spec, &spec, &repeated);
+    Ok(Some(Plan { spec, rerun: record::Rerun { of: resolved.run.0, tasks }, changed_but_kept }))
 }
 
 /// Adds everything that depends on what is repeated, and `finally`. A fan-out whose list is made anew
@@ -83,7 +104,7 @@ fn add_downstream(spec: &mut JobSpec, topology: &Topology, repeated: &mut [Range
 fn results(
     past: &Past,
     resolved: &Resolved,
-    (topology, task): (&Topology, TaskPosition),
+    (spec, topology, task): (&JobSpec, &Topology, TaskPosition),
     carried: &FinalStates,
 ) -> Result<Option<record::TaskResults>, Refused> {
     let mut results = TaskResults::default();
@@ -91,9 +112,9 @@ fn results(
         carried.iter().for_each(|(state, ordinals)| results.add_ends(ordinals, state));
     }
     let is_read = topology.is_read(task);
-    let passes_files = !resolved.spec.tasks[task as usize].files.artifacts.is_empty()
+    let passes_files = !spec.tasks[task as usize].files.artifacts.is_empty()
         && !topology.children(task).is_empty();
-    if is_read || passes_files || topology.writes_items(&resolved.spec, task) {
+    if is_read || passes_files || topology.writes_items(spec, task) {
         let gone = past.visit_last_attempts(resolved, task, carried, |attempt| {
             let written = &attempt.outcome.results;
             results.results.extend(

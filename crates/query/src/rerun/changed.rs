@@ -1,0 +1,111 @@
+//! Matches the tasks of a run with those of the other job that its rerun takes.
+//!
+//! History knows a task by its position. So a task keeps its results only if it has the same name,
+//! position and elements in both jobs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::{ArraySpec, JobSpec, RangeSet, Refused, TaskSpec};
+
+/// What is repeated of each task of `new`: what was `chosen` of the same task in `old`, and all of any other.
+pub(super) fn align(
+    old: &JobSpec,
+    new: &mut JobSpec,
+    chosen: Vec<RangeSet>,
+) -> Result<Vec<RangeSet>, Refused> {
+    let positions =
+        BTreeMap::from_iter(old.tasks.iter().zip(0..).map(|(task, at)| (&task.name, at)));
+    let (listed_before, listed_now) = (writers_of_lists(old), writers_of_lists(new));
+    let mut repeated = Vec::new();
+    for (at, task) in new.tasks.iter_mut().enumerate() {
+        let Some(&was) = positions.get(&task.name) else {
+            repeated.push(task.ordinals(None));
+            continue;
+        };
+        let before: &TaskSpec = &old.tasks[was];
+        let obstacle = match () {
+            () if was != at => "has another position; add new tasks at the end",
+            () if !has_same_elements(before, task) => "has other elements",
+            () if listed_now.contains(&task.name) && !listed_before.contains(&task.name) => {
+                "has not kept the list that another task now needs"
+            }
+            () => "",
+        };
+        if obstacle.is_empty() {
+            if let (Some(each), Some(array)) = (&task.graph.each, before.array) {
+                task.array = Some(ArraySpec { parallel_max: each.parallel_max, ..array });
+            }
+            repeated.push(chosen[was].clone());
+        } else if chosen[was] == before.ordinals(None) || before.graph.is_finally {
+            repeated.push(task.ordinals(None));
+        } else {
+            return Err(Refused::Invalid(format!(
+                "the results of `{}` cannot be kept, since it {obstacle}\nhint: `windlass run` runs all of the job",
+                task.name
+            )));
+        }
+    }
+    match repeated.iter().all(RangeSet::is_empty) {
+        true => {
+            Err(Refused::Invalid("the job no longer has the tasks that would be repeated".into()))
+        }
+        false => Ok(repeated),
+    }
+}
+
+fn writers_of_lists(job: &JobSpec) -> BTreeSet<String> {
+    job.tasks.iter().filter_map(|task| Some(task.graph.each.as_ref()?.task.clone())).collect()
+}
+
+fn has_same_elements(old: &TaskSpec, new: &TaskSpec) -> bool {
+    let [old_source, new_source] =
+        [old, new].map(|of| of.graph.each.as_ref().map(|each| &each.task));
+    let [old_range, new_range] =
+        [old, new].map(|of| of.array.map(|array| (array.first, array.last, array.step)));
+    old_source == new_source
+        && (old_source.is_some() || old_range == new_range)
+        && (old.items, &old.sweep) == (new.items, &new.sweep)
+}
+
+/// The names of the tasks that would do something else now, and of which nothing is repeated.
+pub(super) fn but_kept(old: &JobSpec, new: &JobSpec, repeated: &[RangeSet]) -> Vec<String> {
+    let differs = |old: &TaskSpec, new: &TaskSpec| {
+        let [old_trees, new_trees] =
+            [old, new].map(|of| Vec::from_iter(of.files.uploads.iter().map(|upload| upload.tree)));
+        (&old.command, &old.env, &old.container, old_trees)
+            != (&new.command, &new.env, &new.container, new_trees)
+    };
+    let pairs = old.tasks.iter().zip(&new.tasks).zip(repeated);
+    let kept = pairs.filter(|((old, new), repeated)| repeated.is_empty() && differs(old, new));
+    kept.map(|((_, new), _)| new.name.clone()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Tasks are written `NAME` or `NAME:ARRAY`. Of the old job, `a` is done, and one element of `b` is chosen.
+    fn aligned(new: &str) -> Result<String, String> {
+        let job = |tasks: &str| {
+            let task = |word: &str| {
+                let (name, array) = word.split_once(':').unwrap_or((word, ""));
+                let array = ArraySpec::parse(array).ok();
+                TaskSpec { name: name.into(), array, ..TaskSpec::new(Vec::new()) }
+            };
+            JobSpec { tasks: tasks.split(' ').map(task).collect(), ..JobSpec::default() }
+        };
+        let chosen = [vec![], vec![2], vec![0]].map(RangeSet::from_iter).into();
+        let repeated =
+            align(&job("a b:1-5 c"), &mut job(new), chosen).map_err(|why| why.to_string())?;
+        Ok(Vec::from_iter(repeated.iter().map(RangeSet::to_string)).join("|"))
+    }
+
+    #[test]
+    fn results_are_kept_or_the_rerun_is_refused() {
+        assert_eq!(aligned("a b:1-5%2 c").unwrap(), "|2|0");
+        assert_eq!(aligned("a b:1-5 new:1-2 c:1-3").unwrap(), "|2|0-1|0-2");
+        assert!(aligned("new a b:1-5").unwrap_err().contains("`a` cannot be kept"));
+        assert!(aligned("a b:1-6 c").unwrap_err().contains("has other elements"));
+        assert!(aligned("a").unwrap_err().contains("no longer has"));
+    }
+}
