@@ -140,9 +140,10 @@ impl FileService {
             if !uploads.is_empty() && seen.insert(uploads) {
                 tasks.push((format!("{}.files", spec.task_field(at)), uploads.clone()));
             }
-            let invalid = artifacts.iter().find_map(|wanted| files::pattern(wanted).err());
-            faults.extend(invalid.map(|error| Fault {
-                field: format!("{}.artifacts", spec.task_field(at)),
+            let mut patterns = artifacts.iter().map(|wanted| files::pattern(wanted)).enumerate();
+            let invalid = patterns.find_map(|(position, parsed)| Some((position, parsed.err()?)));
+            faults.extend(invalid.map(|(position, error)| Fault {
+                field: format!("{}.{}", spec.task_field(at), task.files.artifact_field(position)),
                 problem: error.to_string(),
             }));
         }

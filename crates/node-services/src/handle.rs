@@ -8,6 +8,7 @@ use model::{Cause, Refused, RunId};
 use proto::record::RequestSource;
 
 use crate::activity::Activity;
+use crate::alerts::Alerts;
 use crate::awaited::Awaited;
 use crate::exec::Execs;
 use crate::files::FileService;
@@ -138,6 +139,11 @@ impl Handle {
     pub fn named_secrets(&self) -> NamedSecrets<'_> {
         let secrets = &self.parts.stores.secrets;
         NamedSecrets { state: &self.state, committer: &self.committer, secrets }
+    }
+
+    /// Lists and tests alerts, and changes their settings.
+    pub fn alerts(&self) -> Alerts<'_> {
+        Alerts { state: &self.state, committer: &self.committer }
     }
 
     /// Sets and lists locks.

@@ -10,6 +10,7 @@
 )]
 
 pub mod activity;
+pub mod alerts;
 mod awaited;
 pub mod changes;
 pub mod exec;
@@ -17,6 +18,7 @@ pub mod feed;
 pub mod files;
 mod handle;
 pub mod hearsay;
+mod items;
 pub mod jobs;
 pub mod locks;
 pub mod maintenance;

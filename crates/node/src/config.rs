@@ -48,6 +48,8 @@ pub struct Config {
     pub cluster_config: ClusterConfig,
     /// `HOST:PORT` at which clients on other machines reach the API; empty if they cannot.
     pub api_address: String,
+    /// The URL at which people reach the dashboard, if that is not the API's own address.
+    pub public_url: Option<String>,
     /// What to run when this node becomes the leader.
     pub on_leader: Option<HookConfig>,
     /// How tasks that may submit children reach the API.
@@ -61,6 +63,17 @@ pub struct Config {
 }
 
 impl Config {
+    /// The address of the API for other machines, or else for this one.
+    pub(crate) fn best_api_address(&self) -> &str {
+        if self.api_address.is_empty() { &self.local_api.address } else { &self.api_address }
+    }
+
+    /// What the links in alerts begin with.
+    pub(crate) fn url(&self) -> String {
+        let scheme = if self.local_api.certificate.is_some() { "https" } else { "http" };
+        self.public_url.clone().unwrap_or_else(|| format!("{scheme}://{}", self.best_api_address()))
+    }
+
     /// Describes a node that starts with this identity.
     pub(crate) fn info(&self, data_dir: &Path, this_node: &NodeIdentity) -> Info {
         let (gpus, counted) = gpus::offered(self.counted.clone(), self.device_dir.as_deref());

@@ -6,6 +6,7 @@
 //! This crate must not decide anything: placement, changes of state and retries come from the
 //! reactors. It must not serve state that is not applied: a node whose journal has failed stops.
 
+mod alerts;
 mod config;
 mod control;
 mod etcd;
@@ -18,7 +19,6 @@ mod publish;
 pub mod recovery;
 mod start;
 mod upkeep;
-mod webhooks;
 
 #[cfg(feature = "noop-workers")]
 pub use config::NoopWorkers;

@@ -140,7 +140,13 @@ async fn ask(
                 return Err(CallError::TryAgain(format!("{id} no longer waits for its start")));
             };
             drop(view);
-            let sealed = Secret { name: id.clone(), key, value: sealed_token, from: id.clone() };
+            let sealed = Secret {
+                name: id.clone(),
+                key,
+                value: sealed_token,
+                from: id.clone(),
+                ..Secret::default()
+            };
             let token =
                 secrets.unseal(&sealed).map_err(|why| CallError::Refused(why.to_string()))?;
             let script = provider::boot::script(pool, id, &token.value, &addresses);

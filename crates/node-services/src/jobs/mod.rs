@@ -63,9 +63,7 @@ impl Jobs<'_> {
         let mut zones = Zones::default();
         self.check(&view, &jobs, &mut zones).await?;
         committer
-            .require_level(
-                jobs.iter().map(|job| job.definition.job.level()).fold(LEVEL_JOBS, u32::max),
-            )
+            .require_level(jobs.iter().map(|job| job.definition.level()).fold(LEVEL_JOBS, u32::max))
             .await?;
         if author.is_some() {
             admission.check_space(&view)?;
@@ -149,7 +147,7 @@ impl Jobs<'_> {
 
     /// A warning for each secret that signs webhooks in a way that their receivers do not expect.
     fn secret_warnings(&self, view: &View, definition: &JobDefinition) -> Vec<String> {
-        let secrets = definition.schedules.iter().flat_map(|schedule| schedule.webhook_secrets());
+        let secrets = definition.signing_secrets();
         let by_name: BTreeMap<_, _> = secrets.map(|secret| (&secret.name, secret)).collect();
         let warning = |(name, secret): (&String, &SecretRef)| {
             let opened =
@@ -228,8 +226,7 @@ fn alerting_job(view: &View, found: &FoundJob) -> Option<JobId> {
         .iter()
         .filter(|(id, job)| **id != found.id && job.owner == found.job.owner);
     let alerting = others.find(|(_, job)| {
-        let schedules = job.current().definition().schedules;
-        schedules.iter().flat_map(|schedule| &schedule.alerts).any(|alert| alert.target == target)
+        job.current().definition().alerts().any(|(_, alert)| alert.target == target)
     });
     alerting.map(|(id, _)| id.clone())
 }

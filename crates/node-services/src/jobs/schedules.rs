@@ -1,8 +1,11 @@
 //! The schedules of registered jobs: their status and ledger, pauses, and ticks on request.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+
 use history::{History, Position, TickFilter};
 use machine::{Answer, Schedule};
-use model::{Cause, JobId, Refused, TickRecord, Trigger};
+use model::{Cause, JobId, Refused, TickOutcome, TickRecord, Trigger};
 use proto::api;
 use proto::record::{self, DueTick, command::Kind};
 use query::HistoryReader;
@@ -154,13 +157,57 @@ impl Schedules<'_> {
         let timetable = found.timetable(position, &mut Zones::default())?;
         let ticks =
             timetable.past_ticks(from_ms).take_while(|tick| tick.at_ms <= to_ms.min(now_ms));
-        let ticks = ticks.map(|one| tick(one.at_ms, one.offset_s, Trigger::Backfill));
-        match ticks.take(Schedule::WAITING_MAX + 1).collect::<Vec<_>>() {
-            ticks if ticks.len() > Schedule::WAITING_MAX => {
-                invalid("the range has more than 10,000 ticks; backfill it in parts")
+        at_most(ticks.map(|one| tick(one.at_ms, one.offset_s, Trigger::Backfill)))
+    }
+
+    /// The ticks of a range that did not run, and that no backfill has run or queued since.
+    pub async fn missed_ticks(
+        &self,
+        found: &FoundJob,
+        name: Option<&str>,
+        range: RangeInclusive<u64>,
+    ) -> Result<Vec<DueTick>, Refused> {
+        let (view, position) = (self.state.view().await?, found.position(name)?);
+        self.history.require_complete()?;
+        let (schedule, timetable) =
+            (&found.job.schedules[position], found.timetable(position, &mut Zones::default())?);
+        let filter =
+            TickFilter { job: found.id.clone(), schedule: Some(schedule.name.to_string()) };
+        let mut done = BTreeSet::from_iter(schedule.backfill.iter().map(|one| one.tick.at_ms));
+        let read = |history: &History| {
+            let (mut missed, mut before) = (BTreeMap::new(), None);
+            // A backfill comes after the tick that it makes up for, so it is seen first.
+            loop {
+                let page = ledger_page(&view, history, &filter, before, 1_000);
+                for (_, entry) in
+                    page.records.iter().filter(|(_, it)| it.trigger != Trigger::Manual)
+                {
+                    if entry.outcome == TickOutcome::Ran && entry.trigger == Trigger::Backfill {
+                        done.insert(entry.tick.at_ms);
+                    }
+                    // One that is unknown after a restore may have run.
+                    let is_missed =
+                        entry.outcome.is_missed() && entry.outcome != TickOutcome::Restore;
+                    if !is_missed || entry.trigger == Trigger::Backfill {
+                        continue;
+                    }
+                    let ticks = timetable.past_ticks(entry.tick.at_ms.max(*range.start()));
+                    let ticks =
+                        ticks.take_while(|one| one.at_ms <= entry.last_ms.min(*range.end()));
+                    let ticks = ticks.filter(|one| !done.contains(&one.at_ms));
+                    let room = (Schedule::WAITING_MAX + 1).saturating_sub(missed.len());
+                    missed.extend(ticks.take(room).map(|one| (one.at_ms, one.offset_s)));
+                }
+                before = page.next;
+                if before.is_none() || missed.len() > Schedule::WAITING_MAX {
+                    return missed;
+                }
             }
-            ticks => Ok(ticks),
-        }
+        };
+        let missed = self.history.read(read).await;
+        at_most(
+            missed.into_iter().map(|(at_ms, offset_s)| tick(at_ms, offset_s, Trigger::Backfill)),
+        )
     }
 
     /// Queues these ticks. Without any it drops those that are queued, and returns their number.
@@ -169,9 +216,14 @@ impl Schedules<'_> {
         found: &FoundJob,
         name: Option<&str>,
         ticks: Vec<DueTick>,
+        parallel: u32,
         because: Cause,
     ) -> Result<u64, Refused> {
+        if parallel > 1 {
+            self.committer.require_level(machine::LEVEL_ALERTS).await?;
+        }
         let backfill = record::BackfillSchedule {
+            parallel,
             job: found.id.to_string(),
             schedule: found.job.schedules[found.position(name)?].name.to_string(),
             owner: found.job.owner.to_string(),
@@ -183,6 +235,17 @@ impl Schedules<'_> {
             Answer::Backfilled { dropped } => Ok(dropped),
             other => Err(unexpected(other)),
         }
+    }
+}
+
+/// The ticks, unless they are more than may wait.
+fn at_most(ticks: impl Iterator<Item = DueTick>) -> Result<Vec<DueTick>, Refused> {
+    let ticks = Vec::from_iter(ticks.take(Schedule::WAITING_MAX + 1));
+    let too_many = "the range has more than 10,000 ticks; backfill it in parts";
+    if ticks.len() > Schedule::WAITING_MAX {
+        Err(Refused::Invalid(too_many.into()))
+    } else {
+        Ok(ticks)
     }
 }
 

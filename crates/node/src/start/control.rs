@@ -20,12 +20,12 @@ use super::open_journal;
 use super::parts::build_parts;
 use super::shutdown::{spawn_removal_watch, spawn_shutdown};
 use super::worker_part::{self, Links, WorkerPart, wait_registered};
+use crate::alerts::Alerts;
 use crate::config::Config;
 use crate::processors;
 use crate::publish::Publish;
 use crate::recovery;
 use crate::upkeep;
-use crate::webhooks::Webhooks;
 use node_base::clock::Clock;
 use node_base::data_dir::DataDir;
 use node_base::error::StartError;
@@ -140,6 +140,8 @@ pub(super) async fn start(
     spawn_repair(&parts, publish);
     spawn_until_stopped(&parts, crate::pools::run(parts.clone()));
     spawn_cluster(&config, data_dir, &parts, this_node.clone());
+    let alerts = Alerts::new(&parts, handle.clone(), config.url());
+    spawn_until_stopped(&parts, alerts.run(parts.journal.leadership()));
     let forwarder = worker_part.as_ref().and_then(|part| part.forwarder.clone());
     let (last_contact_ms, supervisor_pid) = match worker_part {
         Some(WorkerPart { last_contact_ms, supervisor_pid, registered, .. }) => {
@@ -266,11 +268,10 @@ fn spawn_repair(parts: &Parts, publish: mpsc::WeakSender<Publish>) {
 
 fn spawn_leader_hook(config: &Config, parts: &Parts) {
     let Some(on_leader) = config.on_leader.clone() else { return };
-    let addresses = [&config.api_address, &config.local_api.address];
     let hook = LeaderHook {
         config: on_leader,
         name: config.name.clone(),
-        api_address: addresses.into_iter().find(|one| !one.is_empty()).cloned().unwrap_or_default(),
+        api_address: config.best_api_address().to_owned(),
         peer_address: parts.peers.peer_listener.address(),
         leader: parts.leader.clone(),
         state: parts.peers.state.clone(),
@@ -301,9 +302,6 @@ fn spawn_cluster(config: &Config, data_dir: &DataDir, parts: &Parts, this_node: 
         has_others: this_node.identity.joined,
     };
     tokio::spawn(follower.run());
-    let (committer, secrets) = (parts.peers.committer.clone(), parts.stores.secrets.clone());
-    let webhooks = Webhooks::new(parts.views.clone(), committer, secrets, parts.metrics.clone());
-    tokio::spawn(webhooks.run(parts.journal.leadership()));
     spawn_leader_hook(config, parts);
     let announcement = announcement(config, parts);
     tokio::spawn(announcement.run(parts.peers.committer.clone(), parts.views.clone()));

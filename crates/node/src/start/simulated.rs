@@ -172,6 +172,7 @@ fn config(setup: &Setup) -> Config {
     Config {
         data_dir: setup.data_dir.clone(),
         local_api: Default::default(),
+        public_url: None,
         name: setup.node.to_string(),
         labels: Vec::new(),
         capacity: Resources::default(),

@@ -1,8 +1,11 @@
-//! Delivers the webhooks of alerts while this node leads.
+//! Delivers alerts while this node leads. Whatever its receiver, the state calls one a webhook.
 //!
 //! A webhook stays in the state until its end is committed, so the next leader delivers what this
 //! one has not. A receiver may therefore get one twice, with the same id. Those of one job to one
-//! URL are sent in order: `recovered` must not arrive before `failed`.
+//! receiver are sent in order: `recovered` must not arrive before `failed`.
+
+mod cause;
+mod send;
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -10,18 +13,18 @@ use std::time::Duration;
 
 use journal::{Leadership, while_leading};
 use machine::LEVEL_ALERTS;
-use model::SecretRef;
-use model::instant::{rfc3339_ms, rfc3339_seconds};
 use proto::record::{EndWebhook, FailWebhook, Webhook, command::Kind};
 use query::View;
-use serde_json::json;
-use system::{now_ms, now_s};
-use tokio::sync::{Semaphore, watch};
+use system::now_ms;
+use tokio::sync::{OnceCell, Semaphore, watch};
 use tokio::task::JoinSet;
 
-use node_base::metrics::Metrics;
+use cause::Cause;
 use node_base::secrets::Secrets;
 use node_cluster::commit::Committer;
+use node_services::Handle;
+use node_services::parts::Parts;
+use send::Sender;
 
 /// Requests at the same time.
 const REQUESTS_MAX: usize = 64;
@@ -31,27 +34,25 @@ const PAUSE_MAX: Duration = Duration::from_secs(600);
 /// An alert of this age is not tried again, in milliseconds.
 const AGE_MS_MAX: u64 = 86_400_000;
 
-/// The job and the URL.
-type Receiver = (String, String);
+/// The owner, the job, the receiver, and the number of a test.
+type Receiver = (String, String, String, u64);
 
 /// What the delivery needs.
-pub(crate) struct Webhooks {
+pub(crate) struct Alerts {
     views: watch::Receiver<Arc<View>>,
     committer: Committer,
     secrets: Arc<Secrets>,
-    metrics: Arc<Metrics>,
+    handle: Handle,
+    /// Where people reach the API.
+    url: String,
     requests: Semaphore,
 }
 
-impl Webhooks {
-    pub(crate) fn new(
-        views: watch::Receiver<Arc<View>>,
-        committer: Committer,
-        secrets: Arc<Secrets>,
-        metrics: Arc<Metrics>,
-    ) -> Arc<Webhooks> {
-        let requests = Semaphore::new(REQUESTS_MAX);
-        Arc::new(Webhooks { views, committer, secrets, metrics, requests })
+impl Alerts {
+    pub(crate) fn new(parts: &Parts, handle: Handle, url: String) -> Arc<Alerts> {
+        let (committer, secrets) = (parts.peers.committer.clone(), parts.stores.secrets.clone());
+        let (views, requests) = (parts.views.clone(), Semaphore::new(REQUESTS_MAX));
+        Arc::new(Alerts { views, committer, secrets, handle, url, requests })
     }
 
     /// Runs until the journal ends. Deliveries are dropped when this node stops to lead.
@@ -70,7 +71,7 @@ impl Webhooks {
                 views.borrow_and_update().state.webhooks().after(last_id).cloned().collect();
             for webhook in added {
                 last_id = webhook.id;
-                let queue = queues.entry((webhook.job.clone(), webhook.url.clone())).or_default();
+                let queue = queues.entry(receiver(&webhook)).or_default();
                 if queue.is_empty() {
                     deliveries.spawn(self.clone().deliver(webhook.clone()));
                 }
@@ -78,12 +79,12 @@ impl Webhooks {
             }
             tokio::select! {
                 changed = self.changed(&mut views, last_id) => if !changed { return },
-                Some(Ok(receiver)) = deliveries.join_next() => {
-                    let queue = queues.entry(receiver.clone()).or_default();
+                Some(Ok(key)) = deliveries.join_next() => {
+                    let queue = queues.entry(key.clone()).or_default();
                     queue.pop_front();
                     match queue.front() {
                         Some(next) => _ = deliveries.spawn(self.clone().deliver(next.clone())),
-                        None => _ = queues.remove(&receiver),
+                        None => _ = queues.remove(&key),
                     }
                 }
             }
@@ -103,18 +104,19 @@ impl Webhooks {
 
     /// Posts a webhook until it is delivered or hopeless, and commits its end.
     async fn deliver(self: Arc<Self>, webhook: Arc<Webhook>) -> Receiver {
-        let (mut pause, mut reported) = (PAUSE_MIN, None);
+        let (mut pause, mut reported, cause) = (PAUSE_MIN, None, OnceCell::new());
         let error = loop {
             if !self.views.borrow().state.webhooks().contains(webhook.id) {
                 // An earlier leader has delivered it.
-                return (webhook.job.clone(), webhook.url.clone());
+                return receiver(&webhook);
             }
-            let is_old = now_ms() > webhook.raised_ms.saturating_add(AGE_MS_MAX);
-            let posted = self.post(&webhook).await;
-            self.metrics.schedules.count_request(posted.is_ok());
+            let is_last =
+                webhook.test > 0 || now_ms() > webhook.raised_ms.saturating_add(AGE_MS_MAX);
+            let posted = self.send(&webhook, &cause).await;
+            self.handle.metrics().schedules.count_request(posted.is_ok());
             match posted {
                 Ok(()) => break String::new(),
-                Err(webhook::Error::Retry(error)) if !is_old => {
+                Err(webhook::Error::Retry(error)) if !is_last => {
                     tracing::warn!(
                         job = webhook.job,
                         error,
@@ -136,7 +138,7 @@ impl Webhooks {
         while self.committer.commit(end.clone()).await.is_err() {
             tokio::time::sleep(PAUSE_MIN).await;
         }
-        (webhook.job.clone(), webhook.url.clone())
+        receiver(&webhook)
     }
 
     /// Commits that a request has failed, so that users see it. Returns whether it is committed.
@@ -146,45 +148,17 @@ impl Webhooks {
         level >= LEVEL_ALERTS && self.committer.commit(fail).await.is_ok()
     }
 
-    async fn post(&self, webhook: &Webhook) -> Result<(), webhook::Error> {
+    async fn send(&self, alert: &Webhook, cause: &OnceCell<Cause>) -> Result<(), webhook::Error> {
         let _permit = self.requests.acquire().await;
-        webhook::post(self.request(webhook)?).await
-    }
-
-    fn request(&self, webhook: &Webhook) -> Result<webhook::Request, webhook::Error> {
         let view = self.views.borrow().clone();
-        let unseal = |secret: &proto::job::SecretRef| {
-            let sealed =
-                view.state.secrets().sealed(&secret.name, &SecretRef::from(secret.clone()));
-            let opened = self.secrets.unseal(&sealed);
-            opened
-                .map(|variable| variable.value)
-                .map_err(|error| webhook::Error::Retry(error.to_string()))
-        };
-        let cluster =
-            view.state.cluster().map(|cluster| cluster.id.to_string()).unwrap_or_default();
-        Ok(webhook::Request {
-            url: webhook.url.clone(),
-            // After a restore the same number may be used again, but not at the same time.
-            id: format!("{cluster}_{}_{}", webhook.raised_ms, webhook.id),
-            timestamp_s: now_s(),
-            body: body(webhook),
-            secret: webhook.secret.as_ref().map(unseal).transpose()?,
-            allow_loopback: webhook.allow_loopback,
-        })
+        let cause = cause.get_or_init(|| cause::find(&self.handle, alert)).await;
+        Sender { state: &view.state, secrets: &self.secrets, url: &self.url, alert, cause }
+            .send()
+            .await
     }
 }
 
-/// `docs/concepts/schedules.md` describes it. Chat programs show `text`.
-fn body(webhook: &Webhook) -> String {
-    let Webhook { job, schedule, kind, summary, .. } = webhook;
-    let data = json!({
-        "job": job,
-        "schedule": schedule,
-        "tick": rfc3339_seconds(webhook.tick_ms),
-        "run": (webhook.run > 0).then_some(webhook.run),
-        "summary": summary,
-    });
-    let (text, timestamp) = (format!("{job}: {summary}"), rfc3339_ms(webhook.raised_ms));
-    json!({ "type": format!("schedule.{kind}"), "timestamp": timestamp, "text": text, "data": data }).to_string()
+/// Alerts with the same key are sent in order. A test waits for no other alert.
+fn receiver(alert: &Webhook) -> Receiver {
+    (alert.owner.clone(), alert.job.clone(), alert.url.clone(), alert.test)
 }

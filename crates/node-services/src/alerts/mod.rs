@@ -1,0 +1,144 @@
+//! What has become of alerts, and the receivers and the mail server that the whole cluster uses.
+
+pub mod mail;
+
+use std::time::Duration;
+
+use machine::{LEVEL_ALERTS, State, receiver_of};
+use model::job::alerts::AlertTarget;
+use model::job::is_simple_name;
+use model::{Cause, Missing, Refused};
+use node_base::random::random_bytes;
+use node_cluster::commit::Committer;
+use node_cluster::read::StateReader;
+use proto::api::AlertStatus;
+use proto::job::MailServer;
+use proto::record::{self, EndedAlert, Webhook, command::Kind};
+use system::blocking::in_place;
+
+/// Longer than one try can take.
+const TEST_TIMEOUT: Duration = Duration::from_secs(45);
+
+/// Lists and tests alerts, and changes their settings.
+#[derive(Clone, Copy)]
+pub struct Alerts<'a> {
+    pub(crate) state: &'a StateReader,
+    pub(crate) committer: &'a Committer,
+}
+
+impl Alerts<'_> {
+    /// The latest alerts, or those of the job with this name.
+    pub async fn list(&self, job: &str, limit: usize) -> Result<Vec<AlertStatus>, Refused> {
+        let view = self.state.view().await?;
+        let is_wanted = |alert: &Webhook| job.is_empty() || alert.job == job;
+        let waiting = view.state.webhooks().after(0).filter(|alert| is_wanted(alert));
+        let waiting = waiting.map(|alert| status(alert, receiver_of(alert).to_string(), 0));
+        let ended =
+            view.state.alerts().ended().filter(|it| it.alert.as_ref().is_some_and(is_wanted));
+        let mut all = in_place(|| Vec::from_iter(ended.filter_map(ended_status).chain(waiting)));
+        all.sort_by_key(|alert| alert.raised_ms);
+        Ok(all.into_iter().rev().take(limit).collect())
+    }
+
+    /// Lets the leader send one message, and waits for the outcome.
+    pub async fn test(
+        &self,
+        target: &AlertTarget,
+        (owner, is_operator): (String, bool),
+        because: Cause,
+    ) -> Result<AlertStatus, Refused> {
+        self.committer.require_level(LEVEL_ALERTS).await?;
+        let test = u64::from_le_bytes(random_bytes()?) | 1;
+        let (receiver, because, from) =
+            (Some(target.into()), Some(because.into()), self.committer.source());
+        let command = record::TestAlert { test, receiver, owner, is_operator, because, from };
+        self.committer.commit_done(Kind::TestAlert(Box::new(command))).await?;
+        let (mut views, mut found) = (self.state.views(), None);
+        let is_test =
+            |ended: &&EndedAlert| ended.alert.as_ref().is_some_and(|alert| alert.test == test);
+        let has_ended = views.wait_for(|view| {
+            found = view.state.alerts().ended().rfind(is_test).and_then(ended_status);
+            found.is_some()
+        });
+        drop(tokio::time::timeout(TEST_TIMEOUT, has_ended).await);
+        let late =
+            "the leader has not sent it yet\nhint: `windlass alert ls` shows what becomes of it";
+        found.ok_or_else(|| Refused::Failed(late.to_owned()))
+    }
+
+    /// Sets a named receiver, or removes one that no registered job names.
+    pub async fn set_receiver(
+        &self,
+        name: String,
+        target: Option<&AlertTarget>,
+        because: Cause,
+    ) -> Result<(), Refused> {
+        if !is_simple_name(&name) {
+            let why = "the name of a receiver has at most 200 letters, digits, `.`, `_` and `-`, and a letter first";
+            return Err(Refused::Invalid(why.to_owned()));
+        }
+        if target.is_none() {
+            check_removal(&self.state.view().await?.state, &name)?;
+        }
+        self.committer.require_level(LEVEL_ALERTS).await?;
+        let (because, from) = (Some(because.into()), self.committer.source());
+        let set = record::SetReceiver { name, receiver: target.map(Into::into), because, from };
+        self.committer.commit_done(Kind::SetReceiver(Box::new(set))).await
+    }
+
+    /// Sets or removes the mail server.
+    pub async fn set_mail_server(
+        &self,
+        server: Option<MailServer>,
+        because: Cause,
+    ) -> Result<(), Refused> {
+        let server = server.map(mail::completed).transpose().map_err(|faults| {
+            Refused::Invalid(Vec::from_iter(faults.iter().map(ToString::to_string)).join("; "))
+        })?;
+        self.committer.require_level(LEVEL_ALERTS).await?;
+        let (because, from) = (Some(because.into()), self.committer.source());
+        let set = record::SetMailServer { server, because, from };
+        self.committer.commit_done(Kind::SetMailServer(Box::new(set))).await
+    }
+}
+
+fn check_removal(state: &State, name: &str) -> Result<(), Refused> {
+    state.alerts().receiver(name).ok_or_else(|| Refused::no_such(Missing::Receiver, name))?;
+    let target = AlertTarget::Receiver(name.to_owned());
+    let names_it = |job: &machine::RegisteredJob| {
+        job.current().definition().alerts().any(|(_, alert)| alert.target == target)
+    };
+    match in_place(|| state.jobs().iter().find(|(_, job)| names_it(job))) {
+        Some((id, _)) => Err(Refused::Conflict(format!(
+            "the job `{id}` names the receiver `{name}`\nhint: change or remove that job first"
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// What uses this named secret, among the settings of alerts.
+pub(crate) fn user_of_secret(state: &State, name: &str) -> Option<String> {
+    let password = state.alerts().mail_server().and_then(|server| server.password.as_ref());
+    if password.is_some_and(|secret| secret.name == name) {
+        return Some("the mail server".to_owned());
+    }
+    let uses =
+        |target: &AlertTarget| target.clone().secrets().iter().any(|secret| secret.name == name);
+    let (receiver, _) = state.alerts().receivers().find(|(_, target)| uses(target))?;
+    Some(format!("the receiver `{receiver}`"))
+}
+
+fn ended_status(ended: &EndedAlert) -> Option<AlertStatus> {
+    Some(status(ended.alert.as_ref()?, ended.receiver.clone(), ended.ended_ms))
+}
+
+fn status(alert: &Webhook, receiver: String, ended_ms: u64) -> AlertStatus {
+    let Webhook { kind, job, schedule, run, summary, error, raised_ms, .. } = alert.clone();
+    let state = match (ended_ms, error.is_empty()) {
+        (0, _) => "waiting",
+        (_, true) => "sent",
+        (_, false) => "refused",
+    };
+    let state = state.to_owned();
+    AlertStatus { kind, job, schedule, run, summary, receiver, state, error, raised_ms, ended_ms }
+}
