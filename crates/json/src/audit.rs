@@ -52,6 +52,7 @@ pub struct Change {
     /// `cut-off-node`, `restore`, `recover`, `apply-job`, `remove-job`, `pause-schedule`,
     /// `resume-schedule`, `run-schedule`, `backfill`, `set-secret`, `remove-secret`, `set-lock`,
     /// `add-pool`, `remove-pool`, `start-machine`, `end-machine`,
+    /// `set-receiver`, `remove-receiver`, `set-mail-server`, `remove-mail-server`, `test-alert`,
     /// `add-node` or `exec`.
     #[schema(example = "cancel")]
     pub action: String,

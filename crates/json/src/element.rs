@@ -21,6 +21,9 @@ pub struct Element {
     pub task: String,
     /// Its index in the array; 0 if the task is not an array.
     pub index: u32,
+    /// Its item, as in `WINDLASS_ITEM`; shortened to 4 KiB. Left out if it has none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub item: Option<String>,
     /// Its state.
     #[schema(example = "failed")]
     pub state: String,
@@ -40,6 +43,7 @@ impl From<&api::ElementStatus> for Element {
             uuid: element.uuid.clone(),
             task: element.task.clone(),
             index: element.index,
+            item: element.item.clone(),
             state: element.state.clone(),
             attempts: element.attempts.iter().map(Attempt::from).collect(),
             because: element.because.as_ref().map(Because::from),

@@ -9,6 +9,7 @@ use utoipa::ToSchema;
 
 use crate::dependencies::After;
 use crate::format::text;
+use crate::receiver::RunAlerts;
 use crate::task::Task;
 
 /// A job: tasks that form one run when it is submitted.
@@ -31,6 +32,9 @@ pub struct Job {
     pub origin: Option<String>,
     /// Its name, by which its runs can be found.
     pub name: Option<String>,
+    /// What it is for, in at most 4 KiB. Responses leave it out if there is none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub description: Option<String>,
     /// Labels by which its runs can be found.
     pub labels: BTreeMap<String, String>,
     /// How long history keeps its runs; `null` for the default of the cluster.
@@ -53,6 +57,9 @@ pub struct Job {
     /// The runs that it waits for. A registered job cannot have any.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub after: Vec<After>,
+    /// Who is told when its run ends.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub on: Option<RunAlerts>,
 }
 
 impl Default for Job {
@@ -64,6 +71,7 @@ impl Default for Job {
             actor: None,
             origin: None,
             name: None,
+            description: None,
             labels: BTreeMap::new(),
             retention: None,
             tasks: Vec::new(),
@@ -72,6 +80,7 @@ impl Default for Job {
             finally_timeout_ms: None,
             max_parallel: None,
             after: Vec::new(),
+            on: None,
         }
     }
 }
@@ -87,6 +96,7 @@ impl From<&JobSpec> for Job {
             actor: text(&spec.actor),
             origin: text(&spec.origin),
             name: text(&spec.name),
+            description: text(&spec.description),
             labels: spec.labels.iter().cloned().collect(),
             retention: spec.retention.map(Retention::from),
             tasks: tasks.iter().map(Task::from).collect(),
@@ -95,6 +105,7 @@ impl From<&JobSpec> for Job {
             finally_timeout_ms: (graph.finally_timeout_ms > 0).then_some(graph.finally_timeout_ms),
             max_parallel: (graph.parallel_max > 0).then_some(graph.parallel_max),
             after: graph.after.iter().map(After::from).collect(),
+            on: RunAlerts::public(&spec.alerts),
         }
     }
 }
@@ -123,10 +134,12 @@ impl Job {
             actor: self.actor.unwrap_or_default(),
             origin: self.origin.unwrap_or_default(),
             name: self.name.unwrap_or_default(),
+            description: self.description.unwrap_or_default(),
             labels: self.labels.into_iter().collect(),
             retention: self.retention.map(model::Retention::from),
             tasks,
             source: None,
+            alerts: self.on.unwrap_or_default().into_spec()?,
             graph: JobGraph {
                 timeout_ms: self.timeout_ms.unwrap_or_default(),
                 finally_timeout_ms: self.finally_timeout_ms.unwrap_or_default(),

@@ -228,6 +228,11 @@ pub struct Backfill {
     /// Its end, which is part of it too; `null` for now.
     #[schema(format = "date-time")]
     pub to: Option<String>,
+    /// Only the ticks that did not run, and that no backfill has run or queued. `from` may then be `null`.
+    pub missed: bool,
+    /// How many ticks of the schedule's backfills run at once from now on; `null` for one.
+    #[schema(minimum = 1, maximum = 100)]
+    pub parallel: Option<u32>,
     /// Only lists the ticks.
     pub dry_run: bool,
     /// Drops the ticks of earlier backfills that have not started, instead of adding any.

@@ -9,6 +9,7 @@
 //! Fields may be added, but none may be removed or change its meaning. Instants are RFC 3339 in
 //! UTC; what has not happened yet is `null`.
 
+mod alert;
 mod answer;
 mod audit;
 mod checkpoint;
@@ -42,7 +43,9 @@ mod pool;
 mod process;
 mod read;
 mod read_job;
+mod receiver;
 mod registered;
+mod results;
 mod retries;
 mod run;
 mod schedule;
@@ -51,13 +54,16 @@ mod secret;
 mod settings;
 mod shape;
 mod summary;
+mod sweep;
 mod task;
 #[cfg(test)]
 mod tests;
 mod token;
 mod tree;
+mod value;
 mod why;
 
+pub use alert::{Alert, AlertSettings, Alerts, MailServer, SetMailServer, SetReceiver, TestAlert};
 pub use answer::{Canceled, Cancellation, Purged, ServerVersion, Submitted, Version, Versions};
 pub use audit::{Audit, AuditPage, Change};
 pub use checkpoint::{Checkpoint, Move, Moving};
@@ -101,10 +107,12 @@ pub use pool::{
 pub use process::{Process, SoftAndHard, Ulimit};
 pub use read::{Parsed, RequestBody, duplicate_fault, name, read};
 pub use read_job::read_job;
+pub use receiver::{Receiver, RunAlerts};
 pub use registered::{
-    AppliedJob, AppliedJobs, ChangeRequest, JobDetail, JobVersion, ParamValue, PausedSchedule,
-    RegisteredJob, RegisteredJobs, Source, StartJob, TaskNodes,
+    AppliedJob, AppliedJobs, ChangeRequest, JobDetail, JobVersion, PausedSchedule, RegisteredJob,
+    RegisteredJobs, Source, StartJob, TaskNodes,
 };
+pub use results::{ResultRow, Results};
 pub use retries::{Backoff, Conditions, FailureClass, Retries};
 pub use run::counts;
 pub use run::{Child, Ended, EndedOf, Ends, Parent, Run, RunPage, RunStatus};
@@ -119,6 +127,7 @@ pub use summary::{
 pub use task::Task;
 pub use token::{CreateToken, CreatedToken, Revoke, Token, Tokens};
 pub use tree::ParseError;
+pub use value::ParamValue;
 pub use why::{Holder, Reason, Usual, Why, Whys};
 
 macro_rules! allow_duplicates {
@@ -134,5 +143,8 @@ impl RequestBody for Backfill {}
 impl RequestBody for ChangeRequest {}
 impl RequestBody for RunSchedule {}
 impl RequestBody for SetLock {}
+impl RequestBody for SetMailServer {}
+impl RequestBody for SetReceiver {}
+impl RequestBody for TestAlert {}
 impl RequestBody for SetSecret {}
 impl RequestBody for StartJob {}

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use model::job::Fault;
 use proto::api;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -112,7 +113,7 @@ pub struct Cancel {
 }
 
 /// Which elements to repeat. All fields are optional.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Rerun {
     /// Repeats only this part of the run, such as `main[3-7]`.
@@ -122,8 +123,47 @@ pub struct Rerun {
     /// Repeats only elements that ended in one of these states, such as `timed_out`. Cannot be
     /// combined with `failed`.
     pub states: Vec<String>,
+    /// Takes the current version of its registered job. With this and the next fields, a task keeps its
+    /// results if it has the same name, position and elements as before.
+    pub latest: bool,
+    /// Other values for parameters of its registered job.
+    pub params: BTreeMap<String, crate::value::ParamValue>,
+    /// Takes this job instead. Cannot be combined with `latest` or `params`.
+    pub job: Option<crate::job::Job>,
+    /// These replace the files with the same `path`.
+    pub files: Vec<crate::files::Upload>,
+    /// The tasks that are repeated reserve this much memory, and a lower limit is raised to it, in bytes.
+    pub memory_bytes: Option<u64>,
     /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
     pub actor: Option<String>,
+}
+
+impl Rerun {
+    /// The request for the run or its part with this id, or what cannot be converted.
+    pub fn into_request(self, id: String) -> Result<api::RerunRequest, Vec<Fault>> {
+        let mut faults = Vec::new();
+        let mut fault = |field: &str, problem: &str| faults.push(Fault::new(field, problem));
+        let uploads = self.files.into_iter().map(|one| one.into_spec(&mut fault)).collect();
+        let files = model::TaskFiles { uploads, ..Default::default() };
+        let job = self.job.map(crate::job::Job::into_spec).transpose()?;
+        let param = |(name, value): (String, crate::value::ParamValue)| proto::job::Variable {
+            name,
+            value: value.into(),
+        };
+        let request = api::RerunRequest {
+            id,
+            failed: self.failed,
+            idempotency_key: String::new(),
+            actor: self.actor.unwrap_or_default(),
+            states: self.states,
+            latest: self.latest,
+            params: self.params.into_iter().map(param).collect(),
+            job: job.as_ref().map(proto::encode_job),
+            uploads: proto::job::Files::from(&files).uploads,
+            memory_bytes: self.memory_bytes.unwrap_or_default(),
+        };
+        if faults.is_empty() { Ok(request) } else { Err(faults) }
+    }
 }
 
 /// Which runs to delete from history. Only runs that have ended and match all given conditions are

@@ -22,7 +22,9 @@ pub fn read_job(text: &[u8], is_wanted: &dyn Fn() -> bool) -> Result<Parsed<JobS
     let [mut main, mut finally] = tasks.lists;
     faults.extend(main.faults.into_iter().chain(finally.faults));
     faults.truncate(FAULTS_MAX);
-    let Some(Ok(head)) = head.map(Job::into_spec) else { return Err(ParseError::Faults(faults)) };
+    let head =
+        head.map(Job::into_spec).and_then(|head| head.map_err(|more| faults.extend(more)).ok());
+    let Some(head) = head else { return Err(ParseError::Faults(faults)) };
     finally.specs.iter_mut().for_each(|task| task.graph.is_finally = true);
     main.specs.append(&mut finally.specs);
     let mut job = JobSpec { tasks: main.specs, ..head };

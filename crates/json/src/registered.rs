@@ -11,6 +11,7 @@ use utoipa::ToSchema;
 use crate::element::Because;
 use crate::format::{at_ms, at_second, text};
 use crate::ledger::UndeliveredAlert;
+use crate::value::ParamValue;
 
 /// A page of registered jobs.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
@@ -242,31 +243,10 @@ pub struct StartJob {
     pub params: BTreeMap<String, ParamValue>,
     /// The runs that it waits for.
     pub after: Vec<crate::dependencies::After>,
+    /// Who is told when the run ends, in addition to the receivers of the job.
+    pub on: crate::receiver::RunAlerts,
     /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
     pub actor: Option<String>,
-}
-
-/// The value of a parameter.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
-#[serde(untagged, expecting = "must be a text, a number, `true` or `false`")]
-pub enum ParamValue {
-    /// A text.
-    Text(String),
-    /// A number.
-    #[schema(value_type = f64)]
-    Number(serde_json::Number),
-    /// `true` or `false`.
-    Boolean(bool),
-}
-
-impl From<ParamValue> for String {
-    fn from(value: ParamValue) -> String {
-        match value {
-            ParamValue::Text(text) => text,
-            ParamValue::Number(number) => number.to_string(),
-            ParamValue::Boolean(boolean) => boolean.to_string(),
-        }
-    }
 }
 
 /// Who requests a change, and why. All fields are optional.

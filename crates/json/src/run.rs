@@ -58,6 +58,10 @@ pub struct Run {
     /// The names of up to five tasks that wait for nothing but a person. Left out if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub awaiting_approval: Vec<String>,
+    /// How many of the queued elements wait for the delay before their next attempt to pass. Left out
+    /// if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub awaiting_retry: Option<u64>,
 }
 
 impl From<&api::RunSummary> for Run {
@@ -80,6 +84,7 @@ impl From<&api::RunSummary> for Run {
             held: run.held.as_ref().map(Because::from),
             running_tasks: run.running_tasks.clone(),
             awaiting_approval: run.awaiting_approval.clone(),
+            awaiting_retry: (run.awaiting_retry > 0).then_some(run.awaiting_retry),
         }
     }
 }

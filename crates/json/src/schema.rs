@@ -29,7 +29,14 @@ pub struct CommandSchema {
 
 /// The schemas of all commands that have `--json`.
 pub fn schemas() -> Vec<CommandSchema> {
-    let one = |command, schema| CommandSchema { command, lines: false, schema };
+    of_runs_and_nodes().into_iter().chain(of_jobs()).collect()
+}
+
+fn one(command: &'static str, schema: Value) -> CommandSchema {
+    CommandSchema { command, lines: false, schema }
+}
+
+fn of_runs_and_nodes() -> Vec<CommandSchema> {
     let lines = |command, schema| CommandSchema { command, lines: true, schema };
     vec![
         one("approve", schema::<crate::Approved>("approve")),
@@ -58,6 +65,7 @@ pub fn schemas() -> Vec<CommandSchema> {
         one("ps", schema::<RunPage>("ps")),
         one("purge", schema::<Purged>("purge")),
         one("release", schema::<ReleasedRuns>("release")),
+        one("results", schema::<crate::Results>("results")),
         one("rerun", schema::<Submitted>("rerun")),
         lines("run", schema::<Line>("run")),
         one("run --detach", schema::<Submitted>("run --detach")),
@@ -72,6 +80,12 @@ pub fn schemas() -> Vec<CommandSchema> {
         one("version", schema::<Versions>("version")),
         one("wait", schema::<Ends>("wait")),
         one("why", schema::<Whys>("why")),
+    ]
+}
+
+/// The commands about registered jobs and what they use.
+fn of_jobs() -> Vec<CommandSchema> {
+    vec![
         one("apply", schema::<AppliedJobs>("apply")),
         one("plan", schema::<AppliedJobs>("plan")),
         one("run --cron", schema::<AppliedJobs>("run --cron")),
@@ -83,6 +97,12 @@ pub fn schemas() -> Vec<CommandSchema> {
         one("job rm", schema::<RegisteredJob>("job rm")),
         one("job show", schema::<JobDetail>("job show")),
         one("job versions", schema::<JobDetail>("job versions")),
+        one("alert ls", schema::<crate::Alerts>("alert ls")),
+        one("alert test", schema::<crate::Alert>("alert test")),
+        one("alert receivers", schema::<crate::AlertSettings>("alert receivers")),
+        one("alert set", schema::<crate::AlertSettings>("alert set")),
+        one("alert rm", schema::<crate::AlertSettings>("alert rm")),
+        one("alert mail-server", schema::<crate::AlertSettings>("alert mail-server")),
         one("artifact ls", schema::<crate::Artifacts>("artifact ls")),
         one("lock ls", schema::<Locks>("lock ls")),
         one("lock set", schema::<Lock>("lock set")),

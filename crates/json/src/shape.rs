@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// The indices of an array.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Array {
     /// The first index.
@@ -21,23 +21,36 @@ pub struct Array {
     /// How many elements may be placed at the same time; `null` for no limit.
     #[serde(default)]
     pub parallel_max: Option<u32>,
+    /// Only these of the indices from `first` to `last`. Responses leave it out if it has all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(example = "1,3,5-7")]
+    pub indices: Option<String>,
 }
 
 fn one() -> u32 {
     1
 }
 
-impl From<model::ArraySpec> for Array {
-    fn from(array: model::ArraySpec) -> Array {
-        let model::ArraySpec { first, last, step, parallel_max } = array;
-        Array { first, last, step, parallel_max: (parallel_max > 0).then_some(parallel_max) }
+impl From<model::Indices> for Array {
+    fn from(all: model::Indices) -> Array {
+        let model::ArraySpec { first, last, step, parallel_max } = all.bounds();
+        let parallel_max = (parallel_max > 0).then_some(parallel_max);
+        Array { first, last, step, parallel_max, indices: all.list().map(ToString::to_string) }
     }
 }
 
-impl From<Array> for model::ArraySpec {
-    fn from(array: Array) -> model::ArraySpec {
-        let Array { first, last, step, parallel_max } = array;
-        model::ArraySpec { first, last, step, parallel_max: parallel_max.unwrap_or(0) }
+impl Array {
+    pub(crate) fn into_spec(self, fault: &mut impl FnMut(&str, &str)) -> model::Indices {
+        let Array { first, last, step, parallel_max, indices } = self;
+        let bounds =
+            model::ArraySpec { first, last, step, parallel_max: parallel_max.unwrap_or(0) };
+        let Some(indices) = indices else { return bounds.into() };
+        let listed = model::Indices::parse_with(&indices, bounds.parallel_max);
+        listed.filter(|listed| listed.bounds() == bounds).unwrap_or_else(|| {
+            let problem = "must be a list such as `1,3,5-7` that begins at `first` and ends at `last`, without a `step`";
+            fault("array.indices", problem);
+            bounds.into()
+        })
     }
 }
 
@@ -130,6 +143,19 @@ pub struct MaxFailed {
     #[serde(default)]
     #[schema(maximum = 100)]
     pub percent: Option<u32>,
+}
+
+impl MaxFailed {
+    pub(crate) fn into_spec(self, fault: &mut impl FnMut(&str, &str)) -> Option<model::MaxFailed> {
+        match (self.count, self.percent) {
+            (Some(count), None) => Some(model::MaxFailed::Count(count)),
+            (None, Some(percent)) => Some(model::MaxFailed::Percent(percent)),
+            _ => {
+                fault("max_failed", "must have one of `count` and `percent`");
+                None
+            }
+        }
+    }
 }
 
 impl From<model::MaxFailed> for MaxFailed {

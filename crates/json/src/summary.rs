@@ -84,6 +84,10 @@ pub struct ElementMap {
     pub first: u32,
     /// The distance between its indices.
     pub step: u32,
+    /// Its indices, if they have gaps that are not those of a step. Left out otherwise.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(example = "1,3,5-7")]
+    pub indices: Option<String>,
     /// The first position in this map.
     pub from: u32,
     /// The number of positions in it.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use model::job::Fault;
-use model::{TaskGraph, TaskSpec};
+use model::{Indices, Sweep, TaskGraph, TaskSpec};
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
@@ -18,6 +18,8 @@ use crate::placement::Placement;
 use crate::process::Process;
 use crate::retries::Retries;
 use crate::shape::{Array, Items, MaxFailed, OnLost, Resources, Runner, Warn};
+use crate::sweep::{self, Each};
+use crate::value::ParamValue;
 
 /// A task of a job.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -47,6 +49,15 @@ pub struct Task {
     /// The items that the elements of the array receive in addition to their index; `null` for
     /// none.
     pub items: Option<Items>,
+    /// The values of each name. There is an element for each combination, in whose arguments and variables
+    /// `{NAME}` is replaced. Responses leave it out if there is none.
+    #[schema(example = json!({ "lr": ["0.1", "0.01"], "seed": ["1", "2", "3"] }))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub matrix: Option<BTreeMap<String, Vec<ParamValue>>>,
+    /// The fields of its items in JSON, for each of which `{NAME}` is replaced. Responses leave it out if
+    /// there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub fields: Vec<String>,
     /// How many elements may fail before the rest of the task is terminated; `null` for no limit.
     pub max_failed: Option<MaxFailed>,
     /// What executes the task.
@@ -66,6 +77,9 @@ pub struct Task {
     #[schema(example = json!(["out", "*.png"]))]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub artifacts: Vec<String>,
+    /// Further artifacts, without which an attempt does not fail. Responses leave it out if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub optional_artifacts: Vec<String>,
     /// The resources that an element reserves on its node while it runs.
     pub resources: Resources,
     /// The most that an attempt may use. Responses leave it out if there are no limits.
@@ -131,11 +145,11 @@ pub struct Task {
     #[schema(default = false)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub allow_failure: bool,
-    /// The list of a task in `needs`, for each of whose items it has an element.
-    #[schema(example = "${tasks.list.items}")]
+    /// The items for each of which it has an element: a list, or that of a task in `needs` as
+    /// `${tasks.list.items}`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub each: Option<String>,
-    /// With `each`, how many elements may be placed at the same time.
+    pub each: Option<Each>,
+    /// With `each` or `matrix`, how many elements may be placed at the same time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_parallel: Option<u32>,
     /// Whether it waits for a person, or what that person is asked. Such a task needs no command.
@@ -182,6 +196,7 @@ impl From<&TaskSpec> for Task {
         let time = |ms: u64| (ms > 0).then_some(ms);
         let graph = &*task.graph;
         let (limits, on_oom) = Limits::new(task.limits.get());
+        let (artifacts, optional_artifacts) = task.files.required_and_optional();
         Task {
             name: task.name.clone(),
             command: task.command.clone(),
@@ -192,14 +207,17 @@ impl From<&TaskSpec> for Task {
                 .collect(),
             locks: task.locks.iter().map(|(name, amount)| (name.to_owned(), amount)).collect(),
             cwd: text(&task.cwd),
-            array: task.array.filter(|_| graph.each.is_none()).map(Array::from),
+            array: task.array_indices().filter(|_| graph.each.is_none()).map(Array::from),
+            matrix: sweep::matrix(&task.sweep),
+            fields: task.sweep.fields.clone(),
             items: task.items.map(Items::from),
             max_failed: task.max_failed.map(MaxFailed::from),
             runner: task.runner.into(),
             container: task.container.get().map(Container::from),
             process: task.process.get().map(Process::from),
             files: task.files.uploads.iter().map(Upload::from).collect(),
-            artifacts: task.files.artifacts.clone(),
+            artifacts: artifacts.to_vec(),
+            optional_artifacts: optional_artifacts.to_vec(),
             resources: Resources::new(task.resources, &task.counted),
             limits,
             on_oom,
@@ -224,7 +242,9 @@ impl From<&TaskSpec> for Task {
             rule: (graph.rule != model::Rule::default()).then(|| graph.rule.into()),
             condition: text(&graph.condition),
             allow_failure: graph.allow_failure,
-            each: graph.each.as_ref().map(|each| dependencies::each_text(&each.task)),
+            each: (graph.each.as_ref())
+                .map(|each| Each::Written(dependencies::each_text(&each.task)))
+                .or_else(|| sweep::list(&task.sweep)),
             max_parallel: graph
                 .each
                 .as_ref()
@@ -242,12 +262,13 @@ impl Task {
         let mut fault = |field: &str, problem: &str| {
             faults.push(Fault { field: format!("{at}.{field}"), problem: problem.to_owned() });
         };
-        let graph = self.take_graph(&mut fault).into();
+        let (sweep, indices) = self.take_sweep(&mut fault);
+        let graph = self.take_graph(indices.is_some(), &mut fault).into();
         let limits = self.limits.unwrap_or_default().into_spec(self.on_oom, &mut fault);
         let uploads = self.files.into_iter().map(|upload| upload.into_spec(&mut fault)).collect();
-        let files = model::TaskFiles { uploads, artifacts: self.artifacts, has_directory: false };
+        let files = model::TaskFiles::new(uploads, self.artifacts, self.optional_artifacts);
         let (resources, counted) = self.resources.into_spec(&limits);
-        TaskSpec {
+        let mut spec = TaskSpec {
             name: self.name,
             command: self.command,
             env: self.env.into_iter().collect(),
@@ -265,16 +286,10 @@ impl Task {
                 .collect(),
             locks: self.locks.into_iter().collect(),
             cwd: self.cwd.unwrap_or_default(),
-            array: self.array.map(model::ArraySpec::from),
+            array: None,
+            sweep: sweep.into(),
             items: self.items.and_then(|items| items.into_spec(&mut fault)),
-            max_failed: self.max_failed.and_then(|max| match (max.count, max.percent) {
-                (Some(count), None) => Some(model::MaxFailed::Count(count)),
-                (None, Some(percent)) => Some(model::MaxFailed::Percent(percent)),
-                _ => {
-                    fault("max_failed", "must have one of `count` and `percent`");
-                    None
-                }
-            }),
+            max_failed: self.max_failed.and_then(|max| max.into_spec(&mut fault)),
             runner: self.runner.into(),
             container: self.container.map(|container| container.into_spec(&mut fault)).into(),
             process: self.process.map(|process| process.into_spec(&mut fault)).into(),
@@ -302,17 +317,42 @@ impl Task {
             at_most_once: self.at_most_once,
             checkpoint: self.checkpoint.map(|checkpoint| Box::new(checkpoint.into())),
             graph,
-        }
+        };
+        indices.into_iter().for_each(|indices| spec.set_indices(indices));
+        spec
     }
 
-    fn take_graph(&mut self, fault: &mut impl FnMut(&str, &str)) -> TaskGraph {
-        let each =
-            self.each.as_ref().map(|text| dependencies::each(text, self.max_parallel.unwrap_or(0)));
-        match each {
-            Some(None) => {
-                fault("each", "must be the list of a task, such as `${tasks.list.items}`")
+    fn take_sweep(&mut self, fault: &mut impl FnMut(&str, &str)) -> (Sweep, Option<Indices>) {
+        let list = match self.each.take_if(|each| matches!(each, Each::List(_))) {
+            Some(Each::List(list)) => Some(list),
+            _ => None,
+        };
+        let has_items = list.is_some() || self.matrix.is_some();
+        let sweep =
+            sweep::into_spec(self.matrix.take(), list, std::mem::take(&mut self.fields), fault);
+        let indices = match self.array.take() {
+            Some(array) => Some(array.into_spec(fault)),
+            None if has_items => {
+                sweep.array(self.max_parallel.take().unwrap_or(0)).map(Indices::from)
             }
-            Some(_) if self.array.is_some() => {
+            None => None,
+        };
+        (sweep, indices)
+    }
+
+    fn take_graph(&mut self, is_array: bool, fault: &mut impl FnMut(&str, &str)) -> TaskGraph {
+        let each = match &self.each {
+            Some(Each::Written(text)) => {
+                Some(dependencies::each(text, self.max_parallel.unwrap_or(0)))
+            }
+            _ => None,
+        };
+        match each {
+            Some(None) => fault(
+                "each",
+                "must be the list of a task, such as `${tasks.list.items}`, or one such as `[a, b]`",
+            ),
+            Some(_) if is_array => {
                 fault("array", "cannot be combined with `each`; `max_parallel` limits its elements")
             }
             None if self.max_parallel.is_some() => {

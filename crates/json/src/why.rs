@@ -46,6 +46,19 @@ pub struct Why {
     pub usual: Option<Usual>,
     /// The attempts so far, if the group is a single element.
     pub attempts: Vec<Attempt>,
+    /// The items of the first five elements. Left out if they have none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    pub items: Vec<ElementItem>,
+}
+
+/// The item of an element.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct ElementItem {
+    /// The index of the element.
+    pub index: u32,
+    /// Its item, as in `WINDLASS_ITEM`; shortened to 4 KiB.
+    pub item: String,
 }
 
 impl From<&api::Why> for Why {
@@ -60,6 +73,9 @@ impl From<&api::Why> for Why {
             reasons: why.reasons.iter().map(Reason::from).collect(),
             usual: why.usual.as_ref().map(Usual::from),
             attempts: why.attempts.iter().map(Attempt::from).collect(),
+            items: (why.items.iter().cloned())
+                .map(|api::ElementItem { index, item }| ElementItem { index, item })
+                .collect(),
         }
     }
 }

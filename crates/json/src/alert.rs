@@ -1,0 +1,183 @@
+//! What has become of alerts, and their settings for the whole cluster.
+
+use std::collections::BTreeMap;
+
+use model::job::alerts::AlertTarget;
+use proto::{api, job};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::format::{at_ms, text};
+use crate::receiver::Receiver;
+
+/// Alerts.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct Alerts {
+    /// The one that was raised last comes first.
+    pub alerts: Vec<Alert>,
+}
+
+impl From<&api::ListAlertsResponse> for Alerts {
+    fn from(answer: &api::ListAlertsResponse) -> Alerts {
+        Alerts { alerts: answer.alerts.iter().map(Alert::from).collect() }
+    }
+}
+
+/// One alert for one receiver.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct Alert {
+    /// `failed`, `succeeded`, `missed`, `late`, `recovered` or `test`.
+    pub kind: String,
+    /// The name of its job.
+    pub job: Option<String>,
+    /// The name of the schedule that has raised it.
+    pub schedule: Option<String>,
+    /// The run that it is about.
+    pub run: Option<u64>,
+    /// What has happened.
+    pub summary: String,
+    /// The receiver in one word, without a URL.
+    #[schema(example = "slack:hidden")]
+    pub receiver: String,
+    /// `waiting`, `sent` or `refused`.
+    pub state: String,
+    /// Why it was refused, or why the last try has failed.
+    pub error: Option<String>,
+    /// When it was raised.
+    #[schema(format = "date-time")]
+    pub raised_at: Option<String>,
+    /// When it was sent or refused.
+    #[schema(format = "date-time")]
+    pub ended_at: Option<String>,
+}
+
+impl From<&api::AlertStatus> for Alert {
+    fn from(alert: &api::AlertStatus) -> Alert {
+        Alert {
+            kind: alert.kind.clone(),
+            job: text(&alert.job),
+            schedule: text(&alert.schedule),
+            run: (alert.run > 0).then_some(alert.run),
+            summary: alert.summary.clone(),
+            receiver: alert.receiver.clone(),
+            state: alert.state.clone(),
+            error: text(&alert.error),
+            raised_at: at_ms(alert.raised_ms),
+            ended_at: at_ms(alert.ended_ms),
+        }
+    }
+}
+
+/// The named receivers and the mail server.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct AlertSettings {
+    /// The receivers by name.
+    pub receivers: BTreeMap<String, Receiver>,
+    /// The mail server.
+    pub mail_server: Option<MailServer>,
+}
+
+impl From<&api::AlertSettings> for AlertSettings {
+    fn from(settings: &api::AlertSettings) -> AlertSettings {
+        let named = |api::NamedReceiver { name, receiver }| {
+            Some((name, Receiver::from(&AlertTarget::try_from(receiver?).ok()?)))
+        };
+        AlertSettings {
+            receivers: settings.receivers.iter().cloned().filter_map(named).collect(),
+            mail_server: settings.mail_server.clone().map(MailServer::from),
+        }
+    }
+}
+
+/// The server through which the leader sends mail.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct MailServer {
+    /// Its name or address.
+    #[schema(required)]
+    pub host: String,
+    /// If omitted, 587 with `starttls`, 465 with `tls`, and 25 with `none`.
+    #[schema(maximum = 65535)]
+    pub port: Option<u32>,
+    /// `starttls`, `tls` or `none`. If omitted, `tls` on port 465, and otherwise `starttls`.
+    pub tls: Option<String>,
+    /// The address of the sender.
+    #[schema(required)]
+    pub from: String,
+    /// The domains that may receive mail, or `*` for all.
+    #[schema(required)]
+    pub domains: Vec<String>,
+    /// The user to log in as.
+    pub user: Option<String>,
+    /// The named secret that has the password.
+    pub password_secret: Option<String>,
+    /// The authorities that vouch for it, in PEM; `null` for those of the system.
+    pub ca: Option<String>,
+}
+
+impl From<job::MailServer> for MailServer {
+    fn from(server: job::MailServer) -> MailServer {
+        let job::MailServer { host, port, tls, from, domains, user, password, ca } = server;
+        let (tls, user, ca) = (text(&tls), text(&user), text(&ca));
+        let password_secret = password.map(|secret| secret.name);
+        MailServer { host, port: Some(port), tls, from, domains, user, password_secret, ca }
+    }
+}
+
+impl From<MailServer> for job::MailServer {
+    fn from(server: MailServer) -> job::MailServer {
+        let MailServer { host, port, tls, from, domains, user, password_secret, ca } = server;
+        let [tls, user, ca] = [tls, user, ca].map(Option::unwrap_or_default);
+        let password = password_secret.map(|name| (&model::SecretRef::new(&name)).into());
+        job::MailServer {
+            host,
+            port: port.unwrap_or_default(),
+            tls,
+            from,
+            domains,
+            user,
+            password,
+            ca,
+        }
+    }
+}
+
+/// A request to set or remove the mail server.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct SetMailServer {
+    /// The server.
+    pub server: Option<MailServer>,
+    /// Removes it instead.
+    pub remove: bool,
+    /// A human-readable reason.
+    #[schema(max_length = 1000)]
+    pub reason: Option<String>,
+    /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
+    pub actor: Option<String>,
+}
+
+/// A request to set a named receiver.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct SetReceiver {
+    /// A mail address or a URL.
+    #[schema(required)]
+    pub receiver: Receiver,
+    /// A human-readable reason.
+    #[schema(max_length = 1000)]
+    pub reason: Option<String>,
+    /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
+    pub actor: Option<String>,
+}
+
+/// A request to send one message.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct TestAlert {
+    /// Any receiver but a job.
+    #[schema(required)]
+    pub receiver: Receiver,
+    /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
+    pub actor: Option<String>,
+}

@@ -1,0 +1,182 @@
+//! The receivers of alerts.
+
+use std::collections::BTreeMap;
+
+use model::SecretRef;
+use model::job::Fault;
+use model::job::alerts::{Alert, AlertKind, AlertTarget, Format, TextOrSecret, Webhook};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// Who is told when a run ends. Responses show URLs and the values of headers as `hidden`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct RunAlerts {
+    /// If it has failed. One that was canceled has not.
+    pub failed: Vec<Receiver>,
+    /// If it has succeeded.
+    pub succeeded: Vec<Receiver>,
+}
+
+/// The receiver of an alert. It has one of the fields from `webhook` to `job`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct Receiver {
+    /// The `http` or `https` URL to which the alert is posted as JSON.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub webhook: Option<Confidential>,
+    /// The URL of an incoming webhook of Slack.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub slack: Option<Confidential>,
+    /// The URL of a webhook of Discord.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub discord: Option<Confidential>,
+    /// The URL of a workflow of Microsoft Teams.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub teams: Option<Confidential>,
+    /// The URL of a topic of ntfy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ntfy: Option<Confidential>,
+    /// One mail address.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mail: Option<String>,
+    /// A named receiver of the cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub receiver: Option<String>,
+    /// The registered job that is started: `NAME`, or `NAMESPACE/NAME` outside of the default namespace.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub job: Option<String>,
+    /// Additional headers of the requests to a URL.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub headers: BTreeMap<String, Confidential>,
+    /// The named secret that signs the requests to `webhook`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub secret: Option<String>,
+    /// Whether a message has the last lines of stderr. If omitted, it has, unless it is for `webhook`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub output: Option<bool>,
+}
+
+/// A text, or the named secret that has it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(untagged, expecting = "must be a text, or an object with `secret`")]
+pub enum Confidential {
+    /// The text itself.
+    Text(String),
+    /// The named secret.
+    Secret(SecretName),
+}
+
+/// A text that is kept in a named secret.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SecretName {
+    /// The name of the secret.
+    pub secret: String,
+}
+
+impl From<&TextOrSecret> for Confidential {
+    fn from(text: &TextOrSecret) -> Confidential {
+        match text {
+            TextOrSecret::Text(text) => Confidential::Text(text.clone()),
+            TextOrSecret::Secret(of) => {
+                Confidential::Secret(SecretName { secret: of.name.clone() })
+            }
+        }
+    }
+}
+
+impl From<Confidential> for TextOrSecret {
+    fn from(text: Confidential) -> TextOrSecret {
+        match text {
+            Confidential::Text(text) => TextOrSecret::parse(&text),
+            Confidential::Secret(name) => TextOrSecret::Secret(SecretRef::new(&name.secret)),
+        }
+    }
+}
+
+impl From<&AlertTarget> for Receiver {
+    fn from(target: &AlertTarget) -> Receiver {
+        let mut one = Receiver::default();
+        match target {
+            AlertTarget::Webhook(Webhook { format, url, headers, secret, output }) => {
+                *one.url(*format) = Some(url.into());
+                one.headers =
+                    headers.iter().map(|(name, value)| (name.clone(), value.into())).collect();
+                one.secret = secret.as_ref().map(|secret| secret.name.clone());
+                one.output = Some(*output).filter(|output| *output != format.has_output());
+            }
+            AlertTarget::Mail { address, output } => {
+                (one.mail, one.output) = (Some(address.clone()), (!output).then_some(false));
+            }
+            AlertTarget::Receiver(name) => one.receiver = Some(name.clone()),
+            AlertTarget::Job(id) => one.job = Some(id.to_string()),
+        }
+        one
+    }
+}
+
+impl Receiver {
+    fn url(&mut self, format: Format) -> &mut Option<Confidential> {
+        match format {
+            Format::Webhook => &mut self.webhook,
+            Format::Slack => &mut self.slack,
+            Format::Discord => &mut self.discord,
+            Format::Teams => &mut self.teams,
+            Format::Ntfy => &mut self.ntfy,
+        }
+    }
+
+    /// The receiver in the field `at`, or why it cannot be converted.
+    pub fn into_spec(mut self, at: &str) -> Result<AlertTarget, Vec<Fault>> {
+        let fault = |field: &str, problem: &str| vec![Fault::new(&format!("{at}{field}"), problem)];
+        let webhook =
+            |format: &Format| Some(Webhook::new(*format, self.url(*format).take()?.into()));
+        let mut all =
+            Vec::from_iter(Format::ALL.iter().filter_map(webhook).map(AlertTarget::Webhook));
+        all.extend(self.mail.as_deref().map(AlertTarget::mail));
+        all.extend(self.receiver.map(AlertTarget::Receiver));
+        let job = self.job.map(|id| id.parse::<model::JobId>()).transpose();
+        all.extend(
+            job.map_err(|invalid| fault(".job", &invalid.to_string()))?.map(AlertTarget::Job),
+        );
+        let problem = "needs exactly one of `mail`, `receiver`, `job`, `webhook`, `slack`, `discord`, `teams` and `ntfy`";
+        let mut target = all.pop().filter(|_| all.is_empty()).ok_or_else(|| fault("", problem))?;
+        match &mut target {
+            AlertTarget::Webhook(webhook) => {
+                webhook.headers =
+                    self.headers.into_iter().map(|(name, it)| (name, it.into())).collect();
+                webhook.secret = self.secret.as_deref().map(SecretRef::new);
+                webhook.output = self.output.unwrap_or(webhook.output);
+            }
+            _ if self.secret.is_some() => return Err(fault(".secret", "is only for `webhook`")),
+            _ if !self.headers.is_empty() => return Err(fault(".headers", "are only for a URL")),
+            AlertTarget::Mail { output, .. } => *output = self.output.unwrap_or(*output),
+            _ if self.output.is_some() => {
+                return Err(fault(".output", "is only for mail and URLs"));
+            }
+            AlertTarget::Receiver(_) | AlertTarget::Job(_) => {}
+        }
+        Ok(target)
+    }
+}
+
+impl RunAlerts {
+    /// These alerts as anybody may see them; `None` if there are none.
+    pub(crate) fn public(alerts: &[Alert]) -> Option<RunAlerts> {
+        let [failed, succeeded] = AlertKind::OF_RUNS.map(|kind| {
+            let of_kind = alerts.iter().filter(|alert| alert.on == kind);
+            of_kind.map(|alert| (&alert.target.public()).into()).collect()
+        });
+        (!alerts.is_empty()).then_some(RunAlerts { failed, succeeded })
+    }
+
+    /// The alerts of the field `on`, or why they cannot be converted.
+    pub fn into_spec(self) -> Result<Vec<Alert>, Vec<Fault>> {
+        let lists = AlertKind::OF_RUNS.into_iter().zip([self.failed, self.succeeded]);
+        let all =
+            lists.flat_map(|(on, list)| list.into_iter().enumerate().map(move |one| (on, one)));
+        all.map(|(on, (at, one))| Ok(Alert::new(on, one.into_spec(&format!("on.{on}[{at}]"))?)))
+            .collect()
+    }
+}
