@@ -58,30 +58,9 @@ impl Service {
             claimed => caller.resolve_actor(claimed)?,
         };
         convert::accept_job(caller, &mut job)?;
-        self.authorize_named_secrets(caller, &mut job).await?;
+        self.authorize_run(caller, &mut job).await?;
         let submitted = self.handle_for(caller).submissions().submit(job, key).await?;
         Ok(submit_response(submitted))
-    }
-
-    pub(crate) async fn rerun(
-        &self,
-        caller: &Caller,
-        request: RerunRequest,
-    ) -> Result<SubmitResponse, Refused> {
-        let RerunRequest { mut id, failed, idempotency_key, actor, states } = request;
-        caller.require_role(Role::Submitter, "rerun a run")?;
-        let actor = caller.resolve_actor(&actor)?;
-        let states = filter::rerun_states(failed, &states)?;
-        if caller.token.is_some() {
-            // A name or `last` may refer to another run by the time it is repeated.
-            let (spec, pinned) = self.handle.runs().pinned(&id).await?;
-            caller.require_owner(&spec.owner, "rerun another user's run")?;
-            caller.require_rights_of(&spec, &format!("run `{id}`"))?;
-            id = pinned;
-        }
-        Ok(submit_response(
-            self.handle_for(caller).reruns().rerun(&id, &states, actor, &idempotency_key).await?,
-        ))
     }
 
     pub(crate) async fn cancel(
@@ -253,7 +232,7 @@ pub(crate) fn page_limit(wanted: u32) -> usize {
     wanted.min(LIMIT_MAX) as usize
 }
 
-fn submit_response(submitted: Submitted) -> SubmitResponse {
+pub(crate) fn submit_response(submitted: Submitted) -> SubmitResponse {
     let Submitted { run, already_existed, warnings } = submitted;
     SubmitResponse { run: run.0, repeated: already_existed, warnings }
 }

@@ -55,6 +55,7 @@ fn complete(task: &mut job::Task) -> Result<(), proto::InvalidField> {
 pub(crate) fn accept_job(caller: &Caller, job: &mut JobSpec) -> Result<(), Refused> {
     job.run_as = caller.resolve_run_as(&job.run_as)?;
     job.source = None;
+    job.set_alert_author(&Default::default());
     job.graph = JobGraph { parent: caller.task, ..JobGraph::clone(&job.graph) }.into();
     job.tasks.iter_mut().try_for_each(accept_task)?;
     fill_defaults(job);
@@ -73,6 +74,9 @@ fn accept_task(task: &mut TaskSpec) -> Result<(), Refused> {
         if task.graph.each.is_some() {
             task.array = None;
         }
+    }
+    if task.array.is_none() {
+        task.array = task.sweep.array(0);
     }
     task.counted = std::mem::take(&mut task.counted).with_gpus_in_milli();
     Ok(())
@@ -115,6 +119,7 @@ pub(crate) fn run(run: &query::RunSummary) -> api::RunSummary {
         tasks: run.tasks,
         running_tasks: run.running_tasks.clone(),
         awaiting_approval: run.awaiting_approval.clone(),
+        awaiting_retry: run.awaiting_retry,
     }
 }
 
@@ -165,6 +170,7 @@ pub(crate) fn element(status: query::ElementStatus) -> api::ElementStatus {
         uuid: status.element.uuid().to_string(),
         task: status.task,
         index: status.element.index,
+        item: status.item.and_then(query::Item::into_text),
         state: status.state.to_string(),
         attempts: status.attempts.into_iter().map(attempt).collect(),
         because: status.because.map(Into::into),

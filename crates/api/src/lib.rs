@@ -43,6 +43,7 @@ mod hold;
 mod nodes;
 mod output;
 mod refusal;
+mod rerun;
 mod rest;
 mod service;
 mod streams;

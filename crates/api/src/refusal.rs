@@ -118,6 +118,7 @@ fn list_hint(missing: Missing) -> &'static str {
         Missing::Node => "`windlass node ls` lists all nodes",
         Missing::Secret => "`windlass secret ls` lists all secrets",
         Missing::Pool => "`windlass pool ls` lists all pools",
+        Missing::Receiver => "`windlass alert receivers` lists all receivers",
         Missing::Schedule => "`windlass schedule ls` lists all schedules",
         Missing::Job | Missing::Version => "`windlass job ls` lists all registered jobs",
         Missing::Run | Missing::Element | Missing::File => "`windlass ps --all` lists all runs",

@@ -114,4 +114,34 @@ impl Jobs for Service {
     async fn list_locks(&self, request: Request<ListLocksRequest>) -> Answer<ListLocksResponse> {
         respond(Service::list_locks(self, &unpack(request)?.0).await)
     }
+
+    async fn list_alerts(&self, request: Request<ListAlertsRequest>) -> Answer<ListAlertsResponse> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::list_alerts(self, &caller, request).await)
+    }
+
+    async fn test_alert(&self, request: Request<TestAlertRequest>) -> Answer<AlertStatus> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::test_alert(self, &caller, request).await)
+    }
+
+    async fn set_receiver(&self, request: Request<SetReceiverRequest>) -> Answer<AlertSettings> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::set_receiver(self, &caller, request).await)
+    }
+
+    async fn set_mail_server(
+        &self,
+        request: Request<SetMailServerRequest>,
+    ) -> Answer<AlertSettings> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::set_mail_server(self, &caller, request).await)
+    }
+
+    async fn get_alert_settings(
+        &self,
+        request: Request<GetAlertSettingsRequest>,
+    ) -> Answer<AlertSettings> {
+        respond(self.alert_settings(&unpack(request)?.0).await)
+    }
 }

@@ -1,13 +1,16 @@
-//! The calls for registered jobs, their schedules, named secrets and locks.
+//! The calls for registered jobs, their schedules, alerts, named secrets and locks.
 
+mod alerts;
 mod decode;
 mod grpc;
 mod locks;
+mod receivers;
 mod rights;
 mod schedules;
 mod secrets;
 
-use model::{JobDefinition, JobGraph, JobId, Role, ScheduleSpec, Source};
+use model::job::alerts::{Alert, AlertAuthor};
+use model::{JobDefinition, JobGraph, JobId, JobSpec, Role, Source};
 use node_services::query::jobs::{self, FoundJob};
 use node_services::{Author, Refused};
 use prost::Message;
@@ -66,7 +69,7 @@ impl Service {
         let FoundJob { job, version, mut definition, .. } =
             self.handle.jobs().find(&id, version).await?;
         if !caller.may_change(&job.owner) {
-            definition.schedules.iter_mut().for_each(ScheduleSpec::hide_urls);
+            definition.hide_urls();
         }
         let answer = GetJobResponse {
             job: Some(FoundJob::current(&id, &job).summary(&mut Zones::default())),
@@ -107,12 +110,14 @@ impl Service {
             (Err(_), Some(run)) => return Ok(node_services::Submitted::before(run)),
             (found, _) => found?,
         };
-        rights::authorize_start(caller, &found)?;
         let given: Vec<_> =
             request.params.iter().map(|one| (one.name.clone(), one.value.clone())).collect();
-        let now = timetable::moment(&found.definition, system::now_ms());
-        let mut job = found.definition.instantiate(&given, now).map_err(Refused::InvalidJob)?;
-        rights::authorize_secrets(caller, &view, job.named_secrets())?;
+        let mut job = self.instance(caller, &found, &given, system::now_ms()).await?;
+        let added = request.alerts.iter().cloned().map(Alert::try_from).collect::<Result<_, _>>();
+        let mut added =
+            JobSpec { owner: owner.clone(), alerts: added.map_err(invalid)?, ..JobSpec::default() };
+        self.authorize_run(caller, &mut added).await?;
+        job.alerts.extend(added.alerts);
         job.origin =
             if request.origin.is_empty() { "api".to_owned() } else { request.origin.clone() };
         job.source = Some(Box::new(Source { version: found.version.number, ..Source::default() }));
@@ -126,16 +131,47 @@ impl Service {
             .await
     }
 
-    /// Checks that the caller may use the named secrets of a job, and notes their owners.
-    pub(crate) async fn authorize_named_secrets(
+    /// A registered job with these parameters, if the caller may start it. Its alerts are its author's.
+    pub(crate) async fn instance(
         &self,
         caller: &Caller,
-        job: &mut model::JobSpec,
+        found: &FoundJob,
+        params: &[(String, String)],
+        at_ms: u64,
+    ) -> Result<JobSpec, Refused> {
+        rights::authorize_start(caller, found)?;
+        let moment = timetable::moment(&found.definition, at_ms);
+        let mut job = found.definition.instantiate(params, moment).map_err(Refused::InvalidJob)?;
+        if job.used_secrets().next().is_some() {
+            rights::authorize_secrets(
+                caller,
+                &*self.handle.state().view().await?,
+                job.named_secrets(),
+            )?;
+        }
+        job.set_alert_author(&found.version.alert_author(&found.job.owner));
+        Ok(job)
+    }
+
+    /// Checks that the caller may use the named secrets and the receivers of a job, and notes whose they are.
+    pub(crate) async fn authorize_run(
+        &self,
+        caller: &Caller,
+        job: &mut JobSpec,
     ) -> Result<(), Refused> {
-        if job.named_secrets().is_empty() {
+        if job.alerts.is_empty() && job.named_secrets().is_empty() {
             return Ok(());
         }
-        rights::authorize_secrets(caller, &*self.handle.state().view().await?, job.named_secrets())
+        let view = self.handle.state().view().await?;
+        receivers::Receivers { caller, view: &view, request: &[] }
+            .of_run(&job.owner, &job.alerts)?;
+        job.set_alert_author(&AlertAuthor {
+            owner: job.owner.clone(),
+            token: caller.token.clone().unwrap_or_default(),
+            is_operator: caller.may_change_all(),
+            chain: Vec::new(),
+        });
+        rights::authorize_secrets(caller, &view, job.all_named_secrets())
     }
 
     /// The current version of a job that the caller may change.

@@ -3,13 +3,14 @@
 //! A schedule later acts without a caller, so everything that it will do is checked when its job is
 //! applied. The job that an alert starts may change afterwards, so the machine checks that again.
 
-use model::definition::{Alert, AlertTarget};
+use model::SecretRef;
+use model::definition::AlertTarget;
 use model::job::Fault;
 use model::job::limits::FAULTS_MAX;
-use model::{JobDefinition, JobId, SecretRef};
 use node_services::query::jobs::FoundJob;
 use node_services::{JobToApply, Refused, View};
 
+use super::receivers::Receivers;
 use crate::caller::Caller;
 use crate::convert;
 
@@ -38,10 +39,14 @@ pub(super) fn authorize_jobs(
             None => caller.resolve_owner(&job.owner),
         };
         convert::accept_job(caller, job)?;
+        let of_schedules =
+            definition.schedules.iter_mut().flat_map(|schedule| &mut schedule.alerts);
+        of_schedules.for_each(|alert| alert.author = Default::default());
     }
     let mut faults = Vec::new();
     for at in 0..jobs.len() {
-        let mut of_job = alert_faults(caller, view, &jobs[at].definition, jobs)?;
+        let mut of_job =
+            Receivers { caller, view, request: jobs }.of_definition(&jobs[at].definition)?;
         if !jobs[at].definition.job.graph.after.is_empty() {
             let problem =
                 "is for one run, not for a registered job; use `windlass run NAME --after ID`";
@@ -61,56 +66,14 @@ pub(super) fn authorize_jobs(
     if faults.is_empty() { Ok(()) } else { Err(Refused::InvalidJob(faults)) }
 }
 
-/// Checks the jobs that alerts start. They may be part of the same request.
-fn alert_faults(
-    caller: &Caller,
-    view: &View,
-    definition: &JobDefinition,
-    request: &[JobToApply],
-) -> Result<Vec<Fault>, Refused> {
-    let in_request = |id: &JobId| {
-        let mut jobs = request.iter().map(|job| &job.definition);
-        jobs.find(|job| job.job.name == id.name() && job.id() == *id)
-    };
-    let find = |id: &JobId| {
-        let registered = || view.state.jobs().get(id).map(|job| job.current().definition());
-        in_request(id).cloned().or_else(registered)
-    };
-    let mut faults = Vec::new();
-    for (at, schedule) in definition.schedules.iter().enumerate() {
-        for Alert { on, target } in &schedule.alerts {
-            let AlertTarget::Job(id) = target else { continue };
-            let problem = match find(id) {
-                None => format!("there is no job `{id}`; apply it first, or both at once"),
-                Some(target) if target.job.owner != definition.job.owner => {
-                    format!(
-                        "the job `{id}` belongs to `{}`, and an alert only starts jobs of `{}`",
-                        target.job.owner, definition.job.owner
-                    )
-                }
-                Some(target) if target.params.iter().any(|param| param.default.is_none()) => {
-                    format!(
-                        "the job `{id}` has a parameter without a default, which an alert cannot give"
-                    )
-                }
-                // A job of the same request is checked as that.
-                Some(_) if in_request(id).is_some() => continue,
-                Some(target) => {
-                    caller.require_rights_of(&target.job, &format!("the job `{id}`"))?;
-                    continue;
-                }
-            };
-            faults.push(Fault { field: format!("schedule[{at}].on.{on}"), problem });
-        }
-    }
-    Ok(faults)
-}
-
 /// Checks that the caller may start a registered job with parameters of its choice.
 pub(super) fn authorize_start(caller: &Caller, found: &FoundJob) -> Result<(), Refused> {
     let job = &found.definition.job;
     if job.tasks.iter().any(|task| !task.secrets.is_empty()) {
         caller.require_owner(&job.owner, "start another user's job that has secrets")?;
+    }
+    if job.alerts.iter().any(|alert| matches!(alert.target, AlertTarget::Job(_))) {
+        caller.require_owner(&job.owner, "start another user's job whose alerts start jobs")?;
     }
     caller.require_run_as(&job.run_as, &format!("the job `{}`", found.id))
 }

@@ -78,19 +78,34 @@ impl Service {
         caller: &Caller,
         request: BackfillScheduleRequest,
     ) -> Result<BackfillScheduleResponse, Refused> {
-        let BackfillScheduleRequest { schedule, from_ms, to_ms, dry_run, cancel, reason, actor } =
-            request;
+        let BackfillScheduleRequest {
+            schedule,
+            from_ms,
+            to_ms,
+            dry_run,
+            cancel,
+            reason,
+            actor,
+            missed,
+            parallel,
+        } = request;
+        if parallel > model::definition::limits::BACKFILL_PARALLEL_MAX {
+            return Err(invalid("parallel: must be at most 100"));
+        }
         let (id, name) = JobId::parse_with_schedule(&schedule).map_err(invalid)?;
         let (found, because) =
             (self.startable_job(caller, &id).await?, caller.cause(&actor, reason)?);
         let handle = self.handle_for(caller);
         let ticks = match cancel {
             true => Vec::new(),
+            false if missed => {
+                handle.schedules().missed_ticks(&found, name, from_ms..=to_ms).await?
+            }
             false => handle.schedules().past_ticks(&found, name, from_ms, to_ms)?,
         };
         let ticks_ms = ticks.iter().map(|tick| tick.at_ms).collect();
         let dropped = match !dry_run && (cancel || !ticks.is_empty()) {
-            true => handle.schedules().backfill(&found, name, ticks, because).await?,
+            true => handle.schedules().backfill(&found, name, ticks, parallel, because).await?,
             false => 0,
         };
         Ok(BackfillScheduleResponse { ticks_ms, dropped })

@@ -96,7 +96,9 @@ pub(super) async fn plan(
     caller: Caller,
     request: Request,
 ) -> Result<Json<Plan>, Problem> {
+    let extensions = request.extensions().clone();
     let (job, runs) = (job(&caller, request).await?, rest.service.handle.runs());
+    warn(&extensions, in_place(|| jobfile::advice(&job)).iter().map(Fault::to_string));
     let tasks = runs.read(|view, _| {
         Ok(job.tasks.iter().map(|task| (&task_nodes(view, &job, task)).into()).collect())
     });

@@ -134,7 +134,8 @@ pub(super) async fn start(
     headers: HeaderMap,
     body: Body<StartJob>,
 ) -> Result<Response, Problem> {
-    let StartJob { params, after, actor } = body.validated()?;
+    let StartJob { params, after, on, actor } = body.validated()?;
+    let alerts = on.into_spec().map_err(Problem::faults)?;
     let params =
         params.into_iter().map(|(name, value)| proto::job::Variable { name, value: value.into() });
     let registered = api::RegisteredRun {
@@ -142,6 +143,7 @@ pub(super) async fn start(
         params: params.collect(),
         actor: actor.unwrap_or_default(),
         origin: "rest".to_owned(),
+        alerts: alerts.iter().map(Into::into).collect(),
         after: after.into_iter().map(|after| (&model::After::from(after)).into()).collect(),
     };
     let request = api::SubmitRequest {

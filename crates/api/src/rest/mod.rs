@@ -15,6 +15,7 @@ mod routes;
 
 mod fallback;
 
+mod alerts;
 mod audit;
 mod elements;
 mod events;

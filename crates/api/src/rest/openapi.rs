@@ -11,8 +11,9 @@ use utoipa::{Modify, OpenApi as _};
 
 use super::problem::PROBLEM;
 use super::{
-    audit, elements, events, files, graph, hold, job_file, jobs, lists, locks, logins, members,
-    moves, negotiate, nodes, output, pools, runs, schedules, secrets, security, submit, summary,
+    alerts, audit, elements, events, files, graph, hold, job_file, jobs, lists, locks, logins,
+    members, moves, negotiate, nodes, output, pools, runs, schedules, secrets, security, submit,
+    summary,
 };
 
 /// The description.
@@ -31,6 +32,8 @@ use super::{
         jobs::list, jobs::apply, jobs::get, jobs::start, jobs::remove, locks::list, locks::set,
         schedules::list, schedules::get, schedules::ticks, schedules::pause, schedules::resume,
         schedules::run, schedules::backfill, secrets::list, secrets::set, secrets::remove,
+        alerts::list, alerts::test, alerts::settings, alerts::set_receiver, alerts::remove_receiver,
+        alerts::set_mail_server,
         events::watch_events, events::watch_run, events::why, lists::upload,
         summary::run::map, summary::run::timeline, summary::run::origins, summary::cluster::overview,
         summary::cluster::queue, summary::preview::get, summary::changes::watch, job_file::plan,
@@ -46,6 +49,7 @@ use super::{
         (name = "runs", description = "Runs, their elements and attempts"),
         (name = "jobs", description = "Registered jobs, and locks"),
         (name = "schedules", description = "The schedules of registered jobs, and their ticks"),
+        (name = "alerts", description = "Alerts, their named receivers, and the mail server"),
         (name = "output", description = "The output of tasks"),
         (name = "events", description = "Events, and explanations of the state of runs"),
         (name = "lists", description = "Lists of items for the elements of arrays"),

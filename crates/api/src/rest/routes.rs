@@ -15,9 +15,9 @@ use super::limiter::{self, Limiter};
 use super::problem::Problem;
 use super::state::Rest;
 use super::{
-    audit, elements, events, fallback, files, graph, hold, job_file, jobs, lists, locks, logins,
-    members, moves, negotiate, nodes, openapi, output, pools, runs, schedules, scripts, secrets,
-    security, submit, summary, warnings,
+    alerts, audit, elements, events, fallback, files, graph, hold, job_file, jobs, lists, locks,
+    logins, members, moves, negotiate, nodes, openapi, output, pools, runs, schedules, scripts,
+    secrets, security, submit, summary, warnings,
 };
 use crate::calls::Service;
 
@@ -37,8 +37,12 @@ pub(crate) fn is_node_local(path: &str) -> bool {
 }
 
 /// The routes that respond with JSON.
-fn json_routes() -> [(&'static str, MethodRouter<Rest>); 63] {
-    [
+fn json_routes() -> impl Iterator<Item = (&'static str, MethodRouter<Rest>)> {
+    routes_of_work().into_iter().chain(routes_of_the_cluster())
+}
+
+fn routes_of_work() -> Vec<(&'static str, MethodRouter<Rest>)> {
+    vec![
         ("/v1/runs", get(runs::list).post(submit::submit)),
         ("/v1/runs/purge", post(submit::purge)),
         ("/v1/runs/{id}", get(runs::get)),
@@ -75,6 +79,12 @@ fn json_routes() -> [(&'static str, MethodRouter<Rest>); 63] {
         ("/v1/schedules/{schedule}/resume", post(schedules::resume)),
         ("/v1/schedules/{schedule}/run", post(schedules::run)),
         ("/v1/schedules/{schedule}/backfill", post(schedules::backfill)),
+        ("/v1/alerts", get(alerts::list)),
+        ("/v1/alerts/test", post(alerts::test)),
+        ("/v1/receivers", get(alerts::settings)),
+        ("/v1/receivers/{receiver}", post(alerts::set_receiver)),
+        ("/v1/receivers/{receiver}/remove", post(alerts::remove_receiver)),
+        ("/v1/mail-server", post(alerts::set_mail_server)),
         ("/v1/secrets", get(secrets::list)),
         ("/v1/secrets/{secret}", post(secrets::set)),
         ("/v1/secrets/{secret}/remove", post(secrets::remove)),
@@ -82,6 +92,11 @@ fn json_routes() -> [(&'static str, MethodRouter<Rest>); 63] {
         ("/v1/locks/{lock}", post(locks::set)),
         ("/v1/lists", post(lists::upload)),
         ("/v1/files", post(files::upload).layer(DefaultBodyLimit::max(files::FORM_BYTES_MAX))),
+    ]
+}
+
+fn routes_of_the_cluster() -> Vec<(&'static str, MethodRouter<Rest>)> {
+    vec![
         ("/v1/nodes", get(nodes::list).post(nodes::add)),
         ("/v1/nodes/{node}", get(nodes::get)),
         ("/v1/nodes/{node}/elements", get(nodes::elements)),
@@ -123,7 +138,7 @@ pub(crate) fn router(service: Arc<Service>) -> Router {
     let rest = Rest { service, streams: Limiter::new(STREAMS_MAX, "streams") };
     let requests = Limiter::new(REQUESTS_MAX, "requests");
     let add = |router: Router<Rest>, (path, method)| router.route(path, method);
-    let json_routes = json_routes().into_iter().fold(Router::new(), add);
+    let json_routes = json_routes().fold(Router::new(), add);
     let json_routes =
         json_routes.method_not_allowed_fallback(method_not_allowed).layer(from_fn(negotiate::json));
     let other_routes = other_routes().into_iter().chain(scripts::routes()).fold(Router::new(), add);
@@ -171,7 +186,7 @@ mod tests {
     #[test]
     fn the_description_has_exactly_the_existing_routes() {
         let routes: BTreeSet<_> =
-            json_routes().iter().chain(&other_routes()).map(|(path, _)| *path).collect();
+            json_routes().chain(other_routes()).map(|(path, _)| path).collect();
         let described = super::super::openapi();
         let described: BTreeSet<_> = described.paths.paths.keys().map(String::as_str).collect();
         assert_eq!(routes, described);

@@ -123,7 +123,7 @@ pub(super) async fn run(
     Ok(Json((&rest.service.run_schedule(&caller, request).await?).into()))
 }
 
-/// Run the ticks of a past range, one after another
+/// Run the ticks of a past range
 #[utoipa::path(post, path = "/v1/schedules/{schedule}/backfill", tag = "schedules", operation_id = "backfill_schedule",
     params(("schedule" = String, Path, description = "`nightly:weekend`, or the name of a job with one schedule")),
     request_body = Backfill,
@@ -135,11 +135,14 @@ pub(super) async fn backfill(
     Path(schedule): Path<String>,
     body: Body<Backfill>,
 ) -> Result<Json<Backfilled>, Problem> {
-    let Backfill { from, to, dry_run, cancel, reason, actor } = body.validated()?;
+    let Backfill { from, to, missed, parallel, dry_run, cancel, reason, actor } =
+        body.validated()?;
     let request = api::BackfillScheduleRequest {
         schedule,
         from_ms: instant("from", from.as_deref())?,
         to_ms: if to.is_some() { instant("to", to.as_deref())? } else { u64::MAX },
+        missed,
+        parallel: parallel.unwrap_or_default(),
         dry_run,
         cancel,
         reason: reason.unwrap_or_default(),

@@ -74,10 +74,10 @@ pub(super) async fn rerun(
     body: Body<Rerun>,
 ) -> Result<Response, Problem> {
     let idempotency_key = key(&headers)?;
-    let Rerun { select, failed, states, actor } = body.validated()?;
-    let id = id.select(select.as_deref());
-    let actor = actor.unwrap_or_default();
-    let request = api::RerunRequest { id, failed, idempotency_key, actor, states };
+    let rerun = body.validated()?;
+    let id = id.select(rerun.select.as_deref());
+    let request = rerun.into_request(id).map_err(Problem::faults)?;
+    let request = api::RerunRequest { idempotency_key, ..request };
     Ok(created(&rest.service.rerun(&caller, request).await?))
 }
 

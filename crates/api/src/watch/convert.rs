@@ -21,6 +21,9 @@ pub(super) fn why(why: query::Why) -> api::Why {
             wait_ms: usual.wait_ms,
         }),
         attempts: why.attempts.into_iter().map(attempt).collect(),
+        items: (why.items.into_iter())
+            .filter_map(|(index, item)| Some(api::ElementItem { index, item: item.into_text()? }))
+            .collect(),
     }
 }
 

@@ -59,8 +59,9 @@ pub(in crate::rest) async fn map(
             summary::map(view, history, &resolve(view, history, &id)?, from, measure)?;
         let states =
             states.iter().map(|(state, ranges)| (state.to_string(), text(ranges))).collect();
-        let (elements, first, step) = (indices.count(), indices.first, indices.step);
-        Ok(ElementMap { elements, first, step, from, count, states, values })
+        let (elements, model::ArraySpec { first, step, .. }) = (indices.count(), indices.bounds());
+        let indices = indices.list().map(ToString::to_string);
+        Ok(ElementMap { elements, first, step, indices, from, count, states, values })
     });
     Ok(Json(map.await?))
 }
