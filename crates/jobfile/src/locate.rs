@@ -34,6 +34,17 @@ pub(crate) fn find<'a>(top: &Place<'a>, field: &str) -> Place<'a> {
     }
     let place = top.clone().descend(field);
     let inner = field.split_once("].").map_or("", |(_, inner)| inner);
+    let is_of_task = ["tasks[", "finally["].iter().any(|list| field.starts_with(list));
+    if !place.exists && is_of_task && !inner.is_empty() && !top.has_own(field, inner) {
+        let mut shared = vec![format!("defaults.{inner}")];
+        if strip_path(inner, "env").is_some() {
+            shared.extend([inner, "env_file"].map(str::to_owned));
+        }
+        let mut places = shared.iter().map(|path| top.clone().descend(path));
+        if let Some(shared) = places.find(|shared| shared.exists) {
+            return shared;
+        }
+    }
     let is_inherited = INHERITED
         .iter()
         .any(|(list, key)| field.starts_with(list) && strip_path(inner, key).is_some());
@@ -72,6 +83,13 @@ impl<'a> Place<'a> {
         let position = word.unwrap_or(if is_scalar { self.value } else { self.key });
         let path = if self.path.is_empty() { "job" } else { &self.path };
         Fault { field: Some(abridged(path)), ..Fault::at(position, abridged(problem)) }
+    }
+
+    /// Whether the task of a field has a single value in a spelling that lacks the part `inner`.
+    fn has_own(&self, field: &str, inner: &str) -> bool {
+        let rest = inner.trim_start_matches(|c: char| !".[".contains(c));
+        let outer = self.clone().descend(&field[..field.len() - rest.len()]);
+        outer.exists && !matches!(outer.node, Node::Map(_))
     }
 
     fn descend(self, rest: &str) -> Place<'a> {

@@ -1,4 +1,4 @@
-//! The command that runs a `script`: `/bin/sh`, or the program in its `#!` line.
+//! The command that runs a `script`: `/bin/sh`, its `shell`, or the program in its `#!` line.
 //!
 //! The choice is made when the file is read, and the result is an ordinary command. So a stored job
 //! never changes its meaning, and nodes of any version, containers and processors can run it. The
@@ -6,6 +6,7 @@
 
 use model::job::script_position;
 use model::words::shell_line;
+use serde_json::Value;
 
 const SHELL: &str = "/bin/sh";
 /// Ends the here-document with the script, unless that contains it.
@@ -13,10 +14,36 @@ const END: &str = "END_OF_SCRIPT";
 
 /// The command for a script.
 pub(crate) fn command(script: &str) -> Vec<String> {
+    command_of(interpreter(script).unwrap_or_else(|| vec![SHELL]), script)
+}
+
+/// What is wrong with the value of `shell`.
+pub(crate) fn shell_problem(shell: &str) -> Option<&'static str> {
+    let mut words = shell.split_whitespace();
+    if shell.trim().is_empty() {
+        Some("is empty; write a program with its options, such as `bash -euo pipefail`")
+    } else if shell.contains(['"', '\'', '$']) {
+        Some("is only split at spaces, so it cannot have quotes, variables or references")
+    } else if words.any(|word| ["-c", "{0}"].contains(&word)) {
+        Some("gets the script by itself; leave out `-c` and `{0}`")
+    } else {
+        None
+    }
+}
+
+/// Changes the command of a script so that this shell runs it, or says why that cannot be.
+pub(crate) fn give_to(shell: &str, command: &mut Value) -> Result<(), &'static str> {
+    let words: Vec<String> = serde_json::from_value(command.clone()).unwrap_or_default();
+    let script = of(&words).filter(|script| interpreter(script).is_none());
+    let script = script.ok_or("cannot be used together with a `#!` line, which sets the same")?;
+    *command = command_of(shell.split_whitespace().collect(), script).into();
+    Ok(())
+}
+
+fn command_of(mut interpreter: Vec<&str>, script: &str) -> Vec<String> {
     let shell_command = |shell: &[&str], text: &str| -> Vec<String> {
         shell.iter().copied().chain(["-c", text]).map(str::to_owned).collect()
     };
-    let mut interpreter = interpreter(script).unwrap_or_else(|| vec![SHELL]);
     // A shell needs no other program, which an image may lack. After `-`, `-c` would be a file.
     let direct = shell_command(&interpreter, script);
     let ends_options = interpreter.iter().any(|word| ["-", "--"].contains(word));

@@ -11,6 +11,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
+use crate::defaults::Defaults;
 use crate::faults::Faults;
 use crate::options::Options;
 
@@ -20,6 +21,7 @@ pub(crate) const LISTS: [&str; 2] = ["tasks", "finally"];
 /// The tasks of a job that have been read so far.
 pub(crate) struct Tasks<'a> {
     options: &'a Options,
+    defaults: Defaults,
     specs: Vec<TaskSpec>,
     /// For each, the `cwd` that it was given, and whether it has a container.
     directories: Vec<(Option<Box<Value>>, bool)>,
@@ -30,9 +32,17 @@ pub(crate) struct Tasks<'a> {
 }
 
 impl<'a> Tasks<'a> {
-    pub(crate) fn new(options: &'a Options) -> Tasks<'a> {
+    pub(crate) fn new(options: &'a Options, defaults: Defaults) -> Tasks<'a> {
         let (specs, directories, tally) = (Vec::new(), Vec::new(), Tally::default());
-        Tasks { options, specs, directories, lacks_one: false, tally, are_too_large: false }
+        Tasks {
+            options,
+            defaults,
+            specs,
+            directories,
+            lacks_one: false,
+            tally,
+            are_too_large: false,
+        }
     }
 
     /// The path of the next task of the list `tasks`.
@@ -51,6 +61,11 @@ impl<'a> Tasks<'a> {
         if let Some(Err(limit)) = self.specs.last().map(|task| self.tally.add_task(task)) {
             faults.add("tasks", &limit.to_string());
             self.are_too_large = true;
+        } else if self.specs.len() * self.defaults.bytes > JOB_BYTES_MAX {
+            let problem =
+                "with a copy of `defaults` and `env` for each, the job has more than 32 MiB";
+            faults.add("tasks", problem);
+            self.are_too_large = true;
         }
     }
 
@@ -59,6 +74,12 @@ impl<'a> Tasks<'a> {
     }
 
     fn add_at(&mut self, at: &str, mut task: Value, faults: &mut Faults) -> &mut TaskSpec {
+        // Nothing more is copied into the tasks of a job that is refused for its size.
+        if let Some(task) = task.as_object_mut().filter(|_| !self.are_too_large) {
+            self.defaults.apply(task, at, faults);
+        } else {
+            task = json!({});
+        }
         let cwd = task.as_object_mut().and_then(|task| task.remove("cwd"));
         self.directories.push((cwd.map(Box::new), !task["container"].is_null()));
         remove_secrets_without_value(&mut task, at, self.options, faults);

@@ -47,7 +47,7 @@ pub(crate) fn advice(key: &str, object: Alternative) -> Advice {
 /// Where a key belongs that stands in a neighbouring object.
 fn other_place(key: &str, object: &str) -> Option<&'static str> {
     let places: &[(&str, &str)] = match object {
-        "Job" => &[("Task", "a task in `tasks`"), ("Schedule", "`schedule`")],
+        "Job" => &[("Task", "a task in `tasks`, and of `defaults`"), ("Schedule", "`schedule`")],
         "Task" => &[
             ("Resources", "`resources`"),
             ("Limits", "`limits`"),

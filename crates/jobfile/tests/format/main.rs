@@ -1,5 +1,6 @@
 //! Tests of the format of job files, through the public interface.
 
+mod defaults;
 mod faults;
 mod helpers;
 mod limits;
