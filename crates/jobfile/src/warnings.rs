@@ -5,7 +5,8 @@ use model::job::{Fault, script_position};
 use model::{JobDefinition, TaskSpec};
 use timetable::{Timetable, Zones};
 
-use crate::script;
+use crate::shell_code::ShellScript;
+use crate::{placeholders, script};
 
 /// More would only repeat the first ones.
 const WARNINGS_MAX: usize = 10;
@@ -31,6 +32,9 @@ pub fn warnings(definition: &JobDefinition, now_ms: u64) -> Vec<Fault> {
     let has_references = definition.has_references();
     let of_tasks = job.tasks.iter().enumerate().flat_map(|(at, task)| {
         let mut found = Vec::from_iter(of_script(task));
+        found.extend(of_shell(task));
+        found.extend(task.stray_name().map(|problem| Fault::new("command", &problem)));
+        found.extend(of_placeholders(definition, task, has_references).take(WARNINGS_MAX));
         if has_references {
             found.extend(of_references(definition, task).take(WARNINGS_MAX));
         }
@@ -54,6 +58,45 @@ fn of_script(task: &TaskSpec) -> Option<Fault> {
         return None;
     };
     Some(Fault::new("command", problem))
+}
+
+fn of_shell(task: &TaskSpec) -> Option<Fault> {
+    let word = ShellScript::of(task)?.word_of_bash()?;
+    let problem = format!(
+        "has `{word}`, which is of bash, but is run by `sh`; give the job `shell: bash -euo pipefail`"
+    );
+    Some(Fault::new("command", &problem))
+}
+
+fn of_placeholders(
+    definition: &JobDefinition,
+    task: &TaskSpec,
+    has_references: bool,
+) -> impl Iterator<Item = Fault> {
+    let check = move |text: &str, field: &dyn Fn() -> String| {
+        let is_set = |name: &str| {
+            let setters = ["item=", "for item ", "read item", "read -r item"];
+            task.env.iter().any(|(own, _)| own == name)
+                || name == "item" && setters.iter().any(|setter| text.contains(setter))
+        };
+        let mut found = Vec::from_iter(placeholders::find(text).take(WARNINGS_MAX));
+        found.sort_unstable();
+        found.dedup();
+        // One that is close to a reference of this job gets a better warning.
+        found.retain(|(written, _)| {
+            !(placeholders::variable(written).is_some_and(is_set)
+                || has_references && mistyped_reference(definition, task, written).is_some())
+        });
+        let fault = |(written, hint)| {
+            Fault::new(&field(), &format!("`{written}` is not filled in; {hint}"))
+        };
+        found.into_iter().map(fault).collect::<Vec<_>>()
+    };
+    let words = task.command.iter().enumerate();
+    let words = words.flat_map(move |(at, word)| check(word, &|| format!("command[{at}]")));
+    let variables =
+        task.env.iter().flat_map(move |(name, value)| check(value, &|| format!("env.{name}")));
+    words.chain(variables).chain(check(&task.cwd, &|| "cwd".to_owned()))
 }
 
 fn of_references(definition: &JobDefinition, task: &TaskSpec) -> impl Iterator<Item = Fault> {

@@ -62,3 +62,76 @@ fn schedules_that_never_run() {
     check(&job("schedule: {at: 2030-01-01T06:00, exclude: ['2030-01-01']}"), &["never runs"]);
     check(&job("schedule: {at: 2020-01-01T06:00}"), &[]);
 }
+
+fn script(text: &str) -> String {
+    serde_json::json!({ "tasks": [{ "script": text }] }).to_string()
+}
+
+#[test]
+fn placeholders_of_other_schedulers() {
+    for (text, meant) in [
+        ("${{ secrets.TOKEN }}", "secrets: [TOKEN]"),
+        ("${secrets.TOKEN}", "secrets: [TOKEN]"),
+        ("{{ ds }}", "$PARAM_DAY"),
+        ("{{inputs.parameters.day}}", "`params`"),
+        ("${item}", "$WINDLASS_ITEM"),
+        ("$GITHUB_OUTPUT", "$WINDLASS_RESULT"),
+        ("${SLURM_ARRAY_TASK_ID}", "$WINDLASS_INDEX"),
+    ] {
+        check(&script(&format!("a {text} {text}")), &[meant]);
+        check(
+            &job(&format!("env: {{A: '{text}'}}")),
+            &[&format!("env.A: `{text}` is not filled in")],
+        );
+    }
+    check(&script("a {{ ds }} ${item}"), &["`${item}`", "`{{ ds }}`"]);
+    for text in ["for item in a; do b ${item}; done", "a ${env} $ds '{{.Id}}' {{ x }} ${", "é{é$é"]
+    {
+        check(&script(text), &[]);
+    }
+}
+
+#[test]
+fn words_of_bash_under_sh() {
+    for (text, word) in [
+        ("if [[ -e a ]]; then b; fi", "[["),
+        ("a\nsource venv/bin/activate", "source"),
+        ("set -euo pipefail", "pipefail"),
+        ("a <<< b", "<<<"),
+        ("a=(b c)", "=("),
+    ] {
+        check(&script(text), &[&format!("has `{word}`")]);
+        check(&script(&format!("#!/bin/bash\n{text}")), &[]);
+    }
+    for text in [
+        "cp source b # [[ a ]]",
+        "grep '[[:alpha:]]' \"\\\"; source\"",
+        "cat <<'END'\nsource a\nEND\nb",
+        "#!/usr/bin/env python3\na=(1, 2)",
+    ] {
+        check(&script(text), &[]);
+    }
+}
+
+#[test]
+fn scripts_that_go_on_after_a_failure() {
+    let goes_on = |text: &str| !jobfile::advice(&read(text).job).is_empty();
+    for text in ["a\nb", "#!/bin/bash\na\n\nb\n", "set -u\necho set -e\nb", "cat <<E\na\nE\nb"] {
+        assert!(goes_on(&script(text)), "{text}");
+    }
+    for text in [
+        "# one\na\n",
+        "a \\\n  b",
+        "a &&\n  b",
+        "a || exit\nb",
+        "set -eu\na\nb",
+        "set +e\na\nb",
+        "#!/bin/sh -e\na\nb",
+        "python -c '\na\nb'",
+        "#!/usr/bin/env python3\na\nb",
+    ] {
+        assert!(!goes_on(&script(text)), "{text}");
+    }
+    assert!(goes_on("shell: bash\ntasks: [{script: \"a\\nb\"}]"));
+    assert!(!goes_on("shell: bash -euo pipefail\ntasks: [{script: \"a\\nb\"}]"));
+}
