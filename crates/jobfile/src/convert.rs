@@ -8,6 +8,7 @@ use std::fmt::Write;
 use document::{Node, Position, closest};
 use serde_json::{Map, Number, Value, json};
 
+use crate::defaults::HAS_SCRIPT;
 use crate::faults::Faults;
 use crate::schema::{self, Alternative, EXTENSION, alternatives};
 use crate::spelling;
@@ -83,6 +84,9 @@ impl<'a, 'b> Converter<'a, 'b> {
                     Some("command") => Some(
                         "write a list such as `[echo, hello]`, or use `script` to have a shell run it",
                     ),
+                    Some(path) if path.starts_with("matrix.") => {
+                        Some("write a list such as `[1, 2]`")
+                    }
                     Some("needs") => Some("write a list such as `[fetch]`"),
                     _ => None,
                 },
@@ -91,6 +95,12 @@ impl<'a, 'b> Converter<'a, 'b> {
                 format!("must be {expected}, not a list"),
                 match self.path.rsplit('.').next() {
                     Some("env") => Some("write a map such as `{NAME: value}`"),
+                    Some("mail") => Some(
+                        "list the receivers instead: `failed: [ann@example.org, bob@example.org]`",
+                    ),
+                    Some("on") => Some(
+                        "it says who is told, as in `on: {failed: ann@example.org}`; `schedule` or `windlass run NAME` starts a job",
+                    ),
                     _ => wants_text.then_some("a text that begins with `[` needs quotes"),
                 },
             ),
@@ -100,6 +110,12 @@ impl<'a, 'b> Converter<'a, 'b> {
                     "tasks" | "finally" => {
                         Some("begin each task with a line such as `- name: build`")
                     }
+                    path if path.contains(".matrix.") => Some(
+                        "a matrix has all combinations of its values; list chosen ones instead: `each: [{os: linux, version: 3}]`",
+                    ),
+                    path if path.contains(".artifacts[") => Some(
+                        "write its path alone; one that may be missing is in `optional_artifacts`",
+                    ),
                     _ => wants_text
                         .then_some("a text that begins with `{` or contains `: ` needs quotes"),
                 },
@@ -161,6 +177,9 @@ impl<'a, 'b> Converter<'a, 'b> {
         let (path, faults) = (&self.path, &mut *self.faults);
         let field =
             |key: &str| if path.is_empty() { key.to_owned() } else { format!("{path}.{key}") };
+        if object.name == "Task" && fields.contains_key("script") {
+            fields.insert(HAS_SCRIPT.to_owned(), true.into());
+        }
         spelling::expand(object.name, &mut fields, &mut |key, problem| {
             faults.add(&field(key), problem)
         });

@@ -6,6 +6,7 @@
 //!
 //! This crate must never read a file or the environment, or write the value of a secret.
 
+mod advice;
 mod read;
 mod warnings;
 mod write;
@@ -14,12 +15,18 @@ mod api_types;
 mod schema;
 mod spelling;
 
+mod alerts;
 mod convert;
+mod defaults;
+mod env_file;
 mod faults;
+mod lists;
 mod locate;
 mod params;
+mod placeholders;
 mod schedules;
 mod script;
+mod shell_code;
 mod tasks;
 mod unknown_key;
 mod yaml;
@@ -27,8 +34,9 @@ mod zone;
 
 mod options;
 
+pub use advice::advice;
 pub use options::Options;
-pub use read::{locate, read, read_while};
+pub use read::{locate, read, read_while, read_with_files};
 pub use schema::schema;
 pub use warnings::warnings;
 pub use write::{diff, to_value, to_yaml};

@@ -10,10 +10,12 @@ use document::{Limits, Node, Taken};
 use model::JobDefinition;
 use model::job::Fault;
 use model::job::limits::{JOB_BYTES_MAX, PART_VALUES_MAX};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use timetable::Zones;
 
 use crate::convert::Converter;
+use crate::defaults::Defaults;
+use crate::env_file::ReadFile;
 use crate::faults::{Faults, Noted};
 use crate::locate::{Place, find};
 use crate::options::Options;
@@ -45,8 +47,28 @@ pub fn read_while(
     options: &Options,
     is_wanted: IsWanted<'_>,
 ) -> Result<JobDefinition, Vec<document::Fault>> {
+    let problem = "only the command line reads such files; write the variables into `env`";
+    read_all(text, options, is_wanted, &|_| Err(problem.to_owned()))
+}
+
+/// Like [`read`], for a file that may have an `env_file`. `read_file` gets each path as it is
+/// written, and returns the text or why there is none.
+pub fn read_with_files(
+    text: &str,
+    options: &Options,
+    read_file: &dyn Fn(&str) -> Result<String, String>,
+) -> Result<JobDefinition, Vec<document::Fault>> {
+    read_all(text, options, &|| true, read_file)
+}
+
+fn read_all(
+    text: &str,
+    options: &Options,
+    is_wanted: IsWanted<'_>,
+    read_file: ReadFile<'_>,
+) -> Result<JobDefinition, Vec<document::Fault>> {
     let Draft { definition, noted, mut unplaced } =
-        read_draft(text, options, is_wanted).map_err(|fault| vec![fault])?;
+        read_draft(text, options, is_wanted, read_file).map_err(|fault| vec![fault])?;
     unplaced
         .extend(definition.iter().flat_map(|read| timetable::faults(read, &mut Zones::default())));
     if let Some(definition) = definition.filter(|_| noted.is_empty() && unplaced.is_empty()) {
@@ -66,44 +88,79 @@ pub fn locate(text: &str, faults: &[Fault]) -> Vec<document::Fault> {
     }
     let document = document_for(text, faults, &|| true);
     let top = Place::top(&document);
-    faults.iter().map(|fault| find(&top, &fault.field).fault(&fault.problem)).collect()
+    let mut placed = Vec::new();
+    for fault in faults.iter().map(|fault| find(&top, &fault.field).fault(&fault.problem)) {
+        // What the top of the job sets for all tasks is faulty in each of them.
+        if !placed.contains(&fault) {
+            placed.push(fault);
+        }
+    }
+    placed
 }
 
-/// Reads a file, until it has enough faults or too many tasks.
+/// Reads a file. One with defaults is read twice, since they may follow the tasks that get them.
 fn read_draft(
     text: &str,
     options: &Options,
     is_wanted: IsWanted<'_>,
+    read_file: ReadFile<'_>,
 ) -> Result<Draft, document::Fault> {
-    let (mut tasks, mut noted) = (Tasks::new(options), Noted::default());
-    let rest = document::read_items(text, LIMITS, "tasks", |position, task| {
+    let (mut tasks, mut noted) = (Tasks::new(options, Defaults::default()), Noted::default());
+    let Some(rest) = read_tasks(text, &mut tasks, &mut noted, is_wanted)? else {
+        return Ok(Draft { noted, ..Draft::default() });
+    };
+    let has_defaults = Defaults::are_in(&rest);
+    let mut faults =
+        Faults::new(Place::top(&rest), if has_defaults { Noted::default() } else { noted });
+    let Some(Value::Object(mut job)) = convert::job(&rest, &mut faults) else {
+        return Ok(Draft { noted: faults.into_noted(), ..Draft::default() });
+    };
+    let defaults = Defaults::take(&mut job, read_file, &mut faults);
+    noted = faults.into_noted();
+    if has_defaults {
+        tasks = Tasks::new(options, defaults);
+        if read_tasks(text, &mut tasks, &mut noted, is_wanted)?.is_none() {
+            return Ok(Draft { noted, ..Draft::default() });
+        }
+    }
+    Ok(draft(job, tasks, options, Faults::new(Place::top(&rest), noted)))
+}
+
+/// Reads the tasks of a file, and returns the rest of it, unless it has enough faults or too many tasks.
+fn read_tasks(
+    text: &str,
+    tasks: &mut Tasks<'_>,
+    noted: &mut Noted,
+    is_wanted: IsWanted<'_>,
+) -> Result<Option<Node>, document::Fault> {
+    document::read_items(text, LIMITS, "tasks", |position, task| {
         let at = tasks.next_field();
-        let mut faults = Faults::new(Place::item(&at, position, &task), take(&mut noted));
+        let mut faults = Faults::new(Place::item(&at, position, &task), take(noted));
         let converted = Converter::new(&at, &mut faults).task(&task);
         tasks.add(converted.unwrap_or_else(|| json!({})), &mut faults);
         let goes_on = !faults.is_full() && !tasks.are_too_large() && is_wanted();
-        noted = faults.into_noted();
+        *noted = faults.into_noted();
         if goes_on { Taken::Dropped } else { Taken::Stop }
-    })?;
-    Ok(match rest {
-        Some(rest) => draft(&rest, tasks, options, noted),
-        None => Draft { noted, ..Draft::default() },
     })
 }
 
-/// Completes the tasks that were taken out of a document with the rest of it.
-fn draft(rest: &Node, tasks: Tasks<'_>, options: &Options, noted: Noted) -> Draft {
-    let (mut faults, mut unplaced) = (Faults::new(Place::top(rest), noted), Vec::new());
+/// Completes the tasks that were taken out of a document with the rest of its job.
+fn draft(
+    mut job: Map<String, Value>,
+    tasks: Tasks<'_>,
+    options: &Options,
+    mut faults: Faults<'_>,
+) -> Draft {
+    let mut unplaced = Vec::new();
     let definition = || {
-        let Value::Object(mut job) = convert::job(rest, &mut faults)? else { return None };
         let params = params::read(&job.remove("params").unwrap_or_default());
-        let schedules = schedules::read(&mut job, &mut faults);
+        let (schedules, alerts) = schedules::read(&mut job, &mut faults);
         let has_references = !params.is_empty() || !schedules.is_empty();
         let job = tasks.into_job(job, has_references, &mut faults, &mut unplaced)?;
         if options.needs_name && job.name.is_empty() {
             faults.add("name", "is missing; a job needs one to be registered");
         }
-        Some(JobDefinition { job, params, schedules })
+        Some(JobDefinition { job: model::JobSpec { alerts, ..job }, params, schedules })
     };
     let definition = definition();
     Draft { definition, noted: faults.into_noted(), unplaced }

@@ -2,30 +2,43 @@
 
 use calendar::Zone;
 use model::definition::limits::SCHEDULES_MAX;
-use model::definition::{Alert, AlertKind, AlertTarget, CatchUp, Deadline, Overlap, Timing};
-use model::{JobId, ScheduleSpec, SecretRef, instant};
+use model::definition::{Alert, AlertKind, CatchUp, Deadline, Overlap, Timing};
+use model::{ScheduleSpec, instant};
 use serde_json::{Map, Value, json};
 
+use crate::alerts;
 use crate::faults::Faults;
+use crate::lists::{items, one_or_list};
 use crate::zone::zone_hint;
 
 /// Stands for a faulty timing, so that the rest of the schedule is still checked.
 const ANY_TIMING: Timing = Timing::Every(60_000);
 
-/// Takes the schedules, and what is set for all of them, out of a converted job.
-pub(crate) fn read(job: &mut Map<String, Value>, faults: &mut Faults) -> Vec<ScheduleSpec> {
+/// Takes the schedules and what is set for all of them out of a converted job, and the alerts for all runs.
+pub(crate) fn read(
+    job: &mut Map<String, Value>,
+    faults: &mut Faults,
+) -> (Vec<ScheduleSpec>, Vec<Alert>) {
     let [schedules, on, deadline] =
         ["schedule", "on", "deadline"].map(|key| job.remove(key).unwrap_or_default());
     let schedules = items(&schedules);
-    for (key, value) in [("on", &on), ("deadline", &deadline)] {
-        if schedules.is_empty() && !value.is_null() && !faults.is_left_out("schedule") {
-            faults.add_at_key(key, "is for schedules, and the job has no `schedule`", None);
-        }
+    let has_none = schedules.is_empty() && !faults.is_left_out("schedule");
+    let of_schedules =
+        ["missed", "late", "recovered"].map(|key| (format!("on.{key}"), !on[key].is_null()));
+    let others =
+        [("deadline".into(), !deadline.is_null()), ("on.runs".into(), on["runs"] == "ticks")];
+    for (key, _) in of_schedules.iter().chain(&others).filter(|(_, is_given)| *is_given && has_none)
+    {
+        faults.add_at_key(key, "is for schedules, and the job has no `schedule`", None);
     }
+    let covers_all = schedules.is_empty() || on["runs"] == "all";
+    let is_of_runs = |alert: &Alert| covers_all && AlertKind::OF_RUNS.contains(&alert.on);
+    let (of_runs, of_ticks): (Vec<_>, _) =
+        alerts::read("", &on, &[], faults).into_iter().partition(is_of_runs);
     let mut top = Reader { path: String::new(), faults };
     let defaults = ScheduleSpec {
         deadline: top.parse("deadline", &deadline, Deadline::parse),
-        alerts: top.alerts(&on, &[]),
+        alerts: of_ticks,
         ..ScheduleSpec::new(ANY_TIMING)
     };
     // With one too many, the model reports the limit.
@@ -33,18 +46,21 @@ pub(crate) fn read(job: &mut Map<String, Value>, faults: &mut Faults) -> Vec<Sch
     let schedule = |(at, value): (usize, &Value)| {
         let value = if value.is_string() { &json!({ "cron": value }) } else { value };
         let defaults = ScheduleSpec { name: (at + 1).to_string(), ..defaults.clone() };
-        Reader { path: format!("schedule[{at}]."), faults }.schedule(value, defaults)
+        let mut reader = Reader { path: format!("schedule[{at}]."), faults };
+        if !value["on"]["runs"].is_null() {
+            reader.fault("on.runs", "is for the `on` at the top of the job");
+        }
+        for alert in
+            of_runs.iter().filter(|alert| value["on"][alert.on.name()] == json!([])).take(1)
+        {
+            reader.fault(
+                &format!("on.{}", alert.on),
+                "cannot be empty while the job has `runs: all`",
+            );
+        }
+        reader.schedule(value, defaults)
     };
-    schedules.map(schedule).collect()
-}
-
-/// The items of a value that is a list, a single item or missing.
-fn items(value: &Value) -> &[Value] {
-    match value {
-        Value::Null => &[],
-        Value::Array(items) => items,
-        one => std::slice::from_ref(one),
-    }
+    (schedules.map(schedule).collect(), of_runs)
 }
 
 struct Reader<'a, 'b> {
@@ -77,7 +93,9 @@ impl Reader<'_, '_> {
             deadline: self
                 .parse("deadline", &value["deadline"], Deadline::parse)
                 .or(defaults.deadline),
-            alerts: self.alerts(&value["on"], &defaults.alerts),
+            alerts: alerts::read(&self.path, &value["on"], &defaults.alerts, self.faults),
+            from_ms: self.time("from", value, |text| timetable::parse_time(text, &zone)),
+            until_ms: self.time("until", value, |text| timetable::parse_end(text, &zone)),
         };
         let waits = schedule.alerts.iter().any(|alert| alert.on == AlertKind::Late);
         if waits && schedule.deadline.is_none() && !self.is_left_out("deadline") {
@@ -107,11 +125,14 @@ impl Reader<'_, '_> {
                 Some(Timing::Cron { expression: value["cron"].as_str()?.to_owned(), seconds })
             }
             "every_ms" => value["every_ms"].as_u64().map(Timing::Every),
-            _ => self.parse("at", &value["at"], |text| {
-                let problem = || format!("`{text}` is not a time such as `2026-12-24T18:00`");
-                timetable::parse_time(text, zone).map(Timing::At).ok_or_else(problem)
-            }),
+            _ => self.time("at", value, |text| timetable::parse_time(text, zone)).map(Timing::At),
         }
+    }
+
+    fn time(&mut self, key: &str, of: &Value, parse: impl Fn(&str) -> Option<u64>) -> Option<u64> {
+        self.parse(key, &of[key], |text| {
+            parse(text).ok_or_else(|| format!("`{text}` is not a time such as `2026-12-24T18:00`"))
+        })
     }
 
     fn zone(&mut self, name: &str) -> Option<Zone> {
@@ -122,42 +143,6 @@ impl Reader<'_, '_> {
             self.faults.add_with_hint(&format!("{}zone", self.path), &problem, hint);
         }
         zone
-    }
-
-    /// The alerts in the value of `on`, and the defaults for the kinds that it does not name.
-    fn alerts(&mut self, on: &Value, defaults: &[Alert]) -> Vec<Alert> {
-        let mut alerts = Vec::new();
-        for kind in AlertKind::ALL {
-            let Some(receivers) = on.get(kind.name()) else {
-                alerts.extend(defaults.iter().filter(|alert| alert.on == *kind).cloned());
-                continue;
-            };
-            for (at, receiver) in items(receivers).iter().enumerate() {
-                let target = self.target(&format!("on.{kind}[{at}]"), receiver);
-                alerts.extend(target.map(|target| Alert { on: *kind, target }));
-            }
-        }
-        alerts
-    }
-
-    fn target(&mut self, field: &str, receiver: &Value) -> Option<AlertTarget> {
-        let secret = receiver["secret"].as_str().map(SecretRef::new);
-        match (receiver["webhook"].as_str(), receiver.get("job")) {
-            (Some(url), None) => return Some(AlertTarget::Webhook { url: url.to_owned(), secret }),
-            (None, Some(job)) => {
-                if secret.is_some() {
-                    self.fault(&format!("{field}.secret"), "is only for `webhook`");
-                }
-                return self
-                    .parse(&format!("{field}.job"), job, str::parse::<JobId>)
-                    .map(AlertTarget::Job);
-            }
-            _ if ["webhook", "job"]
-                .iter()
-                .any(|key| self.is_left_out(&format!("{field}.{key}"))) => {}
-            _ => self.fault(field, "needs either `webhook` or `job`"),
-        }
-        None
     }
 
     /// Parses the text of a field, if it is given.
@@ -194,17 +179,8 @@ pub(crate) fn write(schedules: &[ScheduleSpec]) -> Value {
     )
 }
 
-fn one_or_list(mut items: Vec<Value>) -> Value {
-    if items.len() > 1 { items.into() } else { items.pop().unwrap_or_default() }
-}
-
 fn write_one(at: usize, schedule: &ScheduleSpec) -> Value {
     let CatchUp { policy, window_ms, max } = schedule.catch_up;
-    let receivers = |kind: &AlertKind| {
-        let alerts = schedule.alerts.iter().filter(|alert| alert.on == *kind);
-        let receivers = one_or_list(alerts.map(|alert| receiver(&alert.target)).collect());
-        (!receivers.is_null()).then(|| (kind.name(), receivers))
-    };
     let mut value = json!({
         "name": Some(&schedule.name).filter(|name| **name != (at + 1).to_string()),
         "zone": schedule.zone,
@@ -216,7 +192,9 @@ fn write_one(at: usize, schedule: &ScheduleSpec) -> Value {
         "catch_up": { "policy": policy.name(), "window_ms": window_ms, "max": max },
         "pause_after_failures": schedule.pause_after_failures,
         "deadline": schedule.deadline.map(|deadline| deadline.to_string()),
-        "on": AlertKind::ALL.iter().filter_map(receivers).collect::<Value>(),
+        "on": alerts::write(&schedule.alerts),
+        "from": schedule.from_ms.map(instant::rfc3339_seconds),
+        "until": schedule.until_ms.map(instant::rfc3339_seconds),
     });
     match &schedule.timing {
         Timing::Cron { expression, seconds } => {
@@ -228,13 +206,4 @@ fn write_one(at: usize, schedule: &ScheduleSpec) -> Value {
         Timing::At(ms) => value["at"] = instant::rfc3339_seconds(*ms).into(),
     }
     value
-}
-
-fn receiver(target: &AlertTarget) -> Value {
-    match target {
-        AlertTarget::Webhook { url, secret } => {
-            json!({ "webhook": url, "secret": secret.as_ref().map(|secret| &secret.name) })
-        }
-        AlertTarget::Job(job) => json!({ "job": job.as_str() }),
-    }
 }

@@ -7,17 +7,26 @@ use serde_json::{Value, json};
 use similar::{Algorithm, TextDiff};
 
 use crate::schema::{self, alternatives};
-use crate::{params, schedules, spelling, tasks, yaml};
+use crate::{alerts, params, schedules, spelling, tasks, yaml};
 
 /// A job file with short spellings and without defaults. Who submitted or owns the job is left
 /// out, and the values of secrets are `null`.
 pub fn to_value(definition: &JobDefinition) -> Value {
-    let mut job =
-        json::Job { owner: None, actor: None, origin: None, ..json::Job::from(&definition.job) };
+    let mut job = json::Job {
+        owner: None,
+        actor: None,
+        origin: None,
+        on: None,
+        ..json::Job::from(&definition.job)
+    };
     let lists = [&mut job.tasks, &mut job.finally].map(|tasks| write_tasks(take(tasks)));
     let mut job = json!(job);
     job["params"] = params::write(&definition.params);
     job["schedule"] = schedules::write(&definition.schedules);
+    if !definition.job.alerts.is_empty() {
+        job["on"] = alerts::write(&definition.job.alerts);
+        job["on"]["runs"] = (!definition.schedules.is_empty()).then_some("all").into();
+    }
     simplify(&mut job, schema::root());
     for (key, tasks) in tasks::LISTS.into_iter().zip(lists).filter(|(_, tasks)| !tasks.is_empty()) {
         job[key] = tasks.into();
@@ -35,6 +44,10 @@ fn write_tasks(tasks: Vec<json::Task>) -> Vec<Value> {
     let schema = schema::task();
     let mut last: Option<(json::Task, Value)> = None;
     let write = |mut task: json::Task| {
+        // A copy of the file gets more elements when somebody adds a value.
+        if task.matrix.is_some() || task.each.is_some() {
+            task.max_parallel = task.array.take().map_or(task.max_parallel, |all| all.parallel_max);
+        }
         let mut own = Value::from_iter([
             ("name", Value::from(take(&mut task.name))),
             ("command", take(&mut task.command).into()),

@@ -11,11 +11,12 @@ use serde_json::{Map, Value};
 
 /// The order of keys. Those that are not listed stand in the place of `*`, alphabetically.
 const ORDER: &str = "name namespace type default choices description run_as labels cron seconds every \
-    at zone container image rootfs command script cwd files path tree artifacts env secrets named_secrets array items cpus memory resources policy \
-    attempts backoff base factor webhook signal soft success params schedule * on not_on missed late \
-    failed recovered tasks";
+    at from until zone container image rootfs command script cwd files path tree artifacts optional_artifacts env secrets named_secrets array items matrix cpus memory resources policy \
+    attempts backoff base factor webhook slack discord teams ntfy mail receiver signal soft success params schedule * on not_on missed late \
+    failed recovered succeeded tasks";
 /// Maps whose keys are chosen by users, and so are only sorted.
-const FREE_MAPS: [&str; 6] = ["labels", "params", "env", "secrets", "named_secrets", "counted"];
+const FREE_MAPS: [&str; 8] =
+    ["headers", "matrix", "labels", "params", "env", "secrets", "named_secrets", "counted"];
 /// A longer list has a line for each item.
 const INLINE_BYTES_MAX: usize = 80;
 /// YAML needs a `?` before a key of more than 1,024 characters.

@@ -14,6 +14,7 @@ pub(crate) const EXTENSION: &str = "x-";
 pub(super) fn add(types: &mut Value) {
     job(types);
     task(&mut types["Task"]["properties"]);
+    defaults(types);
     schedule(types);
     catch_up(types);
     alerts(types);
@@ -33,7 +34,7 @@ pub(super) fn add(types: &mut Value) {
 pub(super) fn short_description(spelling: &Spelling, of_long: &Value) -> String {
     let description = match spelling.form {
         Form::Script => {
-            "A script, instead of `command`. `/bin/sh` runs it, or the program in its `#!` line."
+            "A script, instead of `command`. The program in its `#!` line runs it, or else its `shell`."
         }
         Form::Secrets => {
             "Environment variables that only the task may see. A list refers to named secrets of the \
@@ -142,7 +143,7 @@ fn job(types: &mut Value) {
     job["deadline"] = deadline("The `deadline` of each schedule that has none of its own.");
     job["on"] = described(
         reference("Alerts"),
-        "The receivers for each schedule that does not name its own for that kind of alert.",
+        "Who is told about its runs. With schedules, that is about their ticks, unless it has `runs: all` or a schedule names its own receivers.",
     );
     job["locks"] = described(locks, "Locks that every task holds, in addition to its own.");
     job["files"] = files;
@@ -153,6 +154,25 @@ fn task(task: &mut Value) {
         "type": ["string", "null"],
         "description": "The working directory, absolute or relative to the default one; `null` for `/`. In a job with `files` or `artifacts`, the default and `null` are the directory of the attempt.",
     });
+}
+
+fn defaults(types: &mut Value) {
+    let shell = |description| {
+        let mut shell = text(description);
+        shell["examples"] = json!(["bash -euo pipefail"]);
+        shell
+    };
+    types["Task"]["properties"]["shell"] =
+        shell("The program that runs its `script`, with its options; `/bin/sh` if omitted.");
+    let env = types["Task"]["properties"]["env"].clone();
+    let job = &mut types["Job"]["properties"];
+    job["defaults"] = described(reference("Task"), "Fields for each task that lacks its own.");
+    job["env"] = described(env, "Environment variables for every task.");
+    job["env_file"] = one_or_list(
+        json!({ "title": "path", "type": "string" }),
+        "Files with lines of `NAME=VALUE`, which the command line adds to `env`.",
+    );
+    job["shell"] = shell("The `shell` of each script that has none of its own, and no `#!` line.");
 }
 
 fn schedule(types: &mut Value) {
@@ -169,8 +189,10 @@ fn schedule(types: &mut Value) {
         "name": text("Its name, unique within the job; its position, counted from 1, if omitted."),
         "cron": text("A cron expression with five fields, or a name such as `@daily`."),
         "seconds": flag("Whether `cron` has six fields, of which the first is for seconds."),
-        "every_ms": milliseconds("An interval, counted from when the schedule was first applied, in milliseconds."),
+        "every_ms": milliseconds("An interval, counted from `from`, or else from when the schedule was first applied, in milliseconds."),
         "at": text("A single time such as `2026-12-24T18:00`, in `zone` unless it ends with `Z` or an offset."),
+        "from": text("Its first day such as `2026-12-01`, or the time before which it has no tick; in `zone`."),
+        "until": text("Its last day, or the time after which it has no tick; in `zone`."),
         "zone": with_default(text("The IANA time zone, such as `Europe/Berlin`."), "UTC"),
         "dst_gap": one_of(DstGap::ALL, "What happens to a local time that the clock skips; if omitted, the expression decides."),
         "dst_overlap": one_of(DstOverlap::ALL, "What happens to a local time that the clock shows twice; if omitted, the expression decides."),
@@ -208,21 +230,19 @@ fn catch_up(types: &mut Value) {
 }
 
 fn alerts(types: &mut Value) {
-    let receivers = |description| one_or_list(reference("Receiver"), description);
+    let word = json!({ "title": "name, address or URL", "type": "string" });
+    let receivers =
+        |description| one_or_list(json!({ "anyOf": [word, reference("Receiver")] }), description);
     let properties = json!({
         "missed": receivers("A tick did not run."),
         "late": receivers("No run of a tick has succeeded by the `deadline`."),
         "failed": receivers("A run has failed."),
-        "recovered": receivers("A run has succeeded, for the first time after one of the other alerts."),
+        "recovered": receivers("A run has succeeded, for the first time after `missed`, `late` or `failed`."),
+        "succeeded": receivers("A run has succeeded."),
+        "runs": one_of(&["ticks", "all"], "Whether `failed` and `succeeded` are about the runs of ticks, or about all. If omitted, `ticks` in a job with a schedule."),
     });
     types["Alerts"] = object("The receivers for each kind of alert.", properties);
-    let properties = json!({
-        "webhook": text("The `http` or `https` URL to which the alert is posted."),
-        "secret": text("The named secret that signs the requests to `webhook`."),
-        "job": text("The registered job that is started: `NAME`, or `NAMESPACE/NAME` outside of the default namespace."),
-    });
-    types["Receiver"] =
-        object("The receiver of an alert. It has either `webhook` or `job`.", properties);
+    types.as_object_mut().into_iter().for_each(|types| _ = types.remove("RunAlerts"));
 }
 
 fn param(types: &mut Value) {

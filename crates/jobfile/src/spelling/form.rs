@@ -2,7 +2,7 @@
 
 use model::job::{Conditions, parse_lock};
 use model::text::{self, InvalidAmount};
-use model::{ArraySpec, Counted, MaxFailed, OnOom, counted};
+use model::{Counted, Indices, MaxFailed, OnOom, counted};
 use serde_json::{Map, Value, json};
 
 use crate::script;
@@ -54,7 +54,7 @@ impl Form {
             Form::Duration => json!({
                 "title": "duration",
                 "type": ["string", "integer"],
-                "pattern": "^(0+|([0-9]+(ms|s|min|m|h|d))+)$",
+                "pattern": "^(0+|([0-9]+([.][0-9]*)? *[A-Za-z]+ *)+)$",
                 "maximum": 0,
             }),
             Form::Size => scalar("size", "number", json!("256MiB")),
@@ -103,7 +103,7 @@ impl Form {
             Form::Criu => Ok(json!({ "criu": true })),
             Form::Counted => Ok(amounts(value, fault)),
             Form::Script => Ok(script::command(text).into()),
-            Form::Array => ArraySpec::parse(text).map(|array| json!(json::Array::from(array))),
+            Form::Array => Indices::parse(text).map(|array| json!(json::Array::from(array))),
             Form::MaxFailed => MaxFailed::parse(text).map(|max| json!(json::MaxFailed::from(max))),
             Form::Attempts => Ok(json!({ "attempts": value })),
             Form::Policy(_) => Ok(json!({ "policy": value })),
@@ -141,6 +141,11 @@ impl Form {
             Form::Array => {
                 let part =
                     |sign: &str, key: &str| value.get(key).map(|number| format!("{sign}{number}"));
+                if let Some(list) = value["indices"].as_str() {
+                    return Some(
+                        (list.to_owned() + &part("%", "parallel_max").unwrap_or_default()).into(),
+                    );
+                }
                 let parts = [
                     part("", "first"),
                     part("-", "last"),

@@ -64,7 +64,7 @@ fn faults_of_a_task() {
         ("timeout: {total: 9999d}", "3:20 tasks[0].timeout.total: must be at most"),
         ("timeout: {run: 9999d}", "3:18 tasks[0].timeout.run: must be at most"),
         ("grace_ms: 999999999999999", "3:13 tasks[0].grace_ms: must be at most"),
-        ("resources: {memory: 1GB}", "3:23 tasks[0].resources.memory: `1GB` is not a size"),
+        ("resources: {memory: 1XB}", "3:23 tasks[0].resources.memory: `1XB` is not a size"),
         ("array: 5-1", "3:10 tasks[0].array: `5-1` is not an array"),
         ("array: {first: 1}", "3:3 tasks[0].array.last: is missing"),
         ("array: {first: 1, last: x}", "3:27 tasks[0].array.last: `x` is not"),
@@ -126,7 +126,7 @@ fn faults_of_parameters_and_schedules() {
             "schedule: {every: 1m, on: {late: {job: a}}}",
             "1:28 schedule.on.late: needs a `deadline`",
         ),
-        ("schedule: {every: 1m, on: {failed: {}}}", "1:28 schedule.on.failed: needs either"),
+        ("schedule: {every: 1m, on: {failed: {}}}", "1:28 schedule.on.failed: needs exactly one"),
         (
             "schedule: {every: 1m, on: {failed: [{job: '?'}]}}",
             "1:43 schedule.on.failed[0].job: `?`",
