@@ -51,6 +51,8 @@ pub struct Context<'a> {
     pub choices: Choices,
     /// The names of the cluster's secrets; `None` if no node was asked, as in a dry run.
     pub secrets: Option<Vec<String>>,
+    /// The domains that may receive mail: none without a mail server, and `None` if no node was asked.
+    pub mail_domains: Option<Vec<String>>,
     /// The only node on which the jobs shall run.
     pub node: Option<String>,
     /// Put before the names that an importer makes up, such as `cron`.

@@ -4,6 +4,7 @@
 
 mod advice;
 mod entry;
+mod mail;
 mod name;
 mod shell;
 mod times;
@@ -13,7 +14,7 @@ use std::collections::BTreeMap;
 
 use calendar::Expression;
 use model::ScheduleSpec;
-use model::definition::{DstGap, DstOverlap, Overlap, Timing};
+use model::definition::{Alert, DstGap, DstOverlap, Overlap, Timing};
 
 use crate::context::Context;
 use crate::job::{Draft, NO_CATCH_UP};
@@ -44,6 +45,7 @@ pub fn crontab(text: &str, is_system: bool, cron: Cron, context: &Context<'_>) -
         cron,
         import: Import::default(),
         variables: Variables::new(&context.zone),
+        alerts: Vec::new(),
         names: BTreeMap::new(),
         continued: None,
     };
@@ -81,6 +83,8 @@ struct Reader<'a> {
     cron: Cron,
     import: Import,
     variables: Variables,
+    /// Those of the last `MAILTO`.
+    alerts: Vec<Alert>,
     /// How many lines have been given each name.
     names: BTreeMap<String, u32>,
     /// The line that the next one is meant to continue.
@@ -107,6 +111,9 @@ impl Reader<'_> {
         }
         if let Some((name, value)) = variables::assignment(line) {
             let (mut verdict, mut text) = self.variables.set(name, value, number);
+            if name == "MAILTO" {
+                (self.alerts, (verdict, text)) = mail::alerts(value, self.context);
+            }
             if (name, verdict, self.cron) == ("CRON_TZ", Verdict::Taken, Cron::Debian) {
                 text += ", as under cronie; Debian's cron ignores `CRON_TZ`";
                 verdict = Verdict::Warning;
@@ -159,7 +166,7 @@ impl Reader<'_> {
         // Debian gives this home to users who have none, and its cron starts their jobs anyway.
         draft.task.cwd = if home == "/nonexistent" { "/".to_owned() } else { home.clone() };
         draft.stdin = entry.input.map(String::into_bytes);
-        let schedule = schedule(&entry.expression);
+        let schedule = ScheduleSpec { alerts: self.alerts.clone(), ..schedule(&entry.expression) };
         draft.schedules =
             vec![ScheduleSpec { zone, overlap: Overlap::Allow, catch_up: NO_CATCH_UP, ..schedule }];
         if draft.finish(&mut self.import, number, self.context) {

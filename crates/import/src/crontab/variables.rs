@@ -16,7 +16,6 @@ pub(super) struct Variables {
     default_zone: String,
     /// The zone, or the line that names an unknown one.
     zone: Result<String, u32>,
-    has_warned_of_mail: bool,
 }
 
 /// The name and the value, if this line sets a variable.
@@ -40,7 +39,6 @@ impl Variables {
             env_bytes: 0,
             default_zone: zone.to_owned(),
             zone: Ok(zone.to_owned()),
-            has_warned_of_mail: false,
         }
     }
 
@@ -69,16 +67,6 @@ impl Variables {
         let is_variable =
             |rest: &str| rest.starts_with(|c: char| c.is_ascii_alphabetic() || "_{(".contains(c));
         let (verdict, text) = match name {
-            "MAILTO" if value.is_empty() || self.has_warned_of_mail => {
-                (Verdict::Taken, "no mail is sent")
-            }
-            "MAILTO" => {
-                self.has_warned_of_mail = true;
-                (
-                    Verdict::Warning,
-                    "Windlass sends no mail; it keeps the output, and an alert can report failures",
-                )
-            }
             "RANDOM_DELAY" => {
                 (Verdict::Warning, "jobs are not delayed; `H` in a schedule spreads them")
             }

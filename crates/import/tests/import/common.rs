@@ -48,6 +48,7 @@ pub(crate) fn context() -> Context<'static> {
         directory: "/tmp".to_owned(),
         choices: Choices::default(),
         secrets: Some(Vec::new()),
+        mail_domains: Some(Vec::new()),
         node: None,
         prefix: "cron".to_owned(),
         now_ms: 1_798_761_600_000,

@@ -98,9 +98,25 @@ fn variables_hold_for_the_lines_below() {
     check("PATH=$PATH:/opt\n@daily a", "Warning PATH: is taken literally");
     check("LOGNAME=b\n@daily a", "Warning LOGNAME");
     check(
-        "MAILTO=a\nMAILTO=b\n@daily a",
-        "0:1 Warning MAILTO: Windlass sends no mail; it keeps the output, and an alert can report failures\n0:2 Taken MAILTO",
+        "MAILTO=a@example.org\n@daily a",
+        "Warning MAILTO: no mail is sent, since the cluster has no",
     );
+}
+
+#[test]
+fn failures_are_mailed_to_those_that_may_receive_mail() {
+    let context = Context { mail_domains: Some(vec!["example.org".to_owned()]), ..context() };
+    let text =
+        "@daily a\nMAILTO=root, ann@example.org,b@other.org\n@daily b\nMAILTO=\"\"\n@daily c\n";
+    let found = import::crontab(text, false, import::Cron::Debian, &context);
+    let told = |job: &import::ImportedJob| {
+        String::from_iter(
+            job.definition.alerts().map(|(at, alert)| format!("{at} {}", alert.target)),
+        )
+    };
+    let expected = ["", "schedule[0].on.failed ann@example.org", ""];
+    assert_eq!(Vec::from_iter(found.jobs.iter().map(told)), expected);
+    assert!(found.notes.iter().any(|note| note.text.starts_with("`root` gets no mail")));
 }
 
 #[test]

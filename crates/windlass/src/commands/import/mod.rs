@@ -235,8 +235,16 @@ async fn import_crontab(args: CrontabArgs, target: &Target) -> Result<u8, Failur
     let is_cronie = cron.map_or_else(has_cronie, |name| name == "cronie");
     let cron = if is_cronie { Cron::Cronie } else { Cron::Debian };
     let is_system = system || crontab.is_of_system();
-    let found =
-        import::crontab(&crontab.text, is_system, cron, &common.context(Choices::default())?);
+    let mut mail_domains = None;
+    if !common.dry_run && crontab.text.contains("MAILTO") {
+        mail_domains = Some(register::mail_domains(&Client::connect(target).await?).await?);
+    }
+    let found = import::crontab(
+        &crontab.text,
+        is_system,
+        cron,
+        &Context { mail_domains, ..common.context(Choices::default())? },
+    );
     let mut report = Report::new(found, vec![crontab.name.clone()]);
     if !take_over || report.import.jobs.is_empty() {
         let advice =
@@ -281,6 +289,7 @@ impl CommonArgs {
             directory: std::env::current_dir().unwrap_or_default().display().to_string(),
             choices,
             secrets: None,
+            mail_domains: None,
             node: self.on.clone(),
             prefix: self.prefix.clone(),
             now_ms: system::now_ms(),
