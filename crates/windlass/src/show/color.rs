@@ -58,9 +58,11 @@ fn decide(when: When, variable: impl Fn(&str) -> String, terminal: bool) -> bool
 /// The tone for the state of a task, run or node.
 pub(crate) fn of_state(state: &str) -> Tone {
     match state {
-        "succeeded" | "ready" | "alive" => Tone::Good,
+        "succeeded" | "ready" | "alive" | "sent" => Tone::Good,
         "failed" | "timed_out" | "lost" | "dead" | "upstream_failed" | "disconnected" => Tone::Bad,
-        "running" => Tone::Busy,
+        "refused" => Tone::Bad,
+        "running" | "started" => Tone::Busy,
+        "approval" | "retrying" => Tone::Warning,
         "stopping" | "unknown" | "silent" | "degraded" | "draining" | "drained" | "canceled" => {
             Tone::Warning
         }

@@ -105,6 +105,9 @@ pub(crate) struct Args {
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = timeout)]
     #[arg(hide_short_help = true)]
     on_leader_timeout: Duration,
+    /// Begin the links in alerts with URL (default: the address of the API)
+    #[arg(long, value_name = "URL", value_parser = public_url, hide_short_help = true)]
+    public_url: Option<String>,
     /// Create a snapshot whenever the journal has grown by SIZE
     #[arg(long, value_name = "SIZE", hide = true, value_parser = text::parse_size)]
     checkpoint_size: Option<u64>,
@@ -250,6 +253,7 @@ impl Args {
                 .map(|command| HookConfig { command, timeout: self.on_leader_timeout }),
             etcd: self.journal.settings()?,
             api_address: String::new(),
+            public_url: self.public_url.clone(),
             local_api: node::LocalApi::default(),
             #[cfg(feature = "noop-workers")]
             noop: node::NoopWorkers { count: self.noop_workers, slots: self.noop_slots },
@@ -375,6 +379,13 @@ fn label(text: &str) -> Result<(String, String), String> {
         }
         _ => Err("a label is written KEY=VALUE, the key of letters, digits and `._-/`".to_owned()),
     }
+}
+
+fn public_url(text: &str) -> Result<String, &'static str> {
+    let is_base =
+        model::job::alerts::is_url(text) && text.len() <= 150 && !text.contains(['?', '#']);
+    let expected = "it is a URL of at most 150 bytes, such as `https://windlass.example.org`";
+    is_base.then(|| text.trim_end_matches('/').to_owned()).ok_or(expected)
 }
 
 #[cfg(test)]

@@ -1,0 +1,121 @@
+//! Named receivers, which an operator sets once for the cluster.
+
+use client::Client;
+use model::SecretRef;
+use model::job::alerts::{AlertTarget, TextOrSecret};
+use proto::api::{AlertSettings, GetAlertSettingsRequest, SetReceiverRequest};
+
+use crate::failure::Failure;
+use crate::show::out;
+use crate::show::table::{Align, Table};
+use crate::user;
+
+const EXAMPLES: &str = "\
+Examples:
+  windlass alert set ops ops@example.org
+  windlass alert set chat slack:secret:SLACK_URL --no-output
+  windlass alert set pager ntfy:https://ntfy.example.org/jobs \\
+    --header Authorization=secret:NTFY_TOKEN";
+
+#[derive(clap::Args, Debug)]
+pub(super) struct ListArgs {
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(clap::Args, Debug)]
+#[command(after_long_help = EXAMPLES)]
+pub(super) struct SetArgs {
+    #[command(flatten)]
+    named: RemoveArgs,
+    /// A mail address, a URL, `slack:URL` or `slack:secret:NAME`
+    ///
+    /// `discord:`, `teams:`, `ntfy:` and `webhook:` are written like `slack:`.
+    #[arg(value_parser = AlertTarget::parse)]
+    receiver: AlertTarget,
+    /// Add a header to each request; VALUE may be `secret:NAME`
+    #[arg(long = "header", value_name = "NAME=VALUE", value_parser = header)]
+    headers: Vec<(String, TextOrSecret)>,
+    /// Sign the requests to a webhook with the named secret NAME
+    #[arg(long, value_name = "NAME")]
+    secret: Option<String>,
+    /// Send the last lines of stderr to a plain webhook too
+    #[arg(long)]
+    output: bool,
+    /// Leave the last lines of stderr out
+    #[arg(long, conflicts_with = "output")]
+    no_output: bool,
+}
+
+#[derive(clap::Args, Debug)]
+pub(super) struct RemoveArgs {
+    /// Name of the receiver
+    name: String,
+    /// Record a reason in the audit log
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    reason: String,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+/// Also takes `NAME: VALUE`, as curl does.
+fn header(text: &str) -> Result<(String, TextOrSecret), String> {
+    let (name, value) = text.split_once(['=', ':']).ok_or("a header is written NAME=VALUE")?;
+    Ok((name.to_owned(), TextOrSecret::parse(value.trim())))
+}
+
+pub(super) async fn set(client: &Client, args: SetArgs) -> Result<(), Failure> {
+    let SetArgs { named, mut receiver, headers, secret, output, no_output } = args;
+    match &mut receiver {
+        AlertTarget::Webhook(webhook) => {
+            (webhook.headers, webhook.secret) = (headers, secret.as_deref().map(SecretRef::new));
+            webhook.output = (webhook.output || output) && !no_output;
+        }
+        _ if secret.is_some() || !headers.is_empty() => {
+            return Err(Failure::usage("`--header` and `--secret` are only for a URL"));
+        }
+        AlertTarget::Mail { output, .. } => *output = !no_output,
+        AlertTarget::Receiver(_) | AlertTarget::Job(_) => {}
+    }
+    let done = format!("{0}: set; `windlass alert test {0}` tries it", named.name);
+    change(client, named, Some(receiver), done).await
+}
+
+pub(super) async fn remove(client: &Client, args: RemoveArgs) -> Result<(), Failure> {
+    let done = format!("{}: removed", args.name);
+    change(client, args, None, done).await
+}
+
+async fn change(
+    client: &Client,
+    RemoveArgs { name, reason, json }: RemoveArgs,
+    receiver: Option<AlertTarget>,
+    done: String,
+) -> Result<(), Failure> {
+    let what =
+        format!("{} the receiver `{name}`", if receiver.is_some() { "set" } else { "remove" });
+    let receiver = receiver.as_ref().map(Into::into);
+    let request = SetReceiverRequest { name, receiver, reason, actor: user::actor() };
+    let settings = client.jobs().set_receiver(request).await;
+    let settings = settings.map_err(|status| client.failure(&what, &status))?.into_inner();
+    if json { out::json(&json::AlertSettings::from(&settings)) } else { out::line(done) }
+}
+
+pub(super) async fn list(client: &Client, args: ListArgs) -> Result<(), Failure> {
+    let settings = client.jobs().get_alert_settings(GetAlertSettingsRequest {}).await;
+    let settings =
+        settings.map_err(|status| client.failure("list receivers", &status))?.into_inner();
+    if args.json {
+        return out::json(&json::AlertSettings::from(&settings));
+    }
+    let AlertSettings { receivers, mail_server } = settings;
+    let mut table =
+        Table::new(&[("NAME", Align::Left), ("RECEIVER", Align::Left)]).without_truncation();
+    for named in receivers {
+        let target = named.receiver.and_then(|receiver| AlertTarget::try_from(receiver).ok());
+        table.row(vec![named.name, target.map(|target| target.to_string()).unwrap_or_default()]);
+    }
+    out::line(format!("{}\n{}", table.render(), super::mail_server::line(mail_server.as_ref())))
+}

@@ -1,0 +1,25 @@
+//! The flags of `run` that say who is told when a run ends.
+
+use model::job::alerts::{Alert, AlertKind, AlertTarget};
+
+#[derive(clap::Args, Debug)]
+pub(super) struct AlertArgs {
+    /// Tell RECEIVER if it fails: a mail address, a URL, `slack:URL`
+    ///
+    /// Also `discord:URL`, `teams:URL`, `ntfy:URL`, `job:NAME`, or a name from `windlass alert receivers`. `secret:NAME`
+    /// can stand for the URL. The flag can be repeated; see `windlass help alerts`.
+    #[arg(long, value_name = "RECEIVER", value_parser = AlertTarget::parse)]
+    on_failure: Vec<AlertTarget>,
+    /// Tell RECEIVER if it succeeds
+    #[arg(long, value_name = "RECEIVER", value_parser = AlertTarget::parse, hide_short_help = true)]
+    on_success: Vec<AlertTarget>,
+}
+
+impl AlertArgs {
+    pub(super) fn alerts(&self) -> Vec<Alert> {
+        let failed = self.on_failure.iter().map(|to| Alert::new(AlertKind::Failed, to.clone()));
+        let succeeded =
+            self.on_success.iter().map(|to| Alert::new(AlertKind::Succeeded, to.clone()));
+        failed.chain(succeeded).collect()
+    }
+}
