@@ -248,7 +248,15 @@ mod tests {
         let table = page.split("\n## ").find(|part| part.starts_with("Variables")).unwrap();
         let words = table.split('`').filter(|word| word.starts_with("WINDLASS_") && word.len() > 9);
         for word in words {
-            assert!(RESERVED.contains(&word), "{word} could set a flag inside of tasks");
+            let is_safe = match word.strip_suffix('…') {
+                Some(start) => tree()
+                    .settings
+                    .iter()
+                    .flat_map(|one| &one.variable)
+                    .all(|own| !own.starts_with(start)),
+                None => RESERVED.contains(&word),
+            };
+            assert!(is_safe, "{word} could set a flag inside of tasks");
         }
     }
 }

@@ -26,6 +26,8 @@ pub(super) fn misspelt(tree: &Tree, names: impl Iterator<Item = OsString>) -> Ve
     let mut unknown: Vec<String> = names
         .filter(|name| name.starts_with(PREFIX))
         .filter(|name| !known.contains(&name.as_str()) && !RESERVED.contains(&name.as_str()))
+        // The values of a sweep.
+        .filter(|name| !name.starts_with("WINDLASS_ITEM_"))
         .collect();
     unknown.sort();
     let warnings = unknown.iter().filter_map(|name| {
@@ -70,6 +72,7 @@ mod tests {
     #[test]
     fn variables_with_another_meaning_are_ignored() {
         assert!(warnings(&RESERVED).is_empty() && warnings(&NON_FLAGS).is_empty());
+        assert!(warnings(&["WINDLASS_ITEM_LR"]).is_empty());
         assert!(
             warnings(&["WINDLASS_UP_CPUS", "WINDLASS_TEST_PANIC", "WINDLASS_X", "PATH"]).is_empty()
         );

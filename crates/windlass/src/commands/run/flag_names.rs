@@ -12,15 +12,18 @@ use super::process::ProcessArgs;
 use crate::failure::Failure;
 
 /// Fields of the task whose flags do not follow from their names.
-const OTHER_NAMES: [(&str, &str); 13] = [
+const OTHER_NAMES: [(&str, &str); 16] = [
     ("artifacts", "--get"),
+    ("optional_artifacts", "--get-optional"),
     ("checkpoint", "--checkpoint"),
     ("checkpoint.every_ms", "--checkpoint-every"),
     ("checkpoint.signal", "--checkpoint"),
     ("container.user", "--container-user"),
+    ("fields", "--fields or --each-row"),
     ("files", "--upload"),
     ("limits.cpu_milli", "--cpus-max"),
     ("locks", "--lock"),
+    ("matrix", "--matrix"),
     ("named_secrets", "--secret"),
     ("nodes", "--constraint, --prefer and --on"),
     ("nodes.names", "--on"),
@@ -39,6 +42,10 @@ fn flag(field: &str) -> Option<String> {
         return Some((*flag).to_owned());
     }
     let (feature, name) = field.split_once('.')?;
+    if feature == "on" {
+        let is_success = name.starts_with("succeeded");
+        return Some(if is_success { "--on-success" } else { "--on-failure" }.to_owned());
+    }
     let name = UNITS.iter().find_map(|unit| name.strip_suffix(unit)).unwrap_or(name);
     let run = Command::new("run");
     let (flags, id) = match feature {
@@ -61,7 +68,7 @@ pub(super) fn describe(field: &str, problem: &str) -> String {
 /// An error of a node about the job. It names flags instead of fields, and what to do.
 pub(super) fn with_flags(mut failure: Failure) -> Failure {
     for Fault { field: path, .. } in &failure.faults {
-        let Some(field) = path.strip_prefix("tasks[0].") else { continue };
+        let field = path.strip_prefix("tasks[0].").unwrap_or(path);
         let found = flag(field);
         let flag = match field {
             "resources.cpu_milli" => Some("--cpus"),

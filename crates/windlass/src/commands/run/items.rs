@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, Read};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use client::Client;
 use model::job::limits::STDIN_BYTES_MAX;
@@ -20,34 +20,25 @@ use crate::show::progress::Progress;
 const PIECE_BYTES: usize = 256 << 10;
 const PIECES_MAX: usize = 4;
 
-#[derive(clap::Args, Debug)]
-pub(super) struct ItemsArgs {
-    /// Run one element per line of FILE (`-`: stdin), set as WINDLASS_ITEM
-    #[arg(long, value_name = "FILE", conflicts_with = "each_item")]
-    each_line: Option<PathBuf>,
-    /// Run one element per item of the JSON array in FILE (`-`: stdin)
-    #[arg(long, value_name = "FILE", hide_short_help = true)]
-    each_item: Option<PathBuf>,
-    /// Items of `--each-line` end with a NUL byte, as from `find -print0`
-    ///
-    /// They may contain all other bytes, such as newlines and names of files that are not UTF-8.
-    #[arg(short = '0', long, requires = "each_line", hide_short_help = true)]
-    null: bool,
+/// A list of items, or a file for standard input.
+#[derive(Clone, Copy)]
+pub(super) struct Source<'a> {
+    pub(super) path: &'a Path,
+    pub(super) kind: ItemsKind,
+    /// What is sent instead of the file, which was read already.
+    pub(super) content: Option<&'a str>,
 }
 
-impl ItemsArgs {
-    pub(super) fn list(&self) -> Option<(&Path, ItemsKind)> {
-        let kind = if self.null { ItemsKind::NulSeparated } else { ItemsKind::Lines };
-        let lines = self.each_line.as_deref().map(|path| (path, kind));
-        lines.or(self.each_item.as_deref().map(|path| (path, ItemsKind::Json)))
+impl Source<'_> {
+    pub(super) fn file(path: &Path, kind: ItemsKind) -> Source<'_> {
+        Source { path, kind, content: None }
     }
 }
 
 /// Uploads a list or a file; returns its id and the number of items, which is 1 for a file.
 pub(super) async fn upload(
     client: &mut Client,
-    path: &Path,
-    kind: ItemsKind,
+    Source { path, kind, content }: Source<'_>,
 ) -> Result<(Items, u32), Failure> {
     let name = if is_stdin(path) { "stdin".to_owned() } else { path.display().to_string() };
     let what = format!("upload `{name}`");
@@ -56,8 +47,9 @@ pub(super) async fn upload(
     let call = rpc.upload(ReceiverStream::new(pieces));
     let mut progress = Progress::new();
     let length = std::fs::metadata(path).ok().filter(|meta| meta.is_file()).map(|meta| meta.len());
+    let length = content.map(|text| text.len() as u64).or(length);
     let sent = |bytes| progress.bytes("sent", bytes, length);
-    let reading = feed(read(path, kind), kind, sender.clone(), sent);
+    let reading = feed(read(path, kind, content), kind, sender.clone(), sent);
     tokio::pin!(call, reading);
     let mut sender = Some(sender);
     let answer = loop {
@@ -95,11 +87,11 @@ fn unreadable(name: &str, error: &io::Error) -> Failure {
 }
 
 /// Reads the file on a thread of its own, because reads may block.
-fn read(path: &Path, kind: ItemsKind) -> Receiver<io::Result<Vec<u8>>> {
+fn read(path: &Path, kind: ItemsKind, content: Option<&str>) -> Receiver<io::Result<Vec<u8>>> {
     let (sender, pieces) = mpsc::channel(PIECES_MAX);
-    let path = path.to_owned();
+    let (path, content) = (path.to_owned(), content.map(str::to_owned));
     std::thread::spawn(move || {
-        let mut file = match open(&path, kind) {
+        let mut file = match open(&path, kind, content) {
             Ok(file) => file,
             Err(error) => return drop(sender.blocking_send(Err(error))),
         };
@@ -123,7 +115,10 @@ fn read(path: &Path, kind: ItemsKind) -> Receiver<io::Result<Vec<u8>>> {
     pieces
 }
 
-fn open(path: &Path, kind: ItemsKind) -> io::Result<Box<dyn Read>> {
+fn open(path: &Path, kind: ItemsKind, content: Option<String>) -> io::Result<Box<dyn Read>> {
+    if let Some(content) = content {
+        return Ok(Box::new(io::Cursor::new(content)));
+    }
     let file: Box<dyn Read> = match is_stdin(path) {
         true => Box::new(io::stdin().lock()),
         false => Box::new(File::open(path)?),

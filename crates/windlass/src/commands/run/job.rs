@@ -1,17 +1,18 @@
 //! Builds the job described by a `run` command line.
 
 use std::ffi::OsString;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap_complete::ArgValueCandidates;
-use model::job::{ArraySpec, OnLost, parse_lock};
+use model::job::{OnLost, parse_lock};
 use model::{Items, ItemsKind, JobId, JobSpec, Runner, Secret, TaskGraph, TaskSpec};
 
 use super::checkpoint::CheckpointArgs;
 use super::container::ContainerArgs;
+use super::elements::ElementArgs;
 use super::env::EnvArgs;
 use super::files::FileArgs;
-use super::items::{self, ItemsArgs};
+use super::items::{self, Source};
 use super::limits::LimitArgs;
 use super::nodes::NodeArgs;
 use super::policy::PolicyArgs;
@@ -29,17 +30,8 @@ pub(super) struct JobArgs {
     /// Name the run
     #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
     name: String,
-    /// Run an array, with one element per index: `1-100`
-    ///
-    /// `0-98:2` has a step of 2, and `1-100%8` runs at most 8 elements at once.
-    #[arg(long, value_name = "FIRST-LAST", value_parser = ArraySpec::parse)]
-    array: Option<ArraySpec>,
     #[command(flatten)]
-    items: ItemsArgs,
-    /// Run at most N elements at once
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
-    #[arg(allow_negative_numbers = true, hide_short_help = true)]
-    parallel: Option<u32>,
+    elements: ElementArgs,
     /// Add a label, to find the run by (can be repeated)
     #[arg(long = "label", value_name = "KEY=VALUE", value_parser = filter::label)]
     #[arg(hide_short_help = true)]
@@ -160,28 +152,30 @@ impl JobArgs {
     }
 
     /// What has to be uploaded first: the list of items for the elements, and the file for standard input.
-    pub(super) fn uploads(&self) -> impl Iterator<Item = (&Path, ItemsKind)> {
-        let stdin = self.process.stdin().map(|path| (path, ItemsKind::File));
-        self.items.list().into_iter().chain(stdin)
+    pub(super) fn uploads(&self) -> impl Iterator<Item = Source<'_>> {
+        let stdin = self.process.stdin().map(|path| Source::file(path, ItemsKind::File));
+        self.elements.list().into_iter().chain(stdin)
     }
 
-    /// A warning about a suspicious memory reservation.
-    pub(super) fn memory_warning(&self) -> Option<String> {
-        self.limits.warning()
+    /// Warnings about values that may not be what was meant.
+    pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
+        self.limits.warning().into_iter().chain(self.elements.warning())
     }
 
     /// Whether standard input is read, or another file is meant to replace it.
     pub(super) fn reads_stdin(&self) -> bool {
-        self.process.stdin().is_some() || self.uploads().any(|(path, _)| items::is_stdin(path))
+        self.process.stdin().is_some() || self.uploads().any(|one| items::is_stdin(one.path))
     }
 
     /// Builds the job and validates it locally.
     pub(super) fn job(&self) -> Result<JobSpec, Failure> {
-        if self.uploads().filter(|(path, _)| items::is_stdin(path)).count() > 1 {
+        if self.uploads().filter(|one| items::is_stdin(one.path)).count() > 1 {
             let message = "the list of items and `--stdin` are both read from standard input";
             return Err(Failure::usage(message).hint("put one of them into a file: `--stdin=FILE`"));
         }
-        self.checked(self.spec()?)
+        // Some flags are only valid with a list, and it is not uploaded for a job that has faults.
+        let unknown = |list: Source<'_>| (Items { blob_sha256: [0; 32], kind: list.kind }, 1);
+        self.job_with(self.elements.list().map(unknown).as_slice())
     }
 
     /// Builds the job with what was uploaded for it. A list becomes an array with one element per item.
@@ -191,12 +185,9 @@ impl JobArgs {
         for (items, count) in uploaded {
             if items.kind == ItemsKind::File {
                 task.process.stdin = Some(items.blob_sha256);
-                continue;
+            } else {
+                self.elements.set_list(task, *items, *count);
             }
-            task.items = Some(*items);
-            let parallel_max = self.parallel.unwrap_or(0);
-            let all = ArraySpec { first: 1, last: *count, step: 1, parallel_max };
-            task.array = task.array.or(Some(all));
         }
         self.checked(spec)
     }
@@ -205,7 +196,7 @@ impl JobArgs {
         let words = self.words(has_separator())?;
         let mut task = TaskSpec::new(words.iter().map(|word| command::readable(word)).collect());
         task.process = self.process.options(&words).into();
-        task.array = self.array;
+        self.elements.fill(&mut task)?;
         task.secrets = self.secrets.secrets()?;
         let secrets: Vec<_> = task.secrets.iter().map(|secret| secret.name.as_str()).collect();
         task.env = self.env.variables(&secrets)?;
@@ -216,9 +207,6 @@ impl JobArgs {
             true => self.cwd.clone().unwrap_or_default().display().to_string(),
             false => working_dir::directory(self.cwd.as_deref())?,
         };
-        if let (Some(array), Some(most)) = (&mut task.array, self.parallel) {
-            array.parallel_max = most;
-        }
         self.policy.fill(&mut task);
         task.checkpoint = self.checkpoint.checkpoint();
         task.runner = match self.runner {
@@ -295,9 +283,10 @@ fn success_code(text: &str) -> Result<u8, String> {
 #[cfg(test)]
 mod tests {
     use std::os::unix::ffi::OsStringExt;
+    use std::path::Path;
 
     use clap::Parser;
-    use model::job::{Conditions, Keep, Retention};
+    use model::job::{ArraySpec, Conditions, Keep, Retention};
     use model::{Constraint, NodeSelection, ProcessOptions, RawWord, Ulimit};
 
     use super::*;
@@ -431,7 +420,7 @@ mod tests {
         let check = |line: &[&str], expected: &[(&str, ItemsKind)]| {
             let args = args(line);
             let expected = expected.iter().map(|(path, kind)| (Path::new(path), *kind));
-            assert!(args.uploads().eq(expected), "{line:?}");
+            assert!(args.uploads().map(|one| (one.path, one.kind)).eq(expected), "{line:?}");
         };
         check(&["--", "x"], &[]);
         check(&["--stdin", "--", "x"], &[("-", ItemsKind::File)]);

@@ -1,0 +1,155 @@
+//! The flags of `run` that make many elements of one command.
+
+use std::cell::OnceCell;
+use std::path::PathBuf;
+
+use model::job::{ArraySpec, Indices};
+use model::{Items, ItemsKind, TaskSpec};
+
+use super::items::Source;
+use super::rows::Rows;
+use crate::failure::Failure;
+
+#[derive(clap::Args, Debug)]
+#[command(group = clap::ArgGroup::new("list").conflicts_with("matrix"))]
+pub(super) struct ElementArgs {
+    /// Run an array, with one element per index: `1-100`, `1,3,5-7`
+    ///
+    /// `0-98:2` has a step of 2, and `1-100%8` runs at most 8 elements at once.
+    #[arg(long, value_name = "INDICES", value_parser = Indices::parse)]
+    array: Option<Indices>,
+    /// Run each combination of values, with `{NAME}` replaced
+    ///
+    /// Repeat the flag for each name. A value is also in the variable WINDLASS_ITEM_NAME; see `windlass help sweeps`.
+    #[arg(long, value_name = "NAME=A,B", value_parser = matrix, conflicts_with = "array")]
+    matrix: Vec<(String, Vec<String>)>,
+    /// Run one element per line of FILE (`-`: stdin), set as WINDLASS_ITEM
+    #[arg(long, value_name = "FILE", group = "list")]
+    each_line: Option<PathBuf>,
+    /// Run one element per row of a CSV file, with `{COLUMN}` replaced
+    ///
+    /// The first row names the columns. Commas, semicolons or tabs separate them.
+    #[arg(long, value_name = "FILE", group = "list", hide_short_help = true)]
+    each_row: Option<PathBuf>,
+    /// Run one element per item of the JSON array in FILE (`-`: stdin)
+    #[arg(long, value_name = "FILE", group = "list", hide_short_help = true)]
+    each_item: Option<PathBuf>,
+    /// Items are JSON objects with these fields, and `{FIELD}` is replaced
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', requires = "list")]
+    #[arg(conflicts_with = "null", hide_short_help = true)]
+    fields: Vec<String>,
+    /// Items of `--each-line` end with a NUL byte, as from `find -print0`
+    ///
+    /// They may contain all other bytes, such as newlines and names of files that are not UTF-8.
+    #[arg(short = '0', long, requires = "each_line", hide_short_help = true)]
+    #[arg(conflicts_with_all = ["each_row", "each_item"])]
+    null: bool,
+    /// Run at most N elements at once
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(allow_negative_numbers = true, hide_short_help = true)]
+    parallel: Option<u32>,
+    /// The table of `--each-row`. Standard input can be read only once.
+    #[arg(skip)]
+    rows: OnceCell<Rows>,
+}
+
+fn matrix(text: &str) -> Result<(String, Vec<String>), String> {
+    let (name, values) = text.split_once('=').ok_or("it is written NAME=A,B,C")?;
+    let values = Vec::from_iter(values.split(',').map(|value| value.trim().to_owned()));
+    match values.iter().any(String::is_empty) {
+        true => Err("a value is empty; write them as in `seed=1,2,3`".to_owned()),
+        false => Ok((name.to_owned(), values)),
+    }
+}
+
+impl ElementArgs {
+    /// The list that has to be uploaded.
+    pub(super) fn list(&self) -> Option<Source<'_>> {
+        let kind = if self.null { ItemsKind::NulSeparated } else { ItemsKind::Lines };
+        let lines = self.each_line.as_deref().map(|path| Source::file(path, kind));
+        let json = self.each_item.as_deref().or(self.each_row.as_deref());
+        let content = self.rows.get().map(|rows| rows.json.as_str());
+        lines.or(json.map(|path| Source { content, ..Source::file(path, ItemsKind::Json) }))
+    }
+
+    pub(super) fn fill(&self, task: &mut TaskSpec) -> Result<(), Failure> {
+        if let (Some(path), None) = (&self.each_row, self.rows.get()) {
+            let rows = Rows::read(path)?;
+            self.rows.get_or_init(|| rows);
+        }
+        let columns = self.rows.get().map(|rows| &rows.fields).filter(|_| self.fields.is_empty());
+        let fields = columns.unwrap_or(&self.fields);
+        if !fields.is_empty() || !self.matrix.is_empty() {
+            task.sweep.fields.clone_from(fields);
+            task.sweep.matrix.clone_from(&self.matrix);
+            task.sweep.matrix.sort();
+            task.array = task.sweep.array(0);
+        }
+        self.array.iter().for_each(|indices| task.set_indices(indices.clone()));
+        if let (Some(array), Some(most)) = (&mut task.array, self.parallel) {
+            array.parallel_max = most;
+        }
+        Ok(())
+    }
+
+    /// Gives the task an element for each item of its list, unless `--array` has chosen some.
+    pub(super) fn set_list(&self, task: &mut TaskSpec, items: Items, count: u32) {
+        let all =
+            ArraySpec { first: 1, last: count, step: 1, parallel_max: self.parallel.unwrap_or(0) };
+        (task.items, task.array) = (Some(items), task.array.or(Some(all)));
+    }
+
+    /// A warning about values that were probably meant otherwise.
+    pub(super) fn warning(&self) -> Option<String> {
+        if self
+            .each_line
+            .as_ref()
+            .is_some_and(|path| path.extension().is_some_and(|ending| ending == "csv"))
+        {
+            return Some(
+                "each line is one item, also the first; `--each-row` reads a table".to_owned(),
+            );
+        }
+        self.matrix.iter().find_map(|(name, values)| suspicious(name, values))
+    }
+}
+
+fn suspicious(name: &str, values: &[String]) -> Option<String> {
+    let (first, last) = (values.first()?, values.last()?);
+    let number = |text: &str| text.parse::<u32>().ok();
+    let range = first
+        .split_once("..")
+        .or(first.split_once('-'))
+        .and_then(|(from, to)| number(from).zip(number(to)));
+    let advice = match (range, values.len()) {
+        (Some((from, to)), 1) if from < to => {
+            format!("for a range, write `--matrix {name}=$(seq -s, {from} {to})`")
+        }
+        (_, 1) if first.contains([' ', ';']) => "commas separate values".to_owned(),
+        _ if first.starts_with(['[', '(', '{']) && !first.ends_with([']', ')', '}']) => {
+            "a list needs no brackets".to_owned()
+        }
+        _ if !first.contains('=') && values.iter().any(|value| value.contains('=')) => {
+            "each name needs a `--matrix` of its own".to_owned()
+        }
+        _ => return None,
+    };
+    Some(match values.len() {
+        1 => format!("`{first}` is one value; {advice}"),
+        _ => format!("the values of `{name}` go from `{first}` to `{last}`; {advice}"),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn other_ways_to_write_values_get_a_warning() {
+        let warns = |text: &str| {
+            matrix(text).is_ok_and(|(name, values)| suspicious(&name, &values).is_some())
+        };
+        assert_eq!(["a=1-5", "a=1..5", "a=1 2", "a=[1,2]", "a=1,b=2"].map(warns), [true; 5]);
+        assert_eq!(["a=1", "a=1e-5", "a=x y,z", "a=[1],[2]", "a=b=1,b=2"].map(warns), [false; 5]);
+    }
+}
