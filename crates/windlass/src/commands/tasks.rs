@@ -7,7 +7,7 @@ use crate::commands::filter::state;
 use crate::commands::synonyms::UnsupportedFollow;
 use crate::failure::Failure;
 use crate::show::table::{Align, Table};
-use crate::show::{out, time};
+use crate::show::{item, out, time};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -114,5 +114,6 @@ fn table(elements: &[ElementStatus], now_ms: u64) -> String {
         ];
         table.row(cells.map(|cell| cell.unwrap_or_else(|| "-".to_owned())).to_vec());
     }
+    table.insert_column(2, "ITEM", elements.iter().map(item::cell).collect());
     table.render()
 }

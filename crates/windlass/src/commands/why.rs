@@ -2,10 +2,10 @@
 
 use client::{Client, Target};
 use model::{Counted, Resources};
-use proto::api::{AttemptStatus, Holder, Reason, Usual, Why, WhyRequest};
+use proto::api::{AttemptStatus, Holder, ListAlertsRequest, Reason, Usual, Why, WhyRequest};
 
 use crate::failure::Failure;
-use crate::show::table::{printable, screen_width};
+use crate::show::table::{printable, screen_width, truncate};
 use crate::show::{color, fold, out, time};
 
 const EXAMPLES: &str = "\
@@ -44,9 +44,25 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     }
     let width = screen_width().clamp(WIDTH_MIN, WIDTH_MAX);
     let page = Page { now_ms: system::now_ms(), width, colored: color::on_stdout() };
-    let groups: Vec<String> = answer.groups.iter().map(|group| page.group(group)).collect();
+    let groups: Vec<String> = page.groups(&answer.groups);
     out::data(groups.join("\n"))?;
+    note_alerts(&client, &answer.groups).await;
     Ok(0)
+}
+
+/// Says which alerts of the run have not arrived. An older node knows nothing of them.
+async fn note_alerts(client: &Client, groups: &[Why]) {
+    let Some(run) = groups.first().and_then(|why| why.id.split('/').next()?.parse::<u64>().ok())
+    else {
+        return;
+    };
+    let listed =
+        client.jobs().list_alerts(ListAlertsRequest { limit: 1_000, job: String::new() }).await;
+    let alerts = listed.map(|answer| answer.into_inner().alerts).unwrap_or_default();
+    for alert in alerts.iter().filter(|alert| alert.run == run && !alert.error.is_empty()) {
+        let what = if alert.state == "waiting" { "is tried again" } else { "was refused" };
+        out::note(format!("the alert to {} {what}: {}", alert.receiver, alert.error));
+    }
 }
 
 /// How groups are rendered.
@@ -57,6 +73,18 @@ struct Page {
 }
 
 impl Page {
+    /// A paragraph for each group, but only one for all tasks behind a failure.
+    fn groups(&self, groups: &[Why]) -> Vec<String> {
+        let (behind, others): (Vec<_>, Vec<_>) =
+            groups.iter().partition(|why| why.state == "upstream_failed");
+        if behind.len() < 2 {
+            return groups.iter().map(|why| self.group(why)).collect();
+        }
+        let mut paragraphs: Vec<_> = others.iter().map(|why| self.group(why)).collect();
+        paragraphs.push(self.group(&together(&behind, &others)));
+        paragraphs
+    }
+
     /// The state, each reason with the runs that hold resources, and what would change it.
     fn group(&self, why: &Why) -> String {
         let state = match self.colored {
@@ -73,6 +101,10 @@ impl Page {
             text.push_str(&if ended { format!(", {ago} ago") } else { format!(" for {ago}") });
         }
         text.push('\n');
+        for one in &why.items {
+            let item = truncate(&model::results::describe_item(&one.item), self.width * 2);
+            self.lines(&mut text, &format!("  [{}] ", one.index), 6, &item);
+        }
         for reason in &why.reasons {
             self.reason(&mut text, reason);
         }
@@ -124,6 +156,38 @@ impl Page {
     /// Wraps text, indenting continuation lines by `inset`.
     fn lines(&self, text: &mut String, head: &str, inset: usize, words: &str) {
         fold::hanging(text, head, inset, &printable(words), self.width);
+    }
+}
+
+/// The most tasks that are named in one place.
+const TASKS_SHOWN: usize = 10;
+
+/// One explanation for several groups that did not run because of failures among the `others`.
+fn together(behind: &[&Why], others: &[&Why]) -> Why {
+    let listed = |groups: &mut dyn Iterator<Item = &&Why>| {
+        let mut names: Vec<_> = groups.map(|why| format!("`{}`", why.task)).collect();
+        names.dedup();
+        let more = if names.len() > TASKS_SHOWN { " and others" } else { "" };
+        names.truncate(TASKS_SHOWN);
+        names.join(", ") + more
+    };
+    let reasons = || behind.iter().flat_map(|why| &why.reasons);
+    let is_cause = |other: &&&Why| {
+        let name = format!("`{}`", other.task);
+        reasons().any(|reason| reason.text.contains(&name))
+    };
+    let causes = match listed(&mut others.iter().filter(is_cause)) {
+        causes if causes.is_empty() => "a task before them".to_owned(),
+        causes => causes,
+    };
+    let text =
+        format!("{} did not run, because {causes} did not succeed", listed(&mut behind.iter()));
+    let change = reasons().next().map(|reason| reason.change.clone()).unwrap_or_default();
+    Why {
+        id: format!("{}/…", behind[0].id.split('/').next().unwrap_or_default()),
+        state: behind[0].state.clone(),
+        reasons: vec![Reason { text, change, ..Reason::default() }],
+        ..Why::default()
     }
 }
 
@@ -235,6 +299,34 @@ mod tests {
                  gets a node, at the recent speed of the queue
         ");
         assert!(shown(&why, 40).lines().skip(1).all(|line| line.chars().count() <= 40));
+    }
+
+    #[test]
+    fn the_tasks_behind_a_failure_share_one_explanation() {
+        let group = |task: &str, state: &str, text: &str| Why {
+            id: format!("7/{task}"),
+            task: task.into(),
+            state: state.into(),
+            reasons: vec![Reason {
+                text: text.into(),
+                change: "rerun it".into(),
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        let groups = [
+            group("lint", "failed", "exit code 1"),
+            group("load", "upstream_failed", "it did not run: `fetch` did not succeed"),
+            group("fetch", "failed", "exit code 2"),
+            group("report", "upstream_failed", "it did not run: `load` did not succeed"),
+        ];
+        let shown = Page { now_ms: 0, width: 80, colored: false }.groups(&groups);
+        assert_eq!(shown.len(), 3);
+        insta::assert_snapshot!(shown[2], @r"
+        7/…  upstream_failed
+          - `load`, `report` did not run, because `fetch` did not succeed
+            change: rerun it
+        ");
     }
 
     #[test]

@@ -7,6 +7,7 @@ pub(crate) mod color;
 pub(crate) mod command;
 pub(crate) mod diff;
 pub(crate) mod fold;
+pub(crate) mod item;
 pub(crate) mod out;
 pub(crate) mod output;
 pub(crate) mod page;

@@ -45,6 +45,20 @@ impl Table {
         Table { truncates: false, ..self }
     }
 
+    /// Inserts a column with a cell for each row, after any with states, unless all of them are missing.
+    pub(crate) fn insert_column(
+        &mut self,
+        at: usize,
+        name: &'static str,
+        cells: Vec<Option<String>>,
+    ) {
+        if cells.iter().any(Option::is_some) {
+            self.columns.insert(at, (name, Align::Left));
+            let rows = self.rows.iter_mut().zip(cells);
+            rows.for_each(|(row, cell)| row.insert(at, cell.unwrap_or_else(|| "-".to_owned())));
+        }
+    }
+
     pub(crate) fn row(&mut self, cells: Vec<String>) {
         debug_assert_eq!(cells.len(), self.columns.len());
         self.rows.push(cells);

@@ -23,6 +23,8 @@ pub(super) type Facts = Vec<(&'static str, String)>;
 /// The element and its latest attempts, one paragraph each.
 pub(super) fn paragraphs(element: &ElementStatus, now_ms: u64) -> Vec<Facts> {
     let mut first = vec![("element", element.id.clone()), ("uuid", element.uuid.clone())];
+    let item = element.item.as_deref().map(model::results::describe_item);
+    first.extend(item.map(|item| ("item", truncate(&item, RESULT_CHARS_MAX))));
     if element.attempts.is_empty() {
         first.push(("state", element.state.clone()));
     }

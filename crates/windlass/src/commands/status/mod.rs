@@ -19,7 +19,7 @@ use super::ps::took;
 use super::synonyms::UnsupportedFollow;
 use crate::failure::Failure;
 use crate::show::table::{Align, Table, printable};
-use crate::show::{color, command, out, time};
+use crate::show::{color, command, item, out, time};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -200,6 +200,7 @@ fn table(elements: &[ElementStatus], now_ms: u64) -> String {
             },
         ]);
     }
+    table.insert_column(2, "ITEM", elements.iter().map(item::cell).collect());
     table.render()
 }
 

@@ -21,6 +21,9 @@ pub(super) fn facts(job: &Job, task: Option<&str>) -> Facts {
         }
     };
     tell("job", spec.source.iter().map(|source| self::source(&spec, source)).collect());
+    tell("about", spec.description.trim().lines().take(1).map(str::to_owned).collect());
+    tell("params", spec.params().iter().map(|(name, value)| format!("{name}={value}")).collect());
+    tell("alerts", spec.alerts.iter().map(|one| format!("{} if {}", one.target, one.on)).collect());
     tell("labels", spec.labels.iter().map(|(key, value)| format!("{key}={value}")).collect());
     let is_selected = |of: &&TaskSpec| spec.tasks.len() == 1 || Some(of.name.as_str()) == task;
     if let Some(task) = spec.tasks.iter().find(is_selected) {
@@ -52,7 +55,9 @@ pub(super) fn facts(job: &Job, task: Option<&str>) -> Facts {
         );
         tell("at most", limits(&task.limits));
         tell("files", task.files.uploads.iter().map(|upload| upload.path.clone()).collect());
-        tell("keeps", task.files.artifacts.clone());
+        let (required, optional) = task.files.required_and_optional();
+        let optional = optional.iter().map(|path| format!("{path} (optional)"));
+        tell("keeps", required.iter().cloned().chain(optional).collect());
         tell("checkpoint", task.checkpoint.as_deref().map(checkpoint).unwrap_or_default());
         tell("process", process(&task.process));
     }

@@ -10,6 +10,7 @@ use ratatui::widgets::{Cell, Paragraph, Row, StatefulWidget, Table, TableState, 
 use super::super::state::{RunView, State};
 use super::style::state_span;
 use crate::commands::{ps, status};
+use crate::show::item;
 use crate::show::table::{name_width, printable, width};
 
 /// Minimum widths, so that columns do not move while elements come and go.
@@ -88,12 +89,13 @@ fn more(shown: u64, total: u64) -> String {
 fn row(element: &ElementStatus, now_ms: u64) -> Row<'_> {
     let right = |text: String| Cell::from(Line::from(text).alignment(Alignment::Right));
     let last = element.attempts.last();
+    let summary = last.map(|attempt| printable(&attempt.summary));
     Row::new([
         Cell::from(element.id.as_str()),
         Cell::from(state_span(&element.state)),
         right(last.map_or("-".to_owned(), |attempt| attempt.number.to_string())),
         Cell::from(node(element)),
         right(last.map_or("-".to_owned(), |attempt| status::attempt_took(attempt, now_ms))),
-        Cell::from(last.map_or_else(String::new, |attempt| printable(&attempt.summary))),
+        Cell::from(Vec::from_iter(item::cell(element).into_iter().chain(summary)).join("  ")),
     ])
 }

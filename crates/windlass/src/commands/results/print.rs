@@ -1,0 +1,109 @@
+//! Prints results as a table, as CSV or as JSON, a few rows at a time.
+
+use json::ResultRow;
+use serde_json::Value;
+
+use super::sheet::{Row, STATE, Sheet, TOOK};
+use crate::failure::Failure;
+use crate::show::table::{truncate, width};
+use crate::show::{color, out};
+
+/// How many rows are written at once.
+const BATCH: usize = 1_000;
+/// A table shortens wider values.
+const WIDTH_MAX: usize = 60;
+
+/// Unlike other tables, this one is never in memory as a whole.
+pub(super) fn table(sheet: &Sheet) -> Result<(), Failure> {
+    let columns = sheet.columns();
+    let heading = columns.iter().map(|name| if name == TOOK { "took" } else { name });
+    let heading = Vec::from_iter(heading.map(|name| truncate(name, WIDTH_MAX)));
+    let cells = |row: &Row| {
+        let cell = |(value, name): (Option<String>, &String)| match (value, row.took_ms) {
+            (_, Some(ms)) if name == TOOK => model::text::duration_ms(ms),
+            (value, _) => truncate(value.as_deref().unwrap_or("-"), WIDTH_MAX),
+        };
+        Vec::from_iter(sheet.values(row).into_iter().zip(&columns).map(cell))
+    };
+    let mut widths = Vec::from_iter(heading.iter().map(|name| width(name)));
+    for row in &sheet.rows {
+        widths.iter_mut().zip(cells(row)).for_each(|(most, cell)| *most = width(&cell).max(*most));
+    }
+    let line = |cells: Vec<String>| {
+        let mut line = String::new();
+        for ((cell, room), name) in cells.iter().zip(&widths).zip(&columns) {
+            line += &if name == STATE { color::state(cell) } else { cell.clone() };
+            line.extend(std::iter::repeat_n(' ', room - width(cell) + 2));
+        }
+        format!("{}\n", line.trim_end())
+    };
+    out::data(line(heading))?;
+    let batch = |rows: &[Row]| String::from_iter(rows.iter().map(|row| line(cells(row))));
+    sheet.rows.chunks(BATCH).try_for_each(|rows| out::data(batch(rows)))
+}
+
+pub(super) fn csv(sheet: &Sheet) -> Result<(), Failure> {
+    let write = |records: &mut dyn Iterator<Item = Vec<Option<String>>>| {
+        let (mut text, cell) =
+            (Vec::new(), |value: Option<String>| inert(&value.unwrap_or_default()));
+        let mut writer = csv::Writer::from_writer(&mut text);
+        for record in records {
+            let written = writer.write_record(record.into_iter().map(cell));
+            written.map_err(|error| Failure::new(format!("cannot write CSV: {error}")))?;
+        }
+        drop(writer);
+        out::data(text)
+    };
+    write(&mut std::iter::once(sheet.columns().into_iter().map(Some).collect()))?;
+    sheet
+        .rows
+        .chunks(BATCH)
+        .try_for_each(|rows| write(&mut rows.iter().map(|row| sheet.values(row))))
+}
+
+/// The text with a `'` wherever a spreadsheet could begin a formula. Some split at semicolons and tabs as well.
+fn inert(text: &str) -> String {
+    if text.parse().is_ok_and(f64::is_finite) {
+        return text.to_owned();
+    }
+    let guarded = |part: &str| {
+        let start = part.trim_start_matches(|c: char| c.is_whitespace() || c == '"');
+        let is_formula = start.starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']);
+        format!("{}{part}", if is_formula { "'" } else { "" })
+    };
+    text.split_inclusive([';', '\t', '\r', '\n']).map(guarded).collect()
+}
+
+/// A [`json::Results`], with a line for each row.
+pub(super) fn json(rows: &[Row]) -> Result<(), Failure> {
+    let value = |text: &Option<String>| {
+        let parsed =
+            |text: &String| serde_json::from_str(text).unwrap_or_else(|_| text.as_str().into());
+        text.as_ref().map_or(Value::Null, parsed)
+    };
+    let line = |Row { id, state, took_ms, item, result }: &Row| {
+        let (id, state, item, result) = (id.clone(), state.clone(), value(item), value(result));
+        let row = ResultRow { id, item, state, took_ms: *took_ms, result };
+        format!("\n  {}", serde_json::to_string(&row).expect("all keys are strings"))
+    };
+    out::data("{\"results\": [")?;
+    for (at, rows) in rows.chunks(BATCH).enumerate() {
+        let lines = Vec::from_iter(rows.iter().map(line)).join(",");
+        out::data(if at == 0 { lines } else { format!(",{lines}") })?;
+    }
+    out::line("\n]}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_stay_numbers_and_no_text_is_a_formula() {
+        for same in ["-1.5e-3", "+7", "a=b", "x-1; y", ""] {
+            assert_eq!(inert(same), same);
+        }
+        let guarded = ["=1+1", " @SUM(A1)", "-2+3", "-inf", "a;=1", "\t+x"].map(inert);
+        assert_eq!(guarded, ["'=1+1", "' @SUM(A1)", "'-2+3", "'-inf", "a;'=1", "\t'+x"]);
+    }
+}
