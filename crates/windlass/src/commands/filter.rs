@@ -15,7 +15,7 @@ pub(crate) struct FilterArgs {
     /// Only runs of the job NAME
     #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
     #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::names))]
-    name: String,
+    pub(crate) name: String,
     /// Only runs of the owner NAME
     #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
     #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::owners))]

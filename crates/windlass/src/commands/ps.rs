@@ -13,6 +13,7 @@ const EXAMPLES: &str = "\
 Examples:
   windlass ps                       queued and running runs
   windlass ps --all -n 10           the latest ten runs, also finished ones
+  windlass ps nightly               those of one job
   windlass ps --state failed --since 2h
   windlass ps --all --name nightly --label team=a
   windlass ps --json | jq '.runs[].run'";
@@ -20,6 +21,10 @@ Examples:
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = EXAMPLES)]
 pub(crate) struct Args {
+    /// Only runs of this job, as with `--name`
+    #[arg(value_name = "NAME", conflicts_with = "name")]
+    #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::names))]
+    job: Option<String>,
     /// Include finished runs
     #[arg(short, long)]
     all: bool,
@@ -39,7 +44,14 @@ pub(crate) struct Args {
     _follow: UnsupportedFollow,
 }
 
-pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
+pub(crate) async fn execute(mut args: Args, target: Target) -> Result<u8, Failure> {
+    if let Some(job) = args.job.take() {
+        if job == "last" || job.parse::<u64>().is_ok() {
+            return Err(Failure::usage(format!("`{job}` is a run, not the name of a job"))
+                .hint(format!("`windlass status {job}` shows it")));
+        }
+        args.filter.name = job;
+    }
     let mut client = Client::connect(&target).await?;
     let answer = list(&mut client, &args).await?;
     if args.json {
@@ -54,6 +66,8 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         out::note(format!("there are more: add `--before {}`", answer.next_before));
     } else if answer.runs.is_empty() && !args.all && args.filter.is_empty() {
         out::note("nothing is queued or running; `--all` shows ended runs");
+    } else if answer.runs.is_empty() && !args.all && !args.filter.needs_history() {
+        out::note("no such run is queued or running; `--all` shows ended runs");
     }
     Ok(0)
 }
@@ -118,10 +132,20 @@ fn table(runs: &[RunSummary], now_ms: u64) -> String {
     table.render()
 }
 
-/// The state of a run in lists: `held` if it is held and nothing of it is running.
+/// The state of a run in lists. For one of which nothing is running, it says what that is due to.
 pub(crate) fn state(run: &RunSummary) -> &str {
+    let queued = run.counts.iter().find(|count| count.state == "queued");
+    let queued = queued.map_or(0, |count| count.count);
+    let has_begun = run.started_us > 0 && done(run) > 0;
     match run.state.as_str() {
         "queued" | "scheduled" if run.held.is_some() => "held",
+        // The starts of short attempts are reported only with their ends.
+        "scheduled" if has_begun => "running",
+        "queued" if queued > run.awaiting_retry && has_begun => "started",
+        "queued" if queued > run.awaiting_retry => "queued",
+        "queued" if !run.awaiting_approval.is_empty() => "approval",
+        "queued" if run.awaiting_retry > 0 => "retrying",
+        "queued" if run.counts.iter().any(|count| count.state == "waiting") => "waiting",
         state => state,
     }
 }
@@ -195,6 +219,30 @@ mod tests {
         check("queued", true, "held");
         check("queued", false, "queued");
         check("running", true, "running");
+    }
+
+    #[test]
+    fn a_run_of_which_nothing_is_running_says_what_it_waits_for() {
+        let run = |state: &str, counts: &[(&str, u64)]| {
+            let count =
+                |(state, count): &(&str, u64)| StateCount { state: (*state).into(), count: *count };
+            let counts = counts.iter().map(count).collect();
+            RunSummary { state: state.into(), counts, started_us: 1, ..Default::default() }
+        };
+        let retrying = |run| RunSummary { awaiting_retry: 1, ..run };
+        let asking = |run| RunSummary { awaiting_approval: vec!["gate".into()], ..run };
+        for (run, expected) in [
+            (run("queued", &[("queued", 100)]), "queued"),
+            (run("queued", &[("queued", 98), ("succeeded", 2)]), "started"),
+            (run("scheduled", &[("queued", 96), ("scheduled", 2), ("succeeded", 2)]), "running"),
+            (retrying(run("queued", &[("queued", 1), ("waiting", 1)])), "retrying"),
+            (retrying(run("queued", &[("queued", 2)])), "queued"),
+            (asking(run("queued", &[("waiting", 2), ("succeeded", 1)])), "approval"),
+            (asking(run("running", &[("waiting", 1), ("running", 1)])), "running"),
+            (run("queued", &[("waiting", 1)]), "waiting"),
+        ] {
+            assert_eq!(state(&run), expected, "{run:?}");
+        }
     }
 
     #[test]

@@ -148,7 +148,7 @@ impl State {
         self.run.as_ref().map(|open_run| open_run.run)
     }
 
-    /// The runs that match the filter, latest first.
+    /// The runs that match the filter: unfinished ones before the others, each latest first.
     pub(super) fn runs(&self) -> Vec<&RunSummary> {
         let wanted = self.filter.to_lowercase();
         let matches = |run: &&RunSummary| {
@@ -157,7 +157,10 @@ impl State {
                     .iter()
                     .any(|text| text.to_lowercase().contains(&wanted))
         };
-        self.snapshot.iter().flat_map(|snapshot| &snapshot.runs).filter(matches).collect()
+        let all = self.snapshot.iter().flat_map(|snapshot| &snapshot.runs);
+        let mut runs: Vec<_> = all.filter(matches).collect();
+        runs.sort_by_key(|run| run.ended_ms > 0);
+        runs
     }
 
     /// The index of the selected run in the filtered list.
