@@ -168,6 +168,24 @@ impl Client {
         false
     }
 
+    /// Fails if the node is too old for what needs this level. It would ignore the fields that it does not know.
+    pub async fn require_level(&self, level: u32) -> Result<(), Failure> {
+        // What older nodes know is not worth a call.
+        if level <= model::job::level::LIMITS_AND_FILES {
+            return Ok(());
+        }
+        // If it does not answer, the next call says so, or waits for it.
+        match self.rpc.clone().get_server(proto::api::GetServerRequest::default()).await {
+            Ok(server) if server.get_ref().level < level => {
+                let message =
+                    format!("the node at {} has an older version, which cannot do this", self.addr);
+                Err(Failure::new(message)
+                    .hint("upgrade it; `windlass version` shows both versions"))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Resolves an id to one with a run number, so that `last` and names keep their meaning in later calls.
     pub async fn resolve_id(&mut self, id: &str) -> Result<String, Failure> {
         let selector = check_id(id)?;

@@ -1,23 +1,26 @@
 //! Job files on this machine: reads them, and shows faults at the line that they are in.
 
+use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use model::job::Fault;
-use model::job::limits::JOB_BYTES_MAX;
+use model::job::limits::{COMMAND_BYTES_MAX, JOB_BYTES_MAX};
 use model::{JobDefinition, Secret};
 use tonic::Status;
 
 use crate::failure::Failure;
 use crate::show::out;
-use crate::{input, working_dir};
+use crate::{input, left_behind, working_dir};
 
 /// A job file that has been read.
 pub(crate) struct JobFile {
     name: String,
     text: String,
     definition: JobDefinition,
+    has_env_file: bool,
     /// Where the relative paths of its `files` start.
     pub(crate) directory: PathBuf,
 }
@@ -61,18 +64,42 @@ impl JobFile {
         });
         let directory = without_dots(&working_dir::directory(parent)?);
         let options = jobfile::Options { directory: Some(directory.clone()), secrets, needs_name };
-        let definition = jobfile::read(&text, &options)
+        let has_env_file = Cell::new(false);
+        let read_file = |path: &str| {
+            has_env_file.set(true);
+            let read = read_text(&Path::new(&directory).join(path), COMMAND_BYTES_MAX);
+            read.map(|(_, text)| text).map_err(|failure| failure.message)
+        };
+        let definition = jobfile::read_with_files(&text, &options, &read_file)
             .map_err(|faults| failure(faults.iter().map(|fault| fault.show(&name, &text))))?;
-        let file = JobFile { name, text, definition, directory: directory.into() };
-        let warnings = file.show(&jobfile::warnings(file.definition(), system::now_ms()));
-        warnings.iter().for_each(|warning| out::note(format!("warning: {warning}")));
+        let has_env_file = has_env_file.get();
+        let file = JobFile { name, text, definition, has_env_file, directory: directory.into() };
+        let mut warnings = jobfile::warnings(file.definition(), system::now_ms());
+        warnings.extend(left_behind::in_file(&file.definition.job, &file.directory));
+        file.warn(&warnings);
         Ok(file)
+    }
+
+    /// Warns of what may well be meant, so that only `plan` mentions it.
+    pub(crate) fn advise(&self) {
+        let mut advice = jobfile::advice(&self.definition.job);
+        if self.has_env_file {
+            let problem = "its variables become part of the job, where every viewer can see them; \
+                keep passwords in `windlass secret set NAME --mask`, and list them in `secrets`";
+            advice.push(Fault::new("env_file", problem));
+        }
+        self.warn(&advice);
+    }
+
+    fn warn(&self, warnings: &[Fault]) {
+        self.show(warnings).iter().for_each(|warning| out::note(format!("warning: {warning}")));
     }
 
     /// Reads files to register, and reports the faults of all of them at once.
     pub(crate) fn read_all(paths: &[PathBuf]) -> Result<Vec<JobFile>, Failure> {
         let (mut files, mut failures) = (Vec::new(), Vec::new());
-        for path in paths {
+        let paths = paths.iter().map(|path| files_at(path)).collect::<Result<Vec<_>, _>>()?;
+        for path in paths.iter().flatten() {
             match JobFile::read(path, true, Vec::new()) {
                 Ok(file) => files.push(file),
                 Err(failure) => failures.push(failure.text()),
@@ -94,6 +121,35 @@ impl JobFile {
     pub(crate) fn show(&self, faults: &[Fault]) -> Vec<String> {
         let placed = jobfile::locate(&self.text, faults);
         placed.iter().map(|fault| fault.show(&self.name, &self.text)).collect()
+    }
+}
+
+/// The file itself, or the job files of a directory by name. Hidden files are left out, as a shell does.
+fn files_at(path: &Path) -> Result<Vec<PathBuf>, Failure> {
+    if !path.is_dir() {
+        return Ok(vec![path.to_owned()]);
+    }
+    let entries = |dir: &Path| {
+        let mut all = std::fs::read_dir(dir)?.collect::<io::Result<Vec<_>>>()?;
+        all.retain(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"."));
+        io::Result::Ok(BTreeSet::from_iter(all.iter().map(std::fs::DirEntry::path)))
+    };
+    let is_job_file = |path: &PathBuf| {
+        let ending = path.extension().unwrap_or_default();
+        !path.is_dir() && ["yaml", "yml", "json"].iter().any(|own| ending.eq_ignore_ascii_case(own))
+    };
+    let all = entries(path);
+    let all =
+        all.map_err(|error| Failure::usage(format!("cannot read `{}`: {error}", path.display())))?;
+    for dir in all.iter().filter(|dir| entries(dir).is_ok_and(|all| all.iter().any(is_job_file))) {
+        out::note(format!("the files in `{}` are left out, unless you name it too", dir.display()));
+    }
+    match Vec::from_iter(all.into_iter().filter(is_job_file)) {
+        files if files.is_empty() => {
+            Err(Failure::usage(format!("`{}` has no job files", path.display()))
+                .hint("their names end with `.yaml`, `.yml` or `.json`"))
+        }
+        files => Ok(files),
     }
 }
 

@@ -37,6 +37,7 @@ impl Registration {
         }
         for file in files {
             let mut definition = file.definition().clone();
+            client.require_level(definition.level()).await?;
             transfer::upload(client, &mut definition.job, &file.directory, self.dry_run).await?;
             self.definitions.push(definition);
         }

@@ -11,7 +11,7 @@ use crate::register::{self, Registration};
 const EXAMPLES: &str = "\
 Examples:
   windlass apply nightly.yaml
-  windlass apply jobs/*.yaml --reason \"$(git log -1 --format=%h)\"
+  windlass apply jobs/ --reason \"$(git log -1 --format=%h)\"
   windlass apply nightly.yaml --if-version 3
 
 Either all files are applied, or none. A file that equals the current version
@@ -20,7 +20,7 @@ changes nothing. `windlass help job-file` describes the format.";
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = EXAMPLES)]
 pub(crate) struct Args {
-    /// Job files in YAML or JSON (`-`: stdin)
+    /// Job files in YAML or JSON, or directories of them (`-`: stdin)
     #[arg(value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
     /// Only if the job has version N now; 0: only if it is new

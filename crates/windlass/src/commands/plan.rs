@@ -17,7 +17,7 @@ faults or the plan cannot be made.";
 const EXAMPLES: &str = "\
 Examples:
   windlass plan nightly.yaml
-  windlass plan jobs/*.yaml --json
+  windlass plan jobs/ --json
 
 `windlass help job-file` describes the format.";
 
@@ -27,7 +27,7 @@ const TASK_LINES_MAX: usize = 20;
 #[derive(clap::Args, Debug)]
 #[command(after_help = EXIT_CODES, after_long_help = format!("{EXIT_CODES}\n\n{EXAMPLES}"))]
 pub(crate) struct Args {
-    /// Job files in YAML or JSON (`-`: stdin)
+    /// Job files in YAML or JSON, or directories of them (`-`: stdin)
     #[arg(value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
     /// Print JSON
@@ -41,6 +41,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 
 async fn plan(args: Args, target: Target) -> Result<u8, Failure> {
     let files = JobFile::read_all(&args.files)?;
+    files.iter().for_each(JobFile::advise);
     let mut client = Client::connect(&target).await?;
     let mut registration = Registration { dry_run: true, ..Registration::default() };
     registration.add(&mut client, &files).await?;

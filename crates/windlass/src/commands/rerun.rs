@@ -1,16 +1,21 @@
 //! `windlass rerun`: repeats runs that have ended, or parts of them, as a new run.
 
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
 use client::backoff::Backoff;
 use client::{Client, Target};
 use json::Submitted;
 use model::selector::{Selector, TaskSelector};
-use proto::api::RerunRequest;
+use model::{JobSpec, TaskSpec, Upload};
+use proto::api::{GetRunRequest, RerunRequest};
+use proto::job::Variable;
 use uuid::Uuid;
 
-use crate::commands::filter;
+use crate::commands::{filter, run};
 use crate::failure::Failure;
 use crate::show::out;
-use crate::user;
+use crate::{transfer, user};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -19,12 +24,15 @@ Examples:
   windlass rerun --state lost 812   elements that were lost with their node
   windlass rerun 812/main[3,7-9]    some elements of an array
   windlass rerun --from crunch 812  a task, and all that depends on it
+  windlass rerun --failed --latest 812
+  windlass rerun --failed --upload . --memory 8GiB 812
   windlass wait $(windlass rerun --failed last)
 
 The command prints the number of the new run, which refers to the old one and
 takes over the results of elements that are not repeated. The old run does not
 change. In a graph, all that depends on a repeated element is repeated too, and
-so is `finally`.";
+so is `finally`. The job and its files are those of the old run, unless
+`--latest`, `--file`, `--upload`, `--param` or `--memory` changes them.";
 
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = EXAMPLES)]
@@ -42,6 +50,21 @@ pub(crate) struct Args {
     #[arg(long = "state", value_name = "STATES", value_delimiter = ',', value_parser = filter::state)]
     #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::states), conflicts_with = "failed")]
     states: Vec<String>,
+    /// Take the current version of its registered job
+    #[arg(long, conflicts_with = "file")]
+    latest: bool,
+    /// Take the job in FILE, with its files as they are now
+    #[arg(long, value_name = "FILE")]
+    file: Option<PathBuf>,
+    /// Send this upload of the run again, as it is now (can be repeated)
+    #[arg(long = "upload", value_name = "PATH[=DEST]", conflicts_with = "file")]
+    uploads: Vec<String>,
+    /// Give a parameter another value; the others keep theirs
+    #[arg(long = "param", value_name = "NAME=VALUE", value_parser = run::param)]
+    params: Vec<(String, String)>,
+    /// Reserve this much memory, and raise a lower limit to it: `8GiB`
+    #[arg(long, value_name = "SIZE", value_parser = model::text::parse_size)]
+    memory: Option<u64>,
     /// Repeat only once, even if called again with the same KEY
     #[arg(long, value_name = "KEY", hide_short_help = true)]
     idempotency_key: Option<String>,
@@ -65,6 +88,10 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let mut client = Client::connect(&target).await?;
     // Resolve `last` now: after the first attempt it would refer to the new run.
     let id = client.resolve_id(&id).await?;
+    let changes = changes(&mut client, &args, &id).await?;
+    if changes != RerunRequest::default() {
+        client.require_level(model::job::level::CORRECTIONS).await?;
+    }
     let key = args.idempotency_key.unwrap_or_else(|| format!("cli-{}", Uuid::new_v4()));
     let request = RerunRequest {
         id,
@@ -72,6 +99,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         states: args.states,
         idempotency_key: key,
         actor: user::actor(),
+        ..changes
     };
     let what = format!("repeat `{}`", args.id);
     let mut backoff = Backoff::new();
@@ -89,4 +117,63 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         out::line(answer.run.to_string())?;
     }
     Ok(0)
+}
+
+/// A request with only what is different from the old run. Files are uploaded.
+async fn changes(client: &mut Client, args: &Args, id: &str) -> Result<RerunRequest, Failure> {
+    let mut request = RerunRequest {
+        latest: args.latest,
+        memory_bytes: args.memory.unwrap_or_default(),
+        ..RerunRequest::default()
+    };
+    if let Some(path) = &args.file {
+        let old = client
+            .rpc
+            .get_run(GetRunRequest { id: id.to_owned(), limit: 1, states: Vec::new() })
+            .await;
+        let old =
+            old.map_err(|status| client.failure(&format!("repeat `{id}`"), &status))?.into_inner();
+        let old = old.job.and_then(|job| JobSpec::try_from(job).ok()).unwrap_or_default();
+        let (mut job, directory) =
+            run::file::job(path, Some(&old), &args.params, Vec::new(), |_| Ok(()))?;
+        if job.name.is_empty() {
+            job.name.clone_from(&old.name);
+        }
+        note_lost_flags(&old, &job);
+        transfer::upload(client, &mut job, &directory, false).await?;
+        request.job = Some(proto::encode_job(&job));
+        return Ok(request);
+    }
+    request.params =
+        args.params.iter().cloned().map(|(name, value)| Variable { name, value }).collect();
+    let mut job = JobSpec { tasks: vec![TaskSpec::new(Vec::new())], ..JobSpec::default() };
+    let upload = |path: &String| Upload { path: path.clone(), ..Upload::default() };
+    job.tasks[0].files.uploads = args.uploads.iter().map(upload).collect();
+    transfer::upload(client, &mut job, Path::new("."), false).await?;
+    request.uploads = proto::job::Files::from(&*job.tasks[0].files).uploads;
+    Ok(request)
+}
+
+/// Says what the old run may have had from the flags of `run`, which a file knows nothing of.
+fn note_lost_flags(old: &JobSpec, new: &JobSpec) {
+    let mut lost = BTreeSet::new();
+    for (old, new) in old.tasks.iter().zip(&new.tasks).filter(|(old, new)| old.name == new.name) {
+        let variables =
+            old.env.iter().filter(|one| !one.0.starts_with("PARAM_") && !new.env.contains(one));
+        lost.extend(variables.map(|(name, _)| name));
+        let secrets = old
+            .named_secrets
+            .iter()
+            .map(|(name, _)| name)
+            .chain(old.secrets.iter().map(|one| &one.name));
+        lost.extend(secrets.filter(|name| new.named_secrets.iter().all(|(own, _)| own != *name)));
+    }
+    let mut lost = Vec::from_iter(lost.into_iter().take(10).map(|name| format!("`{name}`")));
+    lost.extend((old.alerts.len() > new.alerts.len()).then(|| "alerts".to_owned()));
+    if !lost.is_empty() {
+        out::note(format!(
+            "the rerun has only what the file says, unlike the old run in: {}",
+            lost.join(", ")
+        ));
+    }
 }

@@ -2,28 +2,34 @@
 
 use std::path::{Path, PathBuf};
 
-use model::JobSpec;
+use model::job::graph::Topology;
+use model::{JobSpec, RangeSet, Secret};
 
-use super::job::JobArgs;
 use crate::failure::Failure;
 use crate::job_file::{self, JobFile};
 use crate::show::out;
 use crate::user;
 
 /// The job of the file, with these parameters and with what the flags add, and its directory.
-pub(super) fn job(
+/// If it repeats an `old` run, the other parameters are those of that.
+pub(crate) fn job(
     path: &Path,
+    old: Option<&JobSpec>,
     params: &[(String, String)],
-    flags: &JobArgs,
+    secrets: Vec<Secret>,
+    add_flags: impl FnOnce(&mut JobSpec) -> Result<(), Failure>,
 ) -> Result<(JobSpec, PathBuf), Failure> {
-    let mut file = JobFile::read_to_submit(path, flags.secrets()?)?;
+    let mut file = JobFile::read_to_submit(path, secrets)?;
     let definition = file.take_definition();
     let has_schedules = !definition.schedules.is_empty();
     let moment = timetable::moment(&definition, system::now_ms());
+    let mut all = old.map(|old| definition.params_in(old)).unwrap_or_default();
+    all.retain(|(name, _)| params.iter().all(|(given, _)| given != name));
+    all.extend_from_slice(params);
     let mut job = definition
-        .into_instance(params, moment)
+        .into_instance(&all, moment)
         .map_err(|faults| job_file::failure(faults.iter().map(super::by_param)))?;
-    flags.add_to(&mut job)?;
+    add_flags(&mut job)?;
     (job.owner, job.actor, job.origin) = (user::name(), user::actor(), "cli".to_owned());
     let faults = job.faults();
     if !faults.is_empty() {
@@ -33,4 +39,28 @@ pub(super) fn job(
         out::note("the job runs once; `windlass apply` registers it with its schedule");
     }
     Ok((job, file.directory))
+}
+
+/// Removes all tasks of a valid job but those with these names and what they need. Without names, it keeps all.
+pub(super) fn keep_only(job: &mut JobSpec, names: &[String]) -> Result<(), Failure> {
+    let Some(Ok(topology)) = names.first().map(|_| Topology::new(job)) else { return Ok(()) };
+    let (main, mut kept) = (&job.tasks[..job.main_tasks()], RangeSet::new());
+    for name in names {
+        let Some(at) = main.iter().position(|task| task.name == *name) else {
+            let some =
+                Vec::from_iter(main.iter().take(20).map(|task| task.name.as_str())).join(", ");
+            let hint = format!("it has {some}{}", if main.len() > 20 { " and others" } else { "" });
+            return Err(Failure::usage(format!(
+                "--only: `{name}` is not in the `tasks` of the job"
+            ))
+            .hint(hint));
+        };
+        topology.with_ancestors(at as u32).ranges().for_each(|range| kept.insert_range(range));
+    }
+    if main.len() < job.tasks.len() {
+        out::note("`--only` leaves out the tasks of `finally` too");
+    }
+    let tasks = std::mem::take(&mut job.tasks).into_iter().zip(0..);
+    job.tasks = tasks.filter(|(_, at)| kept.contains(*at)).map(|(task, _)| task).collect();
+    Ok(())
 }

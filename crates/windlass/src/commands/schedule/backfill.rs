@@ -19,10 +19,11 @@ const EXAMPLES: &str = "\
 Examples:
   windlass schedule backfill nightly --from 2026-12-01 --to 2026-12-07 --dry-run
   windlass schedule backfill nightly --from 3d
+  windlass schedule backfill nightly --missed --parallel 4
   windlass schedule backfill nightly --cancel
 
-Each tick of the range runs, whether it has run before or not. They run one
-after another, beside the regular ticks, and also while the schedule is paused.";
+Without `--missed`, each tick of the range runs, whether it has run before or
+not. They run beside the regular ticks, and also while the schedule is paused.";
 
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = EXAMPLES)]
@@ -31,16 +32,22 @@ pub(super) struct Args {
     #[arg(value_name = "NAME", add = ArgValueCandidates::new(complete::schedules))]
     schedule: String,
     /// Begin at TIME in the zone of the schedule: `2026-12-01`, or `3d` ago
-    #[arg(long, value_name = "TIME", value_parser = checked, required_unless_present = "cancel")]
+    #[arg(long, value_name = "TIME", value_parser = checked, required_unless_present_any = ["cancel", "missed"])]
     from: Option<String>,
     /// End at TIME; a date includes its whole day (default: now)
     #[arg(long, value_name = "TIME", value_parser = checked)]
     to: Option<String>,
+    /// Only ticks that were missed, skipped or refused, and have not run since
+    #[arg(long)]
+    missed: bool,
+    /// Run up to N ticks at once (default: one after another)
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100))]
+    parallel: Option<u32>,
     /// Only list the ticks
     #[arg(long)]
     dry_run: bool,
     /// Drop the ticks of backfills that have not started
-    #[arg(long, conflicts_with_all = ["from", "to", "dry_run"])]
+    #[arg(long, conflicts_with_all = ["from", "to", "missed", "parallel", "dry_run"])]
     cancel: bool,
     /// Record a reason in the audit log
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
@@ -73,8 +80,11 @@ async fn zone_of(client: &Client, name: &str) -> Result<Zone, Failure> {
 }
 
 pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> {
-    let Args { schedule: name, from, to, dry_run, cancel, reason, json } = args;
+    let Args { schedule: name, from, to, missed, parallel, dry_run, cancel, reason, json } = args;
     let client = Client::connect(target).await?;
+    if missed || parallel.is_some() {
+        client.require_level(model::job::level::CORRECTIONS).await?;
+    }
     let zone = zone_of(&client, &name).await?;
     let from_ms = from.map_or(Ok(0), |from| instant_ms(&from, &zone)).map_err(Failure::usage)?;
     let to_ms = to.map_or(Ok(u64::MAX), |to| end_ms(&to, &zone)).map_err(Failure::usage)?;
@@ -82,6 +92,8 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
         schedule: name.clone(),
         from_ms,
         to_ms,
+        missed,
+        parallel: parallel.unwrap_or_default(),
         dry_run,
         cancel,
         reason,
@@ -104,6 +116,7 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
             let [first, last] = [*first, *last].map(time::human_utc_ms);
             out::line(format!("{name}: {count} queued, from {first} to {last}"))?;
         }
+        _ if missed => out::note(format!("`{name}` has no tick to make up for")),
         _ => out::note(format!("`{name}` has no tick in this range")),
     }
     Ok(0)
