@@ -17,6 +17,8 @@ pub enum Place {
     Field,
     /// As a flag of `windlass run`.
     Flag,
+    /// As a flag of `windlass results`.
+    ResultsFlag,
     /// After `windlass`.
     Command,
     /// After a command that has commands of its own. The hint is the names that it may have for this.

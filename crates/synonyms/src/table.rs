@@ -1,6 +1,6 @@
 //! The words of other programs, each row with a hint for the places where they are typed.
 
-use crate::Place::{self, Command, Field, Flag, Placeholder, Subcommand};
+use crate::Place::{self, Command, Field, Flag, Placeholder, ResultsFlag, Subcommand};
 
 /// Words with the same meaning, separated by spaces, and their hints.
 type Row = (&'static str, &'static [(Place, &'static str)]);
@@ -44,6 +44,16 @@ pub(crate) const TABLE: &[Row] = &[
         (Field, "variables are in `env: {STAGE: test}`"),
         (Flag, "`--env NAME=VALUE` sets a variable, and `--env-all` passes on all of yours"),
     ]),
+    ("default default_args task_defaults template_defaults common",
+        &[(Field, "what all tasks share is in `defaults: {retries: 2}`")]),
+    ("doc doc_md summary",
+        &[(Field, "a job has a `description: Loads the sales of a day`")]),
+    ("env_file env_files dotenv env_from environment_file", &[
+        (Field, "the top of a job names files with variables in `env_file`"),
+        (Flag, "a job file has `env_file`; `--env-all` passes on all your variables"),
+    ]),
+    ("optional if_no_files_found",
+        &[(Field, "a task lists artifacts that may be missing in `optional_artifacts: [report.html]`")]),
     ("user uid run_as_user", &[
         (Field, "a job has `run_as: backup`"),
         (Flag, "`--run-as USER` sets the user"),
@@ -81,9 +91,18 @@ pub(crate) const TABLE: &[Row] = &[
         &[(Field, "a task waits for a person with `approval: true`")]),
     // Many at once.
     ("for_each foreach with_items with_param loop expand map", &[
-        (Field, "a task has an element for each item that another one has listed: `each: ${tasks.fetch.items}`"),
-        (Flag, "`--each-line FILE` runs one element per line"),
+        (Field, "a task has an element for each item of a list, `each: [eu, us]`, also of one that another task has written: `each: ${tasks.fetch.items}`"),
+        (Flag, "`--each-line FILE` runs one element per line, and `--matrix NAME=A,B` one per value"),
     ]),
+    ("strategy grid sweep product hyperparameters", &[
+        (Field, "a task has an element for each combination: `matrix: {lr: [0.1, 0.01], seed: [1, 2]}`"),
+        (Flag, "`--matrix NAME=A,B`, once for each name, runs all combinations"),
+        (Command, "`windlass run --matrix NAME=A,B -- COMMAND {NAME}` runs all combinations"),
+    ]),
+    ("csv rows colsep",
+        &[(Flag, "`--each-row FILE.csv` runs one element per row")]),
+    ("task tasks target",
+        &[(Flag, "`--file FILE --only TASK` runs one task with what it needs")]),
     ("with_sequence count replicas completions ntasks", &[
         (Field, "a task has an `array: 1-100`"),
         (Flag, "`--array 1-100` runs one element per index"),
@@ -161,10 +180,37 @@ pub(crate) const TABLE: &[Row] = &[
         &[(Field, "a schedule has `overlap`: `schedule: {cron: \"0 6 * * *\", overlap: skip}`; other runs can share `locks: [db]`")]),
     ("sla",
         &[(Field, "a job with a schedule has a `deadline: 2h`")]),
-    ("on_failure on_failure_callback on_error notify notifications alert alerts webhook slack",
-        &[(Field, "a job has `on: {failed: {webhook: \"https://example.org/hook\"}}`")]),
+    ("start_date start starts not_before end_date end ends not_after", &[
+        (Field, "a schedule has a first and a last day: `schedule: {cron: \"0 6 * * *\", from: 2027-01-01, until: 2027-06-30}`"),
+        (Flag, "`--from DAY` and `--until DAY` limit a schedule"),
+    ]),
+    ("on_failure on_failure_callback on_error on_fail notify notifications alert alerts webhook slack", &[
+        (Field, "a job has `on: {failed: {webhook: \"https://example.org/hook\"}}`, or `slack`, `mail` or `receiver` in place of `webhook`"),
+        (Flag, "`--on-failure RECEIVER` tells a mail address, a URL or `slack:URL`"),
+    ]),
+    ("on_success on_success_callback then next downstream",
+        &[(Field, "a job tells somebody or starts another one with `on: {succeeded: {job: report}}`")]),
+    ("mail email mailto mail_to mail_user mail_type email_on_failure", &[
+        (Field, "a job has `on: {failed: {mail: ann@example.org}}`"),
+        (Flag, "`--on-failure ann@example.org` sends a mail"),
+    ]),
+    ("mail email smtp mail_server",
+        &[(Command, "`windlass alert mail-server` sets the server, and `windlass run --on-failure ADDRESS` sends a mail")]),
+    ("email smtp mail server",
+        &[(Subcommand, "mail-server")]),
+    ("notify notifications webhook",
+        &[(Command, "`windlass alert` lists, tests and sets up alerts")]),
     ("push pull_request",
         &[(Field, "no event starts a job; let your CI call `windlass run NAME`")]),
+    // Results.
+    ("desc descending max",
+        &[(ResultsFlag, "`--sort COLUMN --reverse` puts the largest first")]),
+    ("sort_by order_by by asc",
+        &[(ResultsFlag, "`--sort COLUMN` puts the smallest first")]),
+    ("format output o export",
+        &[(ResultsFlag, "`--csv` and `--json` print other formats")]),
+    ("top head best",
+        &[(ResultsFlag, "`-n 5` shows only the first rows")]),
     // Commands.
     ("submit sbatch qsub enqueue",
         &[(Command, "`windlass run -d -- COMMAND` submits a command and does not wait for it")]),
@@ -245,8 +291,10 @@ pub(crate) const TABLE: &[Row] = &[
         &[(Placeholder, "give the job `params: {day: {type: date, default: today}}`, and use `${params.day}`, or `$PARAM_DAY` in a script")]),
     ("ts execution_date logical_date data_interval_start data_interval_end",
         &[(Placeholder, "the time that a run is for is `${schedule.tick}`, or `$WINDLASS_TICK` in a script")]),
-    ("item matrix",
+    ("item",
         &[(Placeholder, "an element has its item in the variable `$WINDLASS_ITEM`")]),
+    ("matrix",
+        &[(Placeholder, "a value of `matrix` is `{NAME}` in a `command`, and `$WINDLASS_ITEM_NAME` in a script")]),
     ("inputs params dag_run",
         &[(Placeholder, "declare it in `params`, and use `${params.NAME}`, or `$PARAM_NAME` in a script")]),
     ("env vars var",

@@ -11,6 +11,7 @@ mod failure;
 mod global_flags;
 mod input;
 mod job_file;
+mod left_behind;
 mod private_file;
 mod process;
 mod register;
@@ -30,10 +31,10 @@ use clap::error::ErrorKind;
 
 use cli::{Cli, Command};
 use commands::{
-    apply, approve, artifact, audit, cancel, cluster, completions, config, down, events, exec,
-    graph, help, history, hold, import, job, join, lock, logs, man, move_elements, node, plan,
-    pool, priority, ps, purge, release, rerun, run, schedule, secret, status, tasks, token, top,
-    ui, up, version, wait, why,
+    alert, apply, approve, artifact, audit, cancel, cluster, completions, config, down, events,
+    exec, graph, help, history, hold, import, job, join, lock, logs, man, move_elements, node,
+    plan, pool, priority, ps, purge, release, rerun, results, run, schedule, secret, status, tasks,
+    token, top, ui, up, version, wait, why,
 };
 use failure::{Failure, for_task_command};
 
@@ -103,6 +104,8 @@ fn execute(line: Cli) -> Result<u8, Failure> {
         Command::Schedule(args) => client(schedule::execute(args, target)),
         Command::Import(args) => client(import::execute(args, target)),
         Command::Secret(args) => client(secret::execute(args, target)),
+        Command::Results(args) => client(results::execute(args, target)),
+        Command::Alert(args) => client(alert::execute(args, target)),
         Command::Lock(args) => client(lock::execute(args, target)),
         Command::Artifact(args) => client(artifact::execute(args, target)),
         Command::Node(args) => client(node::execute(args, target)),

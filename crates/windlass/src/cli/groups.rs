@@ -33,7 +33,7 @@ const RUN_FLAGS: [(&str, &str); 11] = [
     ),
     (
         "Variables and files",
-        "env env-all secret secret-env secret-file cwd upload get stdin merge-output",
+        "env env-all secret secret-env secret-file cwd upload get get-optional stdin merge-output",
     ),
     (
         "Containers",
@@ -48,7 +48,10 @@ const RUN_FLAGS: [(&str, &str); 11] = [
         "timeout grace warn pending-timeout start-timeout total-timeout retries retry-backoff \
          retry-on no-retry-on success-codes on-lost losses-max at-most-once",
     ),
-    ("Schedules and alerts", "cron every at zone seconds overlap catch-up on-failure on-success"),
+    (
+        "Schedules and alerts",
+        "cron every at from until zone seconds overlap catch-up on-failure on-success",
+    ),
     ("Limits", "memory-max cpus-max pids-max io-max enforce on-oom"),
     ("Checkpoints", "checkpoint checkpoint-every"),
     ("The process", "run-as umask nice ulimit children"),

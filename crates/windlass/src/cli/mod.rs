@@ -6,10 +6,10 @@ pub(crate) mod unknown;
 use clap::{CommandFactory, Parser, Subcommand};
 
 use crate::commands::{
-    apply, approve, artifact, audit, cancel, cluster, completions, config, down, events, exec,
-    graph, help, history, hold, import, job, join, lock, logs, man, move_elements, node, plan,
-    pool, priority, ps, purge, release, rerun, run, schedule, secret, status, tasks, token, top,
-    ui, up, version, wait, why,
+    alert, apply, approve, artifact, audit, cancel, cluster, completions, config, down, events,
+    exec, graph, help, history, hold, import, job, join, lock, logs, man, move_elements, node,
+    plan, pool, priority, ps, purge, release, rerun, results, run, schedule, secret, status, tasks,
+    token, top, ui, up, version, wait, why,
 };
 use crate::global_flags::GlobalFlags;
 use crate::show::color;
@@ -61,6 +61,8 @@ pub(crate) enum Command {
     Why(why::Args),
     /// Show the output of a run
     Logs(logs::Args),
+    /// Show the items and results of a run as a table
+    Results(results::Args),
     /// Run a command inside of a running task
     Exec(exec::Args),
     /// List and download the files that a run has left
@@ -93,6 +95,8 @@ pub(crate) enum Command {
     Import(import::Args),
     /// Set, list and remove named secrets
     Secret(secret::Args),
+    /// List and test alerts, and set their receivers
+    Alert(alert::Args),
     /// List locks and set their size
     Lock(lock::Args),
     /// List finished runs with their duration and CPU time

@@ -29,6 +29,7 @@ pub(crate) fn by_meaning(
     }
     let (kind, hint) = match (unknown.starts_with('-'), path.as_slice()) {
         (true, ["run"]) => ("flag", synonyms::hint(Place::Flag, unknown)?.to_owned()),
+        (true, ["results"]) => ("flag", synonyms::hint(Place::ResultsFlag, unknown)?.to_owned()),
         (true, _) => return None,
         (false, []) => ("command", synonyms::hint(Place::Command, unknown)?.to_owned()),
         (false, _) => {

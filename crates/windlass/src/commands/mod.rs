@@ -3,6 +3,7 @@
 pub(crate) mod ui;
 pub(crate) mod up;
 
+pub(crate) mod alert;
 pub(crate) mod apply;
 pub(crate) mod approve;
 pub(crate) mod artifact;
@@ -36,6 +37,7 @@ pub(crate) mod purge;
 pub(crate) mod queue_reporter;
 pub(crate) mod release;
 pub(crate) mod rerun;
+pub(crate) mod results;
 pub(crate) mod run;
 pub(crate) mod schedule;
 pub(crate) mod secret;

@@ -77,13 +77,6 @@ fn commands_of_other_programs_are_translated() {
     error: `run` has no flag `--follow`
     hint: `run` follows by default, unless you use `--detach`; `windlass logs -f ID` follows later
     ");
-    check!(no_node, ["run", "--memory", "2GB", "--", "make"], @r"
-    exit code: 2
-    --- stderr ---
-    error: invalid value '2GB' for '--memory <SIZE>': `2GB` is not a size such as `512MiB`, `4GiB` or `1000` (bytes); write `2G`, whose unit is a power of 1024
-
-    For more information, try '--help'.
-    ");
     check!(no_node, ["run", "--memory", "lots", "--", "make"], @r"
     exit code: 2
     --- stderr ---

@@ -77,7 +77,7 @@ fn invalid_arguments_of_run_exit_with_2() {
     check!(no_node, ["run", "--array", "5-1", "--", "true"], @r"
     exit code: 2
     --- stderr ---
-    error: invalid value '5-1' for '--array <FIRST-LAST>': `5-1` is not an array such as `1-1000`, `0-98:2` (step) or `1-1000%50` (at most 50 at once)
+    error: invalid value '5-1' for '--array <INDICES>': `5-1` is not an array such as `1-1000`, `1,3,5-7`, `0-98:2` (step) or `1-1000%50` (at most 50 at once)
 
     For more information, try '--help'.
     ");

@@ -1,10 +1,12 @@
 //! `windlass run`: submits a command, prints its output, and exits with its exit code.
 
 mod after;
+mod alerts;
 mod checkpoint;
 mod container;
+mod elements;
 mod env;
-mod file;
+pub(crate) mod file;
 mod files;
 mod flag_names;
 mod follow;
@@ -15,6 +17,7 @@ mod nodes;
 pub(crate) mod policy;
 mod process;
 mod program;
+mod rows;
 mod schedule;
 mod secret;
 mod stdin;
@@ -25,8 +28,8 @@ use std::path::{Path, PathBuf};
 use client::backoff::Backoff;
 use client::{Client, Target};
 use json::Submitted;
-use model::JobSpec;
 use model::job::Fault;
+use model::{JobSpec, TaskSpec};
 use proto::api::{RegisteredRun, SubmitRequest};
 use proto::job::Variable;
 use stdin::StdinWarning;
@@ -62,6 +65,7 @@ const EXAMPLES: &str = "\
 Examples:
   windlass run -- make test
   windlass run --array 1-100%8 --cpus 0.5 -- sh -c 'echo $WINDLASS_INDEX'
+  windlass run --matrix lr=0.1,0.01 --matrix seed=1,2 -- ./train {lr} {seed}
   windlass run --each-line hosts.txt --replace {} -- ping -c1 {}
   cat words.txt | windlass run --stdin --constraint disk=ssd -- sort
   windlass run -d --retries 3 --retry-on 75,timeout --timeout 1h -- ./nightly
@@ -82,12 +86,24 @@ pub(crate) struct Args {
     /// Run the job in FILE without registering it
     #[arg(long, value_name = "FILE", conflicts_with_all = ["words", "command"])]
     file: Option<PathBuf>,
+    /// With `--file`, run only TASK and the tasks that it needs
+    #[arg(
+        long,
+        value_name = "TASK",
+        value_delimiter = ',',
+        requires = "file",
+        hide_short_help = true
+    )]
+    #[arg(conflicts_with_all = ["words", "command"])]
+    only: Vec<String>,
     /// Set a parameter of a registered job or a job file
     #[arg(long = "param", value_name = "NAME=VALUE", value_parser = param)]
     #[arg(conflicts_with = "command")]
     params: Vec<(String, String)>,
     #[command(flatten)]
     schedule: schedule::ScheduleArgs,
+    #[command(flatten)]
+    alerts: alerts::AlertArgs,
     /// Wait until run ID has succeeded, or has ended as RULE says
     ///
     /// Rules are those of `needs`, such as `all_done` and `any_failed`. The flag can be repeated.
@@ -108,7 +124,7 @@ pub(crate) struct Args {
     json: bool,
 }
 
-fn param(text: &str) -> Result<(String, String), String> {
+pub(crate) fn param(text: &str) -> Result<(String, String), String> {
     let (name, value) = text.split_once('=').ok_or("a parameter is written NAME=VALUE")?;
     Ok((name.to_owned(), value.to_owned()))
 }
@@ -121,7 +137,12 @@ enum Work {
 
 pub(crate) async fn execute(args: Args, target: Target, verbose: bool) -> Result<u8, Failure> {
     if let Some(path) = &args.file {
-        let (mut job, directory) = file::job(path, &args.params, &args.job)?;
+        let (mut job, directory) =
+            file::job(path, None, &args.params, args.job.secrets()?, |job| {
+                job.alerts.extend(args.alerts.alerts());
+                args.job.add_to(job)
+            })?;
+        file::keep_only(&mut job, &args.only)?;
         let mut client = Client::connect(&target).await?;
         transfer::upload(&mut client, &mut job, &directory, false).await?;
         return start(&args, client, Work::Job(job), verbose).await;
@@ -147,6 +168,7 @@ async fn registered(
         actor: user::actor(),
         origin: "cli".to_owned(),
         after: Vec::new(),
+        alerts: args.alerts.alerts().iter().map(Into::into).collect(),
     };
     let started = start(args, Client::connect(target).await?, Work::Registered(run), verbose).await;
     started.map_err(|mut failure| {
@@ -171,7 +193,7 @@ fn by_param(fault: &Fault) -> String {
 /// Runs the command of the command line, or registers it with a schedule.
 async fn command(args: &Args, target: &Target, verbose: bool) -> Result<u8, Failure> {
     let mut job = args.job.job()?;
-    let schedule = args.schedule.schedule()?;
+    let schedule = args.schedule.schedule(args.alerts.alerts())?;
     let scheduled = |job: &JobSpec| {
         schedule.clone().map(|one| schedule::definition(job.clone(), one)).transpose()
     };
@@ -179,8 +201,8 @@ async fn command(args: &Args, target: &Target, verbose: bool) -> Result<u8, Fail
     scheduled(&job)?;
     let mut client = Client::connect(target).await?;
     let mut uploaded = Vec::new();
-    for (path, kind) in args.job.uploads() {
-        uploaded.push(items::upload(&mut client, path, kind).await?);
+    for source in args.job.uploads() {
+        uploaded.push(items::upload(&mut client, source).await?);
     }
     if !uploaded.is_empty() {
         job = args.job.job_with(&uploaded)?;
@@ -190,10 +212,17 @@ async fn command(args: &Args, target: &Target, verbose: bool) -> Result<u8, Fail
     let path_warning =
         job.tasks.first().and_then(|task| program::path_warning(&task.into(), &client.addr));
     path_warning.iter().for_each(out::note);
-    args.job.memory_warning().iter().for_each(out::note);
+    job.tasks.iter().filter_map(crate::left_behind::in_command).for_each(out::note);
+    args.job
+        .warnings()
+        .chain(job.tasks.iter().filter_map(TaskSpec::stray_name))
+        .for_each(out::note);
     match definition {
         Some(definition) => schedule::register(&client, definition, args.json).await,
-        None => start(args, client, Work::Job(job), verbose).await,
+        None => {
+            job.alerts = args.alerts.alerts();
+            start(args, client, Work::Job(job), verbose).await
+        }
     }
 }
 
@@ -206,6 +235,7 @@ async fn start(args: &Args, mut client: Client, work: Work, verbose: bool) -> Re
     let mut bar_wanted = false;
     match work {
         Work::Job(mut job) => {
+            client.require_level(job.level()).await?;
             job.graph.after.extend(after);
             request.job = Some(proto::encode_job(&job));
             let tasks = &job.tasks;
@@ -213,6 +243,9 @@ async fn start(args: &Args, mut client: Client, work: Work, verbose: bool) -> Re
                 !args.raw && (tasks.len() > 1 || tasks.iter().any(|task| task.array.is_some()));
         }
         Work::Registered(run) => {
+            if !run.alerts.is_empty() {
+                client.require_level(model::job::alerts::LEVEL).await?;
+            }
             let after = after.iter().map(Into::into).collect();
             request.registered = Some(RegisteredRun { after, ..run });
         }

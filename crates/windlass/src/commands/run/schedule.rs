@@ -3,7 +3,7 @@
 use calendar::Zone;
 use clap_complete::ArgValueCandidates;
 use client::Client;
-use model::definition::{CatchUp, CatchUpPolicy, Overlap, Timing};
+use model::definition::{Alert, CatchUp, CatchUpPolicy, Overlap, Timing};
 use model::job::Fault;
 use model::{JobDefinition, JobSpec, ScheduleSpec, text};
 use timetable::{Timetable, Zones};
@@ -29,6 +29,24 @@ pub(super) struct ScheduleArgs {
     /// Register a job that runs once, at a time of its zone: `2026-12-24T18:00`
     #[arg(long, value_name = "TIME", group = "timing", hide_short_help = true)]
     at: Option<String>,
+    /// The first day or time of the schedule; `--every` counts from it
+    #[arg(
+        long,
+        value_name = "TIME",
+        requires = "timing",
+        conflicts_with = "at",
+        hide_short_help = true
+    )]
+    from: Option<String>,
+    /// The last day or time of the schedule
+    #[arg(
+        long,
+        value_name = "TIME",
+        requires = "timing",
+        conflicts_with = "at",
+        hide_short_help = true
+    )]
+    until: Option<String>,
     /// Time zone of the schedule: `Europe/Berlin` (default: UTC)
     #[arg(long, value_name = "ZONE", value_parser = zone::parse, requires = "timing")]
     #[arg(add = ArgValueCandidates::new(zone::candidates), hide_short_help = true)]
@@ -54,16 +72,18 @@ fn catch_up(text: &str) -> Result<CatchUpPolicy, String> {
 
 impl ScheduleArgs {
     /// The schedule, if there is one.
-    pub(super) fn schedule(&self) -> Result<Option<ScheduleSpec>, Failure> {
+    pub(super) fn schedule(&self, alerts: Vec<Alert>) -> Result<Option<ScheduleSpec>, Failure> {
         let zone = || self.zone.clone().unwrap_or_default();
+        let time = |flag: &str, text: &str, parse: fn(&str, &Zone) -> Option<u64>| {
+            let problem = format!("--{flag}: `{text}` is not a time such as `2026-12-24T18:00`");
+            parse(text, &zone()).ok_or_else(|| Failure::usage(problem))
+        };
         let timing = match (&self.cron, self.every, &self.at) {
             (Some(expression), ..) => {
                 Timing::Cron { expression: expression.clone(), seconds: self.seconds }
             }
             (_, Some(ms), _) => Timing::Every(ms),
-            (.., Some(at)) => Timing::At(timetable::parse_time(at, &zone()).ok_or_else(|| {
-                Failure::usage(format!("--at: `{at}` is not a time such as `2026-12-24T18:00`"))
-            })?),
+            (.., Some(at)) => Timing::At(time("at", at, timetable::parse_time)?),
             (None, None, None) => return Ok(None),
         };
         let usual = CatchUp::default();
@@ -71,6 +91,17 @@ impl ScheduleArgs {
             zone: zone().name().to_owned(),
             overlap: self.overlap.unwrap_or_default(),
             catch_up: CatchUp { policy: self.catch_up.unwrap_or(usual.policy), ..usual },
+            from_ms: self
+                .from
+                .as_ref()
+                .map(|text| time("from", text, timetable::parse_time))
+                .transpose()?,
+            until_ms: self
+                .until
+                .as_ref()
+                .map(|text| time("until", text, timetable::parse_end))
+                .transpose()?,
+            alerts,
             ..ScheduleSpec::new(timing)
         }))
     }
@@ -92,6 +123,7 @@ pub(super) async fn register(
     definition: JobDefinition,
     json: bool,
 ) -> Result<u8, Failure> {
+    client.require_level(definition.level()).await?;
     let words = in_words(&definition);
     let registration = Registration { definitions: vec![definition], ..Registration::default() };
     let applied = registration.send(client).await;
@@ -115,6 +147,7 @@ fn in_words(definition: &JobDefinition) -> Option<String> {
 
 fn by_flag(Fault { field, problem }: &Fault) -> String {
     match field.strip_prefix("schedule[0].") {
+        Some(field) if field.starts_with("on.") => flag_names::describe(field, problem),
         Some(flag) => format!("--{flag}: {}", problem.replace("`seconds: true`", "`--seconds`")),
         None => flag_names::describe(field, problem),
     }

@@ -15,9 +15,10 @@ use crate::failure::Failure;
 const SHELL_CHARS: [char; 8] = ['|', ';', '&', '<', '>', '$', '`', '\n'];
 
 /// The flags that apply to a registered job, apart from those of every command, and those that apply to a file as well.
-const OF_JOB: [&str; 6] = ["after", "detach", "param", "idempotency-key", "raw", "json"];
-const OF_FILE: [&str; 8] =
-    ["file", "name", "label", "env", "env-all", "secret", "secret-env", "secret-file"];
+const OF_JOB: [&str; 8] =
+    ["after", "detach", "param", "idempotency-key", "on-failure", "on-success", "raw", "json"];
+const OF_FILE: [&str; 9] =
+    ["file", "only", "name", "label", "env", "env-all", "secret", "secret-env", "secret-file"];
 
 /// The error for a `run` without `--` that has a command, or a flag that only applies to one.
 pub(crate) fn check(words: &[OsString], line: impl Fn() -> Command) -> Option<Failure> {
@@ -50,6 +51,10 @@ pub(crate) fn check(words: &[OsString], line: impl Fn() -> Command) -> Option<Fa
     let Some((after, _)) = after else { return Some(no_job(before, command)) };
     given.extend(after);
     let other = given.iter().find(|arg| !applies(arg, &OF_JOB))?.get_long()?;
+    if other == "only" {
+        let hint = "`windlass run --file FILE --only TASK` runs a part of a job file";
+        return Some(Failure::usage("`--only` needs `--file`").hint(hint));
+    }
     let message =
         format!("`{name}` would be a registered job, and `--{other}` only applies to commands");
     Some(Failure { message, ..no_job(before, command) })
