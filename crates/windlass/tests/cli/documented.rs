@@ -7,6 +7,7 @@
 use std::path::PathBuf;
 use std::process::Command;
 
+use crate::jobs::smtp::Smtp;
 use crate::node::{Home, Node};
 
 const END: &str = "@@@ end of command ";
@@ -172,6 +173,9 @@ const PLACEMENT: &str = "docs/concepts/placement.md";
 const OFFERED: [&str; 4] = ["--label", "gpu=a100", "--resource", "license=4"];
 /// The page whose node starts workers.
 const POOLS: &str = "docs/guides/pools.md";
+/// The page that sends mail, and its server.
+const BACKUP: &str = "docs/guides/backup.md";
+const MAIL_SERVER: &str = "smtp.example.org";
 
 fn page(name: &str, mut steps: Vec<Step>) {
     let mut node = match name {
@@ -186,7 +190,11 @@ fn page(name: &str, mut steps: Vec<Step>) {
     let machines = testkit::pools::LocalMachines(node.home().path().join("state/windlass-pools"));
     // The pages use the default address, but each test has its own.
     let api = node.api().replace("0.0.0.0", "127.0.0.1");
+    let smtp = (name == BACKUP).then(|| Smtp::start(&node));
     for step in &mut steps {
+        if let Some(smtp) = &smtp {
+            step.command = step.command.replace(MAIL_SERVER, &smtp.words);
+        }
         step.command = step.command.replace(USUAL, &api).replace(ELSEWHERE, &api);
     }
     let results = bash(&node, &steps);
@@ -203,6 +211,9 @@ fn page(name: &str, mut steps: Vec<Step>) {
     }
     assert!(faults.is_empty(), "{name}:\n{faults}");
     assert_eq!(results.len(), steps.len(), "{name}: the shell exited early");
+    if let Some(smtp) = smtp {
+        assert!(smtp.mails(2)[1]["text"].to_string().contains("No such file or directory"));
+    }
     testkit::until("no machine of a pool is left", || machines.dirs().is_empty());
     if steps.iter().any(|step| step.command.starts_with("windlass down")) {
         node.ended();

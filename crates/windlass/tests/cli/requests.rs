@@ -181,7 +181,7 @@ fn a_certificate_that_clients_would_reject_causes_a_warning() {
     assert!(log.contains("it is for clients alone") && log.contains("it has no name"), "{log}");
 }
 
-fn pem(label: &str, der: &[u8]) -> String {
+pub(crate) fn pem(label: &str, der: &[u8]) -> String {
     use base64::Engine;
     let text = base64::engine::general_purpose::STANDARD.encode(der);
     format!("-----BEGIN {label}-----\n{text}\n-----END {label}-----\n")

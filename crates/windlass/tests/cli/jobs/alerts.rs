@@ -1,67 +1,8 @@
 //! Alerts reach webhooks and jobs.
 
-use std::collections::BTreeMap;
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpListener;
-use std::sync::mpsc::{Receiver, Sender, channel};
-use std::time::Duration;
-
-use serde_json::Value;
-
+use super::hook::{Hook, Request};
 use super::{FAR, apply, done, read, refused, run_tick, write};
 use crate::node::{Home, unique_addr, until};
-
-const PATIENCE: Duration = Duration::from_secs(30);
-
-/// A server for webhooks. Each request waits until the test chooses its status.
-struct Hook {
-    url: String,
-    requests: Receiver<Request>,
-}
-
-struct Request {
-    headers: BTreeMap<String, String>,
-    body: Value,
-    status: Sender<u16>,
-}
-
-impl Hook {
-    fn new() -> Hook {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let url = format!("http://{}/hook", listener.local_addr().unwrap());
-        let (sender, requests) = channel();
-        std::thread::spawn(move || {
-            for stream in listener.incoming() {
-                let mut stream = BufReader::new(stream.unwrap());
-                let lines = stream.by_ref().lines().map(Result::unwrap).skip(1);
-                let header =
-                    |line: String| line.split_once(": ").map(|(a, b)| (a.into(), b.into()));
-                let headers: BTreeMap<String, String> = lines.map_while(header).collect();
-                let mut body = vec![0; headers["content-length"].parse().unwrap()];
-                stream.read_exact(&mut body).unwrap();
-                let (body, (status, chosen)) = (serde_json::from_slice(&body).unwrap(), channel());
-                let _ = sender.send(Request { headers, body, status });
-                if let Ok(status) = chosen.recv() {
-                    let _ = write!(
-                        stream.get_mut(),
-                        "HTTP/1.1 {status} -\r\ncontent-length: 0\r\n\r\n"
-                    );
-                }
-            }
-        });
-        Hook { url, requests }
-    }
-
-    fn next(&self) -> Request {
-        self.requests.recv_timeout(PATIENCE).unwrap()
-    }
-
-    fn answer(&self, status: u16) -> Request {
-        let request = self.next();
-        request.status.send(status).unwrap();
-        request
-    }
-}
 
 fn job_with(alerts: &str) -> String {
     format!("name: check\nschedule: {FAR}\non: {alerts}\ntasks: [{{command: [test, -e, fine]}}]")
@@ -100,12 +41,15 @@ fn a_refused_webhook_is_shown_beside_its_job_until_it_arrives() {
     hook.answer(400);
     // The failure is committed before the next request, which waits for its answer.
     let again = hook.next();
-    let said = "check: the alert `failed` has not reached its webhook, and is tried again: \
+    let said = "check: the alert `failed` has not reached its receiver, and is tried again: \
                 the response was 400 Bad Request";
     for command in [&["schedule", "ls"][..], &["job", "ls"], &["job", "show", "check"]] {
         let shown = node.windlass(command).to_string();
         assert!(shown.contains(said), "{shown}");
     }
+    assert!(
+        node.windlass(&["why", "1"]).to_string().contains("is tried again: the response was 400")
+    );
     let listed = || node.windlass(&["schedule", "ls", "--json"]).json()["schedules"][0].take();
     assert_eq!(listed()["undelivered"][0]["retried"], true);
     assert!(!listed().to_string().contains(&hook.url), "a URL may have a credential");

@@ -2,13 +2,17 @@
 
 mod alerts;
 mod files;
+mod hook;
 mod import;
 mod locks;
+mod pipelines;
 mod preview;
+mod receivers;
 mod rest;
 mod rights;
 mod schedules;
 mod secrets;
+pub(crate) mod smtp;
 
 use serde_json::Value;
 
@@ -23,6 +27,11 @@ pub(crate) fn write(node: &Node, name: &str, text: &str) {
 
 pub(crate) fn read(node: &Node, name: &str) -> String {
     std::fs::read_to_string(node.home().path().join(name)).unwrap_or_default()
+}
+
+/// Runs a command whose words are separated by spaces.
+pub(crate) fn line(node: &Node, words: &str) -> CommandOutput {
+    node.windlass(&Vec::from_iter(words.split_whitespace()))
 }
 
 /// The output of a command that has to succeed.

@@ -4,7 +4,7 @@ use super::{FAR, apply, done, refused, run_tick, set_secret, write};
 use crate::node::{CommandOutput, Home, Node};
 
 /// Creates a token, and returns a function that runs commands with it.
-fn caller<'a>(node: &'a Node, create: &str) -> impl Fn(&str) -> CommandOutput + use<'a> {
+pub(super) fn caller<'a>(node: &'a Node, create: &str) -> impl Fn(&str) -> CommandOutput + use<'a> {
     let create: Vec<&str> = ["token", "create"].into_iter().chain(create.split(' ')).collect();
     let token = done(node.windlass(&create));
     move |line| {

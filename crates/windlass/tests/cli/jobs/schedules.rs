@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::{FAR, apply, done, ledger, read, refused, run_tick, write};
+use super::{FAR, apply, done, ledger, line, read, refused, run_tick, write};
 use crate::node::{Home, unique_addr, until};
 
 /// Long enough for a tick to be too old.
@@ -97,6 +97,9 @@ fn ticks_since_a_snapshot_are_not_repeated_after_its_restore() {
         ["--catch-up", "all", "--overlap", "allow", "--name", "t", "--cwd", "/", "--", "true"];
     done(node.windlass(&[&EACH_SECOND[..], &job].concat()));
     done(node.windlass(&["lock", "set", "db", "3"]));
+    done(line(&node, "alert mail-server 127.0.0.1:1 --from a@example.org --domain example.org"));
+    done(line(&node, "alert set ops ann@example.org"));
+    let receivers = done(line(&node, "alert receivers"));
     done(node.windlass(&["cluster", "snapshot", "save", "c.snap"]));
     let saved = ledger(&node, "t", |_| true).len();
     ledger(&node, "t", |ticks| ticks.len() > saved);
@@ -110,6 +113,7 @@ fn ticks_since_a_snapshot_are_not_repeated_after_its_restore() {
     assert_eq!(ticks[0]["outcome"], "unknown", "{ticks:#?}");
     assert_complete(&ticks);
     assert_eq!(again.windlass(&["lock", "ls", "--json"]).json()["locks"][0]["size"], 3);
+    assert_eq!(done(line(&again, "alert receivers")), receivers);
 }
 
 #[test]
@@ -187,4 +191,26 @@ tasks: [{script: echo $PARAM_DAY $WINDLASS_TICK >> days}]",
     2026-03-28 2026-03-28T23:30:00Z
     2026-03-29 2026-03-29T22:30:00Z
     ");
+}
+
+#[test]
+fn missed_ticks_are_made_up_for_once_and_side_by_side() {
+    let node = Home::new().up();
+    let script = "echo $WINDLASS_TICK >> ticks; until test -e go; do sleep 0.01; done";
+    let flags = ["--name", "t", "--cpus", "0.1", "--", "sh", "-c", script];
+    done(node.windlass(&[&EACH_SECOND[..], &flags].concat()));
+    ledger(&node, "t", |ticks| {
+        ticks.iter().filter(|tick| tick["outcome"] == "skipped").count() >= 4
+    });
+    done(node.windlass(&["schedule", "pause", "t"]));
+    let skipped =
+        ledger(&node, "t", |_| true).into_iter().filter(|tick| tick["outcome"] == "skipped");
+    let last = Vec::from_iter(skipped)[3]["at"].take();
+    let backfill = format!("schedule backfill t --missed --to {}", last.as_str().unwrap());
+    assert!(done(line(&node, &format!("{backfill} --parallel 3"))).contains("4 ticks queued"));
+    until(|| (read(&node, "ticks").lines().count() == 4).then_some(()));
+    assert!(line(&node, &backfill).to_string().contains("no tick to make up for"));
+    assert_eq!(line(&node, "ps --json").json()["runs"].as_array().unwrap().len(), 4);
+    write(&node, "go", "");
+    until(|| (read(&node, "ticks").lines().count() == 5).then_some(()));
 }

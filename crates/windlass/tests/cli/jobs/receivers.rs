@@ -1,0 +1,244 @@
+//! Alerts of any run reach mail servers and chat services, and output stays text there.
+
+use serde_json::{Value, json};
+
+use super::hook::{Hook, Request};
+use super::rights::caller;
+use super::smtp::Smtp;
+use super::{FAR, apply, done, line, read, refused, run_tick, set_secret, write};
+use crate::node::{Home, Node, until};
+use crate::rest::client::Call;
+
+/// Fails with what each service could take for a mention, a header or the end of a message.
+const HOSTILE: &str = r"seq 5000 >&2; printf '@everyone <!channel> <at>all</at> ```\r\nBcc: x@example.org\r\n.\r\nlast\n' >&2; exit 3";
+
+fn with_mail(node: &Node) -> Smtp {
+    let smtp = Smtp::start(node);
+    set_secret(node, "smtp", "s3cret");
+    let flags =
+        "--from cron@example.org --domain example.org --user windlass --password-secret smtp";
+    done(line(node, &format!("alert mail-server {} {flags}", smtp.words)));
+    smtp
+}
+
+/// The alerts, oldest first, once there are this many and none waits.
+fn ended(node: &Node, count: usize) -> Vec<Value> {
+    until(|| {
+        let listed = line(node, "alert ls --json").json();
+        let all = Vec::from_iter(listed["alerts"].as_array()?.iter().rev().cloned());
+        (all.len() >= count && all.iter().all(|one| one["state"] != "waiting")).then_some(all)
+    })
+}
+
+#[test]
+fn a_mail_says_what_has_failed_and_output_adds_no_header() {
+    let node = Home::new().up_with(&["--public-url", "https://jobs.example.org"]);
+    let smtp = with_mail(&node);
+    let flags = ["--name", "backup", "--matrix", "disk=sda", "--on-failure", "ann@example.org"];
+    node.windlass(&[&["run"], &flags[..], &["--", "sh", "-c", HOSTILE]].concat());
+    let mail = smtp.mails(1).remove(0);
+    assert_eq!((&mail["to"], &mail["headers"]["Bcc"]), (&json!(["ann@example.org"]), &Value::Null));
+    let (subject, text) =
+        (mail["headers"]["Subject"].as_str().unwrap(), mail["text"].as_str().unwrap());
+    assert!(
+        subject.starts_with("backup: run 1 failed") && subject.contains("exit code 3"),
+        "{subject}"
+    );
+    for part in ["disk=sda", "5000", "Bcc: x@", "last", "https://jobs.example.org/ui/#/runs/1"] {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+}
+
+#[test]
+fn mail_needs_a_server_an_allowed_domain_and_a_trusted_certificate() {
+    let node = Home::new().up();
+    refused(line(&node, "run --on-failure ann@example.org -- true"), "windlass alert mail-server");
+    let smtp = with_mail(&node);
+    refused(line(&node, "run --on-failure ann@example.com -- true"), "example.org");
+    done(line(&node, "alert test ann@example.org"));
+    refused(line(&node, "alert test nobody@example.org"), "no such user");
+    set_secret(&node, "smtp", "wrong");
+    refused(line(&node, "alert test ann@example.org"), "535");
+    let address = smtp.words.split(' ').next().unwrap();
+    done(line(&node, &format!("alert mail-server {address} --from a@example.org --domain *")));
+    refused(line(&node, "alert test ann@example.com"), "certificate");
+    let states = Vec::from_iter(ended(&node, 4).iter().map(|one| one["state"].clone()));
+    assert_eq!(states, ["sent", "refused", "refused", "refused"]);
+    assert_eq!(smtp.mails(1).len(), 1);
+}
+
+#[test]
+fn the_mailto_of_a_crontab_gets_failures() {
+    let node = Home::new().up();
+    let smtp = with_mail(&node);
+    write(&node, "crontab", "MAILTO=ann@example.org\n0 0 29 2 * false\n");
+    done(line(&node, "import crontab crontab"));
+    let job = line(&node, "job ls --json").json()["jobs"][0]["name"].take();
+    run_tick(&node, job.as_str().unwrap());
+    assert_eq!(smtp.mails(1)[0]["to"][0], "ann@example.org");
+}
+
+/// Checks a request against the documentation of its service, and returns what is shown as plain text.
+fn literal_text(service: &str, Request { headers, body, .. }: &Request) -> String {
+    let texts = |parts: &Value, list: &str, kinds: &[&str]| {
+        let runs = parts.as_array().unwrap().iter().flat_map(|part| part[list].as_array().unwrap());
+        let text = |run: &Value| {
+            assert!(kinds.iter().any(|kind| run["type"] == *kind), "{run}");
+            run["text"]
+                .as_str()
+                .or(run["url"].as_str())
+                .filter(|text| !text.is_empty())
+                .unwrap()
+                .to_owned()
+        };
+        String::from_iter(runs.map(text))
+    };
+    assert_eq!(headers["content-type"].starts_with("application/json"), service != "ntfy");
+    match service {
+        "slack" => {
+            assert!(body["mrkdwn"] == false && !body["text"].as_str().unwrap().contains('<'));
+            let [block] = &body["blocks"].as_array().unwrap()[..] else { panic!("{body}") };
+            assert_eq!(block["type"], "rich_text");
+            texts(&block["elements"], "elements", &["text", "link"])
+        }
+        "discord" => {
+            let content = body["content"].as_str().unwrap();
+            assert!(content.chars().count() <= 2_000 && content.matches("```").count() == 2);
+            assert_eq!(body["allowed_mentions"], json!({ "parse": [] }));
+            content.to_owned()
+        }
+        "teams" => {
+            let (attachment, card) = (&body["attachments"][0], &body["attachments"][0]["content"]);
+            assert!(body["type"] == "message" && body.to_string().len() < 28_000);
+            assert_eq!(attachment["contentType"], "application/vnd.microsoft.card.adaptive");
+            assert!(card["type"] == "AdaptiveCard" && card["msteams"].is_null());
+            texts(&card["body"], "inlines", &["TextRun"])
+                + card["actions"][0]["url"].as_str().unwrap()
+        }
+        _ => {
+            // A longer one would become an attachment.
+            assert!(body.as_str().unwrap().len() <= 4_096 && !headers.contains_key("bcc"));
+            assert!(
+                headers.values().all(|value| value.is_ascii()) && !headers.contains_key("markdown")
+            );
+            format!("{}{}", body.as_str().unwrap(), headers["click"])
+        }
+    }
+}
+
+#[test]
+fn chat_services_get_what_they_accept_and_nobody_is_mentioned() {
+    let node = Home::new().up();
+    for service in ["slack", "discord", "teams", "ntfy"] {
+        let hook = Hook::new();
+        set_secret(&node, service, &hook.url);
+        let receiver = format!("{service}:secret:{service}");
+        node.windlass(&["run", "--on-failure", &receiver, "--", "sh", "-c", HOSTILE]);
+        let text = literal_text(service, &hook.answer(200));
+        for part in ["@everyone <!channel>", "last", "/ui/#/runs/"] {
+            assert!(text.contains(part), "{service}: {part}: {text}");
+        }
+    }
+    assert!(ended(&node, 4).iter().all(|alert| alert["state"] == "sent"));
+}
+
+#[test]
+fn a_webhook_has_output_only_on_request_and_never_a_masked_secret() {
+    let (node, plain, full) = (Home::new().up(), Hook::new(), Hook::new());
+    write(&node, "value", "tok-4f9a2c");
+    done(line(&node, "secret set key --mask --file value"));
+    let to_full =
+        format!("{{webhook: '{}', output: true, headers: {{x-key: {{secret: key}}}}}}", full.url);
+    let on = format!("on: {{failed: [{{webhook: '{}'}}, {to_full}]}}", plain.url);
+    apply(
+        &node,
+        &format!("name: j\n{on}\ntasks: [{{secrets: [KEY=key], script: echo a $KEY >&2; false}}]"),
+    );
+    line(&node, "run j");
+    let (plain, full) = (plain.answer(200), full.answer(200));
+    assert!(plain.body["type"] == "run.failed" && plain.body["data"].get("output").is_none());
+    assert_eq!(
+        (full.body["data"]["output"].as_str(), &*full.headers["x-key"]),
+        (Some("a ***"), "tok-4f9a2c")
+    );
+    assert!(!done(line(&node, "status j --json")).contains("/hook"), "a URL may have a credential");
+}
+
+#[test]
+fn with_a_schedule_alerts_cover_its_ticks_unless_they_say_all() {
+    let (node, hook) = (Home::new().up(), Hook::new());
+    for (name, runs) in [("ticks", ""), ("all", "runs: all, ")] {
+        let on = format!("on: {{{runs}failed: {{webhook: '{}'}}}}", hook.url);
+        apply(
+            &node,
+            &format!("name: {name}\nschedule: {FAR}\n{on}\ntasks: [{{command: ['false']}}]"),
+        );
+        line(&node, &format!("run {name}"));
+        run_tick(&node, name);
+    }
+    (0..3).for_each(|_| drop(hook.answer(200)));
+    assert_eq!(Vec::from_iter(ended(&node, 3).iter().map(|alert| alert["run"].clone())), [2, 3, 4]);
+}
+
+#[test]
+fn operators_name_receivers_and_anybody_uses_them() {
+    let (node, hook) = (Home::new().up(), Hook::new());
+    let submitter = caller(&node, "ci --role submitter");
+    let set = format!("alert set ops {}", hook.url);
+    refused(submitter(&set), "takes the role operator");
+    refused(submitter("alert mail-server a --from a@a.org --domain *"), "takes the role operator");
+    refused(submitter("run --on-success ops -- true"), "there is no receiver `ops`");
+    assert_eq!(submitter(&format!("alert test {}", hook.url)).0.status.code(), Some(1), "loopback");
+    done(line(&node, &set));
+    assert!(!done(submitter("alert receivers --json")).contains("/hook"));
+
+    done(submitter("run --on-success ops -- true"));
+    drop(submitter);
+    let first = hook.next();
+    let home = node.crash();
+    drop(first.status);
+    let node = home.up();
+    let again = hook.answer(200);
+    assert_eq!(
+        (&again.headers["webhook-id"], &again.body),
+        (&first.headers["webhook-id"], &first.body)
+    );
+    done(line(&node, "rerun 1"));
+    assert_eq!(hook.answer(200).body["type"], "run.succeeded");
+    ended(&node, 3);
+    let listed: Value =
+        serde_json::from_slice(&Call::get(&node, "/v1/alerts").answer().body).unwrap();
+    assert_eq!(listed, line(&node, "alert ls --json").json());
+    done(line(&node, "alert rm ops"));
+    refused(line(&node, "alert rm ops"), "windlass alert receivers");
+}
+
+#[test]
+fn jobs_start_one_another_but_never_in_a_circle() {
+    let node = Home::new().up();
+    let job = |name: &str, next: &str| {
+        let on = if next.is_empty() {
+            String::new()
+        } else {
+            format!("on: {{succeeded: {{job: {next}}}}}")
+        };
+        write(
+            &node,
+            &format!("jobs/{name}.yaml"),
+            &format!("name: {name}\n{on}\ntasks: [{{script: printf {name} >> ran}}]"),
+        );
+    };
+    std::fs::create_dir(node.home().path().join("jobs")).unwrap();
+    refused(line(&node, "apply jobs"), "has no job files");
+    [("a", "b"), ("b", "c"), ("c", "")].into_iter().for_each(|(name, next)| job(name, next));
+    write(&node, "jobs/README.md", "not a job");
+    done(line(&node, "apply jobs"));
+    done(line(&node, "plan jobs"));
+    done(line(&node, "run a"));
+    until(|| (read(&node, "jobs/ran") == "abc").then_some(()));
+    job("c", "a");
+    refused(
+        line(&node, "apply jobs/c.yaml"),
+        "closes a circle: `c` starts `a` starts `b` starts `c`",
+    );
+}
