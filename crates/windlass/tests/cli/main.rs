@@ -60,6 +60,7 @@ mod secret_names;
 mod secrets;
 mod secured;
 mod slow_readers;
+mod sweeps;
 mod tasks;
 mod tokens;
 mod top;

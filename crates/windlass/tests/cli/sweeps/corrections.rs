@@ -1,0 +1,72 @@
+//! A rerun takes a fix, and keeps what has succeeded.
+
+use crate::jobs::{apply, done, line, read, refused, write};
+use crate::node::{Home, Node};
+
+/// Waits for the run that a rerun has printed, and returns what that has said beside.
+fn rerun(node: &Node, flags: &str, succeeds: bool) -> String {
+    let shown = line(node, &format!("rerun --failed last {flags}"));
+    let said = shown.to_string();
+    let ended = node.windlass(&["wait", done(shown).trim()]);
+    assert_eq!(ended.0.status.success(), succeeds, "{ended}");
+    said
+}
+
+/// `first` notes each time that it runs, and `second` reads its result.
+fn job(test: &str) -> String {
+    let first = "{name: first, script: 'echo ran >> ran; echo 42 > $WINDLASS_RESULT'}";
+    let second = format!(
+        "{{name: second, needs: [first], env: {{N: '${{tasks.first.result}}'}}, script: '{test}'}}"
+    );
+    let other = "{name: other, command: ['true']}";
+    format!("name: j\nparams: {{a: x, b: x}}\ntasks: [{first}, {second}, {other}]")
+}
+
+#[test]
+fn a_rerun_names_a_newer_version_and_can_take_it_with_other_parameters() {
+    let node = Home::new().up();
+    apply(&node, &job("false"));
+    line(&node, "run j --param a=kept");
+    apply(&node, &job("test $N$PARAM_A$PARAM_B = 42keptnew"));
+    assert!(rerun(&node, "", false).contains("although there is version 2; `--latest` takes that"));
+    assert!(!rerun(&node, "--latest", false).contains("version"));
+    rerun(&node, "--param b=new", true);
+    assert_eq!(read(&node, "ran"), "ran\n");
+    let status = done(line(&node, "status last"));
+    assert!(status.contains("j@2") && status.contains("a=kept, b=new"), "{status}");
+}
+
+#[test]
+fn a_rerun_takes_a_corrected_file() {
+    let node = Home::new().up();
+    write(&node, "j.yaml", &job("false"));
+    line(&node, "run --file j.yaml --param a=kept --env STAGE=test");
+    refused(line(&node, "rerun --failed last --latest"), "`--file FILE` takes a job file");
+    write(&node, "j.yaml", &job("test $N$PARAM_A = 42kept"));
+    assert!(rerun(&node, "--file j.yaml", true).contains("unlike the old run in: `STAGE`\n"));
+    assert_eq!(read(&node, "ran"), "ran\n");
+}
+
+#[test]
+fn a_rerun_takes_a_new_upload_and_more_memory() {
+    let node = Home::new().up();
+    write(&node, "train.sh", "test $1 = 1 && echo old > $WINDLASS_RESULT");
+    line(&node, "run --upload train.sh --memory 10MiB --matrix n=1,2 -- sh train.sh {n}");
+    write(&node, "train.sh", "echo new > $WINDLASS_RESULT");
+    assert!(rerun(&node, "", false).contains("`--upload PATH` or `--file FILE` sends them anew"));
+    refused(line(&node, "rerun --failed last --memory 900TiB"), "memory");
+    rerun(&node, "--upload train.sh --memory 20MiB", true);
+    let results = line(&node, "results last --json").json();
+    assert_eq!([0, 1].map(|at| results["results"][at]["result"].clone()), ["old", "new"]);
+    assert!(done(line(&node, "status last --json")).contains(&(20 << 20).to_string()));
+}
+
+#[test]
+fn one_task_runs_with_what_it_needs() {
+    let node = Home::new().up();
+    write(&node, "j.yaml", &job("test $N = 42"));
+    done(line(&node, "run --file j.yaml --only second"));
+    let results = done(line(&node, "results last"));
+    assert!(results.contains("1/first") && !results.contains("1/other"), "{results}");
+    refused(line(&node, "run --file j.yaml --only third"), "it has first, second, other");
+}
