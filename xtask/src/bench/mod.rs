@@ -24,6 +24,7 @@ mod http;
 mod idle;
 mod latency;
 mod limits;
+mod masking;
 mod moves;
 mod noop;
 mod options;
@@ -37,6 +38,7 @@ mod schedules;
 mod shapes;
 mod snapshot;
 mod submit;
+mod sweeps;
 mod table;
 mod workers;
 
@@ -78,6 +80,8 @@ const SCALE: &[Work] = &[
     Work { name: "files", rows: files::rows },
     Work { name: "moves", rows: moves::rows },
     Work { name: "forwarding", rows: forwarding::rows },
+    Work { name: "sweeps", rows: sweeps::rows },
+    Work { name: "masking", rows: masking::rows },
     Work { name: "containers", rows: containers::rows },
     Work { name: "processors", rows: processors::rows },
     Work { name: "ecs", rows: ecs::rows },
