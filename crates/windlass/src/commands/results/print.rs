@@ -29,13 +29,18 @@ pub(super) fn table(sheet: &Sheet) -> Result<(), Failure> {
     for row in &sheet.rows {
         widths.iter_mut().zip(cells(row)).for_each(|(most, cell)| *most = width(&cell).max(*most));
     }
+    let is_colored = color::on_stdout();
     let line = |cells: Vec<String>| {
-        let mut line = String::new();
+        let (mut line, mut gap) = (String::new(), 0);
         for ((cell, room), name) in cells.iter().zip(&widths).zip(&columns) {
-            line += &if name == STATE { color::state(cell) } else { cell.clone() };
-            line.extend(std::iter::repeat_n(' ', room - width(cell) + 2));
+            line.extend(std::iter::repeat_n(' ', gap));
+            match is_colored && name == STATE {
+                true => line += &color::paint(cell, color::of_state(cell)),
+                false => line += cell,
+            }
+            gap = room - width(cell) + 2;
         }
-        format!("{}\n", line.trim_end())
+        line + "\n"
     };
     out::data(line(heading))?;
     let batch = |rows: &[Row]| String::from_iter(rows.iter().map(|row| line(cells(row))));
