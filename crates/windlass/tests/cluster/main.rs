@@ -29,6 +29,7 @@ mod rolling_restart;
 mod schedules;
 mod secured;
 mod stale_reads;
+mod sweeps;
 mod voters;
 mod worker_nodes;
 mod workflows;

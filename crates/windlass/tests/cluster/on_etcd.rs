@@ -78,6 +78,7 @@ again! {
     secured: the_cluster_knows_the_api_addresses_of_its_nodes,
     secured: a_redirecting_node_only_answers_requests_about_itself,
     stale_reads: a_resumed_leader_does_not_treat_old_data_as_current,
+    sweeps: a_sweep_on_a_worker_outlives_the_leader_and_raises_its_alert_once,
     worker_nodes: it_switches_to_another_control_node,
     worker_nodes: requests_are_forwarded_with_the_permissions_of_their_sender,
     worker_nodes: requests_without_a_token_are_rejected,

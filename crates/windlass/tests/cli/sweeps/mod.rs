@@ -3,10 +3,13 @@
 mod corrections;
 mod results;
 
+use std::fs::File;
+use std::time::{Duration, SystemTime};
+
 use serde_json::json;
 
 use crate::jobs::{done, line, refused, write};
-use crate::node::{CommandOutput, Home, Node};
+use crate::node::{CommandOutput, Home, Node, until};
 use crate::rest::client::Call;
 
 /// The lines of a command that has succeeded, sorted and joined by `|`.
@@ -100,4 +103,23 @@ fn a_matrix_is_submitted_through_rest_and_stays_small() {
     let status = line(&node, "status 1/main[1000000] --json").json();
     assert_eq!(status["elements"][0]["item"], r#"{"a":"999","b":"999"}"#);
     assert!(status.to_string().len() < 50_000);
+}
+
+#[test]
+fn a_list_is_kept_as_long_as_its_run() {
+    let node = Home::new().up();
+    for item in ["purged", "kept"] {
+        write(&node, "list", item);
+        done(line(&node, &format!("run --name {item} --each-line list -- true")));
+    }
+    done(line(&node, "purge --name purged -y"));
+    let home = node.crash();
+    let blobs = home.path().join("data/blobs");
+    let lists = || std::fs::read_dir(&blobs).unwrap().map(|entry| entry.unwrap().path());
+    let long_ago = SystemTime::now() - Duration::from_secs(20 * 86_400);
+    lists().for_each(|list| File::open(list).unwrap().set_modified(long_ago).unwrap());
+    let before = lists().count();
+    let node = home.up();
+    until(|| lists().count() < before);
+    assert!(done(line(&node, "results 2")).contains("kept"));
 }
