@@ -92,8 +92,9 @@ impl Harness {
             *word == "worker" || self.worker_tokens.lock().unwrap().iter().any(|one| one == token)
         };
         let has = |file: &str| self.path(name).join(file).exists();
+        let restarts_worker = words.contains(&"up") && has("peer") && !has("secrets.key");
         self.etcd.is_some()
-            && (has("secrets.key") || !has("peer"))
+            && !restarts_worker
             && !has("journal")
             && !words.contains(&"--journal")
             && !words.iter().any(is_worker)
