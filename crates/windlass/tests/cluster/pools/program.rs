@@ -33,7 +33,9 @@ fn a_pool_grows_to_five_and_back_under_two_thousand_tasks_while_leaders_are_kill
     let harness = Harness::with_lease(PATIENCE);
     let machines = logged(&harness);
     let mut nodes = harness.three();
-    done(&harness, &nodes[1], &format!("pool add p --provider logged --max 5 --idle 2s {EACH}"));
+    // Each killed node returns on another port, so a machine may miss all three. It is then ended.
+    let add = format!("pool add p --provider logged --max 5 --idle 2s --start-timeout 30s {EACH}");
+    done(&harness, &nodes[1], &add);
     let (notes, go) = (harness.path("notes"), harness.path("go"));
     let task = "until test $WINDLASS_INDEX -lt 1000 -o -e $1; do sleep 0.2; done; echo $WINDLASS_INDEX >> $0";
     let run = ["run", "-d", "--array", "1-2000", "--constraint", "pool=p", "--", "sh", "-c", task];
