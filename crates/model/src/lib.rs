@@ -16,6 +16,7 @@ pub mod gpus;
 pub mod ids;
 pub mod job;
 pub mod pool;
+pub mod quota;
 pub mod ranges;
 pub mod rare;
 pub mod resources;
@@ -49,7 +50,7 @@ pub use ids::{
 };
 pub use job::graph::{After, JobGraph, Parent, ParentEnd, Rule, TaskGraph, Topology};
 pub use job::{
-    ArraySpec, By, Capabilities, Checkpoint, Constraint, Container, Indices, IoLimit, Items,
+    ArraySpec, By, Capabilities, Checkpoint, Constraint, Container, Gang, Indices, IoLimit, Items,
     ItemsKind, JobSpec, Keep, Limits, MaxFailed, NodeSelection, OnLost, OnOom, Placement, Policy,
     ProcessOptions, Pull, RawWord, Requirements, Retention, Retries, Rootfs, Runner, Secret,
     SecretRef, Source, Sweep, TaskFiles, TaskSpec, Ulimit, UlimitResource, Upload, Volume, Warn,
@@ -60,6 +61,7 @@ pub use lease::{
     lease_kill_ms, lease_term_ms,
 };
 pub use outcome::{Ending, NotStarted, Outcome, OutputRef, RemoteJob, StopCause};
+pub use quota::{Amounts, Quota};
 pub use ranges::RangeSet;
 pub use rare::Rare;
 pub use refused::{Missing, Refused, split_hint};

@@ -61,12 +61,26 @@ pub enum StopCause {
     Drain,
     /// It was asked for a checkpoint. Until it has written one, it may still end in any other way.
     Checkpoint,
+    /// A task of a higher priority needs its room.
+    Preemption,
+    /// Another member of its gang has ended.
+    Gang,
 }
 
 impl StopCause {
     /// Whether the element is meant to run again, so that a stop that ends it has to replace this one.
     pub fn is_interruption(self) -> bool {
-        matches!(self, StopCause::Drain | StopCause::Checkpoint)
+        self == StopCause::Checkpoint || self.for_node() == StopCause::Drain
+    }
+
+    /// The cause that the node is told. It does the same for all attempts that are to run again, so
+    /// nodes of any version can stop them.
+    #[must_use]
+    pub fn for_node(self) -> StopCause {
+        match self {
+            StopCause::Preemption | StopCause::Gang => StopCause::Drain,
+            other => other,
+        }
     }
 }
 
@@ -150,7 +164,7 @@ impl Outcome {
     pub fn state(&self, success_codes: &[u8]) -> Option<TaskState> {
         match (&self.ending, self.stopped) {
             (_, Some(StopCause::Down | StopCause::Lease | StopCause::Drain))
-            | (_, Some(StopCause::Checkpoint))
+            | (_, Some(StopCause::Checkpoint | StopCause::Preemption | StopCause::Gang))
             | (Ending::Gone, _) => None,
             (_, Some(StopCause::Timeout | StopCause::Deadline)) => Some(TaskState::TimedOut),
             (_, Some(StopCause::Cancel)) => Some(TaskState::Canceled),

@@ -7,6 +7,9 @@ use crate::ids::RunId;
 use crate::job::Fault;
 use crate::selector::InvalidSelector;
 
+/// Why a node runs no command in an attempt that it has no process for.
+pub const NOT_STARTED: &str = "it has not started, or has ended";
+
 /// Why a request was refused. The request had no effect unless the variant says otherwise.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {

@@ -45,6 +45,8 @@ impl Capabilities {
     pub const LEASE: Self = Self(1 << 13);
     /// It asks tasks for checkpoints, stores them and provides them.
     pub const CHECKPOINTS: Self = Self(1 << 15);
+    /// It runs members of gangs.
+    pub const GANGS: Self = Self(1 << 16);
 
     /// It runs a command that names no container.
     pub const NO_IMAGE: Self = Self(1 << 24);
@@ -68,7 +70,7 @@ impl Capabilities {
     pub const ALL: Self = Self(u32::MAX);
 
     /// Those that a task can need, as users know them.
-    const NAMES: [(Self, &str); 17] = [
+    const NAMES: [(Self, &str); 18] = [
         (Self::RUN_AS, "`--run-as`"),
         (Self::RESULTS, "jobs with several tasks"),
         (Self::SECRETS, "secrets"),
@@ -86,6 +88,7 @@ impl Capabilities {
         (Self::CHILDREN, "children"),
         (Self::WARN, "`--warn`"),
         (Self::CHECKPOINTS, "checkpoints"),
+        (Self::GANGS, "gangs"),
         (Self::PROCESS_OPTIONS, "options of the process such as `--nice`"),
         (Self::RAW_WORDS, "commands that are not UTF-8"),
         (Self::NOOP, "tasks without a process"),
@@ -126,6 +129,7 @@ impl Capabilities {
             limits,
             warn,
             checkpoint,
+            gang,
             graph,
             resources,
             grace_ms,
@@ -154,6 +158,7 @@ impl Capabilities {
             losses_max: _,
             on_lost: _,
             at_most_once: _,
+            preemptible: _,
         } = task;
         // Uploads and artifacts give it a directory.
         let TaskFiles { has_directory, uploads: _, artifacts: _, optional_count: _ } = &**files;
@@ -168,6 +173,7 @@ impl Capabilities {
             .with(Self::NOOP, *runner != Runner::Process)
             .with(Self::LIMITS, limits.get().is_some())
             .with(Self::CHECKPOINTS, checkpoint.is_some())
+            .with(Self::GANGS, gang.is_some())
             .with(Self::WARN, warn.is_some());
         Self(needed.0 | Self::needed_by_graph(graph).0)
     }

@@ -26,3 +26,5 @@ pub const OPTIONAL_ARTIFACTS: u32 = 11;
 pub const MASKS: u32 = 11;
 /// Reruns with changes, and backfills of missed ticks. Only the node that is asked needs to know them.
 pub const CORRECTIONS: u32 = 11;
+/// Shares, quotas, reservations, preemption and gangs. Workers need to know only gangs.
+pub const SHARING: u32 = 11;

@@ -11,6 +11,7 @@ mod checkpoint;
 mod container;
 mod faults;
 mod files;
+mod gang;
 pub mod graph;
 pub(crate) mod id;
 mod indices;
@@ -44,6 +45,7 @@ pub use container::{Container, Pull, Rootfs, Volume};
 pub(crate) use faults::Faults;
 pub use faults::{Fault, is_name, is_simple_name, script_position};
 pub use files::{TaskFiles, Upload, normal_path};
+pub use gang::Gang;
 use graph::{JobGraph, TaskGraph};
 pub use indices::{IndexList, Indices};
 pub use items::{Items, ItemsKind};
@@ -132,6 +134,10 @@ pub struct TaskSpec {
     pub locks: Counted,
     /// From 0 to 100; the highest is placed first.
     pub priority: u32,
+    /// Whether a task of a higher priority may stop its attempts to get their room.
+    pub preemptible: bool,
+    /// Whether its elements run all at once.
+    pub gang: Option<Gang>,
     /// Which nodes may run it.
     pub nodes: Rare<NodeSelection>,
     /// How a node is chosen, and what happens if none has room.
@@ -204,7 +210,9 @@ impl JobSpec {
     /// Whether it has tasks, and each of them has elements. The state machine relies on that.
     pub fn has_elements(&self) -> bool {
         let has_any = |task: &TaskSpec| task.array.is_none_or(|a| a.step > 0 && a.first <= a.last);
-        !self.tasks.is_empty() && self.tasks.iter().all(has_any)
+        let has_members =
+            |task: &TaskSpec| task.gang.is_none_or(|gang| gang.size == task.indices().count());
+        !self.tasks.is_empty() && self.tasks.iter().all(|task| has_any(task) && has_members(task))
     }
 
     /// Whether any of its tasks needs an uploaded list, file or tree.
@@ -249,6 +257,9 @@ impl JobSpec {
         }
         if self.tasks.iter().any(|task| task.sweep.get().is_some()) {
             return of_tasks.max(Sweep::LEVEL);
+        }
+        if self.tasks.iter().any(|task| task.preemptible) {
+            return of_tasks.max(level::SHARING);
         }
         if !self.description.is_empty() {
             return of_tasks.max(level::DESCRIPTIONS);
@@ -346,6 +357,8 @@ impl TaskSpec {
             limits: Rare::default(),
             locks: Counted::default(),
             priority: Self::PRIORITY_DEFAULT,
+            preemptible: false,
+            gang: None,
             nodes: Rare::default(),
             placement: Placement::default(),
             pending_timeout_ms: 0,
@@ -376,6 +389,7 @@ impl TaskSpec {
             (self.has_own_files() || has_gpus).then_some(level::LIMITS_AND_FILES),
             self.container.mounts_parts().then_some(level::MOUNTED_PARTS),
             self.checkpoint.is_some().then_some(level::CHECKPOINTS),
+            self.gang.is_some().then_some(level::SHARING),
             (self.files.optional_count > 0).then_some(level::OPTIONAL_ARTIFACTS),
         ];
         levels.into_iter().flatten().max().unwrap_or(level::FIRST)

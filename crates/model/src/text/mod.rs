@@ -161,6 +161,15 @@ pub fn cpus(milli: u64) -> String {
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
+/// When a task is expected to start: `within 5m 00s` if timeouts say so, otherwise `in about 5m 00s`.
+pub fn expected_start(wait_ms: u64, is_certain: bool) -> String {
+    match (wait_ms, is_certain) {
+        (..1_000, _) => "as soon as what runs there has ended".to_owned(),
+        (_, true) => format!("within {}", duration_ms(wait_ms)),
+        (_, false) => format!("in about {}", duration_ms(wait_ms)),
+    }
+}
+
 /// Formats a duration with at most two units: `1h 30m`, `2.4s`, `12ms`.
 pub fn duration_ms(ms: u64) -> String {
     match ms {

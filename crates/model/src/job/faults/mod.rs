@@ -6,6 +6,7 @@ mod container;
 mod files;
 mod graph;
 mod process;
+mod sharing;
 mod sweep;
 
 use super::limits;
@@ -72,6 +73,7 @@ impl JobSpec {
             let known = faults.0.len();
             faults.task(task);
             faults.checkpoint(task, &self.run_as);
+            faults.sharing(task, self.graph.parallel_max);
             for fault in &mut faults.0[known..] {
                 fault.field = format!("{}.{}", super::task_field(at, main), fault.field);
             }

@@ -1,0 +1,195 @@
+//! Quotas: how much of a cluster one owner may use.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use crate::counted::{Counted, shown_amount, shown_name};
+use crate::resources::Resources;
+use crate::text;
+
+/// The limits of an owner. What is not set is taken from the default quota, and has no limit if it
+/// is not set there either.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Quota {
+    /// The CPUs that its placed elements may reserve together, in thousandths.
+    pub cpu_milli: Option<u64>,
+    /// The same for memory, in bytes.
+    pub memory_bytes: Option<u64>,
+    /// The same for counted resources.
+    pub counted: BTreeMap<String, u64>,
+    /// How many of its runs may be queued or running.
+    pub runs: Option<u64>,
+    /// The highest priority of its tasks.
+    pub priority: Option<u32>,
+    /// Whether its tasks may preempt others.
+    pub may_preempt: Option<bool>,
+}
+
+/// Amounts of all resources.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Amounts {
+    /// CPUs and memory.
+    pub resources: Resources,
+    /// The counted ones.
+    pub counted: Counted,
+}
+
+/// A resource that a quota limits.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Limited {
+    /// CPUs.
+    Cpus,
+    /// Memory.
+    Memory,
+    /// The counted resource of this name.
+    Counted(String),
+}
+
+/// A resource of which a quota has too little left.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Shortage {
+    /// The resource.
+    pub resource: Limited,
+    /// What the quota allows.
+    pub limit: u64,
+    /// What the owner has reserved.
+    pub held: u64,
+    /// What is asked for.
+    pub wanted: u64,
+}
+
+impl Quota {
+    /// The amount that lifts a limit of the default quota.
+    pub const NO_LIMIT: u64 = u64::MAX;
+    /// The maximum number of counted resources in a quota.
+    pub const COUNTED_MAX: usize = 64;
+
+    /// This quota, with what it does not set taken from `other`.
+    #[must_use]
+    pub fn or(&self, other: &Quota) -> Quota {
+        let counted = other.counted.iter().chain(&self.counted);
+        Quota {
+            cpu_milli: self.cpu_milli.or(other.cpu_milli),
+            memory_bytes: self.memory_bytes.or(other.memory_bytes),
+            counted: counted.map(|(name, limit)| (name.clone(), *limit)).collect(),
+            runs: self.runs.or(other.runs),
+            priority: self.priority.or(other.priority),
+            may_preempt: self.may_preempt.or(other.may_preempt),
+        }
+    }
+
+    /// How many times `each` fits beside what the owner holds, or what lacks for the first time.
+    pub fn fit_count(&self, held: &Amounts, each: &Amounts) -> Result<u64, Shortage> {
+        let (has, wants) = (held.resources, each.resources);
+        let own = [
+            (self.cpu_milli, has.cpu_milli, wants.cpu_milli, Limited::Cpus),
+            (self.memory_bytes, has.memory_bytes, wants.memory_bytes, Limited::Memory),
+        ];
+        let counted = each.counted.iter().map(|(name, wanted)| {
+            let limit = self.counted.get(name).copied();
+            (limit, held.counted.get(name), wanted, Limited::Counted(name.to_owned()))
+        });
+        let mut count = u64::MAX;
+        for (limit, held, wanted, resource) in own.into_iter().chain(counted) {
+            let Some(limit) = limit.filter(|_| wanted > 0) else { continue };
+            match limit.saturating_sub(held) / wanted {
+                0 => return Err(Shortage { resource, limit, held, wanted }),
+                fit => count = count.min(fit),
+            }
+        }
+        Ok(count)
+    }
+}
+
+impl Amounts {
+    /// Adds `other`.
+    pub fn add(&mut self, other: &Amounts) {
+        self.resources.add(other.resources);
+        self.counted.add(&other.counted);
+    }
+
+    /// Multiplies all amounts by `count`.
+    #[must_use]
+    pub fn times(&self, count: u64) -> Amounts {
+        Amounts { resources: self.resources.times(count), counted: self.counted.times(count) }
+    }
+}
+
+impl Limited {
+    /// An amount of it with its unit: `4 cpus`, `2 GiB of memory`.
+    pub fn describe(&self, amount: u64) -> String {
+        match self {
+            Limited::Cpus if amount == 1000 => "1 cpu".to_owned(),
+            Limited::Cpus => format!("{} cpus", text::cpus(amount)),
+            Limited::Memory => format!("{} of memory", text::size(amount)),
+            Limited::Counted(name) => {
+                format!("{} of `{}`", shown_amount(name, amount), shown_name(name))
+            }
+        }
+    }
+
+    /// This much of it, and nothing else.
+    pub fn amounts(&self, amount: u64) -> Amounts {
+        let mut amounts = Amounts::default();
+        match self {
+            Limited::Cpus => amounts.resources.cpu_milli = amount,
+            Limited::Memory => amounts.resources.memory_bytes = amount,
+            Limited::Counted(name) => {
+                amounts.counted = [(name.clone(), amount)].into_iter().collect()
+            }
+        }
+        amounts
+    }
+}
+
+impl fmt::Display for Quota {
+    /// Names what is set.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let amount = |name: &str, limit: u64, show: &dyn Fn(u64) -> String| match limit {
+            Quota::NO_LIMIT => format!("{name} unlimited"),
+            limit => format!("{name} {}", show(limit)),
+        };
+        let counted = self.counted.iter().map(|(name, limit)| {
+            amount(shown_name(name), *limit, &|limit| shown_amount(name, limit))
+        });
+        let others = [
+            self.cpu_milli.map(|limit| amount("cpus", limit, &text::cpus)),
+            self.memory_bytes.map(|limit| amount("memory", limit, &text::size)),
+            self.runs.map(|limit| amount("runs", limit, &|limit| limit.to_string())),
+            self.priority.map(|highest| format!("priority {highest}")),
+            self.may_preempt.map(|may| format!("preempt {}", if may { "on" } else { "off" })),
+        ];
+        let parts: Vec<String> = others.into_iter().flatten().chain(counted).collect();
+        f.write_str(&if parts.is_empty() { "nothing".to_owned() } else { parts.join(", ") })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn amounts(cpu_milli: u64, licenses: u64) -> Amounts {
+        let counted = [("license".to_owned(), licenses)].into_iter().collect();
+        Amounts { resources: Resources { cpu_milli, memory_bytes: 0 }, counted }
+    }
+
+    #[test]
+    fn the_scarcest_resource_decides_and_is_named() {
+        let counted = [("license".to_owned(), 2)].into();
+        let quota = Quota { cpu_milli: Some(8_000), counted, ..Quota::default() };
+        assert_eq!(quota.fit_count(&amounts(1_000, 0), &amounts(2_000, 0)), Ok(3));
+        assert_eq!(quota.fit_count(&amounts(1_000, 1), &amounts(2_000, 1)), Ok(1));
+        let shortage = quota.fit_count(&amounts(0, 2), &amounts(1, 1)).unwrap_err();
+        assert_eq!(shortage.resource.describe(shortage.limit), "2 of `license`");
+        // One resource that is used up does not hold up what needs none of it.
+        assert_eq!(quota.fit_count(&amounts(0, 3), &amounts(1_000, 0)), Ok(8));
+    }
+
+    #[test]
+    fn an_owner_takes_from_the_default_what_it_does_not_set() {
+        let default = Quota { cpu_milli: Some(4_000), runs: Some(9), ..Quota::default() };
+        let own =
+            Quota { cpu_milli: Some(Quota::NO_LIMIT), priority: Some(60), ..Quota::default() };
+        assert_eq!(own.or(&default).to_string(), "cpus unlimited, runs 9, priority 60");
+    }
+}
