@@ -17,13 +17,15 @@ const REDACTED: &[&str] = &[
 ];
 
 /// All files but that of the protocol between nodes.
-const FILES: [&str; 18] = [
+const FILES: [&str; 21] = [
     "windlass/job/v1/job.proto",
     "windlass/job/v1/definition.proto",
     "windlass/job/v1/pool.proto",
+    "windlass/job/v1/quota.proto",
     "windlass/record/v1/jobs.proto",
     "windlass/record/v1/pools.proto",
     "windlass/record/v1/record.proto",
+    "windlass/record/v1/sharing.proto",
     "windlass/record/v1/snapshot.proto",
     "windlass/record/v1/source.proto",
     "windlass/session/v1/session.proto",
@@ -36,6 +38,7 @@ const FILES: [&str; 18] = [
     "windlass/v1/exec.proto",
     "windlass/v1/logins.proto",
     "windlass/v1/pools.proto",
+    "windlass/v1/sharing.proto",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -76,6 +79,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".windlass.record.v1.Command.kind.set_mail_server")
         .boxed(".windlass.record.v1.Command.kind.test_alert")
         .boxed(".windlass.record.v1.SnapshotItem.kind.alerts")
+        .boxed(".windlass.record.v1.Command.kind.set_quota")
+        .boxed(".windlass.record.v1.SnapshotItem.kind.sharing")
+        .boxed(".windlass.record.v1.Placed.outcome")
         .boxed(".windlass.job.v1.Task.retries")
         .boxed(".windlass.job.v1.Task.process")
         .boxed(".windlass.job.v1.Task.sweep")
@@ -96,6 +102,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .btree_map(".windlass.record.v1.TaskResults.artifacts")
         .btree_map(".windlass.record.v1.TaskResults.attributes")
         .btree_map(".windlass.record.v1.TaskResults.results")
+        .btree_map(".windlass.job.v1.Quota.counted")
+        .btree_map(".windlass.record.v1.SetShares.weights")
+        .btree_map(".windlass.v1.SetSharesRequest.weights")
         .compile_fds_with_config(descriptors, config)?;
     // A foreign protocol, which is not part of the descriptors for reflection either.
     let traces = protox::compile(["opentelemetry/trace.proto"], ["proto"])?;

@@ -39,7 +39,7 @@ pub(crate) fn batches() -> Vec<Batch> {
             submit("again", Some(array(9)), "key"),
         ],
         vec![register(2)],
-        vec![Kind::AdvanceTime(record::AdvanceTime {})],
+        vec![Kind::AdvanceTime(record::AdvanceTime::default())],
         vec![rerun(2, 3)],
         vec![Kind::Recover(record::Recover {
             incarnation: 2,

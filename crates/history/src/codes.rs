@@ -42,6 +42,8 @@ fn stop_code(cause: Option<StopCause>) -> u64 {
         Some(StopCause::Lease) => 5,
         Some(StopCause::Drain) => 6,
         Some(StopCause::Checkpoint) => 7,
+        Some(StopCause::Preemption) => 8,
+        Some(StopCause::Gang) => 9,
     }
 }
 
@@ -59,6 +61,8 @@ pub(crate) fn read_stop(bytes: &mut Decoder<'_>) -> Option<Option<StopCause>> {
         5 => Some(StopCause::Lease),
         6 => Some(StopCause::Drain),
         7 => Some(StopCause::Checkpoint),
+        8 => Some(StopCause::Preemption),
+        9 => Some(StopCause::Gang),
         _ => return None,
     })
 }

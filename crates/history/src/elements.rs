@@ -60,27 +60,34 @@ impl History {
         run: RunId,
         wanted: fn(&AttemptFact) -> bool,
     ) -> Option<Vec<AttemptFact>> {
-        self.scan_run(run, wanted).collect()
+        self.scan_runs(run..=run, wanted).collect()
     }
 
     /// The attempts of all tasks of a run that can be read, in order, without loading all of them.
     pub fn all_attempts(&self, run: RunId) -> impl Iterator<Item = AttemptFact> {
-        self.scan_run(run, |_| true).flatten()
+        self.scan_runs(run..=run, |_| true).flatten()
+    }
+
+    /// The attempts of this run and all later ones, in order; `None` stands for damaged records.
+    pub fn attempts_from(&self, run: RunId) -> impl Iterator<Item = Option<AttemptFact>> {
+        self.scan_runs(run..=RunId(u64::MAX), |_| true)
     }
 
     /// `None` stands for damaged records.
-    fn scan_run(
+    fn scan_runs(
         &self,
-        run: RunId,
+        runs: RangeInclusive<RunId>,
         wanted: fn(&AttemptFact) -> bool,
     ) -> impl Iterator<Item = Option<AttemptFact>> {
         let inner = self.catalog.read();
         let in_memory = inner.mem_tables().flat_map(|memory| &memory.attempts);
-        let in_memory =
-            in_memory.filter(|attempt| attempt.run == run && wanted(attempt)).cloned().collect();
+        let in_memory = in_memory
+            .filter(|attempt| runs.contains(&attempt.run) && wanted(attempt))
+            .cloned()
+            .collect();
         let (parts, deleted) = (inner.parts.clone(), inner.deleted.clone());
         drop(inner);
-        let (from, to) = (Key::of_run(run.0), Key { run: run.0, ..Key::MAX });
+        let (from, to) = (Key::of_run(runs.start().0), Key { run: runs.end().0, ..Key::MAX });
         let filter = ScanFilter { row: Box::new(wanted), ..ScanFilter::all(from, to, deleted) };
         let row = |step| if let ScanItem::Row(attempt) = step { Some(attempt) } else { None };
         Scan::<Attempts>::begin(filter, &parts, in_memory).map(row)

@@ -13,6 +13,7 @@ mod placement;
 mod process;
 mod references;
 pub(crate) mod resources;
+mod sharing;
 mod sweep;
 
 use std::ops::RangeInclusive;
@@ -92,6 +93,8 @@ impl From<Option<StopCause>> for job::StopCause {
             Some(StopCause::Lease) => job::StopCause::Lease,
             Some(StopCause::Drain) => job::StopCause::Drain,
             Some(StopCause::Checkpoint) => job::StopCause::Checkpoint,
+            Some(StopCause::Preemption) => job::StopCause::Preemption,
+            Some(StopCause::Gang) => job::StopCause::Gang,
         }
     }
 }
@@ -107,6 +110,8 @@ impl From<job::StopCause> for Option<StopCause> {
             job::StopCause::Lease => Some(StopCause::Lease),
             job::StopCause::Drain => Some(StopCause::Drain),
             job::StopCause::Checkpoint => Some(StopCause::Checkpoint),
+            job::StopCause::Preemption => Some(StopCause::Preemption),
+            job::StopCause::Gang => Some(StopCause::Gang),
         }
     }
 }

@@ -1,0 +1,31 @@
+//! Conversions of quotas and gangs.
+
+use model::{Gang, Quota};
+
+use crate::job;
+
+impl From<Quota> for job::Quota {
+    fn from(quota: Quota) -> Self {
+        let Quota { cpu_milli, memory_bytes, counted, runs, priority, may_preempt } = quota;
+        job::Quota { cpu_milli, memory_bytes, counted, runs, priority, may_preempt }
+    }
+}
+
+impl From<job::Quota> for Quota {
+    fn from(quota: job::Quota) -> Self {
+        let job::Quota { cpu_milli, memory_bytes, counted, runs, priority, may_preempt } = quota;
+        Quota { cpu_milli, memory_bytes, counted, runs, priority, may_preempt }
+    }
+}
+
+impl From<Gang> for job::Gang {
+    fn from(Gang { size, share_nodes, first_only }: Gang) -> Self {
+        job::Gang { size, share_nodes, first_only }
+    }
+}
+
+impl From<job::Gang> for Gang {
+    fn from(job::Gang { size, share_nodes, first_only }: job::Gang) -> Self {
+        Gang { size, share_nodes, first_only }
+    }
+}
