@@ -349,6 +349,9 @@ pub enum Refusal {
         /// The rest of the sentence.
         why: &'static str,
     },
+    /// The quota of an owner does not allow it.
+    #[error("{0}\nhint: `windlass quota ls` shows quotas, which an operator can change")]
+    Quota(String),
     /// A limit is reached.
     #[error("there are as many {what} as may be")]
     Full {

@@ -3,13 +3,14 @@
 use proto::record::{Batch, command::Kind};
 
 use crate::answer::{Answer, Refusal};
-use crate::command::{self, alert, pool};
+use crate::command::{self, alert, pool, sharing};
 use crate::context::Context;
 use crate::event::Event;
 use crate::fire;
 use crate::graph;
 use crate::record::{
     LEVEL_ALERTS, LEVEL_APPROVAL_LIMITS, LEVEL_GRAPHS, LEVEL_JOBS, LEVEL_POOLS, LEVEL_PROCESSORS,
+    LEVEL_SHARING,
 };
 use crate::scheduling;
 use crate::state::State;
@@ -90,7 +91,7 @@ impl State {
         let kind = kind.filter(|kind| context.level >= level_of(kind));
         let answer = match kind {
             Some(Kind::CreateCluster(create_cluster)) => {
-                command::create_cluster::apply(self, create_cluster)
+                command::create_cluster::apply(self, context, create_cluster)
             }
             _ if self.cluster.is_none() => Err(Refusal::NotFounded),
             Some(Kind::RegisterNode(node)) => command::register_node::apply(self, context, node),
@@ -111,7 +112,12 @@ impl State {
             Some(Kind::HoldRun(hold)) => command::hold::hold(self, context, hold),
             Some(Kind::ReleaseRun(release)) => command::hold::release(self, context, release),
             Some(Kind::SetPriority(set)) => command::set_priority::apply(self, context, set),
-            Some(Kind::AdvanceTime(_)) => Ok(Answer::Woken),
+            Some(Kind::PlaceGang(gang)) => command::place::gang(self, context, gang),
+            Some(Kind::Reserve(reserve)) => sharing::reserve(self, context, reserve),
+            Some(Kind::Preempt(preempt)) => command::preempt::apply(self, context, preempt),
+            Some(Kind::SetShares(set)) => sharing::set_shares(self, context, set),
+            Some(Kind::SetQuota(set)) => sharing::set_quota(self, context, set),
+            Some(Kind::AdvanceTime(advance)) => Ok(mark(context, advance.mark)),
             Some(Kind::CreateToken(create)) => command::token::create(self, context, create),
             Some(Kind::RevokeToken(revoke)) => command::token::revoke(self, context, revoke),
             Some(Kind::CreateJoinToken(create)) => {
@@ -166,9 +172,20 @@ impl State {
     }
 }
 
+/// Tells the node to keep the state after this batch, if there is a mark.
+fn mark(context: &mut Context, mark: u64) -> Answer {
+    if mark == 0 {
+        return Answer::Woken;
+    }
+    context.events.push(Event::Marked(mark));
+    Answer::Done
+}
+
 /// The level that a batch needs for a command to count.
 fn level_of(kind: &Kind) -> u32 {
     match kind {
+        Kind::PlaceGang(_) | Kind::Reserve(_) | Kind::Preempt(_) => LEVEL_SHARING,
+        Kind::SetShares(_) | Kind::SetQuota(_) => LEVEL_SHARING,
         Kind::FailWebhook(_) => LEVEL_ALERTS,
         Kind::SetReceiver(_) | Kind::SetMailServer(_) | Kind::TestAlert(_) => LEVEL_ALERTS,
         Kind::MoveElements(_) => model::job::level::CHECKPOINTS,

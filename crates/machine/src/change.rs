@@ -97,11 +97,17 @@ pub enum Action {
     RemoveMailServer,
     /// A message was sent to test a receiver.
     TestAlert,
+    /// Weights of owners, or settings for all of them, were changed.
+    SetShare,
+    /// A quota was changed.
+    SetQuota,
+    /// An element or a gang was stopped for a task of a higher priority.
+    Preempt,
 }
 
 impl Action {
     /// All actions.
-    pub const ALL: [Action; 43] = [
+    pub const ALL: [Action; 46] = [
         Action::Submit,
         Action::Rerun,
         Action::Cancel,
@@ -145,6 +151,9 @@ impl Action {
         Action::SetMailServer,
         Action::RemoveMailServer,
         Action::TestAlert,
+        Action::SetShare,
+        Action::SetQuota,
+        Action::Preempt,
     ];
 
     /// The name used in the API, the command line and the documentation.
@@ -193,6 +202,9 @@ impl Action {
             Action::SetMailServer => "set-mail-server",
             Action::RemoveMailServer => "remove-mail-server",
             Action::TestAlert => "test-alert",
+            Action::SetShare => "set-share",
+            Action::SetQuota => "set-quota",
+            Action::Preempt => "preempt",
         }
     }
 }

@@ -63,6 +63,8 @@ pub enum Event {
     /// Delete these runs from history. After a restart this may be emitted again, for the same
     /// runs.
     Purge(Box<RunFilter>),
+    /// The state after this batch is to be kept under this number, to compare it between nodes.
+    Marked(u64),
     /// A run was created.
     RunCreated {
         /// The run.
@@ -255,6 +257,8 @@ pub enum PickRefusal {
     NoRoom,
     /// A lock that the task needs is held.
     Locked,
+    /// The quota of the owner would be exceeded.
+    Quota,
     /// The limit of the task or the run on parallel elements would be exceeded.
     Parallel,
     /// The pick has no elements, or names a task that does not exist.
@@ -263,7 +267,7 @@ pub enum PickRefusal {
 
 impl PickRefusal {
     /// All reasons, in order.
-    pub const ALL: [PickRefusal; 12] = [
+    pub const ALL: [PickRefusal; 13] = [
         PickRefusal::NodeEpoch,
         PickRefusal::Recovering,
         PickRefusal::RunEnded,
@@ -274,6 +278,7 @@ impl PickRefusal {
         PickRefusal::Draining,
         PickRefusal::NoRoom,
         PickRefusal::Locked,
+        PickRefusal::Quota,
         PickRefusal::Parallel,
         PickRefusal::Invalid,
     ];
@@ -291,6 +296,7 @@ impl PickRefusal {
             PickRefusal::Draining => "draining",
             PickRefusal::NoRoom => "no_room",
             PickRefusal::Locked => "locked",
+            PickRefusal::Quota => "quota",
             PickRefusal::Parallel => "parallel",
             PickRefusal::Invalid => "invalid",
         }

@@ -2,8 +2,8 @@
 //! validation of jobs and the explanations for users all ask here.
 
 use model::{
-    By, Capabilities, Constraint, Controllers, Counted, GpuUse, JobSpec, Placement, Requirements,
-    Resources, TaskSpec, gpus,
+    Amounts, By, Capabilities, Constraint, Controllers, Counted, GpuSet, GpuUse, JobSpec,
+    Placement, Requirements, Resources, TaskSpec, gpus,
 };
 
 use crate::node::Node;
@@ -38,6 +38,54 @@ pub struct Room<'a> {
     pub running: u64,
     /// What its session has reported.
     pub limits: NodeLimits,
+}
+
+/// What is taken of a node, as a value that a plan can change.
+#[derive(Clone, Debug, Default)]
+pub struct Taken {
+    /// The CPUs and the memory that are allocated.
+    pub allocated: Resources,
+    counted: Counted,
+    gpus: GpuUse,
+    /// The number of tasks.
+    pub running: u64,
+}
+
+impl Taken {
+    /// What the attempts on a node have now.
+    pub fn of(node: &Node) -> Taken {
+        let (counted, gpus) = (node.counted_in_use.clone(), node.gpus_in_use.clone());
+        Taken { allocated: node.allocated, counted, gpus, running: node.running() }
+    }
+
+    /// The node with this much taken.
+    pub fn room<'a>(&'a self, node: &'a Node, limits: NodeLimits) -> Room<'a> {
+        let Taken { allocated, counted, gpus, running } = self;
+        Room { node, allocated: *allocated, counted, gpus, running: *running, limits }
+    }
+
+    /// Adds elements, and returns the GPUs of each if they have any.
+    pub fn add(&mut self, node: &Node, demand: &Demand<'_>, count: u64) -> Vec<GpuSet> {
+        self.allocated.add(demand.wants.times(count));
+        self.running += count;
+        let wants = demand.counted();
+        self.counted.add(&wants.times(count));
+        let with_gpus = if wants.get(gpus::NAME) > 0 { count } else { 0 };
+        let take = |_| {
+            let chosen = self.gpus.choose(&node.counted, wants);
+            self.gpus.add(chosen, wants);
+            chosen
+        };
+        (0..with_gpus).map(take).collect()
+    }
+
+    /// Removes an element.
+    pub fn remove(&mut self, amounts: &Amounts, gpus: GpuSet) {
+        self.allocated.sub(amounts.resources);
+        self.running -= 1;
+        self.counted.sub(&amounts.counted);
+        self.gpus.sub(gpus, &amounts.counted);
+    }
 }
 
 /// What only the sessions know about a node.
@@ -117,6 +165,16 @@ impl<'a> Demand<'a> {
             requirements,
             capabilities: shape.capabilities,
         }
+    }
+
+    /// The counted resources of an element.
+    pub fn counted(&self) -> &'a Counted {
+        self.requirements.map_or(&NOTHING, |requirements| &requirements.counted)
+    }
+
+    /// All that an element reserves.
+    pub fn amounts(&self) -> Amounts {
+        Amounts { resources: self.wants, counted: self.counted().clone() }
     }
 
     /// Whether elements may be placed on a node that has no room yet, and wait there.

@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{Counted, NodeId, RangeSet, Resources, RunId, TaskPosition};
+use model::{Amounts, Counted, NodeId, RangeSet, Resources, RunId, TaskPosition};
 
 use crate::jobs::Schedule;
 use crate::locks::Locks;
 use crate::node::{Assigned, Node};
 use crate::queue::Shape;
 use crate::run::{RetryState, Run, TaskRun};
+use crate::sharing::{Holdings, dominant};
 use crate::state::{Cluster, GraphIndex, State};
 use crate::timers::{TaskTimer, Timer};
 
@@ -26,6 +27,10 @@ impl State {
         self.check_nodes(&mut broken);
         self.check_indexes(&queue, &mut broken);
         self.check_jobs(&mut broken);
+        broken.extend(self.stale_reservation().map(str::to_owned));
+        if self.count_holdings() != self.sharing.holdings {
+            broken.push("sharing: what owners hold disagrees with what is placed".to_owned());
+        }
         if !self.members.is_consistent() {
             broken.push(
                 "members: a removed node is a member, or the join tokens disagree".to_owned(),
@@ -81,6 +86,12 @@ impl State {
             let parallel_max = array.parallel_max() as usize;
             let is_within = parallel_max == 0 || task.live.len() <= parallel_max;
             check(is_within, "more elements are placed than its parallel limit allows");
+            let has_succeeded = task.live.values().filter(|live| live.succeeded.is_some()).count();
+            let is_whole = task.live.len() as u64 == spec.at_once();
+            let may_wait = has_succeeded == 0 || is_whole && has_succeeded < task.live.len();
+            check(may_wait, "a member has succeeded, and waits for nobody");
+            let goes_on = task.live.values().any(|live| !live.is_being_ended());
+            check(spec.gang.is_none() || is_whole || !goes_on, "a gang runs in part");
             let is_in_queue = queue.contains(&(Shape::of(&run.spec, spec), id, position));
             let agrees = is_in_queue == run.can_place_more(position);
             check(agrees, "the queue disagrees with what is queued");
@@ -234,6 +245,29 @@ impl State {
                 fault("a prefetched attempt is below `prefetched_seq_min`");
             }
         }
+    }
+
+    /// Reports a reservation whose task does not wait for a node.
+    pub(crate) fn stale_reservation(&self) -> Option<&'static str> {
+        let reservation = self.sharing.reservation()?;
+        (!self.is_queued(reservation.task)).then_some("sharing: the reserved task is not queued")
+    }
+
+    /// What the owners hold, counted from the assignments.
+    pub(crate) fn count_holdings(&self) -> Holdings {
+        let mut holdings = Holdings::default();
+        for at in self.nodes.values().flat_map(|node| node.assigned.values()) {
+            let Some(run) = self.runs.touched(at.run) else { continue };
+            let (owner, task) = (&run.spec.owner, at.task as usize);
+            holdings.place(owner, 1, &Amounts { resources: at.own(), counted: at.counted.clone() });
+            if run.tasks[task].live.get(&at.ordinal).is_some_and(|live| live.started_us > 0) {
+                holdings.start(owner, dominant(at.wants, &at.counted));
+            }
+            holdings
+                .preemptible
+                .extend(run.spec.tasks[task].preemptible.then_some((at.run, at.task)));
+        }
+        holdings
     }
 
     /// Reports a node whose drain is stored both in its member and in its worker entry.

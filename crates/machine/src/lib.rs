@@ -35,6 +35,7 @@ pub mod run;
 pub mod runs;
 mod scheduling;
 pub mod secrets;
+pub mod sharing;
 pub mod snapshot;
 mod staged;
 pub mod state;
@@ -47,7 +48,7 @@ pub use answer::{Answer, AppliedJob, Refusal};
 pub use apply::{Applied, BatchRefusal};
 pub use change::{Action, Change};
 pub use event::{AttemptEnded, Event, JobChange, JobEvent, PickRefusal, RaisedAlert};
-pub use fit::{Demand, Misfit, NodeLimits, Room};
+pub use fit::{Demand, Misfit, NodeLimits, Room, Taken};
 pub use jobs::{
     Alerts, JobVersion, Jobs, RegisteredJob, Schedule, Sparse, Succession, receiver_of,
 };
@@ -56,17 +57,16 @@ pub use members::{JoinToken, Member, Members};
 pub use node::{Assigned, Drain, Loan, Node};
 pub use pools::{Machine, Pool, Pools};
 pub use queue::{Queue, Shape};
-pub use record::LEVEL_ALERTS;
-pub use record::LEVEL_POOLS;
 pub use record::{
-    DecodeError, FIRST_LEVEL, LEVEL, LEVEL_ATTRIBUTES, LEVEL_ECS, LEVEL_EXEC, LEVEL_GRAPHS,
-    LEVEL_HOLD, LEVEL_JOBS, LEVEL_LIMITS, LEVEL_PROCESSORS, LEVEL_RERUN_RESULTS,
-    LEVEL_SNAPSHOT_FILES, decode, decode_up_to, encode,
+    DecodeError, FIRST_LEVEL, LEVEL, LEVEL_ALERTS, LEVEL_ATTRIBUTES, LEVEL_ECS, LEVEL_EXEC,
+    LEVEL_GRAPHS, LEVEL_HOLD, LEVEL_JOBS, LEVEL_LIMITS, LEVEL_POOLS, LEVEL_PROCESSORS,
+    LEVEL_RERUN_RESULTS, LEVEL_SHARING, LEVEL_SNAPSHOT_FILES, decode, decode_up_to, encode,
 };
 pub use run::{
     ActiveAttempt, Children, GraphRun, Progress, RetryState, Run, TaskResults, TaskRun, Verdict,
 };
 pub use runs::Runs;
+pub use sharing::Sharing;
 pub use state::{Cluster, State};
 pub use timers::{Timer, Timers};
 pub use token::{Token, Tokens};

@@ -30,6 +30,8 @@ pub struct Node {
     pub version: String,
     /// How the node tracks and ends a task's process tree.
     pub containment: String,
+    /// The name or address under which other machines reach its tasks; empty if it is not known.
+    pub host: String,
     /// Where it is, if it is a processor.
     pub processor: Option<std::sync::Arc<proto::job::Processor>>,
     /// The supervisor process that this epoch belongs to.
@@ -195,7 +197,7 @@ impl Node {
         all.saturating_sub(loans.map(|loan| loan.cpu_milli).sum())
     }
 
-    fn borrowers_of(&self, lender: u64) -> impl Iterator<Item = u64> + '_ {
+    pub(crate) fn borrowers_of(&self, lender: u64) -> impl Iterator<Item = u64> + '_ {
         self.borrowers.range((lender, 0)..=(lender, u64::MAX)).map(|(_, seq)| *seq)
     }
 
@@ -220,16 +222,9 @@ impl Node {
         self.assigned.insert(seq, assigned);
     }
 
-    /// Removes an assignment and gives its resources to prefetched attempts.
-    pub(crate) fn release(&mut self, seq: u64) {
-        if self.remove(seq) {
-            self.allocate();
-        }
-    }
-
-    /// Removes an assignment, and returns whether there was one.
-    pub(crate) fn remove(&mut self, seq: u64) -> bool {
-        let Some(removed) = self.assigned.remove(&seq) else { return false };
+    /// Removes an assignment. Its resources are not given to prefetched attempts yet.
+    pub(crate) fn remove(&mut self, seq: u64) {
+        let Some(removed) = self.assigned.remove(&seq) else { return };
         self.counted_in_use.sub(&removed.counted);
         self.gpus_in_use.sub(removed.gpus, &removed.counted);
         if removed.prefetched {
@@ -240,7 +235,6 @@ impl Node {
         if !self.borrowers.is_empty() {
             self.end_loans(seq, removed.loan);
         }
-        true
     }
 
     /// Those that have borrowed from an attempt that has ended keep the CPUs: as their own, or

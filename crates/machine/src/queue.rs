@@ -8,13 +8,21 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
-use model::{Capabilities, Placement, Requirements, Resources, RunId, TaskPosition, TaskSpec};
+use model::{
+    Capabilities, Gang, Placement, Requirements, Resources, RunId, TaskPosition, TaskSpec,
+};
 
 /// The properties of a task that matter for placement.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Shape {
     /// The priority, reversed so that the highest sorts first.
     pub priority: Reverse<u32>,
+    /// The owner of the run.
+    pub owner: Arc<str>,
+    /// How long an attempt runs at most, in milliseconds; `None` if it has no timeout.
+    pub timeout_ms: Option<u64>,
+    /// The gang, if its elements have to be placed at once.
+    pub gang: Option<Gang>,
     /// The resources each element needs.
     pub wants: Resources,
     /// The placement policy.
@@ -28,13 +36,22 @@ pub struct Shape {
 impl Shape {
     /// The shape of a task of this job.
     pub fn of(job: &model::JobSpec, spec: &TaskSpec) -> Shape {
+        let timeouts = [spec.timeout_ms, spec.total_timeout_ms].into_iter();
         Shape {
             priority: Reverse(spec.priority),
+            owner: job.owner.as_str().into(),
+            timeout_ms: timeouts.filter(|ms| *ms > 0).min(),
+            gang: spec.gang,
             wants: spec.resources,
             placement: spec.placement,
             requirements: spec.requirements(),
             capabilities: Capabilities::needed_by(job, spec),
         }
+    }
+
+    /// How many elements have to be placed at once.
+    pub fn at_once(&self) -> u64 {
+        self.gang.map_or(1, |gang| gang.size.into())
     }
 }
 

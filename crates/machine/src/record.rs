@@ -48,6 +48,9 @@ pub const LEVEL_SNAPSHOT_FILES: u32 = 11;
 /// Any run can have alerts, with receivers of all kinds, and backfills can run in parallel.
 pub const LEVEL_ALERTS: u32 = model::job::alerts::LEVEL;
 
+/// From this level on, there are shares, quotas, reservations, preemption and gangs.
+pub const LEVEL_SHARING: u32 = model::job::level::SHARING;
+
 /// Why a record cannot be applied by this binary.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {

@@ -16,10 +16,11 @@ use crate::locks::Locks;
 use crate::members::{JoinToken, JoinTokenId, Members};
 use crate::node::{Drain, Node};
 use crate::pools::Pools;
-use crate::queue::{Queue, Shape};
+use crate::queue::{Queue, QueuedTask, Shape};
 use crate::run::{ActiveAttempt, Child, ChildKey, Run};
 use crate::runs::{Runs, StoredRun};
 use crate::secrets::NamedSecrets;
+use crate::sharing::Sharing;
 use crate::staged::Staged;
 use crate::timers::{self, Timer, Timers};
 use crate::token::{Token, Tokens};
@@ -55,6 +56,7 @@ pub struct State {
     pub(crate) secrets: NamedSecrets,
     pub(crate) locks: Locks,
     pub(crate) pools: Pools,
+    pub(crate) sharing: Sharing,
     /// The highest epoch of any removed node.
     pub(crate) epoch_floor: u64,
 }
@@ -164,12 +166,12 @@ impl State {
         &self.graphs.parents
     }
 
-    /// The attempt that may submit children, with its ordinal, if it is the current one of its
-    /// element.
+    /// An attempt that has a token, with its ordinal, if it is the current one of its element.
     pub fn current_attempt(&self, parent: Parent) -> Option<(u32, &ActiveAttempt)> {
         let element = parent.attempt.element;
         let run = self.runs.touched(element.run)?;
-        let spec = run.spec.tasks.get(element.task as usize).filter(|spec| spec.graph.children)?;
+        let spec = run.spec.tasks.get(element.task as usize);
+        let spec = spec.filter(|spec| spec.graph.children || spec.gang.is_some())?;
         let ordinal = spec.indices().ordinal(element.index)?;
         let live = run.tasks[element.task as usize].live.get(&ordinal)?;
         ((live.number, live.fence) == (parent.attempt.number, parent.fence))
@@ -255,6 +257,22 @@ impl State {
     /// The pools.
     pub fn pools(&self) -> &Pools {
         &self.pools
+    }
+
+    /// How the cluster is shared.
+    pub fn sharing(&self) -> &Sharing {
+        &self.sharing
+    }
+
+    /// The owners of unfinished runs.
+    pub fn owners(&self) -> impl Iterator<Item = &str> {
+        self.owners.keys().map(|owner| &**owner)
+    }
+
+    /// Whether a task exists, and has elements that can be placed.
+    pub(crate) fn is_queued(&self, (id, task): QueuedTask) -> bool {
+        self.run(id)
+            .is_some_and(|run| (task as usize) < run.tasks.len() && run.can_place_more(task))
     }
 
     /// The uploaded lists and files that runs and registered jobs refer to.
@@ -428,6 +446,7 @@ impl State {
         let Some(run) = self.runs.touched(id) else { return };
         for (spec, task) in run.spec.tasks.iter().zip(0..) {
             self.queue.remove(Shape::of(&run.spec, spec), (id, task));
+            self.sharing.end_reservation((id, task));
         }
     }
 
@@ -440,6 +459,7 @@ impl State {
             self.queue.insert(shape, (run, task));
         } else {
             self.queue.remove(shape, (run, task));
+            self.sharing.end_reservation((run, task));
         }
     }
 }

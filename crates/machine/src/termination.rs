@@ -40,6 +40,9 @@ pub(crate) fn terminate_elements(
     }
     let spec = &run.spec.tasks[position as usize];
     let (array, final_state) = (spec.indices(), spec.final_state(termination.state));
+    // What ends one member of a gang ends all.
+    let members = spec.gang.filter(|_| !wanted.is_empty()).map(|_| spec.ordinals(None));
+    let wanted = members.as_ref().unwrap_or(wanted);
     let task = &mut run.tasks[position as usize];
     let waiting = task.waiting();
     let mut ended = RangeSet::new();
@@ -69,7 +72,7 @@ pub(crate) fn terminate_elements(
     if let Some(ordinal) = ended.first().filter(|_| final_state.is_unsuccessful()) {
         let (exit_code, summary) = termination.failure;
         let summary = summary.replacen(termination.state.name(), final_state.name(), 1);
-        task.record_failure(Failure { ordinal, exit_code, summary });
+        task.record_failure(Failure { ordinal, exit_code, summary }, members.is_some());
     }
     let dequeued = waiting - task.waiting();
     run.note_ended(position, &ended, final_state);
@@ -81,6 +84,29 @@ pub(crate) fn terminate_elements(
     }
     push_events(context, &Termination { state: final_state, ..*termination }, ended, stops);
     counts
+}
+
+/// Stops the placed ones among these elements so that they run again, unless they are being ended
+/// already. Returns whether there were any.
+pub(crate) fn interrupt(
+    state: &mut State,
+    context: &mut Context,
+    (id, task): (RunId, TaskPosition),
+    ordinals: &RangeSet,
+    (cause, because): (StopCause, &Arc<Cause>),
+) -> bool {
+    let Some(run) = state.runs.get_mut(id) else { return false };
+    let mut stops = Vec::new();
+    for ordinal in ordinals.iter() {
+        let live = run.tasks[task as usize].live.get_mut(&ordinal);
+        let Some(live) = live.filter(|live| !live.is_being_ended()) else { continue };
+        live.stop = Some((cause, because.clone()));
+        let (node, number) = (live.node, live.number);
+        stops.push((node, run.attempt(id, task, ordinal, number)));
+    }
+    let has_any = !stops.is_empty();
+    push_stops(context, stops, cause);
+    has_any
 }
 
 /// Cancels elements of a task. Returns how many have ended and how many are being stopped.
@@ -193,14 +219,19 @@ fn push_events(
     context: &mut Context,
     termination: &Termination<'_>,
     ordinals: RangeSet,
-    mut stops: Vec<(NodeId, Attempt)>,
+    stops: Vec<(NodeId, Attempt)>,
 ) {
     let Termination { run, task, state, because, .. } = *termination;
     if !ordinals.is_empty() {
         let because = because.clone();
         context.events.push(Event::ElementsEnded { run, task, ordinals, state, because });
     }
-    let Some(cause) = termination.stop else { return };
+    if let Some(cause) = termination.stop {
+        push_stops(context, stops, cause);
+    }
+}
+
+fn push_stops(context: &mut Context, mut stops: Vec<(NodeId, Attempt)>, cause: StopCause) {
     stops.sort();
     for on_node in stops.chunk_by(|a, b| a.0 == b.0) {
         let attempts = on_node.iter().map(|(_, attempt)| *attempt).collect();

@@ -22,7 +22,9 @@ pub(crate) fn may_withdraw(live: &ActiveAttempt) -> bool {
 pub(crate) fn of_run(state: &State, context: &mut Context, id: RunId) {
     let Some(run) = state.runs.touched(id) else { return };
     let mut by_node: BTreeMap<NodeId, Vec<Attempt>> = BTreeMap::new();
-    for (task, position) in run.tasks.iter().zip(0..) {
+    // A gang that has its room goes on, since some of its members may have started.
+    let tasks = run.tasks.iter().zip(0..);
+    for (task, position) in tasks.filter(|(_, at)| run.spec.tasks[*at as usize].gang.is_none()) {
         for (ordinal, live) in task.live.iter().filter(|(_, live)| may_withdraw(live)) {
             let attempt = run.attempt(id, position, *ordinal, live.number);
             by_node.entry(live.node).or_default().push(attempt);

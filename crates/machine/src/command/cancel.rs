@@ -61,7 +61,8 @@ fn cancel_tasks(
             termination::cancel_elements(state, context, (id, task), &wanted, because);
         ended += ended_now;
         stopping += stopping_now;
-        already_ended += wanted.len() - ended_now - stopping_now;
+        // One member of a gang takes the others with it.
+        already_ended += wanted.len().saturating_sub(ended_now + stopping_now);
     }
     (ended, stopping, already_ended)
 }

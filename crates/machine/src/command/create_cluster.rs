@@ -4,9 +4,15 @@ use model::ClusterId;
 use proto::record::CreateCluster;
 
 use crate::answer::{Answer, Refusal};
+use crate::context::Context;
+use crate::record::LEVEL_SHARING;
 use crate::state::{Cluster, State};
 
-pub(crate) fn apply(state: &mut State, create_cluster: &CreateCluster) -> Result<Answer, Refusal> {
+pub(crate) fn apply(
+    state: &mut State,
+    context: &Context,
+    create_cluster: &CreateCluster,
+) -> Result<Answer, Refusal> {
     if state.cluster.is_some() {
         return Err(Refusal::AlreadyFounded);
     }
@@ -15,5 +21,6 @@ pub(crate) fn apply(state: &mut State, create_cluster: &CreateCluster) -> Result
     let incarnation = u16::try_from(create_cluster.incarnation)
         .map_err(|_| proto::InvalidField("incarnation"))?;
     state.cluster = Some(Cluster { id, incarnation });
+    state.sharing.settings.fair_share = context.level >= LEVEL_SHARING;
     Ok(Answer::Founded)
 }

@@ -1,8 +1,10 @@
-//! `Place`: assigns elements to a node. The leader has chosen the node; every pick is checked again
-//! here, and picks that no longer hold are dropped.
+//! `Place` and `PlaceGang`: assign elements to nodes. The leader has chosen the nodes; every pick is
+//! checked again here, and picks that no longer hold are dropped.
 
-use model::{Capabilities, Fence, NodeId, Resources, RunId, TaskPosition};
-use proto::record::{Pick, Place, Range};
+use std::collections::BTreeSet;
+
+use model::{Amounts, Capabilities, Fence, NodeId, Resources, RunId, TaskPosition};
+use proto::record::{GangNode, Pick, Place, PlaceGang, Range};
 
 use super::node_in_epoch;
 use crate::answer::{Answer, Refusal};
@@ -11,7 +13,7 @@ use crate::event::{Event, PickRefusal};
 use crate::fit::{Demand, NodeLimits, Room};
 use crate::node::{Assigned, Loan, Node};
 use crate::record::{LEVEL_ALLOCATE_AT_ONCE, LEVEL_NEEDS_OF_JOBS};
-use crate::run::{ActiveAttempt, TaskRun};
+use crate::run::{ActiveAttempt, Run, TaskRun};
 use crate::state::State;
 
 pub(crate) fn apply(
@@ -35,7 +37,7 @@ pub(crate) fn apply(
     }
     let mut placed = 0;
     for pick in &place.picks {
-        match check(state, context, node, pick) {
+        match check_alone(state, context, node, pick) {
             Ok((count, loan)) => {
                 assign(state, context, (node, place.epoch), pick, loan);
                 state.waiting -= count;
@@ -64,11 +66,76 @@ pub(super) fn at_once(
     let ordinals = vec![Range { first: ordinal, last: ordinal }];
     let pick = Pick { run: run.0, task, ordinals, ..Pick::default() };
     let Some(epoch) = state.node(node).map(|node| node.epoch) else { return };
-    if !state.is_recovering && check(state, context, node, &pick).is_ok() {
+    if !state.is_recovering && check_alone(state, context, node, &pick).is_ok() {
         assign(state, context, (node, epoch), &pick, None);
         state.waiting -= 1;
         state.update_queue(run, task);
     }
+}
+
+/// Places all members of a gang, or none.
+pub(crate) fn gang(
+    state: &mut State,
+    context: &mut Context,
+    gang: &PlaceGang,
+) -> Result<Answer, Refusal> {
+    let (run, task) = (RunId(gang.run), gang.task);
+    let picks = match check_gang(state, context, gang) {
+        Ok(picks) => picks,
+        Err(reason) => {
+            context.events.push(Event::PickRefused { run, reason });
+            return Ok(Answer::Placed { count: 0 });
+        }
+    };
+    picks.iter().for_each(|(node, pick)| assign(state, context, *node, pick, None));
+    let count = gang.nodes.iter().map(|node| u64::from(node.members)).sum();
+    state.waiting -= count;
+    state.update_queue(run, task);
+    Ok(Answer::Placed { count })
+}
+
+/// A node with its epoch, and what is placed there.
+type NodePick = ((NodeId, u64), Pick);
+
+fn check_gang(
+    state: &State,
+    context: &Context,
+    gang: &PlaceGang,
+) -> Result<Vec<NodePick>, PickRefusal> {
+    if state.is_recovering {
+        return Err(PickRefusal::Recovering);
+    }
+    let run = state.runs.get(RunId(gang.run)).ok_or(PickRefusal::RunEnded)?;
+    let spec = run.spec.tasks.get(gang.task as usize).ok_or(PickRefusal::Invalid)?;
+    let per_node = 1..=spec.gang.ok_or(PickRefusal::Invalid)?.per_node_max();
+    let (mut picks, mut nodes, mut first) = (Vec::new(), BTreeSet::new(), 0);
+    for GangNode { node_id, epoch, members } in &gang.nodes {
+        let node = node_in_epoch(state, node_id, *epoch).map_err(|_| PickRefusal::NodeEpoch)?;
+        if !nodes.insert(node) || !per_node.contains(&(*members).into()) {
+            return Err(PickRefusal::Invalid);
+        }
+        let ordinals = vec![Range { first, last: first.saturating_add(members - 1) }];
+        let pick = Pick { run: gang.run, task: gang.task, ordinals, ..Pick::default() };
+        check(state, context, node, &pick)?;
+        picks.push(((node, *epoch), pick));
+        first = first.saturating_add(*members);
+    }
+    if u64::from(first) != spec.at_once() {
+        return Err(PickRefusal::Invalid);
+    }
+    check_limits(state, &run, gang.task, first.into(), &spec.amounts().times(first.into()))?;
+    Ok(picks)
+}
+
+/// Like [`check`], for elements that are placed without the others of their task.
+fn check_alone(
+    state: &State,
+    context: &Context,
+    node: NodeId,
+    pick: &Pick,
+) -> Result<(u64, Option<Loan>), PickRefusal> {
+    let (checked, is_gang) = check(state, context, node, pick)?;
+    if is_gang { Err(PickRefusal::Invalid) } else { Ok(checked) }
 }
 
 fn fence(state: &State, index: u64) -> Fence {
@@ -79,13 +146,14 @@ fn refused(pick: &Pick, reason: PickRefusal) -> Event {
     Event::PickRefused { run: RunId(pick.run), reason }
 }
 
-/// Returns how many elements the pick places and with which loan, or why it no longer holds.
+/// Returns how many elements the pick places, with which loan, and whether they are members of a gang;
+/// or why it no longer holds.
 fn check(
     state: &State,
     context: &Context,
     node: NodeId,
     pick: &Pick,
-) -> Result<(u64, Option<Loan>), PickRefusal> {
+) -> Result<((u64, Option<Loan>), bool), PickRefusal> {
     let run = state.runs.get(RunId(pick.run)).ok_or(PickRefusal::RunEnded)?;
     let task = run.tasks.get(pick.task as usize).ok_or(PickRefusal::Invalid)?;
     let spec = &run.spec.tasks[pick.task as usize];
@@ -134,13 +202,31 @@ fn check(
     if !fits {
         return Err(PickRefusal::NoRoom);
     }
+    let loan = loan.map(|(_, loan)| loan);
+    let mut amounts = spec.amounts().times(count);
+    amounts.resources.cpu_milli -= loan.map_or(0, |loan| loan.cpu_milli);
+    amounts
+        .resources
+        .add(Resources { cpu_milli: 0, memory_bytes: beyond().fold(0, u64::saturating_add) });
+    check_limits(state, &run, pick.task, count, &amounts)?;
+    Ok(((count, loan), spec.gang.is_some()))
+}
+
+/// Checks what does not depend on the node, for elements that reserve `amounts` together.
+fn check_limits(
+    state: &State,
+    run: &Run,
+    position: TaskPosition,
+    count: u64,
+    amounts: &Amounts,
+) -> Result<(), PickRefusal> {
+    let (task, spec) = (&run.tasks[position as usize], &run.spec.tasks[position as usize]);
     if count > state.locks.fit_count(&spec.locks) {
         return Err(PickRefusal::Locked);
     }
-    match count <= task.parallel_left(spec.indices().parallel_max()).min(run.parallel_left()) {
-        true => Ok((count, loan.map(|(_, loan)| loan))),
-        false => Err(PickRefusal::Parallel),
-    }
+    state.sharing.check_quota(&run.spec.owner, amounts).map_err(|_| PickRefusal::Quota)?;
+    let most = task.parallel_left(spec.indices().parallel_max()).min(run.parallel_left());
+    if count <= most { Ok(()) } else { Err(PickRefusal::Parallel) }
 }
 
 /// The room that is left if this much more memory is taken.
@@ -184,7 +270,7 @@ fn assign(
 ) {
     let fence = fence(state, context.index);
     let run_id = RunId(pick.run);
-    let State { runs, nodes, locks, .. } = state;
+    let State { runs, nodes, locks, sharing, .. } = state;
     let (Some(run), Some(node_entry)) = (runs.get_mut(run_id), nodes.get_mut(&node)) else {
         return;
     };
@@ -192,13 +278,14 @@ fn assign(
     let spec = &run.spec.tasks[pick.task as usize];
     let task = &mut run.tasks[pick.task as usize];
     let first_seq = node_entry.last_seq + 1;
-    let mut items = Vec::new();
+    let (mut items, mut resources) = (Vec::new(), Resources::default());
     for range in proto::element_ranges(&pick.ordinals) {
         task.queued.remove_range(range.clone());
         for ordinal in range {
             let retry_state = task.retry_state.remove(&ordinal).unwrap_or_default();
             let number = retry_state.attempts + 1;
             let wants = spec.resources_at(retry_state.raised_memory_bytes);
+            resources.add(wants);
             let gpus = node_entry.gpus_in_use.choose(&node_entry.counted, &spec.counted);
             let seq = node_entry.assign(Assigned {
                 run: run_id,
@@ -223,14 +310,20 @@ fn assign(
                     losses: retry_state.losses,
                     raised_memory_bytes: retry_state.raised_memory_bytes,
                     stop: None,
+                    succeeded: None,
                 },
             );
             items.push((spec.indices().index(ordinal), number));
         }
     }
-    locks.take(&spec.locks, items.len() as u64);
-    run.graph.iter_mut().for_each(|graph| graph.counts.placed += items.len() as u64);
-    let task = pick.task;
+    let (task, count) = (pick.task, items.len() as u64);
+    locks.take(&spec.locks, count);
+    resources.cpu_milli -= loan.map_or(0, |loan| loan.cpu_milli);
+    let amounts = Amounts { resources, counted: spec.counted.times(count) };
+    sharing.holdings.place(&run.spec.owner, count, &amounts);
+    sharing.holdings.preemptible.extend(spec.preemptible.then_some((run_id, task)));
+    sharing.end_reservation((run_id, task));
+    run.graph.iter_mut().for_each(|graph| graph.counts.placed += count);
     context.events.push(Event::Assigned {
         node,
         epoch,

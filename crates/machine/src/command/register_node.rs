@@ -16,7 +16,7 @@ use crate::context::Context;
 use crate::end;
 use crate::event::Event;
 use crate::node::Node;
-use crate::record::LEVEL_ALLOCATE_AT_ONCE;
+use crate::record::{LEVEL_ALLOCATE_AT_ONCE, LEVEL_SHARING};
 use crate::state::{Cluster, State};
 
 pub(crate) fn apply(
@@ -71,6 +71,9 @@ pub(crate) fn apply(
     entry.name.clone_from(&register.name);
     entry.version.clone_from(&register.version);
     entry.containment.clone_from(&register.containment);
+    if context.level >= LEVEL_SHARING {
+        entry.host.clone_from(&register.host);
+    }
     entry.labels =
         register.labels.iter().map(|label| (label.key.clone(), label.value.clone())).collect();
     context.events.push(Event::NodeRegistered { node, epoch });
@@ -114,6 +117,6 @@ pub(super) fn lose_attempts(
         let attempt = Attempt { element, number: live.number };
         let mut outcome = Outcome::from_ending(Ending::Gone);
         outcome.started_us = live.started_us;
-        end::attempt(state, context, node, attempt, outcome, Some(because.clone()));
+        end::attempt(state, context, attempt, outcome, Some(because.clone()));
     }
 }

@@ -12,8 +12,9 @@ use crate::answer::{Answer, Refusal};
 use crate::context::Context;
 use crate::end;
 use crate::event::Event;
-use crate::record::LEVEL_HOLD;
+use crate::record::{LEVEL_HOLD, LEVEL_SHARING};
 use crate::run::{ActiveAttempt, Run};
+use crate::sharing::dominant;
 use crate::state::State;
 
 pub(crate) fn apply(
@@ -60,13 +61,15 @@ pub(super) fn apply_end(
     }
 }
 
-/// Finds the live attempt if it is the element's current one and placed on this node.
+/// Finds the live attempt if it is the element's current one, placed on this node, and not known to
+/// have succeeded.
 fn current(state: &State, node: NodeId, attempt: Attempt) -> Option<(u32, &ActiveAttempt)> {
     let run = state.runs.touched(attempt.element.run)?;
     let task = attempt.element.task as usize;
     let ordinal = run.spec.tasks.get(task)?.indices().ordinal(attempt.element.index)?;
     let live = run.tasks.get(task)?.live.get(&ordinal)?;
-    (live.node == node && live.number == attempt.number).then_some((ordinal, live))
+    let is_current = live.node == node && live.number == attempt.number;
+    (is_current && live.succeeded.is_none()).then_some((ordinal, live))
 }
 
 fn started(
@@ -77,13 +80,19 @@ fn started(
     started_us: u64,
 ) -> bool {
     let Some((ordinal, _)) = current(state, node, attempt) else { return false };
-    let Some(run) = state.run_mut(attempt.element.run) else { return false };
+    let Some(run) = state.runs.get_mut(attempt.element.run) else { return false };
     end::record_start(run, started_us);
+    let (owner, spec) = (&run.spec.owner, &run.spec.tasks[attempt.element.task as usize]);
     let task = &mut run.tasks[attempt.element.task as usize];
     if let Some(live) = task.live.get_mut(&ordinal) {
         // Nodes report their running attempts again to every new leader.
         if live.started_us == 0 {
             context.events.push(Event::Started { attempt });
+            if context.level >= LEVEL_SHARING {
+                state.sharing.open_account(owner, context.now_ms);
+            }
+            let wants = spec.resources_at(live.raised_memory_bytes);
+            state.sharing.holdings.start(owner, dominant(wants, &spec.counted));
         }
         live.started_us = started_us.max(1);
     }
@@ -112,10 +121,13 @@ fn ended(
     context: &mut Context,
     node: NodeId,
     attempt: Attempt,
-    outcome: Outcome,
+    mut outcome: Outcome,
     next: Next,
 ) -> bool {
     let Some((ordinal, live)) = current(state, node, attempt) else { return false };
+    let asked = live.stop.as_ref().map(|(cause, _)| *cause);
+    outcome.stopped =
+        asked.filter(|cause| Some(cause.for_node()) == outcome.stopped).or(outcome.stopped);
     let because = match outcome.stopped {
         None => None,
         Some(StopCause::Timeout) => {
@@ -126,7 +138,7 @@ fn ended(
             "lease",
             "its node ended it: it had not heard of a leader for as long as its lease",
         ))),
-        Some(StopCause::Cancel | StopCause::Deadline) => {
+        Some(StopCause::Cancel | StopCause::Deadline | StopCause::Preemption | StopCause::Gang) => {
             live.stop.as_ref().map(|(_, because)| because.clone())
         }
         Some(StopCause::Checkpoint) => {
@@ -147,7 +159,7 @@ fn ended(
         None => Some(node),
         Some(_) => state.runs.touched(run)?.tasks[task as usize].progress.get(ordinal).moves_to,
     });
-    end::attempt(state, context, node, attempt, outcome, because);
+    end::attempt(state, context, attempt, outcome, because);
     if let Some(to) = to.flatten() {
         place::at_once(state, context, to, (run, task, ordinal));
     }

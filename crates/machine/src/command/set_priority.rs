@@ -23,9 +23,12 @@ pub(crate) fn apply(
     if set.priority > PRIORITY_MAX {
         return Err(proto::InvalidField("priority").into());
     }
-    if state.run_mut(id).is_none() {
-        return Err(Refusal::UnknownRun { run: id });
+    let owner = state.run(id).ok_or(Refusal::UnknownRun { run: id })?.spec.owner.clone();
+    if let Some(why) = state.sharing.refuses_priority(&owner, set.priority) {
+        return Err(Refusal::Quota(why));
     }
+    // Only a decoded run can leave the queue.
+    state.run_mut(id);
     // The queue is ordered by priority, so the run has to leave it for the change.
     state.remove_from_queue(id);
     if let Some(run) = state.run_mut(id) {

@@ -55,6 +55,11 @@ pub(crate) fn apply(
     submit.rerun.iter().try_for_each(|rerun| carry_over(&mut new, rerun))?;
     admission::note_after(state, &mut new, &submit.after)?;
     let found = admission::find_child(state, &mut new, &submit.digest)?;
+    if found.is_none()
+        && let Some(why) = state.sharing.refuses(&spec, state.owner_run_count(&spec.owner))
+    {
+        return Err(Refusal::Quota(why));
+    }
     let encoded = staged.as_deref().unwrap_or(&submit.job);
     let run = found.unwrap_or_else(|| new_run::insert(state, context, new, encoded));
     if let Some(key) = key {
@@ -106,7 +111,9 @@ fn carry_over(run: &mut Run, rerun: &Rerun) -> Result<(), Refusal> {
             exit_code: failure.exit_code,
             summary: failure.summary.clone(),
         });
-        if task.unfinished() + task.ended_count() != all.len() {
+        let is_partial = task.unfinished() > 0 && task.ended_count() > 0;
+        let splits_gang = is_partial && run.spec.tasks[position].gang.is_some();
+        if splits_gang || task.unfinished() + task.ended_count() != all.len() {
             return Err(invalid());
         }
     }

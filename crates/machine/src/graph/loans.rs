@@ -29,6 +29,8 @@ impl State {
         let wants = Resources { cpu_milli: all.cpu_milli - cpu_milli, ..all };
         let demand = Demand { wants, ..Demand::new(&child.spec, spec, requirements.as_deref()) };
         let fits = cpu_milli > 0 && Room::now(node, limits(node.id)?).fit(&demand, 1) == Ok(1);
-        fits.then_some((node.id, Loan { lender: lender.seq, cpu_milli }))
+        let is_allowed = || self.sharing.check_quota(&child.spec.owner, &demand.amounts()).is_ok();
+        (fits && spec.gang.is_none() && is_allowed())
+            .then_some((node.id, Loan { lender: lender.seq, cpu_milli }))
     }
 }

@@ -204,8 +204,10 @@ impl Run {
     }
 
     /// Whether elements of a task may wait on a node that has no room. A child could wait there for
-    /// the end of the task that waits for it.
+    /// the end of the task that waits for it, and a preemptible task take room that is made for another.
     pub fn allows_prefetch(&self, task: TaskPosition) -> bool {
-        self.spec.graph.parent.is_none() && !self.spec.tasks[task as usize].graph.children
+        let spec = &self.spec.tasks[task as usize];
+        let is_plain = !spec.graph.children && !spec.preemptible && spec.gang.is_none();
+        is_plain && self.spec.graph.parent.is_none()
     }
 }

@@ -19,8 +19,8 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use model::{
-    Attempt, Cause, Element, Fence, JobSpec, NodeId, RangeSet, RunId, StopCause, TaskPosition,
-    TaskState, Topology,
+    Attempt, Cause, Element, Fence, JobSpec, NodeId, Outcome, RangeSet, RunId, StopCause,
+    TaskPosition, TaskState, Topology,
 };
 
 pub use children::{Child, ChildKey, Children};
@@ -139,9 +139,17 @@ pub struct ActiveAttempt {
     pub raised_memory_bytes: u64,
     /// The requested stop and who requested it.
     pub stop: Option<(StopCause, Arc<Cause>)>,
+    /// How it has succeeded, if it is a member of a gang whose others still run. It keeps its room
+    /// until then, since it has to run again if one of them fails.
+    pub succeeded: Option<Arc<Outcome>>,
 }
 
 impl ActiveAttempt {
+    /// When it started, by the clock of the cluster at `now_ms`; `None` if no start is reported.
+    pub fn started_ms(&self, now_ms: u64) -> Option<u64> {
+        (self.started_us > 0).then(|| (self.started_us / 1000).max(self.placed_ms).min(now_ms))
+    }
+
     /// Whether its processes are being ended. One that is asked for a checkpoint takes its time.
     pub fn is_being_ended(&self) -> bool {
         self.stop.as_ref().is_some_and(|(cause, _)| *cause != StopCause::Checkpoint)
@@ -225,8 +233,10 @@ impl TaskRun {
         self.retry_state.insert(ordinal, retry_state);
     }
 
-    pub(crate) fn record_failure(&mut self, failure: Failure) {
-        let earlier = self.first_failure.as_ref().is_none_or(|old| failure.ordinal < old.ordinal);
+    /// Keeps the failure with the lowest ordinal; in a gang the first one, from which the others follow.
+    pub(crate) fn record_failure(&mut self, failure: Failure, is_gang: bool) {
+        let is_lower = |old: &Failure| !is_gang && failure.ordinal < old.ordinal;
+        let earlier = self.first_failure.as_ref().is_none_or(is_lower);
         if earlier {
             self.first_failure = Some(failure);
         }
@@ -273,7 +283,7 @@ impl Run {
     pub fn can_place_more(&self, task: TaskPosition) -> bool {
         let (of, spec) = (&self.tasks[task as usize], &self.spec.tasks[task as usize]);
         let is_left = of.parallel_left(spec.indices().parallel_max()) > 0;
-        self.held.is_none() && !of.queued.is_empty() && is_left
+        self.held.is_none() && of.queued.len() >= spec.at_once().max(1) && is_left
     }
 
     /// The number of elements in each state, in the order of the states.

@@ -214,6 +214,9 @@ fn with_authors_rights(
     if state.runs.len() >= Runs::MAX || state.runs.bytes() >= Runs::BYTES_MAX {
         return Err("the cluster has as many unfinished runs as it can hold".to_owned());
     }
+    if let Some(why) = state.sharing.refuses(&job, state.owner_run_count(&job.owner)) {
+        return Err(why);
+    }
     job.set_alert_author(&version.alert_author(&job.owner));
     let (actor, origin) = (ACTOR.to_owned(), ACTOR.to_owned());
     Ok(JobSpec { actor, origin, source: Some(Box::new(source)), ..job })

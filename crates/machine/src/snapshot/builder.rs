@@ -69,6 +69,7 @@ impl StateBuilder {
             Kind::Secret(secret) => jobs::add_secret(&mut self.state, secret),
             Kind::Lock(lock) => jobs::add_lock(&mut self.state, &lock),
             Kind::Pool(pool) => crate::pools::snapshot::add(&mut self.state.pools, *pool),
+            Kind::Sharing(item) => crate::sharing::snapshot::add(&mut self.state.sharing, *item),
             Kind::Staged(staged) => {
                 let added = self.state.staged.add(&staged.part.unwrap_or_default(), staged.at_ms);
                 added.map_err(|refusal| refusal.to_string())
@@ -97,7 +98,8 @@ impl StateBuilder {
                 return Err(format!("run {id} waits for run {other}, which is not there"));
             }
         }
-        if let Some(fault) = self.state.duplicate_drain() {
+        self.state.sharing.holdings = self.state.count_holdings();
+        if let Some(fault) = self.state.duplicate_drain().or(self.state.stale_reservation()) {
             return Err(fault.to_owned());
         }
         for node in self.state.nodes.values() {
@@ -154,6 +156,7 @@ impl StateBuilder {
             labels: register.labels.into_iter().map(|label| (label.key, label.value)).collect(),
             version: register.version,
             containment: register.containment,
+            host: register.host,
             processor: item.processor.map(Arc::new),
             supervisor: SupervisorId::from_bytes(&register.supervisor_id)
                 .ok_or("the supervisor id is invalid")?,

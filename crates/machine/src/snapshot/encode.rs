@@ -55,6 +55,7 @@ pub fn encode_with_unsuccessful<'a>(
         .chain(members(state))
         .chain(jobs::items(state))
         .chain(crate::pools::snapshot::items(&state.pools))
+        .chain(crate::sharing::snapshot::items(&state.sharing))
         .chain(
             state
                 .staged
@@ -109,6 +110,7 @@ fn node(id: NodeId, node: &Node) -> SnapshotNode {
         lease_ms: node.lease_ms,
         recovered: Vec::new(),
         hello: node.hello,
+        host: node.host.clone(),
     };
     let drain = node.drain.as_ref();
     SnapshotNode {
@@ -296,6 +298,7 @@ fn placed(state: &State, ordinal: u32, live: &ActiveAttempt) -> Placed {
         borrowed_cpu_milli: loan.map_or(0, |loan| loan.cpu_milli),
         raised_memory_bytes: live.raised_memory_bytes,
         gpus: assignment.map_or(0, |assignment| assignment.gpus.0),
+        outcome: live.succeeded.as_deref().map(|outcome| Box::new(outcome.clone().into())),
     }
 }
 

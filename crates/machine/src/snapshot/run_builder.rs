@@ -190,6 +190,7 @@ fn active_attempt(placed: Placed) -> Result<ActiveAttempt, String> {
     let cause = proto::job::StopCause::try_from(placed.stop).map_err(|e| e.to_string())?;
     let cause: Option<StopCause> = cause.into();
     let because = Arc::new(placed.because.map(Cause::from).unwrap_or_default());
+    let succeeded = placed.outcome.map(|outcome| model::Outcome::try_from(*outcome)).transpose();
     Ok(ActiveAttempt {
         number: placed.number,
         node: fields::node_id(&placed.node_id)?,
@@ -201,5 +202,6 @@ fn active_attempt(placed: Placed) -> Result<ActiveAttempt, String> {
         losses: placed.losses,
         raised_memory_bytes: placed.raised_memory_bytes,
         stop: cause.map(|cause| (cause, because)),
+        succeeded: succeeded.map_err(|fault| fault.to_string())?.map(Arc::new),
     })
 }

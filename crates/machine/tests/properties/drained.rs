@@ -101,10 +101,10 @@ fn waiting_attempts_are_withdrawn_at_once_and_running_ones_at_the_deadline() {
 
     world.time_ms = until_ms - 2;
     assert_eq!(
-        count_requests(&events(&mut world, Kind::AdvanceTime(record::AdvanceTime {}))),
+        count_requests(&events(&mut world, Kind::AdvanceTime(record::AdvanceTime::default()))),
         (0, vec![])
     );
-    let stopped = events(&mut world, Kind::AdvanceTime(record::AdvanceTime {}));
+    let stopped = events(&mut world, Kind::AdvanceTime(record::AdvanceTime::default()));
     assert_eq!(count_requests(&stopped), (0, vec![(4, StopCause::Drain)]));
     assert!(task(&world).live.values().all(|live| live.state() == TaskState::Stopping));
     // The end of the last attempt completes the drain.

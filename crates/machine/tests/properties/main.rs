@@ -120,9 +120,9 @@ fn a_token_exists_until_it_is_revoked_or_expires() {
         "the leader has to advance the time"
     );
     world.time_ms = expires_ms - 2;
-    world.apply(Kind::AdvanceTime(record::AdvanceTime {}), (1, 1));
+    world.apply(Kind::AdvanceTime(record::AdvanceTime::default()), (1, 1));
     assert!(there(&world, "t2"));
-    world.apply(Kind::AdvanceTime(record::AdvanceTime {}), (1, 1));
+    world.apply(Kind::AdvanceTime(record::AdvanceTime::default()), (1, 1));
     assert!(!there(&world, "t2") && there(&world, "t0"));
     assert_eq!(world.apply(revoke_token(0), (1, 1)), [Answer::TokenRevoked]);
     let unknown = Answer::Refused(machine::Refusal::UnknownToken { id: "t0".into() });

@@ -45,7 +45,7 @@ impl Store {
                 }
                 // A member without a worker part has no key.
                 Event::NodeRemoved { node, .. } => _ = self.keys.remove(&format!("/node/{node}")),
-                Event::Job(_) | Event::Tick(_) | Event::Alert(_) => {}
+                Event::Job(_) | Event::Tick(_) | Event::Alert(_) | Event::Marked(_) => {}
                 Event::PausedTick(_) | Event::PausedRange(_) => {}
                 Event::RunCreated { run } => {
                     let job = &created(*run, events, state).spec;

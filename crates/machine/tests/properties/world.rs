@@ -203,7 +203,7 @@ impl World {
             Step::SetPriority { run, priority } => Some(set_priority(&self.state, run, priority)),
             Step::Wait { ms } => {
                 self.time_ms += u64::from(ms);
-                Some(Kind::AdvanceTime(record::AdvanceTime {}))
+                Some(Kind::AdvanceTime(record::AdvanceTime::default()))
             }
             Step::Rerun { elements, first, last } => Some(rerun(elements, first, last)),
             Step::CreateToken { which, lasts_ms } => Some(create_token(which, lasts_ms)),

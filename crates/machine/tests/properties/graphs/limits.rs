@@ -48,7 +48,7 @@ impl Cluster {
 
     fn at(&mut self, time_ms: u64) -> Vec<(TaskState, String)> {
         self.time_ms = time_ms;
-        self.apply(Kind::AdvanceTime(record::AdvanceTime {}))
+        self.apply(Kind::AdvanceTime(record::AdvanceTime::default()))
     }
 }
 

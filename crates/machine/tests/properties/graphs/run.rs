@@ -178,7 +178,7 @@ impl GraphRun {
                 self.supervisor += 1;
                 Some(register(0, self.supervisor, 100))
             }
-            Step::Wait => Some(Kind::AdvanceTime(record::AdvanceTime {})),
+            Step::Wait => Some(Kind::AdvanceTime(record::AdvanceTime::default())),
             Step::Snapshot => {
                 let read = restored(&self.state, 64);
                 assert_eq!(rendered(&read), rendered(&self.state));

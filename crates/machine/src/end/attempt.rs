@@ -1,57 +1,59 @@
-//! Ends attempts, and decides whether the element is retried, ends, or ends its run.
+//! Ends one attempt: its element is retried or ends, and may end its run.
 
 use std::sync::Arc;
 
 use model::{
-    Attempt, Cause, Element, Ending, NodeId, NotStarted, OnLost, Outcome, ParentEnd, RangeSet,
-    Rare, Retries, RunId, StopCause, TaskSpec, TaskState,
+    Amounts, Attempt, Cause, Element, Ending, ItemList, JobSpec, Outcome, ParentEnd, RangeSet,
+    RunId, TaskSpec, TaskState,
 };
 
+use super::verdict::{Verdict, verdict};
 use crate::attempt_results;
 use crate::context::Context;
 use crate::drain;
 use crate::event::{AttemptEnded, Event};
 use crate::fit::{Demand, Room};
 use crate::node::Node;
-use crate::record::LEVEL_LIMITS;
+use crate::record::LEVEL_SHARING;
 use crate::run::{ActiveAttempt, Child, Failure, Progress, RetryState, Run, TaskRun};
+use crate::sharing::{Dominant, dominant};
 use crate::state::State;
 use crate::termination;
 
-/// Ends a live attempt. It must be the element's current one and placed on `node`.
-///
-/// After a checkpoint its room is not given to prefetched attempts, since the next attempt may want
-/// it. The caller has to do that.
-pub(crate) fn attempt(
+/// How an attempt has ended.
+pub(super) struct End {
+    /// Its outcome, with the results that the run has accepted.
+    pub(super) outcome: Outcome,
+    /// The list that it has written.
+    pub(super) list: Option<ItemList>,
+    /// Who or what has ended it.
+    pub(super) because: Option<Arc<Cause>>,
+}
+
+/// Ends a live attempt. `for_gang` replaces the verdict that its own outcome leads to.
+pub(super) fn end(
     state: &mut State,
     context: &mut Context,
-    node: NodeId,
     attempt: Attempt,
-    mut outcome: Outcome,
-    because: Option<Arc<Cause>>,
+    End { outcome, list, mut because }: End,
+    for_gang: Option<Verdict>,
 ) {
     let element = attempt.element;
-    if context.level < LEVEL_LIMITS {
-        outcome.usage = Rare::default();
-    }
     let Some(run) = state.runs.get_mut(element.run) else { return };
     let run_spec = run.spec.clone();
     let spec = &run_spec.tasks[element.task as usize];
     let Some(ordinal) = spec.indices().ordinal(element.index) else { return };
     let Some(live) = run.tasks[element.task as usize].live.remove(&ordinal) else { return };
     record_start(run, outcome.started_us);
-    let list = attempt_results::accept(run, element.task, context.level, &mut outcome);
     let run_canceled = run.canceled.is_some() && !spec.graph.is_finally;
     let task = &mut run.tasks[element.task as usize];
     let raised = raised_memory(state.nodes.values(), &run_spec, spec, &live, &outcome);
-    let verdict =
-        match verdict(spec, task, &live, run_canceled, attempt, &outcome, raised.is_some()) {
-            Verdict::Final(state) => Verdict::Final(spec.final_state(state)),
-            retry => retry,
-        };
+    let own = || verdict(spec, task, &live, run_canceled, attempt, &outcome, raised.is_some());
+    let verdict = match for_gang.unwrap_or_else(own) {
+        Verdict::Final(state) => Verdict::Final(spec.final_state(state)),
+        retry => retry,
+    };
     note_progress(spec, task, (ordinal, &live), verdict, &outcome);
-    let keeps_room = outcome.is_checkpointed();
-    let mut because = because;
     match verdict {
         Verdict::Final(state) => {
             task.add_ended(state, 1);
@@ -59,7 +61,7 @@ pub(crate) fn attempt(
                 because = live.stop.as_ref().map(|(_, because)| because.clone());
             }
             if state.is_unsuccessful() {
-                task.record_failure(failure(ordinal, state, &outcome));
+                task.record_failure(failure(ordinal, state, &outcome), spec.gang.is_some());
             }
         }
         Verdict::Retry { failures, losses, delay_ms } => {
@@ -75,39 +77,76 @@ pub(crate) fn attempt(
             }
         }
     }
-    let final_state = match verdict {
-        Verdict::Final(state) => Some(state),
-        Verdict::Retry { .. } => None,
-    };
+    if spec.preemptible && task.live.is_empty() {
+        state.sharing.holdings.preemptible.remove(&(element.run, element.task));
+    }
+    let final_state = if let Verdict::Final(state) = verdict { Some(state) } else { None };
     if run.graph.is_some() {
         note_in_graph(run, (element.task, ordinal), live.number, final_state, &outcome, list);
         context.unsettled.insert(element.run);
     }
+    release(state, context, (&run_spec, spec), &live, &outcome);
+    let ActiveAttempt { fence, node, placed_ms, .. } = live;
     let ended = AttemptEnded {
         attempt,
         ordinal,
-        fence: live.fence,
+        fence,
         node,
-        placed_ms: live.placed_ms,
+        placed_ms,
         outcome,
         because,
         state: final_state,
     };
     context.events.push(Event::AttemptEnded(ended));
-    state.locks.release(&spec.locks);
-    release(state, &live, keeps_room);
     drain::report_if_drained(state, context, node);
     let limits_parallel = spec.indices().parallel_max() > 0;
     follow_up(state, context, element, verdict, limits_parallel);
     remove_run_if_ended(state, context, element.run);
 }
 
-fn release(state: &mut State, live: &ActiveAttempt, keeps_room: bool) {
-    match state.node_mut(live.node) {
-        Some(node) if keeps_room => _ = node.remove(live.seq),
-        Some(node) => node.release(live.seq),
-        None => {}
+/// Returns what an attempt has held to its locks, its node and its owner.
+fn release(
+    state: &mut State,
+    context: &Context,
+    (job, spec): (&JobSpec, &TaskSpec),
+    live: &ActiveAttempt,
+    outcome: &Outcome,
+) {
+    state.locks.release(&spec.locks);
+    let mut resources = spec.resources_at(live.raised_memory_bytes);
+    let (had, none) = (dominant(resources, &spec.counted), Dominant::default());
+    if let Some(node) = state.node_mut(live.node) {
+        resources.cpu_milli = remove_from(node, live.seq).unwrap_or(resources.cpu_milli);
+        if !outcome.is_checkpointed() {
+            node.allocate();
+        }
     }
+    let (counted, uncounted) = if live.started_us > 0 { (had, none) } else { (none, had) };
+    let has_run = live.started_us > 0 || !matches!(outcome.ending, Ending::NotStarted(_));
+    if context.level >= LEVEL_SHARING && has_run {
+        // The clock of the node may have been set meanwhile.
+        let most_ms = context.now_ms.saturating_sub(live.placed_ms);
+        let ran_ms =
+            outcome.ended_us.checked_sub(outcome.started_us).map_or(most_ms, |us| us / 1000);
+        state.sharing.charge(&job.owner, context.now_ms, uncounted, ran_ms.min(most_ms));
+    }
+    let amounts = Amounts { resources, counted: spec.counted.clone() };
+    state.sharing.holdings.release(&job.owner, &amounts, counted);
+}
+
+/// Removes an assignment. On a node with loans, it returns the CPUs that the owner then has less.
+fn remove_from(node: &mut Node, seq: u64) -> Option<u64> {
+    if node.borrowers.is_empty() {
+        node.remove(seq);
+        return None;
+    }
+    let concerned: Vec<u64> = node.borrowers_of(seq).chain([seq]).collect();
+    let own = |node: &Node| -> u64 {
+        concerned.iter().filter_map(|seq| node.assigned.get(seq)).map(|at| at.own().cpu_milli).sum()
+    };
+    let before = own(node);
+    node.remove(seq);
+    Some(before.saturating_sub(own(node)))
 }
 
 fn note_progress(
@@ -133,7 +172,7 @@ fn note_in_graph(
     number: u32,
     final_state: Option<TaskState>,
     outcome: &Outcome,
-    list: Option<model::ItemList>,
+    list: Option<ItemList>,
 ) {
     run.note_attempt_ended(at, number, final_state == Some(TaskState::Succeeded));
     if let Some(state) = final_state {
@@ -146,7 +185,7 @@ fn note_in_graph(
 /// node is large enough for it.
 fn raised_memory<'a>(
     mut nodes: impl Iterator<Item = &'a Arc<Node>>,
-    job: &model::JobSpec,
+    job: &JobSpec,
     spec: &TaskSpec,
     live: &ActiveAttempt,
     outcome: &Outcome,
@@ -229,88 +268,12 @@ pub(crate) fn record_start(run: &mut Run, started_us: u64) {
 /// Retries become due at multiples of this, in milliseconds, so that many of them share one timer.
 const DUE_STEP_MS: u64 = 10;
 
-/// Base and maximum delay after a transient failure: the node lacks something that reservations do
-/// not cover.
-const TRANSIENT_BACKOFF_MS: (u64, u64) = (1_000, 60_000);
-
 /// When a retry with this delay is due; 0 for one without a delay.
 fn due_ms(now_ms: u64, delay_ms: u64) -> u64 {
     match delay_ms {
         0 => 0,
         _ => now_ms.saturating_add(delay_ms).div_ceil(DUE_STEP_MS).saturating_mul(DUE_STEP_MS),
     }
-}
-
-/// What happens to the element of an attempt that has ended.
-#[derive(Clone, Copy)]
-enum Verdict {
-    Final(TaskState),
-    Retry { failures: u32, losses: u32, delay_ms: u64 },
-}
-
-fn verdict(
-    spec: &TaskSpec,
-    task: &TaskRun,
-    live: &ActiveAttempt,
-    run_canceled: bool,
-    attempt: Attempt,
-    outcome: &Outcome,
-    gets_more_memory: bool,
-) -> Verdict {
-    let drained = matches!(live.stop, Some((StopCause::Drain, _)));
-    let is_ended = live.stop.as_ref().is_some_and(|(cause, _)| !cause.is_interruption());
-    let stopped = run_canceled || is_ended;
-    let (failures, losses) = (live.failures, live.losses);
-    if gets_more_memory && !stopped && !task.max_failed_exceeded {
-        return Verdict::Retry { failures, losses, delay_ms: 0 };
-    }
-    if outcome.is_transient() && !stopped {
-        let (base_ms, max_ms) = TRANSIENT_BACKOFF_MS;
-        let retries = Retries { base_ms, max_ms, ..Retries::default() };
-        return match losses < spec.losses_max {
-            true => {
-                let delay_ms = retries.delay_ms(attempt, losses + 1);
-                Verdict::Retry { failures, losses: losses + 1, delay_ms }
-            }
-            false => Verdict::Final(TaskState::Dead),
-        };
-    }
-    // A supervisor that does not know about drains reports them as cancels.
-    let reported_as_cancel = drained && outcome.stopped == Some(StopCause::Cancel);
-    let returned = outcome.is_transient() || reported_as_cancel;
-    if let Some(state) = outcome.state(&spec.success_codes).filter(|_| !returned) {
-        let retry = !matches!(state, TaskState::Succeeded | TaskState::Canceled)
-            && !stopped
-            && !task.max_failed_exceeded
-            && failures < spec.retries.attempts
-            && spec.retries.applies_to(outcome);
-        return match retry {
-            true => {
-                let delay_ms = spec.retries.delay_ms(attempt, failures + 1);
-                Verdict::Retry { failures: failures + 1, losses, delay_ms }
-            }
-            false => Verdict::Final(state),
-        };
-    }
-    // The attempt has written a checkpoint, or was lost: its end was not observed, or its node was shut down or drained.
-    match &live.stop {
-        Some((StopCause::Deadline, _)) => return Verdict::Final(TaskState::TimedOut),
-        _ if stopped => return Verdict::Final(TaskState::Canceled),
-        _ if outcome.is_checkpointed() => return Verdict::Retry { failures, losses, delay_ms: 0 },
-        _ => {}
-    }
-    let unstarted = matches!(outcome.ending, Ending::NotStarted(NotStarted::Withdrawn));
-    let lost = match outcome.stopped {
-        // A checkpoint that cannot be kept counts, or its task could repeat the same work for ever.
-        Some(StopCause::Lease | StopCause::Drain | StopCause::Checkpoint) => true,
-        _ => reported_as_cancel || outcome.ending == Ending::Gone,
-    };
-    let losses = losses + u32::from(lost && !unstarted);
-    let forbidden = spec.at_most_once || spec.on_lost == OnLost::Fail;
-    if !unstarted && (forbidden || losses > spec.losses_max) {
-        return Verdict::Final(TaskState::Lost);
-    }
-    Verdict::Retry { failures, losses, delay_ms: 0 }
 }
 
 fn failure(ordinal: u32, state: TaskState, outcome: &Outcome) -> Failure {

@@ -1,0 +1,80 @@
+//! `SetShares`, `SetQuota` and `Reserve`.
+
+use std::sync::Arc;
+
+use model::{Quota, RunId, text};
+use proto::InvalidField;
+use proto::record::{Reserve, SetQuota, SetShares};
+
+use crate::answer::{Answer, Refusal};
+use crate::change::{Action, Change};
+use crate::context::Context;
+use crate::sharing::{Reservation, Sharing};
+use crate::state::State;
+
+pub(crate) fn set_shares(
+    state: &mut State,
+    context: &mut Context,
+    set: &SetShares,
+) -> Result<Answer, Refusal> {
+    let mut changed = state.sharing.clone();
+    changed.set_shares(set);
+    if changed.weights.len() > Sharing::OWNERS_MAX {
+        return Err(Refusal::Full { what: "owners with a weight" });
+    }
+    state.sharing = changed;
+    let settings = [
+        set.fair_share.map(|is_on| format!("fair share {}", if is_on { "on" } else { "off" })),
+        set.half_life_ms.map(|ms| format!("half-life {}", text::exact_duration_ms(ms))),
+        set.min_run_time_ms.map(|ms| format!("minimum run time {}", text::exact_duration_ms(ms))),
+    ];
+    let weights = set.weights.iter().map(|(owner, weight)| format!("{owner} to {weight}"));
+    let on: Vec<String> = settings.into_iter().flatten().chain(weights).collect();
+    let (on, because) = (text::abridged(&on.join(", ")), set.because.clone().unwrap_or_default());
+    context.record_change(Change::new(Action::SetShare, on, &because, set.from.as_ref()));
+    Ok(Answer::Done)
+}
+
+/// Attempts that are placed continue, even if they exceed the new quota.
+pub(crate) fn set_quota(
+    state: &mut State,
+    context: &mut Context,
+    set: &SetQuota,
+) -> Result<Answer, Refusal> {
+    let (quotas, owner) = (&mut state.sharing.quotas, set.owner.as_str());
+    let given = Quota::from(set.quota.clone().unwrap_or_default());
+    let quota = match quotas.get(owner).filter(|_| !set.reset) {
+        Some(before) => given.or(before),
+        None => given,
+    };
+    if quota.counted.len() > Quota::COUNTED_MAX {
+        return Err(Refusal::Full { what: "counted resources in this quota" });
+    }
+    let on = format!("{} to {quota}", if owner.is_empty() { "the default" } else { owner });
+    if quota == Quota::default() {
+        quotas.remove(owner);
+    } else if quotas.len() < Sharing::OWNERS_MAX || quotas.contains_key(owner) {
+        quotas.insert(owner.into(), Arc::new(quota));
+    } else {
+        return Err(Refusal::Full { what: "owners with a quota" });
+    }
+    let because = set.because.clone().unwrap_or_default();
+    context.record_change(Change::new(Action::SetQuota, on, &because, set.from.as_ref()));
+    Ok(Answer::Done)
+}
+
+pub(crate) fn reserve(
+    state: &mut State,
+    context: &Context,
+    reserve: &Reserve,
+) -> Result<Answer, Refusal> {
+    let task = (RunId(reserve.run), reserve.task);
+    if !state.is_queued(task) {
+        return Err(Refusal::UnknownTask { run: task.0, task: task.1 });
+    }
+    let before = state.sharing.reservation().filter(|before| before.task == task);
+    let since_ms = before.map_or(context.now_ms, |before| before.since_ms);
+    let reservation = Reservation::new(reserve, since_ms, context.now_ms);
+    state.sharing.reservation = Some(Arc::new(reservation.ok_or(InvalidField("node_ids"))?));
+    Ok(Answer::Done)
+}

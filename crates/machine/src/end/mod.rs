@@ -1,0 +1,40 @@
+//! Ends attempts, and decides whether the element is retried, ends, or ends its run.
+
+mod attempt;
+mod gang;
+mod verdict;
+
+use std::sync::Arc;
+
+use model::{Attempt, Cause, Outcome, Rare};
+
+pub(crate) use attempt::{record_start, remove_run_if_ended};
+
+use crate::attempt_results;
+use crate::context::Context;
+use crate::record::LEVEL_LIMITS;
+use crate::state::State;
+
+/// Ends a live attempt, which must be the current one of its element.
+///
+/// After a checkpoint its room is not given to prefetched attempts, since the next attempt may want
+/// it. The caller has to do that.
+pub(crate) fn attempt(
+    state: &mut State,
+    context: &mut Context,
+    attempt: Attempt,
+    mut outcome: Outcome,
+    because: Option<Arc<Cause>>,
+) {
+    let element = attempt.element;
+    let Some(run) = state.runs.get_mut(element.run) else { return };
+    if context.level < LEVEL_LIMITS {
+        outcome.usage = Rare::default();
+    }
+    let list = attempt_results::accept(run, element.task, context.level, &mut outcome);
+    let end = attempt::End { outcome, list, because };
+    match run.spec.tasks[element.task as usize].gang {
+        Some(_) => gang::end_member(state, context, attempt, end),
+        None => attempt::end(state, context, attempt, end, None),
+    }
+}

@@ -1,0 +1,86 @@
+//! Whether the element of an attempt that has ended is retried.
+
+use model::{
+    Attempt, Ending, NotStarted, OnLost, Outcome, Retries, StopCause, TaskSpec, TaskState,
+};
+
+use crate::run::{ActiveAttempt, TaskRun};
+
+/// Base and maximum delay after a transient failure: the node lacks something that reservations do
+/// not cover.
+const TRANSIENT_BACKOFF_MS: (u64, u64) = (1_000, 60_000);
+
+/// What happens to the element of an attempt that has ended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Final(TaskState),
+    Retry { failures: u32, losses: u32, delay_ms: u64 },
+}
+
+pub(super) fn verdict(
+    spec: &TaskSpec,
+    task: &TaskRun,
+    live: &ActiveAttempt,
+    run_canceled: bool,
+    attempt: Attempt,
+    outcome: &Outcome,
+    gets_more_memory: bool,
+) -> Verdict {
+    let drained = matches!(live.stop, Some((StopCause::Drain, _)));
+    let is_ended = live.stop.as_ref().is_some_and(|(cause, _)| !cause.is_interruption());
+    let stopped = run_canceled || is_ended;
+    let (failures, losses) = (live.failures, live.losses);
+    if gets_more_memory && !stopped && !task.max_failed_exceeded {
+        return Verdict::Retry { failures, losses, delay_ms: 0 };
+    }
+    if outcome.is_transient() && !stopped {
+        let (base_ms, max_ms) = TRANSIENT_BACKOFF_MS;
+        let retries = Retries { base_ms, max_ms, ..Retries::default() };
+        return match losses < spec.losses_max {
+            true => {
+                let delay_ms = retries.delay_ms(attempt, losses + 1);
+                Verdict::Retry { failures, losses: losses + 1, delay_ms }
+            }
+            false => Verdict::Final(TaskState::Dead),
+        };
+    }
+    // A supervisor that does not know about drains reports them as cancels.
+    let reported_as_cancel = drained && outcome.stopped == Some(StopCause::Cancel);
+    let returned = outcome.is_transient() || reported_as_cancel;
+    if let Some(state) = outcome.state(&spec.success_codes).filter(|_| !returned) {
+        let retry = !matches!(state, TaskState::Succeeded | TaskState::Canceled)
+            && !stopped
+            && !task.max_failed_exceeded
+            && failures < spec.retries.attempts
+            && spec.retries.applies_to(outcome);
+        return match retry {
+            true => {
+                let delay_ms = spec.retries.delay_ms(attempt, failures + 1);
+                Verdict::Retry { failures: failures + 1, losses, delay_ms }
+            }
+            false => Verdict::Final(state),
+        };
+    }
+    // The attempt has written a checkpoint, or was lost: its end was not observed, or its node was shut down or drained.
+    match &live.stop {
+        Some((StopCause::Deadline, _)) => return Verdict::Final(TaskState::TimedOut),
+        _ if stopped => return Verdict::Final(TaskState::Canceled),
+        _ if outcome.is_checkpointed() => return Verdict::Retry { failures, losses, delay_ms: 0 },
+        _ if matches!(outcome.stopped, Some(StopCause::Preemption | StopCause::Gang)) => {
+            return Verdict::Retry { failures, losses, delay_ms: 0 };
+        }
+        _ => {}
+    }
+    let unstarted = matches!(outcome.ending, Ending::NotStarted(NotStarted::Withdrawn));
+    let lost = match outcome.stopped {
+        // A checkpoint that cannot be kept counts, or its task could repeat the same work for ever.
+        Some(StopCause::Lease | StopCause::Drain | StopCause::Checkpoint) => true,
+        _ => reported_as_cancel || outcome.ending == Ending::Gone,
+    };
+    let losses = losses + u32::from(lost && !unstarted);
+    let forbidden = spec.at_most_once || spec.on_lost == OnLost::Fail;
+    if !unstarted && (forbidden || losses > spec.losses_max) {
+        return Verdict::Final(TaskState::Lost);
+    }
+    Verdict::Retry { failures, losses, delay_ms: 0 }
+}

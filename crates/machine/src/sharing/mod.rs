@@ -1,0 +1,225 @@
+//! What owners hold and have used, their weights and quotas, and the one reservation.
+//!
+//! The machine counts, and enforces quotas. Who goes next is up to the planner.
+
+mod account;
+pub(crate) mod admission;
+pub(crate) mod snapshot;
+
+use std::sync::Arc;
+
+use imbl::{OrdMap, OrdSet};
+use model::quota::Shortage;
+use model::{Amounts, NodeId, Quota};
+
+pub use account::{Account, Dominant, dominant};
+
+use crate::queue::QueuedTask;
+
+/// Whenever there are this many more accounts, those that no longer count are dropped.
+const ACCOUNTS_SWEPT_AT: usize = 1024;
+
+/// The settings that hold for all owners.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Settings {
+    /// Whether owners take turns among equal priorities. Otherwise the older run goes first.
+    pub fair_share: bool,
+    /// The time in which a use halves, in milliseconds.
+    pub half_life_ms: u64,
+    /// How long an attempt runs before it may be preempted, in milliseconds.
+    pub min_run_time_ms: u64,
+}
+
+impl Default for Settings {
+    /// Those of a cluster that is older than fair share.
+    fn default() -> Settings {
+        Settings { fair_share: false, half_life_ms: 3_600_000, min_run_time_ms: 30_000 }
+    }
+}
+
+/// The task that room is kept for. When it can start follows from what runs on the nodes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reservation {
+    /// The task.
+    pub task: QueuedTask,
+    /// Its node, or one for each member of a gang.
+    pub nodes: Vec<NodeId>,
+    /// Since when the task has it, Unix milliseconds.
+    pub since_ms: u64,
+    /// When these nodes were chosen.
+    pub chosen_ms: u64,
+}
+
+/// What the placed elements of an owner have.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct Holding {
+    elements: u64,
+    /// What they reserve, also ahead of room, and without CPUs that they have borrowed.
+    amounts: Amounts,
+    /// What those have whose start is reported.
+    running: Dominant,
+}
+
+/// What follows from the placed elements.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Holdings {
+    by_owner: OrdMap<Arc<str>, Holding>,
+    /// The tasks that may be preempted and have placed elements.
+    pub(crate) preemptible: OrdSet<QueuedTask>,
+}
+
+/// How the cluster is shared.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Sharing {
+    pub(crate) settings: Settings,
+    /// Those that differ from 1.
+    pub(crate) weights: OrdMap<Arc<str>, u32>,
+    /// The default quota has the empty name.
+    pub(crate) quotas: OrdMap<Arc<str>, Arc<Quota>>,
+    accounts: OrdMap<Arc<str>, Account>,
+    pub(crate) holdings: Holdings,
+    pub(crate) reservation: Option<Arc<Reservation>>,
+}
+
+impl Sharing {
+    /// The maximum number of owners with a weight, and of those with a quota.
+    pub const OWNERS_MAX: usize = 10_000;
+
+    /// The settings.
+    pub fn settings(&self) -> Settings {
+        self.settings
+    }
+
+    /// The weight of an owner; 1 unless another is set.
+    pub fn weight(&self, owner: &str) -> u32 {
+        self.weights.get(owner).copied().unwrap_or(1)
+    }
+
+    /// The owners with a weight or a recent use. One may come twice.
+    pub fn owners(&self) -> impl Iterator<Item = &str> {
+        self.weights.keys().chain(self.accounts.keys()).map(|owner| &**owner)
+    }
+
+    /// What is set for each owner. The default quota has the empty name.
+    pub fn quotas(&self) -> impl Iterator<Item = (&str, &Quota)> {
+        self.quotas.iter().map(|(owner, quota)| (&**owner, &**quota))
+    }
+
+    /// The quota that holds for an owner; `None` if there is none.
+    pub fn quota(&self, owner: &str) -> Option<Arc<Quota>> {
+        match (self.quotas.get(owner), self.quotas.get("")) {
+            (Some(own), Some(default)) => Some(Arc::new(own.or(default))),
+            (own, default) => own.or(default).cloned(),
+        }
+    }
+
+    /// Whether the tasks of an owner may preempt others.
+    pub fn may_preempt(&self, owner: &str) -> bool {
+        self.quota(owner).and_then(|quota| quota.may_preempt).unwrap_or(true)
+    }
+
+    /// What the placed elements of an owner reserve.
+    pub fn held(&self, owner: &str) -> Amounts {
+        self.holdings.by_owner.get(owner).map(|holding| holding.amounts.clone()).unwrap_or_default()
+    }
+
+    /// Whether the quota of an owner allows it to reserve this much more.
+    pub fn check_quota(&self, owner: &str, more: &Amounts) -> Result<(), Shortage> {
+        self.quota(owner).map_or(Ok(()), |quota| quota.fit_count(&self.held(owner), more).map(drop))
+    }
+
+    /// The use of an owner up to a time, with that of its running attempts.
+    pub fn account(&self, owner: &str, now_ms: u64) -> Account {
+        let Some(mut account) = self.accounts.get(owner).copied() else {
+            return Account::default();
+        };
+        account.advance(now_ms, self.running(owner), self.settings.half_life_ms);
+        account
+    }
+
+    /// The tasks that may be preempted and have placed elements.
+    pub fn preemptible(&self) -> &OrdSet<QueuedTask> {
+        &self.holdings.preemptible
+    }
+
+    /// The reservation. Its task is in the queue.
+    pub fn reservation(&self) -> Option<&Reservation> {
+        self.reservation.as_deref()
+    }
+
+    /// Ends the reservation if this task has it.
+    pub(crate) fn end_reservation(&mut self, task: QueuedTask) {
+        self.reservation.take_if(|reservation| reservation.task == task);
+    }
+
+    /// Brings the account of an owner up to date. Call it before the owner's running attempts change.
+    pub(crate) fn open_account(&mut self, owner: &str, now_ms: u64) -> &mut Account {
+        let (running, half_life_ms) = (self.running(owner), self.settings.half_life_ms);
+        if !self.accounts.contains_key(owner) {
+            if self.accounts.len().is_multiple_of(ACCOUNTS_SWEPT_AT) {
+                self.sweep_accounts(now_ms);
+            }
+            self.accounts.insert(owner.into(), Account { at_ms: now_ms, ..Account::default() });
+        }
+        let account = self.accounts.get_mut(owner).expect("it was just inserted");
+        account.advance(now_ms, running, half_life_ms);
+        account
+    }
+
+    /// Counts an attempt that has ended. One whose start was reported has been counted since then.
+    pub(crate) fn charge(&mut self, owner: &str, now_ms: u64, uncounted: Dominant, ran_ms: u64) {
+        // The start of a process costs about that much, and tasks that take no time must take turns too.
+        let ran_ms = ran_ms.max(1);
+        let account = self.open_account(owner, now_ms);
+        account.add(uncounted, ran_ms);
+        account.note_run_time(ran_ms);
+    }
+
+    fn running(&self, owner: &str) -> Dominant {
+        self.holdings.by_owner.get(owner).map(|holding| holding.running).unwrap_or_default()
+    }
+
+    fn sweep_accounts(&mut self, now_ms: u64) {
+        let kept_ms = self.settings.half_life_ms.saturating_mul(account::HALF_LIVES_MAX);
+        let counts = |(owner, account): &(Arc<str>, Account)| {
+            account.at_ms.saturating_add(kept_ms) > now_ms
+                || self.holdings.by_owner.contains_key(owner)
+        };
+        self.accounts = self.accounts.clone().into_iter().filter(counts).collect();
+    }
+}
+
+impl Holdings {
+    /// Adds placed elements, which reserve `amounts` together.
+    pub(crate) fn place(&mut self, owner: &str, elements: u64, amounts: &Amounts) {
+        let holding = match self.by_owner.get_mut(owner) {
+            Some(holding) => holding,
+            None => self.by_owner.entry(owner.into()).or_default(),
+        };
+        holding.elements += elements;
+        holding.amounts.add(amounts);
+    }
+
+    /// Notes that the start of an element is reported.
+    pub(crate) fn start(&mut self, owner: &str, amounts: Dominant) {
+        let Some(holding) = self.by_owner.get_mut(owner) else { return };
+        for (running, amount) in holding.running.iter_mut().zip(amounts) {
+            *running = running.wrapping_add(amount);
+        }
+    }
+
+    /// Removes an element, with what was passed to [`Holdings::start`] for it.
+    pub(crate) fn release(&mut self, owner: &str, amounts: &Amounts, started: Dominant) {
+        let Some(holding) = self.by_owner.get_mut(owner) else { return };
+        holding.elements -= 1;
+        if holding.elements == 0 {
+            self.by_owner.remove(owner);
+            return;
+        }
+        holding.amounts.resources.sub(amounts.resources);
+        holding.amounts.counted.sub(&amounts.counted);
+        for (running, amount) in holding.running.iter_mut().zip(started) {
+            *running = running.wrapping_sub(amount);
+        }
+    }
+}
