@@ -70,6 +70,6 @@ pub(super) fn plan(
         return None;
     }
     let plan = placement::plan(&after_batch, &placement_input);
-    // Only the planner may reject elements, because its state includes all entries.
-    (plan.rejected.is_empty() && !plan.is_empty()).then_some(plan)
+    // Only the planner may reject or stop elements, because its state includes all entries.
+    (plan.rejected.is_empty() && plan.preempted.is_empty() && !plan.is_empty()).then_some(plan)
 }

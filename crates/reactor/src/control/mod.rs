@@ -70,6 +70,8 @@ pub struct Control {
     planning: Option<LeaderId>,
     /// Something has changed since the last plan was started.
     needs_plan: bool,
+    /// When the last plan has asked for the next, by the time of the cluster.
+    plan_again_ms: Option<u64>,
     /// What the planner needs beside the state and the nodes.
     placement: PlacementInput,
     /// The node is shutting down, so nothing more is placed.
@@ -100,6 +102,7 @@ impl Control {
             ticker: Ticker::default(),
             planning: None,
             needs_plan: false,
+            plan_again_ms: None,
             placement: PlacementInput::default(),
             closing: false,
             placement_paused: false,
@@ -394,12 +397,14 @@ impl Control {
             return; // This is called again when the batch is delivered.
         }
         let look_ms = self.leases.due_ms().into_iter().chain(ticker::wake_ms(&self.state, now));
+        self.plan_again_ms.take_if(|at_ms| *at_ms <= self.state.time_ms());
         let next_timer_ms = self.state.timers().next_timer_ms();
+        let next_timer_ms = next_timer_ms.into_iter().chain(self.plan_again_ms).min();
         let is_due = next_timer_ms.is_some_and(|next_timer_ms| next_timer_ms <= stamp_ms);
         // Jobs can use the features of a new level once a batch of that level is committed.
         let is_upgraded = self.state.cluster().is_some() && self.level() > self.state.level();
         if is_due || is_upgraded {
-            let _ = self.batcher.push(Origin::Internal, Kind::AdvanceTime(record::AdvanceTime {}));
+            let _ = self.batcher.push(Origin::Internal, Kind::AdvanceTime(Default::default()));
         }
         if !self.batcher.is_idle() {
             return;
@@ -430,7 +435,7 @@ impl Control {
             };
             let Some(plan) = plan else { return Vec::new() };
             rest.turn = plan.turn;
-            plan.places.into_iter().map(Kind::Place).collect()
+            plan.commands().collect()
         };
         let header = Header {
             leader_term: leader.0,

@@ -1,7 +1,6 @@
 //! When the control part asks for a plan, and what it does with one.
 
 use machine::Node;
-use proto::record::command::Kind;
 
 use super::batch::Origin;
 use super::{Control, Effect};
@@ -40,12 +39,12 @@ impl Control {
             self.needs_plan = true;
             return; // Leadership has changed, so the plan may be for an old state.
         }
+        self.plan_again_ms = plan.again_ms;
         if plan.is_empty() || self.closing || self.placement_paused {
             return;
         }
         self.placement.turn = plan.turn;
-        let places = plan.places.into_iter().map(Kind::Place);
-        for command in places.chain(plan.rejected.into_iter().map(Kind::RejectUnplaceable)) {
+        for command in plan.commands() {
             let _ = self.batcher.push(Origin::Plan, command);
         }
     }

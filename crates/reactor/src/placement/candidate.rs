@@ -4,18 +4,20 @@ use std::cell::Cell;
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-use machine::{Assigned, Demand, Node, NodeLimits, Room, State};
-use model::{Counted, GpuUse, NodeId, Resources};
+use machine::{Assigned, Node, NodeLimits, Room, State, Taken};
+use model::{NodeId, Resources};
 use proto::record::Pick;
 
 use super::input::NodeAvailability;
 use super::ranked::RankKey;
 
-/// How many elements may be prefetched on any node if they are more urgent than others that wait.
+/// How many elements may be prefetched on a busy node if they are more urgent than others that wait.
 /// This keeps an urgent task from waiting for the backlog.
 const URGENT_PREFETCHED: u64 = 16;
-/// An element that has waited this long is no longer passed by others, in milliseconds.
-pub(super) const STARVED_AFTER_MS: u64 = 10_000;
+/// A prefetched element that has waited this long is no longer passed by others, in milliseconds.
+const STARVED_AFTER_MS: u64 = 10_000;
+/// An attempt that has run this long is not expected to end soon, in milliseconds.
+const LONG_MS: u64 = 1_000;
 
 /// Sort key: most free CPUs first, then most free memory, then fewest allocated elements.
 pub(super) type Free = (Reverse<u64>, Reverse<u64>, u64);
@@ -27,18 +29,13 @@ pub(super) struct Candidate {
     is_connected: bool,
     pub(super) node: Arc<Node>,
     pub(super) has_offer: bool,
-    pub(super) allocated: Resources,
-    /// The counted resources that are reserved.
-    counted: Counted,
-    gpus: GpuUse,
-    /// Number of elements with allocated resources.
-    count: u64,
+    pub(super) taken: Taken,
     limits: NodeLimits,
     pub(super) prefetched: u64,
     prefetch_limit: u64,
-    /// The plan has prefetched its fair share here, so for `pull` its offer no longer covers
+    /// The plan has prefetched its part here, so for `pull` its offer no longer covers
     /// prefetching.
-    has_fair_share: bool,
+    has_its_part: bool,
     /// The number of a plan, and the priority above which an element must be for that plan to place
     /// it here: resources are being kept for an element that has waited for long.
     priority_floor: Cell<(u64, Option<u32>)>,
@@ -63,37 +60,24 @@ impl Candidate {
         self.node = node.clone();
         (self.has_offer, self.prefetch_limit, self.limits) =
             (availability.has_offer, availability.prefetched, availability.limits);
-        (self.allocated, self.prefetched) = (node.allocated, node.prefetched);
-        self.counted = node.counted_in_use.clone();
-        self.gpus.clone_from(&node.gpus_in_use);
-        self.count = node.running();
-        self.has_fair_share = false;
+        (self.taken, self.prefetched) = (Taken::of(node), node.prefetched);
+        self.has_its_part = false;
         self.picks.clear();
-    }
-
-    pub(super) fn allocate(&mut self, demand: &Demand<'_>, count: u64) {
-        self.allocated.add(demand.wants.times(count));
-        if let Some(requirements) = demand.requirements {
-            let wants = &requirements.counted;
-            self.counted.add(&wants.times(count));
-            if wants.get(model::gpus::NAME) > 0 {
-                (0..count).for_each(|_| {
-                    self.gpus.add(self.gpus.choose(&self.node.counted, wants), wants)
-                });
-            }
-        }
-        self.count += count;
     }
 
     /// The node with what the plan has placed there.
     pub(super) fn room(&self) -> Room<'_> {
-        let Candidate { node, counted, gpus, allocated, count, limits, .. } = self;
-        Room { node, allocated: *allocated, counted, gpus, running: *count, limits: *limits }
+        self.room_with(&self.taken)
+    }
+
+    /// The node as it would be if this much were taken.
+    pub(super) fn room_with<'a>(&'a self, taken: &'a Taken) -> Room<'a> {
+        taken.room(&self.node, self.limits)
     }
 
     /// Whether the node can start another task, whatever it reserves.
     pub(super) fn can_start_more(&self) -> bool {
-        self.count < self.limits.tasks_max
+        self.taken.running < self.limits.tasks_max
     }
 
     /// The node as it would be if it were empty.
@@ -102,11 +86,11 @@ impl Candidate {
         Room { limits, ..Room::empty(&self.node) }
     }
 
-    /// Adds prefetched elements. `fair_share` is the most that `pull` prefetches on one node in a
+    /// Adds prefetched elements. `part` is the most that `pull` prefetches on one node in a
     /// plan.
-    pub(super) fn prefetch(&mut self, count: u64, fair_share: u64) {
+    pub(super) fn prefetch(&mut self, count: u64, part: u64) {
         self.prefetched += count;
-        self.has_fair_share = self.prefetched_by_plan() >= fair_share;
+        self.has_its_part = self.prefetched_by_plan() >= part;
     }
 
     /// Number of elements that the current plan has prefetched here.
@@ -118,7 +102,7 @@ impl Candidate {
         if !self.is_connected {
             return RankKeys::default();
         }
-        let wants_prefetch = self.has_offer && !self.has_fair_share;
+        let wants_prefetch = self.has_offer && !self.has_its_part;
         RankKeys {
             free: Some((self.has_offer, self.free())),
             prefetched: self
@@ -131,15 +115,17 @@ impl Candidate {
     }
 
     fn free(&self) -> Free {
-        let (all, used) = (self.node.capacity, self.allocated);
+        let (all, used) = (self.node.capacity, self.taken.allocated);
         let cpu_milli = all.cpu_milli.saturating_sub(used.cpu_milli);
         let memory_bytes = all.memory_bytes.saturating_sub(used.memory_bytes);
-        (Reverse(cpu_milli), Reverse(memory_bytes), self.count)
+        (Reverse(cpu_milli), Reverse(memory_bytes), self.taken.running)
     }
 
     pub(super) fn prefetched_max(&self, is_urgent: bool) -> u64 {
         // Ends are reported in batches, so the limit may have halved since the backlog was placed.
-        let more = if is_urgent { self.prefetch_limit + URGENT_PREFETCHED } else { 0 };
+        let has_backlog = self.is_prefetching() || self.node.prefetched > 0;
+        let more =
+            if is_urgent && has_backlog { self.prefetch_limit + URGENT_PREFETCHED } else { 0 };
         (self.prefetch_limit + more).min(Node::PREFETCHED_MAX)
     }
 
@@ -150,26 +136,35 @@ impl Candidate {
         (self.prefetched < most).then(|| self.prefetched * 1000 / most)
     }
 
-    /// Whether plan number `plan` may place an element of this priority here.
+    /// Whether plan number `plan` may place an element of this priority here. That depends on the
+    /// time, so it is worked out once per plan and only on demand.
     pub(super) fn accepts(&self, priority: u32, state: &State, plan: u64) -> bool {
-        self.priority_floor(state, plan).is_none_or(|above| priority > above)
-    }
-
-    /// Reserves the node, for plan number `plan`, for elements above this priority.
-    pub(super) fn raise_priority_floor(&self, priority: u32, state: &State, plan: u64) {
-        let above = self.priority_floor(state, plan).unwrap_or(0).max(priority);
-        self.priority_floor.set((plan, Some(above)));
-    }
-
-    /// Computed once per plan and only on demand, because it depends on the time.
-    fn priority_floor(&self, state: &State, plan: u64) -> Option<u32> {
-        let (of_plan, above) = self.priority_floor.get();
-        if of_plan == plan {
-            return above;
+        if self.priority_floor.get().0 != plan {
+            self.priority_floor.set((plan, starved_priority(state, &self.node)));
         }
-        let above = starved_priority(state, &self.node);
-        self.priority_floor.set((plan, above));
-        above
+        self.priority_floor.get().1.is_none_or(|above| priority > above)
+    }
+
+    /// Whether short tasks have ended here lately, so that the next ones are prefetched.
+    pub(super) fn is_prefetching(&self) -> bool {
+        self.prefetch_limit > 0
+    }
+
+    /// Whether a prefetched element would get its room from short tasks alone. One that has to wait
+    /// for a long task stays in the queue, where it can get a reservation.
+    pub(super) fn has_room_soon(&self, state: &State, wants: Resources, is_urgent: bool) -> bool {
+        let is_usual = self
+            .node
+            .assigned
+            .get_max()
+            .is_some_and(|(_, last)| last.wants.has_room(Resources::default(), wants));
+        // Only on the node can an urgent element pass those that already wait there.
+        if is_urgent && self.node.prefetched > 0 || !is_urgent && is_usual {
+            return true;
+        }
+        let mut lasting = Resources::default();
+        allocated(&self.node).filter(|at| is_long(state, at)).for_each(|at| lasting.add(at.own()));
+        self.node.capacity.has_room(lasting, wants)
     }
 
     /// Adds a pick, merging it with the last one if both are of the same task.
@@ -205,4 +200,17 @@ fn starved_priority(state: &State, node: &Node) -> Option<u32> {
         |other: &Assigned| !other.prefetched && (other.run, other.task) == (first.run, first.task);
     let priority = run.spec.tasks[first.task as usize].priority;
     (!node.assigned.values().any(same_task)).then_some(priority)
+}
+
+/// The assignments of a node that have their resources.
+pub(super) fn allocated(node: &Node) -> impl Iterator<Item = &Assigned> {
+    node.assigned.values().filter(|at| !at.prefetched).take(node.running() as usize)
+}
+
+fn is_long(state: &State, at: &Assigned) -> bool {
+    let now_ms = state.time_ms();
+    let started = |run: Arc<machine::Run>| {
+        run.tasks[at.task as usize].live.get(&at.ordinal)?.started_ms(now_ms)
+    };
+    state.run(at.run).and_then(started).is_some_and(|started_ms| now_ms - started_ms >= LONG_MS)
 }

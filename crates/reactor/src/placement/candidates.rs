@@ -2,21 +2,31 @@
 
 use std::collections::BTreeMap;
 
-use machine::{Demand, State};
-use model::{NodeId, Policy, RunId, TaskPosition};
+use machine::{Demand, Shape, State, Taken};
+use model::{Amounts, NodeId};
 use proto::record::{Pick, Place};
 
-use super::candidate::{Candidate, Free};
+use super::candidate::{Candidate, Free, allocated};
+use super::forecast::Leaving;
+use super::holds::Holds;
+use super::input::PlacementInput;
 use super::nodes::Nodes;
 use super::ranked::{NodeFilter, Slot};
+use super::request::Request;
 
 pub(super) struct Candidates<'a> {
     pub(super) nodes: &'a mut Nodes,
-    state: &'a State,
+    pub(super) state: &'a State,
+    /// The time of the plan, Unix milliseconds.
+    pub(super) now_ms: u64,
+    /// The room that is kept for tasks further ahead.
+    pub(super) holds: Holds,
+    /// What the plan has allocated, with how many elements are alike.
+    pub(super) planned: Vec<(Slot, Leaving, u64)>,
     /// Number of waiting elements, of all tasks.
     waiting: u64,
-    /// The most elements that `pull` prefetches on one node: an equal share of all that wait.
-    fair_share: u64,
+    /// The most elements that `pull` prefetches on one node: an equal part of all that wait.
+    part: u64,
     /// How many elements with this demand fit on nodes without an offer. These nodes will ask for
     /// work soon.
     others_capacity: BTreeMap<Demand<'a>, u64>,
@@ -26,26 +36,6 @@ pub(super) struct Candidates<'a> {
     pub(super) after: u64,
     priority: u32,
     is_urgent: bool,
-}
-
-/// Elements of one task that can be placed interchangeably.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Request<'a> {
-    pub(super) run: RunId,
-    pub(super) task: TaskPosition,
-    /// The ordinal of the first element.
-    pub(super) first: u32,
-    pub(super) count: u64,
-    /// What each element asks of its node.
-    pub(super) demand: Demand<'a>,
-    /// The node of the previous attempt. Another one is preferred.
-    pub(super) avoid: Option<NodeId>,
-    /// Only nodes that the task prefers come into question.
-    pub(super) preferred_only: bool,
-    /// Whether their run lets them wait on a node.
-    pub(super) may_prefetch: bool,
-    /// Nodes for overflow come into question, although the task does not ask for them.
-    pub(super) overflows: bool,
 }
 
 /// A node with free resources for some of the requested elements.
@@ -62,13 +52,17 @@ impl<'a> Candidates<'a> {
     pub(super) fn new(
         nodes: &'a mut Nodes,
         state: &'a State,
-        turn: Option<NodeId>,
+        input: &PlacementInput,
     ) -> Candidates<'a> {
+        let now_ms = input.now_ms.max(state.time_ms());
         Candidates {
+            now_ms,
+            holds: Holds::new(now_ms),
+            planned: Vec::new(),
             waiting: state.waiting(),
-            fair_share: state.waiting().div_ceil((nodes.ids.len() as u64).max(1)),
+            part: state.waiting().div_ceil((nodes.ids.len() as u64).max(1)),
             others_capacity: BTreeMap::new(),
-            turn,
+            turn: input.turn,
             after: state.applied(),
             priority: 0,
             is_urgent: false,
@@ -86,8 +80,9 @@ impl<'a> Candidates<'a> {
 
     /// Counts how many elements fit on nodes that have not made an offer yet. Only needed where
     /// elements may be prefetched.
-    pub(super) fn count_others_capacity(&mut self, demand: Demand<'a>) {
-        let request = Request { count: self.waiting, overflows: false, ..Request::one(demand) };
+    pub(super) fn count_others_capacity(&mut self, shape: &'a Shape) {
+        let request = Request { count: self.waiting, overflows: false, ..Request::one(shape) };
+        let demand = request.demand;
         if !request.is_pull()
             || self.others_capacity.contains_key(&demand)
             || self.ranked(&request).next().is_none()
@@ -109,14 +104,53 @@ impl<'a> Candidates<'a> {
     }
 
     /// Whether any node has free resources for one element, with or without an offer.
-    pub(super) fn can_allocate(&self, demand: Demand<'_>) -> bool {
-        self.fits(&Request::one(demand), NodeFilter::All).next().is_some()
+    pub(super) fn can_allocate(&self, request: &Request<'_>) -> bool {
+        self.fits(request, NodeFilter::All).next().is_some()
+    }
+
+    /// All nodes, ordered by id.
+    pub(super) fn all(&self) -> impl Iterator<Item = (Slot, &Candidate)> {
+        self.nodes.ids.iter().map(|(_, slot)| (*slot, &self.nodes.candidates[*slot]))
+    }
+
+    /// Whether one of these elements is prefetched as soon as its turn comes on a node.
+    pub(super) fn prefetches_soon(&self, request: &Request<'_>) -> bool {
+        let is_soon = |(_, candidate): (Slot, &Candidate)| {
+            candidate.is_prefetching() && self.may_wait_on(candidate, request)
+        };
+        request.may_prefetch && request.demand.allows_prefetch() && self.all().any(is_soon)
+    }
+
+    /// Whether the end of any attempt on the emptiest suitable node makes room for this demand, without
+    /// the CPUs that are idle now. No room has to be kept for it then.
+    pub(super) fn fits_after_any_end(&self, demand: &Demand<'_>) -> bool {
+        let nodes = self.nodes.by_free.nodes(NodeFilter::All);
+        let mut nodes = nodes.map(|(.., slot)| &self.nodes.candidates[*slot]);
+        let able = nodes.find(|candidate| candidate.empty_room().fit(demand, 1).is_ok());
+        able.is_some_and(|candidate| {
+            allocated(&candidate.node).all(|at| {
+                let mut taken = candidate.taken.clone();
+                taken
+                    .remove(&Amounts { resources: at.own(), counted: at.counted.clone() }, at.gpus);
+                at.own().cpu_milli >= demand.wants.cpu_milli
+                    && candidate.room_with(&taken).fit(demand, 1).is_ok()
+            })
+        })
+    }
+
+    /// Whether these elements would fit at once if no tasks ran.
+    pub(super) fn fit_when_idle(&self, shape: &Shape, demand: &Demand<'_>) -> bool {
+        let (none, per_node) = (Taken::default(), shape.gang.map_or(1, |gang| gang.per_node_max()));
+        let mut count = 0;
+        self.all().any(|(_, candidate)| {
+            count += candidate.room_with(&none).fit(demand, per_node).unwrap_or(0);
+            count >= shape.at_once()
+        })
     }
 
     /// Whether any node could run such an element if it were empty.
     pub(super) fn could_ever_run(&self, demand: &Demand<'_>) -> bool {
-        let mut candidates = self.nodes.ids.iter().map(|(_, slot)| &self.nodes.candidates[*slot]);
-        candidates.any(|candidate| candidate.empty_room().fit(demand, 1).is_ok())
+        self.all().any(|(_, candidate)| candidate.empty_room().fit(demand, 1).is_ok())
     }
 
     /// The nodes with free resources for the request, the most free first.
@@ -163,7 +197,9 @@ impl<'a> Candidates<'a> {
         let candidate = &self.nodes.candidates[slot];
         match request.may_use(candidate) {
             true => match candidate.room().fit(&request.demand, request.count) {
-                Ok(count) if self.accepts(candidate) => count,
+                Ok(count) if self.accepts(candidate) => {
+                    self.holds.allow(slot, candidate, request, count)
+                }
                 _ => 0,
             },
             false => 0,
@@ -173,25 +209,28 @@ impl<'a> Candidates<'a> {
     /// How many of the requested elements may be prefetched on the node.
     pub(super) fn prefetchable(&self, slot: Slot, request: &Request<'_>) -> u64 {
         let candidate = &self.nodes.candidates[slot];
-        let fair_share = if request.is_pull() {
-            self.fair_share_left(candidate, &request.demand)
-        } else {
-            u64::MAX
-        };
+        let part =
+            if request.is_pull() { self.part_left(candidate, &request.demand) } else { u64::MAX };
         let left = candidate.prefetched_max(self.is_urgent).saturating_sub(candidate.prefetched);
+        let count = left.min(part).min(request.count);
+        let may = count > 0 && !self.holds.has(slot) && self.may_wait_on(candidate, request);
+        if may { count } else { 0 }
+    }
+
+    fn may_wait_on(&self, candidate: &Candidate, request: &Request<'_>) -> bool {
         // A new leader asks for all that is placed on a node with a driver, whatever its slots are.
-        let may = request.may_use(candidate)
+        request.may_use(candidate)
             && candidate.node.ecs().is_none()
             && candidate.can_start_more()
             && candidate.empty_room().fit(&request.demand, 1).is_ok()
-            && self.accepts(candidate);
-        if may { left.min(fair_share).min(request.count) } else { 0 }
+            && self.accepts(candidate)
+            && candidate.has_room_soon(self.state, request.demand.wants, self.is_urgent)
     }
 
-    /// How many more elements `pull` may prefetch on a node: at most its fair share, and only
+    /// How many more elements `pull` may prefetch on a node: at most its part, and only
     /// elements that do not fit on other nodes.
-    fn fair_share_left(&self, candidate: &Candidate, demand: &Demand<'_>) -> u64 {
-        self.fair_share
+    fn part_left(&self, candidate: &Candidate, demand: &Demand<'_>) -> u64 {
+        self.part
             .saturating_sub(candidate.prefetched_by_plan())
             .min(self.beyond_others_capacity(demand))
     }
@@ -208,13 +247,23 @@ impl<'a> Candidates<'a> {
     /// Allocates resources on the node for `count` of the requested elements.
     pub(super) fn allocate(&mut self, slot: Slot, request: &Request<'_>, count: u64) {
         self.waiting = self.waiting.saturating_sub(count);
-        self.nodes.assign(slot, |candidate| candidate.allocate(&request.demand, count));
+        let (demand, mut gpus) = (&request.demand, Vec::new());
+        self.nodes
+            .assign(slot, |candidate| gpus = candidate.taken.add(&candidate.node, demand, count));
+        self.holds.allocate(slot, &self.nodes.candidates[slot], request, count);
+        let leaving = Leaving::starting(self.now_ms, request.timeout_ms, demand.amounts());
+        match gpus.is_empty() {
+            true => self.planned.push((slot, leaving, count)),
+            false => self.planned.extend(
+                gpus.into_iter().map(|gpus| (slot, Leaving { gpus, ..leaving.clone() }, 1)),
+            ),
+        }
     }
 
     /// Prefetches `count` elements on the node.
     pub(super) fn prefetch(&mut self, slot: Slot, count: u64) {
         self.waiting = self.waiting.saturating_sub(count);
-        self.nodes.assign(slot, |candidate| candidate.prefetch(count, self.fair_share));
+        self.nodes.assign(slot, |candidate| candidate.prefetch(count, self.part));
     }
 
     /// Records a pick for the node.
@@ -222,67 +271,7 @@ impl<'a> Candidates<'a> {
         self.nodes.candidates[slot].push(pick);
     }
 
-    /// Reserves one node for the current priority, chosen by `rotation` among those that could ever
-    /// run such an element. Returns false if there is none.
-    pub(super) fn reserve_node(&mut self, demand: &Demand<'_>, rotation: u64) -> bool {
-        let candidates = self.nodes.ids.iter().map(|(_, slot)| &self.nodes.candidates[*slot]);
-        let able = candidates.filter(|candidate| candidate.empty_room().fit(demand, 1).is_ok());
-        let Some(at) = rotation.checked_rem(able.clone().count() as u64) else { return false };
-        if let Some(candidate) = able.clone().nth(at as usize) {
-            candidate.raise_priority_floor(self.priority, self.state, self.nodes.plan);
-        }
-        true
-    }
-
     pub(super) fn places(&mut self) -> Vec<Place> {
         self.nodes.places()
-    }
-}
-
-impl<'a> Request<'a> {
-    /// A request for one element of any task.
-    pub(super) fn one(demand: Demand<'a>) -> Request<'a> {
-        let (run, avoid, preferred_only) = (RunId(0), None, false);
-        Request {
-            run,
-            task: 0,
-            first: 0,
-            count: 1,
-            demand,
-            avoid,
-            preferred_only,
-            may_prefetch: true,
-            overflows: true,
-        }
-    }
-
-    /// Whether the request may be placed on this node, if it fits.
-    fn may_use(&self, candidate: &Candidate) -> bool {
-        let is_preferred = || {
-            let requirements = self.demand.requirements;
-            requirements.is_none_or(|requirements| candidate.node.is_preferred(requirements))
-        };
-        let node = &candidate.node;
-        Some(candidate.id) != self.avoid
-            && (!self.preferred_only || is_preferred())
-            && (self.overflows
-                || !node.is_overflow()
-                || node.is_asked_for(self.demand.requirements))
-    }
-
-    /// The same request, first for the nodes that suit it best, then for all others.
-    pub(super) fn by_preference(self) -> impl Iterator<Item = Request<'a>> {
-        let nodes = self.demand.requirements.map(|requirements| &requirements.nodes);
-        let prefers = nodes.is_some_and(|nodes| !nodes.prefer.is_empty());
-        let avoids = self.avoid.into_iter().map(Some).chain([None]);
-        let requests = avoids.flat_map(move |avoid| {
-            [true, false].map(|preferred_only| Request { avoid, preferred_only, ..self })
-        });
-        requests.filter(move |request| prefers || !request.preferred_only)
-    }
-
-    /// Whether the policy places only on nodes that have made an offer.
-    pub(super) fn is_pull(&self) -> bool {
-        self.demand.placement.policy == Policy::Pull
     }
 }

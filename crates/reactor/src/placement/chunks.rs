@@ -21,8 +21,9 @@ pub(super) struct Chunk {
 }
 
 impl<'a> Chunks<'a> {
-    pub(super) fn new(task: &'a TaskRun) -> Chunks<'a> {
-        Chunks { task, from: Some(0) }
+    /// The chunks from this ordinal on.
+    pub(super) fn new(task: &'a TaskRun, from: u32) -> Chunks<'a> {
+        Chunks { task, from: Some(from) }
     }
 
     /// Returns the next chunk, with at most `most` elements. `None` at the end, or if `most` is 0.
@@ -49,10 +50,6 @@ impl Chunk {
 
     pub(super) fn len(&self) -> u64 {
         self.end - u64::from(self.first)
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        self.len() == 0
     }
 
     /// Removes `count` elements from the front and returns them.

@@ -32,13 +32,19 @@ impl PlannedLocks {
         self.locks.take(wanted(demand), elements);
     }
 
-    /// Keeps the locks for one element that waits, unless it could never run: because one of them
-    /// is too small, or because no node suits it.
-    pub(super) fn wait(&mut self, demand: Demand<'_>, suits_a_node: impl FnOnce() -> bool) {
+    /// Keeps the locks for elements that wait together, unless they could never run: because one of
+    /// the locks is too small, or because no node suits them.
+    pub(super) fn wait(
+        &mut self,
+        demand: Demand<'_>,
+        elements: u64,
+        suits_a_node: impl FnOnce() -> bool,
+    ) {
         let wanted = wanted(demand);
-        let are_large_enough = wanted.iter().all(|(name, amount)| amount <= self.locks.size(name));
+        let are_large_enough =
+            wanted.iter().all(|(name, amount)| amount <= self.locks.size(name) / elements);
         if !wanted.is_empty() && are_large_enough && suits_a_node() {
-            self.take(demand, 1);
+            self.take(demand, elements);
         }
     }
 }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
+use machine::sharing::Dominant;
 use machine::{Node, State};
 use model::NodeId;
 use proto::record::Place;
@@ -16,6 +17,7 @@ use proto::record::Place;
 use super::candidate::{Candidate, Free, RankKeys};
 use super::input::{NodeAvailability, PlacementInput};
 use super::ranked::{RankedNodes, Slot};
+use super::standing::capacity;
 
 #[derive(Debug, Default)]
 pub(super) struct Nodes {
@@ -26,6 +28,8 @@ pub(super) struct Nodes {
     eligible: usize,
     /// Number of nodes in the state that are there for overflow.
     overflow: usize,
+    /// What the nodes that take work have together.
+    capacity: [u128; 3],
     /// The connected nodes that take work. Vacant slots are in no ranking.
     pub(super) candidates: Vec<Candidate>,
     vacant: Vec<Slot>,
@@ -34,7 +38,7 @@ pub(super) struct Nodes {
     pub(super) ids: Vec<(NodeId, Slot)>,
     /// The nodes ordered by free resources, the most free first.
     pub(super) by_free: RankedNodes<Free>,
-    /// The nodes where more may be prefetched, ordered by load. A node with its fair share no
+    /// The nodes where more may be prefetched, ordered by load. A node with its part no
     /// longer counts as having an offer.
     pub(super) by_prefetched: RankedNodes<u64>,
     /// The same for urgent elements, which have a higher limit.
@@ -56,6 +60,11 @@ impl Nodes {
             self.eligible += usize::from(after.is_some_and(|node| node.takes_work()));
             self.overflow -= usize::from(before.is_some_and(|node| node.is_overflow()));
             self.overflow += usize::from(after.is_some_and(|node| node.is_overflow()));
+            let [had, has] =
+                [before, after].map(|node| node.map(|node| capacity(node)).unwrap_or_default());
+            for (at, sum) in self.capacity.iter_mut().enumerate() {
+                *sum = *sum + u128::from(has[at]) - u128::from(had[at]);
+            }
             changed.push(id);
         }
         changed.extend(self.input_nodes.diff(&input.nodes).map(|item| diff_parts(item).0));
@@ -67,6 +76,11 @@ impl Nodes {
             self.ids = self.slots.iter().map(|(id, slot)| (*id, *slot)).collect();
         }
         changed.len()
+    }
+
+    /// What the nodes that take work have together.
+    pub(super) fn capacity(&self) -> Dominant {
+        self.capacity.map(|sum| sum.try_into().unwrap_or(u64::MAX))
     }
 
     /// Whether every node that takes work is connected.

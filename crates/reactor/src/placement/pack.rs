@@ -2,8 +2,9 @@
 
 use std::cmp::Reverse;
 
-use super::candidates::{Candidates, Request};
+use super::candidates::Candidates;
 use super::ranked::Slot;
+use super::request::Request;
 
 pub(super) fn next(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<(Slot, u64)> {
     // Nodes with too few CPUs all rank after those with enough, so start at that boundary.

@@ -4,8 +4,9 @@
 //! This is independent of the policy: the next element goes to the node that will finish its
 //! prefetched work first.
 
-use super::candidates::{Candidates, Request};
+use super::candidates::Candidates;
 use super::ranked::Slot;
+use super::request::Request;
 
 pub(super) fn next(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<(Slot, u64)> {
     if !request.may_prefetch || !request.demand.allows_prefetch() {

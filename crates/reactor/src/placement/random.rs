@@ -6,8 +6,9 @@
 
 use splitmix::mix;
 
-use super::candidates::{Candidates, Request};
+use super::candidates::Candidates;
 use super::ranked::Slot;
+use super::request::Request;
 
 /// How many nodes are drawn before falling back to the next one with free resources. While most
 /// nodes have some, each is equally likely.

@@ -3,8 +3,9 @@
 //! Only the leader remembers the last node. A new leader starts again at the first one, which does
 //! no harm.
 
-use super::candidates::{Candidates, Request};
+use super::candidates::Candidates;
 use super::ranked::Slot;
+use super::request::Request;
 
 pub(super) fn next(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<(Slot, u64)> {
     let ids = &candidates.nodes.ids;

@@ -2,8 +2,9 @@
 
 use model::By;
 
-use super::candidates::{Candidates, Fit, Request};
+use super::candidates::{Candidates, Fit};
 use super::ranked::Slot;
+use super::request::Request;
 
 pub(super) fn next(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<(Slot, u64)> {
     match request.demand.placement.by {

@@ -4,36 +4,38 @@
 //! placed or no node fits. Then the remaining elements are prefetched, if their job allows that.
 //! Nodes for overflow come last.
 
-use machine::Demand;
 use model::{NodeId, Policy};
 
-use super::candidates::{Candidates, Request};
+use super::candidates::Candidates;
 use super::ranked::{NodeFilter, Slot};
+use super::request::Request;
 use super::{pack, prefetched, pull, random, round_robin, spread};
 
 /// Consecutive elements that go to one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Share {
+pub(super) struct Portion {
     pub(super) slot: Slot,
     node: NodeId,
     pub(super) count: u64,
     pub(super) prefetched: bool,
 }
 
-/// Whether one element with this demand can be placed or prefetched anywhere.
-pub(super) fn has_room(candidates: &Candidates<'_>, demand: Demand<'_>) -> bool {
-    let request = Request::one(demand);
-    let can_allocate = candidates.fits(&request, candidates.node_filter(&request)).next().is_some();
-    can_allocate || prefetched::next(candidates, &request).is_some()
+/// Whether one of these elements can be placed or prefetched anywhere.
+pub(super) fn has_room(candidates: &Candidates<'_>, request: &Request<'_>) -> bool {
+    let can_allocate = candidates.fits(request, candidates.node_filter(request)).next().is_some();
+    can_allocate || prefetched::next(candidates, request).is_some()
 }
 
 /// Places as many elements as possible, in order.
-pub(super) fn distribute(candidates: &mut Candidates<'_>, mut request: Request<'_>) -> Vec<Share> {
+pub(super) fn distribute(
+    candidates: &mut Candidates<'_>,
+    mut request: Request<'_>,
+) -> Vec<Portion> {
     let policy = request.demand.placement.policy;
-    let mut shares = Vec::new();
+    let mut portions = Vec::new();
     while request.count > 0 {
-        let Some(share) = next(candidates, &request) else { break };
-        let Share { slot, node, count, prefetched } = share;
+        let Some(portion) = next(candidates, &request) else { break };
+        let Portion { slot, node, count, prefetched } = portion;
         if prefetched {
             candidates.prefetch(slot, count);
         } else {
@@ -44,30 +46,30 @@ pub(super) fn distribute(candidates: &mut Candidates<'_>, mut request: Request<'
         // Saturates only after the largest possible ordinal, when nothing is left.
         request.first = request.first.saturating_add(count as u32);
         request.count -= count;
-        shares.push(share);
+        portions.push(portion);
     }
     match policy {
-        Policy::RoundRobin | Policy::Random => shares,
+        Policy::RoundRobin | Policy::Random => portions,
         // These policies do not care which element goes where, so neighbours can stay together.
-        Policy::Pull | Policy::Spread | Policy::Pack => merge_neighbours(shares),
+        Policy::Pull | Policy::Spread | Policy::Pack => merge_neighbours(portions),
     }
 }
 
-/// Chooses the next share: another node than that of the previous attempt if there is one, and a
+/// Chooses the next portion: another node than that of the previous attempt if there is one, and a
 /// node that the task prefers.
-fn next(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<Share> {
-    let share = |(slot, count): (Slot, u64), prefetched| {
+fn next(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<Portion> {
+    let portion = |(slot, count): (Slot, u64), prefetched| {
         let node = candidates.nodes.candidates[slot].id;
-        Share { slot, node, count, prefetched }
+        Portion { slot, node, count, prefetched }
     };
     if let Some(found) = request.by_preference().find_map(|one| choose(candidates, &one)) {
-        return Some(share(found, false));
+        return Some(portion(found, false));
     }
     if let Some(found) = request.by_preference().find_map(|one| prefetched::next(candidates, &one))
     {
-        return Some(share(found, true));
+        return Some(portion(found, true));
     }
-    overflow(candidates, request).map(|found| share(found, false))
+    overflow(candidates, request).map(|found| portion(found, false))
 }
 
 /// A node for overflow, unless another has room and will soon ask for work.
@@ -88,13 +90,13 @@ fn choose(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<(Slot, u
     }
 }
 
-/// Merges the shares of each node, separately for placed and prefetched elements.
-fn merge_neighbours(mut shares: Vec<Share>) -> Vec<Share> {
-    shares.sort_unstable_by_key(|share| (share.prefetched, share.node));
-    shares.dedup_by(|next, share| {
-        let same = (next.prefetched, next.slot) == (share.prefetched, share.slot);
-        share.count += if same { next.count } else { 0 };
+/// Merges the portions of each node, separately for placed and prefetched elements.
+fn merge_neighbours(mut portions: Vec<Portion>) -> Vec<Portion> {
+    portions.sort_unstable_by_key(|portion| (portion.prefetched, portion.node));
+    portions.dedup_by(|next, portion| {
+        let same = (next.prefetched, next.slot) == (portion.prefetched, portion.slot);
+        portion.count += if same { next.count } else { 0 };
         same
     });
-    shares
+    portions
 }

@@ -1,0 +1,77 @@
+//! What a plan asks the nodes for.
+
+use machine::{Demand, Shape};
+use model::{NodeId, Policy, RunId, TaskPosition};
+
+use super::candidate::Candidate;
+
+/// Elements of one task that can be placed interchangeably.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Request<'a> {
+    pub(super) run: RunId,
+    pub(super) task: TaskPosition,
+    /// The ordinal of the first element.
+    pub(super) first: u32,
+    pub(super) count: u64,
+    /// What each element asks of its node.
+    pub(super) demand: Demand<'a>,
+    /// How long an attempt runs at most, in milliseconds.
+    pub(super) timeout_ms: Option<u64>,
+    /// The node of the previous attempt. Another one is preferred.
+    pub(super) avoid: Option<NodeId>,
+    /// Only nodes that the task prefers come into question.
+    pub(super) preferred_only: bool,
+    /// Whether their run lets them wait on a node.
+    pub(super) may_prefetch: bool,
+    /// Nodes for overflow come into question, although the task does not ask for them.
+    pub(super) overflows: bool,
+}
+
+impl<'a> Request<'a> {
+    /// A request for one element of any task of a shape.
+    pub(super) fn one(shape: &'a Shape) -> Request<'a> {
+        let (run, avoid, preferred_only) = (RunId(0), None, false);
+        Request {
+            run,
+            task: 0,
+            first: 0,
+            count: 1,
+            demand: Demand::of(shape),
+            timeout_ms: shape.timeout_ms,
+            avoid,
+            preferred_only,
+            may_prefetch: true,
+            overflows: true,
+        }
+    }
+
+    /// Whether the request may be placed on this node, if it fits.
+    pub(super) fn may_use(&self, candidate: &Candidate) -> bool {
+        let is_preferred = || {
+            let requirements = self.demand.requirements;
+            requirements.is_none_or(|requirements| candidate.node.is_preferred(requirements))
+        };
+        let node = &candidate.node;
+        Some(candidate.id) != self.avoid
+            && (!self.preferred_only || is_preferred())
+            && (self.overflows
+                || !node.is_overflow()
+                || node.is_asked_for(self.demand.requirements))
+    }
+
+    /// The same request, first for the nodes that suit it best, then for all others.
+    pub(super) fn by_preference(self) -> impl Iterator<Item = Request<'a>> {
+        let nodes = self.demand.requirements.map(|requirements| &requirements.nodes);
+        let prefers = nodes.is_some_and(|nodes| !nodes.prefer.is_empty());
+        let avoids = self.avoid.into_iter().map(Some).chain([None]);
+        let requests = avoids.flat_map(move |avoid| {
+            [true, false].map(|preferred_only| Request { avoid, preferred_only, ..self })
+        });
+        requests.filter(move |request| prefers || !request.preferred_only)
+    }
+
+    /// Whether the policy places only on nodes that have made an offer.
+    pub(super) fn is_pull(&self) -> bool {
+        self.demand.placement.policy == Policy::Pull
+    }
+}
