@@ -23,6 +23,8 @@ pub struct Config {
     pub version: String,
     /// The variables that tasks get if they may submit children, unless their job sets them.
     pub children_env: Vec<(String, String)>,
+    /// The name or address under which other machines reach its tasks; may be empty.
+    pub host: String,
     /// Identifies this start of the daemon. Greater than that of any earlier start.
     pub life: u32,
 }

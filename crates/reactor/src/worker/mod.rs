@@ -227,6 +227,7 @@ impl Worker {
         let hello = Hello {
             node_id: config.node.to_bytes(),
             name: config.name.clone(),
+            host: config.host.clone(),
             capacity: Some(proto::resources(config.capacity, &config.counted)),
             labels: (config.labels.iter())
                 .map(|(key, value)| Label { key: key.clone(), value: value.clone() })

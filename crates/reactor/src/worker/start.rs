@@ -19,10 +19,12 @@ pub(super) fn message(config: &Config, epoch: u64, assignment: Assignment) -> St
         env.extend(gpu_variables(&config.gpus, GpuSet(assignment.gpus)));
     }
     let mut spec = assignment.spec;
-    if let Some(spec) =
-        spec.as_mut().filter(|spec| spec.graph.as_ref().is_some_and(|graph| graph.children))
-    {
-        for (name, value) in config.children_env.iter().cloned() {
+    let calls_node = |spec: &&mut proto::job::Task| {
+        spec.gang.is_some() || spec.graph.as_ref().is_some_and(|graph| graph.children)
+    };
+    if let Some(spec) = spec.as_mut().filter(calls_node) {
+        let for_mpi = spec.gang.and_then(|_| launcher(config));
+        for (name, value) in config.children_env.iter().cloned().chain(for_mpi) {
             // A container has programs of its own.
             let applies = name != "PATH" || spec.container.is_none();
             if applies && spec.env.iter().all(|set| set.name != name) {
@@ -42,6 +44,16 @@ pub(super) fn message(config: &Config, epoch: u64, assignment: Assignment) -> St
         stdin: assignment.stdin,
         spec,
     }
+}
+
+/// The variable that lets Open MPI start its processes with `windlass rsh`. The task may have a `PATH`
+/// of its own, so it has the whole path, unless Open MPI would split that.
+fn launcher(config: &Config) -> Option<(String, String)> {
+    let (_, path) = config.children_env.iter().find(|(name, _)| name == "PATH")?;
+    let directory = path.rsplit(':').next().filter(|directory| !directory.contains(' '));
+    let program =
+        directory.map_or("windlass".to_owned(), |directory| format!("{directory}/windlass"));
+    Some(("OMPI_MCA_plm_rsh_agent".to_owned(), format!("{program} rsh")))
 }
 
 fn variable(name: &str, value: &str) -> Variable {

@@ -30,6 +30,9 @@ pub(super) fn send(
         let Some(live) = run.tasks[at.task as usize].live.get(&at.ordinal) else { continue };
         let attempt = run.attempt(at.run, at.task, at.ordinal, live.number);
         unknown.remove(&attempt);
+        if live.succeeded.is_some() {
+            continue;
+        }
         match &live.stop {
             Some((cause, _)) => _ = stops.insert((*cause, attempt)),
             None if node.drain.is_some() && live.started_us == 0 => unstarted.push(attempt),

@@ -8,6 +8,7 @@ use proto::job::{self, AssignedElement, AttemptEnd, AttemptStart, StopAttempts, 
 use proto::record::{self, command::Kind};
 use proto::session::{Assign, Assignment, RequestHello, TaskToken, ToWorker, to_worker};
 
+use super::gang;
 use crate::control::effect::{Effect, SessionId};
 
 /// An assignment takes no further item, and a message no further assignment, at this many bytes.
@@ -56,6 +57,7 @@ pub(super) fn assignments(
     let differ = spec.limits.on_oom.is_some()
         || spec.counted.get(model::gpus::NAME) > 0
         || spec.graph.children
+        || spec.gang.is_some()
         || spec.checkpoint.is_some()
         || run.spec.graph.parent.is_some()
         || run.reads_element_wise(task)
@@ -84,6 +86,7 @@ pub(super) fn assignments(
                 limits.memory_bytes.max(live.map_or(0, |live| live.raised_memory_bytes));
         }
         let attempt = Attempt { element: Element { run: id, task, index }, number };
+        gang::prepare(state, run, attempt, &mut for_node);
         let count = items.len();
         assignments.push(Assignment {
             seq,
@@ -96,7 +99,8 @@ pub(super) fn assignments(
             run_as: run.spec.run_as.clone(),
             stdin: None,
             gpus: assigned.map_or(0, |assigned| assigned.gpus.0),
-            token: spec.graph.children.then(|| TaskToken {
+            token: (spec.graph.children || spec.gang.is_some()).then(|| TaskToken {
+                is_for_gang: spec.gang.is_some(),
                 attempt: Some(attempt.into()),
                 fence: fence.0,
                 owner: run.spec.owner.clone(),
@@ -175,7 +179,7 @@ fn resume(task: &mut job::Task, progress: Progress) {
 
 pub(super) fn stop(session: SessionId, attempts: &[Attempt], cause: StopCause) -> Effect {
     let attempts = attempts.iter().map(|attempt| (*attempt).into()).collect();
-    let cause = proto::job::StopCause::from(Some(cause)) as i32;
+    let cause = proto::job::StopCause::from(Some(cause.for_node())) as i32;
     send(session, to_worker::Kind::Stop(StopAttempts { attempts, cause }))
 }
 

@@ -8,6 +8,7 @@
 mod availability;
 mod catch_up;
 mod connections;
+mod gang;
 mod messages;
 mod placement_input;
 
@@ -104,6 +105,7 @@ impl Session {
             lease_ms,
             recovered: hello.recovered.clone(),
             hello: hello.number,
+            host: hello.host.clone(),
         };
         let origin = Origin::Register { session: id, hello: hello.number };
         let _ = batcher.push(origin, Kind::RegisterNode(register));
@@ -257,7 +259,11 @@ impl Sessions {
             let node = context.state.node(session.node);
             let held_ms = node.map(|node| node.lease_ms);
             let capacity = session.capacity(context.state.level());
-            let is_complete = node.is_none_or(|node| node.counted == Counted::from(&capacity));
+            let has_host = |node: &machine::Node| {
+                node.host == session.hello.host || context.state.level() < machine::LEVEL_SHARING
+            };
+            let is_complete =
+                node.is_none_or(|node| node.counted == Counted::from(&capacity) && has_host(node));
             if session.supervisor_lost {
                 continue;
             }

@@ -1,0 +1,81 @@
+//! What a member of a gang is told about the others.
+
+use machine::{Run, State};
+use model::{Attempt, Gang, NodeId};
+use proto::job::{Task, Variable};
+
+/// The ports that gangs meet at. The kernel gives none of them to outgoing connections by default.
+const PORTS: std::ops::Range<u64> = 20_000..32_000;
+
+/// Adds the variables of a member to its task, and takes the command from one that only holds room.
+pub(super) fn prepare(state: &State, run: &Run, attempt: Attempt, task: &mut Task) {
+    let element = attempt.element;
+    let spec = &run.spec.tasks[element.task as usize];
+    let Some(gang) = spec.gang else { return };
+    // A member that has left is no longer known, but then this one is being stopped.
+    let live = &run.tasks[element.task as usize].live;
+    let hosts =
+        (0..gang.size).map(|rank| live.get(&rank).map_or("", |live| host(state, live.node)));
+    let hosts: Vec<&str> = hosts.collect();
+    let words = [element.run.0, element.task.into(), attempt.number.into()];
+    let mixed = words.into_iter().fold(0, |sum, word| splitmix::mix(sum ^ word));
+    let port = (PORTS.start + mixed % (PORTS.end - PORTS.start)).to_string();
+    let (rank, size) = (element.index.to_string(), gang.size.to_string());
+    let members = members(gang, (spec.resources.cpu_milli / 1000).max(1));
+    let variables = [
+        ("WINDLASS_GANG_RANK", rank.as_str()),
+        ("WINDLASS_GANG_SIZE", &size),
+        ("WINDLASS_GANG_HOSTS", &hosts.join(",")),
+        ("WINDLASS_GANG_PORT", &port),
+        // For `torchrun`, which reads each of its flags from a variable.
+        ("PET_NNODES", &size),
+        ("PET_NODE_RANK", &rank),
+        ("PET_MASTER_ADDR", hosts[0]),
+        ("PET_MASTER_PORT", &port),
+        // For `torch.distributed` without it.
+        ("MASTER_ADDR", hosts[0]),
+        ("MASTER_PORT", &port),
+        ("RANK", &rank),
+        ("WORLD_SIZE", &size),
+        // For Open MPI 4. Its processes would be bound to the first cores, whatever else runs there.
+        ("OMPI_MCA_orte_default_dash_host", &members),
+        ("OMPI_MCA_plm_rsh_no_tree_spawn", "1"),
+        ("OMPI_MCA_hwloc_base_binding_policy", "none"),
+    ];
+    for (name, value) in variables {
+        let secrets = task.secrets.iter().map(|secret| &secret.name);
+        if task.env.iter().map(|set| &set.name).chain(secrets).all(|set| set != name) {
+            task.env.push(Variable { name: name.to_owned(), value: value.to_owned() });
+        }
+    }
+    if gang.first_only && element.index > 0 {
+        hold_room(task);
+    }
+}
+
+/// The members as hosts for `mpirun`, with their slots. By their addresses it would take members
+/// that share a machine for one, and start all their processes in the first.
+fn members(gang: Gang, slots: u64) -> String {
+    let member = |rank| match rank {
+        0 => format!("localhost:{slots}"),
+        _ => format!("{}{rank}:{slots}", Gang::HOST_PREFIX),
+    };
+    (0..gang.size).map(member).collect::<Vec<_>>().join(",")
+}
+
+/// Lets a member wait until it is stopped. The timeout of the first one ends all.
+fn hold_room(task: &mut Task) {
+    task.command = ["/bin/sleep", "2147483647"].map(str::to_owned).into();
+    (task.timeout_ms, task.warn) = (0, None);
+    if let Some(process) = &mut task.process {
+        process.raw_words.clear();
+    }
+}
+
+/// Where other machines reach a node.
+fn host(state: &State, node: NodeId) -> &str {
+    let listener = state.members().get(node).and_then(|member| member.address.rsplit_once(':'));
+    let listener = listener.map(|(host, _)| host.trim_matches(['[', ']']));
+    let own = state.node(node).map(|node| node.host.as_str()).filter(|host| !host.is_empty());
+    listener.or(own).unwrap_or("127.0.0.1")
+}
