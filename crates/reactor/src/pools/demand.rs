@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use machine::queue::QueuedTask;
-use machine::{Demand, Locks, Node, NodeLimits, Pool, Room, State};
-use model::{Counted, GpuUse, NodeId, Resources, RunId, WhenFull, gpus};
+use machine::{Demand, Locks, Node, NodeLimits, Pool, Room, State, Taken};
+use model::{Amounts, NodeId, RunId, WhenFull};
 
 /// The most shapes and tasks that one estimate examines. The rest counts once these are placed.
 const SHAPES_MAX: usize = 1_000;
@@ -17,6 +17,7 @@ const TASKS_MAX: usize = 10_000;
 const RAISED_MAX: usize = 1_000;
 
 /// What a pool could add to the nodes.
+#[derive(Clone)]
 pub(super) struct Supply<'a> {
     pub(super) pool: &'a Pool,
     /// Its machines that have not joined yet.
@@ -37,38 +38,24 @@ pub(super) struct Needs<'a> {
 }
 
 /// A node or a future machine, with what has been packed into it.
+#[derive(Clone)]
 struct Bin<'a> {
     node: &'a Node,
     limits: NodeLimits,
-    allocated: Resources,
-    counted: Counted,
-    gpus: GpuUse,
-    running: u64,
+    taken: Taken,
     is_needed: bool,
 }
 
 impl<'a> Bin<'a> {
     fn new(node: &'a Node, limits: NodeLimits) -> Bin<'a> {
-        let (counted, gpus) = (node.counted_in_use.clone(), node.gpus_in_use.clone());
-        let (allocated, running) = (node.allocated, node.running());
-        Bin { node, limits, allocated, counted, gpus, running, is_needed: false }
+        Bin { node, limits, taken: Taken::of(node), is_needed: false }
     }
 
     /// Takes as many of `most` elements as fit, and returns their number.
     fn take(&mut self, demand: &Demand<'_>, most: u64) -> u64 {
-        let Bin { node, limits, allocated, running, .. } = *self;
-        let room =
-            Room { node, allocated, counted: &self.counted, gpus: &self.gpus, running, limits };
-        let count = room.fit(demand, most).unwrap_or(0);
-        self.allocated.add(demand.wants.times(count));
-        self.running += count;
+        let count = self.taken.room(self.node, self.limits).fit(demand, most).unwrap_or(0);
+        self.taken.add(self.node, demand, count);
         self.is_needed |= count > 0;
-        if let Some(wants) = demand.requirements.map(|requirements| &requirements.counted) {
-            self.counted.add(&wants.times(count));
-            for _ in (0..count).take_while(|_| wants.get(gpus::NAME) > 0) {
-                self.gpus.add(self.gpus.choose(&node.counted, wants), wants);
-            }
-        }
         count
     }
 }
@@ -78,6 +65,8 @@ struct Packing<'a> {
     bins: Vec<Bin<'a>>,
     supplies: Vec<Supply<'a>>,
     locks: Locks,
+    /// What the owners with a quota hold, with what has been packed.
+    held: BTreeMap<String, Amounts>,
     /// How many more elements of the runs with a limit may be placed.
     room_in_runs: BTreeMap<RunId, u64>,
     new: BTreeMap<&'a str, u64>,
@@ -94,14 +83,15 @@ pub(super) fn needs<'a>(
     }
     let mut bins: Vec<Bin<'a>> = nodes.map(|(node, limits)| Bin::new(node, limits)).collect();
     // Those that work already come first, so that a trickle of tasks keeps no idle machine.
-    bins.sort_by_key(|bin| bin.running == 0);
+    bins.sort_by_key(|bin| bin.taken.running == 0);
     let real = bins.len();
     for supply in &supplies {
         let machine = |_| Bin::new(&supply.pool.template, NodeLimits::default());
         bins.extend((0..supply.starting).map(machine));
     }
     let (locks, room_in_runs, new) = (state.locks().clone(), BTreeMap::new(), BTreeMap::new());
-    let mut packing = Packing { state, bins, supplies, locks, room_in_runs, new };
+    let mut packing =
+        Packing { state, bins, supplies, locks, held: BTreeMap::new(), room_in_runs, new };
     let mut tasks_left = TASKS_MAX;
     let suits_a_pool = |demand: &Demand<'_>| {
         state.pools().open().any(|pool| Room::empty(&pool.template).fit(demand, 1).is_ok())
@@ -130,8 +120,17 @@ impl Packing<'_> {
         let room_in_run = self.room_in_runs.entry(id).or_insert_with(|| run.parallel_left());
         let parallel = task.parallel_left(spec.indices().parallel_max());
         let mut count = task.queued.len().min(parallel).min(unlocked).min(*room_in_run);
+        let (owner, sharing) = (&run.spec.owner, self.state.sharing());
+        if let Some(quota) = sharing.quota(owner) {
+            let held = self.held.entry(owner.clone()).or_insert_with(|| sharing.held(owner));
+            count = count.min(quota.fit_count(held, &spec.amounts()).unwrap_or(0));
+            held.add(&spec.amounts().times(count));
+        }
         *room_in_run -= count;
         self.locks.take(&spec.locks, count);
+        if let Some(gang) = spec.gang {
+            return count == spec.at_once() && self.pack_gang(&demand, count, gang.per_node_max());
+        }
         for (ordinal, retry) in task.retry_state.iter().take(RAISED_MAX) {
             if count > 0 && retry.raised_memory_bytes > 0 && task.queued.contains(*ordinal) {
                 self.pack(&demand.raised(spec, retry.raised_memory_bytes), 1, &mut 0);
@@ -149,6 +148,21 @@ impl Packing<'_> {
             }
             count -= self.bins[*first].take(demand, count);
             *first += usize::from(count > 0);
+        }
+        true
+    }
+
+    /// Returns whether all members fit. Otherwise no machine is started for them, since it would idle.
+    fn pack_gang(&mut self, demand: &Demand<'_>, mut count: u64, per_node: u64) -> bool {
+        let before = (self.bins.clone(), self.supplies.clone(), self.new.clone());
+        let mut at = 0;
+        while count > 0 {
+            if at == self.bins.len() && !self.add_machine(demand) {
+                (self.bins, self.supplies, self.new) = before;
+                return false;
+            }
+            count -= self.bins[at].take(demand, count.min(per_node));
+            at += 1;
         }
         true
     }
