@@ -379,6 +379,7 @@ impl Node {
             version: String::new(),
             life: 0,
             children_env: Vec::new(),
+            host: String::new(),
             gpus: Default::default(),
         };
         let (lease_updates, sent) = (Vec::new(), Vec::new());

@@ -27,6 +27,7 @@ impl World {
             version: String::new(),
             life: 0,
             children_env: Vec::new(),
+            host: String::new(),
             gpus: Default::default(),
         };
         let mut world = World { worker: Worker::new(config), started: vec![], hellos: vec![] };

@@ -345,7 +345,8 @@ fn a_distant_deadline_is_awaited_in_short_steps() {
 #[test]
 fn requests_are_refused_at_once_while_another_node_leads() {
     let mut world = World::founded();
-    let ask = |id| Event::Request { id, command: Kind::AdvanceTime(record::AdvanceTime {}) };
+    let ask =
+        |id| Event::Request { id, command: Kind::AdvanceTime(record::AdvanceTime::default()) };
     world.handle(Event::Leadership(None));
     world.handle(ask(7));
     assert_eq!(world.answers, [(7, Err(Unavailable::NotLeader))]);

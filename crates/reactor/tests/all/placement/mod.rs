@@ -8,6 +8,7 @@ mod naive;
 mod policies;
 mod processors;
 mod requirements;
+mod sharing;
 mod starved;
 mod support;
 mod when_full;

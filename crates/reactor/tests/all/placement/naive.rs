@@ -1,6 +1,6 @@
 //! Compares plans with those of a naive planner that examines every element: each task gets the
 //! same number of allocations on each node, nothing that fits is left waiting, and no node is
-//! overcommitted.
+//! overcommitted. It knows no reservation, so the tasks behind one are left to `sharing`.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -114,11 +114,16 @@ fn naive(state: &State, tasks: &BTreeMap<RunId, Task>, input: &PlacementInput) -
 
 /// Checks the state after a plan was committed: nothing that fits still waits, nothing that must
 /// not wait does, and no node is overcommitted.
-fn check_left(state: &State, tasks: &BTreeMap<RunId, Task>) -> Result<(), TestCaseError> {
-    let nodes = allocated(state);
+fn check_left(
+    state: &State,
+    tasks: &BTreeMap<RunId, Task>,
+    kept: &[NodeId],
+) -> Result<(), TestCaseError> {
+    let mut nodes = allocated(state);
     for node in nodes.values() {
         prop_assert!(node.capacity.has_room(node.used, Resources::default()));
     }
+    nodes.retain(|id, _| !kept.contains(id));
     for (run, task) in waiting(state, tasks).into_iter().filter(|(_, task)| task.elements > 0) {
         prop_assert!(!nodes.values().any(|node| node.takes(&task)), "{} has a place", run);
         // Elements beyond the limit of their array are left for the next plan.
@@ -144,9 +149,10 @@ fn play(
         let plan = plan(&state, &input);
         check(&state, &tasks, &input, &plan)?;
         input.turn = plan.turn;
+        let kept = plan.expected.clone().map(|expected| expected.nodes).unwrap_or_default();
         commit(&mut state, NOW_MS, plan);
         prop_assert_eq!(state.check_invariants(), Vec::<String>::new());
-        check_left(&state, &tasks)?;
+        check_left(&state, &tasks, &kept)?;
     }
     Ok(())
 }
@@ -160,7 +166,13 @@ proptest! {
         waves in waves(&[Policy::Pull, Policy::Spread, Policy::Pack, Policy::RoundRobin]),
     ) {
         play(&nodes, waves, |state, tasks, input, plan| {
-            prop_assert_eq!(placed(plan, false), naive(state, tasks, input));
+            let rank = |run: RunId| (Reverse(tasks[&run].priority), run);
+            let head = plan.expected.as_ref().map(|expected| rank(expected.task.0));
+            let [planned, naive] = [placed(plan, false), naive(state, tasks, input)].map(|mut all| {
+                all.retain(|(run, _), _| head.is_none_or(|head| rank(*run) <= head));
+                all
+            });
+            prop_assert_eq!(planned, naive);
             Ok(())
         })?;
     }

@@ -93,7 +93,7 @@ fn random_is_spread_evenly_and_reproducible() {
     let mut firsts = std::collections::BTreeSet::new();
     for _ in 0..20 {
         firsts.insert(first(&state));
-        let wake = proto::record::command::Kind::AdvanceTime(proto::record::AdvanceTime {});
+        let wake = proto::record::command::Kind::AdvanceTime(proto::record::AdvanceTime::default());
         apply(&mut state, NOW_MS, wake);
     }
     assert!(firsts.len() > 4, "{firsts:?}");

@@ -74,9 +74,8 @@ fn a_big_task_is_not_starved_by_a_stream_of_small_ones() {
     let worlds = worlds.flat_map(|world| policies.map(|policy| (world, policy)));
     for (((nodes, cpu, small_ms), prefetched), policy) in worlds {
         let waited_ms = big_waits_ms((nodes, cpu, small_ms), prefetched, policy);
-        // The time until the task counts as starved, in the queue and again on the node, and the
-        // time for running tasks to end.
-        let most_ms = 2 * 10_000 + 2 * small_ms + 1_000;
+        // The time until a task that waits on a node is no longer passed, and for older ones to end.
+        let most_ms = prefetched.min(1) * 10_000 + 4 * small_ms + 1_000;
         assert!(
             waited_ms.is_some_and(|waited_ms| waited_ms <= most_ms),
             "{policy}: {nodes} nodes of {cpu}, {prefetched} prefetched, small ones of {small_ms} ms: {waited_ms:?}"

@@ -78,8 +78,7 @@ pub(crate) fn submit(state: &mut State, time_ms: u64, of: &Task) -> RunId {
 
 /// Commits a plan. Every pick of it must be valid.
 pub(crate) fn commit(state: &mut State, time_ms: u64, plan: Plan) {
-    let places = plan.places.into_iter().map(Kind::Place);
-    for command in places.chain(plan.rejected.into_iter().map(Kind::RejectUnplaceable)) {
+    for command in plan.commands() {
         let refused = |event: &Event| matches!(event, Event::PickRefused { .. });
         let events = apply(state, time_ms, command);
         assert!(!events.iter().any(refused), "a plan for this very state holds: {events:?}");

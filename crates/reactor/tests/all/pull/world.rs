@@ -275,6 +275,7 @@ impl Node {
             version: String::new(),
             life: 1,
             children_env: Vec::new(),
+            host: String::new(),
             gpus: Default::default(),
         });
         Node { worker, slots: Slots::new(capacity) }

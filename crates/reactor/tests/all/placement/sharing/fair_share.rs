@@ -1,0 +1,94 @@
+//! Among equal priorities, owners take turns by their recent use.
+
+use super::*;
+
+/// Lets everything run for ten seconds, again and again. Returns how many elements each run has got.
+fn rounds<const RUNS: usize>(world: &mut World, count: usize) -> [usize; RUNS] {
+    let mut started = Vec::new();
+    for _ in 0..count {
+        started.extend(world.place());
+        world.pass(10);
+        for attempt in world.attempts(|_, _| true) {
+            world.end_attempt(attempt, 0, None);
+        }
+    }
+    std::array::from_fn(|at| started.iter().filter(|run| **run == at as u64 + 1).count())
+}
+
+fn two_arrays(set: record::SetShares) -> World {
+    let mut world = World::new(&[3, 3]);
+    world.set_shares(set);
+    world.submit("ann", array(100_000, task(1)));
+    world.submit("bob", array(100_000, task(1)));
+    world
+}
+
+#[test]
+fn owners_get_parts_by_their_weights() {
+    assert_eq!(rounds(&mut two_arrays(Default::default()), 10), [30, 30]);
+    let weights = [("bob".to_owned(), 2)].into();
+    assert_eq!(
+        rounds(&mut two_arrays(record::SetShares { weights, ..Default::default() }), 10),
+        [20, 40]
+    );
+}
+
+#[test]
+fn without_fair_share_and_across_priorities_there_are_no_turns() {
+    let off = record::SetShares { fair_share: Some(false), ..Default::default() };
+    assert_eq!(rounds(&mut two_arrays(off), 3), [18, 0]);
+    let mut world = two_arrays(Default::default());
+    world.submit("ann", array(18, TaskSpec { priority: 51, ..task(1) }));
+    assert_eq!(rounds(&mut world, 3), [0, 0, 18]);
+}
+
+#[test]
+fn a_cluster_that_is_older_than_fair_share_keeps_its_order() {
+    let is_on = |level| {
+        let found = record::CreateCluster { cluster_id: vec![1; 16], incarnation: 1 };
+        let header = Some(record::Header { level, ..Default::default() });
+        let commands = vec![record::Command { kind: Some(Kind::CreateCluster(found)) }];
+        let mut world = World { state: State::new(), ..World::new(&[]) };
+        world.state.apply(1, (0, 0), &record::Batch { header, commands });
+        world.pass(1);
+        world.restart();
+        world.state.sharing().settings().fair_share
+    };
+    assert_eq!([10, machine::LEVEL].map(is_on), [false, true]);
+}
+
+#[test]
+fn a_new_owner_gets_the_next_free_cpu() {
+    let mut world = two_arrays(Default::default());
+    rounds::<2>(&mut world, 2);
+    world.place();
+    world.submit("cy", task(1));
+    assert_eq!(world.place(), NONE);
+    let first = world.attempts(|_, _| true)[0];
+    world.end_attempt(first, 0, None);
+    assert_eq!(world.place(), [3]);
+}
+
+#[test]
+fn an_earlier_use_counts_until_it_has_decayed() {
+    for (idle_s, expected) in [(0, [0, 0, 12]), (86_400, [0, 6, 6])] {
+        let mut world = World::new(&[6]);
+        world.submit("ann", array(60, task(1)));
+        rounds::<1>(&mut world, 10);
+        world.restart();
+        world.pass(idle_s);
+        world.submit("ann", array(99, task(1)));
+        world.submit("bob", array(99, task(1)));
+        assert_eq!(rounds(&mut world, 2), expected, "after {idle_s} s");
+    }
+}
+
+#[test]
+fn each_owner_is_measured_by_its_dominant_resource() {
+    let mut world = World::new(&[12]);
+    let mut large = task(1);
+    large.resources.memory_bytes = 2 << 30;
+    world.submit("ann", array(1_000, large));
+    world.submit("bob", array(1_000, task(1)));
+    assert_eq!(rounds(&mut world, 10), [40, 80], "two thirds of the memory, and of the CPUs");
+}

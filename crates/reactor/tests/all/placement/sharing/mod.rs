@@ -1,0 +1,186 @@
+//! Who goes next in a cluster that is shared, on nodes that start and stop tasks at once.
+
+#![allow(clippy::unwrap_used)]
+
+mod backfill;
+mod fair_share;
+mod gangs;
+mod preemption;
+mod quotas;
+
+use machine::{Event, State};
+use model::{ArraySpec, Attempt, Ending, JobSpec, Outcome, Quota, RunId, StopCause, TaskSpec};
+use proto::job::{AttemptEnd, AttemptStart};
+use proto::record::{self, command::Kind};
+use reactor::placement::{PlacementInput, Plan, plan};
+
+use super::support::{NOW_MS, apply, cluster, commit, input};
+
+const SECOND: u64 = 1_000;
+
+struct World {
+    state: State,
+    input: PlacementInput,
+    now_ms: u64,
+}
+
+/// A task with one element.
+fn task(cpus: u64) -> TaskSpec {
+    let mut task = TaskSpec::new(vec!["true".into()]);
+    task.resources.cpu_milli = cpus * 1000;
+    task
+}
+
+fn limited(cpus: u64, seconds: u64) -> TaskSpec {
+    TaskSpec { timeout_ms: seconds * SECOND, ..task(cpus) }
+}
+
+fn array(elements: u32, task: TaskSpec) -> TaskSpec {
+    TaskSpec { array: Some(ArraySpec { last: elements - 1, ..ArraySpec::SINGLE }), ..task }
+}
+
+impl World {
+    /// Nodes with these numbers of CPUs, and a GiB for each CPU.
+    fn new(cpus: &[u64]) -> World {
+        let nodes: Vec<_> = cpus.iter().map(|cpus| (cpus * 1000, cpus << 30)).collect();
+        World { state: cluster(&nodes), input: input(cpus.len(), 0), now_ms: NOW_MS }
+    }
+
+    /// Applies a command. The state has to be sound afterwards.
+    fn apply(&mut self, kind: Kind) -> Vec<Event> {
+        let events = apply(&mut self.state, self.now_ms, kind);
+        assert_eq!(self.state.check_invariants(), [""; 0]);
+        events
+    }
+
+    fn pass(&mut self, seconds: u64) {
+        self.now_ms += seconds * SECOND;
+        self.apply(Kind::AdvanceTime(Default::default()));
+    }
+
+    /// Returns the run, unless it is refused.
+    fn try_submit(&mut self, owner: &str, mut task: TaskSpec) -> Option<u64> {
+        task.fill_gang();
+        let job = JobSpec { owner: owner.to_owned(), tasks: vec![task], ..JobSpec::default() };
+        let submit = record::SubmitJob { job: proto::encode_job(&job), ..Default::default() };
+        let is_created = |event: &Event| matches!(event, Event::RunCreated { .. });
+        self.apply(Kind::SubmitJob(submit)).iter().any(is_created).then(|| self.state.last_run().0)
+    }
+
+    fn submit(&mut self, owner: &str, task: TaskSpec) -> u64 {
+        self.try_submit(owner, task).unwrap()
+    }
+
+    fn set_shares(&mut self, set: record::SetShares) {
+        self.apply(Kind::SetShares(set));
+    }
+
+    fn set_quota(&mut self, owner: &str, quota: Quota) {
+        let (owner, quota) = (owner.to_owned(), Some(quota.into()));
+        self.apply(Kind::SetQuota(record::SetQuota { owner, quota, ..Default::default() }.into()));
+    }
+
+    fn plan(&self) -> Plan {
+        plan(&self.state, &self.input)
+    }
+
+    /// Commits plans until there is nothing more to do, and starts what they place. Returns the run of
+    /// each element that has started, in the order of the runs.
+    fn place(&mut self) -> Vec<u64> {
+        for _ in 0..10 {
+            let plan = self.plan();
+            commit(&mut self.state, self.now_ms, plan);
+        }
+        assert!(self.plan().is_empty(), "it plans for ever");
+        let starting = self.attempts(|_, live| live.started_us == 0);
+        for (node, attempt) in &starting {
+            let start =
+                AttemptStart { attempt: Some((*attempt).into()), started_us: self.now_ms * 1000 };
+            self.apply(Kind::Report(record::Report { starts: vec![start], ..self.report(*node) }));
+        }
+        starting.iter().map(|(_, attempt)| attempt.element.run.0).collect()
+    }
+
+    /// The attempts that have room, with their nodes, in the order of runs and elements.
+    fn attempts(
+        &self,
+        wanted: impl Fn(u64, &machine::ActiveAttempt) -> bool,
+    ) -> Vec<(model::NodeId, Attempt)> {
+        let mut found = Vec::new();
+        for (id, run) in self.state.runs().iter() {
+            for (ordinal, live) in &run.tasks[0].live {
+                let has_room = !self.state.node(live.node).unwrap().assigned[&live.seq].prefetched;
+                if has_room && wanted(id.0, live) {
+                    found.push((live.node, run.attempt(id, 0, *ordinal, live.number)));
+                }
+            }
+        }
+        found
+    }
+
+    fn report(&self, node: model::NodeId) -> record::Report {
+        let epoch = self.state.node(node).unwrap().epoch;
+        record::Report { node_id: node.to_bytes(), epoch, ..Default::default() }
+    }
+
+    fn end_attempt(
+        &mut self,
+        (node, attempt): (model::NodeId, Attempt),
+        code: i32,
+        stopped: Option<StopCause>,
+    ) {
+        let run = self.state.run(attempt.element.run).unwrap();
+        let started_us = run.tasks[0].live[&attempt.element.index].started_us;
+        let outcome = Outcome {
+            stopped,
+            started_us,
+            ended_us: self.now_ms * 1000,
+            ..Outcome::from_ending(Ending::Exited { code })
+        };
+        let end = AttemptEnd { attempt: Some(attempt.into()), outcome: Some(outcome.into()) };
+        self.apply(Kind::Report(record::Report { ends: vec![end], ..self.report(node) }));
+    }
+
+    /// Lets all running elements of a run succeed, and returns what starts then.
+    fn end(&mut self, run: u64) -> Vec<u64> {
+        for attempt in self.attempts(|of, _| of == run) {
+            self.end_attempt(attempt, 0, None);
+        }
+        self.place()
+    }
+
+    /// The run of each attempt that is being stopped.
+    fn stopping(&self) -> Vec<u64> {
+        let stopping = self.attempts(|_, live| live.stop.is_some());
+        stopping.iter().map(|(_, attempt)| attempt.element.run.0).collect()
+    }
+
+    /// Ends those attempts as their nodes would.
+    fn stop_all(&mut self) {
+        for (node, attempt) in
+            self.attempts(|_, live| live.stop.is_some() && live.succeeded.is_none())
+        {
+            let run = self.run(attempt.element.run.0);
+            let (cause, _) = run.tasks[0].live[&attempt.element.index].stop.clone().unwrap();
+            self.end_attempt((node, attempt), 143, Some(cause.for_node()));
+        }
+    }
+
+    fn run(&self, run: u64) -> std::sync::Arc<machine::Run> {
+        self.state.run(RunId(run)).unwrap()
+    }
+
+    /// The run that room is kept for.
+    fn reserved(&self) -> Option<u64> {
+        self.state.sharing().reservation().map(|reservation| reservation.task.0.0)
+    }
+
+    /// Goes on with what a snapshot has of the state.
+    fn restart(&mut self) {
+        let mut reader = machine::snapshot::Reader::new();
+        machine::snapshot::encode(&self.state).for_each(|chunk| reader.push(&chunk).unwrap());
+        self.state = reader.finish().unwrap();
+    }
+}
+
+const NONE: [u64; 0] = [];

@@ -1,0 +1,117 @@
+//! A higher priority stops the fewest and youngest attempts that allow it, and only if that helps.
+
+use super::*;
+
+fn victim(cpus: u64) -> TaskSpec {
+    TaskSpec { preemptible: true, ..task(cpus) }
+}
+
+fn urgent(cpus: u64) -> TaskSpec {
+    TaskSpec { priority: 80, ..task(cpus) }
+}
+
+/// One node that these tasks fill. Each has started a minute before the next, and the last a minute ago.
+fn filled(tasks: &[TaskSpec]) -> World {
+    let mut world = World::new(&[tasks.iter().map(|task| task.resources.cpu_milli / 1000).sum()]);
+    for task in tasks {
+        world.submit("ann", task.clone());
+        world.place();
+        world.pass(60);
+    }
+    world
+}
+
+fn stopped_for(running: &[TaskSpec], waiting: TaskSpec) -> Vec<u64> {
+    let mut world = filled(running);
+    world.submit("bob", waiting);
+    world.place();
+    world.stopping()
+}
+
+#[test]
+fn the_victims_are_the_fewest_and_then_the_youngest() {
+    let running = [victim(2), victim(2), victim(1), victim(1)];
+    assert_eq!(stopped_for(&running, urgent(1)), [4]);
+    assert_eq!(stopped_for(&running, urgent(2)), [2]);
+    assert_eq!(stopped_for(&running, urgent(3)), [2, 4]);
+    assert_eq!(stopped_for(&running, array(2, urgent(1))), [3, 4]);
+}
+
+#[test]
+fn nothing_is_stopped_in_vain_by_share_or_without_its_consent() {
+    assert_eq!(stopped_for(&[victim(1), task(1)], urgent(2)), NONE);
+    assert_eq!(stopped_for(&[task(1)], urgent(1)), NONE);
+    assert_eq!(stopped_for(&[victim(1)], task(1)), NONE);
+    assert_eq!(stopped_for(&[TaskSpec { priority: 80, ..victim(1) }], urgent(1)), NONE);
+}
+
+#[test]
+fn the_room_goes_to_the_urgent_task_and_the_victims_lose_no_retry() {
+    let once = TaskSpec { losses_max: 0, on_lost: model::OnLost::Fail, ..victim(1) };
+    let mut world = filled(&[once.clone(), once]);
+    world.submit("bob", urgent(2));
+    world.place();
+    let first = world.attempts(|_, _| true)[0];
+    world.end_attempt(first, 143, Some(StopCause::Drain));
+    world.restart();
+    assert_eq!(
+        (world.place(), world.stopping()),
+        (vec![], vec![2]),
+        "it does not take its room back"
+    );
+    world.stop_all();
+    assert_eq!([world.place(), world.end(3)], [vec![3], vec![1, 2]]);
+    let again = world.run(1).tasks[0].live[&0].clone();
+    assert_eq!((again.number, again.failures, again.losses), (2, 0, 0));
+}
+
+#[test]
+fn an_attempt_gets_its_minimum_run_time() {
+    let mut world = World::new(&[1]);
+    world.submit("ann", victim(1));
+    world.place();
+    world.pass(29);
+    world.submit("bob", urgent(1));
+    world.place();
+    assert_eq!((world.stopping(), world.plan().again_ms), (vec![], Some(world.now_ms + SECOND)));
+    world.pass(1);
+    world.place();
+    assert_eq!(world.stopping(), [1]);
+}
+
+#[test]
+fn it_takes_the_right_and_room_in_the_quota() {
+    let without_right = Quota { may_preempt: Some(false), ..Quota::default() };
+    for quota in [without_right, Quota { cpu_milli: Some(0), ..Quota::default() }] {
+        let mut world = filled(&[victim(1)]);
+        world.submit("bob", urgent(1));
+        world.set_quota("bob", quota);
+        world.place();
+        assert_eq!(world.stopping(), NONE);
+    }
+}
+
+#[test]
+fn the_machine_refuses_a_plan_whose_reason_is_gone() {
+    let lower = record::SetPriority { run: 2, priority: 50, ..Default::default() };
+    let cancel = record::Cancel { run: 2, ..Default::default() };
+    for change in [Kind::SetPriority(lower), Kind::Cancel(cancel)] {
+        let mut world = filled(&[victim(1)]);
+        world.submit("bob", urgent(1));
+        let preempt = world.plan().preempted.remove(0);
+        world.apply(change);
+        world.apply(Kind::Preempt(preempt));
+        assert_eq!(world.stopping(), NONE);
+    }
+}
+
+#[test]
+fn a_victim_that_is_canceled_meanwhile_does_not_return() {
+    let mut world = filled(&[victim(1)]);
+    world.submit("bob", urgent(1));
+    world.place();
+    world.apply(Kind::Cancel(record::Cancel { run: 1, ..Default::default() }));
+    let attempt = world.attempts(|_, _| true)[0];
+    world.end_attempt(attempt, 143, Some(StopCause::Drain));
+    assert!(world.state.run(RunId(1)).is_none());
+}
