@@ -42,6 +42,8 @@ const CRATES: &[CrateRule] = &[
         may_use: &["model", "proto", "conformance", "container", "segments", "testkit"],
     },
     CrateRule { name: "reactor", may_use: &["splitmix", "model", "timetable", "proto", "machine"] },
+    // Uses `reactor` and `machine`, so that what it predicts follows from the rules that decide.
+    CrateRule { name: "simulator", may_use: &["model", "proto", "machine", "reactor"] },
     // Transports messages between nodes without interpreting them; of the journal it only handles bytes.
     CrateRule { name: "peer", may_use: &["system", "model", "proto", "journal"] },
     CrateRule { name: "files", may_use: &["model"] },
@@ -231,6 +233,7 @@ const CRATES: &[CrateRule] = &[
             "node",
             "runner",
             "segments",
+            "simulator",
             "synonyms",
             "model",
             "calendar",
@@ -267,7 +270,7 @@ const DEVELOPMENT: &str = "dev";
 
 /// Crates for decisions, which must not use clocks, files, sockets, threads or random numbers.
 pub(super) const PURE: &[&str] =
-    &["splitmix", "model", "calendar", "timetable", "gossip", "machine", "reactor"];
+    &["splitmix", "model", "calendar", "timetable", "gossip", "machine", "reactor", "simulator"];
 
 /// The external dependencies allowed in pure crates. Lints forbid the random ids of `uuid`, and the clock and the
 /// files of `jiff`; the others do no I/O.
