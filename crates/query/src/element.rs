@@ -5,7 +5,9 @@ use std::ops::RangeInclusive;
 
 use history::{AttemptFact, ElementRecord, ElementsEnd, History, StateSet};
 use machine::{ActiveAttempt, TaskRun};
-use model::{Cause, Element, ItemList, RangeSet, RunId, TaskPosition, TaskSpec, TaskState};
+use model::{
+    Cause, Element, ItemList, RangeSet, RunId, StopCause, TaskPosition, TaskSpec, TaskState,
+};
 
 use crate::item::Item;
 use crate::live::{ended_of, shown_state};
@@ -184,14 +186,17 @@ pub(crate) fn current_attempt(view: &View, live: &ActiveAttempt) -> AttemptStatu
         fence: live.fence,
         placed_ms: live.placed_ms,
         started_us: live.started_us,
-        outcome: None,
+        outcome: live.succeeded.as_deref().cloned(),
         because: live.stop.as_ref().map(|(_, because)| (**because).clone()),
     }
 }
 
 fn ended_attempt(view: &View, spec: &TaskSpec, fact: AttemptFact) -> AttemptStatus {
     // If the element was retried there is no final state, but the attempt itself has failed.
-    let attempt_state = || fact.outcome.state(&spec.success_codes);
+    let is_for_others =
+        matches!(fact.outcome.stopped, Some(StopCause::Preemption | StopCause::Gang));
+    let own = fact.outcome.state(&spec.success_codes);
+    let attempt_state = || own.or(is_for_others.then_some(TaskState::Canceled));
     AttemptStatus {
         number: fact.number,
         state: fact.state.or_else(attempt_state).unwrap_or(TaskState::Lost),

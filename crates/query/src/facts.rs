@@ -139,6 +139,8 @@ pub(crate) fn describe_stop(cause: StopCause) -> &'static str {
         StopCause::Down => "its node goes down",
         StopCause::Deadline => "it took longer than its total timeout",
         StopCause::Drain => "its node is drained",
+        StopCause::Preemption => "it is preempted",
+        StopCause::Gang => "its gang is stopped",
         StopCause::Checkpoint => "it is asked for a checkpoint",
         StopCause::Lease => "its node has not heard of a leader for as long as its lease",
     }

@@ -27,6 +27,7 @@ pub mod rerun;
 mod resolve;
 mod runs;
 mod select;
+pub mod sharing;
 pub mod snapshot;
 mod status;
 pub mod summary;

@@ -97,6 +97,7 @@ impl Describer<'_> {
             | machine::Event::PausedTick(_)
             | machine::Event::PausedRange(_)
             | machine::Event::Purge(_)
+            | machine::Event::Marked(_)
             | machine::Event::PickRefused { .. }
             | machine::Event::NodeVoided { .. }
             | machine::Event::Withdraw { .. } => {}

@@ -54,6 +54,8 @@ pub fn plan(
     // A person asks for it now, so it waits for no other run, and is nobody's child.
     spec.graph =
         JobGraph { after: Vec::new(), parent: None, ..JobGraph::clone(&spec.graph) }.into();
+    let gangs = spec.tasks.iter().zip(&mut repeated).filter(|(task, _)| task.gang.is_some());
+    gangs.filter(|(_, some)| !some.is_empty()).for_each(|(task, all)| *all = task.ordinals(None));
     let topology = spec.is_graph().then(|| Topology::new(&spec).ok()).flatten();
     topology.iter().for_each(|topology| add_downstream(&mut spec, topology, &mut repeated));
     let mut tasks = Vec::new();

@@ -136,8 +136,20 @@ codes! {
     NotEnforced = "not_enforced",
     /// A machine is busy with other things than tasks.
     NodeBusy = "node_busy",
-    /// The resources of a node are reserved for something that has waited for long.
+    /// The resources of a node are kept for a task further ahead.
     KeptFree = "kept_free",
+    /// It is the first task that does not fit, and is expected to start at a certain time.
+    Next = "next",
+    /// Other owners have their turn first.
+    FairShare = "fair_share",
+    /// It would exceed the quota of its owner.
+    Quota = "quota",
+    /// Attempts of a lower priority are being stopped for it.
+    Preempts = "preempts",
+    /// Its last attempt was stopped for a task of a higher priority.
+    Preempted = "preempted",
+    /// It waits for the other members of its gang.
+    Gang = "gang",
     /// A pool is starting machines that would fit it, or can do so.
     PoolStarting = "pool_starting",
     /// A pool whose machines would fit it cannot start another one now.

@@ -16,6 +16,7 @@ mod overdue;
 mod placed;
 mod pools;
 mod queue_position;
+mod sharing;
 #[cfg(test)]
 mod tests;
 mod usage;

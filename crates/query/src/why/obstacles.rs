@@ -7,7 +7,6 @@ use machine::node::Assigned;
 use machine::{Demand, Misfit, Node, Room};
 use model::counted::{shown_amount, shown_name};
 use model::{Capabilities, NodeId, Resources, RunId, TaskSpec, text};
-use reactor::placement::{NodeAvailability, PlacementInput};
 
 use super::super::nodes::describe_drain;
 use super::answer::{Holder, Reason, ReasonCode, count_of};
@@ -29,19 +28,6 @@ pub(super) struct Obstacles {
 }
 
 impl Context<'_> {
-    /// The nodes that are ready. How much each may prefetch is only known to the control part, and
-    /// does not matter here: prefetched elements are already placed.
-    pub(super) fn room(&self) -> PlacementInput {
-        let ids = self.view.state.nodes().keys();
-        let ready = ids.filter(|id| self.view.is_ready(**id));
-        let spare = |id: &NodeId| NodeAvailability {
-            prefetched: 0,
-            has_offer: true,
-            limits: self.view.limits(*id),
-        };
-        PlacementInput { nodes: ready.map(|id| (*id, spare(id))).collect(), ..Default::default() }
-    }
-
     /// Explains why no node can take one more element of the task.
     pub(super) fn obstacles(&self, task: &TaskSpec) -> Obstacles {
         let nodes = self.view.state.nodes();

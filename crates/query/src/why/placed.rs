@@ -17,7 +17,7 @@ use crate::facts::describe_stop;
 const ID_CHARS_MAX: usize = 60;
 
 /// Placed elements with equal keys form a group.
-type GroupKey = (TaskState, NodeId, bool, Option<StopCause>);
+type GroupKey = (TaskState, NodeId, bool, Option<StopCause>, bool);
 
 /// Adds the groups of placed elements of a task.
 pub(super) fn groups(
@@ -35,9 +35,12 @@ pub(super) fn groups(
             node.and_then(|node| node.assigned.get(&live.seq)).is_some_and(|at| at.prefetched);
         let state = shown_state(context.view, live.node, live.state());
         let cause = live.stop.as_ref().map(|(cause, _)| *cause);
-        by_key.entry((state, live.node, prefetched, cause)).or_default().push((*ordinal, live));
+        by_key
+            .entry((state, live.node, prefetched, cause, live.succeeded.is_some()))
+            .or_default()
+            .push((*ordinal, live));
     }
-    for ((state, node, prefetched, _), lives) in by_key {
+    for ((state, node, prefetched, _, has_succeeded), lives) in by_key {
         let ordinals: RangeSet = lives.iter().map(|(ordinal, _)| *ordinal).collect();
         let mut group = context.group(task, &ordinals, state);
         // The group is described by its oldest element.
@@ -52,6 +55,7 @@ pub(super) fn groups(
         group.since_ms = if state == TaskState::Unknown { 0 } else { since_us(first) / 1000 };
         let (name, progress) = (context.view.node_name(node), task_run.progress.get(*ordinal));
         let mut reason = match state {
+            _ if has_succeeded => waits_for_gang(&name),
             TaskState::Scheduled | TaskState::Unknown
                 if !prefetched && context.has_driver(node) =>
             {
@@ -150,6 +154,14 @@ fn at_processor(context: &Context<'_>, node: NodeId, name: &str) -> Reason {
             ),
         ),
     }
+}
+
+fn waits_for_gang(name: &str) -> Reason {
+    Reason::new(
+        ReasonCode::Gang,
+        format!("it has succeeded, and keeps its room on node {name} while other members run"),
+        "they end; if one of them fails and the gang is retried, it runs again",
+    )
 }
 
 fn unready(name: &str) -> Reason {

@@ -12,8 +12,6 @@ use super::context::Context;
 const COUNTED_MAX: usize = 100_000;
 /// Maximum number of tasks whose elements are counted.
 const SCANNED_MAX: usize = 1_000;
-/// A task that has waited this long with nothing placed may have a node reserved for it.
-const STARVED_AFTER_MS: u64 = 10_000;
 
 /// What is ahead of a task.
 #[derive(Clone, Copy, Debug, Default)]
@@ -26,8 +24,6 @@ pub(super) struct QueuePosition {
     priority_max: u32,
     /// Their queued elements; `None` if there are too many tasks to count them.
     pub(super) elements: Option<u64>,
-    /// The first run that has waited for long with nothing placed.
-    pub(super) starved: Option<RunId>,
 }
 
 impl Context<'_> {
@@ -39,7 +35,7 @@ impl Context<'_> {
     }
 
     /// Determines what is ahead of a task: tasks with a higher priority, and older runs with the
-    /// same priority. Those that suit no node are in nobody's way.
+    /// same priority; with fair share only those of its owner. Those that suit no node are in nobody's way.
     pub(super) fn queue_position(&self, task: TaskPosition, spec: &TaskSpec) -> QueuePosition {
         let state = &self.view.state;
         let own_place = (self.resolved.run, task);
@@ -50,6 +46,12 @@ impl Context<'_> {
                 break;
             }
             let higher = shape.priority < Reverse(spec.priority);
+            if !higher
+                && state.sharing().settings().fair_share
+                && *shape.owner != self.resolved.spec.owner
+            {
+                continue;
+            }
             let end = if higher { (RunId(u64::MAX), TaskPosition::MAX) } else { own_place };
             let first = tasks.range(..end).next().filter(|_| scanned < SCANNED_MAX);
             if let Some((other, position)) =
@@ -73,11 +75,6 @@ impl Context<'_> {
                 let of_task = &other.tasks[*position as usize];
                 queue_position.elements =
                     queue_position.elements.map(|sum| sum + of_task.queued.len());
-                let is_starved =
-                    other.submitted_ms.saturating_add(STARVED_AFTER_MS) < state.time_ms();
-                if is_starved && of_task.live.is_empty() && queue_position.starved.is_none() {
-                    queue_position.starved = Some(*run);
-                }
             }
         }
         queue_position

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use machine::{RetryState, Run, TaskRun};
 use model::{RangeSet, RunId, TaskPosition, TaskState, text};
+use reactor::placement::Expected;
 
 use super::answer::{Reason, ReasonCode, Why, count_of};
 use super::context::Context;
@@ -13,8 +14,13 @@ use super::queue_position::QueuePosition;
 /// Maximum number of elements examined individually.
 const SCANNED_MAX: usize = 10_000;
 
-/// The elements of each task that the planner would place now.
-pub(super) type Plan = BTreeMap<(RunId, TaskPosition), RangeSet>;
+/// What the planner would do now.
+#[derive(Default)]
+pub(super) struct Plan {
+    /// The elements of each task that it would place.
+    chosen: BTreeMap<(RunId, TaskPosition), RangeSet>,
+    expected: Option<Expected>,
+}
 
 /// Adds the groups of queued elements of a task.
 pub(super) fn groups(
@@ -36,7 +42,8 @@ pub(super) fn groups(
     }
     let plan = plan.get_or_insert_with(|| context.plan());
     let nothing = RangeSet::new();
-    let chosen = overlap(plan.get(&(context.resolved.run, task)).unwrap_or(&nothing), &queued);
+    let chosen =
+        overlap(plan.chosen.get(&(context.resolved.run, task)).unwrap_or(&nothing), &queued);
     let mut rest = queued;
     chosen.ranges().for_each(|range| rest.remove_range(range));
     if !chosen.is_empty() {
@@ -60,7 +67,9 @@ pub(super) fn groups(
         true => QueuePosition::default(),
         false => context.queue_position(task, context.spec(task)),
     };
-    group.reasons = obstacles(context, run, task, &queue_position, chosen.len());
+    group.reasons.extend(context.preempted(run, task, &rest));
+    let expected = plan.expected.as_ref();
+    group.reasons.extend(obstacles(context, run, (task, expected), &queue_position, chosen.len()));
     let prefetched = queue_position.elements.map(|elements| elements + chosen.len());
     group.usual = context.usual(task, prefetched);
     answers.push(group);
@@ -70,7 +79,7 @@ pub(super) fn groups(
 fn obstacles(
     context: &Context<'_>,
     whole: &Run,
-    task: TaskPosition,
+    (task, expected): (TaskPosition, Option<&Expected>),
     queue_position: &QueuePosition,
     chosen: u64,
 ) -> Vec<Reason> {
@@ -103,6 +112,9 @@ fn obstacles(
         ));
     }
     reasons.extend(super::locks::reasons(&context.view.state, run, spec, chosen));
+    reasons.extend(context.quota(task, chosen));
+    reasons.extend(context.gang(whole, task));
+    reasons.extend(context.preempts());
     // The first in line may need more than the others, after `on_oom`.
     let raised = context.view.state.run(run).and_then(|run| {
         let of = &run.tasks[task as usize];
@@ -114,17 +126,16 @@ fn obstacles(
     if !obstacles.any_free {
         reasons.extend(obstacles.prefetched);
     }
-    if let Some(reason) = queue_position.reason(run) {
-        reasons.push(reason);
+    match expected.filter(|expected| expected.task == (run, task)) {
+        Some(own) => reasons.extend(context.next(own)),
+        None => {
+            reasons.extend(queue_position.reason(run));
+            reasons.extend(context.fair_share(task));
+            reasons.extend(expected.and_then(|other| context.kept_free(task, other)));
+        }
     }
-    if let Some(starved) = queue_position.starved.filter(|_| obstacles.any_free) {
-        reasons.push(Reason::new(
-            ReasonCode::KeptFree,
-            format!("run {starved} has waited long for more room than any node has free, so a node may be reserved for it"),
-            format!("run {starved} is placed, or canceled with `windlass cancel {starved}`"),
-        ));
-    }
-    let is_locked = reasons.iter().any(|reason| reason.code == ReasonCode::Locked);
+    let is_locked =
+        reasons.iter().any(|reason| matches!(reason.code, ReasonCode::Locked | ReasonCode::Quota));
     if obstacles.any_free && chosen > 0 && !is_locked {
         let text = format!(
             "{} of the same task {} before it and take the remaining room",
@@ -138,7 +149,7 @@ fn obstacles(
     if obstacles.any_free && !reasons.iter().any(is_global) {
         reasons.push(Reason::new(
             ReasonCode::KeptFree,
-            "every node with room is reserved for tasks that have waited longer",
+            "the room that is free is kept for tasks further ahead",
             "those tasks start or are canceled; `windlass node ls` shows where tasks wait",
         ));
     }
@@ -237,18 +248,18 @@ impl Context<'_> {
 
     /// What the planner would place now.
     fn plan(&self) -> Plan {
-        let mut plan = Plan::new();
         let recovering = self.view.state.is_recovering();
         if self.conditions.full_disk.is_some() || self.conditions.closing || recovering {
-            return plan;
+            return Plan::default();
         }
-        for place in reactor::placement::plan(&self.view.state, &self.room()).places {
-            for pick in place.picks {
-                let ordinals = plan.entry((RunId(pick.run), pick.task)).or_default();
-                proto::element_ranges(&pick.ordinals)
-                    .for_each(|range| ordinals.insert_range(range));
-            }
+        let planned = crate::sharing::plan(self.view, self.conditions.now_ms);
+        let mut plan = Plan { expected: planned.expected, ..Plan::default() };
+        for pick in planned.places.into_iter().flat_map(|place| place.picks) {
+            let ordinals = plan.chosen.entry((RunId(pick.run), pick.task)).or_default();
+            proto::element_ranges(&pick.ordinals).for_each(|range| ordinals.insert_range(range));
         }
+        let all = || RangeSet::from_iter([0..=u32::MAX - 1]);
+        plan.chosen.extend(planned.gangs.iter().map(|gang| ((RunId(gang.run), gang.task), all())));
         plan
     }
 }

@@ -28,7 +28,7 @@ fn a_held_lock_is_reported_with_its_holders() {
     assert!(reason.change.contains("`windlass lock set db 2`"), "{reason:?}");
     assert!(matches!(reason.holders[..], [Holder { run: RunId(1), elements: 1, .. }]));
     world.report(1, exited(0));
-    assert!(lock_reason(&world, "2").is_none() && !world.plan().is_empty());
+    assert!(lock_reason(&world, "2").is_none() && !world.plan(0).is_empty());
 }
 
 #[test]

@@ -98,14 +98,19 @@ impl World {
     }
 
     /// The current plan.
-    fn plan(&self) -> Vec<record::Place> {
+    /// `prefetched` is how many elements each node may get in advance.
+    fn plan(&self, prefetched: u64) -> Vec<record::Place> {
         let ready = self.view.state.nodes().keys().filter(|id| self.view.is_ready(**id));
-        let room = reactor::placement::PlacementInput::of(ready.map(|id| (*id, 0)));
+        let room = reactor::placement::PlacementInput::of(ready.map(|id| (*id, prefetched)));
         reactor::placement::plan(&self.view.state, &room).places
     }
 
     fn place(&mut self) {
-        for place in self.plan() {
+        self.place_with(0);
+    }
+
+    fn place_with(&mut self, prefetched: u64) {
+        for place in self.plan(prefetched) {
             self.apply(Kind::Place(place));
         }
     }
@@ -179,7 +184,7 @@ fn a_drained_node_is_reported_with_the_actor() {
     assert_eq!(reason.code, ReasonCode::NodeDrained, "{why:?}");
     assert_eq!(reason.text, "node n0 takes no work: it is drained by user:ann: disk");
     assert_eq!(reason.change, "`windlass node resume n0` takes it back");
-    assert!(world.plan().is_empty());
+    assert!(world.plan(0).is_empty());
     world.report(1, None);
     let why = world.why("1");
     let reason = &why[0].reasons[0];
@@ -197,7 +202,7 @@ fn a_queued_element_lists_all_obstacles() {
     assert_eq!(world.codes("1"), (Queued, vec![BeingPlaced]));
     world.place();
     world.submit(task(2_000));
-    assert_eq!(world.codes("2"), (Queued, vec![NoRoom]));
+    assert_eq!(world.codes("2"), (Queued, vec![NoRoom, Next]));
     let answers = world.why("2");
     let reason = &answers[0].reasons[0];
     assert!(reason.text.contains("it wants 2, 1 of 2 are free"), "{}", reason.text);
@@ -340,7 +345,7 @@ fn a_backoff_is_explained() {
     assert!(reason.until_ms > 5_000, "{reason:?}");
     assert!(reason.text.contains("before attempt 2: the first failed on node n0;"), "{reason:?}");
     world.conditions.now_ms = 60_000;
-    world.apply(Kind::AdvanceTime(record::AdvanceTime {}));
+    world.apply(Kind::AdvanceTime(record::AdvanceTime::default()));
     world.place();
     world.report(1, exited(3));
     assert_eq!(world.codes("1"), (Failed, vec![Ended]));

@@ -20,7 +20,7 @@ fn explanations_agree_with_the_planner() {
     let (mut placed, mut kept, mut passed) = (0, 0, 0);
     for _ in 0..120 {
         let world = random_world(&mut random);
-        let picks = world.plan().into_iter().flat_map(|place| place.picks);
+        let picks = world.plan(0).into_iter().flat_map(|place| place.picks);
         let mut plan: BTreeMap<u64, u64> = Default::default();
         for pick in picks {
             let count: u64 = proto::element_ranges(&pick.ordinals).map(|r| r.count() as u64).sum();
@@ -46,7 +46,7 @@ fn explanations_agree_with_the_planner() {
             });
             // If no other reason is given, some node has enough resources, and another task gets
             // them.
-            let elsewhere = has(Behind) || has(KeptFree) || has(ArrayLimit);
+            let elsewhere = has(Behind) || has(KeptFree) || has(Next) || has(ArrayLimit);
             assert!(!free || elsewhere, "run {run}: {waits:#?}");
             // For each full node exactly its prefetched elements are listed.
             let full = |(id, node): &(&NodeId, &Arc<machine::Node>)| {
@@ -88,7 +88,7 @@ fn random_world(random: &mut Random) -> World {
     let mut world = World::new(&nodes);
     for _ in 0..2 + random.below(12) {
         match random.below(6) {
-            0 => world.place(),
+            0 => world.place_with(random.below(3)),
             1 => world.conditions.now_ms += random.below(30_000),
             2 => {
                 let (node, ready) = (random.below(nodes.len() as u64), random.below(3) > 0);

@@ -1,0 +1,108 @@
+//! How the cluster is shared: shares, quotas, the reservation, and what was used.
+
+mod past;
+mod usage;
+mod workload;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use machine::State;
+use machine::sharing::Dominant;
+use model::NodeId;
+use proto::api;
+use reactor::placement::standing::{Standing, capacity};
+use reactor::placement::{NodeAvailability, PlacementInput, Plan};
+
+pub use usage::{GroupBy, usage};
+pub use workload::workload;
+
+use crate::view::View;
+
+const HOUR_MS: f64 = 3_600_000.0;
+/// The resources of fair share, each with the amount that an hour of it is counted in.
+const RESOURCES: [(&str, f64); 3] = [("cpus", 1000.0), ("memory", 1024.0), ("gpu", 1000.0)];
+
+/// The settings of fair share, and the owners in the order of their turns.
+pub fn shares(state: &State, now_ms: u64) -> api::Shares {
+    let mut all = Dominant::default();
+    for node in state.nodes().values() {
+        all.iter_mut().zip(capacity(node)).for_each(|(sum, own)| *sum = sum.saturating_add(own));
+    }
+    let owners: BTreeSet<&str> = state.sharing().owners().chain(state.owners()).collect();
+    let standing = |owner| (owner, Standing::new(state, owner, all, now_ms));
+    let counts = |(owner, standing): &(&str, Standing)| {
+        standing.weight > 1
+            || standing.used != Dominant::default()
+            || state.owner_run_count(owner) > 0
+    };
+    let mut standings: Vec<_> = owners.into_iter().map(standing).filter(counts).collect();
+    standings.sort_by(|(_, one), (_, other)| one.load().total_cmp(&other.load()));
+    let weights: f64 = standings.iter().map(|(_, own)| f64::from(own.weight)).sum();
+    let uses: f64 = standings.iter().map(|(_, own)| own.dominant_use().1).sum();
+    let share = |(owner, own): (&str, Standing)| {
+        let (at, used) = own.dominant_use();
+        api::OwnerShare {
+            owner: owner.to_owned(),
+            weight: own.weight,
+            share: f64::from(own.weight) / weights,
+            used: if uses > 0.0 { used / uses } else { 0.0 },
+            resource: RESOURCES[at].0.to_owned(),
+            used_hours: own.used[at] as f64 / RESOURCES[at].1 / HOUR_MS,
+            runs: state.owner_run_count(owner),
+        }
+    };
+    let machine::sharing::Settings { fair_share, half_life_ms, min_run_time_ms } =
+        state.sharing().settings();
+    api::Shares {
+        fair_share,
+        half_life_ms,
+        min_run_time_ms,
+        owners: standings.into_iter().map(share).collect(),
+    }
+}
+
+/// The default quota, and the owners with one of their own or with unfinished runs.
+pub fn quotas(state: &State) -> api::Quotas {
+    let sharing = state.sharing();
+    let mut owners: BTreeMap<&str, bool> = state.owners().map(|owner| (owner, false)).collect();
+    owners.extend(sharing.quotas().map(|(owner, _)| (owner, true)));
+    owners.remove("");
+    let quota =
+        |owner: &str| Some(sharing.quota(owner).as_deref().cloned().unwrap_or_default().into());
+    let one = |(owner, is_own): (&str, bool)| {
+        let held = sharing.held(owner);
+        api::OwnerQuota {
+            owner: owner.to_owned(),
+            quota: quota(owner),
+            is_own,
+            reserved: Some(proto::resources(held.resources, &held.counted)),
+            runs: state.owner_run_count(owner),
+        }
+    };
+    api::Quotas { default_quota: quota(""), owners: owners.into_iter().map(one).collect() }
+}
+
+/// The task that a node keeps room for.
+pub fn reservation(view: &View, node: NodeId, now_ms: u64) -> Option<api::Reservation> {
+    let expected =
+        plan(view, now_ms).expected.filter(|one| one.is_kept && one.nodes.contains(&node))?;
+    let (run, task) = expected.task;
+    let task = view.state.run(run)?.spec.tasks[task as usize].name.clone();
+    Some(api::Reservation {
+        run: run.0,
+        task,
+        expected_ms: expected.at_ms,
+        is_certain: expected.is_certain,
+    })
+}
+
+/// What the planner would do now on the nodes that are ready. How much each may prefetch is only known
+/// to the control part, and does not matter here: prefetched elements are already placed.
+pub(crate) fn plan(view: &View, now_ms: u64) -> Plan {
+    let ready = view.state.nodes().keys().filter(|id| view.is_ready(**id));
+    let spare =
+        |id: &NodeId| NodeAvailability { prefetched: 0, has_offer: true, limits: view.limits(*id) };
+    let nodes = ready.map(|id| (*id, spare(id))).collect();
+    let input = PlacementInput { nodes, now_ms, explains: true, ..PlacementInput::default() };
+    reactor::placement::plan(&view.state, &input)
+}

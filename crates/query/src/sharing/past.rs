@@ -1,0 +1,62 @@
+//! Goes through the attempts of many runs in one pass.
+
+use std::sync::Arc;
+
+use history::{AttemptFact, History, Lookup, RunHead};
+use model::{JobSpec, RunId};
+
+use crate::view::View;
+
+/// A run, whether it has ended or not.
+pub(super) struct PastRun {
+    pub(super) id: RunId,
+    pub(super) spec: Arc<JobSpec>,
+    pub(super) submitted_ms: u64,
+}
+
+/// The lowest run that has ended and matches, or that has not ended.
+pub(super) fn first_run(
+    view: &View,
+    history: &History,
+    matches: impl Fn(&RunHead) -> bool,
+) -> RunId {
+    let mut first = view.state.runs().ids().next().unwrap_or(RunId::MAX);
+    history.visit_runs(usize::MAX, |head| {
+        first = if matches(head) { first.min(head.run) } else { first }
+    });
+    first
+}
+
+/// Passes each run from `first` on to `visit`, with its ended attempts that have started, until that
+/// returns false. Returns the number of records that cannot be read.
+pub(super) fn visit(
+    view: &View,
+    history: &History,
+    first: RunId,
+    mut visit: impl FnMut(&PastRun, &mut dyn Iterator<Item = AttemptFact>) -> bool,
+) -> u64 {
+    let (mut damaged, mut unknown) = (0, 0);
+    let readable =
+        history.attempts_from(first).inspect(|one| damaged += u64::from(one.is_none())).flatten();
+    let mut attempts = readable.filter(|attempt| attempt.outcome.started_us > 0).peekable();
+    while let Some(id) = attempts.peek().map(|attempt| attempt.run) {
+        let mut own = std::iter::from_fn(|| attempts.next_if(|attempt| attempt.run == id));
+        match find(view, history, id) {
+            Some(run) if !visit(&run, &mut own) => break,
+            Some(_) => {}
+            // History may have attempts of a run that is newer than the view.
+            None => unknown += u64::from(id <= view.state.last_run()),
+        }
+        own.for_each(drop);
+    }
+    drop(attempts);
+    damaged + unknown
+}
+
+fn find(view: &View, history: &History, id: RunId) -> Option<PastRun> {
+    if let Some(run) = view.state.run(id) {
+        return Some(PastRun { id, spec: run.spec.clone(), submitted_ms: run.submitted_ms });
+    }
+    let Lookup::Found(RunHead { submitted_ms, .. }) = history.head(id) else { return None };
+    Some(PastRun { id, spec: crate::resolve::job(history, id).ok()?, submitted_ms })
+}

@@ -1,0 +1,149 @@
+//! What attempts have reserved and used in a period.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use history::History;
+use model::{JobId, JobSpec, Outcome, TaskSpec, gpus};
+use proto::api::{UsageReport, UsageRow};
+
+use super::{HOUR_MS, past};
+use crate::view::View;
+
+const ROWS_MAX: usize = 10_000;
+const GIB: f64 = (1u64 << 30) as f64;
+
+/// What a row stands for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GroupBy {
+    /// An owner.
+    Owner,
+    /// A namespace.
+    Namespace,
+    /// The name of a job.
+    Job,
+}
+
+impl GroupBy {
+    /// Parses its name; the empty one is `owner`.
+    pub fn parse(name: &str) -> Option<GroupBy> {
+        let all = [GroupBy::Owner, GroupBy::Namespace, GroupBy::Job];
+        all.into_iter().find(|by| by.name() == name || name.is_empty())
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            GroupBy::Owner => "owner",
+            GroupBy::Namespace => "namespace",
+            GroupBy::Job => "job",
+        }
+    }
+
+    fn key(self, job: &JobSpec) -> String {
+        match self {
+            GroupBy::Owner => job.owner.clone(),
+            GroupBy::Namespace => job.namespace.clone(),
+            GroupBy::Job if job.name.is_empty() => String::new(),
+            GroupBy::Job => JobId::new(&job.namespace, &job.name).to_string(),
+        }
+    }
+}
+
+/// Sums up a period in Unix milliseconds. An attempt counts with the part of its time that lies in it.
+pub fn usage(
+    view: &View,
+    history: &History,
+    period: Range<u64>,
+    by: GroupBy,
+    now_ms: u64,
+) -> UsageReport {
+    let period_us = period.start.saturating_mul(1000)..period.end.saturating_mul(1000);
+    let mut rows: BTreeMap<String, UsageRow> = BTreeMap::new();
+    let first = past::first_run(view, history, |head| head.ended_ms >= period.start);
+    let damaged = past::visit(view, history, first, |run, attempts| {
+        let (row, live) = (rows.entry(by.key(&run.spec)).or_default(), view.state.run(run.id));
+        for attempt in attempts {
+            // History may be newer than the state, in which it then still runs.
+            let task = live.as_ref().map(|live| &live.tasks[attempt.task as usize]);
+            let runs = task.and_then(|task| task.live.get(&attempt.ordinal));
+            if runs.is_none_or(|runs| runs.number > attempt.number) {
+                let Outcome { started_us, ended_us, .. } = attempt.outcome;
+                let spec = &run.spec.tasks[attempt.task as usize];
+                add(row, &period_us, spec, started_us..ended_us, Some(&attempt.outcome));
+            }
+        }
+        true
+    });
+    for at in view.state.nodes().values().flat_map(|node| node.assigned.values()) {
+        let Some(run) = view.state.run(at.run) else { continue };
+        let live = run.tasks[at.task as usize].live.get(&at.ordinal);
+        if let Some(live) = live.filter(|live| live.started_us > 0) {
+            let (row, spec) =
+                (rows.entry(by.key(&run.spec)).or_default(), &run.spec.tasks[at.task as usize]);
+            add(row, &period_us, spec, live.started_us..now_ms.saturating_mul(1000), None);
+        }
+    }
+    let rows = rows.into_iter().filter(|(_, row)| row.attempts > 0);
+    let mut rows: Vec<UsageRow> = rows.map(|(name, row)| UsageRow { name, ..row }).collect();
+    rows.sort_by(|one, other| other.cpu_hours_reserved.total_cmp(&one.cpu_hours_reserved));
+    let is_complete = damaged == 0 && rows.len() <= ROWS_MAX;
+    rows.truncate(ROWS_MAX);
+    UsageReport {
+        since_ms: period.start,
+        until_ms: period.end,
+        by: by.name().to_owned(),
+        rows,
+        is_complete,
+    }
+}
+
+/// Adds an attempt that has run during `time`. Both ranges are in microseconds.
+fn add(
+    row: &mut UsageRow,
+    period: &Range<u64>,
+    spec: &TaskSpec,
+    time: Range<u64>,
+    outcome: Option<&Outcome>,
+) {
+    // Nobody has seen the end of a lost attempt.
+    let time = time.start..time.end.max(time.start.saturating_add(1));
+    let within_us = time.end.min(period.end).saturating_sub(time.start.max(period.start));
+    if within_us == 0 {
+        return;
+    }
+    let hours = within_us as f64 / 1000.0 / HOUR_MS;
+    let reserved = spec.resources_at(outcome.map_or(0, |outcome| outcome.usage.memory_limit_bytes));
+    row.attempts += 1;
+    row.cpu_hours_reserved += hours * reserved.cpu_milli as f64 / 1000.0;
+    row.memory_hours_reserved += hours * reserved.memory_bytes as f64 / GIB;
+    row.gpu_hours_reserved += hours * spec.counted.get(gpus::NAME) as f64 / gpus::WHOLE as f64;
+    if let Some(outcome) = outcome {
+        row.cpu_hours_used += hours * outcome.cpu_us as f64 / (time.end - time.start) as f64;
+        let peak_bytes = outcome.memory_peak_bytes.max(outcome.usage.memory_peak_bytes);
+        row.memory_hours_used += hours * peak_bytes as f64 / GIB;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HOUR_US: u64 = 3_600_000_000;
+
+    #[test]
+    fn an_attempt_counts_with_the_part_that_lies_in_the_period() {
+        let mut spec = TaskSpec::new(Vec::new());
+        spec.resources = model::Resources { cpu_milli: 4_000, memory_bytes: 8 << 30 };
+        spec.counted = [(gpus::NAME.to_owned(), 500)].into_iter().collect();
+        let ended = Outcome::from_ending(model::Ending::Exited { code: 0 });
+        let outcome = Outcome { cpu_us: 4 * HOUR_US, memory_peak_bytes: 1 << 30, ..ended };
+        let mut row = UsageRow::default();
+        add(&mut row, &(2 * HOUR_US..9 * HOUR_US), &spec, 0..4 * HOUR_US, Some(&outcome));
+        add(&mut row, &(5 * HOUR_US..9 * HOUR_US), &spec, 0..4 * HOUR_US, Some(&outcome));
+        assert_eq!((row.attempts, row.cpu_hours_reserved, row.cpu_hours_used), (1, 8.0, 2.0));
+        assert_eq!(
+            (row.memory_hours_reserved, row.memory_hours_used, row.gpu_hours_reserved),
+            (16.0, 2.0, 1.0)
+        );
+    }
+}
