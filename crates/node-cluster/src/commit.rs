@@ -234,7 +234,7 @@ fn is_idempotent(command: &Kind) -> bool {
         Kind::SetMember(_) | Kind::AdmitNode(_) | Kind::Cancel(_) => true,
         Kind::DrainNode(_) | Kind::ResumeNode(_) | Kind::AddProcessor(_) => true,
         Kind::Approve(_) | Kind::StageTasks(_) => true,
-        Kind::SetPool(_) => true,
+        Kind::SetPool(_) | Kind::SetShares(_) | Kind::SetQuota(_) => true,
         Kind::HoldRun(_) | Kind::ReleaseRun(_) | Kind::SetPriority(_) => true,
         Kind::ApplyJobs(apply) => apply.jobs.iter().all(|job| job.if_version.is_none()),
         Kind::PauseSchedule(_) | Kind::EndWebhook(_) | Kind::SetSecret(_) | Kind::SetLock(_) => {
@@ -262,6 +262,7 @@ fn refused(refusal: Refusal) -> Refused {
         Refusal::UnknownPool { .. } => Refused::NotFound(Missing::Pool, refusal.to_string()),
         Refusal::OtherOwner { .. }
         | Refusal::Pool { .. }
+        | Refusal::Quota(_)
         | Refusal::OtherVersion { .. }
         | Refusal::AuthorRevoked { .. }
         | Refusal::NotAwaitingApproval { .. }

@@ -56,6 +56,16 @@ pub(crate) fn advertised_address(config: &ClusterConfig, towards: Option<&str>) 
     reachable_address(config.peer, towards).to_string()
 }
 
+/// The name or address under which other machines reach the tasks of this node, whether it listens
+/// for peers or not.
+pub fn task_host(config: &ClusterConfig, towards: Option<&str>) -> String {
+    let address = advertised_address(config, towards);
+    // A node that reaches its control node on this machine may have more than that one to meet.
+    let is_local = address.parse::<SocketAddr>().is_ok_and(|own| own.ip().is_loopback());
+    let address = if is_local { advertised_address(config, None) } else { address };
+    address.rsplit_once(':').map_or(&*address, |(host, _)| host).trim_matches(['[', ']']).to_owned()
+}
+
 /// The listener's address as peers see it. If it listens on all interfaces, this is the local
 /// address on the route to `towards`. No packet is sent to find out.
 pub fn reachable_address(bound: SocketAddr, towards: Option<&str>) -> SocketAddr {

@@ -12,6 +12,7 @@
 //!  leader_hook    runs the operator's command when this node becomes the leader
 //!  wire           the leader's answers as messages
 //!  read, commit   linearizable reads and changes of the state, at any control node
+//!  verify         compares the states of the control nodes
 //!  peers          what a control node does for other nodes, and for those that join
 //!  session        the connection between a worker and the leader
 //!  api_proxy      forwards API requests from a worker-only node
@@ -59,6 +60,7 @@ mod required_level;
 pub mod session;
 pub mod snapshot;
 pub mod store;
+pub mod verify;
 pub(crate) mod wire;
 
-pub use config::{ClusterConfig, Join, reachable_address};
+pub use config::{ClusterConfig, Join, reachable_address, task_host};

@@ -118,6 +118,7 @@ impl Processors {
             labels: node.labels.clone().into_iter().collect(),
             version: if node.ecs().is_some() { "ecs" } else { "http" }.to_owned(),
             children_env: Vec::new(),
+            host: String::new(),
             life: (node.hello >> 32) as u32 + 1,
         };
         let (adopted, capacity) = (attempts(state, node).collect(), node.capacity);

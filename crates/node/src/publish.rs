@@ -25,6 +25,7 @@ use node_base::metrics::Metrics;
 use node_base::traces::{Commit, Traces, trace_entry};
 use node_cluster::copies::{HistoryCopier, PendingFacts};
 use node_cluster::publish_pace::Pace;
+use node_cluster::verify::Marks;
 use node_services::feed::Feed;
 use node_services::run_filter;
 
@@ -100,6 +101,7 @@ pub(crate) struct Publisher {
     pub(crate) events: Arc<Ring>,
     pub(crate) traces: Option<Arc<Traces>>,
     pub(crate) feed: Option<Feed>,
+    pub(crate) marks: Arc<Marks>,
     /// Fetches history for entries that this node only knows from a snapshot.
     pub(crate) history_copier: HistoryCopier,
     /// A sender for the publisher's own queue. It is weak so that it does not keep the publisher
@@ -265,6 +267,9 @@ impl Publisher {
                 }
                 for event in &events {
                     batch.add_event(event);
+                    if let Event::Marked(mark) = event {
+                        self.marks.keep(*mark, &state);
+                    }
                 }
                 if let Some(feed) = &self.feed {
                     feed.add(events, state.clone());
@@ -306,6 +311,7 @@ impl PublishBatch {
             | Event::PausedTick(_)
             | Event::PausedRange(_)
             | Event::Alert(_)
+            | Event::Marked(_)
             | Event::Changed(_) => {}
             Event::Purge(runs) => self.purges.push((**runs).clone()),
         }

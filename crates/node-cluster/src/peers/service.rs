@@ -35,6 +35,7 @@ use crate::leader_hook::HookFailure;
 use crate::peer_listener::PeerListener;
 use crate::read::StateReader;
 use crate::session::SessionServer;
+use crate::verify::Marks;
 use crate::wire;
 use node_base::clock::Clock;
 use node_base::disk::Disk;
@@ -56,6 +57,7 @@ pub struct PeerService {
     pub hook_failure: HookFailure,
     pub clock: Clock,
     pub disk: Arc<Disk>,
+    pub marks: Arc<Marks>,
     /// Set once the node has its state.
     pub is_started: AtomicBool,
     pub api_handler: Mutex<Option<Arc<dyn ApiHandler>>>,
@@ -150,7 +152,11 @@ impl PeerService {
                 self.sessions.open_exec(node, at.open.unwrap_or_default())?;
                 Ok(response::Kind::Passed(proto::peer::Passed {}))
             }
+            request::Kind::HashState(mark) if control => {
+                self.marks.hash(mark).await.map(response::Kind::StateHash)
+            }
             request::Kind::Barrier(_)
+            | request::Kind::HashState(_)
             | request::Kind::Keys(_)
             | request::Kind::Health(_)
             | request::Kind::Copies(_)

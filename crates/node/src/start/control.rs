@@ -118,6 +118,7 @@ pub(super) async fn start(
     let worker_part = this_node.roles.worker.then(|| {
         let links = Links {
             authority: peer::files::certificate_pem(&this_node.credentials.trust().authority),
+            contact: None,
             endpoints: ControlEndpoints::Local(parts.peers.sessions.clone()),
             assignments: AssignmentSource::Local { state: handle.state().clone(), node: info.node },
             output: parts.stores.outputs.local.store.clone(),

@@ -41,6 +41,7 @@ pub(super) fn start(
             version: version.to_owned(),
             life,
             children_env: Vec::new(),
+            host: String::new(),
             gpus: Default::default(),
         };
         let (session, _) = SessionClient::start(node, ControlEndpoints::Local(sessions.clone()));

@@ -92,6 +92,7 @@ pub(super) fn build_parts(
         leader: leader.clone(),
         consensus,
         sessions: Arc::new(sessions),
+        marks: Arc::default(),
         files: stores.files.clone(),
         peer_listener: Arc::new(peer_listener),
         certificate_life: config.cluster_config.certificate_life,
@@ -246,6 +247,7 @@ fn publisher(
     Publisher {
         history_copier,
         feed: config.feed.clone(),
+        marks: parts.peers.marks.clone(),
         publish_sender: publish.sender.downgrade(),
         pace: publish.pace.clone(),
         history: parts.stores.history.unlimited(),

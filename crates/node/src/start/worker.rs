@@ -82,6 +82,7 @@ pub(super) async fn start(
     let files = Files::open(&data_dir.path, config.storage.for_files(), this_node.clone(), None)?;
     let links = Links {
         authority: peer::files::certificate_pem(&this_node.credentials.trust().authority),
+        contact: contacts.all().into_iter().next().map(|(_, address)| address),
         endpoints: ControlEndpoints::Remote {
             dialer: dialer.clone(),
             contacts: contacts.clone(),
