@@ -1,10 +1,10 @@
-//! The token of an attempt that may submit children.
+//! The token of an attempt that may submit children, or is a member of a gang.
 //!
 //! It is stored nowhere. It says which attempt it belongs to, under a MAC with the cluster's key, and
 //! is valid as long as that attempt is the current one.
 
 use machine::State;
-use model::{Fence, Parent};
+use model::{Fence, Gang, Parent};
 use prost::Message;
 use proto::job::Secret;
 use proto::session::{TaskToken, ToWorker, to_worker};
@@ -24,16 +24,19 @@ pub struct TaskCaller {
     pub owner: String,
     /// The user that it runs as.
     pub run_as: String,
+    /// Whether it may only start commands in the members of its gang.
+    pub is_for_gang: bool,
 }
 
-/// Gives each assignment that asks for it its token, as the secret `WINDLASS_TOKEN`.
+/// Gives each assignment that asks for it its token, as a secret.
 pub fn issue(secrets: &Secrets, message: &mut ToWorker) {
     let Some(to_worker::Kind::Assign(assign)) = &mut message.kind else { return };
     for assignment in &mut assign.assignments {
         if let (Some(token), Some(spec)) = (assignment.token.take(), &mut assignment.spec) {
             let value = text(secrets, &token.encode_to_vec()).into_bytes();
             spec.secrets.push(Secret {
-                name: "WINDLASS_TOKEN".to_owned(),
+                name: if token.is_for_gang { Gang::TOKEN_VARIABLE } else { "WINDLASS_TOKEN" }
+                    .to_owned(),
                 value,
                 ..Secret::default()
             });
@@ -53,9 +56,10 @@ fn text(secrets: &Secrets, claims: &[u8]) -> String {
 pub fn read(secrets: &Secrets, given: &[u8]) -> Option<(TaskCaller, String)> {
     let (digits, _) = std::str::from_utf8(given).ok()?.strip_prefix(PREFIX)?.split_once('-')?;
     let claims = hex::decode(digits).ok()?;
-    let TaskToken { attempt, fence, owner, run_as } = TaskToken::decode(&claims[..]).ok()?;
+    let TaskToken { attempt, fence, owner, run_as, is_for_gang } =
+        TaskToken::decode(&claims[..]).ok()?;
     let parent = Parent { attempt: attempt?.into(), fence: Fence(fence) };
-    Some((TaskCaller { parent, owner, run_as }, text(secrets, &claims)))
+    Some((TaskCaller { parent, owner, run_as, is_for_gang }, text(secrets, &claims)))
 }
 
 /// Whether the attempt is current, or was placed after the last entry that this node has applied.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use machine::{Action, LEVEL_EXEC};
-use model::{Attempt, Capabilities, Cause, Refused, TaskState};
+use model::{Attempt, Capabilities, Cause, Element, Parent, Refused, TaskState};
 use proto::job::ExecCommand;
 use proto::peer::{OpenExecAt, request};
 use proto::session::OpenExec;
@@ -30,39 +30,30 @@ pub struct Execs<'a> {
 }
 
 impl Execs<'_> {
-    /// Starts a command in the only running element of `id`, once that is in the audit log.
+    /// Starts a command in the only running element of `id`, once that is in the audit log. If a
+    /// member of a gang asks, it has to be one that was placed together with that.
     pub async fn start(
         &self,
         id: &str,
         command: ExecCommand,
+        member: Option<Parent>,
         mut because: Cause,
     ) -> Result<ExecStreams, Refused> {
         check(&command)?;
-        let not_running = || {
-            Refused::Conflict(format!(
-                "nothing of `{id}` is running\nhint: `windlass why {id}` says why"
-            ))
-        };
-        // A start is reported a moment late, so only the node knows whether it has happened.
-        let states = [TaskState::Scheduled, TaskState::Running, TaskState::Stopping];
-        let found = self.runs.elements(id, &states, None, 2).await?.elements;
-        let element = match &found[..] {
-            [] => return Err(not_running()),
-            [only] => only,
-            [first, ..] => {
-                return Err(Refused::Invalid(format!(
-                    "`{id}` has several running elements\nhint: name one, such as `{}`",
-                    first.id
-                )));
-            }
-        };
+        let element = self.only_running(id).await?;
         let view = self.state.view().await?;
         let live = view.state.run(element.element.run).and_then(|run| {
             let task = element.element.task as usize;
             let ordinal = run.spec.tasks[task].indices().ordinal(element.element.index)?;
-            run.tasks[task].live.get(&ordinal).map(|live| (live.node, live.number))
+            run.tasks[task].live.get(&ordinal).map(|live| (live.node, live.number, live.fence))
         });
-        let (node, number) = live.ok_or_else(not_running)?;
+        let (node, number, fence) = live.ok_or_else(|| not_running(id))?;
+        let gang = |element: Element, fence| (element.run, element.task, fence);
+        if member
+            .is_some_and(|own| gang(own.attempt.element, own.fence) != gang(element.element, fence))
+        {
+            return Err(Refused::Forbidden(format!("`{id}` is not a member of the same gang")));
+        }
         let name = view.node_name(node);
         let lacks_exec = |node: &machine::Node| !node.capabilities().contains(Capabilities::EXEC);
         if view.state.node(node).is_some_and(lacks_exec) {
@@ -108,6 +99,27 @@ impl Execs<'_> {
             .and_then(Result::ok)
             .ok_or_else(silent)
     }
+
+    async fn only_running(&self, id: &str) -> Result<query::ElementStatus, Refused> {
+        // A start is reported a moment late, so only the node knows whether it has happened.
+        let states = [TaskState::Scheduled, TaskState::Running, TaskState::Stopping];
+        let mut found = self.runs.elements(id, &states, None, 2).await?.elements;
+        if let [first, _, ..] = &found[..] {
+            return Err(Refused::Invalid(format!(
+                "`{id}` has several running elements\nhint: name one, such as `{}`",
+                first.id
+            )));
+        }
+        // A member of a gang that has succeeded only keeps its room.
+        let has_ended = |one: &query::ElementStatus| {
+            one.attempts.last().is_some_and(|last| last.outcome.is_some())
+        };
+        found.pop().filter(|only| !has_ended(only)).ok_or_else(|| not_running(id))
+    }
+}
+
+fn not_running(id: &str) -> Refused {
+    Refused::Conflict(format!("nothing of `{id}` is running\nhint: `windlass why {id}` says why"))
 }
 
 fn check(command: &ExecCommand) -> Result<(), Refused> {

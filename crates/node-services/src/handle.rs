@@ -25,6 +25,7 @@ use crate::purge::Purges;
 use crate::rerun::Reruns;
 use crate::run_control::RunControl;
 use crate::runs::Runs;
+use crate::sharing::Sharing;
 use crate::snapshots::Snapshots;
 use crate::submit::{Admission, Submissions};
 use crate::tokens::Tokens;
@@ -39,6 +40,7 @@ use node_cluster::peers::admit::Joins;
 use node_cluster::peers::status::Cluster;
 use node_cluster::read::StateReader;
 use node_cluster::repair::Repair;
+use node_cluster::verify::Verifier;
 
 /// How long shutdown waits for its audit entry to be committed.
 const AUDIT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -149,6 +151,21 @@ impl Handle {
     /// Sets and lists locks.
     pub fn locks(&self) -> Locks<'_> {
         Locks { state: &self.state, committer: &self.committer }
+    }
+
+    /// Reads and changes shares and quotas.
+    pub fn sharing(&self) -> Sharing<'_> {
+        Sharing {
+            state: &self.state,
+            committer: &self.committer,
+            history: &self.parts.stores.history,
+        }
+    }
+
+    /// Compares the states of the control nodes.
+    pub fn verifier(&self) -> Verifier<'_> {
+        let (leader, marks) = (&self.parts.leader, &*self.parts.peers.marks);
+        Verifier { state: &self.state, committer: &self.committer, leader, marks }
     }
 
     /// Runs commands inside of tasks.

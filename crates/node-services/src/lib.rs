@@ -33,6 +33,7 @@ pub mod rerun;
 pub mod run_control;
 pub mod run_filter;
 pub mod runs;
+pub mod sharing;
 pub mod snapshots;
 pub mod submit;
 mod tasks_to_run;

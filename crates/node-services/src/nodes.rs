@@ -24,6 +24,8 @@ pub struct NodeDetail {
     pub node: NodeStatus,
     /// The elements placed there, in order of placement, up to the requested limit.
     pub elements: Vec<ElementStatus>,
+    /// The task that it keeps room for.
+    pub reservation: Option<proto::api::Reservation>,
 }
 
 /// Answers questions about nodes.
@@ -46,7 +48,10 @@ impl Nodes<'_> {
         let (view, progress) = self.state.view_and_progress(true).await?;
         let node = find(self.statuses(&view, &progress).await, id)?;
         let elements = query::placed(&view, node.id, limit);
-        Ok(NodeDetail { node, elements })
+        let reserved = || query::sharing::reservation(&view, node.id, system::now_ms());
+        let reservation =
+            view.state.sharing().reservation().and_then(|_| system::blocking::in_place(reserved));
+        Ok(NodeDetail { node, elements, reservation })
     }
 
     /// The nodes with a vote or leadership that other nodes could take over if they were drained.

@@ -83,9 +83,7 @@ impl LocalExecs {
             let output = ends.1.clone();
             let ran = match permit {
                 Err(_) => Err(io::Error::other("its node runs 64 such commands already")),
-                Ok(_) if attempt.pid == 0 => {
-                    Err(io::Error::other("it has not started, or has ended"))
-                }
+                Ok(_) if attempt.pid == 0 => Err(io::Error::other(model::refused::NOT_STARTED)),
                 Ok(_permit) => {
                     run(ExecOrder { attempt: Some(attempt), command: open.command }, ends).await
                 }

@@ -9,15 +9,18 @@ use model::{JobSpec, Resources, TaskSpec, counted};
 
 use crate::tasks_to_run::TasksToRun;
 
-/// A fault for each task that no node could ever hold. None if there are no nodes yet.
+/// A fault for each task that no node could ever hold. None if there are no nodes yet. In a cluster
+/// that may grow, a gang only needs room for one member.
 pub(crate) fn faults<'a>(
     nodes: impl Iterator<Item = &'a Arc<Node>>,
     tasks: TasksToRun<'_>,
+    may_grow: bool,
 ) -> Vec<Fault> {
     let spec = tasks.spec;
     let nodes: Vec<&Node> = nodes.map(|node| &**node).collect();
     let fault = |(at, task): (usize, &TaskSpec)| {
-        let Fault { field, problem } = fault(&nodes, spec, task).filter(|_| !task.is_gate())?;
+        let Fault { field, problem } =
+            fault(&nodes, spec, task, may_grow).filter(|_| !task.is_gate())?;
         Some(Fault { field: format!("{}.{field}", spec.task_field(at)), problem })
     };
     match nodes.is_empty() {
@@ -30,8 +33,8 @@ pub(crate) fn faults<'a>(
 pub(crate) fn lock_faults(locks: &Locks, tasks: TasksToRun<'_>) -> Vec<Fault> {
     let (spec, mut faults) = (tasks.spec, Vec::new());
     for (at, task) in tasks.iter() {
-        for (name, amount) in task.locks.iter().filter(|(name, amount)| *amount > locks.size(name))
-        {
+        let wanted = task.locks.times(task.at_once());
+        for (name, amount) in wanted.iter().filter(|(name, amount)| *amount > locks.size(name)) {
             let size = locks.size(name);
             let problem = format!(
                 "the lock `{name}` has the size {size}, so nobody can take {amount}; `windlass lock set {name} {amount}` makes it larger"
@@ -42,9 +45,22 @@ pub(crate) fn lock_faults(locks: &Locks, tasks: TasksToRun<'_>) -> Vec<Fault> {
     faults
 }
 
-fn fault(nodes: &[&Node], job: &JobSpec, task: &TaskSpec) -> Option<Fault> {
+fn fault(nodes: &[&Node], job: &JobSpec, task: &TaskSpec, may_grow: bool) -> Option<Fault> {
     let requirements = task.requirements();
     let demand = Demand::new(job, task, requirements.as_deref());
+    if let Some(gang) = task.gang {
+        let room = |node: &&Node| Room::empty(node).fit(&demand, gang.per_node_max()).unwrap_or(0);
+        let room = nodes.iter().map(room).fold(0, u64::saturating_add);
+        if (1..task.at_once()).contains(&room) && !may_grow {
+            let cure = if gang.share_nodes {
+                ""
+            } else {
+                "; each needs a node of its own unless they may share nodes"
+            };
+            let problem = format!("the nodes can hold {room} of its {} members{cure}", gang.size);
+            return Some(Fault { field: "gang".to_owned(), problem });
+        }
+    }
     let misfits: Vec<Misfit> = (nodes.iter())
         .map(|node| Room::empty(node).fit(&demand, 1).err())
         .collect::<Option<_>>()?;
@@ -143,11 +159,14 @@ mod tests {
         let mut task = TaskSpec::new(vec!["true".into()]);
         change(&mut task);
         let spec = JobSpec { tasks: vec![task], ..JobSpec::default() };
-        let faults =
-            faults([node("a", 4_000, 10), node("b", 2_000, 20)].iter(), TasksToRun::all(&spec));
+        let faults = faults(
+            [node("a", 4_000, 10), node("b", 2_000, 20)].iter(),
+            TasksToRun::all(&spec),
+            false,
+        );
         let fields: Vec<_> = faults.iter().map(|fault| fault.field.as_str()).collect();
         assert_eq!(fields, expected, "{spec:?}");
-        assert!(super::faults([].iter(), TasksToRun::all(&spec)).is_empty());
+        assert!(super::faults([].iter(), TasksToRun::all(&spec), false).is_empty());
     }
 
     fn check_size(cpu_milli: u64, memory_bytes: u64, placement: &str, expected: &[&str]) {

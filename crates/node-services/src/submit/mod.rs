@@ -106,7 +106,11 @@ impl Submissions<'_> {
         let view = self.state.applied_view();
         let unfit = |state: &machine::State| {
             let machines = state.pools().open().map(|pool| &pool.template);
-            feasibility::faults(state.nodes().values().chain(machines), tasks)
+            feasibility::faults(
+                state.nodes().values().chain(machines),
+                tasks,
+                state.pools().open().next().is_some(),
+            )
         };
         let mut faults = unfit(&view.state);
         if !faults.is_empty() {

@@ -1,0 +1,124 @@
+//! Shares and quotas, and what the cluster was used for.
+
+use machine::LEVEL_SHARING;
+use model::job::limits::NAME_BYTES_MAX;
+use model::{Cause, Quota, Refused, RunId, counted, gpus};
+use proto::api::{GetUsageRequest, Quotas, Shares, UsageReport, Workload};
+use proto::record::{SetQuota, SetShares, command::Kind};
+use query::HistoryReader;
+use query::sharing::GroupBy;
+use system::blocking::in_place;
+
+use node_cluster::commit::Committer;
+use node_cluster::read::StateReader;
+
+const DAY_MS: u64 = 86_400_000;
+const WEIGHT_MAX: u32 = 1_000_000;
+
+/// Reads and changes how the cluster is shared.
+#[derive(Clone, Copy)]
+pub struct Sharing<'a> {
+    pub(crate) state: &'a StateReader,
+    pub(crate) committer: &'a Committer,
+    pub(crate) history: &'a HistoryReader,
+}
+
+impl Sharing<'_> {
+    /// The settings of fair share, and the owners in the order of their turns.
+    pub async fn shares(&self) -> Result<Shares, Refused> {
+        let view = self.state.view().await?;
+        Ok(in_place(|| query::sharing::shares(&view.state, system::now_ms())))
+    }
+
+    /// Changes the settings and weights that are present.
+    pub async fn set_shares(&self, set: SetShares, because: Cause) -> Result<Shares, Refused> {
+        check(set != SetShares::default(), "nothing is to be changed: give a weight or a setting")?;
+        let is_sane = set.half_life_ms.is_none_or(|ms| (1_000..=366 * DAY_MS).contains(&ms));
+        check(is_sane, "half_life_ms: must be between one second and one year")?;
+        let is_sane = set.min_run_time_ms.is_none_or(|ms| ms <= 366 * DAY_MS);
+        check(is_sane, "min_run_time_ms: must be at most one year")?;
+        for (owner, weight) in &set.weights {
+            check(
+                !owner.is_empty() && is_owner(owner),
+                "weights: an owner has 1 to 200 bytes of text",
+            )?;
+            check((1..=WEIGHT_MAX).contains(weight), "weights: each must be 1 to 1,000,000")?;
+        }
+        self.committer.require_level(LEVEL_SHARING).await?;
+        let set = SetShares { because: Some(because.into()), from: self.committer.source(), ..set };
+        self.committer.commit_done(Kind::SetShares(set)).await?;
+        self.shares().await
+    }
+
+    /// The default quota, and the owners with one of their own or with unfinished runs.
+    pub async fn quotas(&self) -> Result<Quotas, Refused> {
+        let view = self.state.view().await?;
+        Ok(in_place(|| query::sharing::quotas(&view.state)))
+    }
+
+    /// Changes the limits that `quota` has, for an owner or, with the empty name, for all. With `reset`
+    /// the others are forgotten.
+    pub async fn set_quota(
+        &self,
+        owner: String,
+        mut quota: Quota,
+        reset: bool,
+        because: Cause,
+    ) -> Result<Quotas, Refused> {
+        check(
+            reset || quota != Quota::default(),
+            "nothing is to be changed: give a limit, or reset the quota",
+        )?;
+        check(is_owner(&owner), "owner: must be at most 200 bytes without control characters")?;
+        check(quota.priority.is_none_or(|highest| highest <= 100), "priority: must be 0 to 100")?;
+        if let Some(whole) = quota.counted.remove(gpus::SHORT_NAME) {
+            quota.counted.insert(gpus::NAME.to_owned(), whole.saturating_mul(gpus::WHOLE));
+        }
+        let are_names = quota.counted.keys().all(|name| counted::is_name(name));
+        check(are_names, "counted: a name is not that of a counted resource")?;
+        self.committer.require_level(LEVEL_SHARING).await?;
+        let (quota, because, from) =
+            (Some(quota.into()), Some(because.into()), self.committer.source());
+        let set = SetQuota { owner, quota, reset, because, from };
+        self.committer.commit_done(Kind::SetQuota(Box::new(set))).await?;
+        self.quotas().await
+    }
+
+    /// What attempts have reserved and used in a period.
+    pub async fn usage(&self, request: GetUsageRequest) -> Result<UsageReport, Refused> {
+        let by = GroupBy::parse(&request.by);
+        let by = by.ok_or_else(|| {
+            Refused::Invalid("by: must be `owner`, `namespace` or `job`".to_owned())
+        })?;
+        let now_ms = system::now_ms();
+        let until_ms = Some(request.until_ms).filter(|ms| *ms > 0).unwrap_or(now_ms);
+        let since_ms = Some(request.since_ms)
+            .filter(|ms| *ms > 0)
+            .unwrap_or(until_ms.saturating_sub(30 * DAY_MS));
+        check(since_ms < until_ms, "since: must be before the end of the period")?;
+        let view = self.state.view().await?;
+        self.history.require_complete()?;
+        Ok(self
+            .history
+            .read(|history| query::sharing::usage(&view, history, since_ms..until_ms, by, now_ms))
+            .await)
+    }
+
+    /// A page of the runs that were submitted since a time.
+    pub async fn workload(&self, since_ms: u64, from: RunId) -> Result<Workload, Refused> {
+        let view = self.state.view().await?;
+        self.history.require_complete()?;
+        Ok(self
+            .history
+            .read(|history| query::sharing::workload(&view, history, since_ms, from))
+            .await)
+    }
+}
+
+fn check(holds: bool, otherwise: &str) -> Result<(), Refused> {
+    if holds { Ok(()) } else { Err(Refused::Invalid(otherwise.to_owned())) }
+}
+
+fn is_owner(name: &str) -> bool {
+    name.len() <= NAME_BYTES_MAX && !name.contains(char::is_control)
+}
