@@ -34,6 +34,8 @@ pub struct Caller {
     /// The attempt, if the token is that of a task. It may submit and cancel children, and has the role
     /// of a viewer otherwise.
     pub task: Option<Parent>,
+    /// Whether that attempt is a member of a gang. It may then only start commands in the members.
+    pub is_member: bool,
     /// The login, if the request has one instead of the token itself.
     pub login: Option<Login>,
 }
@@ -66,16 +68,31 @@ impl Caller {
     }
 
     /// A task that has presented its token.
-    pub(crate) fn from_task(TaskCaller { parent, owner, run_as }: TaskCaller) -> Caller {
+    pub(crate) fn from_task(
+        TaskCaller { parent, owner, run_as, is_for_gang }: TaskCaller,
+    ) -> Caller {
         let name = format!("run:{}", parent.attempt.element.run);
         let run_as = (!run_as.is_empty()).then_some(run_as).into_iter().collect();
         let (token, task) = (Some(name.clone()), Some(parent));
-        Caller { name, role: Role::Viewer, token, owner, run_as, task, ..Caller::default() }
+        Caller {
+            name,
+            role: Role::Viewer,
+            token,
+            owner,
+            run_as,
+            task,
+            is_member: is_for_gang,
+            ..Caller::default()
+        }
     }
 
     /// Denies callers that are neither submitters nor tasks.
     pub(crate) fn require_submitter_or_task(&self, what: &str) -> Result<(), Refused> {
-        if self.task.is_some() { Ok(()) } else { self.require_role(Role::Submitter, what) }
+        if self.task.is_some() && !self.is_member {
+            Ok(())
+        } else {
+            self.require_role(Role::Submitter, what)
+        }
     }
 
     /// The caller that authentication has attached to a request.
@@ -86,6 +103,11 @@ impl Caller {
 
     /// Denies callers whose role is lower than `what` requires.
     pub(crate) fn require_role(&self, role: Role, what: &str) -> Result<(), Refused> {
+        if self.is_member {
+            return Err(Refused::Forbidden(format!(
+                "a member of a gang may start commands in the others, but not {what}"
+            )));
+        }
         if self.role >= role {
             return Ok(());
         }

@@ -11,6 +11,14 @@ use crate::calls::Service;
 use crate::refusal::invalid;
 
 impl Service {
+    pub(crate) async fn verify_cluster(
+        &self,
+        caller: &Caller,
+    ) -> Result<proto::api::VerifyClusterResponse, Refused> {
+        caller.require_role(Role::Operator, "verify the cluster")?;
+        self.handle.verifier().verify().await
+    }
+
     pub(crate) async fn get_cluster(&self, caller: &Caller) -> Result<GetClusterResponse, Refused> {
         caller.require_role(Role::Viewer, "look at the cluster")?;
         let status = self.handle.cluster().status().await?;

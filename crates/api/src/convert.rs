@@ -28,7 +28,9 @@ pub(crate) fn job(encoded: &[u8]) -> Result<JobSpec, proto::InvalidField> {
 fn submitted_task(encoded: &[u8]) -> Result<TaskSpec, proto::InvalidField> {
     let mut task = proto::decode_task(encoded)?;
     complete(&mut task)?;
-    task.try_into()
+    let mut task = TaskSpec::try_from(task)?;
+    task.fill_gang();
+    Ok(task)
 }
 
 /// A definition that is to be applied, completed in the same way.
@@ -225,6 +227,7 @@ pub(crate) fn node(node: query::NodeStatus) -> api::NodeStatus {
             keeps_data: drain.keeps_data.unwrap_or_default(),
         }),
         elements: Vec::new(),
+        reservation: None,
         load: match node.state {
             "alive" => node.heard.as_ref().and_then(|heard| heard.load),
             _ => node.connection.as_ref().and_then(|connection| connection.load),

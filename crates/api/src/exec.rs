@@ -27,7 +27,15 @@ impl Service {
         caller: &Caller,
         ExecStart { id, command, actor }: ExecStart,
     ) -> Result<ExecStreams, Refused> {
-        let what = "run a command inside of a task";
+        let (what, command) = ("run a command inside of a task", command.unwrap_or_default());
+        if let Some(own) = caller.task.filter(|_| caller.is_member) {
+            // It learns nothing about other runs, not even whether they exist.
+            if model::Selector::parse(&id)?.run != model::RunSelector::Id(own.attempt.element.run) {
+                return Err(Refused::Forbidden(format!("`{id}` is not a member of the same gang")));
+            }
+            let cause = caller.cause("", String::new())?;
+            return self.handle_for(caller).execs().start(&id, command, Some(own), cause).await;
+        }
         caller.require_role(Role::Submitter, what)?;
         if !caller.allow_exec {
             let hint = "an admin creates one that may with `windlass token create --allow-exec`";
@@ -40,7 +48,7 @@ impl Service {
             caller.require_run_as(&spec.run_as, &format!("run `{id}`"))?;
         }
         let cause = caller.cause(&actor, String::new())?;
-        self.handle_for(caller).execs().start(&id, command.unwrap_or_default(), cause).await
+        self.handle_for(caller).execs().start(&id, command, None, cause).await
     }
 }
 

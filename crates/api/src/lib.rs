@@ -27,6 +27,7 @@ mod pools;
 mod processors;
 mod protocol;
 mod server;
+mod sharing;
 mod shutdown_progress;
 pub mod tls;
 mod token;

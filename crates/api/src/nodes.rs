@@ -45,11 +45,11 @@ impl Service {
         request: GetNodeRequest,
     ) -> Result<NodeStatus, Refused> {
         caller.require_role(Role::Viewer, "look at a node")?;
-        let NodeDetail { mut node, elements } =
+        let NodeDetail { mut node, elements, reservation } =
             self.handle.nodes().get(&request.id, ELEMENTS_MAX).await?;
         self.handle.hearsay().add_to(std::slice::from_mut(&mut node));
         let elements = elements.into_iter().map(convert::element).collect();
-        Ok(NodeStatus { elements, ..self.node_status(node) })
+        Ok(NodeStatus { elements, reservation, ..self.node_status(node) })
     }
 
     pub(crate) async fn drain_node(

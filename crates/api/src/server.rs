@@ -15,6 +15,7 @@ use proto::api::jobs_server::JobsServer;
 use proto::api::logins_server::LoginsServer;
 use proto::api::pools_server::PoolsServer;
 use proto::api::processors_server::ProcessorsServer;
+use proto::api::sharing_server::SharingServer;
 use proto::api::windlass_server::WindlassServer;
 use tonic::service::Routes;
 use tonic::transport::Server;
@@ -217,6 +218,7 @@ fn calls(service: Arc<Service>) -> Routes {
     let processors = ProcessorsServer::from_arc(service.clone());
     let exec = ExecServer::from_arc(service.clone()).max_decoding_message_size(1 << 20);
     let pools = PoolsServer::from_arc(service.clone());
+    let sharing = SharingServer::from_arc(service.clone());
     let logins = LoginsServer::from_arc(service.clone());
     let jobs = JobsServer::from_arc(service)
         .max_decoding_message_size(REQUEST_BYTES_MAX)
@@ -227,6 +229,7 @@ fn calls(service: Arc<Service>) -> Routes {
         .add_service(processors)
         .add_service(exec)
         .add_service(pools)
+        .add_service(sharing)
         .add_service(logins)
 }
 

@@ -340,6 +340,13 @@ impl Windlass for Service {
         respond(Service::get_cluster(self, &caller).await)
     }
 
+    async fn verify_cluster(
+        &self,
+        request: Request<VerifyClusterRequest>,
+    ) -> Result<Response<VerifyClusterResponse>, Status> {
+        respond(Service::verify_cluster(self, &unpack(request)?.0).await)
+    }
+
     async fn create_join_token(
         &self,
         request: Request<CreateJoinTokenRequest>,

@@ -28,6 +28,7 @@ use proto::api::jobs_client::JobsClient;
 use proto::api::logins_client::LoginsClient;
 use proto::api::pools_client::PoolsClient;
 use proto::api::processors_client::ProcessorsClient;
+use proto::api::sharing_client::SharingClient;
 use proto::api::windlass_client::WindlassClient;
 use tonic::transport::Endpoint;
 use tonic::{Code, Status};
@@ -67,10 +68,19 @@ pub struct Client {
 impl Client {
     /// Connects eagerly, so that an unreachable node is reported at once.
     pub async fn connect(target: &Target) -> Result<Client, Failure> {
-        Client::connect_with(target, OtherNodes::default()).await
+        Client::connect_with(target, target.token(), OtherNodes::default()).await
     }
 
-    async fn connect_with(target: &Target, other_nodes: OtherNodes) -> Result<Client, Failure> {
+    /// The same with a token that the target does not name, for calls to this node alone.
+    pub async fn connect_as(target: &Target, token: String) -> Result<Client, Failure> {
+        Client::connect_with(target, Ok(token), OtherNodes::default()).await
+    }
+
+    async fn connect_with(
+        target: &Target,
+        token: Result<String, Failure>,
+        other_nodes: OtherNodes,
+    ) -> Result<Client, Failure> {
         let address = Address::parse(&target.node)?;
         let transport = Transport::for_address(&address, target)?;
         let (addr, scheme) = (address.text, transport.scheme());
@@ -82,7 +92,6 @@ impl Client {
             .http2_keep_alive_interval(transport::PING_INTERVAL)
             .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
             .keep_alive_while_idle(true);
-        let token = target.token();
         // Report a missing token only after connecting: without a node there is no token either.
         let watch = WatchedNode::new(&addr, other_nodes.clone(), target.notify);
         let connector = Connector { addr: addr.clone(), transport, watch };
@@ -132,6 +141,12 @@ impl Client {
         PoolsClient::new(self.channel.clone())
     }
 
+    /// The calls for shares, quotas and usage.
+    pub fn sharing(&self) -> SharingClient<AuthorizedChannel> {
+        // A page of history has all elements of its last run.
+        SharingClient::new(self.channel.clone()).max_decoding_message_size(4 * RESPONSE_BYTES_MAX)
+    }
+
     /// The calls for processors.
     pub fn processors(&self) -> ProcessorsClient<AuthorizedChannel> {
         ProcessorsClient::new(self.channel.clone())
@@ -158,7 +173,9 @@ impl Client {
     async fn switch_node(&mut self) -> bool {
         for addr in self.other_nodes.except(&self.addr) {
             let target = Target { node: addr, ..(*self.target).clone() };
-            let Ok(other) = Client::connect_with(&target, self.other_nodes.clone()).await else {
+            let Ok(other) =
+                Client::connect_with(&target, target.token(), self.other_nodes.clone()).await
+            else {
                 continue;
             };
             *self = other;

@@ -53,6 +53,8 @@ mod schema;
 mod secret;
 mod settings;
 mod shape;
+mod sharing;
+mod simulation;
 mod summary;
 mod sweep;
 mod task;
@@ -61,6 +63,7 @@ mod tests;
 mod token;
 mod tree;
 mod value;
+mod verify;
 mod why;
 
 pub use alert::{Alert, AlertSettings, Alerts, MailServer, SetMailServer, SetReceiver, TestAlert};
@@ -121,6 +124,11 @@ pub use schema::{CommandSchema, schemas};
 pub use secret::{Secret, Secrets, SetSecret};
 pub use settings::{Setting, Settings};
 pub use shape::{Array, Items, ItemsKind, MaxFailed, OnLost, Resources, Runner, Warn};
+pub use sharing::{
+    Gang, OwnerQuota, OwnerShare, Quota, Quotas, Reservation, SetQuota, SetShares, Shares,
+    UsageReport, UsageRow,
+};
+pub use simulation::{SimulatedFigures, Simulation};
 pub use summary::{
     ElementMap, Hour, Origin, Origins, Overview, Plan, Queue, QueueGroup, Span, TaskSpans, Timeline,
 };
@@ -128,6 +136,7 @@ pub use task::Task;
 pub use token::{CreateToken, CreatedToken, Revoke, Token, Tokens};
 pub use tree::ParseError;
 pub use value::ParamValue;
+pub use verify::{Verified, VerifiedNode};
 pub use why::{Holder, Reason, Usual, Why, Whys};
 
 macro_rules! allow_duplicates {
@@ -143,6 +152,8 @@ impl RequestBody for Backfill {}
 impl RequestBody for ChangeRequest {}
 impl RequestBody for RunSchedule {}
 impl RequestBody for SetLock {}
+impl RequestBody for SetQuota {}
+impl RequestBody for SetShares {}
 impl RequestBody for SetMailServer {}
 impl RequestBody for SetReceiver {}
 impl RequestBody for TestAlert {}

@@ -13,6 +13,7 @@ use crate::forwarding::Forwarding;
 use crate::heard::Heard;
 use crate::limits::{Enforcement, Load};
 use crate::shape::Resources;
+use crate::sharing::Reservation;
 
 /// All nodes.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
@@ -129,12 +130,20 @@ pub struct NodeDetail {
     pub node: Node,
     /// The elements that are placed on it, in the order of their placement; at most 100.
     pub elements: Vec<Element>,
+    /// The task that it keeps room for. Left out if there is none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(required = false)]
+    pub reservation: Option<Reservation>,
 }
 
 impl From<&api::NodeStatus> for NodeDetail {
     fn from(node: &api::NodeStatus) -> NodeDetail {
         let elements = node.elements.iter().map(Element::from).collect();
-        NodeDetail { node: Node::from(node), elements }
+        NodeDetail {
+            node: Node::from(node),
+            elements,
+            reservation: node.reservation.as_ref().map(Reservation::from),
+        }
     }
 }
 

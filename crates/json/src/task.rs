@@ -18,6 +18,7 @@ use crate::placement::Placement;
 use crate::process::Process;
 use crate::retries::Retries;
 use crate::shape::{Array, Items, MaxFailed, OnLost, Resources, Runner, Warn};
+use crate::sharing::Gang;
 use crate::sweep::{self, Each};
 use crate::value::ParamValue;
 
@@ -96,6 +97,14 @@ pub struct Task {
     /// The priority, from 0 to 100. Higher priorities are placed first.
     #[schema(maximum = 100)]
     pub priority: u32,
+    /// Whether a task of a higher priority may stop its attempts, which then run again. Responses leave it
+    /// out if not.
+    #[schema(default = false)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub preemptible: bool,
+    /// Runs it on several machines at once. Responses leave it out if it is no gang.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gang: Option<Gang>,
     /// Which nodes may run it, and which should. Responses leave it out if any node may.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub nodes: Option<NodeSelection>,
@@ -207,7 +216,10 @@ impl From<&TaskSpec> for Task {
                 .collect(),
             locks: task.locks.iter().map(|(name, amount)| (name.to_owned(), amount)).collect(),
             cwd: text(&task.cwd),
-            array: task.array_indices().filter(|_| graph.each.is_none()).map(Array::from),
+            array: task
+                .array_indices()
+                .filter(|_| graph.each.is_none() && task.gang.is_none())
+                .map(Array::from),
             matrix: sweep::matrix(&task.sweep),
             fields: task.sweep.fields.clone(),
             items: task.items.map(Items::from),
@@ -222,6 +234,8 @@ impl From<&TaskSpec> for Task {
             limits,
             on_oom,
             priority: task.priority,
+            preemptible: task.preemptible,
+            gang: task.gang.map(Gang::from),
             nodes: task.nodes.get().map(NodeSelection::from),
             placement: task.placement.into(),
             pending_timeout_ms: time(task.pending_timeout_ms),
@@ -298,6 +312,8 @@ impl Task {
             files: files.into(),
             limits: limits.into(),
             priority: self.priority,
+            preemptible: self.preemptible,
+            gang: self.gang.map(Into::into),
             nodes: self.nodes.map(|nodes| nodes.into_spec(&mut fault)).into(),
             placement: self.placement.into(),
             pending_timeout_ms: self.pending_timeout_ms.unwrap_or_default(),
@@ -319,6 +335,7 @@ impl Task {
             graph,
         };
         indices.into_iter().for_each(|indices| spec.set_indices(indices));
+        spec.fill_gang();
         spec
     }
 

@@ -53,3 +53,16 @@ pub(super) async fn create_token(
     let created = rest.service.create_join_token(&caller, request).await?;
     Ok((StatusCode::CREATED, Json(JoinToken::from(&created))).into_response())
 }
+
+/// Compare the states of the control nodes
+///
+/// Each of them hashes its state at one index. Requires the role operator.
+#[utoipa::path(post, path = "/v1/cluster/verify", tag = "nodes", operation_id = "verify_cluster",
+    responses((status = 200, description = "The result for each control node", body = json::Verified),
+        (status = 409, description = "The leader has an older version", body = super::Problem, content_type = "application/problem+json")))]
+pub(super) async fn verify(
+    State(rest): State<Rest>,
+    caller: Caller,
+) -> Result<Json<json::Verified>, Problem> {
+    Ok(Json((&rest.service.verify_cluster(&caller).await?).into()))
+}

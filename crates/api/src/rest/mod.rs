@@ -36,6 +36,7 @@ mod schedules;
 mod scripts;
 mod secrets;
 mod security;
+mod sharing;
 mod submit;
 mod summary;
 

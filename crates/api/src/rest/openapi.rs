@@ -12,8 +12,8 @@ use utoipa::{Modify, OpenApi as _};
 use super::problem::PROBLEM;
 use super::{
     alerts, audit, elements, events, files, graph, hold, job_file, jobs, lists, locks, logins,
-    members, moves, negotiate, nodes, output, pools, runs, schedules, secrets, security, submit,
-    summary,
+    members, moves, negotiate, nodes, output, pools, runs, schedules, secrets, security, sharing,
+    submit, summary,
 };
 
 /// The description.
@@ -41,7 +41,8 @@ use super::{
         files::upload, files::list, files::download,
         nodes::list, nodes::add, nodes::get, nodes::elements, nodes::drain, nodes::resume, nodes::remove,
         nodes::down, nodes::cluster, members::list, members::create_token, nodes::snapshot, nodes::authority, nodes::version,
-        pools::list, pools::add, pools::remove,
+        members::verify, pools::list, pools::add, pools::remove,
+        sharing::shares, sharing::set_shares, sharing::quotas, sharing::set_quota, sharing::usage,
         security::list, security::create, security::revoke, audit::list, audit::follow, serve,
     ),
     components(schemas(super::Problem, json::Output, json::Event)),
@@ -55,6 +56,7 @@ use super::{
         (name = "lists", description = "Lists of items for the elements of arrays"),
         (name = "files", description = "Files that travel with jobs, and artifacts"),
         (name = "nodes", description = "Nodes and the cluster"),
+        (name = "sharing", description = "Shares, quotas and usage"),
         (name = "security", description = "Tokens, named secrets, and the audit log"),
     ),
     modifiers(&Common),

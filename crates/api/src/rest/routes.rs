@@ -17,7 +17,7 @@ use super::state::Rest;
 use super::{
     alerts, audit, elements, events, fallback, files, graph, hold, job_file, jobs, lists, locks,
     logins, members, moves, negotiate, nodes, openapi, output, pools, runs, schedules, scripts,
-    secrets, security, submit, summary, warnings,
+    secrets, security, sharing, submit, summary, warnings,
 };
 use crate::calls::Service;
 
@@ -105,6 +105,9 @@ fn routes_of_the_cluster() -> Vec<(&'static str, MethodRouter<Rest>)> {
         ("/v1/nodes/{node}/remove", post(nodes::remove)),
         ("/v1/pools", get(pools::list).post(pools::add)),
         ("/v1/pools/{pool}/remove", post(pools::remove)),
+        ("/v1/shares", get(sharing::shares).post(sharing::set_shares)),
+        ("/v1/quotas", get(sharing::quotas).post(sharing::set_quota)),
+        ("/v1/usage", get(sharing::usage)),
         (DOWN, post(nodes::down)),
         ("/v1/tokens", get(security::list).post(security::create)),
         ("/v1/tokens/{token}/revoke", post(security::revoke)),
@@ -114,6 +117,7 @@ fn routes_of_the_cluster() -> Vec<(&'static str, MethodRouter<Rest>)> {
         ("/v1/cluster", get(nodes::cluster)),
         ("/v1/cluster/members", get(members::list)),
         ("/v1/cluster/join-tokens", post(members::create_token)),
+        ("/v1/cluster/verify", post(members::verify)),
         ("/v1/cluster/ca", get(nodes::authority)),
         ("/v1/version", get(nodes::version)),
         ("/v1/openapi.json", get(openapi::serve)),

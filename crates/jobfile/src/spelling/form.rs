@@ -30,6 +30,8 @@ pub(crate) enum Form {
     MaxFailed,
     /// Only the field `attempts` of an object.
     Attempts,
+    /// Only the field `size` of a gang.
+    Members,
     /// Only the field `policy` of an object, with the name of its schema.
     Policy(&'static str),
     /// `[75, SIGKILL, timeout]`.
@@ -70,6 +72,9 @@ impl Form {
             Form::Attempts => {
                 json!({ "type": "integer", "minimum": 0, "maximum": 1000, "examples": [3] })
             }
+            Form::Members => {
+                json!({ "type": "integer", "minimum": 1, "maximum": 1024, "examples": [4] })
+            }
             Form::Policy(name) => json!({ "$ref": format!("#/$defs/{name}") }),
             Form::Conditions => list(json!([75, "SIGKILL", "timeout"])),
             Form::Locks => list(json!(["db", "gpu=2"])),
@@ -106,6 +111,7 @@ impl Form {
             Form::Array => Indices::parse(text).map(|array| json!(json::Array::from(array))),
             Form::MaxFailed => MaxFailed::parse(text).map(|max| json!(json::MaxFailed::from(max))),
             Form::Attempts => Ok(json!({ "attempts": value })),
+            Form::Members => Ok(json!({ "size": value })),
             Form::Policy(_) => Ok(json!({ "policy": value })),
             Form::Conditions => Ok(conditions(value, fault)),
             Form::Locks => Ok(pairs(value, parse_lock, fault)),
@@ -159,6 +165,7 @@ impl Form {
                 None => only("count")?.clone(),
             },
             Form::Attempts => only("attempts")?.clone(),
+            Form::Members => only("size")?.clone(),
             Form::Policy(_) => only("policy")?.clone(),
             Form::Conditions => {
                 let list = |key: &str| value[key].as_array().into_iter().flatten();

@@ -53,6 +53,7 @@ const LISTED: &[Spelling] = &[
     spelling("Task", "locks", "locks", Form::Locks),
     spelling("Task", "placement", "placement", Form::Policy("Policy")),
     spelling("Task", "checkpoint", "checkpoint", Form::Criu),
+    spelling("Task", "gang", "gang", Form::Members),
     spelling("Task", "retries", "retries", Form::Attempts),
     spelling(TIMEOUTS, "run", "timeout_ms", Form::Duration),
     spelling(TIMEOUTS, "pending", "pending_timeout_ms", Form::Duration),

@@ -1,0 +1,315 @@
+//! Shares, quotas, usage and gangs.
+
+use std::collections::BTreeMap;
+
+use proto::{api, job};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::format::{at_ms, text};
+use crate::shape::Resources;
+
+/// A task whose elements, the members, all run at once or not at all. Their indices are their ranks, from 0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Gang {
+    /// The number of members.
+    #[schema(minimum = 1, maximum = 1024)]
+    pub size: u32,
+    /// Whether several members may be on one node.
+    #[serde(default)]
+    #[schema(default = false)]
+    pub share_nodes: bool,
+    /// Whether only the first member runs the command, while the others hold their room for it.
+    #[serde(default)]
+    #[schema(default = false)]
+    pub first_only: bool,
+}
+
+impl From<model::Gang> for Gang {
+    fn from(model::Gang { size, share_nodes, first_only }: model::Gang) -> Gang {
+        Gang { size, share_nodes, first_only }
+    }
+}
+
+impl From<Gang> for model::Gang {
+    fn from(Gang { size, share_nodes, first_only }: Gang) -> model::Gang {
+        model::Gang { size, share_nodes, first_only }
+    }
+}
+
+/// Room that a node keeps for the first task in the queue that does not fit.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct Reservation {
+    /// The number of the run.
+    pub run: u64,
+    /// The name of the task.
+    pub task: String,
+    /// When it is expected to start.
+    #[schema(format = "date-time")]
+    pub expected: Option<String>,
+    /// Whether that follows from timeouts alone.
+    pub is_certain: bool,
+}
+
+impl From<&api::Reservation> for Reservation {
+    fn from(reservation: &api::Reservation) -> Reservation {
+        let api::Reservation { run, task, expected_ms, is_certain } = reservation.clone();
+        Reservation { run, task, expected: at_ms(expected_ms), is_certain }
+    }
+}
+
+/// How owners take turns.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct Shares {
+    /// Whether they do. Otherwise the older run goes first.
+    pub fair_share: bool,
+    /// The time in which a use halves, in milliseconds.
+    pub half_life_ms: u64,
+    /// How long an attempt runs before it may be preempted, in milliseconds.
+    pub min_run_time_ms: u64,
+    /// The owners with a weight, recent use or unfinished runs. The one whose turn is next comes first.
+    pub owners: Vec<OwnerShare>,
+}
+
+/// Where an owner stands.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct OwnerShare {
+    /// The owner.
+    pub owner: String,
+    /// Its weight.
+    pub weight: u32,
+    /// Its part of the weights of all that are listed, from 0 to 1.
+    pub share: f64,
+    /// Its part of their recent use, from 0 to 1.
+    pub used: f64,
+    /// Its dominant resource: `cpus`, `memory` or `gpu`.
+    pub resource: String,
+    /// Its recent use of that, in hours of one CPU, GiB or GPU.
+    pub used_hours: f64,
+    /// Its runs that are queued or running.
+    pub runs: u64,
+}
+
+impl From<&api::Shares> for Shares {
+    fn from(shares: &api::Shares) -> Shares {
+        let api::Shares { fair_share, half_life_ms, min_run_time_ms, owners } = shares.clone();
+        let owner = |api::OwnerShare { owner, weight, share, used, resource, used_hours, runs }| {
+            OwnerShare { owner, weight, share, used, resource, used_hours, runs }
+        };
+        Shares {
+            fair_share,
+            half_life_ms,
+            min_run_time_ms,
+            owners: owners.into_iter().map(owner).collect(),
+        }
+    }
+}
+
+/// A change of shares. What is left out stays as it is.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct SetShares {
+    /// Whether owners take turns.
+    pub fair_share: Option<bool>,
+    /// The time in which a use halves, in milliseconds: one second to one year.
+    pub half_life_ms: Option<u64>,
+    /// How long an attempt runs before it may be preempted, in milliseconds.
+    pub min_run_time_ms: Option<u64>,
+    /// The weights of owners, from 1 to 1,000,000.
+    #[schema(example = json!({ "ann": 2 }))]
+    pub weights: BTreeMap<String, u32>,
+    /// A human-readable reason.
+    #[schema(max_length = 1000)]
+    pub reason: Option<String>,
+    /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
+    pub actor: Option<String>,
+}
+
+impl From<SetShares> for api::SetSharesRequest {
+    fn from(set: SetShares) -> api::SetSharesRequest {
+        let SetShares { fair_share, half_life_ms, min_run_time_ms, weights, reason, actor } = set;
+        let (reason, actor) = (reason.unwrap_or_default(), actor.unwrap_or_default());
+        api::SetSharesRequest { fair_share, half_life_ms, min_run_time_ms, weights, reason, actor }
+    }
+}
+
+/// The quotas of a cluster.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct Quotas {
+    /// What holds for each owner, unless its own quota says otherwise.
+    pub default: Quota,
+    /// The owners with a quota of their own or unfinished runs, by name.
+    pub owners: Vec<OwnerQuota>,
+}
+
+/// The limits of an owner; `null` for none.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct Quota {
+    /// The CPUs that its placed elements may reserve together, in thousandths.
+    pub cpu_milli: Option<u64>,
+    /// The same for memory, in bytes.
+    pub memory_bytes: Option<u64>,
+    /// The same for the counted resources that have a limit; `gpu_milli` for thousandths of a GPU.
+    pub counted: BTreeMap<String, u64>,
+    /// How many of its runs may be queued or running.
+    pub runs: Option<u64>,
+    /// The highest priority of its tasks.
+    pub priority: u32,
+    /// Whether its tasks may preempt others.
+    pub may_preempt: bool,
+}
+
+/// An owner with its quota.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct OwnerQuota {
+    /// The owner.
+    pub owner: String,
+    /// What holds for it, with what it takes from the default.
+    pub quota: Quota,
+    /// Whether any of that was set for this owner.
+    pub is_own: bool,
+    /// What its placed elements reserve.
+    pub reserved: Resources,
+    /// Its runs that are queued or running.
+    pub runs: u64,
+}
+
+impl From<Option<job::Quota>> for Quota {
+    fn from(quota: Option<job::Quota>) -> Quota {
+        let job::Quota { cpu_milli, memory_bytes, mut counted, runs, priority, may_preempt } =
+            quota.unwrap_or_default();
+        let limit = |limit: Option<u64>| limit.filter(|limit| *limit != model::Quota::NO_LIMIT);
+        counted.retain(|_, amount| *amount != model::Quota::NO_LIMIT);
+        Quota {
+            cpu_milli: limit(cpu_milli),
+            memory_bytes: limit(memory_bytes),
+            counted,
+            runs: limit(runs),
+            priority: priority.unwrap_or(100),
+            may_preempt: may_preempt.unwrap_or(true),
+        }
+    }
+}
+
+impl From<&api::Quotas> for Quotas {
+    fn from(quotas: &api::Quotas) -> Quotas {
+        let api::Quotas { default_quota, owners } = quotas.clone();
+        let owner = |api::OwnerQuota { owner, quota, is_own, reserved, runs }| {
+            let reserved = Resources::from(&reserved.unwrap_or_default());
+            OwnerQuota { owner, quota: quota.into(), is_own, reserved, runs }
+        };
+        Quotas { default: default_quota.into(), owners: owners.into_iter().map(owner).collect() }
+    }
+}
+
+/// A change of a quota. What is left out stays as it is.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct SetQuota {
+    /// The owner; `null` for the default quota.
+    pub owner: Option<String>,
+    /// The CPUs that its placed elements may reserve together, in thousandths.
+    pub cpu_milli: Option<u64>,
+    /// The same for memory, in bytes.
+    pub memory_bytes: Option<u64>,
+    /// The same for counted resources.
+    #[schema(example = json!({ "gpu": 2 }))]
+    pub counted: BTreeMap<String, u64>,
+    /// How many of its runs may be queued or running.
+    pub runs: Option<u64>,
+    /// The highest priority of its tasks.
+    #[schema(maximum = 100)]
+    pub priority: Option<u32>,
+    /// Whether its tasks may preempt others.
+    pub may_preempt: Option<bool>,
+    /// What has no limit, whatever the default says: `cpu_milli`, `memory_bytes`, `runs`, or counted resources.
+    pub unlimited: Vec<String>,
+    /// Whether what was set before is forgotten.
+    pub reset: bool,
+    /// A human-readable reason.
+    #[schema(max_length = 1000)]
+    pub reason: Option<String>,
+    /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
+    pub actor: Option<String>,
+}
+
+impl From<SetQuota> for api::SetQuotaRequest {
+    fn from(set: SetQuota) -> api::SetQuotaRequest {
+        let SetQuota { cpu_milli, memory_bytes, counted, runs, priority, may_preempt, .. } = set;
+        let mut quota =
+            job::Quota { cpu_milli, memory_bytes, counted, runs, priority, may_preempt };
+        for name in set.unlimited {
+            match name.as_str() {
+                "cpu_milli" => quota.cpu_milli = Some(model::Quota::NO_LIMIT),
+                "memory_bytes" => quota.memory_bytes = Some(model::Quota::NO_LIMIT),
+                "runs" => quota.runs = Some(model::Quota::NO_LIMIT),
+                _ => _ = quota.counted.insert(name, model::Quota::NO_LIMIT),
+            }
+        }
+        api::SetQuotaRequest {
+            owner: set.owner.unwrap_or_default(),
+            quota: Some(quota),
+            reset: set.reset,
+            reason: set.reason.unwrap_or_default(),
+            actor: set.actor.unwrap_or_default(),
+        }
+    }
+}
+
+/// What attempts have reserved and used in a period, as far as history has them.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct UsageReport {
+    /// The beginning of the period.
+    #[schema(format = "date-time")]
+    pub since: Option<String>,
+    /// Its end.
+    #[schema(format = "date-time")]
+    pub until: Option<String>,
+    /// What a row stands for: `owner`, `namespace` or `job`.
+    pub by: String,
+    /// At most 10,000 rows; the most reserved CPU hours first.
+    pub rows: Vec<UsageRow>,
+    /// False if rows are left out, or records are damaged.
+    pub is_complete: bool,
+}
+
+/// The usage of an owner, a namespace or a job. What is used is known only for attempts that have ended.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct UsageRow {
+    /// Its name; `null` for the runs without one.
+    pub name: Option<String>,
+    /// The attempts that have run in the period.
+    pub attempts: u64,
+    /// Hours of one CPU.
+    pub cpu_hours_reserved: f64,
+    /// The CPU time of the processes, in hours.
+    pub cpu_hours_used: f64,
+    /// Hours of one GiB.
+    pub memory_hours_reserved: f64,
+    /// The peak of each attempt for all of its time, in hours of one GiB.
+    pub memory_hours_used: f64,
+    /// Hours of one GPU.
+    pub gpu_hours_reserved: f64,
+}
+
+impl From<&api::UsageReport> for UsageReport {
+    fn from(report: &api::UsageReport) -> UsageReport {
+        let row = |row: &api::UsageRow| UsageRow {
+            name: text(&row.name),
+            attempts: row.attempts,
+            cpu_hours_reserved: row.cpu_hours_reserved,
+            cpu_hours_used: row.cpu_hours_used,
+            memory_hours_reserved: row.memory_hours_reserved,
+            memory_hours_used: row.memory_hours_used,
+            gpu_hours_reserved: row.gpu_hours_reserved,
+        };
+        UsageReport {
+            since: at_ms(report.since_ms),
+            until: at_ms(report.until_ms),
+            by: report.by.clone(),
+            rows: report.rows.iter().map(row).collect(),
+            is_complete: report.is_complete,
+        }
+    }
+}
