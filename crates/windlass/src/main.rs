@@ -33,8 +33,8 @@ use cli::{Cli, Command};
 use commands::{
     alert, apply, approve, artifact, audit, cancel, cluster, completions, config, down, events,
     exec, graph, help, history, hold, import, job, join, lock, logs, man, move_elements, node,
-    plan, pool, priority, ps, purge, release, rerun, results, run, schedule, secret, status, tasks,
-    token, top, ui, up, version, wait, why,
+    plan, pool, priority, ps, purge, quota, release, rerun, results, rsh, run, schedule, secret,
+    share, simulate, status, tasks, token, top, ui, up, usage, version, wait, why,
 };
 use failure::{Failure, for_task_command};
 
@@ -107,6 +107,11 @@ fn execute(line: Cli) -> Result<u8, Failure> {
         Command::Results(args) => client(results::execute(args, target)),
         Command::Alert(args) => client(alert::execute(args, target)),
         Command::Lock(args) => client(lock::execute(args, target)),
+        Command::Share(args) => client(share::execute(args, target)),
+        Command::Quota(args) => client(quota::execute(args, target)),
+        Command::Usage(args) => client(usage::execute(args, target)),
+        Command::Simulate(args) => client(simulate::execute(*args, target)),
+        Command::Rsh(args) => client(rsh::execute(args, target)).map_err(for_task_command),
         Command::Artifact(args) => client(artifact::execute(args, target)),
         Command::Node(args) => client(node::execute(args, target)),
         Command::Pool(args) => client(pool::execute(args, target)),

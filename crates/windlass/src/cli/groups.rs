@@ -7,9 +7,9 @@ use std::fmt::Write;
 use clap::Command;
 
 /// For each heading, the commands that `-h` describes, and those that it only names.
-const COMMANDS: [(&str, &str, &str); 7] = [
+const COMMANDS: [(&str, &str, &str); 8] = [
     ("Start and stop", "up join down", ""),
-    ("Run work", "run wait cancel rerun approve", "hold release priority move"),
+    ("Run work", "run wait cancel rerun approve", "hold release priority move rsh"),
     (
         "See what happens",
         "ps status logs why results top ui",
@@ -17,6 +17,7 @@ const COMMANDS: [(&str, &str, &str); 7] = [
     ),
     ("Registered jobs and schedules", "apply plan job schedule secret", "alert import lock"),
     ("Machines", "node", "pool cluster"),
+    ("Sharing a cluster", "", "share quota usage simulate"),
     ("Administration", "", "token audit purge config"),
     ("This program", "", "help version completions"),
 ];
@@ -25,7 +26,7 @@ const COMMANDS: [(&str, &str, &str); 7] = [
 const OPTIONS: &str = "Options";
 
 /// The flags of `run` under each heading. Whether `-h` shows a flag is said where it is defined.
-const RUN_FLAGS: [(&str, &str); 11] = [
+const RUN_FLAGS: [(&str, &str); 12] = [
     (OPTIONS, "file only param name label after idempotency-key detach raw json"),
     (
         "Many at once",
@@ -41,7 +42,7 @@ const RUN_FLAGS: [(&str, &str); 11] = [
     ),
     (
         "Resources and nodes",
-        "cpus memory reserve lock priority constraint prefer on placement when-full",
+        "cpus memory reserve lock priority preemptible constraint prefer on placement when-full",
     ),
     (
         "Timeouts and retries",
@@ -52,6 +53,7 @@ const RUN_FLAGS: [(&str, &str); 11] = [
         "Schedules and alerts",
         "cron every at from until zone seconds overlap catch-up on-failure on-success",
     ),
+    ("Several machines", "gang share-nodes first-only"),
     ("Limits", "memory-max cpus-max pids-max io-max enforce on-oom"),
     ("Checkpoints", "checkpoint checkpoint-every"),
     ("The process", "run-as umask nice ulimit children"),

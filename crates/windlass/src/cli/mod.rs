@@ -8,8 +8,8 @@ use clap::{CommandFactory, Parser, Subcommand};
 use crate::commands::{
     alert, apply, approve, artifact, audit, cancel, cluster, completions, config, down, events,
     exec, graph, help, history, hold, import, job, join, lock, logs, man, move_elements, node,
-    plan, pool, priority, ps, purge, release, rerun, results, run, schedule, secret, status, tasks,
-    token, top, ui, up, version, wait, why,
+    plan, pool, priority, ps, purge, quota, release, rerun, results, rsh, run, schedule, secret,
+    share, simulate, status, tasks, token, top, ui, up, usage, version, wait, why,
 };
 use crate::global_flags::GlobalFlags;
 use crate::show::color;
@@ -65,6 +65,8 @@ pub(crate) enum Command {
     Results(results::Args),
     /// Run a command inside of a running task
     Exec(exec::Args),
+    /// Start a command in another member of this gang
+    Rsh(rsh::Args),
     /// List and download the files that a run has left
     Artifact(artifact::Args),
     /// Wait for runs to end, and exit with their code
@@ -99,6 +101,14 @@ pub(crate) enum Command {
     Alert(alert::Args),
     /// List locks and set their size
     Lock(lock::Args),
+    /// Show whose turn it is, and set the weights of owners
+    Share(share::Args),
+    /// List and set how much owners may use
+    Quota(quota::Args),
+    /// Show the hours of CPUs, memory and GPUs by owner or job
+    Usage(usage::Args),
+    /// Try other machines or policies on past work
+    Simulate(Box<simulate::Args>),
     /// List finished runs with their duration and CPU time
     History(history::Args),
     /// Show what happens in the cluster

@@ -56,10 +56,15 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         ));
     };
     let client = Client::connect(&target).await?;
+    run(&client, id, args.command).await
+}
+
+/// Runs a command in the element `id`, with the input and the output of this process.
+pub(crate) async fn run(client: &Client, id: String, words: Vec<OsString>) -> Result<u8, Failure> {
     let failed = |error: io::Error| Failure::new(format!("cannot use the terminal: {error}"));
     let is_terminal = io::stdin().is_terminal() && io::stdout().is_terminal();
     let command = ExecCommand {
-        words: args.command.into_iter().map(OsString::into_vec).collect(),
+        words: words.into_iter().map(OsString::into_vec).collect(),
         terminal: is_terminal.then(size),
         term: std::env::var("TERM").unwrap_or_default(),
     };

@@ -317,7 +317,7 @@ mod tests {
         f:5:1: there is no setting `cpus`
           5 | cpus: 3
             | ^^^^
-        hint: it is a setting of `up`, `run`, `pool add`
+        hint: it is a setting of `up`, `run`, `quota set`, `pool add`
         f:6:5: `ps` is a command: expected its flags
           6 | ps: yes
             |     ^^^

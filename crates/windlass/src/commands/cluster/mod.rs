@@ -5,6 +5,7 @@ mod recover;
 mod snapshot;
 mod status;
 mod token;
+mod verify;
 
 use client::Target;
 
@@ -21,6 +22,8 @@ pub(crate) struct Args {
 enum Command {
     /// Show the members, the voters and the leader
     Status(status::Args),
+    /// Check that all control nodes have the same state
+    Verify(verify::Args),
     /// Create a token that lets machines join
     Token(token::Args),
     /// Remove a node that is gone for good (same as `node rm`)
@@ -36,6 +39,7 @@ enum Command {
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     match args.command {
         Command::Status(args) => status::execute(args, target).await,
+        Command::Verify(args) => verify::execute(args, target).await,
         Command::Token(args) => token::execute(args, target).await,
         Command::Remove(args) => rm::execute(args, target).await,
         Command::Snapshot(args) => snapshot::execute(args, target).await,

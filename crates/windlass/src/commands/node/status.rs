@@ -125,12 +125,18 @@ fn facts(node: &NodeStatus, now_ms: u64) -> Vec<(&'static str, String)> {
         7..7,
         node.enforcement.iter().map(|own| ("limits", limits(own.controllers, &own.reason))),
     );
+    facts.splice(6..6, node.reservation.iter().map(|one| ("keeps room", reservation(one, now_ms))));
     facts.splice(5..5, node.load.iter().map(|load| ("machine", machine(load))));
     facts.splice(5..5, counted(&has, &taken).map(|text| ("counted", text)));
     facts.splice(3..3, node.processor.iter().filter_map(|it| it.ecs.as_deref()).flat_map(ecs));
     facts.splice(3..3, node.processor.iter().map(|processor| ("url", printable(&processor.url))));
     facts.splice(3..3, heard.into_iter().chain(drain));
     facts
+}
+
+fn reservation(kept: &proto::api::Reservation, now_ms: u64) -> String {
+    let when = text::expected_start(kept.expected_ms.saturating_sub(now_ms), kept.is_certain);
+    format!("for {}/{}, which is expected to start {when}", kept.run, printable(&kept.task))
 }
 
 /// The settings of a node on ECS, without those that are not set.

@@ -12,7 +12,7 @@ use super::process::ProcessArgs;
 use crate::failure::Failure;
 
 /// Fields of the task whose flags do not follow from their names.
-const OTHER_NAMES: [(&str, &str); 16] = [
+const OTHER_NAMES: [(&str, &str); 18] = [
     ("artifacts", "--get"),
     ("optional_artifacts", "--get-optional"),
     ("checkpoint", "--checkpoint"),
@@ -21,6 +21,8 @@ const OTHER_NAMES: [(&str, &str); 16] = [
     ("container.user", "--container-user"),
     ("fields", "--fields or --each-row"),
     ("files", "--upload"),
+    ("gang", "--gang"),
+    ("preemptible", "--preemptible"),
     ("limits.cpu_milli", "--cpus-max"),
     ("locks", "--lock"),
     ("matrix", "--matrix"),

@@ -18,6 +18,7 @@ use super::nodes::NodeArgs;
 use super::policy::PolicyArgs;
 use super::process::ProcessArgs;
 use super::secret::SecretArgs;
+use super::sharing::SharingArgs;
 use super::{flag_names, words};
 use crate::commands::filter;
 use crate::failure::Failure;
@@ -57,6 +58,8 @@ pub(super) struct JobArgs {
     policy: PolicyArgs,
     #[command(flatten)]
     checkpoint: CheckpointArgs,
+    #[command(flatten)]
+    sharing: SharingArgs,
     /// Priority from 0 to 100 (default: 50)
     ///
     /// Higher ones start first.
@@ -208,6 +211,7 @@ impl JobArgs {
             false => working_dir::directory(self.cwd.as_deref())?,
         };
         self.policy.fill(&mut task);
+        self.sharing.fill(&mut task);
         task.checkpoint = self.checkpoint.checkpoint();
         task.runner = match self.runner {
             RunnerArg::Process => Runner::Process,

@@ -20,6 +20,7 @@ mod program;
 mod rows;
 mod schedule;
 mod secret;
+mod sharing;
 mod stdin;
 pub(crate) mod words;
 

@@ -47,6 +47,13 @@ pub(super) fn facts(job: &Job, task: Option<&str>) -> Facts {
         tell("retries", retries(&task.retries).into_iter().collect());
         tell("timeouts", timeouts(task));
         tell("max failed", task.max_failed.map(max_failed).into_iter().collect());
+        tell("gang", task.gang.map(gang).unwrap_or_default());
+        tell(
+            "gives way",
+            Vec::from_iter(
+                task.preemptible.then(|| format!("to priorities above {}", task.priority)),
+            ),
+        );
         tell("placement", placement(task.placement));
         tell("nodes", nodes(&task.nodes));
         tell(
@@ -71,6 +78,12 @@ pub(super) fn facts(job: &Job, task: Option<&str>) -> Facts {
         },
     );
     facts
+}
+
+fn gang(model::Gang { size, share_nodes, first_only }: model::Gang) -> Vec<String> {
+    let nodes = if share_nodes { "that may share nodes" } else { "on different nodes" };
+    let first = first_only.then(|| "only the first runs the command".to_owned());
+    [format!("{size} members {nodes}")].into_iter().chain(first).collect()
 }
 
 fn checkpoint(&model::Checkpoint { signal, criu, every_ms }: &model::Checkpoint) -> Vec<String> {

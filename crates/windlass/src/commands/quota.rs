@@ -1,0 +1,203 @@
+//! `windlass quota`: how much of the cluster an owner may use.
+
+use clap_complete::ArgValueCandidates;
+use client::{Client, Target};
+use model::counted::{shown_amount, shown_name};
+use model::text::{self, InvalidAmount};
+use model::{Counted, Quota};
+use proto::api::{ListQuotasRequest, OwnerQuota, Quotas, SetQuotaRequest};
+
+use super::share::switch;
+use crate::failure::Failure;
+use crate::show::out;
+use crate::show::table::{Align, Table};
+use crate::{complete, user};
+
+const EXAMPLES: &str = "\
+Examples:
+  windlass quota set --default --cpus 16 --priority 60 --preempt off
+  windlass quota set ann --cpus 64 --memory 256GiB --resource gpu=4
+  windlass quota set ci --cpus unlimited --runs 200
+  windlass quota set ann --reset        back to the default
+  windlass quota ls
+
+An owner takes from the default what is not set for it. Tasks beyond a quota
+wait; a run that could never stay within it is refused.";
+
+#[derive(clap::Args, Debug)]
+#[command(args_conflicts_with_subcommands = true, after_long_help = EXAMPLES)]
+pub(crate) struct Args {
+    #[command(subcommand)]
+    command: Option<Command>,
+    #[command(flatten)]
+    list: ListArgs,
+}
+
+#[derive(clap::Subcommand, Debug)]
+enum Command {
+    /// Change the quota of an owner, or the default one
+    Set(SetArgs),
+    /// List quotas, with what owners have of them (the default)
+    Ls(ListArgs),
+}
+
+#[derive(clap::Args, Debug)]
+#[command(after_long_help = EXAMPLES)]
+struct SetArgs {
+    /// The owner
+    #[arg(required_unless_present = "default", add = ArgValueCandidates::new(complete::owners))]
+    #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    owner: Option<String>,
+    /// Change what holds for all owners
+    #[arg(long, conflicts_with = "owner")]
+    default: bool,
+    /// CPUs that its tasks may reserve together, or `unlimited`
+    #[arg(long, value_name = "N", value_parser = cpus)]
+    cpus: Option<u64>,
+    /// The same for memory: `64GiB`
+    #[arg(long, value_name = "SIZE", value_parser = memory)]
+    memory: Option<u64>,
+    /// The same for a counted resource: `gpu=2` (can be repeated)
+    #[arg(long = "resource", value_name = "NAME=N", value_parser = counted)]
+    resources: Vec<(String, u64)>,
+    /// Runs that may be queued or running at once
+    #[arg(long, value_name = "N", value_parser = runs)]
+    runs: Option<u64>,
+    /// The highest priority of its tasks
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(0..=100))]
+    priority: Option<u32>,
+    /// Whether its tasks may preempt others (default: on)
+    #[arg(long, value_name = "on|off", value_parser = switch)]
+    preempt: Option<bool>,
+    /// Forget what was set before
+    #[arg(long)]
+    reset: bool,
+    /// Record a reason in the audit log
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    reason: String,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(clap::Args, Debug)]
+struct ListArgs {
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+fn limit(text: &str, parse: impl Fn(&str) -> Result<u64, InvalidAmount>) -> Result<u64, String> {
+    match text {
+        "unlimited" => Ok(Quota::NO_LIMIT),
+        "0" => Ok(0),
+        _ => parse(text).map_err(|invalid| format!("{invalid}; or give `unlimited`")),
+    }
+}
+
+pub(crate) fn cpus(text: &str) -> Result<u64, String> {
+    limit(text, text::parse_cpus)
+}
+
+pub(crate) fn memory(text: &str) -> Result<u64, String> {
+    limit(text, text::parse_size)
+}
+
+fn runs(text: &str) -> Result<u64, String> {
+    limit(text, |text| {
+        text.parse()
+            .map_err(|_| InvalidAmount { text: text.to_owned(), expected: "a number of runs" })
+    })
+}
+
+pub(crate) fn counted(text: &str) -> Result<(String, u64), String> {
+    let (name, amount) = text.split_once('=').unwrap_or((text, ""));
+    let of = |amount: &str| Counted::parse_one(&format!("{name}={amount}"));
+    let amount = limit(amount, |amount| Ok(of(amount)?.1))?;
+    Ok((of("1").map_err(|invalid| invalid.to_string())?.0, amount))
+}
+
+pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
+    let client = Client::connect(&target).await?;
+    let (what, json, answer) = match args.command.unwrap_or(Command::Ls(args.list)) {
+        Command::Ls(args) => {
+            ("list quotas", args.json, client.sharing().list_quotas(ListQuotasRequest {}).await)
+        }
+        Command::Set(args) => {
+            let quota = Quota {
+                cpu_milli: args.cpus,
+                memory_bytes: args.memory,
+                counted: args.resources.into_iter().collect(),
+                runs: args.runs,
+                priority: args.priority,
+                may_preempt: args.preempt,
+            };
+            if quota.priority.is_some_and(|highest| highest < model::TaskSpec::PRIORITY_DEFAULT) {
+                out::note(
+                    "tasks have the priority 50 unless they give another, and are then refused",
+                );
+            }
+            let request = SetQuotaRequest {
+                owner: args.owner.unwrap_or_default(),
+                quota: Some(quota.into()),
+                reset: args.reset,
+                reason: args.reason,
+                actor: user::actor(),
+            };
+            ("set the quota", args.json, client.sharing().set_quota(request).await)
+        }
+    };
+    let quotas = answer.map_err(|status| client.failure(what, &status))?.into_inner();
+    if json { out::json(&json::Quotas::from(&quotas)) } else { out::data(table(quotas)) }
+        .map(|()| 0)
+}
+
+fn table(Quotas { default_quota, owners }: Quotas) -> String {
+    let (left, right) = (Align::Left, Align::Right);
+    let mut table = Table::new(&[
+        ("OWNER", left),
+        ("CPUS", right),
+        ("MEMORY", right),
+        ("RUNS", right),
+        ("PRIORITY", right),
+        ("PREEMPT", left),
+        ("COUNTED", left),
+    ]);
+    let default =
+        OwnerQuota { owner: "(default)".to_owned(), quota: default_quota, ..OwnerQuota::default() };
+    for OwnerQuota { owner, quota, reserved, runs, .. } in [default].into_iter().chain(owners) {
+        let quota = json::Quota::from(quota);
+        // `2 of 8`, or only one of the numbers.
+        let cell =
+            |has: Option<u64>, limit: Option<u64>, show: &dyn Fn(u64) -> String| match (has, limit)
+            {
+                (Some(has), Some(limit)) => format!("{} of {}", show(has), show(limit)),
+                (Some(one), None) | (None, Some(one)) => show(one),
+                (None, None) => "-".to_owned(),
+            };
+        let counted = quota.counted.iter().map(|(name, limit)| {
+            let has = reserved.as_ref().map(|reserved| Counted::from(reserved).get(name));
+            let show =
+                |amount| if amount == 0 { "0".to_owned() } else { shown_amount(name, amount) };
+            format!("{} {}", shown_name(name), cell(has, Some(*limit), &show))
+        });
+        table.row(vec![
+            owner,
+            cell(
+                reserved.as_ref().map(|reserved| reserved.cpu_milli),
+                quota.cpu_milli,
+                &text::cpus,
+            ),
+            cell(
+                reserved.as_ref().map(|reserved| reserved.memory_bytes),
+                quota.memory_bytes,
+                &text::size,
+            ),
+            cell(reserved.as_ref().map(|_| runs), quota.runs, &|runs| runs.to_string()),
+            quota.priority.to_string(),
+            (if quota.may_preempt { "on" } else { "off" }).to_owned(),
+            counted.collect::<Vec<_>>().join(", "),
+        ]);
+    }
+    table.render()
+}

@@ -1,0 +1,82 @@
+//! `windlass rsh`: lets a member of a gang start a command in another, where a program would use ssh.
+
+use std::ffi::{OsStr, OsString};
+use std::time::{Duration, Instant};
+
+use client::{Client, Target};
+use model::Gang;
+use proto::api::{ExecRequest, ExecStart, exec_request};
+use proto::job::{ExecCommand, exec_output::Kind};
+use tonic::Code;
+
+use super::exec;
+use crate::failure::Failure;
+
+/// How long another member may take to start, as when it fetches files or an image.
+const START_TIMEOUT: Duration = Duration::from_secs(600);
+/// The first and the longest pause between two looks at it.
+const PAUSES: [Duration; 2] = [Duration::from_millis(50), Duration::from_secs(5)];
+
+const EXAMPLES: &str = "\
+Examples:
+  windlass run --gang 2 --first-only -- windlass rsh 1 hostname
+
+As with ssh, the words are joined and given to `/bin/sh`. Open MPI's `mpirun`
+calls this by itself. See `windlass help gangs`.";
+
+#[derive(clap::Args, Debug)]
+#[command(after_long_help = EXAMPLES)]
+pub(crate) struct Args {
+    /// The rank of the member: `1` or `member-1`
+    #[arg(value_parser = rank)]
+    member: u32,
+    /// The command
+    #[arg(
+        value_name = "COMMAND",
+        required = true,
+        trailing_var_arg = true,
+        allow_hyphen_values = true
+    )]
+    command: Vec<OsString>,
+}
+
+fn rank(text: &str) -> Result<u32, String> {
+    let rank = text.strip_prefix(Gang::HOST_PREFIX).unwrap_or(text).parse();
+    rank.map_err(|_| {
+        "name a member by its rank, as `1` or `member-1`; leave out the hosts of `mpirun`"
+            .to_owned()
+    })
+}
+
+pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
+    let variables = [Gang::TOKEN_VARIABLE, "WINDLASS_RUN", "WINDLASS_TASK"].map(std::env::var);
+    let [Ok(token), Ok(run), Ok(task)] = variables else {
+        return Err(Failure::usage("this is not a member of a gang")
+            .hint("`windlass run --gang N` starts one; `windlass exec` enters any running task"));
+    };
+    let (client, id) =
+        (Client::connect_as(&target, token).await?, format!("{run}/{task}[{}]", args.member));
+    let (begun, mut pause) = (Instant::now(), PAUSES[0]);
+    while has_yet_to_start(&client, &id).await && begun.elapsed() < START_TIMEOUT {
+        tokio::time::sleep(pause).await;
+        pause = PAUSES[1].min(2 * pause);
+    }
+    exec::run(&client, id, vec!["/bin/sh".into(), "-c".into(), args.command.join(OsStr::new(" "))])
+        .await
+}
+
+/// Tries a command that does nothing. The real one cannot be repeated once it has taken input.
+async fn has_yet_to_start(client: &Client, id: &str) -> bool {
+    let words = ["/bin/sh", "-c", ":"].map(Vec::from).into();
+    let command = Some(ExecCommand { words, ..ExecCommand::default() });
+    let start = ExecStart { id: id.to_owned(), command, actor: String::new() };
+    let request = ExecRequest { kind: Some(exec_request::Kind::Start(start)) };
+    match client.exec().exec(tokio_stream::once(request)).await {
+        Ok(outputs) => {
+            let first =
+                outputs.into_inner().message().await.ok().flatten().and_then(|output| output.kind);
+            matches!(first, Some(Kind::Error(why)) if why == model::refused::NOT_STARTED)
+        }
+        Err(status) => status.code() == Code::Unavailable,
+    }
+}
