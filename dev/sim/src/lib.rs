@@ -69,6 +69,21 @@ pub struct Summary {
     pub ended_by_rule: u64,
     /// What became of the ticks of schedules.
     pub ticks: Ticks,
+    /// What happened between owners.
+    pub shared: Shared,
+}
+
+/// How often the rules of sharing applied.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Shared {
+    /// Placements that left their owner less than one more CPU of its quota.
+    pub at_quota: u64,
+    /// Attempts that were preempted.
+    pub preempted: u64,
+    /// Placements of gangs.
+    pub gangs: u64,
+    /// Those of them that followed an earlier one.
+    pub gangs_again: u64,
 }
 
 /// The numbers of entries in the ledgers of schedules.

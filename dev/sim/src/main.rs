@@ -69,9 +69,9 @@ fn run(arguments: &Arguments) -> bool {
     }
     let seeds = arguments.last - arguments.first + 1;
     let Summary { trace, steps, entries, runs, elements, processes, crashes, lost, .. } = total;
-    let Summary { restores, recoveries, ticks, .. } = total;
+    let Summary { restores, recoveries, ticks, shared, .. } = total;
     println!(
-        "{seeds} seeds, {failed} failed: {steps} steps, {entries} entries, {runs} runs, {elements} elements, {processes} processes, {crashes} crashes, {lost} nodes lost, {restores} restores, {recoveries} recoveries, {ticks:?}; trace {trace:016x}"
+        "{seeds} seeds, {failed} failed: {steps} steps, {entries} entries, {runs} runs, {elements} elements, {processes} processes, {crashes} crashes, {lost} nodes lost, {restores} restores, {recoveries} recoveries, {ticks:?}, {shared:?}; trace {trace:016x}"
     );
     failed == 0
 }
@@ -91,6 +91,12 @@ fn add(a: Summary, b: Summary) -> Summary {
         on_processors: a.on_processors + b.on_processors,
         restores: a.restores + b.restores,
         recoveries: a.recoveries + b.recoveries,
+        shared: sim::Shared {
+            at_quota: a.shared.at_quota + b.shared.at_quota,
+            preempted: a.shared.preempted + b.shared.preempted,
+            gangs: a.shared.gangs + b.shared.gangs,
+            gangs_again: a.shared.gangs_again + b.shared.gangs_again,
+        },
         ticks: Ticks {
             on_time: a.ticks.on_time + b.ticks.on_time,
             failed_over: a.ticks.failed_over + b.ticks.failed_over,

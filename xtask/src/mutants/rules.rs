@@ -37,8 +37,8 @@ pub(super) const RULES: &[Rule] = &[
     Rule {
         name: "repeated result counted",
         file: "crates/machine/src/command/report.rs",
-        from: "(live.node == node && live.number == attempt.number)",
-        to: "(live.node == node)",
+        from: "live.node == node && live.number == attempt.number;",
+        to: "live.node == node;",
     },
     Rule {
         name: "processor gets any job",
@@ -138,9 +138,21 @@ pub(super) const RULES: &[Rule] = &[
     },
     Rule {
         name: "elements rejected despite free nodes",
-        file: "crates/reactor/src/placement/mod.rs",
-        from: "if !self.candidates.nodes.all_connected()\n            || can_allocate\n",
-        to: "if can_allocate && !self.candidates.nodes.all_connected()\n",
+        file: "crates/reactor/src/placement/picks.rs",
+        from: "if !self.candidates.nodes.all_connected()\n            || self.candidates.can_allocate(",
+        to: "if !self.candidates.nodes.all_connected()\n            && self.candidates.can_allocate(",
+    },
+    Rule {
+        name: "no quota check",
+        file: "crates/machine/src/command/place.rs",
+        from: "check_quota(&run.spec.owner, amounts)",
+        to: "check_quota(&run.spec.owner, &amounts.times(0))",
+    },
+    Rule {
+        name: "a member placed alone",
+        file: "crates/machine/src/command/place.rs",
+        from: "if is_gang { Err",
+        to: "if is_gang && pick.borrows { Err",
     },
     Rule {
         name: "unacknowledged reports dropped",

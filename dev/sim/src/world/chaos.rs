@@ -211,6 +211,12 @@ impl World {
         }
         for (id, run) in self.oracle.state.runs().iter() {
             what += &format!(" run {id} is {:?};", run.counts());
+            let waits = run.tasks.iter().zip(&run.spec.tasks).find(|(task, _)| task.waiting() > 0);
+            let owner = &run.spec.owner;
+            let quota = self.oracle.state.sharing().quota(owner);
+            what += &waits.map_or_else(String::new, |(_, spec)| {
+                format!(" {:?} {:?} wait with {quota:?};", spec.resources, spec.gang)
+            });
             let live = run.tasks.iter().find_map(|task| task.live.iter().next());
             what += &live.map(|live| format!(" {live:?};")).unwrap_or_default();
         }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use machine::{Answer, State};
-use model::{Attempt, Fence, Outcome, Resources};
+use model::{Attempt, Fence, Outcome, Resources, StopCause};
 use reactor::control::{RequestId, Unavailable};
 
 use super::World;
@@ -120,9 +120,13 @@ impl World {
         outcome: Option<&Outcome>,
     ) {
         let oracle = self.oracle_of(fence);
-        let recorded = oracle.outcome(attempt);
+        let as_reported = |outcome: &Outcome| Outcome {
+            stopped: outcome.stopped.map(StopCause::for_node),
+            ..outcome.clone()
+        };
+        let recorded = oracle.outcome(attempt).map(as_reported);
         let lost = oracle.lost_with_node.contains(&attempt);
-        if outcome.is_none() || (recorded != outcome && !lost) {
+        if outcome.is_none() || (recorded.as_ref() != outcome && !lost) {
             let what = format!("{attempt} is forgotten as {outcome:?}, recorded is {recorded:?}");
             self.broken(what);
         }

@@ -40,7 +40,7 @@ impl World {
     }
 
     fn act(&mut self) {
-        if self.act_on_schedules() {
+        if self.act_on_schedules() || self.act_on_sharing() {
             return;
         }
         match self.rng.below(11) {
@@ -74,7 +74,9 @@ impl World {
         if self.profile.processors && self.rng.chance(300) {
             job.run_as = "nobody".to_owned();
         }
-        if !is_graph && self.rng.chance(100) {
+        self.add_sharing(&mut job);
+        let has_gang = job.tasks.iter().any(|task| task.gang.is_some());
+        if !is_graph && !has_gang && self.rng.chance(100) {
             return self.rerun(job);
         }
         let (key, payload) = self.new_key();
@@ -104,7 +106,7 @@ impl World {
     fn submit_again(&mut self) {
         let Some((key, payload, job)) = self.rng.pick(&self.clients.keys).cloned() else { return };
         if self.rng.chance(300) {
-            let job = task::draw_job(&mut self.rng, &self.profile);
+            let job = JobSpec { owner: job.owner, ..task::draw_job(&mut self.rng, &self.profile) };
             let payload = payload + 1_000_000;
             return self.request(ClientRequest::Submit { key, payload, job, rerun: None });
         }
@@ -206,6 +208,7 @@ impl World {
                 ClientRequest::Jobs(_),
                 Refusal::UnknownJob { .. } | Refusal::UnknownSchedule { .. },
             ) => true,
+            (ClientRequest::Submit { .. }, Refusal::Quota(_)) => self.profile.sharing,
             _ => false,
         };
         if !fair {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use machine::{Answer, AttemptEnded, Event};
 use model::{Attempt, Element, Ending, NodeId, OnLost, RangeSet, Resources, RunId, StopCause};
-use model::{SupervisorId, TaskState};
+use model::{Outcome, SupervisorId, TaskState};
 use proto::record::{Batch, Rerun, command::Kind};
 
 use super::clock::Moment;
@@ -46,6 +46,7 @@ impl World {
         for event in &applied.events {
             self.apply_event(event, &applied.events, &registers, &reruns, now);
         }
+        self.check_sharing(&batch, &applied.events);
         self.check_ticks(made_by, &batch, &applied);
         let missed = [
             self.oracle.missed_deadline(now),
@@ -152,8 +153,12 @@ impl World {
                 None
             }
             Event::Stop { node, attempts, cause: StopCause::Drain } => {
-                self.oracle.drained_away.extend(attempts);
+                self.oracle.interrupted.extend(attempts);
                 self.oracle.is_drain_early(*node, now)
+            }
+            Event::Stop { attempts, cause: StopCause::Preemption | StopCause::Gang, .. } => {
+                self.oracle.interrupted.extend(attempts);
+                None
             }
             Event::Stop { attempts, cause, .. } => {
                 let early = |attempt: &&Attempt| {
@@ -193,6 +198,7 @@ impl World {
             | Event::PausedRange(_)
             | Event::Alert(_)
             | Event::Purge(_)
+            | Event::Marked(_)
             | Event::Changed(_) => None,
         };
         broken.into_iter().for_each(|what| self.broken(what));
@@ -282,9 +288,11 @@ impl World {
             return self.broken(format!("{attempt} was given up although it waits for its node"));
         }
         let past_outcome = self.processes.past_outcome(*attempt, of);
+        let outcome =
+            &Outcome { stopped: outcome.stopped.map(StopCause::for_node), ..outcome.clone() };
         let stopped = outcome.stopped == Some(StopCause::Drain) && past_outcome.is_some();
-        if stopped && !self.oracle.drained_away.contains(attempt) {
-            return self.broken(format!("{attempt} ran and was stopped before its drain was over"));
+        if stopped && !self.oracle.interrupted.contains(attempt) {
+            return self.broken(format!("{attempt} ran and was stopped before it had to"));
         }
         let fair = match outcome.ending {
             Ending::Gone => {
@@ -292,7 +300,9 @@ impl World {
                 let was_known = registers.get(node).is_some_and(|supervisor| {
                     at.is_some_and(|at| at.knew_end(*supervisor, *attempt))
                 });
-                if was_known && !with_node && !is_of("node-removed") {
+                // A member that has succeeded is still needed, in case its gang has to run again.
+                let has_waited = self.oracle.succeeded_members.contains_key(attempt);
+                if was_known && !has_waited && !with_node && !is_of("node-removed") {
                     let what = format!("{attempt} is recorded as gone, but its end was found");
                     return self.broken(what);
                 }

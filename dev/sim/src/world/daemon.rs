@@ -47,6 +47,7 @@ impl World {
             tasks_max: at.is_processor.then_some(at.capacity.cpu_milli / 1000),
             labels: vec![],
             children_env: vec![],
+            host: String::new(),
             version: "sim".to_owned(),
             life: life as u32,
             gpus: Default::default(),

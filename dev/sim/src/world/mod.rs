@@ -28,6 +28,7 @@ mod request;
 mod retry_checks;
 mod retry_counts;
 mod schedules;
+mod sharing;
 mod snapshot;
 mod split;
 mod stream;
@@ -88,6 +89,7 @@ struct World {
     versions: versions::Versions,
     stream: stream::Stream,
     schedules: schedules::Schedules,
+    shared: crate::Shared,
     crashes: u64,
     /// States at some indices, as computed by the first host.
     compared: BTreeMap<u64, String>,
@@ -157,6 +159,7 @@ impl World {
             versions: versions::Versions::default(),
             stream: stream::Stream::default(),
             schedules: schedules::Schedules::default(),
+            shared: crate::Shared::default(),
             crashes: 0,
             compared: BTreeMap::new(),
             lost: 0,
@@ -257,6 +260,7 @@ impl World {
             restores: self.incarnations.restores,
             recoveries: self.incarnations.recoveries,
             ticks: self.schedules.ticks,
+            shared: self.shared,
         }
     }
 }

@@ -38,10 +38,14 @@ pub(super) struct Oracle {
     pub(super) lost_with_node: BTreeSet<Attempt>,
     /// Nodes that must not be given work.
     pub(super) drained: BTreeSet<NodeId>,
-    /// Attempts that were running when the drain of their node was over.
-    pub(super) drained_away: BTreeSet<Attempt>,
+    /// Attempts that were stopped to run again: for a drain, a higher priority or their gang.
+    pub(super) interrupted: BTreeSet<Attempt>,
     /// The recorded outcome of each attempt.
     pub(super) outcomes: BTreeMap<Attempt, Outcome>,
+    /// Those of members of gangs, which are recorded before their attempts end.
+    pub(super) succeeded_members: BTreeMap<Attempt, Outcome>,
+    /// What each owner had after its last placement.
+    pub(super) held: BTreeMap<String, Resources>,
     pub(super) ledger: Ledger,
     pub(super) lock_sizes: LockSizes,
 }
@@ -91,7 +95,8 @@ impl Oracle {
     }
 
     pub(super) fn outcome(&self, attempt: Attempt) -> Option<&Outcome> {
-        self.outcomes.get(&attempt)
+        // A member that has succeeded ends with its gang.
+        self.outcomes.get(&attempt).or_else(|| self.succeeded_members.get(&attempt))
     }
 
     /// Whether there was ever a run of a job with this name.
@@ -114,7 +119,8 @@ impl Oracle {
         let needs = |run: &machine::Run| {
             run.tasks.iter().zip(&run.spec.tasks).any(|(task, spec)| {
                 let left = !task.queued.is_empty() || task.live.values().any(|l| l.stop.is_none());
-                left && task::needs_cancel(spec, nodes)
+                let is_stuck = || task::is_stuck(&self.state, &run.spec, spec, nodes);
+                left && task::needs_cancel(spec, nodes) || !task.queued.is_empty() && is_stuck()
             })
         };
         (self.state.runs().iter()).filter(|(_, run)| needs(run)).map(|(id, _)| id).collect()

@@ -14,9 +14,6 @@ use super::processors::{is_processor, may_run};
 /// The connected nodes that take work, and whether each has made an offer.
 type Takers = BTreeMap<NodeId, bool>;
 
-/// A node may be reserved for an element that has waited this long.
-const STARVED_AFTER_MS: u64 = 10_000;
-
 /// Returns a description if a plan is wrong.
 pub(super) fn violation(state: &State, input: &PlacementInput, plan: &Plan) -> Option<String> {
     let takers = takers(state, input);
@@ -55,7 +52,20 @@ pub(super) fn violation(state: &State, input: &PlacementInput, plan: &Plan) -> O
             }
         }
     }
-    plan.rejected.iter().find_map(|turn| rejected(state, &takers, &allocated, turn))
+    for (gang, at) in plan.gangs.iter().flat_map(|gang| gang.nodes.iter().map(move |at| (gang, at)))
+    {
+        let (id, run) = (NodeId::from_bytes(&at.node_id)?, state.run(RunId(gang.run))?);
+        let (node, wants) = (
+            state.node(id)?,
+            run.spec.tasks[gang.task as usize].resources.times(at.members.into()),
+        );
+        let used = allocated.entry(id).or_insert(node.allocated);
+        if !takers.contains_key(&id) || !node.capacity.has_room(*used, wants) {
+            return Some(format!("node {id} has no room for {gang:?}"));
+        }
+        used.add(wants);
+    }
+    plan.rejected.iter().find_map(|turn| rejected((state, plan), &takers, &allocated, turn))
 }
 
 fn takers(state: &State, input: &PlacementInput) -> Takers {
@@ -73,7 +83,7 @@ fn takers(state: &State, input: &PlacementInput) -> Takers {
 /// Returns a description if elements are rejected although they may wait, or although a node has
 /// room.
 fn rejected(
-    state: &State,
+    (state, plan): (&State, &Plan),
     takers: &Takers,
     allocated: &BTreeMap<NodeId, Resources>,
     turn: &RejectUnplaceable,
@@ -91,13 +101,10 @@ fn rejected(
         let used = allocated.get(id).copied().unwrap_or(node.allocated);
         Some(spec.placement.limit(node.capacity).has_room(used, spec.resources))
     };
-    let late = |run: RunId| {
-        let submitted_ms = state.run(run).map_or(0, |run| run.submitted_ms);
-        submitted_ms + STARVED_AFTER_MS < state.time_ms()
-    };
-    // Resources may be reserved for an element that waits on a node, or for one.
+    // Room may be kept for an element that waits on a node, or for one.
     let kept = state.nodes().values().any(|node| node.prefetched > 0)
-        || state.queue().iter().any(|(_, run, _)| late(run));
+        || plan.expected.as_ref().is_some_and(|expected| expected.is_kept)
+        || !state.sharing().preemptible().is_empty();
     let found = takers.keys().find(|id| has_room(id) == Some(true));
     found.filter(|_| !kept).map(|id| format!("{turn:?} although node {id} has room"))
 }

@@ -61,6 +61,8 @@ pub(super) struct Profile {
     pub(super) graphs: bool,
     /// Every second node is a processor, and some jobs name a user.
     pub(super) processors: bool,
+    /// There are several owners with weights and quotas, preemption and gangs.
+    pub(super) sharing: bool,
 }
 
 impl Profile {
@@ -92,6 +94,9 @@ impl Profile {
         // places too much there.
         profile.processors =
             profile.nodes > 1 && !profile.forgets && !profile.upgrades && copy.chance(300);
+        let has_others =
+            profile.upgrades || profile.schedules || profile.graphs || profile.processors;
+        profile.sharing = !has_others && copy.chance(500);
         profile
     }
 
@@ -143,6 +148,7 @@ impl Profile {
             schedules: false,
             graphs: false,
             processors: false,
+            sharing: false,
         }
     }
 }

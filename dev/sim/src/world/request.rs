@@ -38,7 +38,7 @@ pub(super) enum ClientRequest {
         force: bool,
         hello: u64,
     },
-    /// A command for registered jobs, their schedules, or locks.
+    /// A command for registered jobs, their schedules, locks, shares or quotas.
     Jobs(Kind),
 }
 
@@ -107,6 +107,8 @@ impl ClientRequest {
                         backfill.ticks.iter_mut().for_each(mark);
                     }
                     Kind::SetLock(set) => set.because = because(),
+                    Kind::SetShares(set) => set.because = because(),
+                    Kind::SetQuota(set) => set.because = because(),
                     _ => {}
                 }
                 command
@@ -142,6 +144,8 @@ pub(super) fn request_id(command: &Kind) -> Option<RequestId> {
         Kind::RunSchedule(run) => &run.because.as_ref()?.actor,
         Kind::BackfillSchedule(backfill) => &backfill.because.as_ref()?.actor,
         Kind::SetLock(set) => &set.because.as_ref()?.actor,
+        Kind::SetShares(set) => &set.because.as_ref()?.actor,
+        Kind::SetQuota(set) => &set.because.as_ref()?.actor,
         _ => return None,
     };
     actor.strip_prefix("request:")?.parse().ok()

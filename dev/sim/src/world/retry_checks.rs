@@ -86,6 +86,9 @@ impl Oracle {
         let run = self.runs.get(&element.run)?;
         let spec = run.task(element.task);
         let stopping = run.is_stopping(element, now);
+        if spec.gang.is_some() {
+            return self.note_member_ended(ended, stopping, now);
+        }
         let tries = self.tries.entry(element).or_default();
         let again = may_be_tried_again(spec, *tries, outcome) && !stopping;
         let violation =

@@ -51,6 +51,7 @@ pub(super) fn may_be_tried_again(spec: &TaskSpec, tries: RetryCounts, outcome: &
         Some(TaskState::Succeeded | TaskState::Canceled) => false,
         Some(_) => tries.failures < spec.retries.attempts && spec.retries.applies_to(outcome),
         None if matches!(outcome.ending, Ending::NotStarted(_)) => true,
+        None if outcome.stopped == Some(StopCause::Preemption) => true,
         None if spec.at_most_once || spec.on_lost == OnLost::Fail => false,
         None => !is_loss(outcome) || tries.losses < spec.losses_max,
     }

@@ -18,6 +18,7 @@ const SMALL_CPU_MILLI: u64 = 500;
 /// How long a small task runs.
 const SMALL_RUNS_US: (u64, u64) = (SECOND, 4 * SECOND);
 const BIG: &str = "big";
+const OWNER: &str = "bob";
 
 #[derive(Debug, Default)]
 pub(super) struct Stream {
@@ -37,6 +38,7 @@ impl Stream {
 impl World {
     pub(super) fn begin_stream(&mut self) {
         note!(self, "a stream of small tasks begins");
+        self.lift_quota(OWNER);
         let policy = draw_policy(&mut self.rng);
         self.stream = Stream { began_us: self.now_us, big_us: None, active: true, policy };
         self.after(0, Event::Stream(StreamEvent::Feeds));
@@ -84,7 +86,7 @@ impl World {
         task.array = Some(ArraySpec { first: 0, last: count - 1, step: 1, parallel_max: 0 });
         task.resources = Resources { cpu_milli, memory_bytes: 0 };
         task.placement.policy = self.stream.policy;
-        let (name, owner) = (name.to_owned(), "bob".to_owned());
+        let (name, owner) = (name.to_owned(), OWNER.to_owned());
         let tasks = vec![task];
         let job = JobSpec { name, owner, tasks, ..JobSpec::default() };
         let (key, payload) = self.new_key();

@@ -102,6 +102,7 @@ impl Supervisor {
             seen_seq: self.seen.seq,
             held: self.followed().map(|(attempt, _)| (*attempt).into()).collect(),
             lease: Some(self.lease),
+            level: machine::LEVEL,
             ..Hello::default()
         }
     }

@@ -1,9 +1,10 @@
 //! The behaviour of the modelled tasks, encoded in their commands, and the random jobs that clients
 //! submit.
 
+use machine::State;
 use model::job::{Conditions, FailureClass};
 use model::{ArraySpec, Ending, JobSpec, MaxFailed, OnLost, Placement, Policy, Resources, Retries};
-use model::{TaskSpec, WhenFull};
+use model::{Quota, TaskSpec, WhenFull};
 use proto::record;
 
 use super::profile::Profile;
@@ -114,6 +115,28 @@ pub(super) fn needs_cancel(spec: &TaskSpec, nodes: &[Resources]) -> bool {
     match spec.total_timeout_ms {
         0 => endless || (unfit && spec.pending_timeout_ms == 0),
         _ => false,
+    }
+}
+
+/// Whether the quota, or the nodes for all members of a gang, will never be enough for a task.
+pub(super) fn is_stuck(state: &State, job: &JobSpec, task: &TaskSpec, nodes: &[Resources]) -> bool {
+    let all = task.resources.times(task.at_once());
+    let fit = |node: &Resources| {
+        let most = task.gang.map_or(1, |gang| gang.per_node_max());
+        let fits = |count: &u64| node.has_room(Resources::default(), task.resources.times(*count));
+        (1..=most).filter(fits).count() as u64
+    };
+    let lacks_nodes = task.gang.is_some() && nodes.iter().map(fit).sum::<u64>() < task.at_once();
+    lacks_nodes || !limit(state, &job.owner).has_room(Resources::default(), all)
+}
+
+/// The CPUs and the memory of an owner's quota.
+pub(super) fn limit(state: &State, owner: &str) -> Resources {
+    let Quota { cpu_milli, memory_bytes, .. } =
+        state.sharing().quota(owner).as_deref().cloned().unwrap_or_default();
+    Resources {
+        cpu_milli: cpu_milli.unwrap_or(u64::MAX),
+        memory_bytes: memory_bytes.unwrap_or(u64::MAX),
     }
 }
 
