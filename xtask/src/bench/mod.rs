@@ -29,6 +29,7 @@ mod moves;
 mod noop;
 mod options;
 mod pairs;
+mod plan;
 mod pools;
 mod processors;
 mod queued;
@@ -88,6 +89,7 @@ const SCALE: &[Work] = &[
     Work { name: "pools", rows: pools::rows },
     Work { name: "dashboard", rows: dashboard::rows },
     Work { name: "scale", rows: scale::rows },
+    Work { name: "plan", rows: plan::rows },
     Work { name: "etcd", rows: etcd::rows },
     Work { name: "cluster", rows: cluster::rows },
     Work { name: "workers", rows: workers::rows },
