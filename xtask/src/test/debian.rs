@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result, bail};
 /// wrong clocks, btrfs for the journal, QEMU with busybox for cgroup v2, Docker with a registry and
 /// Podman with its init and its id maps for containers, compressors for root file systems, `git` for uploads, and
 /// Chromium and npm for the dashboard.
-const PROGRAMS: [(&str, &str); 18] = [
+const PROGRAMS: [(&str, &str); 19] = [
     ("git", "git"),
     ("newuidmap", "uidmap"),
     ("podman", "podman"),
@@ -29,6 +29,7 @@ const PROGRAMS: [(&str, &str); 18] = [
     ("nft", "nftables"),
     ("faketime", "faketime"),
     ("mkfs.btrfs", "btrfs-progs"),
+    ("mpirun", "openmpi-bin"),
 ];
 
 /// Installs the packages whose programs are missing.

@@ -59,6 +59,7 @@ mod schemas;
 mod secret_names;
 mod secrets;
 mod secured;
+mod sharing;
 mod slow_readers;
 mod sweeps;
 mod tasks;

@@ -320,6 +320,13 @@ impl Windlass for Scripted {
         unexpected_call()
     }
 
+    async fn verify_cluster(
+        &self,
+        _: Request<VerifyClusterRequest>,
+    ) -> Result<Response<VerifyClusterResponse>, Status> {
+        unexpected_call()
+    }
+
     async fn get_cluster(
         &self,
         _: Request<GetClusterRequest>,

@@ -1,0 +1,141 @@
+//! Backfill, fair share and preemption, with real tasks.
+
+use super::*;
+use crate::jobs::{read, refused, write};
+use crate::node::Home;
+
+#[test]
+fn a_short_task_uses_the_cpu_that_is_kept_for_a_wider_one() {
+    let node = Home::new().up();
+    done(line(&node, "run -d --cpus 3 --timeout 1h -- sleep 600"));
+    until_running(&node, "1", 1);
+    done(line(&node, "run -d --cpus 4 -- true"));
+    let next = reason(&node, "2", "next");
+    assert!(
+        next.starts_with("room is kept for it on node alpha, and it is expected to start within "),
+        "{next}"
+    );
+    let kept = until(|| line(&node, "node status alpha --json").json().get("reservation").cloned());
+    assert_eq!((&kept["run"], &kept["is_certain"]), (&2.into(), &true.into()));
+    assert!(
+        done(line(&node, "node status alpha"))
+            .contains("for 2/main, which is expected to start within")
+    );
+
+    done(line(&node, "run -d -- true"));
+    assert_eq!(done(line(&node, "run --timeout 1m -- echo passed")), "passed\n");
+    assert!(reason(&node, "3", "kept_free").starts_with("room on node alpha is kept for run 2"));
+    done(line(&node, "cancel 1"));
+    done(line(&node, "wait 2 3"));
+}
+
+/// Each element notes its owner as it starts.
+fn submit_notes(owner: &Owner<'_>, name: &str, flags: &[&str]) {
+    let script = ["--", "sh", "-c", "echo $0 >> notes; sleep 0.05", name];
+    done(owner.windlass(&[&["run", "-d"], flags, &script].concat()));
+}
+
+/// Lets two owners compete with large arrays. Returns the part of the first in the time that they have had.
+fn part_of_ann(node: &Node) -> f64 {
+    done(line(node, "run -d --cpus 4 -- sleep 600"));
+    for name in ["ann", "bob"] {
+        submit_notes(&Owner::new(node, name), name, &["--array", "1-100000"]);
+    }
+    done(line(node, "cancel 1"));
+    testkit::until("many have run", || read(node, "notes").lines().count() >= 600);
+    let usage = line(node, "usage --json").json();
+    let hours = |name: &str| {
+        let row = usage["rows"].as_array().unwrap().iter().find(|row| row["name"] == name);
+        row.unwrap()["cpu_hours_reserved"].as_f64().unwrap()
+    };
+    hours("ann") / (hours("ann") + hours("bob"))
+}
+
+#[test]
+fn two_owners_get_equal_parts_and_a_third_does_not_wait_for_them() {
+    let node = Home::new().up();
+    let part = part_of_ann(&node);
+    assert!((part / 0.5 - 1.0).abs() <= 0.05, "{part}");
+    submit_notes(&Owner::new(&node, "cy"), "cy", &[]);
+    let before = read(&node, "notes").lines().count();
+    let position = until(|| read(&node, "notes").lines().position(|name| name == "cy"));
+    // Only what the node already has, running or in advance, goes first.
+    assert!(position <= before + 24, "after {position}, and {before} had started when it came");
+}
+
+#[test]
+fn a_weight_of_two_gets_two_thirds() {
+    let node = Home::new().up();
+    done(line(&node, "share set ann 2"));
+    let part = part_of_ann(&node);
+    assert!((part * 1.5 - 1.0).abs() <= 0.05, "{part}");
+}
+
+#[test]
+fn why_explains_turns_with_figures_and_only_operators_change_them() {
+    let node = Home::new().up();
+    let [ann, bob] = ["ann", "bob"].map(|name| Owner::new(&node, name));
+    done(ann.line("run -d --array 1-5 -- sleep 600"));
+    until_running(&node, "1", 4);
+    done(bob.line("run -d -- true"));
+    let text = reason(&node, "1", "fair_share");
+    assert!(
+        text.contains("`ann` has 100% of the recent use with a share of 50%; `bob` has 0%"),
+        "{text}"
+    );
+    refused(ann.line("share set ann 9"), "takes the role operator");
+    refused(line(&node, "share set --half-life 1ms"), "between one second and one year");
+    done(line(&node, "share set --fair-share off --half-life 2h"));
+    let node = node.crash().up();
+    let shares = line(&node, "share ls --json").json();
+    assert_eq!(
+        (&shares["fair_share"], &shares["half_life_ms"]),
+        (&false.into(), &7_200_000.into())
+    );
+    assert_eq!(shares["owners"][1]["owner"], "ann");
+    assert!(done(line(&node, "audit")).contains("fair share off, half-life 2h"));
+}
+
+#[test]
+fn a_preempted_task_gets_its_grace_and_runs_again_and_both_sides_see_why() {
+    let node = Home::new().up();
+    done(line(&node, "share set --min-run-time 1ms"));
+    let script = "trap 'until test -e go; do sleep 0.05; done; echo saved; exit 1' TERM
+        echo attempt $WINDLASS_ATTEMPT | tee ready; until test -e go; do sleep 0.05; done";
+    let flags = ["run", "-d", "--cpus", "4", "--preemptible", "--grace", "5m", "--on-lost", "fail"];
+    done(node.windlass(&[&flags[..], &["--", "sh", "-c", script]].concat()));
+    until(|| !read(&node, "ready").is_empty());
+    done(line(&node, "run -d --priority 80 -- sleep 600"));
+    assert_eq!(
+        reason(&node, "2", "preempts"),
+        "it preempts 1 element of run 1, with a lower priority"
+    );
+    write(&node, "go", "");
+    assert!(reason(&node, "1", "preempted").starts_with("attempt 1 was preempted by run 2"));
+    done(line(&node, "cancel 2"));
+    done(line(&node, "wait 1"));
+    assert_eq!(
+        status(&node, "1")["elements"][0]["attempts"][0]["outcome"]["stopped"],
+        "preemption"
+    );
+    assert_eq!(done(line(&node, "logs --raw --attempt 1 1")), "attempt 1\nsaved\n");
+    assert!(done(line(&node, "audit")).contains("preempt"));
+}
+
+#[test]
+fn a_preempted_task_continues_from_its_checkpoint() {
+    let node = Home::new().up();
+    done(line(&node, "share set --min-run-time 1ms"));
+    let script = "cd $WINDLASS_CHECKPOINT; test -e state && exec cat state
+        trap 'echo continued > state; exit 85' USR1; echo > $0; while :; do sleep 0.05; done";
+    let ready = node.home().path().join("ready").display().to_string();
+    let flags = ["run", "-d", "--cpus", "4", "--preemptible", "--checkpoint", "USR1"];
+    done(node.windlass(&[&flags[..], &["--", "sh", "-c", script, &ready]].concat()));
+    until(|| !read(&node, "ready").is_empty());
+    done(line(&node, "run -d --priority 80 -- sleep 600"));
+    until_running(&node, "2", 1);
+    assert!(reason(&node, "1", "preempted").contains("by run 2"));
+    done(line(&node, "cancel 2"));
+    done(line(&node, "wait 1"));
+    assert_eq!(done(line(&node, "logs --raw 1")), "continued\n");
+}
