@@ -64,6 +64,13 @@ pub(super) async fn set_quota(
     if set.owner.as_deref() == Some("") {
         return Err(Problem::parameter("owner", "is empty; leave it out for the default quota"));
     }
+    let mut limits = [set.cpu_milli, set.memory_bytes, set.runs]
+        .into_iter()
+        .flatten()
+        .chain(set.counted.values().copied());
+    if limits.any(|limit| i64::try_from(limit).is_err()) {
+        return Err(Problem::parameter("unlimited", "lifts a limit; a number has at most 63 bits"));
+    }
     Ok(Json((&rest.service.set_quota(&caller, set.into()).await?).into()))
 }
 
