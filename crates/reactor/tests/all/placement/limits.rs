@@ -96,9 +96,11 @@ fn shares_of_gpus_are_packed_and_no_gpu_is_given_twice() {
         }),
     );
     submit(&mut state, 2, |task| task.counted = gpus("0.6"));
-    submit(&mut state, 2, |task| task.counted = gpus("2"));
-    submit(&mut state, 1, |task| task.counted = gpus("0.5"));
-    submit(&mut state, 3, |task| task.counted = gpus("0.4"));
+    submit(&mut state, 1, |task| task.counted = gpus("2"));
+    // What does not fit has a lower priority, or room would be kept for it.
+    submit(&mut state, 1, |task| (task.counted, task.priority) = (gpus("0.5"), 40));
+    submit(&mut state, 2, |task| task.counted = gpus("0.4"));
+    submit(&mut state, 1, |task| (task.counted, task.priority) = (gpus("1"), 30));
     let mut given = place(&mut state, |at| (at.run.0, at.gpus.0));
     given.sort_by_key(|(ordinal, (run, _))| (*run, *ordinal));
     let given: Vec<_> = given.into_iter().map(|(_, of)| of).collect();
