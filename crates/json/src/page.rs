@@ -249,11 +249,14 @@ pub struct Cluster {
     pub tasks_running: u64,
     /// The number of elements that are waiting in the cluster.
     pub tasks_queued: u64,
+    /// The owner of the caller's token; `null` for the token of a data directory, whose holder names one.
+    pub owner: Option<String>,
 }
 
 impl From<&api::GetServerResponse> for Cluster {
     fn from(server: &api::GetServerResponse) -> Cluster {
         Cluster {
+            owner: None,
             cluster_id: server.cluster_id.clone(),
             incarnation: server.incarnation,
             voters: server.voters,

@@ -163,7 +163,8 @@ pub(super) async fn cluster(
     State(rest): State<Rest>,
     caller: Caller,
 ) -> Result<Json<Cluster>, Problem> {
-    Ok(Json(Cluster::from(&rest.service.get_server(&caller).await?)))
+    let owner = caller.token.is_some().then(|| caller.owner.clone());
+    Ok(Json(Cluster { owner, ..Cluster::from(&rest.service.get_server(&caller).await?) }))
 }
 
 /// What a snapshot includes.
