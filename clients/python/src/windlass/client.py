@@ -1,0 +1,122 @@
+"""Submits and registers jobs."""
+
+import functools
+import getpass
+import os
+import urllib.parse
+import uuid
+import warnings
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from . import jobs
+from .errors import WindlassError
+from .run import Run
+from .target import StrPath, Target
+from .transport import Transport
+
+
+class Client:
+    """A cluster, which any thread may call.
+
+    Without arguments it finds node and token as the command line does. If a node stops answering, it
+    tries that one and the others for `patience` seconds.
+    """
+
+    def __init__(
+        self,
+        node: str | None = None,
+        *,
+        token: str | None = None,
+        token_file: StrPath | None = None,
+        ca: StrPath | None = None,
+        patience: float = 30.0,
+    ) -> None:
+        self._transport = Transport(Target(node, token, token_file, ca), patience)
+
+    def __enter__(self) -> "Client":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """Closes the connections. Runs go on."""
+        self._transport.close()
+
+    def submit(
+        self,
+        job: Sequence[StrPath] | Mapping[str, Any],
+        *,
+        idempotency_key: str | None = None,
+        **options: Any,
+    ) -> Run:
+        """Runs a command, or a job in the schema of job files.
+
+        The options of a command are the fields of a task, and `cpus`, `memory`, `gpus`, `image`, `name`
+        and `labels`.
+        """
+        if isinstance(job, Mapping) and options:
+            raise TypeError(f"options are for a command; write {', '.join(options)} into the job")
+        whole = job if isinstance(job, Mapping) else jobs.of_command(job, options)
+        # JSON is YAML, and under that type the node takes all short forms of job files.
+        headers = {"content-type": "application/yaml", **_key(idempotency_key)}
+        return self._submitted(self._transport.post("/runs", self._prepare(whole), headers))
+
+    def apply(self, job: Mapping[str, Any]) -> int:
+        """Registers a job with its schedules, and returns its version."""
+        applied = self._transport.post("/jobs", self._prepare(job), actor=self._actor)
+        return int(applied["jobs"][0]["version"])
+
+    def start(
+        self, name: str, params: Mapping[str, object] | None = None, *, idempotency_key: str | None = None
+    ) -> Run:
+        """Runs a registered job."""
+        path = f"/jobs/{urllib.parse.quote(name, safe='')}/runs"
+        body = {"params": dict(params or {}), "actor": self._actor}
+        return self._submitted(self._transport.post(path, body, _key(idempotency_key)))
+
+    def run(self, run: int | str) -> Run:
+        """The run with this number, or the latest of the job with this name."""
+        found = self._transport.get(f"/runs/{urllib.parse.quote(str(run), safe='')}")
+        return Run(self._transport, found["run"]["run"], self._actor)
+
+    @property
+    def owner(self) -> str:
+        """The owner of the runs that this client submits."""
+        if "owner" not in self._cluster:
+            raise WindlassError("the node is too old to tell whose token this is; upgrade it")
+        return self._owner_of_token or _login()
+
+    @functools.cached_property
+    def _cluster(self) -> dict[str, Any]:
+        return dict(self._transport.get("/cluster"))
+
+    @property
+    def _owner_of_token(self) -> str | None:
+        """None for the token of a data directory, whose holder says who it is."""
+        return self._cluster.get("owner")
+
+    @property
+    def _actor(self) -> str | None:
+        return None if self._owner_of_token else f"user:{_login()}"
+
+    def _prepare(self, job: Mapping[str, Any]) -> jobs.Job:
+        own = {} if self._owner_of_token else {"owner": _login()}
+        return {**own, **jobs.prepare(self._transport, job)}
+
+    def _submitted(self, answer: Mapping[str, Any]) -> Run:
+        for warning in answer.get("warnings", []):
+            warnings.warn(warning, stacklevel=3)
+        return Run(self._transport, answer["run"], self._actor)
+
+
+def _key(given: str | None) -> dict[str, str]:
+    return {"idempotency-key": given or str(uuid.uuid4())}
+
+
+def _login() -> str:
+    try:
+        return getpass.getuser()
+    except (KeyError, OSError):
+        return str(os.getuid())

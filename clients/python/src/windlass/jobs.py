@@ -1,0 +1,56 @@
+"""Makes jobs in the schema of job files."""
+
+import copy
+import os
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from .target import StrPath
+from .transport import Transport
+from .upload import gather, upload
+
+Job = dict[str, Any]
+
+#: The options that belong to the job instead of its task.
+OF_JOB = ("name", "namespace", "labels", "description", "on", "run_as", "retention")
+#: The short names of options, each with the object and the field that it stands for.
+SHORT = {"cpus": ("resources", "cpus"), "memory": ("resources", "memory"), "image": ("container", "image")}
+WITH_DIRECTORY = ("files", "artifacts", "optional_artifacts")
+
+
+def of_command(command: Sequence[StrPath], options: Mapping[str, Any]) -> Job:
+    """A job with one task."""
+    if isinstance(command, str):
+        raise TypeError('a command is a list of words, such as ["sh", "-c", "make test"]')
+    task = copy.deepcopy({name: value for name, value in options.items() if value is not None})
+    job = {name: task.pop(name) for name in OF_JOB if name in task}
+    for name, (within, field) in SHORT.items():
+        if name in task:
+            task.setdefault(within, {})[field] = task.pop(name)
+    if "gpus" in task:
+        task.setdefault("resources", {}).setdefault("counted", {})["gpu"] = task.pop("gpus")
+    words = [os.fspath(word) if isinstance(word, os.PathLike) else str(word) for word in command]
+    return {**job, "tasks": [{**task, "command": words}]}
+
+
+def prepare(transport: Transport, given: Mapping[str, Any]) -> Job:
+    """Does what the command line does for a job file: uploads its files, and lets it start here."""
+    job = copy.deepcopy(dict(given))
+    lists = [job.get("tasks"), job.get("finally"), [job.get("defaults")]]
+    tasks = [task for some in lists if isinstance(some, list) for task in some if isinstance(task, dict)]
+    has_directory = any(part.get(name) for part in [job, *tasks] for name in WITH_DIRECTORY)
+    for part in [job, *tasks]:
+        if isinstance(part.get("files"), list | tuple):
+            part["files"] = [_uploaded(transport, one) for one in part["files"]]
+    defaults = job.get("defaults") or {}
+    for task in [] if has_directory or "container" in defaults else tasks:
+        if task is not defaults and "container" not in task:
+            own = task.get("cwd") or defaults.get("cwd")
+            task["cwd"] = os.path.join(os.getcwd(), own) if own else os.getcwd()
+    return job
+
+
+def _uploaded(transport: Transport, file: Any) -> Any:
+    if not isinstance(file, str | os.PathLike):
+        return file
+    return {"path": os.fspath(file), **upload(transport, gather(file))}

@@ -1,0 +1,183 @@
+"""One run: its end, output, results and artifacts."""
+
+import base64
+import contextlib
+import http.client
+import json
+import math
+import time
+import uuid
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, BinaryIO
+
+from .errors import WindlassError
+from .progress import Progress, as_html
+from .target import StrPath
+from .transport import Request, Stop, Transport
+
+#: How long one request waits for the end.
+WAIT_SECONDS = 20
+PIECE_BYTES = 1 << 20
+FINAL_STATES = ("succeeded", "failed", "timed_out", "canceled", "lost", "dead", "skipped", "upstream_failed")
+
+
+@dataclass(frozen=True)
+class End:
+    """How a run has ended. It is true if the run has succeeded."""
+
+    state: str
+    exit_code: int
+    summary: str
+
+    def __bool__(self) -> bool:
+        return self.state == "succeeded"
+
+
+@dataclass(frozen=True)
+class Output:
+    """A piece of output, which may end anywhere in a line.
+
+    Its stream is `stdout`, `stderr`, or `mark` for a note of Windlass.
+    """
+
+    task: str
+    index: int
+    attempt: int
+    stream: str
+    data: bytes
+
+
+class Run:
+    """A run. `select` names a part of it, such as `main[3-7]`."""
+
+    def __init__(self, transport: Transport, number: int, actor: str | None) -> None:
+        self.id = number
+        self._transport = transport
+        self._actor = actor
+        self._path = f"/runs/{number}"
+
+    def __repr__(self) -> str:
+        return f"<windlass.Run {self.id}>"
+
+    def _repr_html_(self) -> str:
+        status = self.status()
+        ended = sum(status["counts"].get(state, 0) for state in FINAL_STATES)
+        return as_html(f"run {self.id}, {status['state']}", ended, status["elements"])
+
+    def status(self) -> dict[str, Any]:
+        """The run as in `windlass ps --json`, with its `state` and its `counts` of elements."""
+        return dict(self._transport.get(self._path)["run"])
+
+    def wait(self, timeout: float | None = None, *, progress: bool = True) -> End:
+        """Waits for the end. After `timeout` seconds it raises `TimeoutError`, and the run goes on."""
+        deadline = math.inf if timeout is None else time.monotonic() + timeout
+        bar = Progress(f"run {self.id}", progress)
+        try:
+            while True:
+                left = max(deadline - time.monotonic(), 0)
+                seconds = math.ceil(min(left, 1 if bar.is_visible else WAIT_SECONDS))
+                waited = self._transport.get(f"{self._path}/wait", timeout=seconds)
+                bar.show(waited["elements_ended"], waited["elements"])
+                if ended := waited["ended"]:
+                    return End(ended["run"]["state"], ended["exit_code"], ended["summary"])
+                if time.monotonic() >= deadline:
+                    raise TimeoutError(f"run {self.id} has not ended within {timeout} s")
+        finally:
+            bar.clear()
+
+    def output(self, select: str | None = None, *, follow: bool = True) -> Iterator[Output]:
+        """The output from its beginning, each byte once. With `follow` it goes on until the end."""
+        request = Request("GET", f"{self._path}/output", {"select": select, "follow": str(follow).lower()})
+        # The node cannot resume the output of many attempts, and then sends all of it again.
+        ends: dict[tuple[Any, ...], int] = {}
+        for _, piece in self._transport.events(request, Stop()):
+            source = (piece["task"], piece["index"], piece["attempt"], piece["stream"])
+            data = (
+                base64.b64decode(piece["data"]) if piece["encoding"] == "base64" else piece["data"].encode()
+            )
+            key, offset = (
+                ((*source, piece["at"], data), 0) if source[3] == "mark" else (source, piece["offset"])
+            )
+            if new := data[max(ends.get(key, 0) - offset, 0) :]:
+                ends[key] = offset + len(data)
+                yield Output(*source, new)
+
+    def elements(self, select: str | None = None, *, state: str | None = None) -> Iterator[dict[str, Any]]:
+        """The elements with their attempts, as in `windlass status --json`."""
+        query: dict[str, object] = {"select": select, "state": state, "limit": 1000}
+        while True:
+            page = self._transport.get(f"{self._path}/elements", **query)
+            yield from page["elements"]
+            if not page["next_cursor"]:
+                return
+            query["cursor"] = page["next_cursor"]
+
+    def results(self, select: str | None = None) -> list[dict[str, Any]]:
+        """The `id`, `state`, `item` and `result` of each element, the last two parsed if they are JSON."""
+        return [
+            {
+                "id": one["id"],
+                "state": one["state"],
+                **{key: _parsed(one.get(key)) for key in ("item", "result")},
+            }
+            for one in self.elements(select)
+        ]
+
+    def artifacts(self, select: str | None = None) -> list[dict[str, Any]]:
+        """The `id` and the `files` of each element that has left any."""
+        return list(self._transport.get(f"{self._path}/artifacts", select=select)["elements"])
+
+    def read(self, path: str, select: str | None = None) -> bytes:
+        """The content of an artifact."""
+        return self._transport.call(self._artifact(path, select), http.client.HTTPResponse.read)
+
+    def download(self, path: str, to: StrPath, select: str | None = None) -> None:
+        """Saves an artifact as the file `to`, which is replaced only once all of it is here."""
+        partial = Path(to).with_name(f".{uuid.uuid4()}.part")
+        try:
+            with partial.open("xb") as file:
+                self._transport.call(self._artifact(path, select), lambda response: _save(response, file))
+            partial.replace(to)
+        finally:
+            partial.unlink(missing_ok=True)
+
+    def cancel(self, select: str | None = None, *, reason: str | None = None) -> None:
+        """Stops what has not ended. It returns before the processes are gone."""
+        self._transport.post(
+            f"{self._path}/cancel", {"select": select, "reason": reason, "actor": self._actor}
+        )
+
+    def rerun(self, select: str | None = None, *, failed: bool = False) -> "Run":
+        """Repeats the run, a part of it, or with `failed` what has not succeeded, as a new run."""
+        body = {"select": select, "failed": failed, "actor": self._actor}
+        answer = self._transport.post(f"{self._path}/rerun", body, {"idempotency-key": str(uuid.uuid4())})
+        return Run(self._transport, answer["run"], self._actor)
+
+    def why(self, select: str | None = None) -> list[dict[str, Any]]:
+        """Groups of elements, each with its `state` and the `reasons` for it."""
+        return list(self._transport.get(f"{self._path}/why", select=select)["groups"])
+
+    def _artifact(self, path: str, select: str | None) -> Request:
+        return Request("GET", f"{self._path}/artifacts/file", {"path": path, "select": select})
+
+
+def _parsed(text: str | None) -> Any:
+    with contextlib.suppress(ValueError):
+        return None if text is None else json.loads(text)
+    return text
+
+
+def _save(response: http.client.HTTPResponse, file: BinaryIO) -> None:
+    file.seek(0)
+    file.truncate()
+    while piece := response.read(PIECE_BYTES):
+        try:
+            file.write(piece)
+            file.flush()
+        except OSError as error:
+            raise WindlassError(f"cannot save the artifact: {error}") from None
+    # A response that breaks off only ends early when it is read in pieces.
+    if response.length:
+        raise http.client.IncompleteRead(b"", response.length)
