@@ -1,0 +1,38 @@
+"""Runs commands and Python functions on a Windlass cluster.
+
+`Client` submits jobs and follows their runs. `Executor` runs functions, as a `concurrent.futures.Executor`.
+"""
+
+from .client import Client
+from .errors import (
+    CannotStart,
+    NodeLost,
+    OutOfMemory,
+    Refused,
+    RemoteTraceback,
+    TaskError,
+    TimedOut,
+    Unreachable,
+    WindlassError,
+)
+from .executor import Executor
+from .future import Future
+from .run import End, Output, Run
+
+__all__ = [
+    "CannotStart",
+    "Client",
+    "End",
+    "Executor",
+    "Future",
+    "NodeLost",
+    "OutOfMemory",
+    "Output",
+    "Refused",
+    "RemoteTraceback",
+    "Run",
+    "TaskError",
+    "TimedOut",
+    "Unreachable",
+    "WindlassError",
+]
