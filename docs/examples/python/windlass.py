@@ -125,7 +125,8 @@ def main():
         return code
 
     index = arguments.after or 0
-    for index, batch in events(node, arguments.after):
+    for reached, batch in events(node, arguments.after):
+        index = reached
         for event in batch:
             print(event.kind, event.id or event.node, event.state, event.summary, sep="\t")
     print(f"go on with --after {index}", file=sys.stderr)

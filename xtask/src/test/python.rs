@@ -13,11 +13,12 @@ use super::debian;
 use crate::workspace;
 
 /// The environments with their package lists. Tests use `target/python/NAME/bin/python`.
-const ENVIRONMENTS: [(&str, &str); 6] = [
+const ENVIRONMENTS: [(&str, &str); 7] = [
     ("client", "docs/examples/python/requirements.txt"),
     ("etcd3", "xtask/src/test/etcd3.txt"),
     ("moto", "xtask/src/test/moto.txt"),
     ("otlp", "xtask/src/test/otlp.txt"),
+    ("package", "xtask/src/test/package.txt"),
     ("smtp", "xtask/src/test/smtp.txt"),
     ("strangers", "xtask/src/test/requirements.txt"),
 ];

@@ -49,6 +49,7 @@ mod placement;
 mod process;
 mod processors;
 mod python;
+mod python_package;
 mod queries;
 mod recovery;
 mod released;

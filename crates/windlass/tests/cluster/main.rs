@@ -24,6 +24,7 @@ mod on_etcd;
 mod permanent_loss;
 mod pools;
 mod processors;
+mod python;
 mod rejoin;
 mod repair;
 mod rolling_restart;

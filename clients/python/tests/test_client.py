@@ -1,0 +1,115 @@
+"""Jobs and runs."""
+
+import os
+import pty
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from windlass import Client, Refused, Unreachable, WindlassError
+
+
+def text(run, stream="stdout"):
+    return b"".join(piece.data for piece in run.output() if piece.stream == stream)
+
+
+def test_a_command_runs_here_and_belongs_to_the_same_owner_as_from_the_command_line(client, windlass):
+    run = client.submit(["sh", "-c", r"pwd; printf '\377%s' $0 >&2; exit 3", "😀"], cpus=0.5)
+    end = run.wait()
+    assert (bool(end), end.state, end.exit_code) == (False, "failed", 3)
+    assert (text(run), text(run, "stderr")) == (f"{os.getcwd()}\n".encode(), b"\xff" + "😀".encode())
+    assert run.status()["owner"] == client.run(windlass("run", "-d", "--", "true")).status()["owner"]
+
+
+def test_a_rerun_repeats_what_has_failed_and_keeps_the_other_results(client):
+    script = 'test $WINDLASS_INDEX != 2 -o -e fixed && echo "[$WINDLASS_INDEX]" > $WINDLASS_RESULT'
+    run = client.submit(["sh", "-c", script], array="1-3")
+    run.wait()
+    assert [(row["state"], row["result"]) for row in run.results("[1-2]")] == [
+        ("succeeded", [1]),
+        ("failed", None),
+    ]
+    Path("fixed").touch()
+    again = run.rerun(failed=True)
+    assert again.wait() and [row["result"] for row in again.results()] == [[1], [2], [3]]
+
+
+def test_a_list_is_read_across_its_pages(client):
+    run = client.submit(["true"], array="1-2100", runner="noop")
+    assert run.wait() and [one["index"] for one in run.elements()] == list(range(1, 2101))
+
+
+def test_files_travel_with_a_graph_and_artifacts_come_back(client):
+    Path("tools/__pycache__").mkdir(parents=True)
+    Path("tools/__pycache__/old").touch()
+    Path("tools/größe 1").write_text("#!/bin/sh\nls tools\n")
+    Path("tools/größe 1").chmod(0o755)
+    first = {"name": "list", "files": ["tools"], "script": "'tools/größe 1' > out", "artifacts": ["out"]}
+    second = {"name": "show", "needs": ["list"], "command": ["cat", "needs/list/out"]}
+    run = client.submit({"tasks": [first, second]})
+    assert text(run).decode() == "größe 1\n" == run.read("out", "list").decode()
+    assert run.artifacts()[0]["files"][0]["path"] == "out"
+    run.download("out", "saved", "list")
+    with pytest.raises(Refused):
+        run.download("missing", "saved", "list")
+    assert (sorted(os.listdir()), Path("saved").read_text()) == (["saved", "tools"], "größe 1\n")
+
+
+def test_a_registered_job_is_started_with_parameters(client):
+    job = {"name": "greet", "params": {"who": "world"}, "tasks": [{"command": ["echo", "${params.who}"]}]}
+    assert [client.apply(job), client.apply(job)] == [1, 1]
+    run = client.start("greet", {"who": "Ann"})
+    assert (text(run), client.run("greet").id) == (b"Ann\n", run.id)
+
+
+def test_a_run_is_explained_waited_for_and_canceled(client, until):
+    run = client.submit(["sleep", "600"], name="nap")
+    with pytest.raises(TimeoutError):
+        run.wait(0)
+    until(lambda: run.why()[0]["reasons"][0]["code"] == "runs")
+    assert 'value="0" max="1"' in run._repr_html_()
+    run.cancel(reason="enough")
+    assert run.wait().state == "canceled"
+
+
+def test_the_same_key_gives_the_same_run(client):
+    assert len({client.submit(["true"], idempotency_key="once").id for _ in range(2)}) == 1
+
+
+def test_mistakes_are_named(client):
+    with pytest.raises(Refused, match="retrys: there is no such field.*retries") as refused:
+        client.submit(["true"], retrys=2)
+    assert refused.value.kind == "invalid-job"
+    with pytest.raises(TypeError, match="list of words"):
+        client.submit("echo hello")
+    with pytest.raises(WindlassError, match="cannot upload `nothing`"):
+        client.submit(["true"], files=["nothing"])
+    with pytest.raises(Refused, match="token"):
+        Client(token="wrong").run(1)
+    with pytest.raises(Unreachable, match="windlass up"):
+        Client("127.0.0.1:1", token="any").run(1)
+    with pytest.raises(WindlassError, match="unencrypted"):
+        Client("http://alpha.invalid", token="any").run(1)
+
+
+def test_node_and_token_come_from_the_settings_unless_a_variable_names_them(monkeypatch, windlass):
+    for name in ("cy", "bob"):
+        Path(name).write_text(windlass("token", "create", name, "--role", "viewer") + "\r\n", "utf-8-sig")
+    Path("settings.yaml").write_text(
+        f"node: {os.environ['WINDLASS_NODE']}\ntoken-file: cy\nrun: {{retries: 1}}\n"
+    )
+    monkeypatch.delenv("WINDLASS_NODE")
+    monkeypatch.setenv("WINDLASS_CONFIG", "settings.yaml")
+    assert Client().owner == "cy"
+    monkeypatch.setenv("WINDLASS_TOKEN_FILE", "bob")
+    assert Client().owner == "bob"
+
+
+def test_progress_is_shown_on_a_terminal_only():
+    script = "import windlass; windlass.Client().submit(['true'], array='1-3').wait()"
+    assert subprocess.run([sys.executable, "-c", script], capture_output=True, check=True).stderr == b""
+    screen, terminal = pty.openpty()
+    subprocess.run([sys.executable, "-c", script], stderr=terminal, check=True)
+    assert b"#] 3 of 3" in os.read(screen, 4096)

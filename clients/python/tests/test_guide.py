@@ -1,0 +1,14 @@
+"""The examples of the guide, in their order."""
+
+import re
+from pathlib import Path
+
+GUIDE = Path(__file__).parents[3] / "docs/guides/python.md"
+
+
+def test_the_examples_run():
+    examples = re.findall(r"```python\n(.*?)```", GUIDE.read_text(), re.DOTALL)
+    names = {"__name__": "__main__"}
+    for example in examples:
+        exec(example, names)
+    assert names["losses"] == [0.5, 0.25, 0.125]
