@@ -124,6 +124,12 @@ fn ended(
     mut outcome: Outcome,
     next: Next,
 ) -> bool {
+    // A member of a gang may wait for the others after its end, and must not look as if it had yet to start.
+    let run = state.runs.touched(attempt.element.run);
+    let spec = run.and_then(|run| run.spec.tasks.get(attempt.element.task as usize));
+    if spec.is_some_and(|spec| spec.gang.is_some()) && outcome.started_us > 0 {
+        started(state, context, node, attempt, outcome.started_us);
+    }
     let Some((ordinal, live)) = current(state, node, attempt) else { return false };
     let asked = live.stop.as_ref().map(|(cause, _)| *cause);
     outcome.stopped =

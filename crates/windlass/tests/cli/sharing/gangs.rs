@@ -34,6 +34,7 @@ fn a_failure_stops_the_others_and_all_run_again() {
     done(run(&node, "-d --gang 3 --retries 1", script));
     assert!(reason(&node, "1", "gang").starts_with("it has succeeded, and keeps its room"));
     until(|| read(&node, "notes").lines().count() == 3);
+    until_running(&node, "1", 3);
     write(&node, "go", "");
     done(line(&node, "wait 1"));
     assert_eq!(sorted(&read(&node, "notes")), ["1.0", "1.1", "1.2", "2.0", "2.1", "2.2"]);
