@@ -14,7 +14,17 @@ import cloudpickle
 import dask
 import pytest
 
-from windlass import CannotStart, Client, Executor, NodeLost, OutOfMemory, TaskError, TimedOut, WindlassError
+from windlass import (
+    CannotStart,
+    Client,
+    Executor,
+    NodeLost,
+    OutOfMemory,
+    Refused,
+    TaskError,
+    TimedOut,
+    WindlassError,
+)
 
 cloudpickle.register_pickle_by_value(sys.modules[__name__])
 
@@ -134,3 +144,20 @@ def test_a_future_is_picked_up_in_another_process_by_its_owner_alone(pool, windl
     stranger = Client(token=windlass("token", "create", "eve", "--role", "submitter"))
     with pytest.raises(WindlassError, match="is not unpickled"):
         Executor(stranger).attach(future_id)
+
+
+def test_a_future_ends_although_its_events_are_no_longer_kept(client, monkeypatch):
+    events, is_over = client._transport.events, threading.Event()
+
+    def too_late(request, stop):
+        if request.path == "/events" and not is_over.is_set():
+            is_over.wait()
+            raise Refused(410, {"type": "urn:windlass:problem:too-old"})
+        return events(request, stop)
+
+    monkeypatch.setattr(client._transport, "events", too_late)
+    with Executor(client) as pool:
+        future = pool.submit(abs, -1)
+        future.run.wait()
+        is_over.set()
+        assert future.result(60) == 1

@@ -29,6 +29,8 @@ class Watcher:
         self._futures: dict[int, dict[int, Future[Any]]] = {}
         #: Runs whose events came before the answer to their submission.
         self._early: set[int] = set()
+        #: Whether events were missed, which may be those of a run that is just being submitted.
+        self._has_gaps = False
         #: Why no more events come.
         self.failure: Exception | None = None
         self._fetchers = ThreadPoolExecutor(FETCHERS, "windlass-fetch")
@@ -39,7 +41,7 @@ class Watcher:
     def add(self, run: Run, futures: list[Future[Any]], *, may_have_ended: bool = False) -> None:
         with self._lock:
             self._futures[run.id] = {future.index: future for future in futures}
-            is_late = may_have_ended or run.id in self._early
+            is_late = may_have_ended or self._has_gaps or run.id in self._early
             self._early.discard(run.id)
         for future in futures:
             future.add_done_callback(self._forget)
@@ -76,6 +78,7 @@ class Watcher:
                 except Refused as refused:
                     if refused.kind != "too-old":
                         raise
+                    self._has_gaps = True
                     after = self._index()
                     for run in {future.run for future in self.unfinished()}:
                         self._fetch(run, None)
