@@ -44,6 +44,28 @@ fn work_that_could_not_run_there_starts_no_machine() {
 }
 
 #[test]
+fn a_gang_gets_all_its_machines_or_none() {
+    let machines = |(size, share_nodes)| {
+        machines_for(1, |task| {
+            (task.array, task.gang) =
+                (None, Some(model::Gang { size, share_nodes, first_only: false }));
+            task.fill_gang();
+        })
+    };
+    assert_eq!([(3, false), (5, true), (11, false)].map(machines), [3, 2, 0]);
+}
+
+#[test]
+fn no_machine_starts_for_work_beyond_a_quota() {
+    let mut world = World::new(&[pool("p", 10, 4)]);
+    let quota = Some(model::Quota { cpu_milli: Some(6_000), ..Default::default() }.into());
+    world.commit(Kind::SetQuota(record::SetQuota { quota, ..Default::default() }.into()));
+    world.submit(100, |_| {});
+    world.run(20);
+    assert_eq!(world.sizes(), [2]);
+}
+
+#[test]
 fn free_room_on_other_nodes_is_used_first() {
     let mut world = World::new(&[pool("p", 10, 4)]);
     world.run(20);

@@ -175,9 +175,7 @@ impl World {
                 nodes: self.connections.iter().map(offer).collect(),
                 ..Default::default()
             };
-            for place in plan(&self.state, &input).places {
-                self.commit(Kind::Place(place));
-            }
+            plan(&self.state, &input).commands().for_each(|command| self.commit(command));
             assert_eq!(self.state.check_invariants(), [""; 0]);
         }
     }
