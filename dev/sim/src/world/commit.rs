@@ -301,7 +301,11 @@ impl World {
                     at.is_some_and(|at| at.knew_end(*supervisor, *attempt))
                 });
                 // A member that has succeeded is still needed, in case its gang has to run again.
-                let has_waited = self.oracle.succeeded_members.contains_key(attempt);
+                let has_waited =
+                    task.zip(past_outcome.and_then(Option::as_ref)).is_some_and(|(task, own)| {
+                        task.gang.is_some()
+                            && own.state(&task.success_codes) == Some(TaskState::Succeeded)
+                    });
                 if was_known && !has_waited && !with_node && !is_of("node-removed") {
                     let what = format!("{attempt} is recorded as gone, but its end was found");
                     return self.broken(what);
