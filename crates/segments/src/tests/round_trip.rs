@@ -55,7 +55,12 @@ fn play(queue_bytes_max: usize, steps: Vec<Step>) {
     let mut harness =
         Harness::on(Config { queue_bytes_max, ..small_config(&dir) }, Box::new(disk.clone()));
     let mut lives = [0, 1, 2, 3, 4];
-    let mut sync = 1000;
+    let mut unused = 1000..;
+    let mut sync = |harness: &mut Harness| {
+        let id = attempt(unused.next().unwrap());
+        harness.end(id);
+        harness.wait_ended(id);
+    };
     for (time_us, step) in (1_000_000..).step_by(4000).zip(steps) {
         match step {
             Step::Words { index, stderr, count } => {
@@ -66,20 +71,17 @@ fn play(queue_bytes_max: usize, steps: Vec<Step>) {
                 harness.end(attempt(lives[index as usize]));
                 lives[index as usize] += 10;
             }
-            Step::Sync => {
-                sync += 1;
-                harness.end(attempt(sync));
-                harness.wait_ended(attempt(sync));
-            }
+            Step::Sync => sync(&mut harness),
             Step::Room(bytes) => disk.set(|disruptions| disruptions.room = Some(bytes)),
             Step::Write(errno) => disk.set(|disruptions| disruptions.write = Some(errno)),
             Step::Open(errno) => disk.set(|disruptions| disruptions.open = Some(errno)),
             // A disk that reports false errors and cannot truncate either may contain ends that
-            // were not reported.
-            Step::Truncate(errno) => disk.set(|disruptions| {
-                disruptions.truncate = Some(errno);
-                disruptions.lie = false;
-            }),
+            // were not reported. So the writer has to be done with its last false error first.
+            Step::Truncate(errno) => {
+                disk.set(|disruptions| disruptions.lie = false);
+                sync(&mut harness);
+                disk.set(|disruptions| disruptions.truncate = Some(errno));
+            }
             Step::Piece(bytes) => disk.set(|disruptions| disruptions.piece = Some(bytes)),
             Step::Lie => disk.set(|disruptions| {
                 *disruptions = Disruptions { lie: true, ..Disruptions::default() }
