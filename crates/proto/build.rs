@@ -16,8 +16,8 @@ const REDACTED: &[&str] = &[
     "windlass.session.v1.OutputChunk",
 ];
 
-/// All files but that of the protocol between nodes.
-const FILES: [&str; 21] = [
+/// All files but those of the protocols between nodes and of `srun`.
+const FILES: [&str; 22] = [
     "windlass/job/v1/job.proto",
     "windlass/job/v1/definition.proto",
     "windlass/job/v1/pool.proto",
@@ -39,6 +39,7 @@ const FILES: [&str; 21] = [
     "windlass/v1/logins.proto",
     "windlass/v1/pools.proto",
     "windlass/v1/sharing.proto",
+    "windlass/v1/slurm.proto",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -48,7 +49,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     std::fs::write(out.join("windlass.bin"), prost::Message::encode_to_vec(&descriptors))?;
     // The protocol between nodes is served on another listener, so it is not part of the
     // descriptors for reflection.
-    let with_peers = FILES.into_iter().chain(["windlass/peer/v1/peer.proto"]);
+    let with_peers =
+        FILES.into_iter().chain(["windlass/peer/v1/peer.proto", "windlass/step/v1/step.proto"]);
     let mut descriptors = protox::compile(with_peers, ["proto"])?;
     let jobs = [
         ("SubmitRequest", "job"),

@@ -36,6 +36,9 @@ pub struct Caller {
     pub task: Option<Parent>,
     /// Whether that attempt is a member of a gang. It may then only start commands in the members.
     pub is_member: bool,
+    /// Whether that attempt is a job of `sbatch` or `srun`. It may then change all runs of its owner,
+    /// and start commands in its own members. What it submits is no child.
+    pub is_slurm_job: bool,
     /// The login, if the request has one instead of the token itself.
     pub login: Option<Login>,
 }
@@ -69,7 +72,7 @@ impl Caller {
 
     /// A task that has presented its token.
     pub(crate) fn from_task(
-        TaskCaller { parent, owner, run_as, is_for_gang }: TaskCaller,
+        TaskCaller { parent, owner, run_as, is_for_gang, is_for_slurm }: TaskCaller,
     ) -> Caller {
         let name = format!("run:{}", parent.attempt.element.run);
         let run_as = (!run_as.is_empty()).then_some(run_as).into_iter().collect();
@@ -82,6 +85,7 @@ impl Caller {
             run_as,
             task,
             is_member: is_for_gang,
+            is_slurm_job: is_for_slurm,
             ..Caller::default()
         }
     }
@@ -93,6 +97,16 @@ impl Caller {
         } else {
             self.require_role(Role::Submitter, what)
         }
+    }
+
+    /// The attempt whose children the runs become that this caller submits.
+    pub(crate) fn parent(&self) -> Option<Parent> {
+        self.task.filter(|_| !self.is_slurm_job)
+    }
+
+    /// Denies callers that are neither submitters nor jobs of Slurm's commands.
+    pub(crate) fn require_submitter_or_slurm_job(&self, what: &str) -> Result<(), Refused> {
+        if self.is_slurm_job { Ok(()) } else { self.require_role(Role::Submitter, what) }
     }
 
     /// The caller that authentication has attached to a request.
@@ -112,9 +126,12 @@ impl Caller {
             return Ok(());
         }
         if self.task.is_some() {
-            return Err(Refused::Forbidden(format!(
-                "a task may submit and cancel children, but not {what}"
-            )));
+            let who = if self.is_slurm_job {
+                "a job may submit and change the runs of its owner"
+            } else {
+                "a task may submit and cancel children"
+            };
+            return Err(Refused::Forbidden(format!("{who}, but not {what}")));
         }
         let Caller { name, role: has, address, .. } = self;
         tracing::warn!(token = name, role = %has, address, needed = %role, what, "a call was refused for its role");

@@ -198,7 +198,7 @@ impl Service {
     /// Denies a task to change any run but the children of its own.
     async fn require_parent_of(&self, caller: &Caller, ids: &[String]) -> Result<(), Refused> {
         let run_of = |task: model::Parent| task.attempt.element.run;
-        let Some(own) = caller.task.map(run_of) else { return Ok(()) };
+        let Some(own) = caller.parent().map(run_of) else { return Ok(()) };
         for id in ids {
             if self.handle.runs().job_spec(id).await?.graph.parent.map(run_of) != Some(own) {
                 return Err(Refused::Forbidden(format!(

@@ -58,7 +58,7 @@ pub(crate) fn accept_job(caller: &Caller, job: &mut JobSpec) -> Result<(), Refus
     job.run_as = caller.resolve_run_as(&job.run_as)?;
     job.source = None;
     job.set_alert_author(&Default::default());
-    job.graph = JobGraph { parent: caller.task, ..JobGraph::clone(&job.graph) }.into();
+    job.graph = JobGraph { parent: caller.parent(), ..JobGraph::clone(&job.graph) }.into();
     job.tasks.iter_mut().try_for_each(accept_task)?;
     fill_defaults(job);
     Ok(())

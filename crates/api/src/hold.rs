@@ -14,7 +14,7 @@ impl Service {
         request: HoldRunsRequest,
     ) -> Result<HoldRunsResponse, Refused> {
         let HoldRunsRequest { ids, reason, actor } = request;
-        caller.require_role(Role::Submitter, "hold a run")?;
+        caller.require_submitter_or_slurm_job("hold a run")?;
         let cause = caller.cause(&actor, reason)?;
         let ids = checked_ids(ids)?;
         self.require_owner_of(caller, &ids, "hold another user's run").await?;
@@ -33,7 +33,7 @@ impl Service {
         request: ReleaseRunsRequest,
     ) -> Result<ReleaseRunsResponse, Refused> {
         let ReleaseRunsRequest { ids, reason, actor } = request;
-        caller.require_role(Role::Submitter, "release a run")?;
+        caller.require_submitter_or_slurm_job("release a run")?;
         let cause = caller.cause(&actor, reason)?;
         let ids = checked_ids(ids)?;
         self.require_owner_of(caller, &ids, "release another user's run").await?;

@@ -29,6 +29,8 @@ mod protocol;
 mod server;
 mod sharing;
 mod shutdown_progress;
+mod signals;
+mod slurm;
 pub mod tls;
 mod token;
 

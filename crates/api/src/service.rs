@@ -33,6 +33,7 @@ impl Windlass for Service {
     type DownStream = ResponseStream<DownEvent>;
     type EventsStream = ResponseStream<EventBatch>;
     type FollowAuditStream = ResponseStream<ChangeBatch>;
+    type ListSlurmJobsStream = ResponseStream<SlurmJobs>;
     type TakeSnapshotStream = ResponseStream<SnapshotPiece>;
 
     async fn submit(
@@ -143,6 +144,30 @@ impl Windlass for Service {
     ) -> Result<Response<MoveElementsResponse>, Status> {
         let (caller, request) = unpack(request)?;
         respond(Service::move_elements(self, &caller, request).await)
+    }
+
+    async fn signal_elements(
+        &self,
+        request: Request<SignalElementsRequest>,
+    ) -> Result<Response<SignalElementsResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::signal_elements(self, &caller, request).await)
+    }
+
+    async fn requeue_elements(
+        &self,
+        request: Request<RequeueElementsRequest>,
+    ) -> Result<Response<RequeueElementsResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::requeue_elements(self, &caller, request).await)
+    }
+
+    async fn list_slurm_jobs(
+        &self,
+        request: Request<ListSlurmJobsRequest>,
+    ) -> Result<Response<Self::ListSlurmJobsStream>, Status> {
+        let (caller, request) = unpack(request)?;
+        Service::list_slurm_jobs(self, &caller, request).await.map_err(|refused| status(&refused))
     }
 
     async fn hold_runs(

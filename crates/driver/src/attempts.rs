@@ -169,7 +169,7 @@ impl Attempts {
                 (self.lease, self.lease_is_over) = (lease, false);
                 self.send(Event::Lease(lease));
             }
-            Some(Request::Staged(_) | Request::Describe(_)) | None => {}
+            Some(Request::Staged(_) | Request::Describe(_) | Request::Signal(_)) | None => {}
         }
         self.advance(now);
     }

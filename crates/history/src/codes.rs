@@ -44,6 +44,7 @@ fn stop_code(cause: Option<StopCause>) -> u64 {
         Some(StopCause::Checkpoint) => 7,
         Some(StopCause::Preemption) => 8,
         Some(StopCause::Gang) => 9,
+        Some(StopCause::Requeue) => 10,
     }
 }
 
@@ -63,6 +64,7 @@ pub(crate) fn read_stop(bytes: &mut Decoder<'_>) -> Option<Option<StopCause>> {
         7 => Some(StopCause::Checkpoint),
         8 => Some(StopCause::Preemption),
         9 => Some(StopCause::Gang),
+        10 => Some(StopCause::Requeue),
         _ => return None,
     })
 }

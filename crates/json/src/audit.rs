@@ -46,7 +46,7 @@ pub struct Change {
     /// When it was made.
     pub at: Option<String>,
     /// What was done: `submit`, `rerun`, `cancel`, `hold`, `release`, `set-priority`, `approve`, `move`,
-    /// `purge`,
+    /// `signal`, `requeue`, `purge`,
     /// `create-token`, `revoke-token`, `expire-token`, `down`, `register-node`, `lose-node`,
     /// `create-join-token`, `admit-node`, `drain-node`, `resume-node`, `remove-node`,
     /// `cut-off-node`, `restore`, `recover`, `apply-job`, `remove-job`, `pause-schedule`,

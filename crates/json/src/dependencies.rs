@@ -101,6 +101,29 @@ impl From<After> for model::After {
     }
 }
 
+/// A time in UTC, such as `2026-12-24T18:00:00Z`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(try_from = "String", into = "String")]
+#[schema(value_type = String, format = "date-time")]
+pub struct NotBefore(pub u64);
+
+impl TryFrom<String> for NotBefore {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<NotBefore, Self::Error> {
+        let utc = text.strip_suffix("+00:00").unwrap_or(&text);
+        model::instant::parse_ms(utc)
+            .map(NotBefore)
+            .ok_or("must be a time in UTC, such as `2026-12-24T18:00:00Z`")
+    }
+}
+
+impl From<NotBefore> for String {
+    fn from(NotBefore(ms): NotBefore) -> String {
+        model::instant::rfc3339_ms(ms)
+    }
+}
+
 /// The value of `each` that names the list of this task.
 pub(crate) fn each_text(task: &str) -> String {
     format!("{OPENING}{task}.items}}")

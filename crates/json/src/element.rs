@@ -111,7 +111,7 @@ pub struct Outcome {
     /// Whether the process has verifiably ended, but nobody observed how.
     pub gone: bool,
     /// Why it was stopped: `cancel`, `timeout` (`timeout_ms` or `start_timeout_ms`), `deadline`
-    /// (`total_timeout_ms`), `down`, `lease`, `drain`, `checkpoint`, `preemption` or `gang`; `null` if it was not stopped.
+    /// (`total_timeout_ms`), `down`, `lease`, `drain`, `checkpoint`, `preemption`, `requeue` or `gang`; `null` if it was not stopped.
     #[schema(example = "timeout")]
     pub stopped: Option<&'static str>,
     /// The total CPU time of its processes, in microseconds.
@@ -174,6 +174,7 @@ impl From<&job::Outcome> for Outcome {
                 job::StopCause::Drain => Some("drain"),
                 job::StopCause::Checkpoint => Some("checkpoint"),
                 job::StopCause::Preemption => Some("preemption"),
+                job::StopCause::Requeue => Some("requeue"),
                 job::StopCause::Gang => Some("gang"),
             },
             cpu_us: outcome.cpu_us,

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use model::job::Fault;
+use model::job::{Fault, TITLE};
 use model::{JobGraph, JobSpec, TaskSpec};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::dependencies::After;
+use crate::dependencies::{After, NotBefore};
 use crate::format::text;
 use crate::receiver::RunAlerts;
 use crate::task::Task;
@@ -32,6 +32,10 @@ pub struct Job {
     pub origin: Option<String>,
     /// Its name, by which its runs can be found.
     pub name: Option<String>,
+    /// Any text of up to 1 KiB, which lists show for its runs. It becomes the label `title`, and responses
+    /// have it there.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub title: Option<String>,
     /// What it is for, in at most 4 KiB. Responses leave it out if there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
@@ -57,6 +61,13 @@ pub struct Job {
     /// The runs that it waits for. A registered job cannot have any.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub after: Vec<After>,
+    /// The time before which none of its tasks starts. A registered job cannot have one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub not_before: Option<NotBefore>,
+    /// Whether its run is held until it is released. A registered job cannot be.
+    #[schema(default = false)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub hold: bool,
     /// Who is told when its run ends.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub on: Option<RunAlerts>,
@@ -71,6 +82,7 @@ impl Default for Job {
             actor: None,
             origin: None,
             name: None,
+            title: None,
             description: None,
             labels: BTreeMap::new(),
             retention: None,
@@ -80,6 +92,8 @@ impl Default for Job {
             finally_timeout_ms: None,
             max_parallel: None,
             after: Vec::new(),
+            not_before: None,
+            hold: false,
             on: None,
         }
     }
@@ -96,6 +110,7 @@ impl From<&JobSpec> for Job {
             actor: text(&spec.actor),
             origin: text(&spec.origin),
             name: text(&spec.name),
+            title: None,
             description: text(&spec.description),
             labels: spec.labels.iter().cloned().collect(),
             retention: spec.retention.map(Retention::from),
@@ -105,6 +120,8 @@ impl From<&JobSpec> for Job {
             finally_timeout_ms: (graph.finally_timeout_ms > 0).then_some(graph.finally_timeout_ms),
             max_parallel: (graph.parallel_max > 0).then_some(graph.parallel_max),
             after: graph.after.iter().map(After::from).collect(),
+            not_before: (graph.not_before_ms > 0).then_some(NotBefore(graph.not_before_ms)),
+            hold: graph.starts_held,
             on: RunAlerts::public(&spec.alerts),
         }
     }
@@ -135,7 +152,11 @@ impl Job {
             origin: self.origin.unwrap_or_default(),
             name: self.name.unwrap_or_default(),
             description: self.description.unwrap_or_default(),
-            labels: self.labels.into_iter().collect(),
+            labels: self
+                .labels
+                .into_iter()
+                .chain(self.title.map(|title| (TITLE.to_owned(), title)))
+                .collect(),
             retention: self.retention.map(model::Retention::from),
             tasks,
             source: None,
@@ -145,6 +166,8 @@ impl Job {
                 finally_timeout_ms: self.finally_timeout_ms.unwrap_or_default(),
                 parallel_max: self.max_parallel.unwrap_or_default(),
                 after: self.after.into_iter().map(Into::into).collect(),
+                not_before_ms: self.not_before.map_or(0, |at| at.0),
+                starts_held: self.hold,
                 parent: None,
             }
             .into(),

@@ -54,6 +54,7 @@ mod secret;
 mod settings;
 mod shape;
 mod sharing;
+mod signal;
 mod simulation;
 mod summary;
 mod sweep;
@@ -72,7 +73,7 @@ pub use audit::{Audit, AuditPage, Change};
 pub use checkpoint::{Checkpoint, Move, Moving};
 pub use cluster::ClusterSnapshot;
 pub use container::{Container, Pull};
-pub use dependencies::{After, Approval, Rule};
+pub use dependencies::{After, Approval, NotBefore, Rule};
 pub use element::{Attempt, Because, Element, Outcome};
 pub use etcd::{Etcd, EtcdEndpoint};
 pub use event::Event;
@@ -107,7 +108,7 @@ pub use placement::{By, Placement, Policy, WhenFull};
 pub use pool::{
     AddPool, Pool, PoolMachine, PoolSettings, Pools, ProviderEc2, ProviderProgram, RemovePool,
 };
-pub use process::{Process, SoftAndHard, Ulimit};
+pub use process::{Process, Slurm, SoftAndHard, Ulimit};
 pub use read::{Parsed, RequestBody, duplicate_fault, name, read};
 pub use read_job::read_job;
 pub use receiver::{Receiver, RunAlerts};
@@ -128,6 +129,7 @@ pub use sharing::{
     Gang, OwnerQuota, OwnerShare, Quota, Quotas, Reservation, SetQuota, SetShares, Shares,
     UsageReport, UsageRow,
 };
+pub use signal::{Requeue, Requeued, Signal, SignalTarget, Signaled};
 pub use simulation::{SimulatedFigures, Simulation};
 pub use summary::{
     ElementMap, Hour, Origin, Origins, Overview, Plan, Queue, QueueGroup, Span, TaskSpans, Timeline,

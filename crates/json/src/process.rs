@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use model::job::output::OutputFiles;
 use model::job::parse_umask;
+use model::job::slurm::SlurmJob;
 use model::{ProcessOptions, RawWord, UlimitResource};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -45,6 +47,30 @@ pub struct Process {
     /// counted from 0. The command has them in a readable form.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub raw_words: BTreeMap<String, String>,
+    /// A file on the node that gets a copy of standard output, and without `error` of standard error too.
+    /// `%A` stands for the run, and `%a` for the index.
+    #[schema(example = "logs/%A-%a.txt")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub output: Option<String>,
+    /// The same for standard error.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    /// Whether the first attempt keeps what is in these files. Later attempts always do.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub append: bool,
+    /// Set by `sbatch` and `srun`. Such a task gets Slurm's variables, and a token for the runs of its owner.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub slurm: Option<Slurm>,
+}
+
+/// What a job of `sbatch` or `srun` has beyond its command.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct Slurm {
+    /// The script that stands for the first word of the command; `null` if that is a program.
+    pub script: Option<String>,
+    /// The names of the variables that were exported. Their values are in the secret `WINDLASS_ENVIRONMENT`.
+    pub exported: Vec<String>,
 }
 
 /// A resource limit. Responses always have both limits.
@@ -88,6 +114,13 @@ impl From<&ProcessOptions> for Process {
             ulimits: process.ulimits.iter().map(ulimit).collect(),
             replace: text(&process.replace),
             raw_words: process.raw_words.iter().map(raw_word).collect(),
+            output: text(&process.output.stdout),
+            error: text(&process.output.stderr),
+            append: process.output.append,
+            slurm: process.slurm.as_ref().map(|slurm| Slurm {
+                script: text(&String::from_utf8_lossy(&slurm.script)),
+                exported: slurm.exported.clone(),
+            }),
         }
     }
 }
@@ -114,6 +147,15 @@ impl Process {
             ulimits: ulimits(self.ulimits, fault),
             replace: self.replace.unwrap_or_default(),
             raw_words: raw_words(self.raw_words, fault),
+            output: OutputFiles {
+                stdout: self.output.unwrap_or_default(),
+                stderr: self.error.unwrap_or_default(),
+                append: self.append,
+            },
+            slurm: self.slurm.map(|Slurm { script, exported }| SlurmJob {
+                script: script.unwrap_or_default().into(),
+                exported,
+            }),
         }
     }
 }

@@ -243,6 +243,10 @@ pub struct StartJob {
     pub params: BTreeMap<String, ParamValue>,
     /// The runs that it waits for.
     pub after: Vec<crate::dependencies::After>,
+    /// The time before which none of its tasks starts.
+    pub not_before: Option<crate::dependencies::NotBefore>,
+    /// Whether the run is held until it is released.
+    pub hold: bool,
     /// Who is told when the run ends, in addition to the receivers of the job.
     pub on: crate::receiver::RunAlerts,
     /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.

@@ -53,6 +53,8 @@ fn of_runs_and_nodes() -> Vec<CommandSchema> {
         one("hold", schema::<HeldRuns>("hold")),
         lines("logs", schema::<Line>("logs")),
         one("move", schema::<crate::Moving>("move")),
+        one("requeue", schema::<crate::Requeued>("requeue")),
+        one("signal", schema::<crate::Signaled>("signal")),
         one("node drain", schema::<Node>("node drain")),
         one("node ls", schema::<Nodes>("node ls")),
         one("node add", schema::<crate::Node>("node add")),

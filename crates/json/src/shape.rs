@@ -265,6 +265,24 @@ pub struct Warn {
     pub signal: u32,
     /// How long before the timeout it is sent, in milliseconds.
     pub before_ms: u64,
+    /// Who gets it; all processes if omitted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub to: Option<crate::signal::SignalTarget>,
+}
+
+impl From<model::Warn> for Warn {
+    fn from(model::Warn { signal, before_ms, to }: model::Warn) -> Warn {
+        let to = (to != model::SignalTarget::All).then(|| to.into());
+        Warn { signal: signal.unsigned_abs(), before_ms, to }
+    }
+}
+
+impl From<Warn> for model::Warn {
+    fn from(Warn { signal, before_ms, to }: Warn) -> model::Warn {
+        // A number too large for a signal becomes 0, which is refused as invalid.
+        let signal = i32::try_from(signal).unwrap_or(0);
+        model::Warn { signal, before_ms, to: to.unwrap_or_default().into() }
+    }
 }
 
 /// What executes a task.

@@ -242,9 +242,7 @@ impl From<&TaskSpec> for Task {
             start_timeout_ms: time(task.start_timeout_ms),
             timeout_ms: time(task.timeout_ms),
             total_timeout_ms: time(task.total_timeout_ms),
-            warn: task
-                .warn
-                .map(|warn| Warn { signal: warn.signal.unsigned_abs(), before_ms: warn.before_ms }),
+            warn: task.warn.map(Warn::from),
             grace_ms: task.grace_ms,
             success_codes: task.success_codes.clone(),
             retries: Retries::from(&*task.retries),
@@ -320,11 +318,7 @@ impl Task {
             start_timeout_ms: self.start_timeout_ms.unwrap_or_default(),
             timeout_ms: self.timeout_ms.unwrap_or_default(),
             total_timeout_ms: self.total_timeout_ms.unwrap_or_default(),
-            warn: self.warn.map(|warn| model::Warn {
-                // A number too large for a signal becomes 0, which is refused as invalid.
-                signal: i32::try_from(warn.signal).unwrap_or(0),
-                before_ms: warn.before_ms,
-            }),
+            warn: self.warn.map(Into::into),
             grace_ms: self.grace_ms,
             success_codes: self.success_codes,
             retries: self.retries.into_spec(&mut fault).into(),

@@ -50,6 +50,15 @@ fn a_line_begins_with_its_event() {
 /// A job with every field set.
 fn full() -> job::Job {
     let process = model::ProcessOptions {
+        output: model::job::output::OutputFiles {
+            stdout: "out".into(),
+            stderr: "err".into(),
+            append: true,
+        },
+        slurm: Some(model::job::slurm::SlurmJob {
+            script: b"#!/bin/sh".into(),
+            exported: vec!["A".into()],
+        }),
         stdin: Some([3; 32]),
         merge_output: true,
         umask: Some(0o27),
@@ -82,7 +91,7 @@ fn full() -> job::Job {
         nodes: Some(Box::new((&nodes).into())),
         items: Some(job::Items { blob: vec![7; 32], ..Default::default() }),
         max_failed: Some(model::MaxFailed::Count(1).into()),
-        warn: Some(job::Warn { signal: 10, before_ms: 1 }),
+        warn: Some(job::Warn { signal: 10, before_ms: 1, to: job::SignalTarget::Main.into() }),
         retries: Some(Box::new(job::Retries {
             backoff: Some(job::Backoff { factor_milli: 1_500, ..Default::default() }),
             on: Some(job::Conditions { codes: vec![7], reasons: vec![3], ..Default::default() }),

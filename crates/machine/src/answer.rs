@@ -70,9 +70,9 @@ pub enum Answer {
         /// Elements that had already ended.
         already_ended: u64,
     },
-    /// The move was recorded.
-    Moving {
-        /// How many elements are asked for a checkpoint.
+    /// A move, a signal or a requeue was recorded.
+    Reached {
+        /// How many elements it is for.
         count: u64,
     },
     /// The run is held.

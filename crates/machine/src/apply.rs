@@ -109,6 +109,8 @@ impl State {
             Some(Kind::Report(report)) => command::report::apply(self, context, report),
             Some(Kind::Cancel(cancel)) => command::cancel::apply(self, context, cancel),
             Some(Kind::MoveElements(moved)) => command::move_elements::apply(self, context, moved),
+            Some(Kind::SignalElements(to)) => command::signal::signal(self, context, to),
+            Some(Kind::RequeueElements(of)) => command::signal::requeue(self, context, of),
             Some(Kind::HoldRun(hold)) => command::hold::hold(self, context, hold),
             Some(Kind::ReleaseRun(release)) => command::hold::release(self, context, release),
             Some(Kind::SetPriority(set)) => command::set_priority::apply(self, context, set),
@@ -120,9 +122,7 @@ impl State {
             Some(Kind::AdvanceTime(advance)) => Ok(mark(context, advance.mark)),
             Some(Kind::CreateToken(create)) => command::token::create(self, context, create),
             Some(Kind::RevokeToken(revoke)) => command::token::revoke(self, context, revoke),
-            Some(Kind::CreateJoinToken(create)) => {
-                command::member::create_token(self, context, create)
-            }
+            Some(Kind::CreateJoinToken(new)) => command::member::create_token(self, context, new),
             Some(Kind::AdmitNode(admit)) => command::member::admit(self, context, admit),
             Some(Kind::SetMember(set)) => command::member::set(self, context, set),
             Some(Kind::AuditEntry(audit_entry)) => {
@@ -189,6 +189,7 @@ fn level_of(kind: &Kind) -> u32 {
         Kind::FailWebhook(_) => LEVEL_ALERTS,
         Kind::SetReceiver(_) | Kind::SetMailServer(_) | Kind::TestAlert(_) => LEVEL_ALERTS,
         Kind::MoveElements(_) => model::job::level::CHECKPOINTS,
+        Kind::SignalElements(_) | Kind::RequeueElements(_) => model::job::level::SIGNALS,
         Kind::AddProcessor(add) if add.processor.as_ref().is_some_and(|it| it.ecs.is_some()) => {
             crate::record::LEVEL_ECS
         }

@@ -27,6 +27,10 @@ pub enum Action {
     Approve,
     /// Elements were asked to move.
     Move,
+    /// Elements were sent a signal.
+    Signal,
+    /// Elements were stopped so that they run again.
+    Requeue,
     /// Ended runs were deleted from history.
     Purge,
     /// A token was created.
@@ -107,7 +111,7 @@ pub enum Action {
 
 impl Action {
     /// All actions.
-    pub const ALL: [Action; 46] = [
+    pub const ALL: [Action; 48] = [
         Action::Submit,
         Action::Rerun,
         Action::Cancel,
@@ -116,6 +120,8 @@ impl Action {
         Action::SetPriority,
         Action::Approve,
         Action::Move,
+        Action::Signal,
+        Action::Requeue,
         Action::Purge,
         Action::CreateToken,
         Action::RevokeToken,
@@ -167,6 +173,8 @@ impl Action {
             Action::SetPriority => "set-priority",
             Action::Approve => "approve",
             Action::Move => "move",
+            Action::Signal => "signal",
+            Action::Requeue => "requeue",
             Action::Purge => "purge",
             Action::CreateToken => "create-token",
             Action::RevokeToken => "revoke-token",

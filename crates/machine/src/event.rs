@@ -101,6 +101,17 @@ pub enum Event {
         /// The attempts.
         attempts: Vec<Attempt>,
     },
+    /// The node should send a signal to these attempts. It is not told again if it misses this.
+    Signal {
+        /// The node they are placed on.
+        node: NodeId,
+        /// The attempts.
+        attempts: Vec<Attempt>,
+        /// The number of the signal.
+        signal: u32,
+        /// Which of their processes get it.
+        to: model::SignalTarget,
+    },
     /// The node should stop these attempts.
     Stop {
         /// The node they are placed on.

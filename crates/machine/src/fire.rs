@@ -29,6 +29,7 @@ pub(crate) fn due(state: &mut State, context: &mut Context) {
                 TaskTimer::Pending => pending(state, context, run, task),
                 TaskTimer::Total => total(state, context, run, task),
                 TaskTimer::Run => run_limit(state, context, run),
+                TaskTimer::Begin => _ = context.unsettled.insert(run),
             },
         }
     }

@@ -171,7 +171,7 @@ impl State {
         let element = parent.attempt.element;
         let run = self.runs.touched(element.run)?;
         let spec = run.spec.tasks.get(element.task as usize);
-        let spec = spec.filter(|spec| spec.graph.children || spec.gang.is_some())?;
+        let spec = spec.filter(|spec| spec.has_token())?;
         let ordinal = spec.indices().ordinal(element.index)?;
         let live = run.tasks[element.task as usize].live.get(&ordinal)?;
         ((live.number, live.fence) == (parent.attempt.number, parent.fence))

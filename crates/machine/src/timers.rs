@@ -65,6 +65,8 @@ pub enum TaskTimer {
     Total,
     /// The time limit of the run, or of its `finally` tasks once those may run.
     Run,
+    /// The time before which the run does not begin.
+    Begin,
 }
 
 impl Timer {
@@ -208,5 +210,8 @@ pub(crate) fn of_run(level: u32, id: RunId, run: &Run) -> impl Iterator<Item = T
         tasks.filter(|(spec, _)| spec.pending_timeout_ms > 0 || spec.total_timeout_ms > 0);
     let of_tasks = limited
         .filter_map(move |(spec, task)| Some(deadlines(spec, run.ready_ms(task)?, id, task)));
-    of_tasks.flatten().chain(approvals(level, id, run)).chain(run_limit(id, run))
+    let at_ms = run.spec.graph.not_before_ms;
+    let begin = Timer::Task { at_ms, run: id, task: 0, purpose: TaskTimer::Begin };
+    let begin = (at_ms > run.submitted_ms).then_some(begin);
+    of_tasks.flatten().chain(approvals(level, id, run)).chain(run_limit(id, run)).chain(begin)
 }

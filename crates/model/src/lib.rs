@@ -53,8 +53,8 @@ pub use job::{
     ArraySpec, By, Capabilities, Checkpoint, Constraint, Container, Gang, Indices, IoLimit, Items,
     ItemsKind, JobSpec, Keep, Limits, MaxFailed, NodeSelection, OnLost, OnOom, Placement, Policy,
     ProcessOptions, Pull, RawWord, Requirements, Retention, Retries, Rootfs, Runner, Secret,
-    SecretRef, Source, Sweep, TaskFiles, TaskSpec, Ulimit, UlimitResource, Upload, Volume, Warn,
-    WhenFull,
+    SecretRef, SignalTarget, Source, Sweep, TaskFiles, TaskSpec, Ulimit, UlimitResource, Upload,
+    Volume, Warn, WhenFull,
 };
 pub use lease::{
     LEASE_MARGIN_MS, LEASE_MS_DEFAULT, LEASE_MS_MAX, LEASE_MS_MIN, lease_heartbeat_ms,

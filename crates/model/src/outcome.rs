@@ -65,6 +65,8 @@ pub enum StopCause {
     Preemption,
     /// Another member of its gang has ended.
     Gang,
+    /// A user or a program has asked for it to run again.
+    Requeue,
 }
 
 impl StopCause {
@@ -78,7 +80,7 @@ impl StopCause {
     #[must_use]
     pub fn for_node(self) -> StopCause {
         match self {
-            StopCause::Preemption | StopCause::Gang => StopCause::Drain,
+            StopCause::Preemption | StopCause::Gang | StopCause::Requeue => StopCause::Drain,
             other => other,
         }
     }
@@ -165,6 +167,7 @@ impl Outcome {
         match (&self.ending, self.stopped) {
             (_, Some(StopCause::Down | StopCause::Lease | StopCause::Drain))
             | (_, Some(StopCause::Checkpoint | StopCause::Preemption | StopCause::Gang))
+            | (_, Some(StopCause::Requeue))
             | (Ending::Gone, _) => None,
             (_, Some(StopCause::Timeout | StopCause::Deadline)) => Some(TaskState::TimedOut),
             (_, Some(StopCause::Cancel)) => Some(TaskState::Canceled),

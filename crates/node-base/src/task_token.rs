@@ -1,4 +1,4 @@
-//! The token of an attempt that may submit children, or is a member of a gang.
+//! The token of an attempt that may submit children, is a member of a gang, or is a job of `sbatch`.
 //!
 //! It is stored nowhere. It says which attempt it belongs to, under a MAC with the cluster's key, and
 //! is valid as long as that attempt is the current one.
@@ -26,6 +26,8 @@ pub struct TaskCaller {
     pub run_as: String,
     /// Whether it may only start commands in the members of its gang.
     pub is_for_gang: bool,
+    /// Whether it acts on the runs of its owner, as Slurm's commands do from inside of a job.
+    pub is_for_slurm: bool,
 }
 
 /// Gives each assignment that asks for it its token, as a secret.
@@ -56,10 +58,10 @@ fn text(secrets: &Secrets, claims: &[u8]) -> String {
 pub fn read(secrets: &Secrets, given: &[u8]) -> Option<(TaskCaller, String)> {
     let (digits, _) = std::str::from_utf8(given).ok()?.strip_prefix(PREFIX)?.split_once('-')?;
     let claims = hex::decode(digits).ok()?;
-    let TaskToken { attempt, fence, owner, run_as, is_for_gang } =
+    let TaskToken { attempt, fence, owner, run_as, is_for_gang, is_for_slurm } =
         TaskToken::decode(&claims[..]).ok()?;
     let parent = Parent { attempt: attempt?.into(), fence: Fence(fence) };
-    Some((TaskCaller { parent, owner, run_as, is_for_gang }, text(secrets, &claims)))
+    Some((TaskCaller { parent, owner, run_as, is_for_gang, is_for_slurm }, text(secrets, &claims)))
 }
 
 /// Whether the attempt is current, or was placed after the last entry that this node has applied.

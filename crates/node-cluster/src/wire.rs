@@ -25,7 +25,7 @@ pub(crate) fn committed(answer: &Answer) -> Option<Committed> {
         Answer::Canceled { ended, stopping, already_ended } => {
             Sent::Canceled(Canceled { ended, stopping, already_ended })
         }
-        Answer::Moving { count } => Sent::Moving(count),
+        Answer::Reached { count } => Sent::Reached(count),
         Answer::Held { waiting, running } => Sent::Held(Held { waiting, running }),
         Answer::Released { was_held: true } => simple(Simple::Released),
         Answer::Released { was_held: false } => simple(Simple::WasNotHeld),
@@ -85,7 +85,7 @@ pub(crate) fn answer(committed: Committed) -> Option<Answer> {
         Sent::Canceled(Canceled { ended, stopping, already_ended }) => {
             Answer::Canceled { ended, stopping, already_ended }
         }
-        Sent::Moving(count) => Answer::Moving { count },
+        Sent::Reached(count) => Answer::Reached { count },
         Sent::Held(Held { waiting, running }) => Answer::Held { waiting, running },
         Sent::TokenCreated(expires_ms) => Answer::TokenCreated { expires_ms },
         Sent::NodeRemoved(returned) => Answer::NodeRemoved { returned },

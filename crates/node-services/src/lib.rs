@@ -34,6 +34,7 @@ pub mod run_control;
 pub mod run_filter;
 pub mod runs;
 pub mod sharing;
+mod signals;
 pub mod snapshots;
 pub mod submit;
 mod tasks_to_run;

@@ -65,7 +65,7 @@ impl RunControl<'_> {
                 from: self.committer.source(),
             };
             match self.commit_for_run(resolved.run, "move", Kind::MoveElements(command)).await? {
-                Answer::Moving { count } => moving += count,
+                Answer::Reached { count } => moving += count,
                 other => return Err(unexpected(other)),
             }
         }

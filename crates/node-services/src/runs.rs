@@ -85,6 +85,26 @@ impl Runs<'_> {
         self.history.read(|history| query(&view, history)).await
     }
 
+    /// Begins a listing for Slurm's commands.
+    pub async fn slurm_listing(
+        &self,
+        request: proto::api::ListSlurmJobsRequest,
+    ) -> Result<query::slurm::Listing, Refused> {
+        let view = query::View::clone(&*self.state.view().await?);
+        if request.ended_since_ms.is_some() {
+            self.history.require_complete()?;
+        }
+        self.history.read(|history| query::slurm::Listing::new(view, history, request)).await
+    }
+
+    /// The next page of such a listing; empty at its end.
+    pub async fn slurm_page(
+        &self,
+        listing: &mut query::slurm::Listing,
+    ) -> Result<Vec<proto::api::SlurmJob>, Refused> {
+        self.history.read(|history| listing.next_page(history)).await
+    }
+
     /// The graph of the run that `id` refers to, followed by those of its descendants.
     pub async fn graph(&self, id: &str) -> Result<Vec<query::RunGraph>, Refused> {
         let view = self.state.view().await?;

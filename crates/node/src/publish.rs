@@ -305,6 +305,7 @@ impl PublishBatch {
             | Event::NodeResumed { .. }
             | Event::NodeRemoved { .. }
             | Event::Withdraw { .. }
+            | Event::Signal { .. }
             | Event::PickRefused { .. }
             | Event::Job(_)
             | Event::Tick(_)

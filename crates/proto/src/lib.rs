@@ -44,6 +44,11 @@ mod generated {
                 tonic::include_proto!("windlass.session.v1");
             }
         }
+        pub mod step {
+            pub mod v1 {
+                tonic::include_proto!("windlass.step.v1");
+            }
+        }
         pub mod supervisor {
             pub mod v1 {
                 tonic::include_proto!("windlass.supervisor.v1");
@@ -69,6 +74,8 @@ pub use generated::windlass::peer::v1 as peer;
 pub use generated::windlass::record::v1 as record;
 /// The protocol between worker part and control part.
 pub use generated::windlass::session::v1 as session;
+/// The protocol between `srun` and the processes that run its tasks.
+pub use generated::windlass::step::v1 as step;
 /// The protocol between daemon and supervisor.
 pub use generated::windlass::supervisor::v1 as supervisor;
 /// The public API.
@@ -84,7 +91,7 @@ pub const SUPERVISOR_VERSION: u32 = 2;
 /// 3: results and lists of items.
 /// 4: limits and files.
 /// 5: volumes that are parts of the attempt's directory; the times and modes of files; the traits of an engine;
-/// checkpoints; optional artifacts; masked secrets.
+/// checkpoints; optional artifacts; masked secrets; signals; named files for output; the jobs of Slurm's commands.
 pub const SUPERVISOR_LEVEL: u32 = 5;
 
 /// The highest level of tasks that a supervisor of this level can run.

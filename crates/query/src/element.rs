@@ -193,8 +193,10 @@ pub(crate) fn current_attempt(view: &View, live: &ActiveAttempt) -> AttemptStatu
 
 fn ended_attempt(view: &View, spec: &TaskSpec, fact: AttemptFact) -> AttemptStatus {
     // If the element was retried there is no final state, but the attempt itself has failed.
-    let is_for_others =
-        matches!(fact.outcome.stopped, Some(StopCause::Preemption | StopCause::Gang));
+    let is_for_others = matches!(
+        fact.outcome.stopped,
+        Some(StopCause::Preemption | StopCause::Gang | StopCause::Requeue)
+    );
     let own = fact.outcome.state(&spec.success_codes);
     let attempt_state = || own.or(is_for_others.then_some(TaskState::Canceled));
     AttemptStatus {

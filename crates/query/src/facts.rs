@@ -141,6 +141,7 @@ pub(crate) fn describe_stop(cause: StopCause) -> &'static str {
         StopCause::Drain => "its node is drained",
         StopCause::Preemption => "it is preempted",
         StopCause::Gang => "its gang is stopped",
+        StopCause::Requeue => "it is requeued",
         StopCause::Checkpoint => "it is asked for a checkpoint",
         StopCause::Lease => "its node has not heard of a leader for as long as its lease",
     }

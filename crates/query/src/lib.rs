@@ -28,6 +28,7 @@ mod resolve;
 mod runs;
 mod select;
 pub mod sharing;
+pub mod slurm;
 pub mod snapshot;
 mod status;
 pub mod summary;

@@ -6,6 +6,7 @@
 pub mod args;
 pub mod client;
 pub mod exec;
+pub mod prologue;
 pub mod supervisor;
 
 pub mod bare;

@@ -85,8 +85,8 @@ pub(crate) const TABLE: &[Row] = &[
         &[(Flag, "`--upload PATH` takes a file or directory along")]),
     ("artifact artifacts outputs download",
         &[(Flag, "`--get PATH` fetches files when the task has ended")]),
-    ("output out error log",
-        &[(Flag, "output is stored, and `windlass logs ID` shows it; `--get PATH` fetches files")]),
+    ("out log stdout stderr",
+        &[(Flag, "output is stored, and `windlass logs ID` shows it; `--output FILE` also writes it to a file")]),
     ("manual confirm gate suspend",
         &[(Field, "a task waits for a person with `approval: true`")]),
     // Many at once.
@@ -173,7 +173,7 @@ pub(crate) const TABLE: &[Row] = &[
         (Flag, "`--every 15m` registers a schedule"),
     ]),
     ("begin start_time delay",
-        &[(Flag, "`--at TIME` runs it once at that time")]),
+        &[(Flag, "`--not-before TIME` lets it wait until then")]),
     ("catchup persistent starting_deadline_seconds",
         &[(Field, "a schedule has `catch_up`: `schedule: {cron: \"0 6 * * *\", catch_up: all}`")]),
     ("concurrency concurrency_policy max_active_runs prohibit_overlap",
@@ -213,7 +213,7 @@ pub(crate) const TABLE: &[Row] = &[
         &[(ResultsFlag, "`-n 5` shows only the first rows")]),
     // Commands.
     ("submit sbatch qsub enqueue",
-        &[(Command, "`windlass run -d -- COMMAND` submits a command and does not wait for it")]),
+        &[(Command, "`windlass run -d -- COMMAND` submits a command and does not wait for it; `windlass slurm link DIR` makes `sbatch` itself work")]),
     ("srun",
         &[(Command, "`windlass run -- COMMAND` runs a command and prints its output")]),
     ("background async no_wait",
@@ -270,7 +270,7 @@ pub(crate) const TABLE: &[Row] = &[
     ]),
     ("tail attach watch output",
         &[(Command, "`windlass logs -f ID` follows the output of a run")]),
-    ("retry resubmit requeue clear restart",
+    ("retry resubmit clear restart",
         &[(Command, "`windlass rerun --failed ID` repeats what has not succeeded")]),
     ("qhold pause suspend disable", &[
         (Command, "`windlass hold ID` keeps the waiting elements of a run from starting, `windlass schedule pause NAME` pauses a schedule"),

@@ -33,8 +33,8 @@ use cli::{Cli, Command};
 use commands::{
     alert, apply, approve, artifact, audit, cancel, cluster, completions, config, down, events,
     exec, graph, help, history, hold, import, job, join, lock, logs, man, move_elements, node,
-    plan, pool, priority, ps, purge, quota, release, rerun, results, rsh, run, schedule, secret,
-    share, simulate, status, tasks, token, top, ui, up, usage, version, wait, why,
+    plan, pool, priority, ps, purge, quota, release, requeue, rerun, results, rsh, run, schedule,
+    secret, share, signal, simulate, status, tasks, token, top, ui, up, usage, version, wait, why,
 };
 use failure::{Failure, for_task_command};
 
@@ -43,11 +43,15 @@ fn main() -> ExitCode {
     if let Some(code) = runner::supervisor::start(std::env::args_os().skip(1)) {
         return code;
     }
-    complete::exit_if_completing(Cli::command);
     let words: Vec<_> = std::env::args_os().collect();
+    complete::exit_if_completing(Cli::command);
     let line = match run::words::check(&words, Cli::command) {
         Some(failure) => Err(failure),
-        None => settings::command_line::<Cli>(|error| not_parsed(&words, &error)),
+        None => settings::command_line::<Cli>(
+            &words,
+            |text| show::out::note(text),
+            |error| not_parsed(&words, &error),
+        ),
     };
     match line.and_then(execute) {
         Ok(code) => ExitCode::from(code),
@@ -91,6 +95,8 @@ fn execute(line: Cli) -> Result<u8, Failure> {
         Command::Exec(args) => client(exec::execute(args, target)).map_err(for_task_command),
         Command::Wait(args) => client(wait::execute(args, target)).map_err(for_task_command),
         Command::Cancel(args) => client(cancel::execute(args, target)),
+        Command::Signal(args) => client(signal::execute(args, target)),
+        Command::Requeue(args) => client(requeue::execute(args, target)),
         Command::Move(args) => client(move_elements::execute(args, target)),
         Command::Approve(args) => client(approve::execute(args, target)),
         Command::Hold(args) => client(hold::execute(args, target)),

@@ -123,7 +123,15 @@ impl Service {
         job.source = Some(Box::new(Source { version: found.version.number, ..Source::default() }));
         let links = proto::job::JobGraph { after: request.after.clone(), ..Default::default() };
         let after = JobGraph::try_from(links).map_err(invalid)?.after;
-        job.graph = JobGraph { after, parent: caller.task, ..JobGraph::clone(&job.graph) }.into();
+        let RegisteredRun { not_before_ms, starts_held, .. } = request;
+        job.graph = JobGraph {
+            after,
+            not_before_ms,
+            starts_held,
+            parent: caller.parent(),
+            ..JobGraph::clone(&job.graph)
+        }
+        .into();
         (job.owner, job.actor) = (owner, actor);
         self.handle_for(caller)
             .submissions()

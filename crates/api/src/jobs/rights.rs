@@ -47,10 +47,13 @@ pub(super) fn authorize_jobs(
     for at in 0..jobs.len() {
         let mut of_job =
             Receivers { caller, view, request: jobs }.of_definition(&jobs[at].definition)?;
-        if !jobs[at].definition.job.graph.after.is_empty() {
-            let problem =
-                "is for one run, not for a registered job; use `windlass run NAME --after ID`";
-            of_job.push(Fault { field: "after".to_owned(), problem: problem.to_owned() });
+        if let Some(field) = jobs[at].definition.job.graph.field_of_one_run() {
+            let flag =
+                if field == "after" { "after ID".to_owned() } else { field.replace('_', "-") };
+            let problem = format!(
+                "is for one run, not for a registered job; use `windlass run NAME --{flag}`"
+            );
+            of_job.push(Fault { field: field.to_owned(), problem });
         }
         match authorize_secrets(caller, view, jobs[at].definition.named_secrets()) {
             Err(Refused::InvalidJob(missing)) => of_job.extend(missing),

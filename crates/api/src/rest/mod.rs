@@ -37,6 +37,7 @@ mod scripts;
 mod secrets;
 mod security;
 mod sharing;
+mod signals;
 mod submit;
 mod summary;
 

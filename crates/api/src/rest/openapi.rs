@@ -13,7 +13,7 @@ use super::problem::PROBLEM;
 use super::{
     alerts, audit, elements, events, files, graph, hold, job_file, jobs, lists, locks, logins,
     members, moves, negotiate, nodes, output, pools, runs, schedules, secrets, security, sharing,
-    submit, summary,
+    signals, submit, summary,
 };
 
 /// The description.
@@ -28,7 +28,8 @@ use super::{
         runs::list, submit::submit, runs::get, elements::list, elements::find,
         elements::tasks, elements::get,
         submit::cancel, submit::rerun, submit::purge, runs::wait, output::read,
-        graph::get, graph::approve, moves::move_elements, hold::hold, hold::release, hold::set_priority,
+        graph::get, graph::approve, moves::move_elements, signals::signal, signals::requeue,
+        hold::hold, hold::release, hold::set_priority,
         jobs::list, jobs::apply, jobs::get, jobs::start, jobs::remove, locks::list, locks::set,
         schedules::list, schedules::get, schedules::ticks, schedules::pause, schedules::resume,
         schedules::run, schedules::backfill, secrets::list, secrets::set, secrets::remove,

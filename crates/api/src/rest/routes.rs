@@ -17,7 +17,7 @@ use super::state::Rest;
 use super::{
     alerts, audit, elements, events, fallback, files, graph, hold, job_file, jobs, lists, locks,
     logins, members, moves, negotiate, nodes, openapi, output, pools, runs, schedules, scripts,
-    secrets, security, sharing, submit, summary, warnings,
+    secrets, security, sharing, signals, submit, summary, warnings,
 };
 use crate::calls::Service;
 
@@ -57,6 +57,8 @@ fn routes_of_work() -> Vec<(&'static str, MethodRouter<Rest>)> {
         ("/v1/runs/{id}/approve", post(graph::approve)),
         ("/v1/runs/{id}/cancel", post(submit::cancel)),
         ("/v1/runs/{id}/move", post(moves::move_elements)),
+        ("/v1/runs/{id}/signal", post(signals::signal)),
+        ("/v1/runs/{id}/requeue", post(signals::requeue)),
         ("/v1/runs/{id}/hold", post(hold::hold)),
         ("/v1/runs/{id}/release", post(hold::release)),
         ("/v1/runs/{id}/priority", post(hold::set_priority)),

@@ -100,7 +100,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<JobDefinition, Refusal> {
     let names: BTreeSet<_> = definition.schedules.iter().map(|schedule| &schedule.name).collect();
     let is_valid = definition.job.has_elements()
         && (!definition.job.is_graph() || Topology::new(&definition.job).is_ok())
-        && definition.job.graph.after.is_empty()
+        && definition.job.graph.field_of_one_run().is_none()
         && definition.job.graph.parent.is_none()
         && definition.id().as_str().parse::<JobId>().is_ok()
         && names.len() == definition.schedules.len();

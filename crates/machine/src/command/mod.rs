@@ -25,6 +25,7 @@ pub(crate) mod schedule;
 pub(crate) mod secret;
 pub(crate) mod set_priority;
 pub(crate) mod sharing;
+pub(crate) mod signal;
 pub(crate) mod submit_job;
 pub(crate) mod token;
 pub(crate) mod webhook;

@@ -54,5 +54,5 @@ pub(crate) fn apply(
         let on = format!("{id}/{}{to_name}", spec.name);
         context.record_change(Change::new(Action::Move, on, &asked, command.from.as_ref()));
     }
-    Ok(Answer::Moving { count })
+    Ok(Answer::Reached { count })
 }

@@ -144,9 +144,13 @@ fn ended(
             "lease",
             "its node ended it: it had not heard of a leader for as long as its lease",
         ))),
-        Some(StopCause::Cancel | StopCause::Deadline | StopCause::Preemption | StopCause::Gang) => {
-            live.stop.as_ref().map(|(_, because)| because.clone())
-        }
+        Some(
+            StopCause::Cancel
+            | StopCause::Deadline
+            | StopCause::Preemption
+            | StopCause::Gang
+            | StopCause::Requeue,
+        ) => live.stop.as_ref().map(|(_, because)| because.clone()),
         Some(StopCause::Checkpoint) => {
             let asked = live.stop.as_ref().map(|(_, because)| because.clone());
             asked.or_else(|| Some(Arc::new(Cause::new("checkpoint", "a periodic one was due"))))

@@ -30,7 +30,9 @@ pub(super) fn verdict(
     let is_ended = live.stop.as_ref().is_some_and(|(cause, _)| !cause.is_interruption());
     let stopped = run_canceled || is_ended;
     let (failures, losses) = (live.failures, live.losses);
-    if gets_more_memory && !stopped && !task.max_failed_exceeded {
+    // A task that asks for this itself may exit before the stop reaches it.
+    let is_requeued = matches!(live.stop, Some((StopCause::Requeue, _)));
+    if (gets_more_memory || is_requeued) && !stopped && !task.max_failed_exceeded {
         return Verdict::Retry { failures, losses, delay_ms: 0 };
     }
     if outcome.is_transient() && !stopped {

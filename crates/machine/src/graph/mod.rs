@@ -47,6 +47,7 @@ fn begin(state: &mut State, context: &mut Context, id: RunId) {
     let main = 0..run.spec.main_tasks() as TaskPosition;
     match first {
         Some((Decision::Wait, ..)) => return,
+        None | Some((Decision::Run, ..)) if context.now_ms < run.spec.graph.not_before_ms => return,
         Some((decision @ (Decision::Fail | Decision::Skip), after, Some(end))) => {
             let outcome = decide::give_up(decision, after.rule, &format!("run {}", after.run), end);
             main.clone()

@@ -293,6 +293,7 @@ impl StateBuilder {
     fn timer(&mut self, timer: SnapshotTimer) -> ItemResult {
         let purpose = match timer {
             SnapshotTimer { of_run: true, .. } => TaskTimer::Run,
+            SnapshotTimer { of_begin: true, .. } => TaskTimer::Begin,
             SnapshotTimer { of_approval: true, .. } => TaskTimer::Approval,
             SnapshotTimer { total: true, .. } => TaskTimer::Total,
             _ => TaskTimer::Pending,

@@ -308,9 +308,10 @@ fn overdue(state: &State) -> impl Iterator<Item = Kind> + '_ {
     due.filter_map(|(timer, _)| {
         let Timer::Task { at_ms, run, task, purpose } = timer else { return None };
         let (total, of_run) = (*purpose == TaskTimer::Total, *purpose == TaskTimer::Run);
-        let of_approval = *purpose == TaskTimer::Approval;
+        let (of_approval, of_begin) =
+            (*purpose == TaskTimer::Approval, *purpose == TaskTimer::Begin);
         let (at_ms, run, task) = (*at_ms, run.0, *task);
-        let timer = SnapshotTimer { at_ms, run, task, total, of_run, of_approval };
+        let timer = SnapshotTimer { at_ms, run, task, total, of_run, of_approval, of_begin };
         (*purpose != TaskTimer::Retry).then_some(Kind::Timer(timer))
     })
 }

@@ -103,8 +103,8 @@ fn the_last_checkpoint_outlasts_a_loss_a_failure_and_one_that_cannot_be_stored()
 fn a_move_goes_to_its_node_or_to_the_queue() {
     let mut world = running(0);
     let moves = |world: &mut World, to| world.apply(move_all(&world.state, 0, to), (1, 1));
-    assert_eq!(moves(&mut world, Some(0)), [Answer::Moving { count: 0 }]);
-    assert_eq!(moves(&mut world, Some(1)), [Answer::Moving { count: 1 }]);
+    assert_eq!(moves(&mut world, Some(0)), [Answer::Reached { count: 0 }]);
+    assert_eq!(moves(&mut world, Some(1)), [Answer::Reached { count: 1 }]);
     assert_eq!(stops(&world), [StopCause::Checkpoint]);
     ends(&mut world, 0, STORED);
     assert_eq!(task(&world).live[&0].node, node_id(1));

@@ -31,7 +31,7 @@ impl Capabilities {
     pub const LIMITS: Self = Self(1 << 6);
     /// Its tasks can submit runs.
     pub const CHILDREN: Self = Self(1 << 7);
-    /// It sends a signal before a timeout.
+    /// It sends signals: on request, and before a timeout.
     pub const WARN: Self = Self(1 << 8);
     /// It sets the nice value, the umask and the resource limits of a process.
     pub const PROCESS_OPTIONS: Self = Self(1 << 9);
@@ -47,6 +47,10 @@ impl Capabilities {
     pub const CHECKPOINTS: Self = Self(1 << 15);
     /// It runs members of gangs.
     pub const GANGS: Self = Self(1 << 16);
+    /// It writes output to named files.
+    pub const OUTPUT_FILES: Self = Self(1 << 17);
+    /// It runs the jobs of Slurm's commands.
+    pub const SLURM: Self = Self(1 << 18);
 
     /// It runs a command that names no container.
     pub const NO_IMAGE: Self = Self(1 << 24);
@@ -70,7 +74,7 @@ impl Capabilities {
     pub const ALL: Self = Self(u32::MAX);
 
     /// Those that a task can need, as users know them.
-    const NAMES: [(Self, &str); 18] = [
+    const NAMES: [(Self, &str); 20] = [
         (Self::RUN_AS, "`--run-as`"),
         (Self::RESULTS, "jobs with several tasks"),
         (Self::SECRETS, "secrets"),
@@ -89,6 +93,8 @@ impl Capabilities {
         (Self::WARN, "`--warn`"),
         (Self::CHECKPOINTS, "checkpoints"),
         (Self::GANGS, "gangs"),
+        (Self::OUTPUT_FILES, "`--output`"),
+        (Self::SLURM, "jobs of `sbatch`"),
         (Self::PROCESS_OPTIONS, "options of the process such as `--nice`"),
         (Self::RAW_WORDS, "commands that are not UTF-8"),
         (Self::NOOP, "tasks without a process"),
@@ -179,12 +185,23 @@ impl Capabilities {
     }
 
     fn needed_by_process(process: &ProcessOptions) -> Self {
-        let ProcessOptions { stdin, umask, nice, ulimits, raw_words, merge_output: _, replace: _ } =
-            process;
+        let ProcessOptions {
+            stdin,
+            umask,
+            nice,
+            ulimits,
+            raw_words,
+            output,
+            slurm,
+            merge_output: _,
+            replace: _,
+        } = process;
         Self::NONE
             .with(Self::STDIN, stdin.is_some())
             .with(Self::PROCESS_OPTIONS, umask.is_some() || nice.is_some() || !ulimits.is_empty())
             .with(Self::RAW_WORDS, !raw_words.is_empty())
+            .with(Self::OUTPUT_FILES, output.has_any())
+            .with(Self::SLURM, slurm.is_some())
     }
 
     fn needed_by_container(container: &Container) -> Self {
@@ -289,7 +306,7 @@ mod tests {
         check(|task| task.grace_ms = 120_001, "a grace of more than 2 min");
         check(|task| task.limits.memory_bytes = 1, "limits");
         check(|task| task.graph.children = true, "children");
-        check(|task| task.warn = Some(Warn { signal: 10, before_ms: 1 }), "`--warn`");
+        check(|task| task.warn = Some(Warn { signal: 10, ..Warn::default() }), "`--warn`");
         check(|task| task.checkpoint = Some(Box::new(Checkpoint::default())), "checkpoints");
         check(|task| task.process.nice = Some(0), options);
         check(|task| task.process.umask = Some(0), options);

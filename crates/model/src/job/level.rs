@@ -28,3 +28,9 @@ pub const MASKS: u32 = 11;
 pub const CORRECTIONS: u32 = 11;
 /// Shares, quotas, reservations, preemption and gangs. Workers need to know only gangs.
 pub const SHARING: u32 = 11;
+/// Output in named files, and the jobs of Slurm's commands.
+pub const SLURM: u32 = 11;
+/// Signals on request or to some processes only, and requeueing.
+pub const SIGNALS: u32 = 11;
+/// Runs that start held, or not before a time. Only control nodes need to know them.
+pub const LATER_STARTS: u32 = 11;

@@ -28,7 +28,11 @@ pub const STDIN_BYTES_MAX: u64 = 4 << 20;
 pub const SECRETS_MAX: usize = 100;
 /// The maximum number of labels.
 pub const LABELS_MAX: usize = 64;
-/// The maximum number of constraints, of preferences and of named nodes.
+/// The maximum length of the value of a label, in bytes. A title is one.
+pub const LABEL_BYTES_MAX: usize = 1_024;
+/// The maximum number of nodes that a task names.
+pub const NAMED_NODES_MAX: usize = 1_024;
+/// The maximum number of constraints, and of preferences.
 pub const NODE_RULES_MAX: usize = 64;
 /// The maximum number of counted resources that a task reserves.
 pub const COUNTED_MAX: usize = 16;

@@ -19,12 +19,15 @@ mod items;
 pub mod level;
 pub mod limits;
 mod locks;
+pub mod output;
 mod placement;
 mod process;
 mod requirements;
 mod retention;
 mod retry;
 mod secret;
+mod signal;
+pub mod slurm;
 mod source;
 pub mod sweep;
 mod tally;
@@ -56,9 +59,13 @@ pub use requirements::{Constraint, NodeSelection, Requirements};
 pub use retention::{Keep, Retention};
 pub use retry::{Conditions, FailureClass, Retries};
 pub use secret::{Secret, SecretRef};
+pub use signal::{SignalTarget, Warn, parse_signal};
 pub use source::Source;
 pub use sweep::Sweep;
 pub use tally::{Tally, TooLarge};
+
+/// The label whose value is shown as the title of a run.
+pub const TITLE: &str = "title";
 
 /// A job: named tasks that form one run when it is started.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -188,15 +195,6 @@ pub enum Runner {
     Noop,
 }
 
-/// A signal to all processes of the task some time before its timeout.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Warn {
-    /// The signal number.
-    pub signal: i32,
-    /// How long before the timeout it is sent, in milliseconds.
-    pub before_ms: u64,
-}
-
 /// How many elements of a task may fail. One more failure terminates the remaining elements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MaxFailed {
@@ -260,6 +258,9 @@ impl JobSpec {
         }
         if self.tasks.iter().any(|task| task.preemptible) {
             return of_tasks.max(level::SHARING);
+        }
+        if self.graph.not_before_ms > 0 || self.graph.starts_held {
+            return of_tasks.max(level::LATER_STARTS);
         }
         if !self.description.is_empty() {
             return of_tasks.max(level::DESCRIPTIONS);
@@ -390,6 +391,7 @@ impl TaskSpec {
             self.container.mounts_parts().then_some(level::MOUNTED_PARTS),
             self.checkpoint.is_some().then_some(level::CHECKPOINTS),
             self.gang.is_some().then_some(level::SHARING),
+            self.warn.filter(|warn| warn.to != SignalTarget::All).map(|_| level::SIGNALS),
             (self.files.optional_count > 0).then_some(level::OPTIONAL_ARTIFACTS),
         ];
         levels.into_iter().flatten().max().unwrap_or(level::FIRST)
@@ -398,6 +400,16 @@ impl TaskSpec {
     /// Whether its attempts have a directory or a container of their own.
     pub fn has_own_files(&self) -> bool {
         self.files.has_directory || self.container.get().is_some()
+    }
+
+    /// Whether the main process of its attempts is a shim, and not its command.
+    pub fn has_shim(&self) -> bool {
+        self.container.get().is_some() || self.checkpoint.as_ref().is_some_and(|own| own.criu)
+    }
+
+    /// Whether each of its attempts gets a token.
+    pub fn has_token(&self) -> bool {
+        self.graph.children || self.gang.is_some() || self.process.slurm.is_some()
     }
 
     /// The uploaded lists and files that it needs.

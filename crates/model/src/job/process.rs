@@ -3,6 +3,8 @@
 use std::fmt;
 
 use super::level;
+use super::output::OutputFiles;
+use super::slurm::SlurmJob;
 use crate::text::InvalidAmount;
 
 /// Options for the process of a task.
@@ -24,6 +26,10 @@ pub struct ProcessOptions {
     pub replace: String,
     /// The words of the command that are not UTF-8. The command itself has them in a readable form.
     pub raw_words: Vec<RawWord>,
+    /// The files that get a copy of its output.
+    pub output: OutputFiles,
+    /// What it has as a job of `sbatch` or `srun`.
+    pub slurm: Option<SlurmJob>,
 }
 
 impl ProcessOptions {
@@ -37,8 +43,14 @@ impl ProcessOptions {
             ulimits: _,
             replace: _,
             raw_words: _,
+            output,
+            slurm,
         } = self;
-        level::PROCESS_OPTIONS
+        if *output != OutputFiles::default() || slurm.is_some() {
+            level::SLURM
+        } else {
+            level::PROCESS_OPTIONS
+        }
     }
 }
 

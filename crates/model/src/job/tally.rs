@@ -63,6 +63,7 @@ impl TaskSpec {
             self.files.uploads.len() + self.container.volumes.len() + self.limits.io.len(),
             process.ulimits.len() + process.raw_words.len(),
         ];
+        let single = single + process.slurm.as_ref().map_or(0, |slurm| slurm.exported.len());
         let single = single + self.sweep.get().map_or(0, super::Sweep::values);
         single + nodes.constraints.len() + nodes.prefer.len() + 2 * double.iter().sum::<usize>()
     }

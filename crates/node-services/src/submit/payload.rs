@@ -76,7 +76,7 @@ mod tests {
             start_timeout_ms: 2_000,
             timeout_ms: 3_000,
             total_timeout_ms: 4_000,
-            warn: Some(Warn { signal: 10, before_ms: 500 }),
+            warn: Some(Warn { signal: 10, before_ms: 500, ..Warn::default() }),
             grace_ms: 100,
             success_codes: vec![3, 4],
             retries: Retries {

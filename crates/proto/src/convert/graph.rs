@@ -67,6 +67,8 @@ impl From<&JobGraph> for job::JobGraph {
             finally_timeout_ms: graph.finally_timeout_ms,
             parallel_max: graph.parallel_max,
             after: graph.after.iter().map(job::After::from).collect(),
+            not_before_ms: graph.not_before_ms,
+            starts_held: graph.starts_held,
             parent: graph.parent.map(|parent| parent.attempt.into()),
             parent_fence: graph.parent.map_or(0, |parent| parent.fence.0),
         }
@@ -85,6 +87,8 @@ impl TryFrom<job::JobGraph> for JobGraph {
             finally_timeout_ms: graph.finally_timeout_ms,
             parallel_max: graph.parallel_max,
             after: graph.after.iter().map(after).collect::<Result<_, _>>()?,
+            not_before_ms: graph.not_before_ms,
+            starts_held: graph.starts_held,
             parent: graph.parent.map(|attempt| Parent { attempt: attempt.into(), fence }),
         })
     }

@@ -214,7 +214,8 @@ pub(super) fn pairs(variables: Vec<job::Variable>) -> Vec<(String, String)> {
 
 impl From<Warn> for job::Warn {
     fn from(warn: Warn) -> Self {
-        job::Warn { signal: warn.signal.unsigned_abs(), before_ms: warn.before_ms }
+        let to = job::SignalTarget::from(warn.to).into();
+        job::Warn { signal: warn.signal.unsigned_abs(), before_ms: warn.before_ms, to }
     }
 }
 
@@ -223,7 +224,8 @@ impl TryFrom<job::Warn> for Warn {
 
     fn try_from(warn: job::Warn) -> Result<Self, InvalidField> {
         let signal = i32::try_from(warn.signal).map_err(|_| InvalidField("warn.signal"))?;
-        Ok(Warn { signal, before_ms: warn.before_ms })
+        let to = job::SignalTarget::try_from(warn.to).map_err(|_| InvalidField("warn.to"))?;
+        Ok(Warn { signal, before_ms: warn.before_ms, to: to.into() })
     }
 }
 
@@ -386,7 +388,7 @@ mod tests {
         (task.sweep.list, task.sweep.fields) = (vec!["b".into()], vec!["c".into()]);
         task.on_lost = OnLost::Wait;
         task.success_codes = vec![3];
-        task.warn = Some(Warn { signal: 10, before_ms: 5_000 });
+        task.warn = Some(Warn { signal: 10, before_ms: 5_000, to: model::SignalTarget::Main });
         (task.pending_timeout_ms, task.start_timeout_ms) = (1, 2);
         (task.timeout_ms, task.total_timeout_ms) = (3, 4);
         task.retries = Retries {
@@ -421,6 +423,15 @@ mod tests {
         }
         .into();
         task.process = ProcessOptions {
+            output: model::job::output::OutputFiles {
+                stdout: "out".into(),
+                stderr: "err".into(),
+                append: true,
+            },
+            slurm: Some(model::job::slurm::SlurmJob {
+                script: b"#!/bin/sh".into(),
+                exported: vec!["A".into()],
+            }),
             stdin: Some([3; 32]),
             merge_output: true,
             umask: Some(0o27),

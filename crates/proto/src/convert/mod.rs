@@ -94,6 +94,7 @@ impl From<Option<StopCause>> for job::StopCause {
             Some(StopCause::Drain) => job::StopCause::Drain,
             Some(StopCause::Checkpoint) => job::StopCause::Checkpoint,
             Some(StopCause::Preemption) => job::StopCause::Preemption,
+            Some(StopCause::Requeue) => job::StopCause::Requeue,
             Some(StopCause::Gang) => job::StopCause::Gang,
         }
     }
@@ -111,6 +112,7 @@ impl From<job::StopCause> for Option<StopCause> {
             job::StopCause::Drain => Some(StopCause::Drain),
             job::StopCause::Checkpoint => Some(StopCause::Checkpoint),
             job::StopCause::Preemption => Some(StopCause::Preemption),
+            job::StopCause::Requeue => Some(StopCause::Requeue),
             job::StopCause::Gang => Some(StopCause::Gang),
         }
     }

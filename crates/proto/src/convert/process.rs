@@ -1,6 +1,10 @@
 //! Conversions of the options for a process, and of what a task requires of its node.
 
-use model::job::{Constraint, NodeSelection, ProcessOptions, RawWord, Ulimit, UlimitResource};
+use model::job::output::OutputFiles;
+use model::job::slurm::SlurmJob;
+use model::job::{
+    Constraint, NodeSelection, ProcessOptions, RawWord, SignalTarget, Ulimit, UlimitResource,
+};
 
 use super::InvalidField;
 use crate::job;
@@ -23,6 +27,13 @@ impl From<&ProcessOptions> for job::Process {
             ulimits: process.ulimits.iter().map(ulimit).collect(),
             replace: process.replace.clone(),
             raw_words: process.raw_words.iter().map(raw_word).collect(),
+            output: process.output.stdout.clone(),
+            error: process.output.stderr.clone(),
+            append: process.output.append,
+            slurm: process
+                .slurm
+                .clone()
+                .map(|SlurmJob { script, exported }| job::Slurm { script, exported }),
         }
     }
 }
@@ -50,7 +61,35 @@ impl TryFrom<job::Process> for ProcessOptions {
             ulimits: process.ulimits.into_iter().map(ulimit).collect::<Result<_, _>>()?,
             replace: process.replace,
             raw_words: process.raw_words.into_iter().map(raw_word).collect(),
+            output: OutputFiles {
+                stdout: process.output,
+                stderr: process.error,
+                append: process.append,
+            },
+            slurm: process
+                .slurm
+                .map(|job::Slurm { script, exported }| SlurmJob { script, exported }),
         })
+    }
+}
+
+impl From<SignalTarget> for job::SignalTarget {
+    fn from(target: SignalTarget) -> Self {
+        match target {
+            SignalTarget::All => Self::All,
+            SignalTarget::Main => Self::Main,
+            SignalTarget::Steps => Self::Steps,
+        }
+    }
+}
+
+impl From<job::SignalTarget> for SignalTarget {
+    fn from(target: job::SignalTarget) -> Self {
+        match target {
+            job::SignalTarget::All => Self::All,
+            job::SignalTarget::Main => Self::Main,
+            job::SignalTarget::Steps => Self::Steps,
+        }
     }
 }
 

@@ -100,7 +100,8 @@ impl Describer<'_> {
             | machine::Event::Marked(_)
             | machine::Event::PickRefused { .. }
             | machine::Event::NodeVoided { .. }
-            | machine::Event::Withdraw { .. } => {}
+            | machine::Event::Withdraw { .. }
+            | machine::Event::Signal { .. } => {}
         }
     }
 

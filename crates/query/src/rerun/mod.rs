@@ -52,8 +52,14 @@ pub fn plan(
         None => JobSpec::clone(&resolved.spec),
     };
     // A person asks for it now, so it waits for no other run, and is nobody's child.
-    spec.graph =
-        JobGraph { after: Vec::new(), parent: None, ..JobGraph::clone(&spec.graph) }.into();
+    spec.graph = JobGraph {
+        after: Vec::new(),
+        parent: None,
+        not_before_ms: 0,
+        starts_held: false,
+        ..JobGraph::clone(&spec.graph)
+    }
+    .into();
     let gangs = spec.tasks.iter().zip(&mut repeated).filter(|(task, _)| task.gang.is_some());
     gangs.filter(|(_, some)| !some.is_empty()).for_each(|(task, all)| *all = task.ordinals(None));
     let topology = spec.is_graph().then(|| Topology::new(&spec).ok()).flatten();

@@ -168,6 +168,8 @@ codes! {
     Needs = "needs",
     /// Its run waits for other runs.
     After = "after",
+/// Its run does not begin before a time.
+NotBefore = "not_before",
     /// It waits for a person.
     Approval = "approval",
     /// It runs after all other tasks.

@@ -69,6 +69,9 @@ fn reason(context: &Context<'_>, run: &Run, graph: &GraphRun, task: TaskPosition
             format!("they end, or `windlass cancel {id}` ends them"),
         );
     }
+    if graph.begun_ms.is_none() && graph.after.len() == run.spec.graph.after.len() {
+        return not_before(context, run.spec.graph.not_before_ms);
+    }
     if graph.begun_ms.is_none() {
         let waited =
             run.spec.graph.after.iter().filter(|after| !graph.after.contains_key(&after.run));
@@ -99,6 +102,12 @@ fn reason(context: &Context<'_>, run: &Run, graph: &GraphRun, task: TaskPosition
         ""
     };
     Reason::new(ReasonCode::Needs, text, format!("{}{values} (`{rule}`)", rule.describe()))
+}
+
+fn not_before(context: &Context<'_>, until_ms: u64) -> Reason {
+    let text = format!("its run does not start before {}", model::instant::human_utc_ms(until_ms));
+    let left = model::text::duration_ms(until_ms.saturating_sub(context.conditions.now_ms));
+    Reason { until_ms, ..Reason::new(ReasonCode::NotBefore, text, format!("that is in {left}")) }
 }
 
 /// The first few, and the number of the rest; `None` if there are none.

@@ -307,6 +307,9 @@ impl Worker {
             Some(to_worker::Kind::Withdraw(withdraw)) => {
                 effects.push(to_supervisor(to_supervisor::Kind::Withdraw(withdraw)));
             }
+            Some(to_worker::Kind::Signal(signal)) => {
+                effects.push(to_supervisor(to_supervisor::Kind::Signal(signal)));
+            }
             Some(to_worker::Kind::ReportAck(ack)) => {
                 let attempts = self.outbox.acknowledged(ack.number);
                 if !attempts.is_empty() {

@@ -20,13 +20,17 @@ pub(super) fn message(config: &Config, epoch: u64, assignment: Assignment) -> St
     }
     let mut spec = assignment.spec;
     let calls_node = |spec: &&mut proto::job::Task| {
-        spec.gang.is_some() || spec.graph.as_ref().is_some_and(|graph| graph.children)
+        spec.gang.is_some()
+            || spec.graph.as_ref().is_some_and(|graph| graph.children)
+            || slurm(spec).is_some()
     };
     if let Some(spec) = spec.as_mut().filter(calls_node) {
-        let for_mpi = spec.gang.and_then(|_| launcher(config));
+        let for_mpi = spec.gang.filter(|_| slurm(spec).is_none()).and_then(|_| launcher(config));
+        let exports_path =
+            slurm(spec).is_some_and(|job| job.exported.iter().any(|name| name == "PATH"));
         for (name, value) in config.children_env.iter().cloned().chain(for_mpi) {
             // A container has programs of its own.
-            let applies = name != "PATH" || spec.container.is_none();
+            let applies = name != "PATH" || spec.container.is_none() && !exports_path;
             if applies && spec.env.iter().all(|set| set.name != name) {
                 spec.env.push(Variable { name, value });
             }
@@ -54,6 +58,10 @@ fn launcher(config: &Config) -> Option<(String, String)> {
     let program =
         directory.map_or("windlass".to_owned(), |directory| format!("{directory}/windlass"));
     Some(("OMPI_MCA_plm_rsh_agent".to_owned(), format!("{program} rsh")))
+}
+
+fn slurm(spec: &proto::job::Task) -> Option<&proto::job::Slurm> {
+    spec.process.as_ref()?.slurm.as_ref()
 }
 
 fn variable(name: &str, value: &str) -> Variable {

@@ -39,6 +39,22 @@ pub(super) fn processes() -> io::Result<HashMap<Pid, Process>> {
     Ok(found)
 }
 
+/// Those of the processes that descend from one of them with this name, and have another themselves.
+pub(super) fn below(name: &str, pids: Vec<Pid>) -> Vec<Pid> {
+    let read = |pid: Pid| {
+        let stat = fs::read(format!("/proc/{pid}/stat")).ok()?;
+        let stat = String::from_utf8_lossy(&stat);
+        let is_named = stat.starts_with(&format!("{pid} ({name}) "));
+        Some((pid, (parse(&stat)?.parent, is_named)))
+    };
+    let all: HashMap<_, _> = pids.into_iter().filter_map(read).collect();
+    let is_below = |pid: &Pid| {
+        let line = std::iter::successors(all.get(pid), |(parent, _)| all.get(parent));
+        line.take(all.len()).position(|(_, is_named)| *is_named).is_some_and(|steps| steps > 0)
+    };
+    all.keys().copied().filter(is_below).collect()
+}
+
 fn parse(stat: &str) -> Option<Process> {
     // The name is in parentheses, and may contain parentheses itself.
     let (_, rest) = stat.rsplit_once(')')?;

@@ -102,9 +102,16 @@ impl Tree {
         }
     }
 
-    /// Sends a signal to every process.
-    pub fn signal(&self, signal: i32) {
-        self.processes().into_iter().for_each(|pid| procfs::signal(pid, signal));
+    /// Sends a signal to some processes. `main` is `None` if that one has ended.
+    pub fn signal(&self, signal: i32, to: model::SignalTarget, main: Option<Pid>) {
+        let pids = match to {
+            model::SignalTarget::All => self.processes(),
+            model::SignalTarget::Main => Vec::from_iter(main),
+            model::SignalTarget::Steps => {
+                procfs::below(model::job::slurm::STEP_PARENT, self.processes())
+            }
+        };
+        pids.into_iter().for_each(|pid| procfs::signal(pid, signal));
     }
 
     /// Whether a single [`Tree::kill`] reaches every process, even if the tree keeps forking.

@@ -182,6 +182,8 @@ impl Spawner {
             ulimits: _,
             replace: _,
             raw_words: _,
+            output: _,
+            slurm: _,
         } = template.options;
         let owner = template.user.as_ref().map(|user| user.uid);
         let streams = Streams::open(template.stdin.as_deref(), merge_output, owner)

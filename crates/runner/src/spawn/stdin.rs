@@ -34,7 +34,7 @@ impl StdinFile {
 
     /// Opens the file for reading from its beginning. A duplicate of the descriptor would share its
     /// position with all others.
-    pub(super) fn open(&self) -> io::Result<File> {
+    pub(crate) fn open(&self) -> io::Result<File> {
         File::open(format!("/proc/self/fd/{}", self.0.as_raw_fd()))
     }
 }

@@ -85,9 +85,14 @@ impl ProcessTemplate {
         self.programs = vec![c"/proc/self/exe".into()];
         self.argv.splice(..0, [c"windlass".into(), CString::new(hidden)?]);
         self.replaced.iter_mut().for_each(|word| word.position += 2);
-        // They are for the task, which may have fewer rights than the command.
-        (self.options.nice, self.ulimits) = (None, Vec::new());
         Ok(())
+    }
+
+    /// Runs the shim of a container instead.
+    pub fn through_shim(&mut self) -> Result<(), NulError> {
+        // They are for the task, which may have fewer rights than the shim.
+        (self.options.nice, self.ulimits) = (None, Vec::new());
+        self.through(container::SHIM)
     }
 
     /// The user, unless it is the supervisor's own.

@@ -28,6 +28,7 @@ mod mask;
 mod pending_starts;
 mod poll;
 mod prepared_task;
+mod prologue;
 mod result_dirs;
 mod running;
 mod start_errors;
@@ -54,6 +55,7 @@ pub fn start(mut arguments: impl Iterator<Item = OsString>) -> Option<ExitCode> 
         args::SUPERVISOR => main as fn(&Args) -> ExitCode,
         args::GUARD => guard::main,
         crate::exec::EXEC => return Some(crate::exec::main()),
+        crate::prologue::PROLOGUE => return Some(crate::prologue::main(arguments)),
         container::ENTER => return Some(container::enter(arguments)),
         container::SHIM => return Some(container::shim(arguments)),
         container::criu::TRIAL => return Some(container::criu::trial(arguments)),

@@ -3,17 +3,20 @@
 use std::sync::Arc;
 
 use container::StateDir;
-use model::{Checkpoint, Fence, Limits, NodeId, NotStarted, ProcessOptions};
+use model::{Checkpoint, Fence, Limits, NodeId, NotStarted, ProcessOptions, SignalTarget};
+use prost::Message;
 use proto::job::{Runner, Task, Variable};
-use proto::supervisor::{Launch, Staged, Start};
+use proto::supervisor::{Launch, Prologue, Staged, Start};
+use sha2::{Digest, Sha256};
 
 use super::contained::ContainerTask;
 use super::mask::Masks;
+use super::prologue;
 use super::result_dirs::ResultDirs;
 use super::stdin_files::StdinFiles;
 use crate::containment::Settings;
 use crate::env;
-use crate::spawn::{ProcessTemplate, StdinFile};
+use crate::spawn::ProcessTemplate;
 use crate::user::User;
 
 /// The highest signal number on Linux.
@@ -44,6 +47,7 @@ pub(super) struct PreparedTask {
 pub(super) struct Warn {
     pub(super) signal: i32,
     pub(super) before_us: u64,
+    pub(super) to: SignalTarget,
 }
 
 /// What tasks are prepared with.
@@ -69,7 +73,8 @@ impl PreparedTask {
         let (user, changes) = User::resolve(&start.run_as, &host.user).map_err(refused)?;
         let options =
             spec.process.take().map(|process| ProcessOptions::try_from(*process)).transpose();
-        let options = options.map_err(refused)?.unwrap_or_default();
+        let mut options = options.map_err(refused)?.unwrap_or_default();
+        let order = prologue::order(&spec, &mut options, &user);
         let limits = spec.limits.as_deref().map(Limits::from).unwrap_or_default();
         let reserved = spec.resources.as_ref().map_or(0, |resources| resources.cpu_milli);
         let mut settings = Settings::new(limits, reserved, options.nice).map_err(refused)?;
@@ -88,19 +93,10 @@ impl PreparedTask {
             let env = container::shim_environment(&launch, env.into_iter());
             (settings, container) = (task.settings(settings), Some(Arc::new(task)));
             ProcessTemplate::new(&spec.command, &env, "", None, fence, &options)
-                .and_then(|mut template| template.through(container::SHIM).map(|()| template))
+                .and_then(|mut template| template.through_shim().map(|()| template))
         } else {
-            if !staged.dir.is_empty() {
-                if !spec.cwd.starts_with('/') {
-                    spec.cwd =
-                        format!("{}/{}", staged.dir, spec.cwd).trim_end_matches('/').to_owned();
-                }
-                of_daemon.push(Variable { name: env::WORKDIR.to_owned(), value: staged.dir });
-            }
-            if !staged.checkpoint_dir.is_empty() {
-                let name = Checkpoint::VARIABLE.to_owned();
-                of_daemon.push(Variable { name, value: staged.checkpoint_dir });
-            }
+            add_directories(staged, &mut spec.cwd, &mut of_daemon);
+            let of_job = prologue::take_exported(&mut of_daemon).into_iter().chain(of_job);
             let env = env::for_task(&user, host.node_id, &spec.cwd, of_job, pairs(of_daemon));
             let (user, has_items) =
                 (changes.then_some(user), spec.graph.is_some_and(|graph| graph.writes_items));
@@ -114,9 +110,12 @@ impl PreparedTask {
         };
         let mut template =
             template.map_err(|_| refused("command, environment or directory have a NUL byte"))?;
-        if let Some(sha256) = options.stdin {
-            template.set_stdin(stdin_file(sha256, start.stdin, stdin_files)?);
-        }
+        set_stdin(
+            &mut template,
+            options.stdin.map(|sha256| (sha256, start.stdin)),
+            order,
+            stdin_files,
+        )?;
         let some_us = |ms: u64| (ms > 0).then(|| ms.saturating_mul(1000));
         let timeout_us = some_us(spec.timeout_ms);
         let warn = spec.warn.and_then(Warn::new);
@@ -137,9 +136,27 @@ impl PreparedTask {
 }
 
 impl Warn {
-    fn new(proto::job::Warn { signal, before_ms }: proto::job::Warn) -> Option<Warn> {
-        let before_us = before_ms.saturating_mul(1000);
-        (1..=SIGNALS).contains(&signal).then_some(Warn { signal: signal as i32, before_us })
+    fn new(warn: proto::job::Warn) -> Option<Warn> {
+        let (before_us, to) = (warn.before_ms.saturating_mul(1000), warn.to().into());
+        (1..=SIGNALS).contains(&warn.signal).then_some(Warn {
+            signal: warn.signal as i32,
+            before_us,
+            to,
+        })
+    }
+}
+
+/// Tells a plain process of the directories that were staged for it.
+fn add_directories(staged: Staged, cwd: &mut String, of_daemon: &mut Vec<Variable>) {
+    if !staged.dir.is_empty() {
+        if !cwd.starts_with('/') {
+            *cwd = format!("{}/{cwd}", staged.dir).trim_end_matches('/').to_owned();
+        }
+        of_daemon.push(Variable { name: env::WORKDIR.to_owned(), value: staged.dir });
+    }
+    if !staged.checkpoint_dir.is_empty() {
+        let name = Checkpoint::VARIABLE.to_owned();
+        of_daemon.push(Variable { name, value: staged.checkpoint_dir });
     }
 }
 
@@ -173,17 +190,31 @@ fn refused(why: impl ToString) -> NotStarted {
     NotStarted::Refused(why.to_string())
 }
 
-/// The file for standard input. The daemon sends its content, unless it cannot read it.
-fn stdin_file(
-    sha256: [u8; 32],
-    content: Option<Vec<u8>>,
+/// Gives the task its standard input, or lets it start with the prologue that reads `order` there. The
+/// daemon sends the content of the task's own, unless it cannot read it.
+fn set_stdin(
+    template: &mut ProcessTemplate,
+    own: Option<([u8; 32], Option<Vec<u8>>)>,
+    order: Option<Prologue>,
     stdin_files: &mut StdinFiles,
-) -> Result<Arc<StdinFile>, NotStarted> {
-    let content = content.ok_or_else(|| {
-        let why = "its standard input cannot be read: the file is damaged or gone, see the node's log; submit it again with the file";
-        NotStarted::Transient(why.to_owned())
-    })?;
-    stdin_files.get(sha256, &content).map_err(|error| {
+) -> Result<(), NotStarted> {
+    let (sha256, content) = match (own, order) {
+        (None, None) => return Ok(()),
+        (Some((_, None)), _) => {
+            let why = "its standard input cannot be read: the file is damaged or gone, see the node's log; submit it again with the file";
+            return Err(NotStarted::Transient(why.to_owned()));
+        }
+        (Some((sha256, Some(content))), None) => (sha256, content),
+        (own, Some(order)) => {
+            template.through(crate::prologue::PROLOGUE).map_err(refused)?;
+            let order =
+                Prologue { stdin: own.and_then(|(_, content)| content), ..order }.encode_to_vec();
+            (Sha256::digest(&order).into(), order)
+        }
+    };
+    let file = stdin_files.get(sha256, &content).map_err(|error| {
         NotStarted::Transient(format!("cannot keep its standard input in memory: {error}"))
-    })
+    })?;
+    template.set_stdin(file);
+    Ok(())
 }

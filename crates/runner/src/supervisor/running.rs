@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
-use model::{Attempt, Ending, NotStarted, StopCause};
+use model::{Attempt, Ending, NotStarted, SignalTarget, StopCause};
 
 use super::checkpoint::CheckpointRequest;
 use super::contained::Contained;
@@ -47,7 +47,8 @@ pub(super) struct RunningAttempt {
     pub(super) timeout_at: Option<u64>,
     /// When to send the warning; `None` once it is sent.
     pub(super) warn_at: Option<u64>,
-    pub(super) warn_signal: i32,
+    /// The signals to send once the tree is frozen.
+    pub(super) signals: Vec<(i32, SignalTarget)>,
     pub(super) checkpoint: Option<Box<CheckpointRequest>>,
     /// When to stop waiting for the pipes to be closed; set once the tree is gone.
     pub(super) pipes_deadline: Option<u64>,
@@ -92,7 +93,7 @@ impl RunningAttempt {
             started_us: 0,
             timeout_at,
             warn_at: warn.map(|(warn, at)| at.saturating_sub(warn.before_us).max(now)),
-            warn_signal: warn.map_or(0, |(warn, _)| warn.signal),
+            signals: Vec::new(),
             checkpoint: task.checkpoint.map(|own| Box::new(CheckpointRequest::new(own, now))),
             pipes_deadline: None,
             wake_at: None,
@@ -129,6 +130,14 @@ impl RunningAttempt {
         }
     }
 
+    /// Has a signal sent, unless the attempt is ending.
+    pub(super) fn signal(&mut self, now: u64, signal: i32, to: SignalTarget) {
+        if self.main_exit.is_none() && self.stopped.is_none() {
+            self.signals.push((signal, to));
+            self.termination.warn(now);
+        }
+    }
+
     fn terminate(&mut self, now: u64, cause: StopCause) {
         if self.termination.stop(now) && self.main_exit.is_none() {
             self.stopped = Some(cause);
@@ -140,8 +149,8 @@ impl RunningAttempt {
         if self.next_timeout().is_none_or(|at| at > now) {
             return;
         }
-        if self.warn_at.take_if(|at| *at <= now).is_some() && self.main_exit.is_none() {
-            self.termination.warn(now);
+        if let Some((_, warn)) = self.warn_at.take_if(|at| *at <= now).zip(self.task.warn) {
+            self.signal(now, warn.signal, warn.to);
         }
         if self.timeout_at.take_if(|at| *at <= now).is_some() {
             self.stop(now, StopCause::Timeout);

@@ -153,7 +153,7 @@ fn the_warning_reaches_the_whole_tree_once() {
         let mut spec = shell(&script.replace("READY", ready.to_str().unwrap()));
         // Even on a slow machine the traps are set long before the warning.
         (spec.timeout_ms, spec.grace_ms) = (7_000, 100);
-        spec.warn = Some(Warn { signal: libc::SIGUSR1, before_ms: 2_500 });
+        spec.warn = Some(Warn { signal: libc::SIGUSR1, before_ms: 2_500, ..Warn::default() });
         node.start(&spec, &[1]);
     }
     for node in &mut nodes {
@@ -171,7 +171,7 @@ fn a_warning_longer_than_the_timeout_is_sent_at_once() {
     let mut node = Node::new();
     let mut spec = task(&["sleep", "1000"]);
     spec.timeout_ms = 1_000_000;
-    spec.warn = Some(Warn { signal: libc::SIGUSR1, before_ms: u64::MAX });
+    spec.warn = Some(Warn { signal: libc::SIGUSR1, before_ms: u64::MAX, ..Warn::default() });
     let outcome = node.run(&spec, 1);
     // It has no handler for the signal.
     assert_eq!(outcome.ending, Ending::Signaled { signal: libc::SIGUSR1 });

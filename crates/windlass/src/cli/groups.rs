@@ -9,7 +9,7 @@ use clap::Command;
 /// For each heading, the commands that `-h` describes, and those that it only names.
 const COMMANDS: [(&str, &str, &str); 8] = [
     ("Start and stop", "up join down", ""),
-    ("Run work", "run wait cancel rerun approve", "hold release priority move rsh"),
+    ("Run work", "run wait cancel rerun approve", "hold release priority signal requeue move rsh"),
     (
         "See what happens",
         "ps status logs why results top ui",
@@ -27,14 +27,17 @@ const OPTIONS: &str = "Options";
 
 /// The flags of `run` under each heading. Whether `-h` shows a flag is said where it is defined.
 const RUN_FLAGS: [(&str, &str); 12] = [
-    (OPTIONS, "file only param name label after idempotency-key detach raw json"),
+    (
+        OPTIONS,
+        "file only param name title label after not-before hold idempotency-key detach raw json",
+    ),
     (
         "Many at once",
         "array matrix each-line each-row each-item fields null replace parallel max-failed",
     ),
     (
         "Variables and files",
-        "env env-all secret secret-env secret-file cwd upload get get-optional stdin merge-output",
+        "env env-all secret secret-env secret-file cwd upload get get-optional stdin merge-output output error append",
     ),
     (
         "Containers",
@@ -46,7 +49,7 @@ const RUN_FLAGS: [(&str, &str); 12] = [
     ),
     (
         "Timeouts and retries",
-        "timeout grace warn pending-timeout start-timeout total-timeout retries retry-backoff \
+        "timeout grace warn warn-to pending-timeout start-timeout total-timeout retries retry-backoff \
          retry-on no-retry-on success-codes on-lost losses-max at-most-once",
     ),
     (

@@ -8,8 +8,9 @@ use clap::{CommandFactory, Parser, Subcommand};
 use crate::commands::{
     alert, apply, approve, artifact, audit, cancel, cluster, completions, config, down, events,
     exec, graph, help, history, hold, import, job, join, lock, logs, man, move_elements, node,
-    plan, pool, priority, ps, purge, quota, release, rerun, results, rsh, run, schedule, secret,
-    share, simulate, status, tasks, token, top, ui, up, usage, version, wait, why,
+    plan, pool, priority, ps, purge, quota, release, requeue, rerun, results, rsh, run, schedule,
+    secret, share, signal, simulate, status, tasks, token, top, ui, up, usage, version,
+    wait, why,
 };
 use crate::global_flags::GlobalFlags;
 use crate::show::color;
@@ -73,6 +74,10 @@ pub(crate) enum Command {
     Wait(wait::Args),
     /// Cancel runs or parts of them
     Cancel(cancel::Args),
+    /// Send a signal to running tasks
+    Signal(signal::Args),
+    /// Stop running tasks so that they start again
+    Requeue(requeue::Args),
     /// Let a running task continue on another node
     Move(move_elements::Args),
     /// Let a task start that waits for a person

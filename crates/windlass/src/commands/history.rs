@@ -189,7 +189,10 @@ fn table(runs: &[RunSummary], sums: &[Option<Sum>], now_ms: u64) -> String {
         let started_ms = run.started_us / 1000;
         table.row(vec![
             run.run.to_string(),
-            if run.name.is_empty() { "-".to_owned() } else { truncate(&run.name, names) },
+            match crate::show::title::of(run) {
+                "" => "-".to_owned(),
+                name => truncate(name, names),
+            },
             run.state.clone(),
             run.exit_code.map(|code| code.to_string()).unwrap_or_default(),
             time::ago(now_ms, run.ended_ms),

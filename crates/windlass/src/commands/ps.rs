@@ -119,7 +119,10 @@ fn table(runs: &[RunSummary], now_ms: u64) -> String {
     for run in runs {
         let mut cells = vec![
             run.run.to_string(),
-            if run.name.is_empty() { "-".to_owned() } else { truncate(&run.name, names) },
+            match crate::show::title::of(run) {
+                "" => "-".to_owned(),
+                name => truncate(name, names),
+            },
             state(run).to_owned(),
             format!("{}/{}", done(run), run.elements),
             time::ago(now_ms, run.submitted_ms),

@@ -20,17 +20,18 @@ use std::ffi::OsString;
 use clap::{ArgMatches, Command, CommandFactory, FromArgMatches};
 
 use crate::failure::Failure;
-use crate::show::out;
+
 use layers::Layers;
 use tree::Tree;
 
 /// Parses the command line with settings applied. `not_parsed` gets usage errors, and requests for help.
 pub(crate) fn command_line<C: CommandFactory + FromArgMatches>(
+    words: &[OsString],
+    notify: client::Notify,
     not_parsed: impl FnOnce(clap::Error) -> Failure,
 ) -> Result<C, Failure> {
-    let words: Vec<OsString> = std::env::args_os().collect();
     let bare = C::command();
-    let mut command = match PreParsed::of(&bare, &words) {
+    let mut command = match PreParsed::of(&bare, words) {
         Some(named) if named.command != tree::CONFIG => {
             let tree = Tree::of(&bare);
             let mut layers = Layers::read(&bare, &tree, named.file.as_deref());
@@ -38,7 +39,7 @@ pub(crate) fn command_line<C: CommandFactory + FromArgMatches>(
                 join_settings::load(&mut layers, &bare, &tree, Some(&named.line));
             }
             layers.fail_if_faulty()?;
-            layers.warnings.iter().for_each(out::note);
+            layers.warnings.iter().for_each(|warning| notify(warning));
             let command = layers.apply(bare, &tree);
             match named.command == tree::JOIN {
                 true => join_settings::inject(command, &join_settings::text(&tree, &named.line)),
@@ -49,8 +50,8 @@ pub(crate) fn command_line<C: CommandFactory + FromArgMatches>(
         _ => bare,
     };
     let matches = command
-        .try_get_matches_from_mut(&words)
-        .or_else(|error| layers::with_required(&command, &words, &error).unwrap_or(Err(error)));
+        .try_get_matches_from_mut(words)
+        .or_else(|error| layers::with_required(&command, words, &error).unwrap_or(Err(error)));
     let matches = matches.map_err(not_parsed)?;
     Ok(C::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()))
 }

@@ -6,7 +6,7 @@ use clap::{Arg, ArgAction, Command};
 
 /// Variables that are set for tasks or have a special meaning, and so cannot set a flag.
 /// `docs/reference/environment.md` lists those set for tasks.
-pub(super) const RESERVED: [&str; 19] = [
+pub(super) const RESERVED: [&str; 21] = [
     "WINDLASS_JOB",
     "WINDLASS_RUN",
     "WINDLASS_TASK",
@@ -25,6 +25,8 @@ pub(super) const RESERVED: [&str; 19] = [
     "WINDLASS_GPU",
     model::gpus::VENDOR_VARIABLE,
     "WINDLASS_NODE_CERT",
+    model::job::slurm::ALLOCATION,
+    model::job::slurm::STEPS,
     "WINDLASS_TOKEN",
 ];
 

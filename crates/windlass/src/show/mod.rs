@@ -15,4 +15,5 @@ pub(crate) mod progress;
 pub(crate) mod resume;
 pub(crate) mod table;
 pub(crate) mod time;
+pub(crate) mod title;
 pub(crate) mod undelivered;

@@ -128,6 +128,7 @@ impl Windlass for Scripted {
     type DownStream = Events<DownEvent>;
     type EventsStream = Events<EventBatch>;
     type FollowAuditStream = Events<ChangeBatch>;
+    type ListSlurmJobsStream = Events<proto::api::SlurmJobs>;
     type TakeSnapshotStream = Events<SnapshotPiece>;
 
     async fn run(
@@ -180,6 +181,27 @@ impl Windlass for Scripted {
         &self,
         _: Request<proto::api::ApproveRequest>,
     ) -> Result<Response<proto::api::ApproveResponse>, Status> {
+        unexpected_call()
+    }
+
+    async fn signal_elements(
+        &self,
+        _: Request<proto::api::SignalElementsRequest>,
+    ) -> Result<Response<proto::api::SignalElementsResponse>, Status> {
+        unexpected_call()
+    }
+
+    async fn requeue_elements(
+        &self,
+        _: Request<proto::api::RequeueElementsRequest>,
+    ) -> Result<Response<proto::api::RequeueElementsResponse>, Status> {
+        unexpected_call()
+    }
+
+    async fn list_slurm_jobs(
+        &self,
+        _: Request<proto::api::ListSlurmJobsRequest>,
+    ) -> Result<Response<Events<proto::api::SlurmJobs>>, Status> {
         unexpected_call()
     }
 

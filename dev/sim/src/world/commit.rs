@@ -178,10 +178,7 @@ impl World {
                 self.lost += 1;
                 None
             }
-            Event::NodeDraining { node } => {
-                self.oracle.drained.insert(*node);
-                None
-            }
+            Event::NodeDraining { node } => self.oracle.drained.replace(*node).and(None),
             Event::NodeResumed { node } | Event::NodeRemoved { node, .. } => {
                 self.oracle.drained.remove(node);
                 None
@@ -190,6 +187,7 @@ impl World {
             | Event::NodeVoided { .. }
             | Event::NodeDrained { .. }
             | Event::Withdraw { .. }
+            | Event::Signal { .. }
             | Event::PickRefused { .. }
             | Event::Started { .. }
             | Event::Job(_)

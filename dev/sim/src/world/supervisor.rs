@@ -212,7 +212,12 @@ impl World {
                 self.send_to_daemon(node, connection, from_supervisor::Kind::Lease(lease));
                 self.watch_lease(node, id, lease);
             }
-            Some(to_supervisor::Kind::Staged(_) | to_supervisor::Kind::Describe(_)) | None => {}
+            Some(
+                to_supervisor::Kind::Staged(_)
+                | to_supervisor::Kind::Describe(_)
+                | to_supervisor::Kind::Signal(_),
+            )
+            | None => {}
         }
     }
 

@@ -74,7 +74,7 @@ mod tests {
             check(signal, 0, |_| {}, &["checkpoint.signal"]);
         }
         check(10, 999, |_| {}, &["checkpoint.every_ms"]);
-        let warns = |task: &mut TaskSpec| task.warn = Some(Warn { signal: 10, before_ms: 1 });
+        let warns = |task: &mut TaskSpec| task.warn = Some(Warn { signal: 10, ..Warn::default() });
         check(10, 0, warns, &["checkpoint.signal"]);
         check(10, 0, |task| task.runner = Runner::Noop, &["checkpoint"]);
         check(10, 0, |task| task.success_codes = vec![85], &["success_codes"]);

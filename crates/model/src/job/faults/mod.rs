@@ -6,6 +6,7 @@ mod container;
 mod files;
 mod graph;
 mod process;
+mod prologue;
 mod sharing;
 mod sweep;
 
@@ -166,10 +167,11 @@ impl Faults {
         self.check(labels.len() <= limits::LABELS_MAX, "labels", "more than 64 labels");
         let mut keys = BTreeSet::new();
         for (key, value) in labels.iter().take(limits::LABELS_MAX) {
-            let fits = |text: &str| {
-                text.len() <= limits::NAME_BYTES_MAX && !text.contains(char::is_control)
-            };
-            let good = !key.is_empty() && !key.contains('=') && fits(key) && fits(value);
+            let fits = |text: &str, most| text.len() <= most && !text.contains(char::is_control);
+            let good = !key.is_empty()
+                && !key.contains('=')
+                && fits(key, limits::NAME_BYTES_MAX)
+                && fits(value, limits::LABEL_BYTES_MAX);
             self.check(good, "labels", &format!("`{key}` is not a label's key and value"));
             self.check(keys.insert(key), "labels", &format!("`{key}` is set twice"));
         }
@@ -195,6 +197,7 @@ impl Faults {
         }
         self.check(task.priority <= 100, "priority", "must be 0 to 100");
         self.process(task);
+        self.prologue(task);
         self.sweep(task);
         self.requirements(task);
         self.limits(task);
@@ -265,7 +268,7 @@ impl Faults {
         self.check(is_free_of_nul, field, "must not contain a NUL byte");
         let words: usize = task.command.iter().map(|word| word.len() + 1).sum();
         let env: usize = task.env.iter().map(|(k, v)| k.len() + v.len() + 2).sum();
-        let secrets = task.secrets.iter().map(|s| s.name.len() + s.value.len() + 2);
+        let secrets = prologue::own_secrets(task).map(|s| s.name.len() + s.value.len() + 2);
         let small = words + env + secrets.sum::<usize>() <= limits::COMMAND_BYTES_MAX;
         self.check(small, field, "command and environment together are larger than 1 MiB");
     }
@@ -281,7 +284,7 @@ impl Faults {
         }
         let field = "secrets";
         self.check(task.secrets.len() <= limits::SECRETS_MAX, field, "there are at most 100");
-        for secret in task.secrets.iter().take(limits::SECRETS_MAX) {
+        for secret in prologue::own_secrets(task).take(limits::SECRETS_MAX) {
             let name = &secret.name;
             let good = !name.is_empty() && !name.contains(['=', '\0']);
             self.check(good, field, &format!("`{name}` is not a variable's name"));

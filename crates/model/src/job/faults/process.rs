@@ -11,8 +11,17 @@ const SHELLS: [&str; 8] = ["sh", "ash", "bash", "dash", "fish", "ksh", "mksh", "
 
 impl Faults {
     pub(super) fn process(&mut self, task: &TaskSpec) {
-        let ProcessOptions { umask, nice, ulimits, replace, raw_words, stdin: _, merge_output: _ } =
-            &*task.process;
+        let ProcessOptions {
+            umask,
+            nice,
+            ulimits,
+            replace,
+            raw_words,
+            stdin: _,
+            merge_output: _,
+            output: _,
+            slurm: _,
+        } = &*task.process;
         let masks = umask.is_none_or(|umask| umask <= 0o777);
         self.check(masks, "process.umask", "must be 0 to 0777");
         let is_nice = nice.is_none_or(|nice| (-20..=19).contains(&nice));
@@ -51,13 +60,16 @@ impl Faults {
 
     pub(super) fn requirements(&mut self, task: &TaskSpec) {
         let NodeSelection { constraints, prefer, names } = &*task.nodes;
-        for (name, count) in [
-            ("nodes.constraints", constraints.len()),
-            ("nodes.prefer", prefer.len()),
-            ("nodes.names", names.len()),
-        ] {
+        for (name, count) in
+            [("nodes.constraints", constraints.len()), ("nodes.prefer", prefer.len())]
+        {
             self.check(count <= limits::NODE_RULES_MAX, name, "has more than 64 entries");
         }
+        self.check(
+            names.len() <= limits::NAMED_NODES_MAX,
+            "nodes.names",
+            "has more than 1,024 entries",
+        );
         let is_short = |text: &str| !text.is_empty() && text.len() <= limits::NAME_BYTES_MAX;
         let short = names.iter().all(|name| is_short(name) && !name.contains(char::is_control))
             && constraints.iter().chain(prefer).all(|one| is_short(&one.to_string()));

@@ -75,6 +75,10 @@ pub struct JobGraph {
     pub parallel_max: u32,
     /// The runs that it waits for.
     pub after: Vec<After>,
+    /// The time before which none of its tasks starts, Unix milliseconds; 0 for none.
+    pub not_before_ms: u64,
+    /// Whether it is held from its submission on.
+    pub starts_held: bool,
     /// The task that has submitted it, if it is a child.
     pub parent: Option<Parent>,
 }
@@ -82,6 +86,16 @@ pub struct JobGraph {
 shared_default!(JobGraph);
 
 impl JobGraph {
+    /// The field that it has although that is for one run, and not for a registered job.
+    pub fn field_of_one_run(&self) -> Option<&'static str> {
+        let fields = [
+            ("after", !self.after.is_empty()),
+            ("not_before", self.not_before_ms > 0),
+            ("hold", self.starts_held),
+        ];
+        fields.into_iter().find_map(|(field, is_set)| is_set.then_some(field))
+    }
+
     /// How long the `finally` tasks may take, in milliseconds.
     pub fn finally_limit_ms(&self) -> u64 {
         if self.finally_timeout_ms == 0 { 600_000 } else { self.finally_timeout_ms }

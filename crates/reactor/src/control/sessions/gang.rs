@@ -1,11 +1,14 @@
 //! What a member of a gang is told about the others.
 
 use machine::{Run, State};
+use model::job::slurm;
 use model::{Attempt, Gang, NodeId};
-use proto::job::{Task, Variable};
+use proto::job::{SignalTarget, Task, Variable};
 
 /// The ports that gangs meet at. The kernel gives none of them to outgoing connections by default.
 const PORTS: std::ops::Range<u64> = 20_000..32_000;
+/// How much later than the first member one that only holds room would time out.
+const HOLD_LONGER_MS: u64 = 86_400_000;
 
 /// Adds the variables of a member to its task, and takes the command from one that only holds room.
 pub(super) fn prepare(state: &State, run: &Run, attempt: Attempt, task: &mut Task) {
@@ -22,13 +25,19 @@ pub(super) fn prepare(state: &State, run: &Run, attempt: Attempt, task: &mut Tas
     let port = (PORTS.start + mixed % (PORTS.end - PORTS.start)).to_string();
     let (rank, size) = (element.index.to_string(), gang.size.to_string());
     let members = members(gang, (spec.resources.cpu_milli / 1000).max(1));
-    let variables = [
+    let name = |rank| live.get(&rank).and_then(|live| state.node_name(live.node)).unwrap_or("");
+    let nodes = (0..gang.size).map(name).collect::<Vec<_>>().join(",");
+    let all_hosts = hosts.join(",");
+    let own = [
+        ("WINDLASS_GANG_NODES", nodes.as_str()),
         ("WINDLASS_GANG_RANK", rank.as_str()),
         ("WINDLASS_GANG_SIZE", &size),
-        ("WINDLASS_GANG_HOSTS", &hosts.join(",")),
+        ("WINDLASS_GANG_HOSTS", &all_hosts),
         ("WINDLASS_GANG_PORT", &port),
+    ];
+    let for_others = [
         // For `torchrun`, which reads each of its flags from a variable.
-        ("PET_NNODES", &size),
+        ("PET_NNODES", size.as_str()),
         ("PET_NODE_RANK", &rank),
         ("PET_MASTER_ADDR", hosts[0]),
         ("PET_MASTER_PORT", &port),
@@ -42,7 +51,9 @@ pub(super) fn prepare(state: &State, run: &Run, attempt: Attempt, task: &mut Tas
         ("OMPI_MCA_plm_rsh_no_tree_spawn", "1"),
         ("OMPI_MCA_hwloc_base_binding_policy", "none"),
     ];
-    for (name, value) in variables {
+    // Under Slurm these programs read its variables, and would take those of one member for all its tasks.
+    let for_others = for_others.into_iter().filter(|_| spec.process.slurm.is_none());
+    for (name, value) in own.into_iter().chain(for_others) {
         let secrets = task.secrets.iter().map(|secret| &secret.name);
         if task.env.iter().map(|set| &set.name).chain(secrets).all(|set| set != name) {
             task.env.push(Variable { name: name.to_owned(), value: value.to_owned() });
@@ -66,10 +77,17 @@ fn members(gang: Gang, slots: u64) -> String {
 /// Lets a member wait until it is stopped. The timeout of the first one ends all.
 fn hold_room(task: &mut Task) {
     task.command = ["/bin/sleep", "2147483647"].map(str::to_owned).into();
-    (task.timeout_ms, task.warn) = (0, None);
+    // The steps that run here are warned at the same time as those in the first member.
+    task.warn.take_if(|warn| warn.to() != SignalTarget::Steps);
+    task.timeout_ms = task.warn.as_mut().map_or(0, |warn| {
+        warn.before_ms += HOLD_LONGER_MS;
+        task.timeout_ms + HOLD_LONGER_MS
+    });
     if let Some(process) = &mut task.process {
         process.raw_words.clear();
+        (process.output, process.error, process.slurm) = Default::default();
     }
+    task.secrets.retain(|secret| secret.name != slurm::ENVIRONMENT);
 }
 
 /// Where other machines reach a node.

@@ -56,8 +56,7 @@ pub(super) fn assignments(
     let list = run.list_of(task);
     let differ = spec.limits.on_oom.is_some()
         || spec.counted.get(model::gpus::NAME) > 0
-        || spec.graph.children
-        || spec.gang.is_some()
+        || spec.has_token()
         || spec.checkpoint.is_some()
         || run.spec.graph.parent.is_some()
         || run.reads_element_wise(task)
@@ -99,8 +98,9 @@ pub(super) fn assignments(
             run_as: run.spec.run_as.clone(),
             stdin: None,
             gpus: assigned.map_or(0, |assigned| assigned.gpus.0),
-            token: (spec.graph.children || spec.gang.is_some()).then(|| TaskToken {
-                is_for_gang: spec.gang.is_some(),
+            token: spec.has_token().then(|| TaskToken {
+                is_for_gang: spec.gang.is_some() && spec.process.slurm.is_none(),
+                is_for_slurm: spec.process.slurm.is_some(),
                 attempt: Some(attempt.into()),
                 fence: fence.0,
                 owner: run.spec.owner.clone(),
@@ -186,6 +186,17 @@ pub(super) fn stop(session: SessionId, attempts: &[Attempt], cause: StopCause) -
 pub(super) fn withdraw(session: SessionId, attempts: &[Attempt]) -> Effect {
     let attempts = attempts.iter().map(|attempt| (*attempt).into()).collect();
     send(session, to_worker::Kind::Withdraw(WithdrawAttempts { attempts }))
+}
+
+pub(super) fn signal(
+    session: SessionId,
+    attempts: &[Attempt],
+    signal: u32,
+    to: model::SignalTarget,
+) -> Effect {
+    let attempts = attempts.iter().map(|attempt| (*attempt).into()).collect();
+    let to = job::SignalTarget::from(to).into();
+    send(session, to_worker::Kind::Signal(job::SignalAttempts { attempts, signal, to }))
 }
 
 pub(super) fn record_report(

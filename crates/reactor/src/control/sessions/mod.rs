@@ -372,16 +372,14 @@ impl Sessions {
                     assign(id, *epoch, all, effects);
                 }
                 machine::Event::Stop { node, attempts, cause } => {
-                    let Some((id, session)) = self.session_of(*node) else { continue };
-                    if session.epoch.is_some() {
-                        effects.push(stop(id, attempts, *cause));
-                    }
+                    effects.extend(self.welcomed(*node).map(|id| stop(id, attempts, *cause)));
                 }
                 machine::Event::Withdraw { node, attempts } => {
-                    let Some((id, session)) = self.session_of(*node) else { continue };
-                    if session.epoch.is_some() {
-                        effects.push(withdraw(id, attempts));
-                    }
+                    effects.extend(self.welcomed(*node).map(|id| withdraw(id, attempts)));
+                }
+                machine::Event::Signal { node, attempts, signal, to } => {
+                    let send = |id| messages::signal(id, attempts, *signal, *to);
+                    effects.extend(self.welcomed(*node).map(send));
                 }
                 // A node that is still running will register again, as a new one.
                 machine::Event::NodeRemoved { node, .. } => self.lose_node(*node, effects),
@@ -408,6 +406,11 @@ impl Sessions {
         let connection = session.connection();
         self.availability_cache.mark_changed(node);
         self.connections.insert(node, connection);
+    }
+
+    /// The session of a node that has been welcomed.
+    fn welcomed(&mut self, node: NodeId) -> Option<SessionId> {
+        self.session_of(node).and_then(|(id, session)| session.epoch.map(|_| id))
     }
 
     fn session_of(&mut self, node: NodeId) -> Option<(SessionId, &mut Session)> {

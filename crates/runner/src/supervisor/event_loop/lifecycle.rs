@@ -161,6 +161,13 @@ impl EventLoop {
         Some(MainExit { reaped: Some(reaped) })
     }
 
+    /// Sends a signal to an attempt.
+    pub(super) fn signal(&mut self, key: usize, signal: i32, to: model::SignalTarget) {
+        let Some(running) = self.running.get(key) else { return };
+        running.signal(clock::boot_us(), signal, to);
+        self.advance(key);
+    }
+
     /// Kills an attempt that is being stopped.
     pub(super) fn force_kill(&mut self, key: usize, now: u64) {
         let Some(running) = self.running.get(key) else { return };
@@ -331,7 +338,10 @@ fn perform(running: &mut RunningAttempt, action: Action) {
         Action::Freeze => running.tree.freeze(),
         Action::Thaw => running.tree.thaw(),
         Action::Warn => {
-            running.tree.signal(running.warn_signal);
+            let main = running.main_exit.is_none().then_some(running.main_pid);
+            for (signal, to) in running.signals.drain(..) {
+                running.tree.signal(signal, to, main);
+            }
             running.tree.thaw()
         }
         Action::Terminate => {

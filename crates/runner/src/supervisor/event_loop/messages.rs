@@ -61,6 +61,13 @@ impl EventLoop {
                     }
                 }
             }
+            Some(Request::Signal(asked)) => {
+                for attempt in &asked.attempts {
+                    if let Some(&State::Running(key)) = self.held.get(&(*attempt).into()) {
+                        self.signal(key, asked.signal.cast_signed(), asked.to().into());
+                    }
+                }
+            }
             Some(Request::Staged(staged)) => self.staged(staged),
             Some(Request::Describe(asked)) => {
                 self.describe(asked.attempt.unwrap_or_default().into())

@@ -1,4 +1,4 @@
-//! `run --after`: the runs that a new run waits for.
+//! `run --after` and `--not-before`: the runs and the time that a new run waits for.
 
 use client::Client;
 use model::Rule;
@@ -42,6 +42,14 @@ pub(super) async fn resolve(
         resolved.push(model::After { run, rule: *rule });
     }
     Ok(resolved)
+}
+
+/// Parses a time, or how long it is until then, in Unix milliseconds.
+pub(super) fn not_before(text: &str) -> Result<u64, String> {
+    let from_now = || model::text::parse_duration_ms(text).ok()?.checked_add(system::now_ms());
+    timetable::parse_time(text, &calendar::Zone::default()).or_else(from_now).ok_or_else(|| {
+        "write a time such as `2026-12-24T18:00` or `2026-12-24T18:00+01:00`, or a duration such as `2h`".to_owned()
+    })
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use super::process::ProcessArgs;
 use crate::failure::Failure;
 
 /// Fields of the task whose flags do not follow from their names.
-const OTHER_NAMES: [(&str, &str); 18] = [
+const OTHER_NAMES: [(&str, &str); 19] = [
     ("artifacts", "--get"),
     ("optional_artifacts", "--get-optional"),
     ("checkpoint", "--checkpoint"),
@@ -31,6 +31,7 @@ const OTHER_NAMES: [(&str, &str); 18] = [
     ("nodes.names", "--on"),
     ("on_oom", "--on-oom"),
     ("resources.counted", "--reserve"),
+    ("warn.to", "--warn-to"),
 ];
 
 /// A field ends with its unit, while a flag takes the unit with its value.
@@ -127,7 +128,7 @@ mod tests {
         let fields = schema["$defs"]["Process"]["properties"].as_object().unwrap().keys();
         let without: Vec<_> =
             fields.filter(|name| flag(&format!("process.{name}")).is_none()).collect();
-        assert_eq!(without, ["raw_words"], "give the argument the name of its field");
+        assert_eq!(without, ["raw_words", "slurm"], "give the argument the name of its field");
     }
 
     #[test]

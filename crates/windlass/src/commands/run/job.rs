@@ -31,6 +31,9 @@ pub(super) struct JobArgs {
     /// Name the run
     #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
     name: String,
+    /// Show TEXT for the run in lists; it becomes the label `title`
+    #[arg(long, value_name = "TEXT", hide_short_help = true)]
+    title: Option<String>,
     #[command(flatten)]
     elements: ElementArgs,
     /// Add a label, to find the run by (can be repeated)
@@ -138,7 +141,7 @@ impl JobArgs {
         if !self.name.is_empty() {
             job.name = self.name.clone();
         }
-        replace(&mut job.labels, &self.labels);
+        replace(&mut job.labels, &self.labels());
         let named = self.secrets.named();
         if self.env.is_empty() && named.is_empty() {
             return Ok(());
@@ -237,11 +240,16 @@ impl JobArgs {
             origin: "cli".to_owned(),
             name: self.name.clone(),
             run_as: self.run_as.clone(),
-            labels: self.labels.clone(),
+            labels: self.labels(),
             retention: self.policy.retention(),
             tasks: vec![task],
             ..JobSpec::default()
         })
+    }
+
+    fn labels(&self) -> Vec<(String, String)> {
+        let title = self.title.clone().map(|title| (model::job::TITLE.to_owned(), title));
+        self.labels.iter().cloned().chain(title).collect()
     }
 
     fn checked(&self, spec: JobSpec) -> Result<JobSpec, Failure> {
@@ -350,7 +358,7 @@ mod tests {
             success_codes: vec![1, 3],
             on_lost: OnLost::Wait,
             at_most_once: true,
-            warn: Some(model::Warn { signal: 10, before_ms: 5_000 }),
+            warn: Some(model::Warn { signal: 10, before_ms: 5_000, ..Default::default() }),
             pending_timeout_ms: 60_000,
             start_timeout_ms: 120_000,
             total_timeout_ms: 10_800_000,

@@ -111,6 +111,12 @@ pub(crate) struct Args {
     #[arg(long, value_name = "ID[:RULE]", value_parser = after::After::parse, value_delimiter = ',')]
     #[arg(conflicts_with = "cron", hide_short_help = true)]
     after: Vec<after::After>,
+    /// Start no earlier than TIME: `2026-12-24T18:00` in UTC, or `2h` from now
+    #[arg(long, value_name = "TIME", value_parser = after::not_before, conflicts_with = "timing", hide_short_help = true)]
+    not_before: Option<u64>,
+    /// Submit the run held, until `windlass release` lets it start
+    #[arg(long, conflicts_with = "timing", hide_short_help = true)]
+    hold: bool,
     /// Submit only once, even if called again with the same KEY
     #[arg(long, value_name = "KEY", hide_short_help = true)]
     idempotency_key: Option<String>,
@@ -169,6 +175,8 @@ async fn registered(
         actor: user::actor(),
         origin: "cli".to_owned(),
         after: Vec::new(),
+        not_before_ms: args.not_before.unwrap_or(0),
+        starts_held: args.hold,
         alerts: args.alerts.alerts().iter().map(Into::into).collect(),
     };
     let started = start(args, Client::connect(target).await?, Work::Registered(run), verbose).await;
@@ -236,15 +244,17 @@ async fn start(args: &Args, mut client: Client, work: Work, verbose: bool) -> Re
     let mut bar_wanted = false;
     match work {
         Work::Job(mut job) => {
-            client.require_level(job.level()).await?;
             job.graph.after.extend(after);
+            job.graph.not_before_ms = args.not_before.unwrap_or(job.graph.not_before_ms);
+            job.graph.starts_held |= args.hold;
+            client.require_level(job.level()).await?;
             request.job = Some(proto::encode_job(&job));
             let tasks = &job.tasks;
             bar_wanted =
                 !args.raw && (tasks.len() > 1 || tasks.iter().any(|task| task.array.is_some()));
         }
         Work::Registered(run) => {
-            if !run.alerts.is_empty() {
+            if !run.alerts.is_empty() || run.starts_held || run.not_before_ms > 0 {
                 client.require_level(model::job::alerts::LEVEL).await?;
             }
             let after = after.iter().map(Into::into).collect();

@@ -17,6 +17,10 @@ pub(super) struct PolicyArgs {
     #[arg(long, value_name = "SIGNAL:TIME", value_parser = warn, requires = "timeout")]
     #[arg(hide_short_help = true)]
     warn: Option<Warn>,
+    /// Who gets that signal: `all` processes (default), or only the `main` one
+    #[arg(long, value_name = "WHO", value_parser = crate::commands::signal::target, requires = "warn")]
+    #[arg(hide_short_help = true)]
+    warn_to: Option<model::SignalTarget>,
     /// Give up on an element that waits longer for its first node
     #[arg(long, value_name = "TIME", value_parser = text::parse_duration_ms)]
     #[arg(allow_negative_numbers = true, hide_short_help = true)]
@@ -87,7 +91,7 @@ impl PolicyArgs {
     pub(super) fn fill(&self, task: &mut TaskSpec) {
         task.timeout_ms = self.timeout.unwrap_or(0);
         task.grace_ms = self.grace.unwrap_or(task.grace_ms);
-        task.warn = self.warn;
+        task.warn = self.warn.map(|warn| Warn { to: self.warn_to.unwrap_or_default(), ..warn });
         task.pending_timeout_ms = self.pending_timeout.unwrap_or(0);
         task.start_timeout_ms = self.start_timeout.unwrap_or(0);
         task.total_timeout_ms = self.total_timeout.unwrap_or(0);
@@ -167,10 +171,9 @@ fn backoff(text: &str) -> Result<Backoff, String> {
 fn warn(text: &str) -> Result<Warn, String> {
     let fault = || format!("`{text}` is not a warning: give SIGNAL:TIME such as `USR1:30s`");
     let (signal, before) = text.split_once(':').ok_or_else(fault)?;
-    let number = signal.parse().ok().filter(|number| (1..=64).contains(number));
-    let signal = number.or_else(|| text::parse_signal(signal)).ok_or_else(fault)?;
+    let signal = model::job::parse_signal(signal).map_err(|_| fault())?;
     let before_ms = text::parse_duration_ms(before).map_err(|error| error.to_string())?;
-    Ok(Warn { signal: signal.into(), before_ms })
+    Ok(Warn { signal: signal.into(), before_ms, ..Warn::default() })
 }
 
 /// Parses `30,1000`.
@@ -203,8 +206,8 @@ mod tests {
 
     #[test]
     fn warnings_are_parsed() {
-        assert_eq!(warn("USR1:30s"), Ok(Warn { signal: 10, before_ms: 30_000 }));
-        assert_eq!(warn("SIGINT:500ms"), Ok(Warn { signal: 2, before_ms: 500 }));
+        assert_eq!(warn("USR1:30s"), Ok(Warn { signal: 10, before_ms: 30_000, ..Warn::default() }));
+        assert_eq!(warn("SIGINT:500ms"), Ok(Warn { signal: 2, before_ms: 500, ..Warn::default() }));
         assert_eq!(warn("12:1s").map(|warn| warn.signal), Ok(12));
         for bad in ["USR1", "USR9:1s", "0:1s", "65:1s", "USR1:x"] {
             assert!(warn(bad).is_err(), "{bad}");

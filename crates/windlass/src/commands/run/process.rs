@@ -5,6 +5,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use clap::builder::NonEmptyStringValueParser;
+use model::job::output::OutputFiles;
 use model::job::parse_umask;
 use model::{ProcessOptions, RawWord, Ulimit};
 
@@ -20,6 +21,18 @@ pub(super) struct ProcessArgs {
     /// Keep stdout and stderr in order by writing both to stdout
     #[arg(long, hide_short_help = true)]
     merge_output: bool,
+    /// Also write the output to FILE on the node: `logs/%A-%a.txt`
+    ///
+    /// `%A` stands for the run, `%a` for the index, `%N` for the node, and `%%` for `%`. The task's user opens it, from
+    /// the task's directory. Later attempts append to it.
+    #[arg(long, value_name = "FILE", value_parser = NonEmptyStringValueParser::new(), hide_short_help = true)]
+    output: Option<String>,
+    /// Write stderr to FILE instead of that of `--output`
+    #[arg(long, value_name = "FILE", value_parser = NonEmptyStringValueParser::new(), hide_short_help = true)]
+    error: Option<String>,
+    /// Keep what is in these files already
+    #[arg(long, hide_short_help = true)]
+    append: bool,
     /// Replace TEXT in the command by the item or the index: `{}`
     ///
     /// This is what `xargs -I` does. An item never becomes part of a shell script: use "$WINDLASS_ITEM" there.
@@ -58,6 +71,12 @@ impl ProcessArgs {
             ulimits: self.ulimits.clone(),
             replace: self.replace.clone().unwrap_or_default(),
             raw_words: raw_words(command),
+            output: OutputFiles {
+                stdout: self.output.clone().unwrap_or_default(),
+                stderr: self.error.clone().unwrap_or_default(),
+                append: self.append,
+            },
+            slurm: None,
         }
     }
 }

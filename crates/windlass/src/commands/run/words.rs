@@ -15,10 +15,30 @@ use crate::failure::Failure;
 const SHELL_CHARS: [char; 8] = ['|', ';', '&', '<', '>', '$', '`', '\n'];
 
 /// The flags that apply to a registered job, apart from those of every command, and those that apply to a file as well.
-const OF_JOB: [&str; 8] =
-    ["after", "detach", "param", "idempotency-key", "on-failure", "on-success", "raw", "json"];
-const OF_FILE: [&str; 9] =
-    ["file", "only", "name", "label", "env", "env-all", "secret", "secret-env", "secret-file"];
+const OF_JOB: [&str; 10] = [
+    "after",
+    "not-before",
+    "hold",
+    "detach",
+    "param",
+    "idempotency-key",
+    "on-failure",
+    "on-success",
+    "raw",
+    "json",
+];
+const OF_FILE: [&str; 10] = [
+    "file",
+    "only",
+    "name",
+    "title",
+    "label",
+    "env",
+    "env-all",
+    "secret",
+    "secret-env",
+    "secret-file",
+];
 
 /// The error for a `run` without `--` that has a command, or a flag that only applies to one.
 pub(crate) fn check(words: &[OsString], line: impl Fn() -> Command) -> Option<Failure> {

@@ -123,7 +123,10 @@ fn lines(facts: element::Facts) -> String {
 }
 
 fn facts(answer: &GetRunResponse, run: &RunSummary, now_ms: u64) -> element::Facts {
-    let name = if run.name.is_empty() { String::new() } else { format!(" ({})", run.name) };
+    let name = match crate::show::title::of(run) {
+        "" => String::new(),
+        name => format!(" ({name})"),
+    };
     let by = answer.job.as_ref().map(|job| job.actor.as_str()).filter(|actor| !actor.is_empty());
     let by = by.map(|actor| format!(" by {actor}")).unwrap_or_default();
     let counts: Vec<_> =

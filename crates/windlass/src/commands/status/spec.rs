@@ -67,6 +67,10 @@ pub(super) fn facts(job: &Job, task: Option<&str>) -> Facts {
         tell("keeps", required.iter().cloned().chain(optional).collect());
         tell("checkpoint", task.checkpoint.as_deref().map(checkpoint).unwrap_or_default());
         tell("process", process(&task.process));
+        tell(
+            "exported",
+            task.process.slurm.iter().flat_map(|slurm| slurm.exported.clone()).collect(),
+        );
     }
     let keep = |keep: Keep| format!("{} days or {} runs", keep.days, keep.runs);
     tell(
@@ -122,8 +126,10 @@ fn of_run(graph: &JobGraph) -> Facts {
         (graph.parallel_max > 0).then(|| format!("{} elements at once", graph.parallel_max)),
     ];
     let parent = graph.parent.map(|parent| format!("run {}", parent.attempt.element.run));
+    let not_before = Some(graph.not_before_ms).filter(|&at| at > 0);
     let facts = [
         ("child of", parent.unwrap_or_default()),
+        ("not before", not_before.map(model::instant::human_utc_ms).unwrap_or_default()),
         ("after", after.collect::<Vec<_>>().join(", ")),
         ("limits", limits.into_iter().flatten().collect::<Vec<_>>().join(", ")),
     ];
@@ -179,7 +185,12 @@ fn timeouts(task: &TaskSpec) -> Vec<String> {
     .map(|(name, ms)| format!("{name} {}", time(ms)))
     .collect();
     if let Some(warn) = task.warn {
-        parts.push(format!("{} {} before", signal_name(warn.signal), time(warn.before_ms)));
+        let to = if warn.to == model::SignalTarget::All {
+            String::new()
+        } else {
+            format!(" to {}", warn.to)
+        };
+        parts.push(format!("{}{to} {} before", signal_name(warn.signal), time(warn.before_ms)));
     }
     parts
 }
@@ -232,15 +243,32 @@ fn nodes(nodes: &NodeSelection) -> Vec<String> {
 }
 
 fn process(process: &ProcessOptions) -> Vec<String> {
-    let ProcessOptions { stdin, merge_output, umask, nice, ulimits, replace, raw_words: _ } =
-        process;
+    let ProcessOptions {
+        stdin,
+        merge_output,
+        umask,
+        nice,
+        ulimits,
+        replace,
+        raw_words: _,
+        output,
+        slurm: _,
+    } = process;
+    let verb = if output.append { "appends" } else { "writes" };
+    let file =
+        |stream, name: &String| (!name.is_empty()).then(|| format!("{verb} {stream} to {name}"));
+    let (output, error) = (file("output", &output.stdout), file("stderr", &output.stderr));
     let stdin = stdin.map(|_| "reads an uploaded file".to_owned());
     let merged = merge_output.then(|| "stderr in stdout".to_owned());
     let replaced = (!replace.is_empty()).then(|| format!("replaces {replace}"));
     let umask = umask.map(|umask| format!("umask {umask:03o}"));
     let nice = nice.map(|nice| format!("nice {nice}"));
     let ulimits = ulimits.iter().map(Ulimit::to_string);
-    [stdin, merged, replaced, umask, nice].into_iter().flatten().chain(ulimits).collect()
+    [stdin, merged, output, error, replaced, umask, nice]
+        .into_iter()
+        .flatten()
+        .chain(ulimits)
+        .collect()
 }
 
 /// In the same units as flags: `90s`, `5m`, `2h`.
@@ -277,7 +305,7 @@ mod tests {
         task.retries.attempts = 3;
         task.retries.on = Conditions::parse("75,SIGKILL,timeout").unwrap();
         (task.pending_timeout_ms, task.timeout_ms) = (60_000, 3_600_000);
-        task.warn = Some(model::Warn { signal: 10, before_ms: 30_000 });
+        task.warn = Some(model::Warn { signal: 10, before_ms: 30_000, ..Default::default() });
         task.max_failed = Some(MaxFailed::Percent(5));
         task.placement = Placement {
             when_full: WhenFull::Fail,

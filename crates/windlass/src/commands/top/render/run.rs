@@ -58,7 +58,10 @@ pub(super) fn render(state: &State, open_run: &RunView, area: Rect, buffer: &mut
 fn facts(run: &RunSummary, now_ms: u64) -> Vec<Line<'static>> {
     let counts: Vec<_> =
         run.counts.iter().map(|count| format!("{} {}", count.count, count.state)).collect();
-    let name = if run.name.is_empty() { String::new() } else { format!(" ({})", run.name) };
+    let name = match crate::show::title::of(run) {
+        "" => String::new(),
+        name => format!(" ({name})"),
+    };
     let state = state_span(&run.state);
     let since = match ps::took(run, now_ms) {
         _ if run.started_us == 0 => String::new(),

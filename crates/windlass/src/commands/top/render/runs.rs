@@ -125,7 +125,10 @@ fn row(run: &RunSummary, names: usize, now_ms: u64, some_failed: bool) -> Row<'_
 }
 
 fn name(run: &RunSummary, most: usize) -> String {
-    if run.name.is_empty() { "-".to_owned() } else { truncate(&run.name, most) }
+    match crate::show::title::of(run) {
+        "" => "-".to_owned(),
+        name => truncate(name, most),
+    }
 }
 
 fn done(run: &RunSummary) -> String {

@@ -1,0 +1,113 @@
+//! Files on the node that get a copy of a task's output, and the placeholders in their names.
+//!
+//! The placeholders are those of Slurm, so that there is one syntax for `run` and for `sbatch`.
+
+use crate::text::InvalidAmount;
+
+/// The widest padding of a number, as in Slurm.
+const WIDTH_MAX: usize = 10;
+
+/// The files that an attempt writes its output to, in addition to the node's own.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct OutputFiles {
+    /// The file for standard output, and without `stderr` for standard error too; empty for none.
+    pub stdout: String,
+    /// The file for standard error; empty for none of its own.
+    pub stderr: String,
+    /// Whether the first attempt keeps what is in them. Later attempts always do.
+    pub append: bool,
+}
+
+/// What the placeholders in the name of a file stand for.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Placeholders<'a> {
+    /// `%j`: the number of the run, or for an element of an array [`super::slurm::element_id`].
+    pub id: u64,
+    /// `%A`
+    pub run: u64,
+    /// `%a`
+    pub index: u32,
+    /// `%x`
+    pub name: &'a str,
+    /// `%u`
+    pub user: &'a str,
+    /// `%N`
+    pub node: &'a str,
+    /// `%n`: the position of the node among those of the job.
+    pub node_rank: u32,
+    /// `%t`: the position of the process among those of its step.
+    pub rank: u32,
+    /// `%s`, and the end of `%J`; `None` outside of `srun`.
+    pub step: Option<u32>,
+}
+
+impl OutputFiles {
+    /// Whether it names any file.
+    pub fn has_any(&self) -> bool {
+        !self.stdout.is_empty() || !self.stderr.is_empty()
+    }
+}
+
+impl Placeholders<'_> {
+    /// The name of the file. `%4a` pads a number with zeros.
+    pub fn expand(&self, pattern: &str) -> Result<String, InvalidAmount> {
+        let (mut name, mut rest) = (String::new(), pattern);
+        while let Some((before, after)) = rest.split_once('%') {
+            let mut letters = after.trim_start_matches(|c: char| c.is_ascii_digit()).chars();
+            let digits = &after[..after.len() - letters.as_str().len()];
+            let width = digits.parse().unwrap_or(0).min(WIDTH_MAX);
+            let value = letters.next().and_then(|letter| self.value(letter, width));
+            let value = value.ok_or_else(|| InvalidAmount {
+                text: pattern.to_owned(),
+                expected: "the name of a file with no other placeholders than %j, %J, %A, %a, %x, %u, %N, %n, %t, %s and %%",
+            })?;
+            name.extend([before, &value]);
+            rest = letters.as_str();
+        }
+        Ok(name + rest)
+    }
+
+    fn value(&self, letter: char, width: usize) -> Option<String> {
+        let number = |number: u64| format!("{number:0width$}");
+        Some(match (letter, self.step) {
+            ('%', _) => "%".to_owned(),
+            ('J', Some(step)) => format!("{}.{step}", number(self.id)),
+            ('j' | 'J', _) => number(self.id),
+            ('A', _) => number(self.run),
+            ('a', _) => number(self.index.into()),
+            ('n', _) => number(self.node_rank.into()),
+            ('t', _) => number(self.rank.into()),
+            ('s', step) => step.map_or("batch".to_owned(), |step| number(step.into())),
+            ('x', _) => self.name.to_owned(),
+            ('u', _) => self.user.to_owned(),
+            ('N', _) => self.node.to_owned(),
+            _ => return None,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn placeholders_are_replaced_once_and_unknown_ones_are_refused() {
+        let values = Placeholders {
+            id: 15,
+            run: 14,
+            index: 3,
+            name: "50%a",
+            user: "ann",
+            node: "n1",
+            rank: 2,
+            ..Placeholders::default()
+        };
+        let name = values.expand("%x-%j-%J-%A_%3a-%N-%u-%4j-%t-%%j-$HOME.out");
+        assert_eq!(name.unwrap(), "50%a-15-15-14_003-n1-ann-0015-2-%j-$HOME.out");
+        let in_step = Placeholders { step: Some(1), ..values };
+        assert_eq!(in_step.expand("%J %s").unwrap(), "15.1 1");
+        for pattern in ["%q", "100%", "%4", "%é"] {
+            assert!(values.expand(pattern).is_err(), "{pattern}");
+        }
+    }
+}

@@ -1,0 +1,315 @@
+//! Runs and elements as `squeue` and `sacct` show them.
+//!
+//! A listing keeps one view for all its pages, so that each element is in it exactly once.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use history::{History, RunFilter};
+use machine::Run;
+use model::{Ending, JobSpec, RangeSet, Refused, RunId, RunSelector, Selector, TaskState};
+use proto::api::{ListSlurmJobsRequest, SlurmElement, SlurmJob};
+
+use crate::element::statuses;
+use crate::live::ended_of;
+use crate::resolve::{Resolved, resolve};
+use crate::runs::summary;
+use crate::status::AttemptStatus;
+use crate::view::View;
+
+/// A page ends after the run or the part of an array that has brought it to this many elements.
+const PAGE_ELEMENTS: usize = 1_000;
+
+/// What is left to list.
+pub struct Listing {
+    view: View,
+    request: ListSlurmJobsRequest,
+    /// The runs, and the indices that are asked for; `None` for all.
+    runs: BTreeMap<RunId, Option<RangeSet>>,
+    /// The array that the last page has begun, and its ordinals that are still to come.
+    begun: Option<(Resolved, RangeSet)>,
+}
+
+impl Listing {
+    /// Finds the runs that may be listed. `mine` of the request has been turned into an owner.
+    pub fn new(
+        view: View,
+        history: &History,
+        request: ListSlurmJobsRequest,
+    ) -> Result<Listing, Refused> {
+        let mut runs = BTreeMap::<RunId, Option<RangeSet>>::new();
+        for id in &request.ids {
+            let Selector { run: RunSelector::Id(run), indices, .. } = Selector::parse(id)? else {
+                return Err(Refused::Invalid(format!(
+                    "ids: `{id}` does not have the number of a run"
+                )));
+            };
+            match (runs.entry(run).or_insert(Some(RangeSet::new())), indices) {
+                (Some(all), Some(more)) => more.ranges().for_each(|range| all.insert_range(range)),
+                (all, _) => *all = None,
+            }
+        }
+        if request.ids.is_empty() {
+            runs.extend(view.state.runs().ids().map(|run| (run, None)));
+            runs.extend(ended_runs(history, &request).into_iter().map(|run| (run, None)));
+        }
+        Ok(Listing { view, request, runs, begun: None })
+    }
+
+    /// The next page; empty at the end.
+    pub fn next_page(&mut self, history: &History) -> Result<Vec<SlurmJob>, Refused> {
+        let (mut page, mut elements) = (Vec::new(), 0);
+        while elements < PAGE_ELEMENTS {
+            let job = match self.begun.take() {
+                Some((resolved, rest)) => {
+                    let job = self.job(&resolved);
+                    Some(self.with_part(history, job, resolved, rest))
+                }
+                None => match self.runs.pop_first() {
+                    Some((run, indices)) => self.begin(history, run, indices)?,
+                    None => break,
+                },
+            };
+            let is_named = !self.request.ids.is_empty();
+            let Some(job) = job.filter(|job| is_named || !job.elements.is_empty()) else {
+                continue;
+            };
+            elements += job.elements.len().max(1);
+            page.push(job);
+        }
+        Ok(page)
+    }
+
+    fn begin(
+        &mut self,
+        history: &History,
+        run: RunId,
+        indices: Option<RangeSet>,
+    ) -> Result<Option<SlurmJob>, Refused> {
+        let id = Selector { indices, ..Selector::run(run) }.to_string();
+        let resolved = match resolve(&self.view, history, &id) {
+            Err(Refused::NotFound(..)) => return Ok(None),
+            resolved => resolved?,
+        };
+        let (mut job, request) = (self.job(&resolved), &self.request);
+        let allows = |wanted: &[String], own| wanted.is_empty() || wanted.contains(own);
+        let is_in_time = request.until_ms == 0 || job.submitted_ms < request.until_ms;
+        if !(is_in_time && allows(&request.owners, &job.owner) && allows(&request.names, &job.name))
+        {
+            return Ok(None);
+        }
+        let (spec, live) = (&resolved.spec, self.view.state.run(run));
+        if spec.tasks.len() > 1 || spec.tasks[0].array.is_none() || spec.tasks[0].gang.is_some() {
+            let whole = self.whole(history, &resolved, live.as_deref());
+            job.elements.extend(Some(whole).filter(|whole| self.is_wanted(whole)));
+            return Ok(Some(job));
+        }
+        let (selected, task) = (&resolved.tasks[0].1, live.as_ref().map(|run| &run.tasks[0]));
+        let mut rest = match request.ended_since_ms {
+            Some(_) => ended_of(task, selected, 0..=u32::MAX),
+            None => RangeSet::new(),
+        };
+        if let Some((live, task)) = live.as_ref().zip(task) {
+            task.live
+                .keys()
+                .filter(|at| selected.contains(**at))
+                .for_each(|at| _ = rest.insert(*at));
+            job.elements.extend(self.waiting(run, live, selected));
+        }
+        Ok(Some(self.with_part(history, job, resolved, rest)))
+    }
+
+    fn job(&self, resolved: &Resolved) -> SlurmJob {
+        let (spec, task) = (&resolved.spec, &resolved.spec.tasks[0]);
+        let variable = |name: &str| {
+            task.env.iter().find(|(own, _)| own == name).map(|(_, value)| value.clone())
+        };
+        let live = || self.view.state.run(resolved.run).map(|run| run.submitted_ms);
+        SlurmJob {
+            run: resolved.run.0,
+            name: name(spec).to_owned(),
+            owner: spec.owner.clone(),
+            partition: variable("SLURM_JOB_PARTITION").unwrap_or_default(),
+            account: variable("SLURM_JOB_ACCOUNT").unwrap_or_default(),
+            description: spec.description.clone(),
+            submitted_ms: resolved
+                .ended
+                .as_ref()
+                .map(|head| head.submitted_ms)
+                .or_else(live)
+                .unwrap_or(0),
+            resources: Some(proto::resources(task.resources, &task.counted)),
+            nodes: task.gang.map_or(1, |gang| gang.size),
+            timeout_ms: task.timeout_ms,
+            parallel_max: task.indices().parallel_max(),
+            elements: Vec::new(),
+        }
+    }
+
+    /// A run that is no array. Of a gang, the member counts that has the state of the run.
+    fn whole(&self, history: &History, resolved: &Resolved, live: Option<&Run>) -> SlurmElement {
+        let run = summary(&self.view, resolved);
+        // A run that has never started for the sake of another has not failed itself.
+        let is_dropped =
+            |state: &&TaskState| matches!(state, TaskState::Skipped | TaskState::UpstreamFailed);
+        let state = run
+            .counts
+            .keys()
+            .find(is_dropped)
+            .filter(|_| run.counts.len() == 1)
+            .unwrap_or(&run.state);
+        let mut whole = SlurmElement { state: state.to_string(), ..SlurmElement::default() };
+        if let Some(live) =
+            live.filter(|_| matches!(run.state, TaskState::Waiting | TaskState::Queued))
+        {
+            whole.reason = self.reason(resolved.run, live).to_owned();
+            return whole;
+        }
+        if let [task] = &resolved.spec.tasks[..] {
+            let members = statuses(&self.view, history, resolved, 0, &task.ordinals(None));
+            let attempts: Vec<_> =
+                members.iter().filter_map(|member| member.attempts.last()).collect();
+            let deciding =
+                attempts.iter().find(|last| last.state == run.state).or(attempts.first());
+            deciding.into_iter().for_each(|attempt| fill(&mut whole, attempt));
+            whole.nodes = attempts.iter().map(|attempt| attempt.node.clone()).collect();
+        } else {
+            whole.started_ms = run.started_us / 1000;
+            whole.exit_code = run.exit_code.unwrap_or(0).unsigned_abs();
+        }
+        SlurmElement { ended_ms: run.ended_ms, ..whole }
+    }
+
+    /// The waiting elements of an array.
+    fn waiting(&self, id: RunId, run: &Run, selected: &RangeSet) -> Option<SlurmElement> {
+        let (task, array) = (&run.tasks[0], run.spec.tasks[0].indices());
+        let mut ordinals = RangeSet::new();
+        for set in crate::live::waiting(task) {
+            selected.ranges().for_each(|range| ordinals.extend_from(set, range));
+        }
+        ordinals.first()?;
+        let step = array.bounds().step;
+        let span = |ordinals: std::ops::RangeInclusive<u32>| {
+            array.index(*ordinals.start())..=array.index(*ordinals.end())
+        };
+        let text = |range: std::ops::RangeInclusive<u32>| match range.into_inner() {
+            (first, last) if first == last => first.to_string(),
+            (first, last) if step == 1 => format!("{first}-{last}"),
+            (first, last) => format!("{first}-{last}:{step}"),
+        };
+        let mut indices = Vec::new();
+        for range in ordinals.ranges().map(span) {
+            let Some(list) = array.list() else {
+                indices.push(text(range));
+                continue;
+            };
+            let within = list
+                .ranges()
+                .map(|own| *own.start().max(range.start())..=*own.end().min(range.end()));
+            indices.extend(within.filter(|part| !part.is_empty()).map(text));
+        }
+        let state = if task.blocked.is_empty() { TaskState::Queued } else { TaskState::Waiting };
+        let reason = self.reason(id, run).to_owned();
+        Some(SlurmElement {
+            indices: indices.join(","),
+            state: state.to_string(),
+            reason,
+            ..SlurmElement::default()
+        })
+    }
+
+    /// Adds the first of these elements of an array, and leaves the others to the next page.
+    fn with_part(
+        &mut self,
+        history: &History,
+        mut job: SlurmJob,
+        resolved: Resolved,
+        mut rest: RangeSet,
+    ) -> SlurmJob {
+        let part = rest.take_first(PAGE_ELEMENTS as u64);
+        let run_ended_ms =
+            resolved.ended.as_ref().map_or(self.view.state.time_ms(), |head| head.ended_ms);
+        for status in statuses(&self.view, history, &resolved, 0, &part) {
+            let (indices, state) = (status.element.index.to_string(), status.state.to_string());
+            let mut element = SlurmElement { indices, state, ..SlurmElement::default() };
+            let last = status.attempts.last().filter(|_| status.state != TaskState::Queued);
+            last.into_iter().for_each(|attempt| fill(&mut element, attempt));
+            if status.state.is_final() && element.ended_ms == 0 {
+                element.ended_ms = run_ended_ms;
+            }
+            job.elements.extend(self.is_wanted(&element).then_some(element));
+        }
+        self.begun = (!rest.is_empty()).then_some((resolved, rest));
+        job
+    }
+
+    fn is_wanted(&self, element: &SlurmElement) -> bool {
+        element.ended_ms == 0
+            || self.request.ended_since_ms.is_some_and(|ms| element.ended_ms >= ms)
+    }
+
+    fn reason(&self, id: RunId, run: &Run) -> &'static str {
+        let is_blocked = !run.tasks[0].blocked.is_empty();
+        let (task, spec) = (&run.tasks[0], &run.spec.tasks[0]);
+        let waits_for_runs =
+            run.graph.as_ref().is_some_and(|graph| graph.after.len() < run.spec.graph.after.len());
+        match self.view.state.sharing().reservation() {
+            _ if run.held.is_some() => "JobHeldUser",
+            _ if is_blocked && (waits_for_runs || run.spec.graph.not_before_ms == 0) => {
+                "Dependency"
+            }
+            _ if is_blocked || task.queued.is_empty() && !task.delayed.is_empty() => "BeginTime",
+            _ if task.parallel_left(spec.indices().parallel_max()) == 0 => "JobArrayTaskLimit",
+            Some(reservation) if reservation.task.0 != id => "Priority",
+            _ => "Resources",
+        }
+    }
+}
+
+fn ended_runs(history: &History, request: &ListSlurmJobsRequest) -> BTreeSet<RunId> {
+    let mut runs = BTreeSet::new();
+    let owner = request.owners.first().filter(|_| request.owners.len() == 1).cloned();
+    let filter = RunFilter { since_ms: request.ended_since_ms, owner, ..RunFilter::default() };
+    let mut before = request.ended_since_ms.map(|_| RunId(u64::MAX));
+    while let Some(page) = before.map(|before| history.list(&filter, before, 10_000)) {
+        // Most runs are ruled out here, without their jobs being read.
+        let may_match = |labels: &[(String, String)]| {
+            let title = labels.iter().find(|(key, _)| key == model::job::TITLE);
+            request.names.is_empty() || title.is_none_or(|(_, title)| request.names.contains(title))
+        };
+        runs.extend(
+            page.heads.iter().filter(|head| may_match(&head.profile.labels)).map(|head| head.run),
+        );
+        before = page.next;
+    }
+    runs
+}
+
+fn name(spec: &JobSpec) -> &str {
+    let title = spec
+        .labels
+        .iter()
+        .find(|(key, _)| key == model::job::TITLE)
+        .map(|(_, title)| title.as_str());
+    let program = || spec.tasks[0].command.first()?.rsplit('/').next();
+    title
+        .or(Some(spec.name.as_str()).filter(|name| !name.is_empty()))
+        .or_else(program)
+        .unwrap_or_default()
+}
+
+fn fill(element: &mut SlurmElement, attempt: &AttemptStatus) {
+    element.nodes = vec![attempt.node.clone()];
+    element.started_ms =
+        if attempt.started_us > 0 { attempt.started_us / 1000 } else { attempt.placed_ms };
+    let Some(outcome) = attempt.outcome.as_ref().filter(|_| attempt.state.is_final()) else {
+        return;
+    };
+    element.ended_ms = outcome.ended_us / 1000;
+    (element.exit_code, element.signal) = match outcome.ending {
+        _ if outcome.stopped.is_some() => (0, 0),
+        Ending::Signaled { signal } => (0, signal.unsigned_abs()),
+        _ => (outcome.exit_code().unsigned_abs(), 0),
+    };
+    element.exceeded_memory = outcome.exceeded_memory();
+    (element.cpu_us, element.memory_peak_bytes) = (outcome.cpu_us, outcome.memory_peak_bytes);
+}

@@ -1,0 +1,97 @@
+//! The process that copies the output of a command both to named files and to the supervisor.
+//!
+//! It ends when all writers have closed their streams, and the attempt ends only after it. So the
+//! files are complete when the attempt is reported.
+
+use std::fs::File;
+use std::io::{self, PipeReader, Read, Write};
+use std::os::fd::AsFd;
+
+use rustix::event::{PollFd, PollFlags, poll};
+use rustix::stdio::{dup2_stderr, dup2_stdout};
+
+/// A file, and its name for messages.
+type Named = (String, File);
+
+struct Stream {
+    from: PipeReader,
+    /// `None` once it cannot be written to.
+    file: Option<Named>,
+    supervisor: File,
+}
+
+/// Replaces the streams of this process that have a file by pipes to a new copier. Without a file of
+/// its own, standard error goes to that of standard output.
+pub(super) fn start(
+    output: Option<Named>,
+    error: Option<Named>,
+    is_merged: bool,
+) -> io::Result<()> {
+    let shared = output.as_ref().filter(|_| !is_merged && error.is_none());
+    let shared = shared.map(|(name, file)| Ok::<_, io::Error>((name.clone(), file.try_clone()?)));
+    let error = error.or(shared.transpose()?);
+    let (mut streams, mut writers) = (Vec::new(), [None, None]);
+    let own =
+        [io::stdout().as_fd().try_clone_to_owned()?, io::stderr().as_fd().try_clone_to_owned()?];
+    for ((file, own), writer) in [output, error].into_iter().zip(own).zip(&mut writers) {
+        if file.is_some() {
+            let (from, to) = io::pipe()?;
+            streams.push(Stream { from, file, supervisor: own.into() });
+            *writer = Some(to);
+        }
+    }
+    if streams.is_empty() {
+        return Ok(());
+    }
+    // A signal to the whole task must not cut off what the task writes in answer to it.
+    let _signals = container::Signals::block();
+    if fork_beside()? {
+        drop(writers);
+        let _ = rustix::thread::set_name(c"task-output");
+        copy(streams);
+        std::process::exit(0);
+    }
+    container::unblock_signals();
+    let [stdout, stderr] = writers;
+    stdout.as_ref().map(dup2_stdout).transpose()?;
+    stderr.or(stdout.filter(|_| is_merged)).map(dup2_stderr).transpose()?;
+    Ok(())
+}
+
+/// Forks a sibling, and returns whether this is the new process. As a child it would keep a command
+/// from ending that waits for all of its children.
+fn fork_beside() -> io::Result<bool> {
+    // SAFETY: this process has one thread, and its copy only reads, writes and exits.
+    match unsafe { libc::syscall(libc::SYS_clone, libc::CLONE_PARENT | libc::SIGCHLD, 0, 0, 0, 0) }
+    {
+        ..0 => Err(io::Error::last_os_error()),
+        pid => Ok(pid == 0),
+    }
+}
+
+fn copy(mut streams: Vec<Stream>) {
+    let mut buffer = vec![0; 64 << 10];
+    while !streams.is_empty() {
+        let mut sources: Vec<_> =
+            streams.iter().map(|stream| PollFd::new(&stream.from, PollFlags::IN)).collect();
+        let _ = poll(&mut sources, None);
+        let ready: Vec<_> = sources.iter().map(|source| !source.revents().is_empty()).collect();
+        let mut ready = ready.into_iter();
+        streams.retain_mut(|stream| ready.next() != Some(true) || stream.copy_some(&mut buffer));
+    }
+}
+
+impl Stream {
+    /// Returns whether more may follow.
+    fn copy_some(&mut self, buffer: &mut [u8]) -> bool {
+        let Ok(length @ 1..) = self.from.read(buffer) else { return false };
+        if let Some((name, file)) = &mut self.file
+            && let Err(error) = file.write_all(&buffer[..length])
+        {
+            eprintln!("windlass: cannot write more output to `{name}`: {error}");
+            self.file = None;
+        }
+        let _ = self.supervisor.write_all(&buffer[..length]);
+        true
+    }
+}

@@ -1,0 +1,98 @@
+//! The process that prepares for a command and then executes it, as the task's user and in its cgroup.
+//!
+//! It does what the supervisor must not: it opens files that a job names, which may be on a file
+//! server that does not answer, and looks up names. The command keeps its pid, so it is the main
+//! process as in any other task. A failure here is one of the task, with a line on its stderr.
+
+mod copier;
+mod slurm;
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{self, Read};
+use std::os::unix::process::CommandExt;
+use std::process::{Command, ExitCode, Stdio};
+
+use model::RunId;
+use model::job::output::Placeholders;
+use model::job::slurm::{NO_INDEX, element_id};
+use prost::Message;
+use proto::supervisor::Prologue;
+
+use crate::spawn::StdinFile;
+
+/// The hidden command that runs this process. Its arguments are the task's command.
+pub const PROLOGUE: &str = "__prologue";
+
+pub(crate) fn main(words: impl Iterator<Item = OsString>) -> ExitCode {
+    let mut command = match prepare(words.collect()) {
+        Ok(command) => command,
+        Err(error) => {
+            eprintln!("windlass: {error}");
+            return ExitCode::from(125);
+        }
+    };
+    let error = command.exec();
+    eprintln!("windlass: cannot execute `{}`: {error}", command.get_program().display());
+    ExitCode::from(if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 })
+}
+
+fn prepare(words: Vec<OsString>) -> io::Result<Command> {
+    let mut order = Vec::new();
+    io::stdin().read_to_end(&mut order)?;
+    let order = Prologue::decode(&order[..])?;
+    let (run, index) = (RunId(number("WINDLASS_RUN")), number("WINDLASS_INDEX"));
+    let name = variable(if order.is_slurm { "SLURM_JOB_NAME" } else { "WINDLASS_JOB" });
+    let values = Placeholders {
+        id: if order.is_array { element_id(run, index) } else { run.0 },
+        run: run.0,
+        index: if order.is_slurm && !order.is_array { NO_INDEX } else { index },
+        name: &name,
+        user: &order.user,
+        node: &variable("WINDLASS_NODE_NAME"),
+        ..Placeholders::default()
+    };
+    let attempt: u32 = number(crate::env::ATTEMPT);
+    let open = |name: &str| open(name, &values, order.append || attempt > 1);
+    let (output, error) = (open(&order.output)?, open(&order.error)?);
+    copier::start(output, error, order.merge_output)?;
+    let (program, arguments) = words.split_first().ok_or(io::ErrorKind::InvalidInput)?;
+    let mut command = match order.is_slurm {
+        true => slurm::command(program, &order, &values, attempt)?,
+        false => Command::new(program),
+    };
+    let stdin = order.stdin.map(|bytes| StdinFile::new(&bytes)?.open()).transpose()?;
+    command.args(arguments).stdin(stdin.map_or_else(Stdio::null, Stdio::from));
+    Ok(command)
+}
+
+/// Always for appending, since steps and other elements may write to the same file.
+fn open(
+    pattern: &str,
+    values: &Placeholders<'_>,
+    append: bool,
+) -> io::Result<Option<(String, File)>> {
+    if pattern.is_empty() {
+        return Ok(None);
+    }
+    let name = values.expand(pattern).map_err(io::Error::other)?;
+    let opened = File::options().create(true).append(true).open(&name).and_then(|file| {
+        let meta = file.metadata()?;
+        if !append && meta.is_file() && meta.len() > 0 {
+            file.set_len(0)?;
+        }
+        Ok(file)
+    });
+    match opened {
+        Ok(file) => Ok(Some((name, file))),
+        Err(error) => Err(io::Error::other(format!("cannot write output to `{name}`: {error}"))),
+    }
+}
+
+fn variable(name: &str) -> String {
+    std::env::var(name).unwrap_or_default()
+}
+
+fn number<T: std::str::FromStr + Default>(name: &str) -> T {
+    variable(name).parse().unwrap_or_default()
+}

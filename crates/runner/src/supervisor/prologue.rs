@@ -1,0 +1,33 @@
+//! What the supervisor does for tasks that start with [`crate::prologue`].
+
+use model::ProcessOptions;
+use model::job::slurm::{ENVIRONMENT, exported};
+use proto::job::{Task, Variable};
+use proto::supervisor::Prologue;
+
+use crate::user::User;
+
+/// Takes from the options what is for the prologue; `None` if the task needs none.
+pub(super) fn order(spec: &Task, options: &mut ProcessOptions, user: &User) -> Option<Prologue> {
+    let (files, slurm) = (std::mem::take(&mut options.output), options.slurm.take());
+    (files.has_any() || slurm.is_some()).then(|| Prologue {
+        output: files.stdout,
+        error: files.stderr,
+        append: files.append,
+        merge_output: options.merge_output,
+        is_array: spec.array.is_some() && (spec.gang.is_none() || slurm.is_none()),
+        is_slurm: slurm.is_some(),
+        script: slurm.unwrap_or_default().script,
+        stdin: None,
+        user: user.name.clone(),
+    })
+}
+
+/// Takes the variables that `sbatch` has exported out of the one secret that they have come in.
+pub(super) fn take_exported(variables: &mut Vec<Variable>) -> Vec<(String, String)> {
+    let Some(at) = variables.iter().position(|variable| variable.name == ENVIRONMENT) else {
+        return Vec::new();
+    };
+    let all = variables.remove(at).value;
+    exported(&all).map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+}
