@@ -43,6 +43,7 @@ mod logging;
 mod lost_output;
 mod merged_output;
 mod metrics;
+mod output_files;
 mod oversized;
 mod page;
 mod placement;

@@ -1,0 +1,73 @@
+//! Output that is also written to named files.
+
+use std::os::unix::fs::MetadataExt;
+
+use crate::jobs::{done, line, read, refused, write};
+use crate::node::{Home, NOBODY, Node};
+
+fn run(node: &Node, flags: &str, script: &str) -> crate::node::CommandOutput {
+    node.windlass(&Vec::from_iter(
+        ["run"].into_iter().chain(flags.split(' ')).chain(["--", "sh", "-c", script]),
+    ))
+}
+
+#[test]
+fn each_element_has_its_file_and_logs_has_the_same() {
+    let node = Home::new().up();
+    write(&node, "1-2.txt", "from an earlier run\n");
+    let script = "seq 100000 | tail -n $WINDLASS_INDEX; echo oh >&2";
+    done(run(&node, "--array 1-2 --output %A-%a.txt --error errors --append", script));
+    assert_eq!(read(&node, "1-2.txt"), "from an earlier run\n99999\n100000\n");
+    assert_eq!(read(&node, "errors"), "oh\noh\n");
+    assert_eq!(done(line(&node, "logs --raw --stdout 1[1]")), "100000\n");
+    done(run(&node, "-d --output 1-2.txt", "seq 100000"));
+    done(line(&node, "wait 2"));
+    assert_eq!(
+        read(&node, "1-2.txt").lines().count(),
+        100_000,
+        "it is emptied, and complete at the end"
+    );
+    assert!(done(line(&node, "status 2")).contains("writes output to 1-2.txt"));
+}
+
+#[test]
+fn the_command_is_still_the_main_process_and_keeps_its_input_and_its_earlier_output() {
+    let node = Home::new().up();
+    write(&node, "input", "in\n");
+    // `wait` in Perl returns only when no child is left.
+    let script =
+        "cat; perl -e '1 until wait < 0'; test $WINDLASS_ATTEMPT = 2 && kill -USR1 $$; exit 1";
+    let ran = run(&node, "--output out --stdin=input --retries 1 --retry-backoff 1ms", script);
+    assert_eq!(
+        (ran.0.status.code(), read(&node, "out").as_str()),
+        (Some(138), "in\nin\n"),
+        "{ran}"
+    );
+}
+
+#[test]
+fn a_file_that_cannot_be_opened_fails_the_task_before_its_command() {
+    let node = Home::new().up();
+    refused(
+        run(&node, "--output missing/out", "touch ran"),
+        "cannot write output to `missing/out`",
+    );
+    assert!(!node.home().path().join("ran").exists());
+    refused(run(&node, "--output 100%", "true"), "--output: `100%`");
+    refused(run(&node, "--output /dev/full", "echo kept; false"), "cannot write more output");
+}
+
+#[test]
+fn the_file_is_opened_as_the_user_of_the_task() {
+    if !rustix::process::geteuid().is_root() {
+        return testkit::skip("needs root");
+    }
+    let node = Home::new().up();
+    let open = std::os::unix::fs::PermissionsExt::from_mode(0o777);
+    std::fs::set_permissions(node.home().path(), open).unwrap();
+    write(&node, "of-root", "kept");
+    refused(run(&node, "--run-as nobody --output of-root", "true"), "Permission denied");
+    done(run(&node, "--run-as nobody --output own", "echo hi"));
+    assert_eq!(read(&node, "of-root"), "kept");
+    assert_eq!(node.home().path().join("own").metadata().unwrap().uid(), NOBODY);
+}
