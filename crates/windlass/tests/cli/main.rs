@@ -62,6 +62,7 @@ mod secret_names;
 mod secrets;
 mod secured;
 mod sharing;
+mod signals;
 mod slow_readers;
 mod sweeps;
 mod tasks;
