@@ -36,6 +36,7 @@ mod hold;
 mod interactive;
 mod jobs;
 mod keyspace;
+mod later_starts;
 mod leftovers;
 mod lifecycle;
 mod limits;
