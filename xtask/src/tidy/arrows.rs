@@ -185,6 +185,8 @@ const CRATES: &[CrateRule] = &[
     CrateRule { name: "synonyms", may_use: &[] },
     // Knows neither `node` nor `api`, so that it builds beside them and can use only the public API.
     CrateRule { name: "client", may_use: &["model", "proto", "document"] },
+    // A thin layer over `client`: whatever it needs of a node is a feature for everybody.
+    CrateRule { name: "slurm", may_use: &["system", "model", "proto", "calendar", "client"] },
     CrateRule { name: "import", may_use: &["model", "calendar", "timetable", "document"] },
     // Uses `json`, so that the JSON of a job is a valid file and its fields are defined only once.
     CrateRule {
@@ -224,6 +226,7 @@ const CRATES: &[CrateRule] = &[
             "browser",
             "testkit",
             "client",
+            "slurm",
             "container",
             "document",
             "files",

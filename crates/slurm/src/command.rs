@@ -1,0 +1,154 @@
+//! What all commands share: how flags are read, the node, and how results and errors are printed.
+
+use std::ffi::OsString;
+use std::io::{self, Write};
+
+use calendar::Zone;
+use clap::error::{ContextKind, ErrorKind};
+use clap::{Arg, ArgAction, ArgMatches, Args, Command};
+use client::backoff::Backoff;
+use client::failure::Failure;
+use client::{Client, Target};
+use model::job::slurm::ALLOCATION;
+use tonic::Status;
+
+/// Clients choose their flags by this.
+const VERSION: &str = "slurm 22.05.8";
+/// The name that the cluster has in Slurm's variables.
+pub(crate) const CLUSTER: &str = "windlass";
+/// What `sbatch` and `srun` exit with after a flag that they cannot read.
+const USAGE_EXIT: u8 = 255;
+
+/// Who calls a command, and at which node.
+#[derive(Debug)]
+pub struct Context {
+    /// The node.
+    pub target: Target,
+    /// The caller's login name.
+    pub user: String,
+    /// The current directory, unless it is gone or its name is not UTF-8.
+    pub directory: Option<String>,
+    /// The zone in which times are read and shown.
+    pub zone: Zone,
+}
+
+/// Reads the settings, which most steps of `srun` can do without.
+pub(crate) type GetContext = fn() -> Result<Context, Failure>;
+
+impl Context {
+    /// Inside of a job, its token counts before any in a file.
+    pub(crate) async fn connect(&self) -> Result<Client, Failure> {
+        let token_file =
+            self.target.token_file.clone().filter(|_| std::env::var_os(ALLOCATION).is_none());
+        Client::connect(&Target { token_file, ..self.target.clone() }).await
+    }
+
+    pub(crate) fn actor(&self) -> String {
+        format!("user:{}", self.user)
+    }
+}
+
+/// Makes a call that may be repeated, until the cluster has answered it or has stayed away for too long.
+pub(crate) async fn call<T>(
+    client: &mut Client,
+    what: &str,
+    mut call: impl AsyncFnMut(&mut Client) -> Result<T, Status>,
+) -> Result<T, Failure> {
+    let mut backoff = Backoff::new();
+    loop {
+        match call(client).await {
+            Ok(answer) => return Ok(answer),
+            Err(status) => backoff.wait(client, what, &status).await?,
+        }
+    }
+}
+
+/// Reads flags as `getopt_long` does: by unique prefixes, with any word as a value, and the last one counts.
+pub(crate) fn parse<A: Args>(name: &'static str, words: &[OsString]) -> Result<A, Failure> {
+    Ok(parse_with_matches(name, words)?.0)
+}
+
+/// The same, and which flags were given. It exits after `--help` and `--version`.
+pub(crate) fn parse_with_matches<A: Args>(
+    name: &'static str,
+    words: &[OsString],
+) -> Result<(A, ArgMatches), Failure> {
+    let takes_word = |arg: &Arg| {
+        !arg.is_positional() && arg.get_action().takes_values() && !arg.is_require_equals_set()
+    };
+    let command = A::augment_args(Command::new(name))
+        .mut_args(|arg| if takes_word(&arg) { arg.allow_hyphen_values(true) } else { arg })
+        .arg(
+            Arg::new("clusters")
+                .short('M')
+                .long("clusters")
+                .value_name("NAME")
+                .help("Accepted: there is one cluster"),
+        )
+        .arg(Arg::new("help").long("help").action(ArgAction::Help).help("Print help"))
+        .arg(
+            Arg::new("version")
+                .short('V')
+                .long("version")
+                .action(ArgAction::Version)
+                .help("Print the version of Slurm that this follows"),
+        )
+        .version(VERSION)
+        .about(format!("Slurm's {name}, answered by Windlass; see `windlass help sbatch`"))
+        .disable_help_flag(true)
+        .disable_version_flag(true)
+        .no_binary_name(true)
+        .infer_long_args(true)
+        .args_override_self(true);
+    let parsed = command
+        .try_get_matches_from(words)
+        .and_then(|matches| Ok((A::from_arg_matches(&matches)?, matches)));
+    parsed.map_err(|error| {
+        let message = match (error.kind(), error.get(ContextKind::InvalidArg)) {
+            (ErrorKind::DisplayHelp, _) => error.exit(),
+            (ErrorKind::DisplayVersion, _) => {
+                std::process::exit(print(&format!("{VERSION}\n")).map_or(1, i32::from))
+            }
+            (ErrorKind::UnknownArgument, Some(flag)) => format!("unrecognized option '{flag}'"),
+            _ => {
+                let text = error.to_string();
+                let first =
+                    text.split("\n\n").next().unwrap_or_default().trim_start_matches("error: ");
+                first.split_whitespace().collect::<Vec<_>>().join(" ")
+            }
+        };
+        let exit = if matches!(name, "sbatch" | "srun") { USAGE_EXIT } else { 1 };
+        Failure {
+            exit,
+            ..Failure::new(message).hint(format!("`{name} --help` lists what Windlass supports"))
+        }
+    })
+}
+
+/// Writes to stdout, and returns the exit code of a success. A reader that has had enough is no failure.
+pub(crate) fn print(text: &str) -> Result<u8, Failure> {
+    match io::stdout().write_all(text.as_bytes()) {
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(failed("write")(error)),
+        _ => Ok(0),
+    }
+}
+
+/// Turns an error of the system into a failure to do `what`.
+pub(crate) fn failed(what: &str) -> impl Fn(io::Error) -> Failure {
+    move |error| Failure::new(format!("cannot {what}: {error}"))
+}
+
+/// Prints a failure, and returns its exit code.
+pub(crate) fn report(name: &str, failure: &Failure) -> u8 {
+    for line in failure.text().lines() {
+        let level = if line.starts_with("hint: ") { "" } else { "error: " };
+        let _ = writeln!(io::stderr(), "{name}: {level}{}", line.replace(char::is_control, "?"));
+    }
+    if failure.exit == USAGE_EXIT { USAGE_EXIT } else { 1 }
+}
+
+/// A command line for tests.
+#[cfg(test)]
+pub(crate) fn words(line: &str) -> Vec<OsString> {
+    line.split_whitespace().map(OsString::from).collect()
+}

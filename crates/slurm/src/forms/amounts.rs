@@ -1,0 +1,107 @@
+//! Memory, generic resources, and counts by node.
+
+use model::text::parse_size;
+
+/// Parses `200` (MiB), `4G` or `1gb` as bytes.
+pub(crate) fn memory(text: &str) -> Result<u64, String> {
+    let unit = if text.ends_with(|c: char| c.is_ascii_digit()) { "M" } else { "" };
+    parse_size(&format!("{text}{unit}"))
+        .map_err(|_| "write a size such as `4G`, or a number of MiB".to_owned())
+}
+
+/// `100M`, `4G`, or `0`.
+pub(crate) fn shown_memory(bytes: u64) -> String {
+    let (mut amount, mut units) = (bytes.div_ceil(1 << 20), &["M", "G", "T"][..]);
+    while amount.is_multiple_of(1024) && units.len() > 1 {
+        (amount, units) = (amount / 1024, &units[1..]);
+    }
+    if bytes == 0 { "0".to_owned() } else { format!("{amount}{}", units[0]) }
+}
+
+/// A number of a resource, which may be of a type.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Count {
+    pub(crate) kind: Option<String>,
+    pub(crate) count: u64,
+}
+
+/// Parses `2` or `a100:2`.
+pub(crate) fn gpus(text: &str) -> Result<Count, String> {
+    let (kind, count) =
+        text.rsplit_once(':').map_or((None, text), |(kind, count)| (Some(kind.to_owned()), count));
+    let count: u32 = count.parse().map_err(|_| "write a number of GPUs, or TYPE:NUMBER")?;
+    Ok(Count { kind, count: count.into() })
+}
+
+/// Parses `gpu`, `gpu:2`, `gpu:a100:2` and `scratch:10G`, joined by commas.
+pub(crate) fn gres(text: &str) -> Result<Vec<(String, Count)>, String> {
+    let one = |text: &str| {
+        let mut parts: Vec<&str> = text.trim_start_matches("gres:").split(':').collect();
+        let count = parts.last().filter(|_| parts.len() > 1).and_then(|last| parse_size(last).ok());
+        parts.truncate(parts.len() - usize::from(count.is_some()));
+        let count = count.unwrap_or(1);
+        match parts[..] {
+            [name] if !name.is_empty() => Ok((name.to_owned(), Count { kind: None, count })),
+            ["gpu", kind] => Ok(("gpu".to_owned(), Count { kind: Some(kind.to_owned()), count })),
+            _ => Err(format!("--gres: `{text}` is not NAME:COUNT or gpu:TYPE:COUNT")),
+        }
+    };
+    text.split(',')
+        .filter(|one| !one.is_empty() && !one.eq_ignore_ascii_case("none"))
+        .map(one)
+        .collect()
+}
+
+/// `2(x3),1`
+pub(crate) fn by_node(counts: &[u32]) -> String {
+    let same = counts.chunk_by(|a, b| a == b).map(|same| match same.len() {
+        1 => same[0].to_string(),
+        nodes => format!("{}(x{nodes})", same[0]),
+    });
+    same.collect::<Vec<_>>().join(",")
+}
+
+/// How many of the tasks each node gets: evenly, or `most` on each as long as one is left for every other.
+pub(crate) fn spread(tasks: u32, nodes: u32, most: Option<u32>) -> Vec<u32> {
+    let mut left = tasks;
+    let take = |nodes_left: u32| {
+        let own = most.map_or(left.div_ceil(nodes_left), |most| {
+            most.min(left.saturating_sub(nodes_left - 1))
+        });
+        left -= own;
+        own
+    };
+    (1..=nodes).rev().map(take).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn memory_without_a_unit_is_mebibytes() {
+        for (text, shown) in
+            [("200", "200M"), ("1gb", "1G"), ("2048m", "2G"), ("512K", "1M"), ("0", "0")]
+        {
+            assert_eq!(shown_memory(memory(text).unwrap()), shown);
+        }
+        assert!(memory("lots").is_err() && memory("").is_err() && memory("-1").is_err());
+    }
+
+    #[test]
+    fn generic_resources_have_a_count_and_gpus_a_type() {
+        let count = |kind: Option<&str>, count| Count { kind: kind.map(str::to_owned), count };
+        let found =
+            gres("gpu,gpu:a100,gpu:a100:2,scratch:1K").unwrap().into_iter().map(|(_, count)| count);
+        let expected =
+            [count(None, 1), count(Some("a100"), 1), count(Some("a100"), 2), count(None, 1024)];
+        assert_eq!(found.collect::<Vec<_>>(), expected);
+        assert!(gres("license:x:1").is_err());
+    }
+
+    #[test]
+    fn tasks_are_spread_over_all_nodes() {
+        assert_eq!(by_node(&spread(7, 4, None)), "2(x3),1");
+        assert_eq!(by_node(&spread(6, 3, Some(4))), "4,1(x2)");
+    }
+}

@@ -1,0 +1,148 @@
+//! The flags that describe a job, which `sbatch` and `srun` share.
+
+use model::{SignalTarget, Warn};
+
+use crate::forms::amounts::{self, Count};
+use crate::forms::time;
+
+/// More than any cluster has, and little enough for products of them.
+const COUNT_MAX: i64 = 1_000_000;
+/// How long before the time limit `--signal` is sent by default, as in Slurm.
+const WARN_SECONDS: u64 = 60;
+
+#[derive(clap::Args, Clone, Debug, Default)]
+pub(crate) struct JobFlags {
+    /// Any text; it is the title of the run
+    #[arg(short = 'J', long, value_name = "NAME")]
+    pub(crate) job_name: Option<String>,
+    /// The description of the run
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) comment: Option<String>,
+    /// Run in DIR (default: the current directory)
+    #[arg(short = 'D', long, value_name = "DIR")]
+    pub(crate) chdir: Option<String>,
+    /// Write output to FILE, with %j %A %a %x %u %N %t
+    #[arg(short, long, value_name = "FILE")]
+    pub(crate) output: Option<String>,
+    /// Write stderr to FILE instead
+    #[arg(short, long, value_name = "FILE")]
+    pub(crate) error: Option<String>,
+    /// Whether these files keep what is in them
+    #[arg(long, value_name = "MODE", value_parser = ["append", "truncate"])]
+    pub(crate) open_mode: Option<String>,
+    /// The number of tasks
+    #[arg(short, long, value_name = "N", value_parser = count())]
+    pub(crate) ntasks: Option<u32>,
+    /// The number of tasks on each node
+    #[arg(long, alias = "tasks-per-node", value_name = "N", value_parser = count())]
+    pub(crate) ntasks_per_node: Option<u32>,
+    /// The number of CPUs for each task
+    #[arg(short, long, value_name = "N", value_parser = count(), overrides_with = "cpus_per_gpu")]
+    pub(crate) cpus_per_task: Option<u32>,
+    /// The number of nodes; of MIN-MAX, the minimum
+    #[arg(short = 'N', long, value_name = "N", value_parser = nodes)]
+    pub(crate) nodes: Option<u32>,
+    /// Reserve all CPUs of each node
+    #[arg(long)]
+    pub(crate) exclusive: bool,
+    /// Reserve this much memory on each node, and use no more; 0 for all
+    #[arg(long, value_name = "SIZE", value_parser = amounts::memory, overrides_with_all = ["mem_per_cpu", "mem_per_gpu"])]
+    pub(crate) mem: Option<u64>,
+    /// The same for each CPU
+    #[arg(long, value_name = "SIZE", value_parser = amounts::memory, overrides_with = "mem_per_gpu")]
+    pub(crate) mem_per_cpu: Option<u64>,
+    /// The same for each GPU
+    #[arg(long, value_name = "SIZE", value_parser = amounts::memory)]
+    pub(crate) mem_per_gpu: Option<u64>,
+    /// GPUs and counted resources on each node: `gpu:2`, `gpu:a100:2`, `license:1`
+    #[arg(long, value_name = "LIST")]
+    pub(crate) gres: Option<String>,
+    /// The number of GPUs
+    #[arg(short = 'G', long, value_name = "[TYPE:]N", value_parser = amounts::gpus)]
+    pub(crate) gpus: Option<Count>,
+    /// The number of GPUs on each node
+    #[arg(long, value_name = "[TYPE:]N", value_parser = amounts::gpus)]
+    pub(crate) gpus_per_node: Option<Count>,
+    /// The number of GPUs for each task
+    #[arg(long, value_name = "[TYPE:]N", value_parser = amounts::gpus)]
+    pub(crate) gpus_per_task: Option<Count>,
+    /// The number of CPUs for each GPU
+    #[arg(long, value_name = "N", value_parser = count())]
+    pub(crate) cpus_per_gpu: Option<u32>,
+    /// The number of tasks for each GPU
+    #[arg(long, value_name = "N", value_parser = count())]
+    pub(crate) ntasks_per_gpu: Option<u32>,
+    /// The time limit: M, M:S, H:M:S, D-H, D-H:M or D-H:M:S
+    #[arg(short, long, value_parser = time::limit)]
+    pub(crate) time: Option<u64>,
+    /// Wait for jobs: `afterok:ID:ID`, `afterany:ID`, `afternotok:ID`, `singleton`
+    #[arg(short, long, value_name = "LIST")]
+    pub(crate) dependency: Option<String>,
+    /// Only nodes whose label `partition` is one of NAMES
+    #[arg(short, long, value_name = "NAMES")]
+    pub(crate) partition: Option<String>,
+    /// Only nodes with these labels: `ssd&zone=a`
+    #[arg(short = 'C', long, value_name = "LABELS")]
+    pub(crate) constraint: Option<String>,
+    /// Run on these nodes
+    #[arg(short = 'w', long, value_name = "NODES")]
+    pub(crate) nodelist: Option<String>,
+    /// Do not run on these nodes
+    #[arg(short = 'x', long, value_name = "NODES")]
+    pub(crate) exclude: Option<String>,
+    /// Which variables to pass on: `ALL` (default), `NONE`, or `A,B=c`
+    #[arg(long, value_name = "LIST")]
+    pub(crate) export: Option<String>,
+    /// Send a signal before the time limit: to the steps, or with `B:` to the script
+    #[arg(long, value_name = "[B:]SIGNAL[@SECONDS]", value_parser = signal)]
+    pub(crate) signal: Option<Warn>,
+    /// Submit it held, until `scontrol release`
+    #[arg(short = 'H', long)]
+    pub(crate) hold: bool,
+    /// Start no earlier than TIME: `16:00`, `now+1hour`, `2026-12-24T18:00`
+    #[arg(short, long, value_name = "TIME")]
+    pub(crate) begin: Option<String>,
+    /// When to send mail, if the cluster has a server: `END`, `FAIL`, `ALL`
+    #[arg(long, value_name = "TYPES")]
+    pub(crate) mail_type: Option<String>,
+    /// Whom to send it to
+    #[arg(long, value_name = "ADDRESSES")]
+    pub(crate) mail_user: Option<String>,
+    /// Recorded as a label, without effect, as the next five are
+    #[arg(short = 'A', long, value_name = "NAME")]
+    pub(crate) account: Option<String>,
+    #[arg(short, long, value_name = "NAME")]
+    pub(crate) qos: Option<String>,
+    #[arg(long, value_name = "NAME")]
+    pub(crate) wckey: Option<String>,
+    #[arg(long, value_name = "NAME")]
+    pub(crate) reservation: Option<String>,
+    #[arg(long, value_name = "HINT")]
+    pub(crate) hint: Option<String>,
+    #[arg(long, alias = "cpu_bind", value_name = "TYPE")]
+    pub(crate) cpu_bind: Option<String>,
+}
+
+fn count() -> clap::builder::RangedI64ValueParser<u32> {
+    clap::value_parser!(u32).range(1..=COUNT_MAX)
+}
+
+fn nodes(text: &str) -> Result<u32, String> {
+    let (least, most) = text.split_once('-').unwrap_or((text, text));
+    match (least.parse(), most.parse::<u32>()) {
+        (Ok(least @ 1..=model::Gang::SIZE_MAX), Ok(most)) if least <= most => Ok(least),
+        _ => Err("write a number from 1 to 1,024, or MIN-MAX".to_owned()),
+    }
+}
+
+fn signal(text: &str) -> Result<Warn, String> {
+    let (to, rest) = text
+        .strip_prefix("B:")
+        .map_or((SignalTarget::Steps, text), |rest| (SignalTarget::Main, rest));
+    let (name, seconds) =
+        rest.split_once('@').map_or((rest, Ok(WARN_SECONDS)), |(name, seconds)| {
+            (name, seconds.parse::<u32>().map(u64::from))
+        });
+    let signal = model::job::parse_signal(name).map_err(|invalid| invalid.to_string())?.into();
+    Ok(Warn { signal, before_ms: seconds.map_err(|_| "write seconds after `@`")? * 1_000, to })
+}

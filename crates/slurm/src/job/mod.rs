@@ -1,0 +1,289 @@
+//! Makes a run of what `sbatch` or `srun` is told, submits it, and waits for it.
+
+pub(crate) mod export;
+mod flags;
+mod links;
+mod shape;
+
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+
+use client::Client;
+use client::backoff::Backoff;
+use client::failure::Failure;
+pub(crate) use flags::JobFlags;
+use model::job::slurm::{ENVIRONMENT, SlurmJob};
+use model::job::{Fault, TITLE, level};
+use model::{Gang, Indices, JobSpec, RawWord, Secret, TaskSpec};
+use proto::api::{RunEnd, SubmitRequest, WaitRequest, wait_event};
+use rustix::fs::Mode;
+use shape::Shape;
+use tonic::Status;
+
+use crate::command::{CLUSTER, Context, call};
+use crate::forms::{amounts, time};
+use crate::partitions;
+
+/// The flags that fields of a job come from, for errors.
+const FLAGS: [(&str, &str); 13] = [
+    ("labels", "--job-name, or a flag that is recorded"),
+    ("description", "--comment"),
+    ("after", "--dependency"),
+    ("on.", "--mail-user"),
+    ("tasks[0].process.output", "--output"),
+    ("tasks[0].process.error", "--error"),
+    ("tasks[0].resources.cpu", "--ntasks and --cpus-per-task"),
+    ("tasks[0].resources.memory", "--mem"),
+    ("tasks[0].resources.counted", "--gres and --gpus"),
+    ("tasks[0].nodes.constraints", "--constraint, --partition or the type of GPU"),
+    ("tasks[0].nodes.names", "--nodelist"),
+    ("tasks[0].gang", "--nodes"),
+    ("tasks[0].limits", "--mem"),
+];
+
+/// What a job runs.
+pub(crate) struct Work<'a> {
+    /// `sbatch` or `srun`.
+    pub(crate) origin: &'static str,
+    /// The name of the job unless the flags give one.
+    pub(crate) name: String,
+    pub(crate) command: &'a [OsString],
+    /// What stands for the first word of the command; empty if that is a program.
+    pub(crate) script: Vec<u8>,
+    pub(crate) array: Option<Indices>,
+}
+
+/// The job for these flags, without files for its output.
+pub(crate) async fn new(
+    client: &mut Client,
+    context: &Context,
+    flags: &JobFlags,
+    work: Work<'_>,
+) -> Result<JobSpec, Failure> {
+    let cluster =
+        if shape::needs_nodes(flags) { partitions::nodes(client).await? } else { Vec::new() };
+    let shape = shape::new(flags, &cluster).map_err(Failure::new)?;
+    let name = flags.job_name.clone().unwrap_or_else(|| work.name.clone());
+    let recorded = [
+        (TITLE, Some(&name)),
+        ("account", flags.account.as_ref()),
+        ("qos", flags.qos.as_ref()),
+        ("wckey", flags.wckey.as_ref()),
+        ("reservation", flags.reservation.as_ref()),
+        ("hint", flags.hint.as_ref()),
+        ("cpu-bind", flags.cpu_bind.as_ref()),
+    ];
+    let mut job = JobSpec {
+        namespace: "default".to_owned(),
+        owner: context.user.clone(),
+        actor: context.actor(),
+        origin: work.origin.to_owned(),
+        description: flags.comment.clone().unwrap_or_default(),
+        labels: recorded
+            .into_iter()
+            .filter_map(|(key, value)| Some((key.to_owned(), value?.clone())))
+            .collect(),
+        alerts: links::alerts(client, context, flags).await?,
+        tasks: vec![task(context, flags, shape, &name, work)?],
+        ..JobSpec::default()
+    };
+    let begin = flags
+        .begin
+        .as_deref()
+        .map(|text| time::instant(text, system::now_ms(), &context.zone, true));
+    job.graph.not_before_ms =
+        begin.transpose().map_err(|why| Failure::new(format!("--begin: {why}")))?.unwrap_or(0);
+    job.graph.after =
+        links::after(client, context, flags.dependency.as_deref().unwrap_or_default(), &name)
+            .await?;
+    job.graph.starts_held = flags.hold;
+    Ok(job)
+}
+
+fn task(
+    context: &Context,
+    flags: &JobFlags,
+    shape: Shape,
+    name: &str,
+    work: Work<'_>,
+) -> Result<TaskSpec, Failure> {
+    let mut task = TaskSpec::new(
+        work.command.iter().map(|word| word.to_string_lossy().into_owned()).collect(),
+    );
+    let raw = (0..).zip(work.command).filter(|(_, word)| word.to_str().is_none());
+    task.process.raw_words =
+        raw.map(|(position, word)| RawWord { position, bytes: word.as_bytes().to_vec() }).collect();
+    let here = context.directory.as_deref();
+    task.cwd = match (flags.chdir.as_deref(), here) {
+        (Some(dir), _) if dir.starts_with('/') => dir.to_owned(),
+        (Some(dir), Some(here)) => Path::new(here).join(dir).display().to_string(),
+        (None, Some(here)) => here.to_owned(),
+        (_, None) => {
+            return Err(Failure::new("the current directory cannot be used")
+                .hint("name another with `--chdir /DIR`"));
+        }
+    };
+    let nodes = shape.tasks.len() as u32;
+    task.env = variables(flags, &shape, work.array.as_ref(), (name, here.unwrap_or(&task.cwd)));
+    match work.array {
+        Some(_) if nodes > 1 => {
+            return Err(Failure::new(
+                "--array: an array of jobs on several nodes is not supported",
+            )
+            .hint("submit a job for each index"));
+        }
+        Some(indices) => task.set_indices(indices),
+        None => {
+            task.gang =
+                (nodes > 1).then_some(Gang { size: nodes, share_nodes: false, first_only: true })
+        }
+    }
+    task.fill_gang();
+    if flags.mem != Some(0) && flags.mem_per_cpu != Some(0) {
+        task.limits.memory_bytes = shape.resources.memory_bytes;
+    }
+    (task.resources, task.counted, task.nodes) =
+        (shape.resources, shape.counted, shape.nodes.into());
+    task.timeout_ms = flags.time.unwrap_or(0);
+    task.warn = flags.signal.filter(|_| task.timeout_ms > 0);
+    let umask = rustix::process::umask(Mode::empty());
+    rustix::process::umask(umask);
+    task.process.umask = Some(umask.bits()).filter(|umask| *umask != 0o022);
+    let (exported, environment) = exported(flags, &mut task)?;
+    task.secrets.extend((!exported.is_empty()).then(|| Secret {
+        name: ENVIRONMENT.to_owned(),
+        key: 0,
+        value: environment.into(),
+    }));
+    task.process.slurm = Some(SlurmJob { script: work.script, exported });
+    Ok(task)
+}
+
+/// The names of the exported variables, and the one value that has them all.
+fn exported(flags: &JobFlags, task: &mut TaskSpec) -> Result<(Vec<String>, String), Failure> {
+    let (mut names, mut all) = (Vec::new(), String::new());
+    for (name, value) in export::variables(flags.export.as_deref(), std::env::vars_os()) {
+        let (Some(name), Some(value)) = (name.to_str(), value.to_str()) else {
+            return Err(Failure::new(format!("the variable `{}` is not UTF-8", name.display()))
+                .hint("unset it, or name the others with `--export`"));
+        };
+        // They describe the job that this one is submitted from.
+        let is_of_job = std::env::var_os(model::job::slurm::ALLOCATION).is_some()
+            && (name.starts_with("SLURM_") || name.ends_with("_VISIBLE_DEVICES"));
+        if !is_of_job && !matches!(name, "PWD" | "SLURMD_NODENAME") {
+            all.extend([name, "=", value, "\0"]);
+            names.push(name.to_owned());
+        }
+    }
+    // The script still has to find `srun`.
+    let path = std::env::var("PATH").unwrap_or_default();
+    let links =
+        path.split(':').find(|dir| dir.starts_with('/') && Path::new(dir).join("srun").exists());
+    if let Some(links) = links.filter(|_| !names.iter().any(|name| name == "PATH")) {
+        task.env.push(("PATH".to_owned(), format!("{links}:/usr/local/bin:/usr/bin:/bin")));
+    }
+    Ok((names, all))
+}
+
+/// Those of Slurm's variables that are known at the submission. The node adds the others.
+fn variables(
+    flags: &JobFlags,
+    shape: &Shape,
+    array: Option<&Indices>,
+    (name, directory): (&str, &str),
+) -> Vec<(String, String)> {
+    let (nodes, cpus) = (shape.tasks.len(), (shape.resources.cpu_milli / 1_000) as u32);
+    let asks_for_tasks = flags.ntasks.or(flags.ntasks_per_node).or(flags.ntasks_per_gpu).is_some();
+    let tasks = asks_for_tasks.then(|| shape.tasks.iter().sum::<u32>().to_string());
+    let (text, bounds) =
+        (|value: &dyn ToString| Some(value.to_string()), array.map(Indices::bounds));
+    let mebibytes = |bytes: u64| bytes.div_ceil(1 << 20).to_string();
+    let all = [
+        ("JOB_NAME", text(&name)),
+        ("JOB_PARTITION", text(&flags.partition.as_deref().unwrap_or(partitions::DEFAULT))),
+        ("JOB_ACCOUNT", flags.account.clone()),
+        ("JOB_QOS", flags.qos.clone()),
+        ("CLUSTER_NAME", text(&CLUSTER)),
+        ("SUBMIT_DIR", text(&directory)),
+        ("SUBMIT_HOST", text(&rustix::system::uname().nodename().to_string_lossy())),
+        ("JOB_NUM_NODES", text(&nodes)),
+        ("NNODES", text(&nodes)),
+        ("CPUS_ON_NODE", text(&cpus)),
+        ("JOB_CPUS_PER_NODE", text(&amounts::by_node(&vec![cpus; nodes]))),
+        ("TASKS_PER_NODE", text(&amounts::by_node(&shape.tasks))),
+        ("PROCID", text(&0)),
+        ("LOCALID", text(&0)),
+        ("NODEID", text(&0)),
+        ("NTASKS", tasks.clone()),
+        ("NPROCS", tasks),
+        ("NTASKS_PER_NODE", flags.ntasks_per_node.map(|tasks| tasks.to_string())),
+        ("CPUS_PER_TASK", flags.cpus_per_task.map(|cpus| cpus.to_string())),
+        ("MEM_PER_NODE", flags.mem.map(|_| mebibytes(shape.resources.memory_bytes))),
+        ("MEM_PER_CPU", flags.mem_per_cpu.map(mebibytes)),
+        ("GPUS", flags.gpus.as_ref().map(|gpus| gpus.count.to_string())),
+        (
+            "GPUS_ON_NODE",
+            Some(shape.counted.get(model::gpus::NAME) / model::gpus::WHOLE)
+                .filter(|gpus| *gpus > 0)
+                .map(|gpus| gpus.to_string()),
+        ),
+        ("OPEN_MODE", flags.open_mode.as_ref().map(|mode| mode[..1].to_owned())),
+        ("ARRAY_TASK_MIN", bounds.map(|array| array.first.to_string())),
+        ("ARRAY_TASK_MAX", array.map(|array| array.index(array.count() - 1).to_string())),
+        ("ARRAY_TASK_STEP", bounds.map(|array| array.step.to_string())),
+        ("ARRAY_TASK_COUNT", array.map(|array| array.count().to_string())),
+    ];
+    all.into_iter().filter_map(|(name, value)| Some((format!("SLURM_{name}"), value?))).collect()
+}
+
+/// Submits a job exactly once, and returns the number of its run.
+pub(crate) async fn submit(client: &mut Client, job: &JobSpec) -> Result<u64, Failure> {
+    let faults = job.faults();
+    if !faults.is_empty() {
+        return Err(by_flags(&faults));
+    }
+    client.require_level(level::SLURM).await?;
+    let idempotency_key = format!("slurm-{}", uuid::Uuid::new_v4());
+    let request =
+        SubmitRequest { job: Some(proto::encode_job(job)), idempotency_key, registered: None };
+    match call(client, "submit the job", async |client| client.rpc.submit(request.clone()).await)
+        .await
+    {
+        Ok(answer) => Ok(answer.into_inner().run),
+        Err(failure) if failure.faults.is_empty() => Err(failure),
+        Err(failure) => Err(by_flags(&failure.faults)),
+    }
+}
+
+fn by_flags(faults: &[Fault]) -> Failure {
+    let line = |fault: &Fault| match FLAGS.iter().find(|(field, _)| fault.field.starts_with(field))
+    {
+        Some((_, flags)) => format!("{flags}: {}", fault.problem),
+        None => fault.problem.clone(),
+    };
+    Failure::new(faults.iter().map(line).collect::<Vec<_>>().join("\n"))
+}
+
+/// Waits for the end of a run, through restarts of nodes.
+pub(crate) async fn wait(client: &mut Client, run: u64) -> Result<RunEnd, Failure> {
+    client.discover_other_nodes();
+    let mut backoff = Backoff::new();
+    loop {
+        let waited = async {
+            let mut events =
+                client.rpc.wait(WaitRequest { ids: vec![run.to_string()] }).await?.into_inner();
+            while let Some(event) = events.message().await? {
+                backoff.reset();
+                if let Some(wait_event::Kind::Ended(end)) = event.kind {
+                    return Ok(end);
+                }
+            }
+            Err(Status::unavailable("the node ended the call"))
+        };
+        match waited.await {
+            Ok(end) => return Ok(end),
+            Err(status) => backoff.wait(client, &format!("wait for job {run}"), &status).await?,
+        }
+    }
+}

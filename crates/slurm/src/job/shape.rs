@@ -1,0 +1,257 @@
+//! From tasks, CPUs and GPUs to nodes that each reserve the same: a task of Windlass, or a gang.
+
+use std::collections::BTreeMap;
+
+use model::{Constraint, Counted, NodeSelection, Resources, gpus};
+use proto::api::NodeStatus;
+
+use super::flags::JobFlags;
+use crate::forms::amounts::{self, Count};
+use crate::forms::hosts;
+use crate::partitions;
+
+/// What a job reserves.
+#[derive(Debug, Default)]
+pub(super) struct Shape {
+    /// The number of tasks on each of its nodes.
+    pub(super) tasks: Vec<u32>,
+    /// On each node.
+    pub(super) resources: Resources,
+    pub(super) counted: Counted,
+    pub(super) nodes: NodeSelection,
+}
+
+/// Whether the shape depends on the nodes that the cluster has.
+pub(super) fn needs_nodes(flags: &JobFlags) -> bool {
+    let may_spread = flags.nodes.is_none() && (flags.ntasks > Some(1) || flags.gpus.is_some());
+    let wants_all = flags.exclusive || flags.mem == Some(0) || flags.mem_per_cpu == Some(0);
+    may_spread || wants_all || flags.partition.is_some() || flags.exclude.is_some()
+}
+
+pub(super) fn new(flags: &JobFlags, cluster: &[NodeStatus]) -> Result<Shape, String> {
+    let mut gres = amounts::gres(flags.gres.as_deref().unwrap_or_default())?;
+    let of_gres =
+        gres.extract_if(.., |(name, _)| name == gpus::SHORT_NAME).map(|(_, count)| count).last();
+    let on_node = flags.gpus_per_node.as_ref().or(of_gres.as_ref());
+    let kind = [on_node, flags.gpus.as_ref(), flags.gpus_per_task.as_ref()]
+        .into_iter()
+        .flatten()
+        .find_map(|own| own.kind.clone());
+    let (selection, named) = selection(flags, kind, cluster)?;
+    let suitable: Vec<_> = cluster
+        .iter()
+        .filter(|node| is_suitable(node, &selection))
+        .filter_map(|node| node.capacity.clone())
+        .collect();
+    let on = |nodes: u32| on_nodes(flags, nodes, on_node);
+    let fits = |(_, cpus, gpus): &(Vec<u32>, u64, u64)| {
+        let has_room = |own: &&proto::job::Resources| {
+            own.cpu_milli >= cpus * 1_000
+                && Counted::from(*own).get(gpus::NAME) >= gpus.saturating_mul(gpus::WHOLE)
+        };
+        suitable.iter().filter(has_room).count()
+    };
+    let least =
+        flags.ntasks.zip(flags.ntasks_per_node).map_or(1, |(tasks, most)| tasks.div_ceil(most));
+    let fewest = || {
+        (least..=suitable.len() as u32)
+            .find(|nodes| fits(&on(*nodes)) >= *nodes as usize)
+            .unwrap_or(least)
+    };
+    let nodes = flags
+        .nodes
+        .or((named > 0).then_some(named))
+        .unwrap_or_else(fewest)
+        .min(flags.ntasks.unwrap_or(u32::MAX));
+    if nodes < least || nodes > model::Gang::SIZE_MAX {
+        return Err("--ntasks: these tasks do not fit on these nodes with this --ntasks-per-node"
+            .to_owned());
+    }
+    if named > 0 && named < nodes {
+        return Err(format!("--nodelist: name all {nodes} nodes, or none"));
+    }
+    let (tasks, mut cpus, gpus) = on(nodes);
+    // As much as the largest nodes have, of which there are enough.
+    let all = |amount: fn(&proto::job::Resources) -> u64| {
+        let mut amounts: Vec<_> = suitable.iter().map(amount).collect();
+        amounts.sort_by(|a, b| b.cmp(a));
+        amounts.get(nodes as usize - 1).copied().unwrap_or(0)
+    };
+    let cpu_milli = (cpus * 1_000).max(if flags.exclusive { all(|own| own.cpu_milli) } else { 0 });
+    cpus = cpu_milli / 1_000;
+    let memory_bytes = match (flags.mem, flags.mem_per_cpu, flags.mem_per_gpu) {
+        (Some(0), ..) | (_, Some(0), _) => all(|own| own.memory_bytes),
+        (Some(bytes), ..) => bytes,
+        (_, Some(bytes), _) => bytes.saturating_mul(cpus),
+        (.., bytes) => bytes.unwrap_or(0).saturating_mul(gpus),
+    };
+    if gpus == 0
+        && (flags.mem_per_gpu.is_some() || flags.cpus_per_gpu.or(flags.ntasks_per_gpu).is_some())
+    {
+        return Err("--cpus-per-gpu, --mem-per-gpu and --ntasks-per-gpu need GPUs; add `--gpus N`"
+            .to_owned());
+    }
+    let counted = gres
+        .into_iter()
+        .map(|(name, own)| (name, own.count))
+        .chain([(gpus::NAME.to_owned(), gpus.saturating_mul(gpus::WHOLE))]);
+    let counted = counted.filter(|(_, amount)| *amount > 0).collect();
+    Ok(Shape { tasks, resources: Resources { cpu_milli, memory_bytes }, counted, nodes: selection })
+}
+
+/// The tasks on each of this many nodes, and the CPUs and GPUs that each has to reserve.
+fn on_nodes(flags: &JobFlags, nodes: u32, on_node: Option<&Count>) -> (Vec<u32>, u64, u64) {
+    let shared = flags.gpus.as_ref().map(|own| own.count.div_ceil(nodes.into()));
+    let asked = on_node.map(|own| own.count).max(shared).map(|gpus| gpus.min(1 << 10) as u32);
+    let per_task = flags.gpus_per_task.as_ref().map_or(0, |own| own.count);
+    let by_gpus = match (asked, flags.ntasks_per_gpu) {
+        (Some(gpus @ 1..), Some(tasks)) => Some(gpus * tasks),
+        (Some(gpus), None) if per_task > 0 => Some(((u64::from(gpus) / per_task) as u32).max(1)),
+        _ => None,
+    };
+    let total = flags
+        .ntasks
+        .unwrap_or(flags.ntasks_per_node.or(by_gpus).unwrap_or(1).saturating_mul(nodes));
+    let tasks = amounts::spread(total, nodes, flags.ntasks_per_node);
+    let for_tasks =
+        flags.ntasks_per_gpu.filter(|_| flags.ntasks.is_some()).map(|each| tasks[0].div_ceil(each));
+    let gpus = on_node
+        .map(|own| own.count)
+        .max(shared)
+        .or(for_tasks.map(u64::from))
+        .unwrap_or(0)
+        .max(per_task * u64::from(tasks[0]));
+    let cpus = u64::from(tasks[0]) * u64::from(flags.cpus_per_task.unwrap_or(1));
+    (tasks, cpus.max(gpus.min(1 << 20) * u64::from(flags.cpus_per_gpu.unwrap_or(0))), gpus)
+}
+
+/// The nodes that come into question, and how many of them are named.
+fn selection(
+    flags: &JobFlags,
+    gpu_kind: Option<String>,
+    cluster: &[NodeStatus],
+) -> Result<(NodeSelection, u32), String> {
+    let mut constraints = match flags.partition.as_deref() {
+        None | Some("") => Vec::new(),
+        Some(list) => partitions::constraints(list, cluster)?,
+    };
+    constraints.extend(gpu_kind.map(|kind| Constraint::Is(gpus::SHORT_NAME.to_owned(), kind)));
+    for label in flags
+        .constraint
+        .iter()
+        .flat_map(|all| all.split(['&', ',']))
+        .filter(|label| !label.is_empty())
+    {
+        if label.contains(['|', '[', '(', '*']) {
+            return Err("--constraint: only labels that are joined by `&` are supported".to_owned());
+        }
+        constraints
+            .push(Constraint::parse(label).map_err(|invalid| format!("--constraint: {invalid}"))?);
+    }
+    let expand = |list: &Option<String>| hosts::expand(list.as_deref().unwrap_or_default());
+    let (mut names, excluded) = (expand(&flags.nodelist)?, expand(&flags.exclude)?);
+    let named = names.len() as u32;
+    if cluster.iter().any(|node| excluded.contains(&node.name)) {
+        if names.is_empty() {
+            names.extend(cluster.iter().map(|node| node.name.clone()));
+        }
+        names.retain(|name| !excluded.contains(name));
+        if names.is_empty() {
+            return Err("--exclude: no node is left".to_owned());
+        }
+    }
+    Ok((NodeSelection { constraints, prefer: Vec::new(), names }, named))
+}
+
+fn is_suitable(node: &NodeStatus, selection: &NodeSelection) -> bool {
+    let labels: BTreeMap<_, _> = node.labels.clone().into_iter().collect();
+    let is_named = selection.names.is_empty() || selection.names.contains(&node.name);
+    is_named && selection.constraints.iter().all(|constraint| constraint.is_met(&labels))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::{parse, words};
+
+    /// `a` and `b` have 4 CPUs, `g` has 8 and two GPUs in the partition `gpu`. Each has 1 GiB for a CPU.
+    fn shape(line: &str) -> Result<String, String> {
+        let node = |name: &str, cpus: u64, gpus: u64| {
+            let counted = (gpus > 0)
+                .then(|| (gpus::NAME.to_owned(), gpus * gpus::WHOLE))
+                .into_iter()
+                .collect();
+            NodeStatus {
+                name: name.to_owned(),
+                capacity: Some(proto::resources(
+                    Resources { cpu_milli: cpus * 1_000, memory_bytes: cpus << 30 },
+                    &counted,
+                )),
+                labels: (gpus > 0)
+                    .then(|| ("partition".to_owned(), "gpu".to_owned()))
+                    .into_iter()
+                    .collect(),
+                ..NodeStatus::default()
+            }
+        };
+        let flags: JobFlags = parse("sbatch", &words(line)).unwrap();
+        let cluster = [node("a", 4, 0), node("b", 4, 0), node("g", 8, 2)];
+        let Shape { tasks, resources, counted, nodes } =
+            new(&flags, if needs_nodes(&flags) { &cluster } else { &[] })?;
+        let rules = nodes
+            .constraints
+            .iter()
+            .map(Constraint::to_string)
+            .chain(nodes.names)
+            .collect::<Vec<_>>()
+            .join(" ");
+        let (cpus, memory) =
+            (resources.cpu_milli / 1_000, amounts::shown_memory(resources.memory_bytes));
+        Ok(format!(
+            "{} {cpus} {memory} {} {rules}",
+            amounts::by_node(&tasks),
+            counted.get(gpus::NAME) / gpus::WHOLE
+        )
+        .trim()
+        .to_owned())
+    }
+
+    #[test]
+    fn each_node_reserves_for_its_tasks() {
+        // Tasks by node, and for each node CPUs, memory and GPUs.
+        for (line, expected) in [
+            ("", "1 1 0 0"),
+            ("-n2 -c2 --mem 100", "2 4 100M 0"),
+            ("--mem 1G --mem-per-cpu=2G -c 2", "1 2 4G 0"),
+            ("-N2 --ntasks-per-node=2", "2(x2) 2 0 0"),
+            ("-N 2-4 -n 5", "3,2 3 0 0"),
+            ("-N3 -n2", "1(x2) 1 0 0"),
+            ("-n8", "8 8 0 0"),
+            ("-n8 -p main", "4(x2) 4 0 0 partition!=gpu"),
+            ("-n12", "4(x3) 4 0 0"),
+            ("--exclusive --mem=0", "1 8 8G 0"),
+            ("--exclusive -N2", "1(x2) 4 0 0"),
+            ("--exclusive -x g", "1 4 0 0 a b"),
+            ("-w a,b", "1(x2) 1 0 0 a b"),
+            ("--gres=gpu:a100:2 --cpus-per-gpu 3 --mem-per-gpu 1G", "1 6 2G 2 gpu=a100"),
+            ("-p gpu --gpus-per-task=1 -n2", "2 2 0 2 partition=gpu"),
+            ("-G2 --ntasks-per-gpu=2 -C ssd&zone=a", "4 4 0 2 ssd zone=a"),
+        ] {
+            assert_eq!(shape(line).as_deref(), Ok(expected), "{line}");
+        }
+    }
+
+    #[test]
+    fn what_cannot_be_meant_is_refused_by_its_flag() {
+        for (line, named) in [
+            ("-p nope", "invalid partition specified: nope"),
+            ("-N1 -n4 --ntasks-per-node=2", "--ntasks"),
+            ("-C a|b", "--constraint"),
+            ("-N2 -w a", "--nodelist"),
+            ("-x a,b,g", "--exclude"),
+            ("--mem-per-gpu 1G", "--mem-per-gpu"),
+        ] {
+            assert!(shape(line).is_err_and(|why| why.contains(named)), "{line}");
+        }
+    }
+}

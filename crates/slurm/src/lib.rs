@@ -1,0 +1,45 @@
+//! Slurm's commands, which this program answers to when it is called by one of their names.
+//!
+//! They exist so that Snakemake, Nextflow, Dask and old scripts run unchanged, and follow Slurm 22.05.
+//! They must never know more of a node than its public API, accept a flag without saying what it
+//! does, or write to stderr when `sbatch` or `squeue` succeeds: their callers read that as output.
+
+mod command;
+mod forms;
+mod job;
+mod partitions;
+mod rows;
+mod sbatch;
+
+use std::ffi::OsString;
+use std::path::Path;
+use std::process::ExitCode;
+
+use client::failure::Failure;
+pub use command::Context;
+
+/// The names of the commands.
+pub const COMMANDS: [&str; 9] =
+    ["sbatch", "squeue", "sacct", "scancel", "scontrol", "sinfo", "srun", "sacctmgr", "sshare"];
+
+/// Runs the command that the first of `words` names; `None` if it is none of Slurm's. `context` is
+/// called only by commands that need a node.
+pub fn start(words: &[OsString], context: fn() -> Result<Context, Failure>) -> Option<ExitCode> {
+    let (program, words) = words.split_first()?;
+    let name = match words {
+        _ => Path::new(program).file_name()?.to_str().filter(|name| COMMANDS.contains(name))?,
+    };
+    let run = async {
+        match name {
+            "sbatch" => sbatch::execute(words, context).await,
+            _ => Ok(1),
+        }
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let result = runtime.map_err(command::failed("start")).and_then(|runtime| {
+        let result = runtime.block_on(run);
+        runtime.shutdown_background();
+        result
+    });
+    Some(ExitCode::from(result.unwrap_or_else(|failure| command::report(name, &failure))))
+}

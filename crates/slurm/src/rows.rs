@@ -1,0 +1,163 @@
+//! The rows of `squeue` and `sacct`: jobs and elements, with Slurm's words for their states.
+
+use client::Client;
+use client::failure::Failure;
+use model::TaskState;
+use proto::api::{ListSlurmJobsRequest, SlurmElement, SlurmJob};
+
+use crate::command::{Context, call};
+use crate::forms::ids;
+use crate::partitions;
+
+/// States that filters may name, although no job has them.
+const OTHER_STATES: &str = "CF CONFIGURING RF REQUEUE_FED RH REQUEUE_HOLD RQ REQUEUED SE SPECIAL_EXIT S SUSPENDED RS RESIZING \
+    SI SIGNALING SO STAGE_OUT ST STOPPED PR PREEMPTED BF BOOT_FAIL DL DEADLINE";
+
+/// The short and the long name of a state.
+pub(crate) type State = (&'static str, &'static str);
+
+pub(crate) const PENDING: State = ("PD", "PENDING");
+pub(crate) const RUNNING: State = ("R", "RUNNING");
+pub(crate) const COMPLETING: State = ("CG", "COMPLETING");
+const COMPLETED: State = ("CD", "COMPLETED");
+const FAILED: State = ("F", "FAILED");
+const OUT_OF_MEMORY: State = ("OOM", "OUT_OF_MEMORY");
+const TIMEOUT: State = ("TO", "TIMEOUT");
+const NODE_FAIL: State = ("NF", "NODE_FAIL");
+const CANCELLED: State = ("CA", "CANCELLED");
+pub(crate) const STATES: [State; 9] =
+    [PENDING, RUNNING, COMPLETING, COMPLETED, FAILED, OUT_OF_MEMORY, TIMEOUT, NODE_FAIL, CANCELLED];
+
+/// A job that is no array, an element, or the waiting elements of an array.
+#[derive(Clone, Copy)]
+pub(crate) struct Row<'a> {
+    pub(crate) job: &'a SlurmJob,
+    pub(crate) element: &'a SlurmElement,
+}
+
+/// A request for the jobs of these users. The caller's login name stands for its owner.
+pub(crate) fn of_users(context: &Context, users: &[String], me: bool) -> ListSlurmJobsRequest {
+    ListSlurmJobsRequest {
+        mine: me || users.contains(&context.user),
+        owners: users.iter().filter(|user| **user != context.user).cloned().collect(),
+        actor: context.actor(),
+        ..ListSlurmJobsRequest::default()
+    }
+}
+
+/// The ids in these words, as a node takes them.
+pub(crate) fn selectors(ids: &[&str]) -> Result<Vec<String>, Failure> {
+    ids.iter().map(|id| ids::parse(id).map(|id| id.to_string()).map_err(Failure::new)).collect()
+}
+
+/// All of the answer or none, since a client takes a missing job for one that has ended.
+pub(crate) async fn list(
+    client: &mut Client,
+    request: ListSlurmJobsRequest,
+) -> Result<Vec<SlurmJob>, Failure> {
+    let list = async |client: &mut Client| {
+        let (mut pages, mut jobs) =
+            (client.rpc.list_slurm_jobs(request.clone()).await?.into_inner(), Vec::new());
+        while let Some(page) = pages.message().await? {
+            jobs.extend(page.jobs);
+        }
+        Ok(jobs)
+    };
+    call(client, "list jobs", list).await
+}
+
+pub(crate) fn rows(jobs: &[SlurmJob]) -> impl Iterator<Item = Row<'_>> {
+    jobs.iter().flat_map(|job| job.elements.iter().map(move |element| Row { job, element }))
+}
+
+/// The states that a filter names.
+pub(crate) fn states(names: &[String]) -> Result<Vec<State>, Failure> {
+    let mut states = Vec::new();
+    for name in names.iter().map(|name| name.to_ascii_uppercase()) {
+        let before = states.len();
+        states.extend(
+            STATES.iter().filter(|(short, long)| [*short, *long, "ALL"].contains(&name.as_str())),
+        );
+        if states.len() == before && !OTHER_STATES.split(' ').any(|other| other == name) {
+            return Err(Failure::new(format!("Invalid job state specified: {name}")));
+        }
+    }
+    Ok(states)
+}
+
+impl Row<'_> {
+    /// `26`, `26_1` or `26_[2-6,8%2]`.
+    pub(crate) fn id(self) -> String {
+        let (run, indices) = (self.job.run, &self.element.indices);
+        match self.job.parallel_max {
+            _ if indices.is_empty() => run.to_string(),
+            _ if !indices.contains([',', '-']) => format!("{run}_{indices}"),
+            0 => format!("{run}_[{indices}]"),
+            most => format!("{run}_[{indices}%{most}]"),
+        }
+    }
+
+    pub(crate) fn state(self) -> State {
+        self.state_and_reason().0
+    }
+
+    pub(crate) fn reason(&self) -> &str {
+        self.state_and_reason().1.unwrap_or(&self.element.reason)
+    }
+
+    /// Never `UNKNOWN`, which is a success to Snakemake, nor `CONFIGURING`, which is the end to
+    /// submitit. PSI/J fails on a reason that it does not know, such as `OutOfMemory`.
+    fn state_and_reason(self) -> (State, Option<&'static str>) {
+        let (state, reason) = match self.element.state.parse().unwrap_or(TaskState::Unknown) {
+            TaskState::Waiting | TaskState::Queued if self.element.reason.is_empty() => {
+                (PENDING, "None")
+            }
+            TaskState::Waiting | TaskState::Queued => return (PENDING, None),
+            TaskState::Scheduled | TaskState::Running | TaskState::Unknown => (RUNNING, "None"),
+            TaskState::Stopping => (COMPLETING, "None"),
+            TaskState::Succeeded => (COMPLETED, "None"),
+            TaskState::Failed if self.element.exceeded_memory => (OUT_OF_MEMORY, "NonZeroExitCode"),
+            TaskState::Failed => (FAILED, "NonZeroExitCode"),
+            TaskState::Dead => (FAILED, "JobLaunchFailure"),
+            TaskState::TimedOut => (TIMEOUT, "TimeLimit"),
+            TaskState::Lost => (NODE_FAIL, "NodeDown"),
+            TaskState::Canceled | TaskState::Skipped | TaskState::UpstreamFailed => {
+                (CANCELLED, "None")
+            }
+        };
+        (state, Some(reason))
+    }
+
+    pub(crate) fn partition(&self) -> &str {
+        if self.job.partition.is_empty() { partitions::DEFAULT } else { &self.job.partition }
+    }
+
+    /// On all of its nodes together.
+    pub(crate) fn cpus(self) -> u64 {
+        self.job.resources.as_ref().map_or(0, |own| own.cpu_milli.div_ceil(1_000))
+            * u64::from(self.job.nodes)
+    }
+
+    /// On each node.
+    pub(crate) fn memory_bytes(self) -> u64 {
+        self.job.resources.as_ref().map_or(0, |own| own.memory_bytes)
+    }
+
+    pub(crate) fn elapsed_ms(self, now_ms: u64) -> u64 {
+        match (self.element.started_ms, self.element.ended_ms) {
+            (0, _) => 0,
+            (started_ms, 0) => now_ms.saturating_sub(started_ms),
+            (started_ms, ended_ms) => ended_ms.saturating_sub(started_ms),
+        }
+    }
+
+    /// `CODE:SIGNAL`
+    pub(crate) fn exit_code(self) -> String {
+        format!("{}:{}", self.element.exit_code, self.element.signal)
+    }
+}
+
+/// Text of users, which must not begin a row of its own or steer a terminal.
+pub(crate) fn one_line(text: &str) -> String {
+    text.replace(char::is_control, " ")
+}

@@ -1,0 +1,166 @@
+//! `sbatch`: submits a script as a run.
+
+mod script;
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+
+use client::failure::Failure;
+use model::job::output::OutputFiles;
+use model::job::slurm::{INDICES_MAX, SCRIPT_BYTES_MAX};
+use model::{Indices, OnLost};
+
+use crate::command::{GetContext, parse, parse_with_matches, print};
+use crate::job::{self, JobFlags, Work};
+
+/// The variables `SBATCH_*` and the flags that they stand for. Those that end in `=` take the value.
+const VARIABLES: [(&str, &str); 26] = [
+    ("ACCOUNT", "account="),
+    ("ARRAY_INX", "array="),
+    ("CLUSTERS", "clusters="),
+    ("CONSTRAINT", "constraint="),
+    ("CPUS_PER_GPU", "cpus-per-gpu="),
+    ("ERROR", "error="),
+    ("EXCLUSIVE", "exclusive"),
+    ("EXPORT", "export="),
+    ("GPUS", "gpus="),
+    ("GPUS_PER_NODE", "gpus-per-node="),
+    ("GPUS_PER_TASK", "gpus-per-task="),
+    ("GRES", "gres="),
+    ("JOB_NAME", "job-name="),
+    ("MEM_PER_CPU", "mem-per-cpu="),
+    ("MEM_PER_GPU", "mem-per-gpu="),
+    ("MEM_PER_NODE", "mem="),
+    ("NO_REQUEUE", "no-requeue"),
+    ("OPEN_MODE", "open-mode="),
+    ("OUTPUT", "output="),
+    ("PARTITION", "partition="),
+    ("QOS", "qos="),
+    ("REQUEUE", "requeue"),
+    ("RESERVATION", "reservation="),
+    ("SIGNAL", "signal="),
+    ("TIMELIMIT", "time="),
+    ("WCKEY", "wckey="),
+];
+
+#[derive(clap::Args, Debug)]
+struct Flags {
+    /// Run TEXT with `/bin/sh` instead of a script
+    #[arg(long, value_name = "TEXT", conflicts_with = "script")]
+    wrap: Option<OsString>,
+    /// Run once for each index: `1,3,10-20:2%4`
+    #[arg(short, long, value_name = "INDICES", value_parser = array)]
+    array: Option<Indices>,
+    /// Run it again if its node is lost (default)
+    #[arg(long, overrides_with = "no_requeue")]
+    requeue: bool,
+    /// Never run it again
+    #[arg(long)]
+    no_requeue: bool,
+    /// Print only the id
+    #[arg(long)]
+    parsable: bool,
+    /// Print nothing
+    #[arg(short = 'Q', long)]
+    quiet: bool,
+    /// Wait for its end, and exit with its code
+    #[arg(short = 'W', long)]
+    wait: bool,
+    #[command(flatten)]
+    job: JobFlags,
+    /// The script and its arguments (default: a script from standard input)
+    #[arg(value_name = "SCRIPT", trailing_var_arg = true)]
+    script: Vec<OsString>,
+}
+
+fn array(text: &str) -> Result<Indices, String> {
+    let indices = Indices::parse(text.trim_matches(['[', ']']).trim_end_matches("%0"))
+        .map_err(|invalid| invalid.to_string())?;
+    (indices.bounds().last < INDICES_MAX)
+        .then_some(indices)
+        .ok_or_else(|| "an index must be below 10,000,000".to_owned())
+}
+
+pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u8, Failure> {
+    let given: Flags = parse("sbatch", words)?;
+    let (script, directives) = match given.wrap {
+        Some(_) => Default::default(),
+        None => read(given.script.first().map(Path::new))?,
+    };
+    let variables = VARIABLES.iter().filter_map(|(name, flag)| {
+        let value = std::env::var(format!("SBATCH_{name}")).ok()?;
+        let is_set = flag.ends_with('=') || !matches!(value.as_str(), "0" | "no");
+        is_set.then(|| format!("--{flag}{}", if flag.ends_with('=') { &value } else { "" }).into())
+    });
+    let all: Vec<OsString> =
+        directives.into_iter().chain(variables).chain(words.iter().cloned()).collect();
+    let (flags, matches) = parse_with_matches::<Flags>("sbatch", &all)?;
+    let (name, command) = match (flags.wrap, flags.script.first()) {
+        (Some(text), _) => ("wrap".into(), vec!["/bin/sh".into(), "-c".into(), text]),
+        (None, Some(path)) => (
+            Path::new(path).file_name().unwrap_or(path).to_string_lossy().into_owned(),
+            flags.script,
+        ),
+        (None, None) => ("sbatch".into(), vec!["sbatch".into()]),
+    };
+    let context = context()?;
+    let mut client = context.connect().await?;
+    let usual = if flags.array.is_some() { "slurm-%A_%a.out" } else { "slurm-%j.out" };
+    let work = Work { origin: "sbatch", name, command: &command, script, array: flags.array };
+    let mut job = job::new(&mut client, &context, &flags.job, work).await?;
+    let task = &mut job.tasks[0];
+    let file = |name: Option<String>| {
+        name.filter(|name| !name.is_empty())
+            .map(|name| if name == "none" { "/dev/null".to_owned() } else { name })
+    };
+    let stdout = file(flags.job.output).unwrap_or_else(|| usual.to_owned());
+    let stderr = file(flags.job.error).filter(|name| *name != stdout).unwrap_or_default();
+    task.process.merge_output = stderr.is_empty();
+    task.process.output =
+        OutputFiles { stdout, stderr, append: flags.job.open_mode.as_deref() == Some("append") };
+    if flags.no_requeue {
+        (task.on_lost, task.at_most_once) = (OnLost::Fail, true);
+    }
+    let run = job::submit(&mut client, &job).await?;
+    print(&match (matches.get_one::<String>("clusters"), flags.parsable) {
+        _ if flags.quiet => String::new(),
+        (None, true) => format!("{run}\n"),
+        (Some(cluster), true) => format!("{run};{cluster}\n"),
+        (None, false) => format!("Submitted batch job {run}\n"),
+        (Some(cluster), false) => format!("Submitted batch job {run} on cluster {cluster}\n"),
+    })?;
+    match flags.wait {
+        true => Ok(job::wait(&mut client, run).await?.exit_code.try_into().unwrap_or(1)),
+        false => Ok(0),
+    }
+}
+
+/// The script and the flags in it. It is read now, since its writer may remove it at once.
+fn read(path: Option<&Path>) -> Result<(Vec<u8>, Vec<OsString>), Failure> {
+    let (mut script, most) = (Vec::new(), SCRIPT_BYTES_MAX as u64 + 1);
+    let read = match path {
+        Some(path) => File::open(path).and_then(|file| file.take(most).read_to_end(&mut script)),
+        None => io::stdin().take(most).read_to_end(&mut script),
+    };
+    read.map_err(|error| {
+        Failure::new(format!(
+            "Unable to open file {}: {error}",
+            path.unwrap_or(Path::new("stdin")).display()
+        ))
+    })?;
+    if script.len() > SCRIPT_BYTES_MAX {
+        return Err(Failure::new("the script is larger than 4 MiB"));
+    }
+    let directives = script::directives(&script).map_err(Failure::new)?;
+    let own: Flags = parse("sbatch", &directives)?;
+    let stray = own.script.first().cloned().or(own.wrap.map(|_| "--wrap".into()));
+    match stray {
+        Some(word) => Err(Failure::new(format!(
+            "Invalid directive found in batch script: {}",
+            word.display()
+        ))),
+        None => Ok((script, directives)),
+    }
+}

@@ -1,0 +1,89 @@
+//! Batch scripts: their first line, and their `#SBATCH` lines.
+
+use std::ffi::OsString;
+
+const DIRECTIVE: &str = "#SBATCH";
+
+/// The flags in a script, unless it cannot run.
+pub(super) fn directives(script: &[u8]) -> Result<Vec<OsString>, String> {
+    if script.trim_ascii().is_empty() {
+        return Err("Batch script is empty!".to_owned());
+    }
+    if !script.starts_with(b"#!") {
+        let has_mark = script.starts_with(b"\xef\xbb\xbf")
+            || script.starts_with(b"\xff\xfe")
+            || script.starts_with(b"\xfe\xff");
+        let cure = if has_mark {
+            "\nhint: it begins with a byte-order mark; save it as UTF-8 without one"
+        } else {
+            ""
+        };
+        return Err(format!(
+            "This does not look like a batch script.  The first\nline must start with #! followed by the path to an interpreter.\nFor instance: #!/bin/sh{cure}"
+        ));
+    }
+    if script.windows(2).any(|pair| pair == b"\r\n")
+        || !script.contains(&b'\n') && script.contains(&b'\r')
+    {
+        return Err("Batch script contains DOS line breaks (\\r\\n)\ninstead of expected UNIX line breaks (\\n).".to_owned());
+    }
+    let mut words = Vec::new();
+    for (line, number) in script.split(|byte| *byte == b'\n').map(String::from_utf8_lossy).zip(1..)
+    {
+        match line.strip_prefix(DIRECTIVE) {
+            Some(rest) => words.extend(
+                split(rest).ok_or_else(|| format!("line {number}: a quote is not closed"))?,
+            ),
+            None if line.trim().is_empty() || line.trim_start().starts_with('#') => {}
+            None => break,
+        }
+    }
+    Ok(words)
+}
+
+/// Splits a line at spaces, with quotes and backslashes, up to a comment. Nothing is expanded.
+fn split(line: &str) -> Option<Vec<OsString>> {
+    let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
+    let mut chars = line.chars();
+    while let Some(c) = chars.next() {
+        match (c, quote) {
+            ('\\', _) => word.get_or_insert_default().extend(chars.next()),
+            ('"' | '\'', None) => (word, quote) = (word.or(Some(String::new())), Some(c)),
+            (_, Some(open)) if c == open => quote = None,
+            ('#', None) => break,
+            (_, None) if c.is_whitespace() => words.extend(word.take()),
+            _ => word.get_or_insert_default().push(c),
+        }
+    }
+    quote.is_none().then(|| words.into_iter().chain(word).map(OsString::from).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn directives_count_in_the_first_column_and_before_the_first_command() {
+        let script = "#!/bin/sh\n\n#SBATCH -J \"two words\" -c2 # why\n  #SBATCH -n3\n# text\n#SBATCH\t--comment='' -o $HOME/a\\ b\ntrue\n#SBATCH -N2\n";
+        assert_eq!(
+            directives(script.as_bytes()).unwrap(),
+            ["-J", "two words", "-c2", "--comment=", "-o", "$HOME/a b"]
+        );
+    }
+
+    #[test]
+    fn a_script_that_would_not_run_is_refused_with_the_reason() {
+        for (script, why) in [
+            (" \n", "empty"),
+            ("echo hi\n", "#!"),
+            ("\u{feff}#!/bin/sh\n", "byte-order mark"),
+            ("#!/bin/sh\r\ntrue\r\n", "DOS line breaks"),
+            ("#!/bin/sh\n#SBATCH -J 'a\n", "line 2"),
+        ] {
+            assert!(
+                directives(script.as_bytes()).is_err_and(|found| found.contains(why)),
+                "{script}"
+            );
+        }
+    }
+}
