@@ -4,12 +4,16 @@
 //! They must never know more of a node than its public API, accept a flag without saying what it
 //! does, or write to stderr when `sbatch` or `squeue` succeeds: their callers read that as output.
 
+mod accounts;
 mod command;
 mod forms;
 mod job;
 mod partitions;
 mod rows;
+mod sacct;
 mod sbatch;
+mod sinfo;
+mod squeue;
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -32,6 +36,11 @@ pub fn start(words: &[OsString], context: fn() -> Result<Context, Failure>) -> O
     let run = async {
         match name {
             "sbatch" => sbatch::execute(words, context).await,
+            "squeue" => squeue::execute(words, context).await,
+            "sacct" => sacct::execute(words, context).await,
+            "sinfo" => sinfo::execute(words, context).await,
+            "sacctmgr" => accounts::sacctmgr(words),
+            "sshare" => accounts::sshare(words),
             _ => Ok(1),
         }
     };
