@@ -12,6 +12,8 @@ mod partitions;
 mod rows;
 mod sacct;
 mod sbatch;
+mod scancel;
+mod scontrol;
 mod sinfo;
 mod squeue;
 
@@ -38,6 +40,8 @@ pub fn start(words: &[OsString], context: fn() -> Result<Context, Failure>) -> O
             "sbatch" => sbatch::execute(words, context).await,
             "squeue" => squeue::execute(words, context).await,
             "sacct" => sacct::execute(words, context).await,
+            "scancel" => scancel::execute(words, context).await,
+            "scontrol" => scontrol::execute(words, context).await,
             "sinfo" => sinfo::execute(words, context).await,
             "sacctmgr" => accounts::sacctmgr(words),
             "sshare" => accounts::sshare(words),

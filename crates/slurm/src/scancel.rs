@@ -1,0 +1,141 @@
+//! `scancel`: cancels jobs, or sends them a signal.
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+
+use client::Client;
+use client::failure::Failure;
+use model::{RunSelector, Selector};
+use proto::api::{CancelRequest, ListSlurmJobsRequest, SignalElementsRequest};
+use proto::job::SignalTarget;
+
+use crate::command::{GetContext, call, parse, report};
+use crate::forms::ids;
+use crate::rows::{self, PENDING};
+use crate::squeue;
+
+/// Ids that one request may name.
+const IDS_MAX: usize = 100;
+const KILL: u8 = 9;
+
+#[derive(clap::Args, Debug)]
+struct Flags {
+    /// Only jobs with these names
+    #[arg(short, long, alias = "jobname", value_name = "NAMES")]
+    name: Vec<String>,
+    /// Only jobs of this owner; your login name stands for yours
+    #[arg(short, long, value_name = "USER")]
+    user: Vec<String>,
+    /// Only your jobs
+    #[arg(long)]
+    me: bool,
+    /// Say nothing about jobs that have ended
+    #[arg(short = 'Q', long)]
+    quiet: bool,
+    /// Send SIGNAL to what `srun` has started, instead of canceling
+    #[arg(short, long, value_parser = model::job::parse_signal)]
+    signal: Option<u8>,
+    /// Send it only to the script
+    #[arg(short, long)]
+    batch: bool,
+    /// Send it to all processes
+    #[arg(short, long)]
+    full: bool,
+    /// Jobs or elements: `26`, `26_7`, `26_[2-6]`
+    #[arg(value_name = "ID")]
+    ids: Vec<String>,
+}
+
+pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u8, Failure> {
+    let flags: Flags = parse("scancel", words)?;
+    let given = ids::split(&flags.ids);
+    let has_filter = !flags.name.is_empty() || !flags.user.is_empty() || flags.me;
+    if given.is_empty() && !has_filter {
+        return Err(Failure::new("No job identification provided"));
+    }
+    let context = context()?;
+    let mut client = context.connect().await?;
+    // As in Slurm, a name alone does not reach the jobs of others, unless root gives it.
+    let is_own = flags.me
+        || given.is_empty() && flags.user.is_empty() && !rustix::process::geteuid().is_root();
+    let request = ListSlurmJobsRequest {
+        ids: rows::selectors(&given)?,
+        names: squeue::names(&flags.name),
+        ..rows::of_users(&context, &flags.user, is_own)
+    };
+    let jobs = rows::list(&mut client, request.clone()).await?;
+    let signal = flags.signal.filter(|signal| *signal != KILL || flags.batch || flags.full);
+    let found = rows::rows(&jobs).filter(|row| signal.is_none() || row.state() != PENDING);
+    let runs: BTreeSet<u64> = found.map(|row| row.job.run).collect();
+    let is_found = |id: &String| {
+        Selector::parse(id)
+            .is_ok_and(|id| matches!(id.run, RunSelector::Id(run) if runs.contains(&run.0)))
+    };
+    let (mut ids, missing): (Vec<_>, Vec<_>) = request.ids.into_iter().partition(is_found);
+    if given.is_empty() {
+        ids.extend(runs.iter().map(u64::to_string));
+    }
+    let Some(signal) = signal else { return cancel(&mut client, &ids, &context.actor()).await };
+    let to = match (flags.full, flags.batch) {
+        (true, _) => SignalTarget::All,
+        (_, true) => SignalTarget::Main,
+        _ => SignalTarget::Steps,
+    };
+    let mut exit = 0;
+    for id in missing.iter().filter(|_| !flags.quiet && !has_filter) {
+        exit = report(
+            "scancel",
+            &Failure::new(format!("Kill job error on job id {id}: Invalid job id specified")),
+        );
+    }
+    for id in ids {
+        let request = SignalElementsRequest {
+            id: id.clone(),
+            signal: signal.into(),
+            to: to.into(),
+            actor: context.actor(),
+            ..Default::default()
+        };
+        // It is not repeated, since it may have arrived.
+        if let Err(status) = client.rpc.signal_elements(request).await {
+            exit = report("scancel", &client.failure(&format!("signal {id}"), &status));
+        }
+    }
+    Ok(exit)
+}
+
+/// A node refuses all ids of a request for one of them, so those are then tried one by one.
+pub(crate) async fn cancel(
+    client: &mut Client,
+    ids: &[String],
+    actor: &str,
+) -> Result<u8, Failure> {
+    let mut send = async |ids: &[String]| {
+        let request = CancelRequest {
+            ids: ids.to_vec(),
+            actor: actor.to_owned(),
+            ..CancelRequest::default()
+        };
+        call(client, &format!("cancel {}", ids.join(" ")), async |client| {
+            client.rpc.cancel(request.clone()).await
+        })
+        .await
+    };
+    let mut exit = 0;
+    for some in ids.chunks(IDS_MAX) {
+        match send(some).await {
+            Ok(_) => continue,
+            Err(failure) if failure.exit == client::failure::exit::UNREACHABLE => {
+                return Err(failure);
+            }
+            Err(_) => {}
+        }
+        for one in some.chunks(1) {
+            match send(one).await {
+                Err(failure) if failure.missing.is_none() => exit = report("scancel", &failure),
+                _ => {}
+            }
+        }
+    }
+    Ok(exit)
+}
