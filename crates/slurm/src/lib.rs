@@ -16,6 +16,8 @@ mod scancel;
 mod scontrol;
 mod sinfo;
 mod squeue;
+mod srun;
+mod step;
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -33,6 +35,7 @@ pub const COMMANDS: [&str; 9] =
 pub fn start(words: &[OsString], context: fn() -> Result<Context, Failure>) -> Option<ExitCode> {
     let (program, words) = words.split_first()?;
     let name = match words {
+        [only] if only == step::STEP => step::STEP,
         _ => Path::new(program).file_name()?.to_str().filter(|name| COMMANDS.contains(name))?,
     };
     let run = async {
@@ -43,9 +46,10 @@ pub fn start(words: &[OsString], context: fn() -> Result<Context, Failure>) -> O
             "scancel" => scancel::execute(words, context).await,
             "scontrol" => scontrol::execute(words, context).await,
             "sinfo" => sinfo::execute(words, context).await,
+            "srun" => srun::execute(words, context).await,
             "sacctmgr" => accounts::sacctmgr(words),
             "sshare" => accounts::sshare(words),
-            _ => Ok(1),
+            _ => step::execute(),
         }
     };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();

@@ -1,0 +1,196 @@
+//! What the job has reserved that `srun` is called in, and where the tasks of a step fit into that.
+
+use std::collections::BTreeMap;
+
+use model::job::slurm::{ALLOCATION, SEPARATOR};
+
+use crate::forms::{amounts, hosts};
+use crate::job::JobFlags;
+
+/// The job, as its node has described it.
+#[derive(Debug)]
+pub(super) struct Allocation {
+    /// Its variables, without `SLURM_`.
+    pub(super) variables: BTreeMap<String, String>,
+    /// Its nodes, as in `SLURM_JOB_NODELIST`.
+    pub(super) hosts: Vec<String>,
+    /// The same by their names in the cluster.
+    pub(super) names: Vec<String>,
+}
+
+/// What a step needs.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Step {
+    /// The number of tasks on each of its nodes.
+    pub(super) tasks: Vec<u32>,
+    pub(super) cpus_per_task: u32,
+    /// On each node.
+    gpus: u32,
+    /// The nodes that it may use, by their position in the job.
+    candidates: Vec<usize>,
+}
+
+/// What a step uses of one node: its position in the job, the number of CPUs, and the positions of GPUs.
+pub(super) type Share = (usize, u32, Vec<u32>);
+
+impl Allocation {
+    /// `None` outside of a job.
+    pub(super) fn current() -> Option<Allocation> {
+        let names = std::env::var("WINDLASS_GANG_NODES").ok();
+        Some(Allocation::new(&std::env::var(ALLOCATION).ok()?, names.as_deref()))
+    }
+
+    fn new(text: &str, names: Option<&str>) -> Allocation {
+        let variables = text.split(SEPARATOR).filter_map(|variable| variable.split_once('='));
+        let variables: BTreeMap<_, _> =
+            variables.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        let split = |list: &str| list.split(',').map(str::to_owned).collect::<Vec<_>>();
+        let hosts = split(variables.get("JOB_NODELIST").map_or("", String::as_str));
+        Allocation {
+            names: names
+                .map(split)
+                .filter(|names| names.len() == hosts.len())
+                .unwrap_or_else(|| hosts.clone()),
+            hosts,
+            variables,
+        }
+    }
+
+    pub(super) fn number<T: std::str::FromStr>(&self, name: &str) -> Option<T> {
+        self.variables.get(name)?.parse().ok()
+    }
+
+    /// The step for these flags, unless it could never start.
+    pub(super) fn step(&self, flags: &JobFlags) -> Result<Step, String> {
+        let find = |name: &String| {
+            let at = [&self.hosts, &self.names]
+                .into_iter()
+                .find_map(|all| all.iter().position(|own| own == name));
+            at.ok_or_else(|| format!("--nodelist: `{name}` is not among the nodes of the job"))
+        };
+        let mut candidates = hosts::expand(flags.nodelist.as_deref().unwrap_or_default())?
+            .iter()
+            .map(find)
+            .collect::<Result<Vec<_>, _>>()?;
+        candidates.sort_unstable();
+        candidates.dedup();
+        let asked = flags.nodes.or((!candidates.is_empty()).then_some(candidates.len() as u32));
+        if candidates.is_empty() {
+            candidates.extend(0..self.hosts.len());
+        }
+        let nodes = asked.unwrap_or(candidates.len() as u32);
+        let per_node = flags.ntasks_per_node.or(self.number("NTASKS_PER_NODE"));
+        let of_job = self
+            .number("NTASKS")
+            .filter(|_| flags.ntasks_per_node.is_none() && nodes as usize == self.hosts.len());
+        let tasks = flags.ntasks.or(of_job).or(per_node.map(|tasks| tasks * nodes));
+        let tasks = tasks.unwrap_or_else(|| {
+            self.number::<u32>("NTASKS").unwrap_or(1).div_ceil(self.hosts.len() as u32) * nodes
+        });
+        let fewest =
+            flags.ntasks_per_node.filter(|_| asked.is_none()).map(|most| tasks.div_ceil(most));
+        let nodes = fewest.unwrap_or(nodes).min(nodes).min(tasks);
+        let tasks = amounts::spread(
+            tasks,
+            nodes,
+            per_node.filter(|most| most.saturating_mul(nodes) >= tasks),
+        );
+        let cpus = self.number("CPUS_ON_NODE").unwrap_or(1);
+        // `mpirun` starts one task on each node, whatever the job has asked for.
+        let inherited = self
+            .number::<u32>("CPUS_PER_TASK")
+            .filter(|each| each.saturating_mul(tasks[0]) <= cpus);
+        let of_gres = amounts::gres(flags.gres.as_deref().unwrap_or_default())?
+            .into_iter()
+            .find(|(name, _)| name == "gpu");
+        let gpus = flags
+            .gpus
+            .as_ref()
+            .map(|all| all.count.div_ceil(nodes.into()))
+            .or(of_gres.map(|(_, own)| own.count));
+        let gpus = gpus.unwrap_or(0).try_into().unwrap_or(u32::MAX);
+        let step = Step {
+            tasks,
+            cpus_per_task: flags.cpus_per_task.or(inherited).unwrap_or(1),
+            gpus,
+            candidates,
+        };
+        match self.place(&step, &[]) {
+            Some(_) => Ok(step),
+            None if nodes as usize > step.candidates.len() => {
+                Err("Requested node configuration is not available".to_owned())
+            }
+            None if gpus > self.number("GPUS_ON_NODE").unwrap_or(0) => {
+                Err("More GPUs requested than the job has".to_owned())
+            }
+            None => Err("More processors requested than permitted".to_owned()),
+        }
+    }
+
+    /// The first nodes that have room beside other steps, one for each entry of the step's `tasks`.
+    pub(super) fn place(&self, step: &Step, taken: &[Share]) -> Option<Vec<Share>> {
+        let (cpus, gpus) = (
+            self.number("CPUS_ON_NODE").unwrap_or(1_u32),
+            self.number("GPUS_ON_NODE").unwrap_or(0),
+        );
+        let mut candidates = step.candidates.iter();
+        let share = |tasks: &u32| {
+            let wanted = tasks.checked_mul(step.cpus_per_task)?;
+            candidates.find_map(|node| {
+                let others = || taken.iter().filter(|(own, ..)| own == node);
+                let is_free = |gpu: &u32| others().all(|(.., own)| !own.contains(gpu));
+                let own: Vec<u32> = (0..gpus).filter(is_free).take(step.gpus as usize).collect();
+                let has_cpus =
+                    wanted <= cpus.saturating_sub(others().map(|(_, cpus, _)| cpus).sum());
+                (has_cpus && own.len() == step.gpus as usize).then_some((*node, wanted, own))
+            })
+        };
+        step.tasks.iter().map(share).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::{parse, words};
+
+    /// Two nodes, each with two tasks of two CPUs, and two GPUs.
+    fn place(line: &str, taken: &[Share]) -> Result<Option<Vec<Share>>, String> {
+        let text =
+            "JOB_NODELIST=10.0.0.1,10.0.0.2 CPUS_ON_NODE=4 NTASKS=4 CPUS_PER_TASK=2 GPUS_ON_NODE=2";
+        let job = Allocation::new(&text.replace(' ', &SEPARATOR.to_string()), Some("a,b"));
+        Ok(job.place(&job.step(&parse("srun", &words(line)).unwrap())?, taken))
+    }
+
+    #[test]
+    fn a_step_has_the_tasks_of_its_job_unless_it_asks_for_others() {
+        for (line, cpus) in [
+            ("", &[(0, 4), (1, 4)][..]),
+            ("-n1", &[(0, 2)]),
+            ("-n3 -c1", &[(0, 2), (1, 1)]),
+            ("-N1", &[(0, 4)]),
+            ("-n8", &[(0, 4), (1, 4)]),
+            ("--ntasks-per-node=1", &[(0, 2), (1, 2)]),
+            ("--ntasks-per-node=1 --nodes=1 --nodelist=10.0.0.2 --ntasks=1", &[(1, 2)]),
+            ("-N1 -n1 -w b", &[(1, 2)]),
+        ] {
+            let found: Vec<_> = place(line, &[])
+                .unwrap()
+                .unwrap()
+                .into_iter()
+                .map(|(node, cpus, _)| (node, cpus))
+                .collect();
+            assert_eq!(found, cpus, "{line}");
+        }
+    }
+
+    #[test]
+    fn a_step_takes_what_others_leave_or_waits() {
+        assert_eq!(place("-n1 --gpus 1", &[(0, 2, vec![0])]), Ok(Some(vec![(0, 2, vec![1])])));
+        assert_eq!(place("-n1", &[(0, 3, vec![])]), Ok(Some(vec![(1, 2, vec![])])));
+        assert_eq!(place("", &[(1, 1, vec![])]), Ok(None));
+        for line in ["-n9", "-N3", "-n1 -c5", "-n1 --gpus 3", "-w c"] {
+            assert!(place(line, &[]).is_err(), "{line}");
+        }
+    }
+}

@@ -1,0 +1,193 @@
+//! `srun` inside of a job: starts the tasks of a step within its reservation, and passes their streams on.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Read, Write};
+
+use client::failure::Failure;
+use proto::step::{FromStep, from_step, to_step};
+use rustix::process::Signal;
+use tokio::sync::mpsc;
+
+use super::allocation::Allocation;
+use super::flags::Flags;
+use super::link::Link;
+use super::{ledger, order};
+use crate::command::{GetContext, failed};
+use crate::step;
+
+/// A longer line is passed on in pieces.
+const LINE_BYTES_MAX: usize = 64 << 10;
+
+/// The tasks of a running step.
+struct Tasks {
+    /// For each node its name, its link, and the ranks that have not ended.
+    nodes: Vec<(String, Link, BTreeSet<u32>)>,
+    /// The nodes that have not taken the last piece of standard input.
+    reading: BTreeSet<usize>,
+    /// The beginning of a line, by rank and by whether it is on stderr; `None` if lines may be mixed.
+    partial: Option<BTreeMap<(u32, bool), Vec<u8>>>,
+    /// The number of digits of a rank in front of each line; 0 for none.
+    label_width: usize,
+    kills_on_failure: bool,
+    exit_code: u8,
+}
+
+pub(super) async fn execute(
+    job: Allocation,
+    flags: Flags,
+    context: GetContext,
+) -> Result<u8, Failure> {
+    let id: u64 = job.number("JOB_ID").unwrap_or(0);
+    let step = job
+        .step(&flags.job)
+        .map_err(|why| Failure::new(format!("Unable to create step for job {id}: {why}")))?;
+    let (number, shares) =
+        ledger::enter(&job, &step, flags.overlap).await.map_err(failed("note the step"))?;
+    let orders = order::all(&job, &step, (number, &shares), &flags)?;
+    let variable = |name| std::env::var(name).unwrap_or_default();
+    let own: usize = variable("WINDLASS_GANG_RANK").parse().unwrap_or(0);
+    let client = match shares.iter().all(|(node, ..)| *node == own) {
+        true => None,
+        false => Some(context()?.connect().await?),
+    };
+    let mut signals = step::catch_signals().map_err(failed("handle signals"))?;
+    let ((sender, mut events), mut nodes) = (mpsc::channel(16), Vec::new());
+    for (at, (order, (node, ..))) in orders.into_iter().zip(&shares).enumerate() {
+        let ranks = order.tasks.iter().map(|task| task.rank).collect();
+        let member = format!("{}/{}[{node}]", variable("WINDLASS_RUN"), variable("WINDLASS_TASK"));
+        let link = match client.clone().filter(|_| *node != own) {
+            Some(client) => Link::remote(order, at, sender.clone(), (client, member)),
+            None => Link::local(order, at, sender.clone()).map_err(failed("start the tasks"))?,
+        };
+        nodes.push((job.names[*node].clone(), link, ranks));
+    }
+    let count: u32 = step.tasks.iter().sum();
+    let mut tasks = Tasks {
+        reading: (0..nodes.len()).collect(),
+        nodes,
+        partial: (count > 1 || flags.label).then(BTreeMap::new),
+        label_width: if flags.label { (count - 1).to_string().len() } else { 0 },
+        kills_on_failure: flags.kill_on_bad_exit.as_deref() == Some("1"),
+        exit_code: 0,
+    };
+    let mut stdin = read_stdin(flags.input.as_deref() != Some("none"));
+    while tasks.nodes.iter().any(|(.., ranks)| !ranks.is_empty()) {
+        tokio::select! {
+            Some((at, event)) = events.recv() => tasks.handle(at, event),
+            Some(signal) = signals.recv() => tasks.send(&to_step::Kind::Signal(signal)),
+            Some(piece) = stdin.recv(), if tasks.reading.is_empty() => {
+                tasks.send(&to_step::Kind::Stdin(piece));
+                tasks.reading.extend((0..tasks.nodes.len()).filter(|at| !tasks.nodes[*at].2.is_empty()));
+            }
+        }
+    }
+    Ok(tasks.exit_code)
+}
+
+/// The pieces of standard input, of which the last one is empty.
+fn read_stdin(is_wanted: bool) -> mpsc::Receiver<Vec<u8>> {
+    let (sender, pieces) = mpsc::channel(1);
+    let read = move || {
+        let mut buffer = vec![0; 32 << 10];
+        loop {
+            let length = io::stdin().read(&mut buffer).unwrap_or(0);
+            if sender.blocking_send(buffer[..length].to_vec()).is_err() || length == 0 {
+                return;
+            }
+        }
+    };
+    is_wanted.then(|| std::thread::spawn(read));
+    pieces
+}
+
+impl Tasks {
+    fn send(&self, kind: &to_step::Kind) {
+        self.nodes.iter().for_each(|(_, link, _)| link.send(kind.clone()));
+    }
+
+    fn handle(&mut self, at: usize, event: Result<FromStep, String>) {
+        let FromStep { rank, kind } = match event {
+            Ok(message) => message,
+            Err(why) => {
+                return self.nodes[at]
+                    .2
+                    .clone()
+                    .into_iter()
+                    .for_each(|rank| self.end(at, rank, 1, &why));
+            }
+        };
+        match kind {
+            Some(from_step::Kind::Stdout(bytes)) => self.write(rank, false, &bytes),
+            Some(from_step::Kind::Stderr(bytes)) => self.write(rank, true, &bytes),
+            Some(from_step::Kind::Exited(code)) => {
+                self.end(at, rank, code as u8, &format!("Exited with exit code {code}"))
+            }
+            Some(from_step::Kind::Signaled(signal)) => {
+                let name = model::outcome::signal_name(signal.cast_signed());
+                self.end(
+                    at,
+                    rank,
+                    128 | signal as u8,
+                    &format!("Killed by signal {signal} ({name})"),
+                );
+            }
+            Some(from_step::Kind::WantsStdin(_)) | None => _ = self.reading.remove(&at),
+        }
+    }
+
+    fn end(&mut self, at: usize, rank: u32, code: u8, how: &str) {
+        for is_stderr in [false, true] {
+            let rest = self.partial.as_mut().and_then(|partial| partial.remove(&(rank, is_stderr)));
+            rest.filter(|rest| !rest.is_empty())
+                .into_iter()
+                .for_each(|rest| self.print(rank, is_stderr, &rest));
+        }
+        let (name, _, ranks) = &mut self.nodes[at];
+        ranks.remove(&rank);
+        if ranks.is_empty() {
+            self.reading.remove(&at);
+        }
+        if code > 0 {
+            let _ = writeln!(io::stderr(), "srun: error: {name}: task {rank}: {how}");
+            self.exit_code = self.exit_code.max(code);
+            if std::mem::take(&mut self.kills_on_failure) {
+                self.send(&to_step::Kind::Signal(Signal::KILL.as_raw().unsigned_abs()));
+            }
+        }
+    }
+
+    /// Holds back the beginning of a line, so that no other task writes into it.
+    fn write(&mut self, rank: u32, is_stderr: bool, bytes: &[u8]) {
+        let Some(partial) = &mut self.partial else { return self.print(rank, is_stderr, bytes) };
+        let held = partial.entry((rank, is_stderr)).or_default();
+        held.extend_from_slice(bytes);
+        let whole = held.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
+        let lines: Vec<u8> = held
+            .drain(..if held.len() - whole > LINE_BYTES_MAX { held.len() } else { whole })
+            .collect();
+        self.print(rank, is_stderr, &lines);
+    }
+
+    fn print(&self, rank: u32, is_stderr: bool, bytes: &[u8]) {
+        let (width, mut labeled) = (self.label_width, Vec::new());
+        for line in bytes.split_inclusive(|byte| *byte == b'\n').filter(|_| width > 0) {
+            labeled.extend(
+                [
+                    format!("{rank:>width$}: ").as_bytes(),
+                    line.strip_suffix(b"\n").unwrap_or(line),
+                    b"\n",
+                ]
+                .concat(),
+            );
+        }
+        let bytes = if width > 0 { &labeled } else { bytes };
+        let written = match is_stderr {
+            true => io::stderr().write_all(bytes),
+            false => io::stdout().write_all(bytes).and_then(|()| io::stdout().flush()),
+        };
+        // As if the tasks had written to that pipe themselves.
+        if written.is_err_and(|error| error.kind() == io::ErrorKind::BrokenPipe) {
+            self.send(&to_step::Kind::Signal(Signal::PIPE.as_raw().unsigned_abs()));
+        }
+    }
+}

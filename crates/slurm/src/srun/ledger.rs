@@ -1,0 +1,63 @@
+//! The file in which the steps of an attempt note what they use, so that later ones wait for them.
+//!
+//! A step never removes its entry: that stops counting when its process is gone, however it has ended.
+
+use std::fs::File;
+use std::io::{self, Seek, Write};
+use std::time::Duration;
+
+use model::job::slurm::{STEP_PARENT, STEPS};
+
+use super::allocation::{Allocation, Share, Step};
+
+/// The first and the longest pause between two looks at it.
+const PAUSES: [Duration; 2] = [Duration::from_millis(5), Duration::from_millis(200)];
+
+/// The number of the next step, and the pid and the shares of each one that may be running.
+type Ledger = (u32, Vec<(u32, Vec<Share>)>);
+
+/// Waits until the step has room, and returns its number and its shares.
+pub(super) async fn enter(
+    job: &Allocation,
+    step: &Step,
+    overlaps: bool,
+) -> io::Result<(u32, Vec<Share>)> {
+    let mut pause = PAUSES[0];
+    loop {
+        if let Some(entered) = try_to_enter(job, step, overlaps)? {
+            return Ok(entered);
+        }
+        tokio::time::sleep(pause).await;
+        pause = PAUSES[1].min(2 * pause);
+    }
+}
+
+fn try_to_enter(
+    job: &Allocation,
+    step: &Step,
+    overlaps: bool,
+) -> io::Result<Option<(u32, Vec<Share>)>> {
+    // Only the first node has the file. A step that is started on another is part of one that has room.
+    let Some(path) = std::env::var_os(STEPS) else {
+        return Ok(job.place(step, &[]).map(|shares| (0, shares)));
+    };
+    let mut file = File::options().read(true).write(true).open(path)?;
+    file.lock()?;
+    let (number, mut steps): Ledger =
+        serde_json::from_str(&io::read_to_string(&file)?).unwrap_or_default();
+    steps.retain(|(pid, _)| is_running(*pid));
+    let taken: Vec<Share> =
+        steps.iter().filter(|_| !overlaps).flat_map(|(_, shares)| shares.clone()).collect();
+    let Some(shares) = job.place(step, &taken) else { return Ok(None) };
+    steps.extend((!overlaps).then(|| (std::process::id(), shares.clone())));
+    file.set_len(0)?;
+    file.rewind()?;
+    file.write_all(&serde_json::to_vec(&(number + 1, steps))?)?;
+    Ok(Some((number, shares)))
+}
+
+fn is_running(pid: u32) -> bool {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+    stat.strip_prefix(&format!("{pid} ({STEP_PARENT}) "))
+        .is_some_and(|state| !state.starts_with('Z'))
+}

@@ -1,0 +1,120 @@
+//! What each node of a step is told: the command, its tasks, their variables and their files.
+
+use std::fs::File;
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
+
+use client::failure::Failure;
+use model::job::output::Placeholders;
+use model::job::slurm::{ALLOCATION, NO_INDEX};
+use proto::step::{Order, Task};
+
+use super::allocation::{Allocation, Share, Step};
+use super::flags::Flags;
+use crate::command::failed;
+use crate::forms::amounts;
+use crate::job::export;
+
+/// One for each share. The files for output are emptied now, unless they are to be appended to.
+pub(super) fn all(
+    job: &Allocation,
+    step: &Step,
+    (number, shares): (u32, &[Share]),
+    flags: &Flags,
+) -> Result<Vec<Order>, Failure> {
+    let cwd = std::env::current_dir()
+        .map_err(failed("use the current directory"))?
+        .join(flags.job.chdir.as_deref().unwrap_or("."));
+    let shared = Order {
+        words: flags.command.iter().map(|word| word.as_bytes().to_vec()).collect(),
+        cwd: cwd.as_os_str().as_bytes().to_vec(),
+        env: variables(job, step, (number, shares), flags),
+        has_stdin: flags.input.as_deref() != Some("none"),
+        ..Order::default()
+    };
+    let text = |name: &str| job.variables.get(name).map_or("", String::as_str);
+    let appends =
+        flags.job.open_mode.as_deref().map_or(text("OPEN_MODE") == "a", |mode| mode == "append");
+    let (id, mut ranks, mut orders) = (job.number("JOB_ID").unwrap_or(0), 0.., Vec::new());
+    for (((node, _, gpus), tasks), node_rank) in shares.iter().zip(&step.tasks).zip(0..) {
+        let mut order = Order { gpus: gpus.clone(), ..shared.clone() };
+        for (local, rank) in (0..*tasks).zip(&mut ranks) {
+            let values = Placeholders {
+                id,
+                run: job.number("ARRAY_JOB_ID").unwrap_or(id),
+                index: job.number("ARRAY_TASK_ID").unwrap_or(NO_INDEX),
+                name: text("JOB_NAME"),
+                user: text("JOB_USER"),
+                node: &job.names[*node],
+                node_rank,
+                rank,
+                step: Some(number),
+            };
+            let file = |pattern: Option<&String>| {
+                let name = match pattern.map(String::as_str) {
+                    None => return Ok(String::new()),
+                    Some("none") => return Ok("/dev/null".to_owned()),
+                    Some(pattern) => values
+                        .expand(pattern)
+                        .map_err(|invalid| Failure::new(invalid.to_string()))?,
+                };
+                let opened = File::options()
+                    .write(true)
+                    .create(true)
+                    .truncate(!appends)
+                    .open(cwd.join(&name));
+                opened.map_err(failed(&format!("write output to `{name}`"))).map(|_| name)
+            };
+            let (output, error) = (
+                file(flags.job.output.as_ref())?,
+                file(flags.job.error.as_ref().or(flags.job.output.as_ref()))?,
+            );
+            let env = vec![
+                format!("SLURM_PROCID={rank}"),
+                format!("SLURM_LOCALID={local}"),
+                format!("SLURM_NODEID={node_rank}"),
+                format!("SLURMD_NODENAME={}", job.hosts[*node]),
+            ];
+            order.tasks.push(Task { rank, env, output, error });
+        }
+        orders.push(order);
+    }
+    Ok(orders)
+}
+
+/// Those of the job, then the exported ones, then those of the step. A later one replaces an earlier one.
+fn variables(
+    job: &Allocation,
+    step: &Step,
+    (number, shares): (u32, &[Share]),
+    flags: &Flags,
+) -> Vec<Vec<u8>> {
+    let of_job =
+        job.variables.iter().map(|(name, value)| format!("SLURM_{name}={value}").into_bytes());
+    let exported = export::variables(flags.job.export.as_deref(), std::env::vars_os());
+    let exported =
+        exported.into_iter().map(|(name, value)| [name.into_vec(), value.into_vec()].join(&b'='));
+    let hosts =
+        shares.iter().map(|(node, ..)| job.hosts[*node].as_str()).collect::<Vec<_>>().join(",");
+    let (tasks, by_node) =
+        (step.tasks.iter().sum::<u32>().to_string(), amounts::by_node(&step.tasks));
+    let (number, nodes) = (number.to_string(), shares.len().to_string());
+    let of_step = [
+        ("NTASKS", &tasks),
+        ("NPROCS", &tasks),
+        ("NNODES", &nodes),
+        ("TASKS_PER_NODE", &by_node),
+        ("STEP_ID", &number),
+        ("STEPID", &number),
+        ("STEP_NODELIST", &hosts),
+        ("STEP_NUM_NODES", &nodes),
+        ("STEP_NUM_TASKS", &tasks),
+        ("STEP_TASKS_PER_NODE", &by_node),
+    ];
+    let of_step = of_step.into_iter().map(|(name, value)| format!("SLURM_{name}={value}"));
+    let cpus = flags.job.cpus_per_task.map(|cpus| format!("SLURM_CPUS_PER_TASK={cpus}"));
+    let allocation = std::env::var(ALLOCATION).ok().map(|text| format!("{ALLOCATION}={text}"));
+    of_job
+        .chain(exported)
+        .chain(of_step.chain(cpus).chain(allocation).map(String::into_bytes))
+        .collect()
+}

@@ -1,0 +1,217 @@
+//! The process that runs the tasks of a step on one node, for `srun`.
+//!
+//! It speaks `step.proto` on its standard streams, and kills its tasks when its input ends. A node
+//! signals the tasks of steps by looking for descendants of processes with this one's name.
+
+use std::collections::BTreeSet;
+use std::ffi::{CString, OsStr};
+use std::fs::File;
+use std::io::{self, Read, Write};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::path::Path;
+use std::process::{Child, ChildStdin, Command, Stdio};
+use std::sync::{Mutex, MutexGuard, PoisonError, mpsc};
+use std::thread;
+
+use client::failure::Failure;
+use model::job::slurm::STEP_PARENT;
+use proto::frame::{self, Decoder};
+use proto::step::from_step::Kind;
+use proto::step::{FromStep, Order, Task, ToStep, to_step};
+use rustix::process::{Pid, Signal, kill_process_group};
+use tokio::signal::unix::{SignalKind, signal};
+
+use crate::command::failed;
+
+/// The hidden command that runs this process.
+pub(crate) const STEP: &str = "__step";
+/// What Slurm reports for a task that cannot be executed, unless it lacks the permission.
+const NOT_EXECUTED: u32 = 2;
+/// The variables that name the GPUs of an attempt.
+const GPU_VARIABLES: [&str; 3] = ["WINDLASS_GPU", "CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"];
+
+/// The tasks that have not been reaped. Each leads a process group.
+static RUNNING: Mutex<BTreeSet<i32>> = Mutex::new(BTreeSet::new());
+
+/// Gives this process the name by which a node knows the parents of steps.
+pub(crate) fn name_process() {
+    let _ = CString::new(STEP_PARENT).map(|name| rustix::thread::set_name(&name));
+}
+
+/// Keeps the usual signals from ending this process, and reports them instead.
+pub(crate) fn catch_signals() -> io::Result<tokio::sync::mpsc::UnboundedReceiver<u32>> {
+    let (sender, signals) = tokio::sync::mpsc::unbounded_channel();
+    for number in [
+        Signal::HUP,
+        Signal::INT,
+        Signal::QUIT,
+        Signal::USR1,
+        Signal::USR2,
+        Signal::ALARM,
+        Signal::TERM,
+    ]
+    .map(Signal::as_raw)
+    {
+        let (mut caught, sender) = (signal(SignalKind::from_raw(number))?, sender.clone());
+        tokio::spawn(async move {
+            while caught.recv().await.is_some() && sender.send(number.unsigned_abs()).is_ok() {}
+        });
+    }
+    Ok(signals)
+}
+
+pub(crate) fn execute() -> Result<u8, Failure> {
+    name_process();
+    // A signal for the whole job reaches the tasks by itself, and their ends are still to be reported.
+    catch_signals().map_err(failed("handle signals"))?;
+    let (mut decoder, mut buffer) = (Decoder::<ToStep>::new(), vec![0; 64 << 10]);
+    let mut stdin = None;
+    while let Ok(length @ 1..) = io::stdin().read(&mut buffer) {
+        decoder.push(&buffer[..length]);
+        while let Ok(Some(ToStep { kind: Some(kind) })) = decoder.next_message() {
+            match kind {
+                to_step::Kind::Order(order) => stdin = Some(start(&order)),
+                to_step::Kind::Stdin(piece) => _ = stdin.as_ref().map(|stdin| stdin.send(piece)),
+                to_step::Kind::Signal(number) => {
+                    Signal::from_named_raw(number.cast_signed()).into_iter().for_each(signal_all)
+                }
+            }
+        }
+    }
+    signal_all(Signal::KILL);
+    Ok(0)
+}
+
+/// Starts the tasks, and returns the way to their standard input.
+fn start(order: &Order) -> mpsc::Sender<Vec<u8>> {
+    let mut inputs: Vec<ChildStdin> = Vec::new();
+    for task in &order.tasks {
+        let rank = task.rank;
+        match command(order, task).and_then(|mut command| command.spawn()) {
+            Ok(mut child) => {
+                running().insert(child.id().cast_signed());
+                inputs.extend(child.stdin.take());
+                thread::spawn(move || attend(rank, child));
+            }
+            Err(error) => {
+                let program =
+                    String::from_utf8_lossy(order.words.first().map_or(&[], Vec::as_slice));
+                send(
+                    rank,
+                    Kind::Stderr(
+                        format!("srun: error: cannot execute `{program}`: {error}\n").into(),
+                    ),
+                );
+                send(
+                    rank,
+                    Kind::Exited(error.raw_os_error().map_or(NOT_EXECUTED, i32::unsigned_abs)),
+                );
+            }
+        }
+    }
+    let (sender, pieces) = mpsc::channel::<Vec<u8>>();
+    thread::spawn(move || {
+        send(0, Kind::WantsStdin(true));
+        for piece in pieces {
+            inputs.retain_mut(|input| !piece.is_empty() && input.write_all(&piece).is_ok());
+            send(0, Kind::WantsStdin(true));
+        }
+    });
+    sender
+}
+
+fn command(order: &Order, task: &Task) -> io::Result<Command> {
+    let mut words = order.words.iter().map(|word| OsStr::from_bytes(word));
+    let cwd = Path::new(OsStr::from_bytes(&order.cwd));
+    let program = words.next().unwrap_or_default();
+    // Slurm looks for a program in the directory too, after PATH.
+    let is_in_path = || std::env::split_paths(&path(order)).any(|dir| dir.join(program).is_file());
+    let is_here =
+        !program.as_bytes().contains(&b'/') && cwd.join(program).is_file() && !is_in_path();
+    let mut command =
+        Command::new(if is_here { cwd.join(program).into() } else { program.to_owned() });
+    command.args(words).current_dir(cwd).process_group(0).env_clear();
+    for variable in order.env.iter().map(Vec::as_slice).chain(task.env.iter().map(String::as_bytes))
+    {
+        if let Some(at) = variable.iter().position(|byte| *byte == b'=') {
+            command.env(OsStr::from_bytes(&variable[..at]), OsStr::from_bytes(&variable[at + 1..]));
+        }
+    }
+    command.envs(std::env::vars_os().filter(|(name, _)| name.as_bytes().starts_with(b"WINDLASS_")));
+    for name in GPU_VARIABLES {
+        let Ok(all) = std::env::var(name) else { continue };
+        let is_own = |(_, at): &(&str, u32)| order.gpus.is_empty() || order.gpus.contains(at);
+        // With AMD, CUDA's variable counts within what that of ROCr has left.
+        let is_relative = name == "CUDA_VISIBLE_DEVICES"
+            && std::env::var(model::gpus::VENDOR_VARIABLE)
+                .is_ok_and(|vendor| vendor == model::gpus::AMD);
+        let own = all.split(',').zip(0..).filter(is_own).zip(0..).map(|((id, _), at): (_, u32)| {
+            if is_relative { at.to_string() } else { id.to_owned() }
+        });
+        command.env(name, own.collect::<Vec<_>>().join(","));
+    }
+    let stream = |name: &str| match name {
+        "" => Ok(Stdio::piped()),
+        name => File::options().create(true).append(true).open(cwd.join(name)).map(Stdio::from),
+    };
+    command.stdout(stream(&task.output)?).stderr(stream(&task.error)?);
+    command.stdin(if order.has_stdin { Stdio::piped() } else { Stdio::null() });
+    Ok(command)
+}
+
+fn path(order: &Order) -> &OsStr {
+    OsStr::from_bytes(
+        order
+            .env
+            .iter()
+            .rev()
+            .find_map(|variable| variable.strip_prefix(b"PATH="))
+            .unwrap_or_default(),
+    )
+}
+
+/// Passes on the output of a task, and then its end. What it leaves behind is killed, as in Slurm.
+fn attend(rank: u32, mut child: Child) {
+    let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
+    let status = thread::scope(|scope| {
+        stdout.map(|from| scope.spawn(move || copy(rank, from, Kind::Stdout)));
+        stderr.map(|from| scope.spawn(move || copy(rank, from, Kind::Stderr)));
+        let status = child.wait();
+        running().remove(&child.id().cast_signed());
+        let _ = kill_process_group(Pid::from_child(&child), Signal::KILL);
+        status
+    });
+    let (code, signal) = status.map_or((None, None), |status| (status.code(), status.signal()));
+    send(
+        rank,
+        signal.map_or(Kind::Exited(code.map_or(1, i32::unsigned_abs)), |signal| {
+            Kind::Signaled(signal.unsigned_abs())
+        }),
+    );
+}
+
+fn copy(rank: u32, mut from: impl Read, kind: fn(Vec<u8>) -> Kind) {
+    let mut buffer = vec![0; 32 << 10];
+    while let Ok(length @ 1..) = from.read(&mut buffer) {
+        send(rank, kind(buffer[..length].to_vec()));
+    }
+}
+
+fn send(rank: u32, kind: Kind) {
+    let mut srun = io::stdout().lock();
+    let _ = srun
+        .write_all(&frame::encode(&FromStep { rank, kind: Some(kind) }))
+        .and_then(|()| srun.flush());
+}
+
+fn signal_all(signal: Signal) {
+    running()
+        .iter()
+        .filter_map(|pid| Pid::from_raw(*pid))
+        .for_each(|pid| _ = kill_process_group(pid, signal));
+}
+
+fn running() -> MutexGuard<'static, BTreeSet<i32>> {
+    RUNNING.lock().unwrap_or_else(PoisonError::into_inner)
+}
