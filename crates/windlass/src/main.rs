@@ -44,6 +44,9 @@ fn main() -> ExitCode {
         return code;
     }
     let words: Vec<_> = std::env::args_os().collect();
+    if let Some(code) = slurm::start(&words, slurm_context) {
+        return code;
+    }
     complete::exit_if_completing(Cli::command);
     let line = match run::words::check(&words, Cli::command) {
         Some(failure) => Err(failure),
@@ -60,6 +63,25 @@ fn main() -> ExitCode {
             ExitCode::from(failure.exit)
         }
     }
+}
+
+/// Who calls one of Slurm's commands, and at which node. They print no notes: some of their callers read stderr as output.
+fn slurm_context() -> Result<slurm::Context, Failure> {
+    let line: Cli = settings::command_line(
+        &commands::slurm::line(),
+        |_| (),
+        |error| Failure::usage(error.to_string()),
+    )?;
+    Ok(slurm::Context {
+        target: client::Target { notify: |_| (), ..line.flags.target() },
+        user: user::name(),
+        directory: working_dir::directory(None).ok(),
+        zone: std::env::var("TZ")
+            .ok()
+            .and_then(|name| calendar::Zone::find(name.trim_start_matches(':')))
+            .or_else(zone::of_machine)
+            .unwrap_or_default(),
+    })
 }
 
 /// Prints the help or the error that clap has instead of a command and exits, unless there is a better error.
@@ -124,6 +146,7 @@ fn execute(line: Cli) -> Result<u8, Failure> {
         Command::Cluster(args) => client(cluster::execute(args, target)),
         Command::Audit(args) => client(audit::execute(args, target)),
         Command::Token(args) => client(token::execute(args, target)),
+        Command::Slurm(args) => commands::slurm::execute(&args),
         Command::Completions(args) => completions::execute(&args),
         Command::Help(args) => help::execute(&args, cli::for_help()),
         Command::Man(args) => man::execute(&args, cli::for_help()),

@@ -19,7 +19,7 @@ const COMMANDS: [(&str, &str, &str); 8] = [
     ("Machines", "node", "pool cluster"),
     ("Sharing a cluster", "", "share quota usage simulate"),
     ("Administration", "", "token audit purge config"),
-    ("This program", "", "help version completions"),
+    ("This program", "", "help version completions slurm"),
 ];
 
 /// The heading that clap lists first, together with `--help`.

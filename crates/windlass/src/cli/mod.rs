@@ -9,7 +9,7 @@ use crate::commands::{
     alert, apply, approve, artifact, audit, cancel, cluster, completions, config, down, events,
     exec, graph, help, history, hold, import, job, join, lock, logs, man, move_elements, node,
     plan, pool, priority, ps, purge, quota, release, requeue, rerun, results, rsh, run, schedule,
-    secret, share, signal, simulate, status, tasks, token, top, ui, up, usage, version,
+    secret, share, signal, simulate, slurm, status, tasks, token, top, ui, up, usage, version,
     wait, why,
 };
 use crate::global_flags::GlobalFlags;
@@ -141,6 +141,8 @@ pub(crate) enum Command {
     Version(version::Args),
     /// Print the completion script for a shell
     Completions(completions::Args),
+    /// Make Slurm's commands, such as `sbatch`, use this cluster
+    Slurm(slurm::Args),
     /// Show help for a command or a topic
     Help(help::Args),
     /// Write manual pages

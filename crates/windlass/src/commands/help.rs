@@ -38,6 +38,7 @@ const TOPICS: &[Topic] = &[
     topic!("placement", "how the node for a task is chosen", "concepts/placement.md"),
     topic!("sharing", "backfill, fair share, quotas, preemption", "concepts/sharing.md"),
     topic!("gangs", "tasks on several machines at once", "guides/several-machines.md"),
+    topic!("sbatch", "Slurm's commands, and what differs", "reference/slurm.md"),
     topic!("what-if", "simulating other machines and policies", "guides/what-if.md"),
     topic!("limits", "limits of memory, CPUs and disks", "concepts/limits.md"),
     topic!("files", "files that travel with a job, and artifacts", "concepts/files.md"),

@@ -47,6 +47,7 @@ pub(crate) mod secret;
 pub(crate) mod share;
 pub(crate) mod signal;
 pub(crate) mod simulate;
+pub(crate) mod slurm;
 pub(crate) mod status;
 pub(crate) mod synonyms;
 pub(crate) mod tasks;
