@@ -36,7 +36,7 @@ const PURE_PACKAGES: [&str; 15] = [
 
 /// Tests that take minutes: their source file and the start of their names. Faster tests check the same promises one
 /// by one.
-pub(super) const LONG: [(&str, &str); 10] = [
+pub(super) const LONG: [(&str, &str); 11] = [
     ("tests/seeds.rs", "invariants_hold_in_the_second_half"),
     ("tests/chaos/main.rs", "storm::"),
     ("tests/cluster/main.rs", "schedules::for_two_minutes"),
@@ -46,6 +46,7 @@ pub(super) const LONG: [(&str, &str); 10] = [
     ("tests/cluster/main.rs", "pools::program::a_pool_grows"),
     ("tests/cli/main.rs", "containers::kills::for_five_thousand"),
     ("tests/cli/main.rs", "criu::in_the_emulated_machine"),
+    ("tests/cli/main.rs", "slurm::clients::workflows"),
     ("tests/package/main.rs", ""),
 ];
 

@@ -31,7 +31,7 @@ pub(crate) fn run(args: &[String]) -> Result<ExitCode> {
     // A test that is asked for by name runs in any case.
     let long = if with_long || !filter.is_empty() { Long::Run } else { Long::LeaveOut };
     let binaries = std::thread::scope(|scope| {
-        scope.spawn(install);
+        scope.spawn(|| install(long));
         // This builds the binary as well, so tests never start an old one.
         lanes::build()
     })?;
@@ -83,9 +83,9 @@ enum Long {
 }
 
 /// Installs what the tests need. If this fails, only the tests that need it fail.
-fn install() {
+fn install(long: Long) {
     for (what, done) in [
-        ("Python", python::install()),
+        ("Python", python::install(long == Long::Run)),
         ("programs", debian::install_missing()),
         ("npm", npm::install()),
         ("kernel", kernel::fetch()),

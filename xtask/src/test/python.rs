@@ -13,7 +13,7 @@ use super::debian;
 use crate::workspace;
 
 /// The environments with their package lists. Tests use `target/python/NAME/bin/python`.
-const ENVIRONMENTS: [(&str, &str); 7] = [
+const ENVIRONMENTS: [(&str, &str); 8] = [
     ("client", "docs/examples/python/requirements.txt"),
     ("etcd3", "xtask/src/test/etcd3.txt"),
     ("moto", "xtask/src/test/moto.txt"),
@@ -21,14 +21,17 @@ const ENVIRONMENTS: [(&str, &str); 7] = [
     ("package", "xtask/src/test/package.txt"),
     ("smtp", "xtask/src/test/smtp.txt"),
     ("strangers", "xtask/src/test/requirements.txt"),
+    ("submitit", "xtask/src/test/submitit.txt"),
 ];
+/// The one that only long tests use.
+const FOR_LONG_TESTS: (&str, &str) = ("workflows", "xtask/src/test/workflows.txt");
 /// Written next to the packages after all of them have been installed.
 const INSTALLED: &str = "installed.txt";
 
 /// Creates missing and outdated environments.
-pub(super) fn install() -> Result<()> {
+pub(super) fn install(with_long: bool) -> Result<()> {
     let all = workspace::target_directory()?.join("python");
-    ENVIRONMENTS.iter().try_for_each(|(name, list)| {
+    ENVIRONMENTS.iter().chain(with_long.then_some(&FOR_LONG_TESTS)).try_for_each(|(name, list)| {
         make(&all.join(name), &workspace::root().join(list))
             .with_context(|| format!("the tests' Python environment `{name}`"))
     })

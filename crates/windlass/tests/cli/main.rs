@@ -65,6 +65,7 @@ mod secured;
 mod sharing;
 mod signals;
 mod slow_readers;
+mod slurm;
 mod sweeps;
 mod tasks;
 mod tokens;

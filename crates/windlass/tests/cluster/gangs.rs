@@ -6,7 +6,7 @@ use testkit::{text, until};
 
 use crate::harness::{Harness, Node};
 
-fn until_ready(harness: &Harness, node: &Node, count: usize) {
+pub(crate) fn until_ready(harness: &Harness, node: &Node, count: usize) {
     until("all nodes are ready", || {
         let nodes = harness.json(node, &["node", "ls"])?;
         (nodes["nodes"].as_array()?.iter().filter(|node| node["state"] == "ready").count() == count)

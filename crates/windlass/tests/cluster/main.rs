@@ -30,6 +30,7 @@ mod repair;
 mod rolling_restart;
 mod schedules;
 mod secured;
+mod slurm;
 mod stale_reads;
 mod sweeps;
 mod verify;

@@ -1,0 +1,151 @@
+//! What a job of `sbatch` is given, and when it runs.
+
+use super::Site;
+use crate::jobs::smtp::Smtp;
+use crate::jobs::{done, line, read, refused, set_secret, write};
+
+#[test]
+fn flags_beat_variables_which_beat_the_script_and_the_script_is_copied() {
+    let site = Site::new();
+    let script = "#!/bin/bash -e\n#SBATCH -J \"two words\" -c 2 # why\n#SBATCH -o %x-%4j-%a.out\n\
+        echo $1 $SLURM_JOB_NAME $SLURM_CPUS_PER_TASK $(tail -n 1 $0); echo oh >&2; false; echo too far\n#SBATCH -c 3";
+    write(&site, "d.sh", script);
+    let ids = site.out("sbatch -H d.sh --arg; export SBATCH_JOB_NAME=env; sbatch --parsable d.sh; sbatch --pars -J cli < d.sh; rm d.sh");
+    assert_eq!(ids, "Submitted batch job 1\n2\n3\n");
+    site.out("scontrol release 1");
+    assert_eq!(line(&site, "wait 1 2 3").0.status.code(), Some(1));
+    assert_eq!(
+        read(&site, "two words-0001-4294967294.out"),
+        "--arg two words 2 #SBATCH -c 3\noh\n"
+    );
+    assert!(read(&site, "env-0002-4294967294.out").starts_with("env 2"));
+    assert!(done(line(&site, "logs 3")).starts_with("cli 2"));
+    assert_eq!(site.sh("sbatch -W --wrap 'exit 3'").0.status.code(), Some(3));
+    assert!(site.home().path().join("slurm-4.out").exists());
+}
+
+#[test]
+fn what_is_not_supported_is_refused_by_name_and_nothing_is_submitted() {
+    let site = Site::new();
+    for (words, exit, why) in [
+        ("--bogus --wrap true", 255, "unrecognized option '--bogus'"),
+        ("--test-only --wrap true", 255, "--test-only"),
+        ("-t 1h --wrap true", 255, "--time"),
+        ("<<< 'echo hi'", 1, "does not look like a batch script"),
+        (
+            "<<< $'#!/bin/sh\\n#SBATCH -J two words'",
+            1,
+            "Invalid directive found in batch script: words",
+        ),
+        ("<<< $'#!/bin/sh\\n#SBATCH --nice=5'", 255, "--nice"),
+        ("missing.sh", 1, "Unable to open file missing.sh"),
+        ("-c 999 --wrap true", 1, "--cpus-per-task: no node has"),
+        ("-C nope --wrap true", 1, "--constraint"),
+        ("-N 2 --wrap true", 1, "--nodes"),
+        ("-d afterok:99 --wrap true", 1, "there is no run 99"),
+        ("-o %q --wrap true", 1, "--output"),
+        ("-a 1-10000000 --wrap true", 255, "--array"),
+    ] {
+        let shown = site.sh(&format!("sbatch {words}"));
+        assert_eq!(shown.0.status.code(), Some(exit), "{shown}");
+        refused(shown, why);
+    }
+    assert_eq!(site.out("sacct -n"), "");
+}
+
+#[test]
+fn a_job_has_slurms_variables_and_each_element_an_id_that_the_commands_take() {
+    let site = Site::new();
+    let show = "env | grep -E '^SLURM(D|_(JOB_?ID|ARR|NT|NP|CPUS|MEM|JOB_N|TASKS|RES|STEP))' | sort | xargs";
+    let plain = "SLURMD_NODENAME=n1 SLURM_CPUS_ON_NODE=1 SLURM_JOBID=1 SLURM_JOB_ID=1 SLURM_JOB_NAME=job.sh SLURM_JOB_NODELIST=n1 \
+        SLURM_JOB_NUM_NODES=1 SLURM_TASKS_PER_NODE=1\n";
+    assert_eq!(site.batch("", show), plain);
+    write(&site, "job.sh", &format!("#!/bin/sh\n{show}; squeue -h -j $SLURM_JOB_ID -o '%i %t'"));
+    site.out("sbatch -W -a 3-7:2 -n1 -c 2 --mem 100 job.sh");
+    let element = "SLURMD_NODENAME=n1 SLURM_ARRAY_JOB_ID=2 SLURM_ARRAY_TASK_COUNT=3 SLURM_ARRAY_TASK_ID=5 SLURM_ARRAY_TASK_MAX=7 \
+        SLURM_ARRAY_TASK_MIN=3 SLURM_ARRAY_TASK_STEP=2 SLURM_CPUS_ON_NODE=2 SLURM_CPUS_PER_TASK=2 SLURM_JOBID=1000000020000005 \
+        SLURM_JOB_ID=1000000020000005 SLURM_JOB_NAME=job.sh SLURM_JOB_NODELIST=n1 SLURM_JOB_NUM_NODES=1 SLURM_MEM_PER_NODE=100 \
+        SLURM_NPROCS=1 SLURM_NTASKS=1 SLURM_TASKS_PER_NODE=1\n2_5 R\n";
+    assert_eq!(read(&site, "slurm-2_5.out"), element);
+    let task = &line(&site, "status 2 --json").json()["job"]["tasks"][0];
+    assert_eq!(
+        [&task["resources"]["memory_bytes"], &task["limits"]["memory_bytes"]],
+        [100 << 20; 2]
+    );
+    done(line(&site, "rerun 2[5]"));
+    done(line(&site, "wait 3"));
+    assert!(read(&site, "slurm-3_5.out").contains("SLURM_JOB_ID=1000000030000005"));
+    assert!(!done(line(&site, "run -- env")).contains("SLURM"));
+}
+
+#[test]
+fn the_environment_is_exported_and_stored_only_sealed() {
+    let site = Site::new();
+    write(
+        &site,
+        "job.sh",
+        "#!/bin/bash\necho ${#KEY} ${OTHER-none} ${WINDLASS_MINE-none} $(module 2>/dev/null) $(srun umask.sh)",
+    );
+    write(&site, "bin/umask.sh", "#!/bin/sh\numask");
+    let before = "chmod +x bin/umask.sh; umask 027; export KEY=hunter2-of-ann WINDLASS_MINE=1; module() { echo loaded; }; export -f module";
+    let with =
+        |export: &str| site.out(&format!("{before}; sbatch -W -Q -o /dev/null {export} job.sh"));
+    for (run, (export, expected)) in (1..).zip([
+        ("", "14 none none loaded"),
+        ("--export=NONE", "0 none none"),
+        ("--export=KEY,OTHER=a", "14 a none"),
+    ]) {
+        with(export);
+        assert_eq!(done(line(&site, &format!("logs {run}"))), format!("{expected} 0027\n"));
+    }
+    let status = done(line(&site, "status 1")) + &done(line(&site, "status 1 --json"));
+    assert!(status.contains("BASH_FUNC_module%%") && !status.contains("echo loaded"), "{status}");
+    assert_eq!(site.sh("grep -rl 'KEY=hunter2\\|echo loaded' data").stdout(), "");
+    let large = "for n in $(seq $0); do export V$n=\"$(printf %100000s)\"; done; sbatch -W -Q --wrap 'test ${#V9} = 100000'";
+    site.out(&format!("bash -c '{}' 10", large.replace('\'', "'\\''")));
+    refused(site.sh(&large.replace("$0", "11")), "larger than 1 MiB");
+}
+
+#[test]
+fn jobs_wait_for_others_and_end_when_those_can_no_longer_let_them_start() {
+    let site = Site::new();
+    site.out("sbatch -J one --wrap 'until test -e go; do sleep 0.05; done; exit 1'");
+    for dependency in ["afterok:1", "afternotok:1", "afterany:1:2", "singleton -J one"] {
+        site.out(&format!("sbatch -d {dependency} --wrap 'test -e go'"));
+    }
+    site.out("sbatch -b now+1hour --wrap true; sbatch -H --wrap true");
+    assert_eq!(
+        site.out("squeue -h -t PD -j 2,3,4,5,6,7 -o %r | xargs"),
+        "Dependency Dependency Dependency Dependency BeginTime JobHeldUser\n"
+    );
+    write(&site, "go", "");
+    site.until(
+        "sacct -nP -o state | xargs",
+        "FAILED CANCELLED COMPLETED COMPLETED COMPLETED PENDING PENDING\n",
+    );
+}
+
+#[test]
+fn partitions_are_labels_of_nodes_and_any_is_accepted_while_there_are_none() {
+    assert_eq!(
+        Site::new().out("sbatch -W -Q -p elsewhere --wrap true; sinfo -o %P"),
+        "PARTITION\nmain*\n"
+    );
+    let site = Site::with(&["--label", "partition=short"]);
+    assert_eq!(site.out("sbatch -W -Q -p short --exclusive --wrap true; sacct -nP -o partition,ncpus; sinfo -h -o '%P %N'"), "short|4\nshort* n1\n");
+    refused(site.sh("sbatch -p long --wrap true"), "invalid partition specified: long");
+}
+
+#[test]
+fn mail_is_sent_only_where_there_is_a_server() {
+    let site = Site::new();
+    let submit = "sbatch -W -Q --mail-type=BEGIN,END --mail-user=ann@example.org --wrap true";
+    site.out(submit);
+    let smtp = Smtp::start(&site);
+    set_secret(&site, "smtp", "s3cret");
+    let flags =
+        "--from cron@example.org --domain example.org --user windlass --password-secret smtp";
+    done(line(&site, &format!("alert mail-server {} {flags}", smtp.words)));
+    site.out(submit);
+    assert!(smtp.mails(1)[0]["headers"]["Subject"].as_str().unwrap().contains("run 2 succeeded"));
+}

@@ -1,0 +1,46 @@
+//! Who gets which signal, and jobs that requeue themselves.
+
+use super::Site;
+use crate::jobs::{done, line, read, refused, write};
+
+/// The script, a child of it and a step note the signals that they get.
+const LISTENERS: &str = r#"#!/bin/bash
+listen() { for signal in USR1 USR2 HUP; do trap "echo $1 $signal >> got" $signal; done; touch $1; while :; do sleep 0.05; done; } 2>/dev/null
+export -f listen
+listen child & srun bash -c 'listen step' & listen script"#;
+
+#[test]
+fn scancel_signals_the_steps_the_script_or_all() {
+    let site = Site::new();
+    write(&site, "job.sh", LISTENERS);
+    site.out("sbatch job.sh");
+    site.until("ls child script step | xargs", "child script step\n");
+    site.out("scancel 1 --signal USR2");
+    site.until("cat got", "step USR2\n");
+    site.out("scancel -b -s 10 1");
+    site.until("cat got", "step USR2\nscript USR1\n");
+    site.out("scancel -f -s SIGHUP 1");
+    site.until("sort -u got | xargs", "child HUP script HUP script USR1 step HUP step USR2\n");
+}
+
+#[test]
+fn the_signal_before_the_time_limit_goes_to_the_steps_or_with_b_to_the_script() {
+    let site = Site::new();
+    // Without a trap, it ends whoever gets it. The first step may start after it.
+    let script = "srun sleep 20; echo step $?";
+    assert_eq!(site.batch("-t 100 --signal=USR2@5995", script).lines().last(), Some("step 140"));
+    assert!(site.batch("-t 100 --signal B:USR2@5999", script).starts_with("exit code 140"));
+    assert_eq!(site.batch("--signal=USR2@90", "echo without a limit"), "without a limit\n");
+}
+
+#[test]
+fn a_job_requeues_itself_under_the_same_id_although_it_exits_at_once() {
+    let site = Site::new();
+    let script = "trap '' TERM; echo $SLURM_JOB_ID ${SLURM_RESTART_COUNT-none}; test \"$SLURM_RESTART_COUNT\" = 2 || { scontrol requeue $SLURM_JOB_ID; exit 9; }";
+    assert_eq!(site.batch("", script), "1 none\n1 1\n1 2\n");
+    assert_eq!(site.out("sacct -nP -o jobid,state"), "1|COMPLETED\n");
+    site.out("sbatch --no-requeue -o out --wrap 'scontrol requeue $SLURM_JOB_ID; echo $?'");
+    done(line(&site, "wait 2"));
+    assert!(read(&site, "out").contains("must not run twice"));
+    refused(site.sh("scontrol requeue 2"), "has ended");
+}

@@ -1,0 +1,91 @@
+//! Steps on one node, and `srun` outside of a job.
+
+use super::Site;
+use crate::jobs::{read, refused, write};
+use crate::node::{runs, until};
+
+#[test]
+fn a_step_has_the_tasks_of_its_job_even_without_slurms_variables() {
+    let site = Site::new();
+    let script = r#"unset $(compgen -v SLURM)
+        srun -l sh -c 'printf "$SLURM_PROCID $SLURM_LOCALID $SLURM_NODEID $SLURM_STEP_ID $SLURM_NTASKS $SLURM_JOB_ID"' | sort
+        echo in | srun -n2 cat; echo lost | srun -n1 --input none cat
+        seq 200000 | srun -n2 wc -l; yes | srun -n1 true; srun -n1 yes 2>/dev/null | head -n 1
+        srun -o out-%j-%t -e err sh -c 'echo $SLURM_PROCID; echo oh >&2'; cat out-1-1 err
+        srun sh -c 'exit $((SLURM_PROCID * 3))'; echo $?
+        srun -n1 sh -c 'kill -9 $$' 2>&-; echo $?
+        srun -K sh -c 'test $SLURM_PROCID = 0 && sleep 600' 2>&-; echo $?
+        srun -n1 nosuchprogram 2>&-; echo $?
+        srun -n 9 true; srun --mpi=pmix true 2>&1 | grep -c mpirun; srun --mem 1G true; squeue -h -o %i"#;
+    insta::assert_snapshot!(site.batch("-n2", script), @r"
+    0: 0 0 0 0 2 1
+    1: 1 1 0 0 2 1
+    in
+    in
+    200000
+    200000
+    y
+    1
+    oh
+    oh
+    srun: error: n1: task 1: Exited with exit code 3
+    3
+    137
+    137
+    2
+    srun: error: Unable to create step for job 1: More processors requested than permitted
+    1
+    srun: error: --mem is not supported inside of a job
+    srun: hint: give it to `sbatch`
+    1
+    ");
+}
+
+#[test]
+fn a_step_waits_while_others_use_the_processors_unless_it_overlaps() {
+    let site = Site::new();
+    let script = "for n in 1 2 3; do srun -n1 -c2 sh -c 'echo >> started; until test -e go; do sleep 0.05; done' & done
+        until test \"$(cat started 2>&- | wc -l)\" = 2; do sleep 0.05; done
+        for n in $(seq 10); do srun --overlap -n4 -c1 true; done
+        wc -l < started; touch go; wait; wc -l < started";
+    assert_eq!(site.batch("-n2 -c2", script), "2\n3\n");
+}
+
+#[test]
+fn the_tasks_and_the_room_of_a_killed_srun_are_freed() {
+    let site = Site::new();
+    let script =
+        "srun sh -c 'echo $$ > pid; exec sleep 600' & until test -s pid; do sleep 0.05; done
+        disown; kill -9 $!; srun echo next; while kill -0 $(cat pid) 2>&-; do sleep 0.05; done";
+    assert_eq!(site.batch("", script), "next\n");
+}
+
+#[test]
+fn steps_divide_the_gpus_of_their_job() {
+    let devices = tempfile::tempdir().unwrap();
+    ["nvidia0", "nvidia1", "nvidia2"]
+        .iter()
+        .for_each(|name| std::fs::write(devices.path().join(name), "").unwrap());
+    let site = Site::with(&["--device-dir", devices.path().to_str().unwrap()]);
+    let script = "show() { srun -n1 --gpus 1 sh -c 'echo $CUDA_VISIBLE_DEVICES >> seen; until test $(wc -l < seen) = 2; do sleep 0.05; done'; }
+        show & show; wait; sort seen | xargs; srun -n1 printenv CUDA_VISIBLE_DEVICES; squeue -h -o %b";
+    assert_eq!(site.batch("-n2 --gres=gpu:2", script), "0 1\n0,1\ngres:gpu:2\n");
+}
+
+#[test]
+fn outside_of_a_job_it_submits_one_and_passes_on_its_streams_and_its_code() {
+    let site = Site::new();
+    assert_eq!(
+        site.out("echo in | srun -n2 -J x cat; sacct -nP -o jobname,ncpus,state"),
+        "in\nin\nx|2|COMPLETED\n"
+    );
+    let failed = site.sh("srun sh -c 'echo oh >&2; exit 7'");
+    assert_eq!((failed.0.status.code(), failed.stdout().as_str()), (Some(7), ""));
+    refused(failed, "oh\nsrun: error: n1: task 0: Exited with exit code 7");
+    write(&site, "job.sh", "echo $$ > pid; exec sleep 600");
+    let interrupted =
+        site.sh("srun sh job.sh & until test -s pid; do sleep 0.05; done; kill $!; wait $!");
+    assert_eq!(interrupted.0.status.code(), Some(143), "{interrupted}");
+    site.until("sacct -nP -j 3 -o state", "CANCELLED\n");
+    until(|| !runs(read(&site, "pid").trim().parse().unwrap()));
+}
