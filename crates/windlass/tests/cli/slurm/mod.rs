@@ -1,5 +1,6 @@
 //! Slurm's commands against one node, as a shell calls them.
 
+mod clients;
 mod queries;
 mod rights;
 mod sbatch;
