@@ -37,6 +37,7 @@ mod rest;
 mod scale;
 mod schedules;
 mod shapes;
+mod slurm;
 mod snapshot;
 mod submit;
 mod sweeps;
@@ -83,6 +84,7 @@ const SCALE: &[Work] = &[
     Work { name: "forwarding", rows: forwarding::rows },
     Work { name: "sweeps", rows: sweeps::rows },
     Work { name: "masking", rows: masking::rows },
+    Work { name: "slurm", rows: slurm::rows },
     Work { name: "containers", rows: containers::rows },
     Work { name: "processors", rows: processors::rows },
     Work { name: "ecs", rows: ecs::rows },
