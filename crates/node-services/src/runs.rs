@@ -181,6 +181,22 @@ impl Runs<'_> {
         Ok(logs::start(context, resolved, request))
     }
 
+    /// The last bytes of that output. All of it has to be read to find them.
+    pub async fn end_of_output(
+        &self,
+        id: &str,
+        streams: crate::Streams,
+        bytes_max: usize,
+    ) -> Result<Vec<u8>, Refused> {
+        let (mut logs, mut end) =
+            (self.logs(id, LogsRequest { follow: false, streams }).await?, Vec::new());
+        while let Some(chunk) = logs.next().await {
+            end.extend(chunk?.data);
+            end.drain(..end.len().saturating_sub(bytes_max));
+        }
+        Ok(end)
+    }
+
     /// The id of the run that `id` selects.
     pub async fn run_id(&self, id: &str) -> Result<RunId, Refused> {
         let view = self.state.view().await?;

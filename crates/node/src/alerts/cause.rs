@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use model::TaskState;
 use node_services::query::{ElementStatus, Item};
-use node_services::{Handle, LogsRequest, Streams};
+use node_services::{Handle, Streams};
 use proto::record::Webhook;
 
 /// All output has to be read to find its end. An alert does not wait longer for that.
@@ -48,12 +48,7 @@ async fn fill(cause: &mut Cause, handle: &Handle, alert: &Webhook) -> Option<()>
 
     let id = format!("{}#{}", failed.id, failed.attempts.last()?.number);
     let streams = if task(failed).process.merge_output { Streams::Both } else { Streams::Stderr };
-    let mut logs = handle.runs().logs(&id, LogsRequest { follow: false, streams }).await.ok()?;
-    let mut end = Vec::new();
-    while let Some(chunk) = logs.next().await {
-        end.extend(chunk.ok()?.data);
-        end.drain(..end.len().saturating_sub(BYTES_MAX));
-    }
+    let end = handle.runs().end_of_output(&id, streams, BYTES_MAX).await.ok()?;
     cause.output = String::from_utf8_lossy(&end).into_owned();
     Some(())
 }
