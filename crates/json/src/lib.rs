@@ -37,6 +37,7 @@ mod members;
 mod node;
 mod node_selection;
 mod output;
+mod over_time;
 mod page;
 mod placement;
 mod pool;
@@ -100,6 +101,9 @@ pub use node::{
 };
 pub use node_selection::NodeSelection;
 pub use output::{Encoding, Line, Output, Stream};
+pub use over_time::{
+    ChangedFiles, Found, Grid, GridRun, LatestRun, LatestRuns, OutputEnd, Reruns, UsageSeries,
+};
 pub use page::{
     Cancel, Cluster, ClusterAuthority, Down, ElementList, GoingDown, List, Purge, Rerun, RunDetail,
     RunList, TaskList, TaskOfRun, Waited,
@@ -132,7 +136,8 @@ pub use sharing::{
 pub use signal::{Requeue, Requeued, Signal, SignalTarget, Signaled};
 pub use simulation::{SimulatedFigures, Simulation};
 pub use summary::{
-    ElementMap, Hour, Origin, Origins, Overview, Plan, Queue, QueueGroup, Span, TaskSpans, Timeline,
+    ElementMap, FailingJob, Hour, Origin, Origins, Overview, Plan, Queue, QueueGroup, Span,
+    TaskSpans, Timeline, WaitingApproval,
 };
 pub use task::Task;
 pub use token::{CreateToken, CreatedToken, Revoke, Token, Tokens};

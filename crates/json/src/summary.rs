@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use utoipa::ToSchema;
 
+use crate::Run;
 use crate::ledger::{Schedule, TickRecord};
 use crate::registered::TaskNodes;
 use crate::shape::Resources;
+use crate::sharing::Reservation;
 
 /// The current hour and the 23 before it.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
@@ -24,8 +26,51 @@ pub struct Overview {
     pub missed: Vec<TickRecord>,
     /// Up to 100 schedules with a tick that has not ended by its deadline.
     pub late: Vec<Schedule>,
+    /// Up to 100 jobs whose latest run has not succeeded: in this day, or at any time if they are registered.
+    /// Canceled runs do not count.
+    pub failing: Vec<FailingJob>,
+    /// Up to 100 tasks that wait for nothing but a person.
+    pub approvals: Vec<WaitingApproval>,
     /// `false` if the numbers may be too low: only the latest 500,000 runs are examined.
     pub complete: bool,
+}
+
+/// A job whose latest runs have not succeeded.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct FailingJob {
+    /// Its name; `null` for the unsuccessful runs of the day that have neither a name nor a rerun.
+    pub job: Option<String>,
+    /// Whether a job of this name is registered.
+    pub registered: bool,
+    /// The latest of these runs.
+    pub latest: Run,
+    /// How that has ended.
+    pub summary: String,
+    /// Their number.
+    pub failures: u64,
+    /// When the first of them ended.
+    #[schema(format = "date-time")]
+    pub since: String,
+    /// The run before them, which has succeeded; `null` if history has none.
+    pub last_success: Option<u64>,
+}
+
+/// A task that waits for nothing but a person.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct WaitingApproval {
+    /// The number of its run.
+    pub run: u64,
+    /// The name of that run; `null` if it has none.
+    pub name: Option<String>,
+    /// The owner of that run.
+    pub owner: String,
+    /// Its own name.
+    pub task: String,
+    /// What the person is asked; `null` if the job has no text for it.
+    pub question: Option<String>,
+    /// Since when it waits.
+    #[schema(format = "date-time")]
+    pub since: String,
 }
 
 /// The runs that ended in an hour.
@@ -43,6 +88,10 @@ pub struct Hour {
 pub struct Queue {
     /// The highest priority first, and what is held last.
     pub groups: Vec<QueueGroup>,
+    /// The task that room is kept for; `null` if there is none.
+    pub reservation: Option<Reservation>,
+    /// The nodes that keep it.
+    pub reserved_nodes: Vec<String>,
     /// `false` if more is queued: there are at most 100 groups, of the oldest 250,000 tasks.
     pub complete: bool,
 }
@@ -52,6 +101,8 @@ pub struct Queue {
 pub struct QueueGroup {
     /// What each reserves.
     pub resources: Resources,
+    /// The size of their gangs; `null` if they are none.
+    pub gang: Option<u32>,
     /// Their priority.
     pub priority: u32,
     /// The nodes that may run them; empty for any.
@@ -129,6 +180,8 @@ pub struct Span {
     pub ended_at: Option<String>,
     /// The state of the attempt, or of the array.
     pub state: String,
+    /// The name of its node; `null` if it covers attempts on several.
+    pub node: Option<String>,
 }
 
 /// What has started some runs.

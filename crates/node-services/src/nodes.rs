@@ -48,9 +48,10 @@ impl Nodes<'_> {
         let (view, progress) = self.state.view_and_progress(true).await?;
         let node = find(self.statuses(&view, &progress).await, id)?;
         let elements = query::placed(&view, node.id, limit);
-        let reserved = || query::sharing::reservation(&view, node.id, system::now_ms());
+        let reserved =
+            system::blocking::in_place(|| query::sharing::reservation(&view, system::now_ms()));
         let reservation =
-            view.state.sharing().reservation().and_then(|_| system::blocking::in_place(reserved));
+            reserved.and_then(|(task, nodes)| nodes.contains(&node.id).then_some(task));
         Ok(NodeDetail { node, elements, reservation })
     }
 

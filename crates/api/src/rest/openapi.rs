@@ -37,6 +37,8 @@ use super::{
         alerts::set_mail_server,
         events::watch_events, events::watch_run, events::why, lists::upload,
         summary::run::map, summary::run::timeline, summary::run::origins, summary::cluster::overview,
+        summary::run::reruns, summary::run::output_end, summary::cluster::search, summary::cluster::usage,
+        summary::job::grid, summary::job::latest, summary::job::changed_files,
         summary::cluster::queue, summary::preview::get, summary::changes::watch, job_file::plan,
         logins::create_ticket, logins::create,
         files::upload, files::list, files::download,

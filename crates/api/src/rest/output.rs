@@ -61,6 +61,16 @@ pub(super) enum Wanted {
     Stderr,
 }
 
+impl From<Wanted> for Streams {
+    fn from(wanted: Wanted) -> Streams {
+        match wanted {
+            Wanted::Both => Streams::Both,
+            Wanted::Stdout => Streams::Stdout,
+            Wanted::Stderr => Streams::Stderr,
+        }
+    }
+}
+
 /// Read the output of a run, merged by time
 ///
 /// `Accept` selects one of three formats: the bytes as they were written (the default; if several
@@ -90,12 +100,7 @@ pub(super) async fn read(
     };
     let since_ms = instant("since", params.since.as_deref())?;
     let permit = rest.streams.acquire()?;
-    let streams = match params.stream {
-        Wanted::Both => Streams::Both,
-        Wanted::Stdout => Streams::Stdout,
-        Wanted::Stderr => Streams::Stderr,
-    };
-    let request = LogsRequest { follow: params.follow, streams };
+    let request = LogsRequest { follow: params.follow, streams: params.stream.into() };
     let id = id.select(params.select.as_deref());
     let logs = rest.service.handle.runs().logs(&id, request).await?;
     let output =

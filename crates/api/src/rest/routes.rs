@@ -38,7 +38,7 @@ pub(crate) fn is_node_local(path: &str) -> bool {
 
 /// The routes that respond with JSON.
 fn json_routes() -> impl Iterator<Item = (&'static str, MethodRouter<Rest>)> {
-    routes_of_work().into_iter().chain(routes_of_the_cluster())
+    routes_of_work().into_iter().chain(routes_of_the_cluster()).chain(summaries())
 }
 
 fn routes_of_work() -> Vec<(&'static str, MethodRouter<Rest>)> {
@@ -50,8 +50,6 @@ fn routes_of_work() -> Vec<(&'static str, MethodRouter<Rest>)> {
         ("/v1/runs/{id}/elements", get(elements::list)),
         ("/v1/runs/{id}/tasks", get(elements::tasks)),
         ("/v1/runs/{id}/tasks/{task}/elements/{index}", get(elements::get)),
-        ("/v1/runs/{id}/tasks/{task}/map", get(summary::run::map)),
-        ("/v1/runs/{id}/timeline", get(summary::run::timeline)),
         ("/v1/runs/{id}/graph", get(graph::get)),
         ("/v1/runs/{id}/artifacts", get(files::list)),
         ("/v1/runs/{id}/approve", post(graph::approve)),
@@ -65,10 +63,6 @@ fn routes_of_work() -> Vec<(&'static str, MethodRouter<Rest>)> {
         ("/v1/runs/{id}/rerun", post(submit::rerun)),
         ("/v1/runs/{id}/wait", get(runs::wait)),
         ("/v1/runs/{id}/why", get(events::why)),
-        ("/v1/origins", get(summary::run::origins)),
-        ("/v1/overview", get(summary::cluster::overview)),
-        ("/v1/queue", get(summary::cluster::queue)),
-        ("/v1/preview", get(summary::preview::get)),
         ("/v1/plan", post(job_file::plan)),
         ("/v1/jobs", get(jobs::list).post(jobs::apply)),
         ("/v1/jobs/{job}", get(jobs::get)),
@@ -94,6 +88,24 @@ fn routes_of_work() -> Vec<(&'static str, MethodRouter<Rest>)> {
         ("/v1/locks/{lock}", post(locks::set)),
         ("/v1/lists", post(lists::upload)),
         ("/v1/files", post(files::upload).layer(DefaultBodyLimit::max(files::FORM_BYTES_MAX))),
+    ]
+}
+
+fn summaries() -> Vec<(&'static str, MethodRouter<Rest>)> {
+    vec![
+        ("/v1/runs/{id}/tasks/{task}/map", get(summary::run::map)),
+        ("/v1/runs/{id}/timeline", get(summary::run::timeline)),
+        ("/v1/runs/{id}/reruns", get(summary::run::reruns)),
+        ("/v1/runs/{id}/output/end", get(summary::run::output_end)),
+        ("/v1/origins", get(summary::run::origins)),
+        ("/v1/overview", get(summary::cluster::overview)),
+        ("/v1/queue", get(summary::cluster::queue)),
+        ("/v1/search", get(summary::cluster::search)),
+        ("/v1/usage/series", get(summary::cluster::usage)),
+        ("/v1/grid", get(summary::job::grid)),
+        ("/v1/latest-runs", get(summary::job::latest)),
+        ("/v1/changed-files", get(summary::job::changed_files)),
+        ("/v1/preview", get(summary::preview::get)),
     ]
 }
 

@@ -13,7 +13,7 @@ use proto::api;
 use reactor::placement::standing::{Standing, capacity};
 use reactor::placement::{NodeAvailability, PlacementInput, Plan};
 
-pub use usage::{GroupBy, usage};
+pub use usage::{GroupBy, series, usage};
 pub use workload::workload;
 
 use crate::view::View;
@@ -82,18 +82,17 @@ pub fn quotas(state: &State) -> api::Quotas {
     api::Quotas { default_quota: quota(""), owners: owners.into_iter().map(one).collect() }
 }
 
-/// The task that a node keeps room for.
-pub fn reservation(view: &View, node: NodeId, now_ms: u64) -> Option<api::Reservation> {
-    let expected =
-        plan(view, now_ms).expected.filter(|one| one.is_kept && one.nodes.contains(&node))?;
+/// The task that room is kept for, and on which nodes.
+pub fn reservation(view: &View, now_ms: u64) -> Option<(api::Reservation, Vec<NodeId>)> {
+    view.state.sharing().reservation()?;
+    let expected = plan(view, now_ms).expected.filter(|one| one.is_kept)?;
     let (run, task) = expected.task;
     let task = view.state.run(run)?.spec.tasks[task as usize].name.clone();
-    Some(api::Reservation {
-        run: run.0,
-        task,
-        expected_ms: expected.at_ms,
-        is_certain: expected.is_certain,
-    })
+    let (expected_ms, is_certain) = (expected.at_ms, expected.is_certain);
+    Some((
+        api::Reservation { run: run.0, task, expected_ms, is_certain },
+        Vec::from_iter(expected.nodes),
+    ))
 }
 
 /// What the planner would do now on the nodes that are ready. How much each may prefetch is only known

@@ -49,6 +49,77 @@ impl GroupBy {
     }
 }
 
+/// Gets the job and the task of an attempt, when it has run in microseconds, and how it has ended.
+type Visit<'a> = &'a mut dyn FnMut(&JobSpec, &TaskSpec, Range<u64>, Option<&Outcome>);
+
+/// Passes on each attempt of the runs that had not ended by `since_ms`. Returns the number of damaged records.
+fn visit(view: &View, history: &History, (since_ms, now_ms): (u64, u64), each: Visit<'_>) -> u64 {
+    let first = past::first_run(view, history, |head| head.ended_ms >= since_ms);
+    let damaged = past::visit(view, history, first, |run, attempts| {
+        let live = view.state.run(run.id);
+        for attempt in attempts {
+            // History may be newer than the state, in which it then still runs.
+            let task = live.as_ref().map(|live| &live.tasks[attempt.task as usize]);
+            let runs = task.and_then(|task| task.live.get(&attempt.ordinal));
+            if runs.is_none_or(|runs| runs.number > attempt.number) {
+                let Outcome { started_us, ended_us, .. } = attempt.outcome;
+                each(
+                    &run.spec,
+                    &run.spec.tasks[attempt.task as usize],
+                    started_us..ended_us,
+                    Some(&attempt.outcome),
+                );
+            }
+        }
+        true
+    });
+    for at in view.state.nodes().values().flat_map(|node| node.assigned.values()) {
+        let Some(run) = view.state.run(at.run) else { continue };
+        let live = run.tasks[at.task as usize].live.get(&at.ordinal);
+        if let Some(live) = live.filter(|live| live.started_us > 0) {
+            each(
+                &run.spec,
+                &run.spec.tasks[at.task as usize],
+                live.started_us..now_ms.saturating_mul(1000),
+                None,
+            );
+        }
+    }
+    damaged
+}
+
+/// The hours of CPUs that each owner has reserved in each of `steps` periods from `since_ms` on.
+pub fn series(
+    view: &View,
+    history: &History,
+    (since_ms, step_ms, steps): (u64, u64, usize),
+    now_ms: u64,
+) -> BTreeMap<String, Vec<f64>> {
+    let (since_us, step_us) = (since_ms.saturating_mul(1000), step_ms.max(1).saturating_mul(1000));
+    let step_of = |us: u64| us.saturating_sub(since_us) / step_us;
+    let mut owners = BTreeMap::<String, Vec<UsageRow>>::new();
+    visit(view, history, (since_ms, now_ms), &mut |job, spec, time, outcome| {
+        if time.end >= since_us && (owners.len() < ROWS_MAX || owners.contains_key(&job.owner)) {
+            let rows =
+                owners.entry(job.owner.clone()).or_insert_with(|| vec![UsageRow::default(); steps]);
+            for step in
+                (step_of(time.start)..=step_of(time.end)).take_while(|step| *step < steps as u64)
+            {
+                let from_us = since_us + step * step_us;
+                add(
+                    &mut rows[step as usize],
+                    &(from_us..from_us.saturating_add(step_us)),
+                    spec,
+                    time.clone(),
+                    outcome,
+                );
+            }
+        }
+    });
+    let hours = |rows: Vec<UsageRow>| rows.iter().map(|row| row.cpu_hours_reserved).collect();
+    owners.into_iter().map(|(owner, rows)| (owner, hours(rows))).collect()
+}
+
 /// Sums up a period in Unix milliseconds. An attempt counts with the part of its time that lies in it.
 pub fn usage(
     view: &View,
@@ -59,30 +130,9 @@ pub fn usage(
 ) -> UsageReport {
     let period_us = period.start.saturating_mul(1000)..period.end.saturating_mul(1000);
     let mut rows: BTreeMap<String, UsageRow> = BTreeMap::new();
-    let first = past::first_run(view, history, |head| head.ended_ms >= period.start);
-    let damaged = past::visit(view, history, first, |run, attempts| {
-        let (row, live) = (rows.entry(by.key(&run.spec)).or_default(), view.state.run(run.id));
-        for attempt in attempts {
-            // History may be newer than the state, in which it then still runs.
-            let task = live.as_ref().map(|live| &live.tasks[attempt.task as usize]);
-            let runs = task.and_then(|task| task.live.get(&attempt.ordinal));
-            if runs.is_none_or(|runs| runs.number > attempt.number) {
-                let Outcome { started_us, ended_us, .. } = attempt.outcome;
-                let spec = &run.spec.tasks[attempt.task as usize];
-                add(row, &period_us, spec, started_us..ended_us, Some(&attempt.outcome));
-            }
-        }
-        true
+    let damaged = visit(view, history, (period.start, now_ms), &mut |job, spec, time, outcome| {
+        add(rows.entry(by.key(job)).or_default(), &period_us, spec, time, outcome);
     });
-    for at in view.state.nodes().values().flat_map(|node| node.assigned.values()) {
-        let Some(run) = view.state.run(at.run) else { continue };
-        let live = run.tasks[at.task as usize].live.get(&at.ordinal);
-        if let Some(live) = live.filter(|live| live.started_us > 0) {
-            let (row, spec) =
-                (rows.entry(by.key(&run.spec)).or_default(), &run.spec.tasks[at.task as usize]);
-            add(row, &period_us, spec, live.started_us..now_ms.saturating_mul(1000), None);
-        }
-    }
     let rows = rows.into_iter().filter(|(_, row)| row.attempts > 0);
     let mut rows: Vec<UsageRow> = rows.map(|(name, row)| UsageRow { name, ..row }).collect();
     rows.sort_by(|one, other| other.cpu_hours_reserved.total_cmp(&one.cpu_hours_reserved));

@@ -8,6 +8,7 @@ use model::{ScheduleId, TaskState, TickOutcome};
 use proto::api;
 use timetable::Zones;
 
+use super::attention::{Approval, FailingJob, Failures, approvals};
 use crate::jobs::{FoundJob, tick_status};
 use crate::view::View;
 
@@ -34,6 +35,10 @@ pub struct Day {
     pub missed: Vec<api::TickStatus>,
     /// Schedules with a tick that has not ended by its deadline.
     pub late: Vec<api::ScheduleStatus>,
+    /// Jobs whose latest runs have not succeeded.
+    pub failing: Vec<FailingJob>,
+    /// Tasks that wait for a person.
+    pub approvals: Vec<Approval>,
     /// Whether the numbers count everything.
     pub is_complete: bool,
 }
@@ -42,21 +47,31 @@ pub struct Day {
 pub fn day(view: &View, history: &History, now_ms: u64) -> Day {
     let since_ms = (now_ms / HOUR_MS).saturating_sub(HOURS as u64 - 1) * HOUR_MS;
     let hours = vec![BTreeMap::new(); HOURS];
-    let mut day = Day { since_ms, hours, late: late(view, history), ..Day::default() };
+    let mut day = Day {
+        since_ms,
+        hours,
+        late: late(view, history),
+        approvals: approvals(view),
+        ..Day::default()
+    };
     day.count_paused_ticks(view, history);
-    let (runs, ticks) = (day.count_runs(history), day.count_ticks(view, history));
+    let (runs, ticks) = (day.count_runs(view, history), day.count_ticks(view, history));
     Day { is_complete: runs && ticks && !history.is_copy_pending(), ..day }
 }
 
 impl Day {
     /// Returns whether it has seen all runs.
-    fn count_runs(&mut self, history: &History) -> bool {
-        history.visit_runs(RUNS_MAX, |head| {
+    fn count_runs(&mut self, view: &View, history: &History) -> bool {
+        let mut failures = Failures::new(view, self.since_ms);
+        let is_whole = history.visit_runs(RUNS_MAX, |head| {
+            failures.add(head);
             if let Some(after_ms) = head.ended_ms.checked_sub(self.since_ms) {
                 let hour = (after_ms / HOUR_MS) as usize;
                 *self.hours[hour.min(HOURS - 1)].entry(head.profile.state).or_default() += 1;
             }
-        })
+        });
+        self.failing = failures.finish();
+        is_whole
     }
 
     /// Counts the ranges of schedules that have paused themselves, which history does not have yet.

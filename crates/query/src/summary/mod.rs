@@ -2,14 +2,20 @@
 //!
 //! Each summary reads a limited amount, and says if that was not all.
 
+mod attention;
 mod day;
+mod grid;
 mod map;
 mod origins;
 mod queue;
+mod search;
 mod timeline;
 
+pub use attention::{Approval, FailingJob};
 pub use day::{Day, HOUR_MS, day};
+pub use grid::{Column, Grid, grid, latest};
 pub use map::{Map, Measure, map};
-pub use origins::{Origin, origin};
+pub use origins::{Origin, origin, reruns};
 pub use queue::{Queue, Request, Waiting, queue};
+pub use search::{Found, search};
 pub use timeline::{Span, timeline};

@@ -23,6 +23,8 @@ pub struct Request {
     pub resources: Resources,
     /// Other resources.
     pub counted: Counted,
+    /// The size of its gang.
+    pub gang: Option<u32>,
     /// The locks that it takes.
     pub locks: Counted,
     /// The nodes that may run it; empty for any.
@@ -67,6 +69,7 @@ pub fn queue(view: &View) -> Queue {
                 priority: Reverse(spec.priority),
                 resources: spec.resources,
                 counted: spec.counted.clone(),
+                gang: spec.gang.map(|gang| gang.size),
                 locks: spec.locks.clone(),
                 nodes: spec.nodes.names.clone(),
                 constraints: spec.nodes.constraints.clone(),

@@ -1,7 +1,7 @@
 //! When the tasks of a run ran.
 
 use history::History;
-use model::{TaskSpec, TaskState};
+use model::{NodeId, TaskSpec, TaskState};
 
 use crate::live::shown_state;
 use crate::resolve::Resolved;
@@ -20,6 +20,8 @@ pub struct Span {
     pub ended_us: Option<u64>,
     /// The state of the attempt, or of the array.
     pub state: TaskState,
+    /// Where it ran; `None` if it covers attempts on several nodes.
+    pub node: Option<NodeId>,
 }
 
 /// For each task of the job, a span for each attempt that has started, or one for all of an array.
@@ -40,14 +42,19 @@ pub fn timeline(view: &View, history: &History, resolved: &Resolved) -> Vec<Vec<
             add(
                 &mut tasks[task],
                 &specs[task],
-                Span { started_us, ended_us: Some(ended_us), state },
+                Span { started_us, ended_us: Some(ended_us), state, node: Some(attempt.node) },
             );
         }
     }
     for (task, live) in run.iter().flat_map(|run| run.tasks.iter().enumerate()) {
         for attempt in live.live.values() {
             let state = shown_state(view, attempt.node, attempt.state());
-            let span = Span { started_us: attempt.started_us, ended_us: None, state };
+            let span = Span {
+                started_us: attempt.started_us,
+                ended_us: None,
+                state,
+                node: Some(attempt.node),
+            };
             add(&mut tasks[task], &specs[task], span);
         }
     }
@@ -66,7 +73,9 @@ fn add(spans: &mut Vec<Span>, spec: &TaskSpec, span: Span) {
         None => spans.push(span),
         Some(last) => {
             let ended_us = last.ended_us.zip(span.ended_us).map(|(a, b)| a.max(b));
-            *last = Span { started_us: last.started_us.min(span.started_us), ended_us, ..span };
+            let node = span.node.filter(|_| span.node == last.node);
+            *last =
+                Span { started_us: last.started_us.min(span.started_us), ended_us, node, ..span };
         }
     }
 }

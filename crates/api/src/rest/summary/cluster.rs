@@ -1,16 +1,29 @@
-//! The last day, and the queue.
+//! The last day, the queue, usage over time, and the search.
+
+use std::collections::BTreeSet;
 
 use axum::Json;
 use axum::extract::State;
-use json::{Hour, Overview, Queue, QueueGroup, Resources};
+use json::{
+    FailingJob, Found, Hour, Overview, Queue, QueueGroup, Resources, UsageSeries, WaitingApproval,
+};
 use model::instant::rfc3339_ms;
+use node_services::query::sharing;
 use node_services::query::summary::{self, HOUR_MS, Request, Waiting};
+use serde::Deserialize;
 use system::now_ms;
+use utoipa::IntoParams;
 
+use super::shown;
 use crate::rest::problem::Problem;
+use crate::rest::query::instant;
+use crate::rest::request::Params;
 use crate::rest::state::Rest;
 
-/// Count the runs and missed ticks of the last day, and list what is late
+const TEXT_BYTES_MAX: usize = 1 << 10;
+const STEPS_MAX: u64 = 200;
+
+/// Count the runs and missed ticks of the last day, and list what needs a person
 #[utoipa::path(get, path = "/v1/overview", tag = "runs", operation_id = "get_overview",
     responses((status = 200, description = "The last day", body = Overview)))]
 pub(in crate::rest) async fn overview(State(rest): State<Rest>) -> Result<Json<Overview>, Problem> {
@@ -20,7 +33,27 @@ pub(in crate::rest) async fn overview(State(rest): State<Rest>) -> Result<Json<O
         at: rfc3339_ms(day.since_ms + hour * HOUR_MS),
         counts: counts.iter().map(|(state, runs)| (state.to_string(), *runs)).collect(),
     });
+    let failing = day.failing.into_iter().map(|one| FailingJob {
+        job: one.job.map(|job| job.to_string()),
+        registered: one.is_registered,
+        latest: shown(&one.latest),
+        summary: one.summary,
+        failures: one.failures,
+        since: rfc3339_ms(one.since_ms),
+        last_success: one.last_success.map(|run| run.0),
+    });
+    let text = |text: String| Some(text).filter(|text| !text.is_empty());
+    let approvals = day.approvals.into_iter().map(|one| WaitingApproval {
+        run: one.run.0,
+        name: text(one.name),
+        owner: one.owner,
+        task: one.task,
+        question: text(one.question),
+        since: rfc3339_ms(one.since_ms),
+    });
     Ok(Json(Overview {
+        failing: failing.collect(),
+        approvals: approvals.collect(),
         since: rfc3339_ms(day.since_ms),
         hours: hours.collect(),
         ticks_missed: day.ticks_missed,
@@ -34,11 +67,20 @@ pub(in crate::rest) async fn overview(State(rest): State<Rest>) -> Result<Json<O
 #[utoipa::path(get, path = "/v1/queue", tag = "runs", operation_id = "get_queue",
     responses((status = 200, description = "The queue", body = Queue)))]
 pub(in crate::rest) async fn queue(State(rest): State<Rest>) -> Result<Json<Queue>, Problem> {
-    let queue = rest.service.handle.runs().read(|view, _| Ok(summary::queue(view))).await?;
+    let runs = rest.service.handle.runs();
+    let read = runs.read(|view, _| {
+        let (reservation, nodes) = sharing::reservation(view, now_ms()).unzip();
+        let nodes =
+            BTreeSet::from_iter(nodes.into_iter().flatten().map(|node| view.node_name(node)));
+        let nodes = Vec::from_iter(nodes);
+        Ok((summary::queue(view), reservation.as_ref().map(Into::into), nodes))
+    });
+    let (queue, reservation, reserved_nodes) = read.await?;
     let group = |(request, waiting): (Request, Waiting)| {
         let (since_ms, run, task) = waiting.oldest;
         QueueGroup {
             resources: Resources::new(request.resources, &request.counted),
+            gang: request.gang,
             priority: request.priority.0,
             nodes: request.nodes,
             constraints: request.constraints.iter().map(ToString::to_string).collect(),
@@ -52,5 +94,68 @@ pub(in crate::rest) async fn queue(State(rest): State<Rest>) -> Result<Json<Queu
         }
     };
     let groups = queue.groups.into_iter().map(group).collect();
-    Ok(Json(Queue { groups, complete: queue.is_complete }))
+    Ok(Json(Queue { groups, reservation, reserved_nodes, complete: queue.is_complete }))
+}
+
+/// Periods of the same length, until now.
+#[derive(Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(in crate::rest) struct Periods {
+    /// When the first one begins.
+    #[param(example = "2026-11-20T00:00:00Z")]
+    since: String,
+    /// The length of each. There may be 200.
+    #[param(example = 86_400_000)]
+    step_ms: u64,
+}
+
+/// Sum up the hours of CPUs by owner, for each of some periods
+#[utoipa::path(get, path = "/v1/usage/series", tag = "sharing", operation_id = "get_usage_series",
+    params(Periods),
+    responses((status = 200, description = "The hours", body = UsageSeries)))]
+pub(in crate::rest) async fn usage(
+    State(rest): State<Rest>,
+    Params(Periods { since, step_ms }): Params<Periods>,
+) -> Result<Json<UsageSeries>, Problem> {
+    let (since_ms, now_ms) = (instant("since", Some(&since))?, now_ms());
+    let steps =
+        now_ms.saturating_sub(since_ms).checked_div(step_ms).filter(|steps| *steps < STEPS_MAX);
+    let too_short = || {
+        Problem::parameter(
+            "step_ms",
+            format!("is too short: there may be {STEPS_MAX} periods until now"),
+        )
+    };
+    let periods = (since_ms, step_ms, steps.ok_or_else(too_short)? as usize + 1);
+    let runs = rest.service.handle.runs();
+    let cpu_hours_reserved =
+        runs.read(|view, history| Ok(sharing::series(view, history, periods, now_ms))).await?;
+    Ok(Json(UsageSeries { cpu_hours_reserved }))
+}
+
+/// What to look for.
+#[derive(Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(in crate::rest) struct Wanted {
+    /// A part of a name or title in any case, or the number of a run.
+    text: String,
+}
+
+/// Find runs, jobs and nodes by a part of their name
+#[utoipa::path(get, path = "/v1/search", tag = "runs", operation_id = "search",
+    params(Wanted),
+    responses((status = 200, description = "What was found", body = Found)))]
+pub(in crate::rest) async fn search(
+    State(rest): State<Rest>,
+    Params(Wanted { text }): Params<Wanted>,
+) -> Result<Json<Found>, Problem> {
+    if text.len() > TEXT_BYTES_MAX {
+        return Err(Problem::parameter("text", "is longer than any name: at most 1 KiB"));
+    }
+    let runs = rest.service.handle.runs();
+    let summary::Found { runs, jobs, nodes } =
+        runs.read(|view, history| Ok(summary::search(view, history, &text))).await?;
+    Ok(Json(Found { runs: runs.iter().map(shown).collect(), jobs, nodes }))
 }

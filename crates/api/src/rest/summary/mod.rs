@@ -5,5 +5,28 @@
 
 pub(super) mod changes;
 pub(super) mod cluster;
+pub(super) mod job;
 pub(super) mod preview;
 pub(super) mod run;
+
+use std::fmt::Write as _;
+use std::ops::RangeInclusive;
+
+use node_services::query::RunSummary;
+
+fn shown(run: &RunSummary) -> json::Run {
+    json::Run::from(&crate::convert::run(run))
+}
+
+/// `3,7-9`
+fn text(ranges: &[RangeInclusive<u32>]) -> String {
+    let mut text = String::new();
+    for range in ranges {
+        let _ = match (range.start(), range.end()) {
+            (first, last) if first == last => write!(text, "{first},"),
+            (first, last) => write!(text, "{first}-{last},"),
+        };
+    }
+    text.pop();
+    text
+}

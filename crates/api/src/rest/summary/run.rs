@@ -1,23 +1,25 @@
-//! All elements of a task, the times of all tasks of a run, and what has started runs.
-
-use std::fmt::Write as _;
-use std::ops::RangeInclusive;
+//! All elements of a task, the times of all tasks of a run, the end of its output, its origin and its reruns.
 
 use axum::Json;
 use axum::extract::{Path, State};
-use json::{ElementMap, Origin, Origins, Span, TaskSpans, Timeline};
+use json::{ElementMap, Origin, Origins, OutputEnd, Reruns, Span, TaskSpans, Timeline};
 use model::RunId;
 use model::instant::rfc3339_ms;
+use node_services::Streams;
 use node_services::query::resolve;
 use node_services::query::summary::{self, Measure};
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 
+use super::{shown, text};
+use crate::caller::Caller;
+use crate::rest::output::Wanted;
 use crate::rest::problem::Problem;
 use crate::rest::request::{Id, Params};
 use crate::rest::state::Rest;
 
 const ORIGINS_MAX: usize = 100;
+const END_BYTES_MAX: usize = 16 << 10;
 
 /// The part of a task, and what is wanted of it.
 #[derive(Debug, Default, Deserialize, IntoParams)]
@@ -66,19 +68,6 @@ pub(in crate::rest) async fn map(
     Ok(Json(map.await?))
 }
 
-/// `3,7-9`
-fn text(ranges: &[RangeInclusive<u32>]) -> String {
-    let mut text = String::new();
-    for range in ranges {
-        let _ = match (range.start(), range.end()) {
-            (first, last) if first == last => write!(text, "{first},"),
-            (first, last) => write!(text, "{first}-{last},"),
-        };
-    }
-    text.pop();
-    text
-}
-
 /// Show when each task of a run ran
 #[utoipa::path(get, path = "/v1/runs/{id}/timeline", tag = "runs", operation_id = "get_timeline",
     params(("id" = String, Path, description = "A run's number, `last`, or a job's name")),
@@ -87,13 +76,14 @@ pub(in crate::rest) async fn timeline(
     State(rest): State<Rest>,
     id: Id,
 ) -> Result<Json<Timeline>, Problem> {
-    let span = |span: summary::Span| Span {
-        started_at: rfc3339_ms(span.started_us / 1_000),
-        ended_at: span.ended_us.map(|us| rfc3339_ms(us / 1_000)),
-        state: span.state.to_string(),
-    };
     let runs = rest.service.handle.runs();
     let tasks = runs.read(|view, history| {
+        let span = |span: summary::Span| Span {
+            started_at: rfc3339_ms(span.started_us / 1_000),
+            ended_at: span.ended_us.map(|us| rfc3339_ms(us / 1_000)),
+            state: span.state.to_string(),
+            node: span.node.map(|node| view.node_name(node)),
+        };
         let resolved = resolve(view, history, &id.0)?;
         let tasks = resolved.spec.tasks.iter().zip(summary::timeline(view, history, &resolved));
         let started = tasks.filter(|(_, spans)| !spans.is_empty()).map(|(task, spans)| TaskSpans {
@@ -133,4 +123,52 @@ pub(in crate::rest) async fn origins(
         Ok(wanted.into_iter().filter_map(origin).collect())
     });
     Ok(Json(Origins { origins: origins.await? }))
+}
+
+/// List the runs that repeat a run
+#[utoipa::path(get, path = "/v1/runs/{id}/reruns", tag = "runs", operation_id = "list_reruns",
+    params(("id" = String, Path, description = "A run's number, `last`, or a job's name")),
+    responses((status = 200, description = "The reruns", body = Reruns)))]
+pub(in crate::rest) async fn reruns(
+    State(rest): State<Rest>,
+    id: Id,
+) -> Result<Json<Reruns>, Problem> {
+    let runs = rest.service.handle.runs();
+    let found = runs.read(|view, history| {
+        Ok(summary::reruns(view, history, resolve(view, history, &id.0)?.run))
+    });
+    Ok(Json(Reruns { runs: found.await?.iter().map(shown).collect() }))
+}
+
+/// Some output.
+#[derive(Debug, Default, Deserialize, IntoParams)]
+#[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(in crate::rest) struct OutputOf {
+    /// Only output of this part of the run, such as `main[3]#2`.
+    select: Option<String>,
+    /// The streams to return.
+    #[param(inline)]
+    stream: Wanted,
+}
+
+/// Show the last 16 KiB of the output of a run
+#[utoipa::path(get, path = "/v1/runs/{id}/output/end", tag = "output", operation_id = "get_output_end",
+    params(("id" = String, Path, description = "A run's number, `last`, or a job's name"), OutputOf),
+    responses((status = 200, description = "The end", body = OutputEnd)))]
+pub(in crate::rest) async fn output_end(
+    State(rest): State<Rest>,
+    caller: Caller,
+    id: Id,
+    Params(OutputOf { select, stream }): Params<OutputOf>,
+) -> Result<Json<OutputEnd>, Problem> {
+    caller.require_role(model::Role::Viewer, "read output")?;
+    let (_permit, runs) = (rest.streams.acquire()?, rest.service.handle.runs());
+    let end = runs
+        .end_of_output(&id.select(select.as_deref()), Streams::from(stream), END_BYTES_MAX)
+        .await?;
+    Ok(Json(OutputEnd {
+        text: String::from_utf8_lossy(&end).into_owned(),
+        is_cut: end.len() == END_BYTES_MAX,
+    }))
 }

@@ -9,7 +9,7 @@ mod work;
 
 use anyhow::Result;
 use browser::Browser;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::jobs::done;
 use crate::node::Node;
@@ -30,6 +30,22 @@ fn logged_in(node: &Node) -> Result<Browser> {
     browser.go(&windlass(node, "ui", ""))?;
     browser.until_shown("Latest runs")?;
     Ok(browser)
+}
+
+/// Clicks a button, and the same in its dialog.
+fn confirm(browser: &Browser, name: &str) -> Result<()> {
+    browser.click(name)?;
+    browser.until("document.querySelector('dialog[open]')")?;
+    browser.click(name)?;
+    browser.until("!document.querySelector('dialog')")
+}
+
+/// The body of a successful GET below `/v1`.
+#[track_caller]
+fn get(node: &Node, path: &str) -> Value {
+    let (status, body) = call(node.api(), &node.token(), &format!("/v1/{path}"), None);
+    assert_eq!(status, 200, "{path}: {body}");
+    body
 }
 
 /// Sends a request, which is a POST if it has a body. Returns the status, and the body if it is JSON.

@@ -1,16 +1,8 @@
 //! The routes that sum up.
 
-use serde_json::json;
-
 use super::*;
-use crate::jobs::{apply, write};
+use crate::jobs::{apply, line, write};
 use crate::node::{Home, until};
-
-fn get(node: &Node, path: &str) -> Value {
-    let (status, body) = call(node.api(), &node.token(), &format!("/v1/{path}"), None);
-    assert_eq!(status, 200, "{path}: {body}");
-    body
-}
 
 #[test]
 fn a_map_has_the_state_of_each_element_also_after_a_rerun() {
@@ -118,4 +110,94 @@ fn a_preview_is_that_of_the_command_line() {
     );
     let (status, problem) = call(node.api(), &node.token(), "/v1/preview?cron=61+*+*+*+*", None);
     assert!(status == 422 && problem.to_string().contains("minute"), "{problem}");
+}
+
+#[test]
+fn a_job_is_failing_from_its_first_failure_until_a_run_succeeds() {
+    let node = Home::new().up();
+    for words in ["a -- true", "a -- false", "b -- false", "a -- false", "b -- true"] {
+        line(&node, &format!("run --name {words}"));
+    }
+    windlass(&node, "run -d --hold --name a", "true");
+    windlass(&node, "cancel 6", "");
+    for _ in 0..2 {
+        line(&node, "run -- test -e fixed");
+    }
+    write(&node, "fixed", "");
+    windlass(&node, "rerun 7", "");
+    windlass(&node, "wait 9", "");
+    let failing = get(&node, "overview")["failing"].take();
+    let facts = |one: &Value| {
+        json!([one["job"], one["failures"], one["latest"]["run"], one["last_success"]])
+    };
+    assert_eq!(
+        Vec::from_iter(failing.as_array().unwrap().iter().map(facts)),
+        [json!([null, 1, 8, null]), json!(["a", 2, 4, 1])]
+    );
+    assert_eq!(failing[1]["since"], get(&node, "runs/2")["run"]["ended_at"]);
+    assert_eq!(get(&node, "runs/7/reruns")["runs"][0]["run"], 9);
+    assert_eq!(get(&node, "runs/8/reruns")["runs"], json!([]));
+}
+
+#[test]
+fn a_grid_follows_tasks_by_name_through_versions() {
+    let node = Home::new().up();
+    apply(&node, "name: etl\ntasks: [{name: old, script: 'true'}, {name: load, script: 'false'}]");
+    line(&node, "run etl");
+    apply(
+        &node,
+        "name: etl\ntasks: [{name: load, script: 'true'}, {name: ask, needs: [load], approval: true}]",
+    );
+    windlass(&node, "run -d etl", "");
+    let grid = until(|| {
+        Some(get(&node, "grid?job=etl"))
+            .filter(|grid| grid["runs"][0]["states"]["succeeded"] == "0")
+    });
+    assert_eq!(grid["tasks"], json!(["load", "ask", "old"]));
+    assert_eq!(grid["runs"][0]["states"], json!({ "succeeded": "0", "waiting": "1" }));
+    assert_eq!(
+        (&grid["runs"][1]["states"], &grid["runs"][1]["version"]),
+        (&json!({ "failed": "0", "succeeded": "2" }), &json!(1))
+    );
+    let latest = get(&node, "latest-runs?job=etl&job=other/etl")["jobs"].take();
+    assert_eq!((&latest["etl"][1]["state"], &latest["other/etl"]), (&json!("failed"), &json!([])));
+    assert_eq!(get(&node, "grid?job=etl&limit=1")["tasks"], json!(["load", "ask"]));
+}
+
+#[test]
+fn the_periods_of_usage_add_up_to_the_whole() {
+    let node = Home::new().up();
+    windlass(&node, "run --cpus 2", "sleep 1.1");
+    let submitted = get(&node, "runs/1")["run"]["submitted_at"].take();
+    let series = |step_ms: u64| {
+        format!("usage/series?since={}&step_ms={step_ms}", submitted.as_str().unwrap())
+    };
+    let hours: Vec<f64> =
+        serde_json::from_value(get(&node, &series(500))["cpu_hours_reserved"]["ann"].take())
+            .unwrap();
+    let whole = get(&node, "usage")["rows"][0]["cpu_hours_reserved"].as_f64().unwrap();
+    assert!(hours.iter().filter(|hours| **hours > 0.0).count() >= 3, "{hours:?}");
+    assert!((hours.iter().sum::<f64>() - whole).abs() < 1e-9, "{hours:?} of {whole}");
+    for step_ms in [0, 1] {
+        assert_eq!(
+            call(node.api(), &node.token(), &format!("/v1/{}", series(step_ms)), None).0,
+            422
+        );
+    }
+}
+
+#[test]
+fn the_end_of_output_is_that_of_one_stream() {
+    let node = Home::new().up();
+    windlass(&node, "run", "seq 100000 >&2; echo out");
+    let end = get(&node, "runs/1/output/end?stream=stderr");
+    let text = end["text"].as_str().unwrap();
+    assert_eq!(
+        (text.len(), text.ends_with("\n100000\n"), &end["is_cut"]),
+        (16 << 10, true, &json!(true))
+    );
+    assert_eq!(
+        get(&node, "runs/1/output/end?stream=stdout"),
+        json!({ "text": "out\n", "is_cut": false })
+    );
 }

@@ -1,0 +1,98 @@
+//! Jobs over time: their latest runs, and for one job the state of each task in each of them.
+
+use std::collections::BTreeMap;
+
+use history::{History, RunFilter};
+use model::{JobId, RangeSet, RunId, TaskState};
+
+use crate::element::older_runs;
+use crate::resolve::resolve;
+use crate::runs::{counts, ended_summary, live_summary};
+use crate::status::RunSummary;
+use crate::view::View;
+
+/// Active runs that are examined, the latest first.
+const ACTIVE_MAX: usize = 50_000;
+/// The rows of a grid.
+const TASKS_MAX: usize = 5_000;
+/// No further run is added once this many tasks have been read.
+const CELLS_MAX: usize = 250_000;
+
+/// The latest runs of a job, by tasks.
+#[derive(Clone, Debug, Default)]
+pub struct Grid {
+    /// The names of the tasks: those of the latest run, and then those that only earlier ones have.
+    pub tasks: Vec<String>,
+    /// The latest first.
+    pub runs: Vec<Column>,
+}
+
+/// One run in a grid.
+#[derive(Clone, Debug)]
+pub struct Column {
+    /// The run.
+    pub summary: RunSummary,
+    /// The version of the registered job that it has.
+    pub version: Option<u64>,
+    /// The run that it repeats.
+    pub rerun_of: Option<RunId>,
+    /// The positions of its tasks in the grid, by state.
+    pub states: BTreeMap<TaskState, RangeSet>,
+}
+
+/// Up to `limit` runs for each of these jobs, the latest first.
+pub fn latest(
+    view: &View,
+    history: &History,
+    jobs: &[JobId],
+    limit: usize,
+) -> BTreeMap<JobId, Vec<RunSummary>> {
+    let mut found: BTreeMap<_, _> = jobs.iter().map(|job| (job.clone(), BTreeMap::new())).collect();
+    for (id, run) in view
+        .state
+        .runs()
+        .before(RunId::MAX)
+        .take(ACTIVE_MAX)
+        .filter(|(_, run)| !run.spec.name.is_empty())
+    {
+        let own = found.get_mut(&JobId::new(&run.spec.namespace, &run.spec.name));
+        if let Some(own) = own.filter(|own| own.len() < limit) {
+            own.insert(id, live_summary(view, id, &run));
+        }
+    }
+    let with_ended = |(job, mut runs): (JobId, BTreeMap<RunId, RunSummary>)| {
+        let (name, namespace) = (Some(job.name().to_owned()), Some(job.namespace().to_owned()));
+        let ended =
+            history.list(&RunFilter { name, namespace, ..RunFilter::default() }, RunId::MAX, limit);
+        // History is newer than the state: if it contains a run, that has ended.
+        runs.extend(ended.heads.iter().map(|head| (head.run, ended_summary(head))));
+        (job, runs.into_values().rev().take(limit).collect())
+    };
+    found.into_iter().map(with_ended).collect()
+}
+
+/// The grid of the latest `limit` runs with the name of this job, whether it is registered or not.
+pub fn grid(view: &View, history: &History, job: &JobId, limit: usize) -> Grid {
+    let (mut grid, mut rows, mut cells) = (Grid::default(), BTreeMap::<String, u32>::new(), 0);
+    for summary in latest(view, history, std::slice::from_ref(job), limit).into_values().flatten() {
+        let Ok(resolved) = resolve(view, history, &summary.run.to_string()) else { continue };
+        let mut states = BTreeMap::<_, RangeSet>::new();
+        for (task, counts) in resolved.spec.tasks.iter().zip(counts(view, &resolved)) {
+            if grid.tasks.len() < TASKS_MAX && !rows.contains_key(&task.name) {
+                rows.insert(task.name.clone(), grid.tasks.len() as u32);
+                grid.tasks.push(task.name.clone());
+            }
+            if let Some(row) = rows.get(&task.name) {
+                states.entry(TaskState::overall(counts.into_keys())).or_default().insert(*row);
+            }
+        }
+        let version = resolved.spec.source.as_ref().map(|source| source.version);
+        let rerun_of = older_runs(view, history, &resolved).first().copied();
+        grid.runs.push(Column { summary, version, rerun_of, states });
+        cells += resolved.spec.tasks.len();
+        if cells >= CELLS_MAX {
+            break;
+        }
+    }
+    grid
+}
