@@ -12,6 +12,16 @@ export const sum = (numbers) => numbers.reduce((total, one) => total + one, 0);
 export const cpus = (milli) => `${number(milli / 1000)} CPU${milli === 1000 ? "" : "s"}`;
 export const cause = ({ actor, reason }) => (reason ? `${actor}: ${reason}` : actor);
 
+export const jobId = ({ namespace, name }) =>
+  name && namespace && namespace !== "default" ? `${namespace}/${name}` : name;
+
+/** Reads `3,7-9` as pairs of the first and the last number. */
+export const ranges = (text) =>
+  text
+    .split(",")
+    .map((range) => range.split("-").map(Number))
+    .map(([first, last = first]) => [first, last]);
+
 export function bytes(value) {
   const power = Math.min(4, Math.floor(Math.log2(Math.max(value, 1)) / 10));
   return `${Number((value / 1024 ** power).toFixed(1))} ${["B", "KiB", "MiB", "GiB", "TiB"][power]}`;
@@ -53,7 +63,9 @@ export function resources({ cpu_milli, memory_bytes, counted = {} }) {
   const others = Object.entries(counted).map(([name, amount]) =>
     name === "gpu_milli" ? `${amount / 1000} gpu` : `${number(amount)} ${name}`,
   );
-  return [cpus(cpu_milli), memory_bytes && bytes(memory_bytes), ...others].filter(Boolean).join(", ");
+  return [cpu_milli !== undefined && cpus(cpu_milli), memory_bytes && bytes(memory_bytes), ...others]
+    .filter(Boolean)
+    .join(", ");
 }
 
 /** Shows control characters, and those that would turn the text around, instead of obeying them. */

@@ -25,6 +25,9 @@ export function Heading({ title, beside, children }) {
 
 export const Section = ({ title, children }) => html`<section><h2>${title}</h2>${children}</section>`;
 
+/** The name of a task, which is broken between its words if it has to be. */
+export const Name = ({ name }) => name.split(/(?<=[._/])/).map((part, at) => (at ? html`<wbr />${part}` : part));
+
 export const Empty = ({ children }) => html`<p class="empty">${children}</p>`;
 
 /** A text of the node, in which commands stand between backquotes. */
@@ -65,7 +68,7 @@ export const Counts = ({ counts }) => html`<span class="counts">
 export const countsInWords = (counts) =>
   format
     .inOrder(counts)
-    .map(([state, count]) => `${format.number(count)}\u00a0${format.words(state)}`)
+    .map(([state, count]) => `${format.number(count)}\u00a0${format.words(state).replace(" ", "\u00a0")}`)
     .join(", ");
 
 /** An instant, by its distance from now. */

@@ -6,7 +6,7 @@ import { html } from "../vendor/preact.js";
 /** The load of a node changes unannounced. */
 export const LOAD_EVERY_MS = 5000;
 
-const Meter = ({ used, all, text }) => html`<span class="counts">
+export const Meter = ({ used, all, text }) => html`<span class="counts">
   <span class="bar" aria-hidden="true"><i data-state="running" style=${{ width: `${Math.min(100, (100 * used) / all) || 0}%` }} /></span>
   <small>${text}</small>
 </span>`;

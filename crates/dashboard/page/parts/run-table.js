@@ -5,6 +5,8 @@ import { link } from "../lib/route.js";
 import { html } from "../vendor/preact.js";
 import { Ago, Counts, State, Table, Took } from "./basics.js";
 
+export const titleOf = (run) => printable(run.labels.title ?? run.name ?? "");
+
 export function RunState({ run }) {
   if (run.awaiting_approval) return html`<${State} state="approval" text="needs approval" />`;
   if (run.held) return html`<${State} state="held" />`;
@@ -14,7 +16,7 @@ export function RunState({ run }) {
 /** Each row has a `run`, and may have a `depth` and something `below` its name. `first` is a column before the others. */
 export function RunTable({ rows, first, empty }) {
   const name = ({ run, depth = 0, below }) => html`<div style=${{ paddingLeft: `${Math.min(depth, 4)}rem` }}>
-    <a href=${link(["runs", run.run])}><b>${run.run}</b> ${run.name}</a>
+    <a href=${link(["runs", run.run])}><b>${run.run}</b> ${titleOf(run)}</a>
     <code class="command">${printable(run.command)}</code>${below}
   </div>`;
   const detail = ({ run }) =>

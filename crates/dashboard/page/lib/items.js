@@ -1,0 +1,23 @@
+// Items and results of elements, which may be JSON objects.
+
+import { printable } from "./format.js";
+
+/** Its fields as texts, or `undefined` if it has none. */
+export function fieldsOf(text) {
+  try {
+    const field = ([name, value]) => [name, typeof value === "string" ? value : JSON.stringify(value)];
+    return text?.startsWith("{") ? Object.entries(JSON.parse(text)).map(field) : undefined;
+  } catch {
+    // It only begins like JSON.
+    return undefined;
+  }
+}
+
+/** `lr=0.1 seed=3` for an item with fields, and any other as it is, cut off after `most` characters. */
+export function describe(item, most = 200) {
+  const text =
+    fieldsOf(item)
+      ?.map((field) => field.join("="))
+      .join(" ") ?? item;
+  return printable(text.length > most ? `${text.slice(0, most)}…` : text);
+}
