@@ -1,10 +1,12 @@
 // The elements of a run with their attempts and results.
 
-import { list } from "../../lib/api.js";
-import { bytes, cause, duration, printable, words } from "../../lib/format.js";
+import { get, list } from "../../lib/api.js";
+import { bytes, cause, count, duration, printable, words } from "../../lib/format.js";
+import { describe } from "../../lib/items.js";
 import { useLive } from "../../lib/live.js";
 import { link } from "../../lib/route.js";
-import { Filter, Loaded, NodeLink, Pages, Section, State, Table, Took } from "../../parts/basics.js";
+import { hasIndices, hasItems } from "../../lib/tasks.js";
+import { Filter, Loaded, Name, NodeLink, Pages, Section, State, Table, Took } from "../../parts/basics.js";
 import { html, useRef } from "../../vendor/preact.js";
 
 /** Loads a part of a run, for the last time when it has ended. */
@@ -19,6 +21,47 @@ export function useRunLive(run, load, keys = []) {
   return useLive(noting, [run.run, ...keys], { isFinal: () => hadEnded });
 }
 
+/** The run in which the first of these elements has its output: an earlier one, if a rerun has taken it over. */
+export async function ranIn(run, select) {
+  const because = (await get(["runs", run, "elements"], { select, limit: 1 })).elements[0]?.because;
+  return because?.reason === "taken over from there" ? Number(because.actor.replace("run:", "")) : run;
+}
+
+export function TakenOver({ run, task, index }) {
+  const select = index ? `${task}[${index}]` : task;
+  const { data = run } = useLive(() => ranIn(run, select), [run, select], { isFinal: () => true });
+  const href = link(["runs", data, "log"], { task, index });
+  return (
+    data !== run &&
+    html`<p class="notice">What this rerun has not repeated has its output <a href=${href}>in run ${data}</a>.</p>`
+  );
+}
+
+/** Elements whose items are read to name lines of output, for each of this many tasks. */
+const [NAMED_MAX, NAMED_TASKS_MAX] = [1000, 5];
+
+/** Returns a function that gives `[3 eu]` for output of the element with this index and item. */
+export function useElementNames(run, tasks) {
+  const names = tasks
+    .filter(hasItems)
+    .slice(0, NAMED_TASKS_MAX)
+    .map(({ name }) => name);
+  const loadOne = (select) => list(["runs", run.run, "elements"], "elements", { select, limit: NAMED_MAX });
+  const load = async () => {
+    const elements = (await Promise.all(names.map(loadOne))).flatMap(({ entries }) => entries);
+    return new Map(elements.map(({ task, index, item }) => [`${task} ${index}`, item]));
+  };
+  const items = useRunLive(run, load, names).data;
+  const indexed = new Set(tasks.filter(hasIndices).map(({ name }) => name));
+  return ({ task, index }) => {
+    const item = items?.get(`${task} ${index}`);
+    return indexed.has(task) ? `[${index}${item ? ` ${describe(item, 32).replaceAll("\n", " ")}` : ""}]` : "";
+  };
+}
+
+const OWN_STATES =
+  "waiting,queued,scheduled,running,stopping,unknown,succeeded,failed,timed_out,canceled,lost,dead,skipped";
+
 /** Lower peaks are not told apart. */
 const PEAK_BYTES_MIN = 4 << 20;
 
@@ -29,39 +72,26 @@ function peak({ usage, memory_peak_bytes }) {
 
 function outcomeOf({ element, attempt }) {
   const because = attempt?.because ?? element.because;
+  const saved = attempt?.outcome?.checkpoint;
   const result = attempt === element.attempts.at(-1) && element.result;
   return html`${printable([attempt?.summary, because && cause(because)].filter(Boolean).join("; "))}
+    ${saved && html`<div>checkpoint: ${bytes(saved.bytes)} in ${count(saved.files, "file")}</div>`}
     ${result && html`<div>result: <code>${printable(result)}</code></div>`}`;
 }
 
-/** Longer items are cut off. */
-const ITEM_CHARS_MAX = 200;
-
-/** `lr=0.1 seed=3` for an item with fields, and any other as it is. */
-function describe(item) {
-  const field = ([name, value]) => `${name}=${typeof value === "string" ? value : JSON.stringify(value)}`;
-  let text = item;
-  try {
-    if (item.startsWith("{")) text = Object.entries(JSON.parse(item)).map(field).join(" ");
-  } catch {
-    // It only begins like JSON.
-  }
-  return text.length > ITEM_CHARS_MAX ? `${text.slice(0, ITEM_CHARS_MAX)}…` : text;
-}
-
-function Attempts({ run, elements }) {
+function AttemptTable({ run, elements }) {
   const rows = elements.flatMap((element) =>
     element.attempts.length ? element.attempts.map((attempt) => ({ element, attempt })) : [{ element }],
   );
   const name = ({ element: { id, task, index, item }, attempt }) => {
     const query = { index: id.endsWith("]") && index };
-    return html`<a href=${link(["runs", run, "tasks", task], query)}>${id.slice(id.indexOf("/") + 1)}</a>
+    return html`<a href=${link(["runs", run, "tasks", task], query)}><${Name} name=${id.slice(id.indexOf("/") + 1)} /></a>
       ${attempt && html`<small> #${attempt.number} · <a href=${link(["runs", run, "log"], { task, ...query })}>log</a></small>`}
-      ${item && html`<div><small>${printable(describe(item))}</small></div>`}`;
+      ${item && html`<div><small>${describe(item)}</small></div>`}`;
   };
   const used = (show) => (row) => (row.attempt?.outcome ? show(row.attempt.outcome) : "");
   const columns = [
-    ["Element", name],
+    ["Element", name, "name"],
     ["State", ({ element, attempt }) => html`<${State} state=${(attempt ?? element).state} />`],
     ["Outcome", outcomeOf, "grow"],
     ["Node", ({ attempt }) => attempt && html`<${NodeLink} name=${attempt.node} />`],
@@ -72,14 +102,21 @@ function Attempts({ run, elements }) {
   return html`<${Table} columns=${columns} rows=${rows} empty="No element matches." isStacked />`;
 }
 
+/** Without a `limit` it has pages. */
+export function Attempts({ run, select, state, cursor, limit }) {
+  const load = () => list(["runs", run.run, "elements"], "elements", { limit: limit ?? 25, select, state, cursor });
+  return html`<${Loaded} live=${useRunLive(run, load, [select, state, cursor])}>
+    ${(page) => html`<${AttemptTable} run=${run.run} elements=${page.entries} />${!limit && html`<${Pages} page=${page} />`}`}
+  <//>`;
+}
+
 export function Elements({ run, select, isSingle = run.elements === 1, query: { state, cursor } }) {
-  const load = () => list(["runs", run.run, "elements"], "elements", { limit: 25, select, state, cursor });
   const names = new Set([...Object.keys(run.counts), ...(state ? [state] : [])]);
-  const states = [["", "any"], ...[...names].map((name) => [name, words(name)])];
+  // Those behind a failure would all say the same.
+  const isNarrowed = !select && run.counts.upstream_failed < run.elements;
+  const states = [["", isNarrowed ? "not upstream failed" : "any"], ...[...names].map((name) => [name, words(name)])];
   return html`<${Section} title="Attempts">
     ${!isSingle && html`<div class="filters"><${Filter} label="State" name="state" choices=${states} /></div>`}
-    <${Loaded} live=${useRunLive(run, load, [select, state, cursor])}>
-      ${(page) => html`<${Attempts} run=${run.run} elements=${page.entries} /><${Pages} page=${page} />`}
-    <//>
+    <${Attempts} ...${{ run, select, cursor }} state=${state || (isNarrowed && OWN_STATES)} />
   <//>`;
 }

@@ -1,19 +1,17 @@
-// The merged output of a run. Only the lines in view are in the page.
+// The merged output of a run, with a filter and a search.
 
-import { request } from "../../lib/api.js";
-import { count, number, printable } from "../../lib/format.js";
-import { Lines, matcher } from "../../lib/lines.js";
+import { count, number } from "../../lib/format.js";
+import { matcher } from "../../lib/lines.js";
 import { linkWith, setQuery } from "../../lib/route.js";
+import { allTasks, shortener } from "../../lib/tasks.js";
 import { useValue } from "../../lib/value.js";
 import { useSending } from "../../parts/action.js";
 import { Failure, Field, Filter } from "../../parts/basics.js";
-import { useSize } from "../../parts/size.js";
-import { html, useLayoutEffect, useMemo, useRef, useState } from "../../vendor/preact.js";
+import { Download } from "../../parts/download.js";
+import { Output, useLines } from "../../parts/output.js";
+import { html, useLayoutEffect, useMemo, useState } from "../../vendor/preact.js";
+import { TakenOver, useElementNames } from "./elements.js";
 
-/** As in the style sheet. */
-const ROW = 20;
-/** Browsers limit the height of an element. A longer log scrolls faster. */
-const HEIGHT_MAX = 8_000_000;
 const STREAMS = [
   ["", "both"],
   ["stdout", "stdout"],
@@ -35,25 +33,6 @@ function attempt(make) {
   }
 }
 
-function useLines(run, select, stream) {
-  const lines = useMemo(() => new Lines(), [run, select, stream]);
-  const [, redraw] = useState();
-  useLayoutEffect(() => {
-    const stop = new AbortController();
-    let frame;
-    const unwatch = lines.version.watch((version) => {
-      cancelAnimationFrame(frame);
-      frame = requestAnimationFrame(() => redraw([version]));
-    });
-    lines.read(run, { select, stream }, stop.signal);
-    return () => {
-      stop.abort();
-      unwatch();
-    };
-  }, [lines]);
-  return lines;
-}
-
 /** The lines that pass a filter. Only new ones are tested. */
 function useRows(lines, passes) {
   const kept = useMemo(() => {
@@ -65,62 +44,6 @@ function useRows(lines, passes) {
   for (let line = lines.changedFrom; line < lines.texts.length; line++) if (passes(lines.texts[line])) kept.push(line);
   lines.changedFrom = lines.texts.length;
   return { length: kept.length, line: (row) => kept[row] };
-}
-
-/** The first row at or after a line. */
-function rowOf(rows, line) {
-  let [low, high] = [0, rows.length];
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    if (rows.line(middle) < line) low = middle + 1;
-    else high = middle;
-  }
-  return low;
-}
-
-function View({ lines, rows, marked, follows, setFollows, clock, nameOf }) {
-  const frame = useRef();
-  const { height } = useSize(frame);
-  const [top, setTop] = useState(0);
-  const inView = Math.floor(height / ROW);
-  const [last, whole] = [Math.max(0, rows.length - inView), Math.min(rows.length * ROW, HEIGHT_MAX)];
-  const range = Math.max(1, whole - height);
-  const first = follows ? last : Math.min(top, last);
-  const scrolled = useRef(0);
-  useLayoutEffect(() => {
-    const wanted = last && (first / last) * range;
-    if (Math.abs(frame.current.scrollTop - wanted) > ROW || follows) frame.current.scrollTop = wanted;
-    scrolled.current = frame.current.scrollTop;
-  }, [first, whole, follows, height]);
-  const hasMarked = marked < lines.texts.length;
-  useLayoutEffect(() => {
-    const row = rowOf(rows, marked);
-    if (hasMarked && (row < first || row >= first + inView)) setTop(Math.max(0, row - (inView >> 1)));
-  }, [marked, hasMarked]);
-  const onScroll = ({ target: { scrollTop, scrollHeight, clientHeight } }) => {
-    if (scrollTop === scrolled.current) return;
-    scrolled.current = scrollTop;
-    setTop(Math.round((scrollTop / range) * last));
-    setFollows(scrollTop >= scrollHeight - clientHeight - 1);
-  };
-  // It stays where it is when following ends.
-  useLayoutEffect(() => void (follows && setTop(last)), [follows, last]);
-  const digits = `${String(lines.dropped + lines.texts.length).length}ch`;
-  const show = (_, at) => {
-    const line = rows.line(first + at);
-    const [source, place] = [lines.sources[line], lines.dropped + line + 1];
-    return html`<div class=${`${source.stream} ${line === marked ? "marked" : ""}`}>
-      <a href=${linkWith({ line: place })} tabindex="-1" style=${{ width: digits }}>${place}</a>
-      ${clock && html`<time>${clock.format(lines.times[line])}</time>`}
-      ${nameOf && html`<b>${nameOf(source)}</b>`}
-      <span>${printable(lines.texts[line].replace(/\r$/, ""))}</span>
-    </div>`;
-  };
-  return html`<div class="log" ref=${frame} tabindex="0" role="group" aria-label="Output" onScroll=${onScroll}>
-    <div style=${{ height: `${whole}px` }}>
-      <div class="rows">${Array.from({ length: Math.min(inView, rows.length - first) }, show)}</div>
-    </div>
-  </div>`;
 }
 
 function Search({ lines, rows, marked, isExpression }) {
@@ -141,15 +64,6 @@ function Search({ lines, rows, marked, isExpression }) {
   </form>`;
 }
 
-function Download({ run, select, stream }) {
-  const { onSubmit, error } = useSending(async () => {
-    const href = URL.createObjectURL(await (await request(["runs", run, "output"], { select, stream })).blob());
-    Object.assign(document.createElement("a"), { href, download: `run-${run}.log` }).click();
-    setTimeout(() => URL.revokeObjectURL(href), 60_000);
-  });
-  return html`<form onSubmit=${onSubmit}><button class="small">Download</button><${Failure} error=${error} /></form>`;
-}
-
 /** There, times would push the text out of sight. */
 const isNarrow = () => innerWidth < 760;
 
@@ -160,7 +74,10 @@ function clockOf(zone) {
   );
 }
 
-export function Log({ detail: { run, job }, query: { task = "", index, stream, filter, expression, zone, line } }) {
+export default function Log({
+  detail: { run, job, rerun_of },
+  query: { task = "", index, stream, filter, expression, zone, line },
+}) {
   const select = index ? `${task}[${index}]` : task;
   const lines = useLines(run.run, select, stream);
   const state = useValue(lines.state);
@@ -171,16 +88,18 @@ export function Log({ detail: { run, job }, query: { task = "", index, stream, f
   const [follows, setFollows] = useState(!line && !run.ended_at);
   useLayoutEffect(() => void (line && setFollows(false)), [line]);
   const marked = line - 1 - lines.dropped;
-  const tasks = useMemo(() => new Map([...job.tasks, ...(job.finally ?? [])].map((one) => [one.name, one])), [job]);
+  const tasks = useMemo(() => allTasks(job), [job]);
+  const short = useMemo(() => shortener(tasks.map(({ name }) => name)), [tasks]);
+  const elementName = useElementNames(run, task ? tasks.filter(({ name }) => name === task) : tasks);
   const nameOf = (source) =>
-    (tasks.size > 1 ? source.task : "") +
-    (tasks.get(source.task)?.array ? `[${source.index}]` : "") +
+    (tasks.length > 1 && !task ? short(source.task) : "") +
+    elementName(source) +
     (source.attempt > 1 ? `#${source.attempt}` : "");
-  const choices = [["", "all"], ...[...tasks.keys()].slice(0, 2500).map((name) => [name, name])];
+  const choices = [["", "all"], ...tasks.slice(0, 2500).map(({ name }) => [name, short(name)])];
   const total = count(lines.texts.length, "line");
   return html`<search class="filters">
-      ${tasks.size > 1 && html`<${Filter} label="Task" name="task" choices=${choices} />`}
-      ${run.elements > tasks.size && html`<${Filter} label="Index" name="index" placeholder="3, or 1-10" />`}
+      ${tasks.length > 1 && html`<${Filter} label="Task" name="task" choices=${choices} />`}
+      ${run.elements > tasks.length && html`<${Filter} label="Index" name="index" placeholder="3, or 1-10" />`}
       <${Filter} label="Stream" name="stream" choices=${STREAMS} />
       <${Filter} label="Times" name="zone" usual=${isNarrow() ? "none" : "local"} choices=${zones} />
       <${Filter} label="Filter" name="filter" isInstant />
@@ -188,13 +107,14 @@ export function Log({ detail: { run, job }, query: { task = "", index, stream, f
       <${Filter} label="Regular expressions" name="expression" type="checkbox" />
     </search>
     <${Failure} error=${passes.error ?? clock.error ?? (state instanceof Error && state)} />
+    ${rerun_of && html`<${TakenOver} run=${run.run} task=${task || (index && tasks[0].name)} index=${index} />`}
     <div class="toolbar">
       <span class="muted" aria-busy=${state === "loading"}>
         ${filter && `${number(rows.length)} of `}${total}${STATES[state] && `, ${STATES[state]}`}
         ${lines.dropped > 0 && `; ${number(lines.dropped)} earlier ones are only in the download`}
       </span>
       <${Field} label="Follow" type="checkbox" checked=${follows} onChange=${({ target }) => setFollows(target.checked)} />
-      <${Download} run=${run.run} select=${select} stream=${stream} />
+      <${Download} parts=${["runs", run.run, "output"]} query=${{ select, stream }} file=${`run-${run.run}.log`} />
     </div>
-    <${View} ...${{ lines, rows, marked, follows, setFollows }} clock=${clock.value} nameOf=${nameOf} />`;
+    <${Output} ...${{ lines, rows, marked, follows, setFollows, nameOf }} clock=${clock.value} hrefOf=${(line) => linkWith({ line })} />`;
 }

@@ -1,0 +1,99 @@
+// Lines of output in their colors. Of many, only those in view are in the page.
+
+import { printable } from "../lib/format.js";
+import { Lines } from "../lib/lines.js";
+import { html, useLayoutEffect, useMemo, useRef, useState } from "../vendor/preact.js";
+import { useSize } from "./size.js";
+
+/** As in the style sheet. */
+const ROW = 20;
+/** Browsers limit the height of an element. A longer log scrolls faster. */
+const HEIGHT_MAX = 8_000_000;
+
+/** One line, in its colors. */
+export function Line({ lines, line }) {
+  const text = lines.texts[line];
+  let shown = 0;
+  const styled = lines.looksOf(line).flatMap(({ from, to, classes }) => {
+    const before = text.slice(shown, from);
+    shown = to;
+    return [printable(before), html`<i class=${classes}>${printable(text.slice(from, to))}</i>`];
+  });
+  return html`<span class="line">${styled}${printable(text.slice(shown))}</span>`;
+}
+
+export function useLines(run, select, stream) {
+  const lines = useMemo(() => new Lines(), [run, select, stream]);
+  const [, redraw] = useState();
+  useLayoutEffect(() => {
+    const stop = new AbortController();
+    let frame;
+    const unwatch = lines.version.watch((version) => {
+      cancelAnimationFrame(frame);
+      frame = requestAnimationFrame(() => redraw([version]));
+    });
+    lines.read(run, { select, stream }, stop.signal);
+    return () => {
+      stop.abort();
+      unwatch();
+    };
+  }, [lines]);
+  return lines;
+}
+
+/** The first row at or after a line. */
+function rowOf(rows, line) {
+  let [low, high] = [0, rows.length];
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if (rows.line(middle) < line) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/** `rows` are the lines to show, and `hrefOf` gives the address for the number of one. */
+export function Output({ lines, rows, marked, follows, setFollows, clock, nameOf, hrefOf }) {
+  const frame = useRef();
+  const { height } = useSize(frame);
+  const [top, setTop] = useState(0);
+  const inView = Math.floor(height / ROW);
+  const [last, whole] = [Math.max(0, rows.length - inView), Math.min(rows.length * ROW, HEIGHT_MAX)];
+  const range = Math.max(1, whole - height);
+  const first = follows ? last : Math.min(top, last);
+  const scrolled = useRef(0);
+  useLayoutEffect(() => {
+    const wanted = last && (first / last) * range;
+    if (Math.abs(frame.current.scrollTop - wanted) > ROW || follows) frame.current.scrollTop = wanted;
+    scrolled.current = frame.current.scrollTop;
+  }, [first, whole, follows, height]);
+  const hasMarked = marked < lines.texts.length;
+  useLayoutEffect(() => {
+    const row = rowOf(rows, marked);
+    if (hasMarked && (row < first || row >= first + inView)) setTop(Math.max(0, row - (inView >> 1)));
+  }, [marked, hasMarked]);
+  const onScroll = ({ target: { scrollTop, scrollHeight, clientHeight } }) => {
+    if (scrollTop === scrolled.current) return;
+    scrolled.current = scrollTop;
+    setTop(Math.round((scrollTop / range) * last));
+    setFollows(scrollTop >= scrollHeight - clientHeight - 1);
+  };
+  // It stays where it is when following ends.
+  useLayoutEffect(() => void (follows && setTop(last)), [follows, last]);
+  const digits = `${String(lines.dropped + lines.texts.length).length}ch`;
+  const show = (_, at) => {
+    const line = rows.line(first + at);
+    const [source, place] = [lines.sources[line], lines.dropped + line + 1];
+    return html`<div class=${`${source.stream} ${line === marked ? "marked" : ""}`}>
+      <a href=${hrefOf(place)} tabindex="-1" style=${{ width: digits }}>${place}</a>
+      ${clock && html`<time>${clock.format(lines.times[line])}</time>`}
+      ${nameOf && html`<b>${nameOf(source)}</b>`}
+      ${Line({ lines, line })}
+    </div>`;
+  };
+  return html`<div class="log" ref=${frame} tabindex="0" role="group" aria-label="Output" onScroll=${onScroll}>
+    <div style=${{ height: `${whole}px` }}>
+      <div class="rows">${Array.from({ length: Math.min(inView, rows.length - first) }, show)}</div>
+    </div>
+  </div>`;
+}
