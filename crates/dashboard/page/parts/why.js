@@ -22,16 +22,23 @@ const Group = ({ id, state, count: elements, reasons }) => html`<div class="why"
   <ul>${reasons.map(Reason)}</ul>
 </div>`;
 
-/** With `state`, only about the elements in it. What has succeeded is explained only if there is nothing else. */
-export function Why({ run, select, state, isFinal }) {
+/** With `state`, only about the elements in it, and never about the states `without`. What has succeeded is explained only if there is nothing else. */
+export function Why({ run, select, state, without = [], isFinal }) {
   const live = useLive(() => get(["runs", run, "why"], { select }), [run, select, Boolean(isFinal)], {
     isFinal: () => isFinal,
   });
   return html`<${Loaded} live=${live}>
     ${({ groups }) => {
-      const wanted = groups.filter((group) => (state ? group.state === state : group.state !== "succeeded"));
-      const shown = wanted.length ? wanted : groups;
+      const open = groups.filter((group) => !without.includes(group.state));
+      const wanted = open.filter((group) => (state ? group.state === state : group.state !== "succeeded"));
+      const blocked = select ? [] : wanted.filter(({ reasons }) => reasons.every(({ code }) => code === "needs"));
+      const own =
+        blocked.length > 1 && blocked.length < wanted.length
+          ? wanted.filter((group) => !blocked.includes(group))
+          : wanted;
+      const shown = wanted.length || without.length ? own : groups;
       return html`${shown.slice(0, GROUPS_MAX).map(Group)}
+        ${own !== wanted && html`<p class="why"><${State} state="waiting" /> Further tasks wait for these.</p>`}
         ${shown.length > GROUPS_MAX && html`<p class="muted">Open a task for the reasons of the others.</p>`}`;
     }}
   <//>`;

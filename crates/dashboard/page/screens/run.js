@@ -1,64 +1,44 @@
-// One run: what can be done with it, and its tabs.
+// One run: its heading and its tabs.
 
-import { get, post } from "../lib/api.js";
-import { UNSUCCESSFUL } from "../lib/format.js";
+import { get } from "../lib/api.js";
 import { useLive } from "../lib/live.js";
 import { mayChange } from "../lib/login.js";
-import { go, link } from "../lib/route.js";
-import { Action } from "../parts/action.js";
+import { link } from "../lib/route.js";
+import { allTasks, hasIndices } from "../lib/tasks.js";
 import { Heading, Loaded, Tabs } from "../parts/basics.js";
-import { RunState } from "../parts/run-table.js";
+import { RunState, titleOf } from "../parts/run-table.js";
+import { Screen } from "../parts/screen.js";
 import { html } from "../vendor/preact.js";
-import { Log } from "./run/log.js";
-import { Specification } from "./run/specification.js";
+import { Actions } from "./run/actions.js";
 import { Summary } from "./run/summary.js";
-import { Task } from "./run/task.js";
-import { Timeline } from "./run/timeline.js";
 
-const TABS = { summary: Summary, timeline: Timeline, log: Log, specification: Specification, tasks: Task };
-
-function Actions({ run, task }) {
-  const id = run.run;
-  const change = (verb, body) => (values) => post(["runs", id, verb], { ...values, ...body });
-  const rerun = (label, text, body) => {
-    const send = async (_, key) => go(["runs", (await post(["runs", id, "rerun"], body, { key })).run]);
-    return html`<${Action} label=${label} title=${`${label}?`} send=${send} hasReason=${false}><p>${text}</p><//>`;
-  };
-  if (run.ended_at) {
-    const hasFailed = run.elements > 1 && [...UNSUCCESSFUL, "canceled"].some((state) => run.counts[state]);
-    return html`
-      ${task && rerun("Rerun from here", `A new run repeats ${task} and all that depends on it.`, { select: task })}
-      ${hasFailed && rerun("Rerun failed", "A new run repeats what has not succeeded.", { failed: true })}
-      ${rerun("Rerun all", `A new run repeats all of run ${id}.`, {})}`;
-  }
-  return html`
-    ${run.awaiting_approval?.map(
-      (name) => html`<${Action} key=${name} label=${`Approve ${name}`} title=${`Let ${name} start?`}
-        send=${change("approve", { task: name })} />`,
-    )}
-    ${run.held && html`<${Action} label="Release" title=${`Release run ${id}?`} send=${change("release")} />`}
-    ${
-      !run.held &&
-      run.counts.queued &&
-      html`<${Action} label="Hold" title=${`Hold run ${id}?`} send=${change("hold")}>
-      <p>What has started goes on, and nothing else starts.</p><//>`
-    }
-    ${task && html`<${Action} label="Cancel task" title=${`Cancel ${task}?`} isHarmful send=${change("cancel", { select: task })} />`}
-    <${Action} label="Cancel run" title=${`Cancel run ${id}?`} isHarmful send=${change("cancel")} />`;
-}
+/** Each tab but the first is a file in `run`. Some are only for runs with a task that passes a test. */
+const TABS = [
+  ["Summary"],
+  ["Timeline"],
+  ["Log"],
+  ["Results", hasIndices],
+  ["Artifacts", (task) => task.artifacts?.length || task.optional_artifacts?.length],
+  ["Specification"],
+  ["Compare"],
+];
 
 export default function Run({ id, rest: [tab = "summary", task], query }) {
   const live = useLive(() => get(["runs", id]), [id], { isFinal: ({ run }) => run.ended_at });
-  const run = live.data?.run;
-  const tabs = ["Summary", "Timeline", "Log", "Specification"].map((text) => {
+  const { run, job } = live.data ?? {};
+  const tabs = TABS.filter(([, test]) => !test || (job && allTasks(job).some(test))).map(([text]) => {
     const name = text.toLowerCase();
     return [name, text, link(["runs", run?.run ?? id, name])];
   });
-  if (task) tabs.push(["tasks", `Task ${task}`, link(["runs", id, "tasks", task])]);
-  const Tab = Object.hasOwn(TABS, tab) ? TABS[tab] : Summary;
-  return html`<${Heading} title=${`Run ${run?.run ?? id} ${run?.name ?? ""}`} beside=${run && html`<${RunState} run=${run} />`}>
-      ${run && mayChange(run.owner) && html`<${Actions} run=${run} task=${task} />`}
+  if (task) tabs.push(["tasks", "Task", link(["runs", id, "tasks", task])]);
+  const isOther = tab !== "summary" && tabs.some(([name]) => name === tab);
+  const show = (detail) =>
+    isOther
+      ? html`<${Screen} key=${`${tab} ${task}`} name=${`run/${task ? "task" : tab}`} ...${{ detail, task, query }} />`
+      : html`<${Summary} detail=${detail} query=${query} />`;
+  return html`<${Heading} title=${`Run ${run?.run ?? id} ${run ? titleOf(run) : ""}`} beside=${run && html`<${RunState} run=${run} />`}>
+      ${run && mayChange(run.owner) && html`<${Actions} detail=${live.data} task=${task} />`}
     <//>
     <${Tabs} label="Views of the run" tabs=${tabs} current=${tab} />
-    <${Loaded} live=${live}>${(detail) => html`<${Tab} key=${task} detail=${detail} task=${task} query=${query} />`}<//>`;
+    <${Loaded} live=${live}>${show}<//>`;
 }

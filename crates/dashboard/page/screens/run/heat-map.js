@@ -1,7 +1,7 @@
 // The elements of an array as cells, by state, time or memory. Only the rows in view are drawn.
 
 import { get } from "../../lib/api.js";
-import { bytes, duration, number, words } from "../../lib/format.js";
+import { bytes, duration, number, ranges, UNSUCCESSFUL, words } from "../../lib/format.js";
 import { go, linkWith } from "../../lib/route.js";
 import { Filter, Loaded, Section, State } from "../../parts/basics.js";
 import { useSize } from "../../parts/size.js";
@@ -15,6 +15,8 @@ const HEIGHT_MAX = 800;
 const HEIGHT_WANTED = 400;
 const PART = 1_000_000;
 const COLUMNS_MAX = 8192;
+/** Up to this many failures get a ring while cells are smaller than this. */
+const [RINGS_MAX, RINGS_BELOW] = [300, 16];
 const BY = [
   ["", "state"],
   ["time", "time"],
@@ -53,8 +55,7 @@ function paint({ count, from, states, values }) {
   const [colors, kinds, names] = [new Uint32Array(count + COLUMNS_MAX), new Uint8Array(count), Object.keys(states)];
   const totals = names.map((state, kind) => {
     let [total, color] = [0, colorOf(state)];
-    for (const range of states[state].split(",")) {
-      const [first, last = first] = range.split("-").map(Number);
+    for (const [first, last] of ranges(states[state])) {
       colors.fill(color, first - from, last - from + 1);
       kinds.fill(kind, first - from, last - from + 1);
       total += last - first + 1;
@@ -76,6 +77,13 @@ function paint({ count, from, states, values }) {
   return { colors, kinds, names, totals, least, most };
 }
 
+/** The positions of the failures, if they are few. */
+function fewFailures({ from, states }) {
+  const all = UNSUCCESSFUL.flatMap((state) => (states[state] ? ranges(states[state]) : []));
+  if (all.reduce((sum, [first, last]) => sum + last - first + 1, 0) > RINGS_MAX) return [];
+  return all.flatMap(([first, last]) => Array.from({ length: last - first + 1 }, (_, at) => first - from + at));
+}
+
 /** One pixel for each cell; the style sheet enlarges them. A canvas of a new size would cost more than the drawing. */
 function drawCells(canvas, colors, { columns, rows, top }) {
   const inView = new Uint8ClampedArray(colors.buffer, 4 * top * columns, 4 * rows * columns);
@@ -86,8 +94,7 @@ function drawCells(canvas, colors, { columns, rows, top }) {
 function indicesOf({ first, step, indices }) {
   if (!indices) return { indexAt: (at) => first + at * step, positionOf: (index) => (index - first) / step };
   let count = 0;
-  const spans = indices.split(",").map((range) => {
-    const [from, to = from] = range.split("-").map(Number);
+  const spans = ranges(indices).map(([from, to]) => {
     const span = { from, to, offset: from - count };
     count += to - from + 1;
     return span;
@@ -149,6 +156,16 @@ function Cells({ map, by, chosen, open }) {
     event.preventDefault();
     point(marked === undefined ? first * columns : (within(marked + step) ?? marked));
   };
+  const failures = useMemo(() => fewFailures(map), [map]);
+  const ring = (at) => {
+    const row = Math.floor(at / columns) - first;
+    const style = { left: `${((at % columns) + 0.5) * cell}px`, top: `${(row + 0.5) * cell}px` };
+    return (
+      row >= 0 &&
+      row < rows &&
+      html`<b style=${style} title=${`Element ${indexOf(at)}`} onClick=${() => open(indexOf(at))} />`
+    );
+  };
   const value = map.values?.[marked];
   const markedRow = Math.floor(marked / columns) - first;
   const mark = { left: `${(marked % columns) * cell}px`, top: `${markedRow * cell}px` };
@@ -172,6 +189,7 @@ function Cells({ map, by, chosen, open }) {
           <canvas ref=${canvas} style=${{ width: `${width * cell}px` }} width=${width} height=${HEIGHT_MAX}
             onPointerMove=${(event) => setPointed(under(event))} onPointerLeave=${() => setPointed()}
             onClick=${(event) => under(event) !== undefined && open(indexOf(under(event)))} />
+          ${cell < RINGS_BELOW && failures.map(ring)}
           ${markedRow >= 0 && markedRow < rows && html`<i style=${mark} />`}
         </div>
       </div>

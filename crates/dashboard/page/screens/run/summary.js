@@ -1,63 +1,110 @@
-// What a run is, where it stands, and why.
+// What a run is and where it stands. What needs a person comes first.
 
 import { get } from "../../lib/api.js";
-import { cause, printable, shellLine } from "../../lib/format.js";
-import { link } from "../../lib/route.js";
+import { cause, jobId, printable, shellLine, UNSUCCESSFUL } from "../../lib/format.js";
+import { useLive } from "../../lib/live.js";
+import { link, linkWith } from "../../lib/route.js";
+import { allTasks, hasIndices, parameters } from "../../lib/tasks.js";
+import { Decision } from "../../parts/approval.js";
 import { Counts, Facts, Loaded, RunLink, Section, State, Table, Time, Took } from "../../parts/basics.js";
+import { Graph } from "../../parts/graph.js";
 import { Why } from "../../parts/why.js";
 import { html } from "../../vendor/preact.js";
 import { Elements, useRunLive } from "./elements.js";
-import { Graph } from "./graph.js";
+import { causesOf, Failures } from "./failure.js";
 import { HeatMap } from "./heat-map.js";
+import { Panel } from "./panel.js";
+
+const CHILDREN = [
+  ["Run", (child) => html`<a href=${link(["runs", child.run])}><b>${child.run}</b> ${child.name}</a>`, "grow"],
+  ["Task", (child) => child.task],
+  ["State", (child) => html`<${State} state=${child.state} />`, "tight"],
+];
 
 function RunFacts({ detail: { run, job, source, parent, rerun_of, canceled } }) {
-  const name = job.namespace && job.namespace !== "default" ? `${job.namespace}/${job.name}` : job.name;
+  const name = jobId(job);
+  const reruns = useLive(
+    async () => (run.ended_at ? (await get(["runs", run.run, "reruns"])).runs : []),
+    [run.run, run.ended_at],
+  ).data;
+  const labels = Object.entries(run.labels).filter(([key]) => key !== "title");
   const facts = {
     Owner: run.owner,
     "Runs as": job.run_as,
     Submitted: html`<${Time} at=${run.submitted_at} />`,
+    "Not before": job.not_before && html`<${Time} at=${job.not_before} />`,
     Took: run.started_at && html`<${Took} from=${run.started_at} to=${run.ended_at} />`,
     "Exit code": run.exit_code,
     Elements: run.elements > 1 && html`<${Counts} counts=${run.counts} />`,
-    Job: source && html`<a href=${link(["jobs", name], { version: source.version })}>${name}@${source.version}</a>`,
+    Job: name && html`<a href=${link(["jobs", name])}>${name}${source && `@${source.version}`}</a>`,
     Tick:
       source?.tick &&
       html`<a href=${link(["schedules", `${name}:${source.schedule}`])}><${Time} at=${source.tick} /></a>`,
     "Child of": parent && html`<${RunLink} run=${parent.run} />`,
     "Rerun of": rerun_of && html`<${RunLink} run=${rerun_of} />`,
-    Labels: Object.entries(run.labels)
-      .map((label) => printable(label.join("=")))
-      .join(", "),
+    Reruns:
+      reruns?.length > 0 &&
+      reruns.map((one) => html`<div><${RunLink} run=${one.run} /> <${State} state=${one.state} /></div>`),
+    Labels: printable(labels.map((label) => label.join("=")).join(", ")),
     "Held by": run.held && printable(cause(run.held)),
     "Canceled by": canceled && printable(cause(canceled)),
   };
   return html`<${Facts} facts=${facts} />`;
 }
 
-function RunGraph({ run }) {
+function Approval({ run, task }) {
+  const question = typeof task.approval === "string" && task.approval;
+  return html`<section class="card asking">
+    <div><h2>${task.name} needs approval</h2>${question && html`<p>${printable(question)}</p>`}</div>
+    <${Decision} run=${run.run} owner=${run.owner} task=${task.name} question=${question} />
+  </section>`;
+}
+
+/** `tasks` have the states, and `specs` what the job says. */
+function Body({ detail, tasks, specs, query }) {
+  const { run, job, children } = detail;
+  const [[first], isGraph] = [specs, specs.length > 1];
+  const causes = causesOf(run, tasks);
+  const asking = isGraph
+    ? tasks.filter((task) => task.awaits_approval).map(({ name }) => name)
+    : (run.awaiting_approval ?? []);
+  const params = Object.entries(parameters(job)).map(([name, value]) => [name, html`<code>${printable(value)}</code>`]);
+  const chosen = specs.find(({ name }) => name === query.task);
+  const panel =
+    chosen &&
+    html`<${Panel} key=${chosen.name} run=${run} task=${chosen} state=${tasks.find(({ name }) => name === chosen.name)?.state} />`;
+  const isExplained = run.state === "succeeded" || (run.ended_at && causes.length && !run.counts.canceled);
+  const said = causes.length ? [...UNSUCCESSFUL, "upstream_failed"] : [];
+  return html`${causes.length > 0 && html`<${Failures} run=${run} tasks=${tasks} causes=${causes} />`}
+    ${specs
+      .filter(({ name }) => asking.includes(name))
+      .slice(0, 20)
+      .map((task) => html`<${Approval} key=${task.name} run=${run} task=${task} />`)}
+    ${job.description && html`<p>${printable(job.description)}</p>`}
+    ${!isGraph && first.command.length > 0 && html`<pre class="code"><span>${printable(shellLine(first.command))}</span></pre>`}
+    <${RunFacts} detail=${detail} />
+    ${
+      isGraph &&
+      html`<${Section} title="Graph"><div class=${chosen ? "beside" : ""}>
+        <div><${Graph} id=${run.run} tasks=${tasks} chosen=${chosen?.name} hrefOf=${(task) => linkWith({ task })} /></div>${panel}
+      </div><//>`
+    }
+    ${!isGraph && hasIndices(first) && html`<${HeatMap} run=${run} task=${first.name} query=${query} />`}
+    ${!isExplained && html`<${Section} title="Why"><${Why} run=${run.run} without=${said} isFinal=${run.ended_at} /><//>`}
+    ${params.length > 0 && html`<${Section} title="Parameters"><${Facts} facts=${Object.fromEntries(params)} /><//>`}
+    ${children && html`<${Section} title="Children"><${Table} columns=${CHILDREN} rows=${children.slice(0, 500)} /><//>`}
+    <${Elements} run=${run} query=${query} />`;
+}
+
+function OfGraph(props) {
+  const { run } = props.detail;
   return html`<${Loaded} live=${useRunLive(run, () => get(["runs", run.run, "graph"]))}>
-    ${({ runs }) => html`<${Graph} run=${run.run} tasks=${runs[0].tasks} />`}
+    ${({ runs }) => html`<${Body} tasks=${runs[0].tasks} ...${props} />`}
   <//>`;
 }
 
 export function Summary({ detail, query }) {
-  const { run, job, children } = detail;
-  const [first] = job.tasks;
-  const isGraph = job.tasks.length + (job.finally?.length ?? 0) > 1;
-  const params = Object.entries(first.env ?? {})
-    .filter(([name]) => name.startsWith("PARAM_"))
-    .map(([name, value]) => [name.slice(6).toLowerCase(), html`<code>${printable(value)}</code>`]);
-  const childColumns = [
-    ["Run", (child) => html`<a href=${link(["runs", child.run])}><b>${child.run}</b> ${child.name}</a>`, "grow"],
-    ["Task", (child) => child.task],
-    ["State", (child) => html`<${State} state=${child.state} />`, "tight"],
-  ];
-  return html`${!isGraph && html`<pre class="code"><span>${printable(shellLine(first.command))}</span></pre>`}
-    <${RunFacts} detail=${detail} />
-    ${isGraph && html`<${Section} title="Graph"><${RunGraph} run=${run} /><//>`}
-    ${!isGraph && first.array && html`<${HeatMap} run=${run} task=${first.name} query=${query} />`}
-    ${run.state !== "succeeded" && html`<${Section} title="Why"><${Why} run=${run.run} isFinal=${run.ended_at} /><//>`}
-    ${params.length > 0 && html`<${Section} title="Parameters"><${Facts} facts=${Object.fromEntries(params)} /><//>`}
-    ${children && html`<${Section} title="Children"><${Table} columns=${childColumns} rows=${children.slice(0, 500)} /><//>`}
-    <${Elements} run=${run} query=${query} />`;
+  const specs = allTasks(detail.job);
+  const tasks = [{ name: specs[0].name, counts: detail.run.counts }];
+  return html`<${specs.length > 1 ? OfGraph : Body} ...${{ detail, specs, query, ...(specs.length === 1 && { tasks }) }} />`;
 }

@@ -1,0 +1,60 @@
+// What can be done with a run, or with one of its tasks.
+
+import { get, post } from "../../lib/api.js";
+import { jobId, UNSUCCESSFUL } from "../../lib/format.js";
+import { useLive } from "../../lib/live.js";
+import { go } from "../../lib/route.js";
+import { allTasks } from "../../lib/tasks.js";
+import { Action } from "../../parts/action.js";
+import { Field } from "../../parts/basics.js";
+import { html } from "../../vendor/preact.js";
+
+/** The choice of the version, if the job has been changed since. */
+function Version({ job, source }) {
+  const { data } = useLive(() => get(["jobs", jobId(job)]), []);
+  if (!(data?.version > source.version)) return null;
+  const choices = [
+    ["true", `${data.version}, the latest`],
+    ["", `${source.version}, as in this run`],
+  ];
+  return html`<${Field} label="Version" name="latest" choices=${choices} defaultValue="" wide
+    hint=${`${jobId(job)} has a newer version than this run had.`} />`;
+}
+
+function Reruns({ detail: { run, job, source }, task }) {
+  const rerun = (label, text, body) => {
+    const send = async ({ latest }, key) =>
+      go(["runs", (await post(["runs", run.run, "rerun"], { ...body, latest: Boolean(latest) }, { key })).run]);
+    return html`<${Action} key=${label} label=${label} title=${`${label}?`} send=${send} hasReason=${false}>
+      <p>${text}</p>${source && html`<${Version} job=${job} source=${source} />`}
+    <//>`;
+  };
+  const hasFailed = run.elements > 1 && [...UNSUCCESSFUL, "canceled"].some((state) => run.counts[state]);
+  return html`${task && rerun("Rerun from here", `A new run repeats ${task} and all that depends on it.`, { select: task })}
+    ${hasFailed && rerun("Rerun failed", "A new run repeats what has not succeeded.", { failed: true })}
+    ${rerun("Rerun all", `A new run repeats all of run ${run.run}.`, {})}`;
+}
+
+export function Actions({ detail, task }) {
+  const { run, job } = detail;
+  if (run.ended_at) return html`<${Reruns} detail=${detail} task=${task} />`;
+  const change = (verb, body) => (values) => post(["runs", run.run, verb], { ...values, ...body });
+  const mayMove = run.counts.running && allTasks(job).some((one) => one.checkpoint && (!task || one.name === task));
+  const move = ({ to, reason }) => change("move")({ to: to || null, reason, select: task });
+  return html`
+    ${run.held && html`<${Action} label="Release" title=${`Release run ${run.run}?`} send=${change("release")} />`}
+    ${
+      !run.held &&
+      run.counts.queued &&
+      html`<${Action} label="Hold" title=${`Hold run ${run.run}?`} send=${change("hold")}>
+        <p>What has started goes on, and nothing else starts.</p><//>`
+    }
+    ${
+      mayMove &&
+      html`<${Action} label="Move" title=${`Move ${task ?? `run ${run.run}`}?`} send=${move}>
+        <p>It saves a checkpoint, and goes on from there.</p>
+        <${Field} label="To the node" name="to" placeholder="any" wide /><//>`
+    }
+    ${task && html`<${Action} label="Cancel task" title=${`Cancel ${task}?`} isHarmful send=${change("cancel", { select: task })} />`}
+    <${Action} label="Cancel run" title=${`Cancel run ${run.run}?`} isHarmful send=${change("cancel")} />`;
+}
