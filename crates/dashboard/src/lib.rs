@@ -5,7 +5,8 @@
 use std::borrow::Cow;
 
 /// What a page may do: load its own files, and call its own node. No markup is ever made from a string.
-pub const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
+/// Artifacts are shown by `data:`, which has no origin even if somebody opens it as a page.
+pub const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:;  \
     connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
     require-trusted-types-for 'script'; trusted-types 'none'";
 

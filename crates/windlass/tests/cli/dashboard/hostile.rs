@@ -12,8 +12,9 @@ const MARKUP: &str =
 #[test]
 fn what_users_write_stays_text() -> Result<()> {
     let node = Home::new().up();
-    let script =
-        format!("printf '\\033[31m{MARKUP}\\342\\200\\256 http://127.0.0.1:1/\\n'; sleep 600");
+    let script = format!(
+        "printf '\\033[31m\\033[2J{MARKUP}\\342\\200\\256 http://127.0.0.1:1/\\n'; sleep 600"
+    );
     done(node.windlass(&[
         "run",
         "-d",
@@ -26,7 +27,7 @@ fn what_users_write_stays_text() -> Result<()> {
     ]));
     let browser = logged_in(&node)?;
     browser.go(&at(&node, "runs/1/log"))?;
-    browser.until_shown(&format!("\u{241b}[31m{MARKUP}\\u{{202e}} http://127.0.0.1:1/"))?;
+    browser.until_shown(&format!("\u{241b}[2J{MARKUP}\\u{{202e}} http://127.0.0.1:1/"))?;
     done(node.windlass(&["cancel", "1", "--reason", MARKUP]));
     let unknown = format!("jobs/{}", MARKUP.replace('/', "%2F"));
     for screen in [
@@ -45,10 +46,58 @@ fn what_users_write_stays_text() -> Result<()> {
         assert_eq!(browser.run(made, &[])?, 0, "{screen}");
     }
     let hosts = "return [...new Set(performance.getEntriesByType('resource').map(({ name }) => new URL(name).host))]";
-    assert_eq!(browser.run(hosts, &[])?, serde_json::json!([node.api()]));
+    assert_eq!(browser.run(hosts, &[])?, json!([node.api()]));
     assert_eq!(browser.errors()?, NO_ERRORS);
     // Nor would a mistake in a screen get through.
     assert!(browser.run("document.body.innerHTML = '<b>'", &[]).is_err());
+    Ok(())
+}
+
+#[test]
+fn titles_questions_items_results_and_artifacts_stay_text_or_images() -> Result<()> {
+    let node = Home::new().up();
+    let svg = "<svg xmlns='http://www.w3.org/2000/svg' width='30' height='20' onload='top.ran = true'><script>top.ran = true</script></svg>";
+    let script = r#"echo "$WINDLASS_ITEM" | tee page.html "$WINDLASS_RESULT" >&2; echo "$SVG" > plot.svg; test $WINDLASS_INDEX = 1"#;
+    let tasks = json!([
+        { "name": "main", "each": [MARKUP, MARKUP], "env": { "SVG": svg }, "script": script, "artifacts": ["page.html", "plot.svg"] },
+        { "name": "ask", "approval": MARKUP },
+    ]);
+    crate::jobs::write(&node, "job.yaml", &json!({ "title": MARKUP, "tasks": tasks }).to_string());
+    windlass(&node, "run -d --file job.yaml", "");
+    node.windlass(&["wait", "1/main"]);
+    let browser = logged_in(&node)?;
+    let page = "artifacts?of=main[1]&path=page.html";
+    for (screen, place) in [
+        ("", ".cause"),
+        ("", ".asking"),
+        ("?task=main", ".panel"),
+        ("/results", ".sheet"),
+        (&format!("/{page}"), ".code"),
+    ] {
+        browser.go(&at(&node, &format!("runs/1{screen}")))?;
+        browser.until(&format!(
+            "document.querySelector('{place}')?.innerText.includes({})",
+            json!(MARKUP)
+        ))?;
+        let made = "return document.querySelectorAll('main :is(img, script, a:not([href^=\"#\"]))').length";
+        assert_eq!(browser.run(made, &[])?, 0, "{screen}");
+    }
+    browser.click("plot.svg")?;
+    browser.until("document.querySelector('img.artifact')?.naturalWidth === 30")?;
+    let seen =
+        "return [window.ran ?? false, new URL(document.querySelector('img.artifact').src).origin]";
+    assert_eq!(browser.run(seen, &[])?, json!([false, "null"]));
+
+    let saved = node.home().path().join("saved");
+    browser.devtools(
+        "Browser.setDownloadBehavior",
+        &json!({ "behavior": "allow", "downloadPath": saved }),
+    )?;
+    browser.click("Download page.html")?;
+    crate::node::until(|| {
+        std::fs::read_to_string(saved.join("page.html")).ok().filter(|text| text.trim() == MARKUP)
+    });
+    assert_eq!(browser.errors()?, NO_ERRORS);
     Ok(())
 }
 
@@ -85,9 +134,9 @@ fn another_page_of_the_same_machine_can_neither_read_nor_do_anything() -> Result
         ]);
         return [tries.map(({ status }) => status).filter((status) => status !== 'rejected'), sessionStorage.length, document.cookie];";
     let seen = browser.run(attempts, &[format!("http://{}", node.api()).into(), token])?;
-    assert_eq!(seen, serde_json::json!([[], 0, ""]));
+    assert_eq!(seen, json!([[], 0, ""]));
     assert!(browser.errors()?.iter().any(|error| error.contains("frame-ancestors")));
-    assert_eq!(node.windlass(&["ps", "--all", "--json"]).json()["runs"], serde_json::json!([]));
+    assert_eq!(node.windlass(&["ps", "--all", "--json"]).json()["runs"], json!([]));
 
     // A link to the dashboard works from anywhere, but not under another name.
     browser.run("location.href = arguments[0]", &[at(&node, "").into()])?;
