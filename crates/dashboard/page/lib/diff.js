@@ -14,7 +14,7 @@ function scalar(value) {
   return isPlain ? value : JSON.stringify(value);
 }
 
-/** Leaves out what is empty, and the times and modes of files, which make no job differ. */
+/** Leaves out what is empty, and the hashes of uploads, which tell a person nothing. */
 export function yaml(value) {
   if (Array.isArray(value)) {
     return value.flatMap((item) => yaml(item).map((line, at) => (at ? "  " : "- ") + line));
@@ -23,7 +23,7 @@ export function yaml(value) {
   const rank = ([name]) => ({ name: -1, tasks: 1, finally: 2 })[name] ?? 0;
   const fields = Object.entries(value).sort((a, b) => rank(a) - rank(b));
   return fields.flatMap(([name, field]) => {
-    if (isEmpty(field) || (name === "attributes" && "tree" in value)) return [];
+    if (isEmpty(field) || (["tree", "attributes"].includes(name) && "tree" in value && "path" in value)) return [];
     if (isFlat(field)) return [`${name}: ${scalar(field)}`];
     const lines = yaml(field);
     return lines.length ? [`${name}:`, ...lines.map((line) => `  ${line}`)] : [];
