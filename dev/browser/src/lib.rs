@@ -19,6 +19,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 pub const ENTER: &str = "\u{e007}";
 /// The key Tab.
 pub const TAB: &str = "\u{e004}";
+/// The arrow to the left.
+pub const LEFT: &str = "\u{e012}";
 /// The arrow to the right.
 pub const RIGHT: &str = "\u{e014}";
 

@@ -1,26 +1,28 @@
-// A registered job: its versions, what has changed between them, and a form to run it.
+// A job over time: its latest runs, its graph, and a form to run it. Runs that only share a name have this too.
 
 import { get, post } from "../lib/api.js";
-import { diff, yaml } from "../lib/diff.js";
 import { printable } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
 import { hasRole } from "../lib/login.js";
-import { go, link, linkWith } from "../lib/route.js";
+import { go, link } from "../lib/route.js";
+import { allTasks, neededNames } from "../lib/tasks.js";
 import { Action } from "../parts/action.js";
-import { Ago, Code, Facts, Field, Heading, Loaded, Section, Table } from "../parts/basics.js";
+import { Ago, Empty, Facts, Field, Filter, Heading, Loaded, Section, Tabs } from "../parts/basics.js";
+import { Graph } from "../parts/graph.js";
 import { RunTable } from "../parts/run-table.js";
+import { Screen } from "../parts/screen.js";
 import { undeliveredAlerts } from "../parts/ticks.js";
 import { html } from "../vendor/preact.js";
+import { Grid } from "./job/grid.js";
 
+const RUNS = ["25", "50", "100", "250"].map((runs) => [runs, runs]);
+
+/** `null` if it is not registered. */
 async function load(id, version) {
-  const detail = await get(["jobs", version ? `${id}@${version}` : id]);
-  const previous = detail.versions.find((one) => one.version < detail.version);
-  const [earlier, { runs }, { schedules }] = await Promise.all([
-    previous && get(["jobs", `${id}@${previous.version}`]),
-    get(["runs"], { all: true, name: id.split("/").at(-1), limit: 5 }),
-    detail.job.schedules ? get(["schedules", id]) : { schedules: [] },
-  ]);
-  return { ...detail, earlier, runs, schedules };
+  const found = await get(["jobs", version ? `${id}@${version}` : id]).catch((error) =>
+    error.status === 404 && !version ? null : Promise.reject(error),
+  );
+  return found && { ...found, schedules: found.job.schedules ? (await get(["schedules", id])).schedules : [] };
 }
 
 function paramField([name, given]) {
@@ -44,35 +46,67 @@ function Start({ id, version, definition }) {
   <//>`;
 }
 
-function Body({ job, version, versions, definition, earlier, runs, schedules }) {
+function JobFacts({ id, registered }) {
+  const { job, definition, schedules = [] } = registered ?? {};
   const facts = {
-    Owner: job.owner,
+    Owner: job?.owner,
+    Version: job?.version,
+    Registered: !job && "no; these runs have its name",
     Schedules:
       schedules.length > 0 &&
       schedules.map((one) => html`<div><a href=${link(["schedules", one.id])}>${one.description}</a></div>`),
-    "Undelivered alerts": undeliveredAlerts(job.undelivered),
-    Runs: html`<a href=${link(["runs"], { name: job.name.split("/").at(-1), flat: true })}>all runs</a>`,
+    "Next tick": job?.next_at && html`<${Ago} at=${job.next_at} />`,
+    "Undelivered alerts": undeliveredAlerts(job?.undelivered),
+    Runs: html`<a href=${link(["runs"], { name: id.split("/").at(-1), flat: true })}>all runs</a>`,
   };
-  const columns = [
-    ["Version", (one) => html`<a href=${linkWith({ version: one.version })}>version ${one.version}</a>`, "tight"],
-    ["Applied", (one) => html`<${Ago} at=${one.applied_at} />`, "tight"],
-    ["By", (one) => html`${one.author} <small>${printable(one.reason ?? "")}</small>`, "grow"],
-  ];
-  const lines = earlier ? diff(yaml(earlier.definition), yaml(definition)) : yaml(definition);
-  return html`<${Facts} facts=${facts} />
-    <div class="columns">
-      <${Section} title="Versions">
-        <${Table} columns=${columns} rows=${versions} classOf=${(one) => one.version === version && "chosen"} />
-      <//>
-      <${Section} title=${`Version ${version}${earlier ? `, with the changes since ${earlier.version}` : ""}`}>
-        <${Code} lines=${lines} isDiff=${Boolean(earlier)} label="Definition" />
-      <//>
-    </div>
-    <${Section} title="Latest runs"><${RunTable} rows=${runs.map((run) => ({ run }))} empty="It has not run yet." /><//>`;
+  return html`<div>${definition?.description && html`<p>${printable(definition.description)}</p>`}<${Facts} facts=${facts} /></div>`;
 }
 
-export default function Job({ id, query: { version } }) {
-  const live = useLive(() => load(id, version), [id, version]);
+function LatestGraph({ run }) {
+  const live = useLive(() => get(["runs", run, "graph"]), [run], { isFinal: ({ runs }) => runs[0].run.ended_at });
+  return html`<${Section} title=${`Graph, as in run ${run}`}><${Loaded} live=${live}>
+    ${({ runs }) => html`<${Graph} id=${run} tasks=${runs[0].tasks} hrefOf=${(task) => link(["runs", run], { task })} />`}
+  <//><//>`;
+}
+
+/** A job that has not run has only the graph of its definition. */
+function Unused({ registered }) {
+  const specs = registered ? allTasks(registered.definition) : [];
+  const tasks = specs.map((task, at) => ({
+    name: task.name,
+    needs: neededNames(task),
+    finally: at >= registered.definition.tasks.length,
+  }));
+  const graph = html`<${Graph} id=${registered?.version} tasks=${tasks} hrefOf=${() => link(["jobs", registered.job.name, "versions"])} />`;
+  return html`<${Empty}>${registered ? "It has not run yet." : "Neither a job nor a run has this name."}<//>
+    ${tasks.length > 1 && html`<${Section} title="Graph">${graph}<//>`}`;
+}
+
+function History({ id, registered, query: { runs: limit = "50" } }) {
+  return html`<${Loaded} live=${useLive(() => get(["grid"], { job: id, limit }), [id, limit])}>
+    ${(grid) => {
+      if (!grid.runs.length)
+        return html`${registered && html`<${JobFacts} id=${id} registered=${registered} />`}<${Unused} registered=${registered} />`;
+      return html`<div class="above"><${JobFacts} id=${id} registered=${registered} /><${Filter} label="Runs shown" name="runs" usual="50" choices=${RUNS} /></div>
+        <${Grid} grid=${grid} />
+        ${grid.tasks.length > 1 && html`<${LatestGraph} run=${grid.runs[0].run.run} />`}
+        <${Section} title="Latest runs"><${RunTable} rows=${grid.runs.slice(0, 5)} /><//>`;
+    }}
+  <//>`;
+}
+
+export default function Job({ id, rest: [tab], query }) {
+  const live = useLive(() => load(id, query.version), [id, query.version]);
+  const current = tab === "versions" || query.version ? "versions" : "runs";
+  const tabs = [
+    ["runs", "Over time", link(["jobs", id])],
+    ["versions", "Versions", link(["jobs", id, "versions"])],
+  ];
   return html`<${Heading} title=${`Job ${id}`}>${live.data && hasRole("submitter") && html`<${Start} id=${id} ...${live.data} />`}<//>
-    <${Loaded} live=${live}>${(data) => html`<${Body} ...${data} />`}<//>`;
+    ${live.data !== null && html`<${Tabs} label="Views of the job" tabs=${tabs} current=${current} />`}
+    ${
+      current === "versions"
+        ? html`<${Screen} name="job/versions" id=${id} query=${query} />`
+        : html`<${Loaded} live=${live}>${(registered) => html`<${History} ...${{ id, registered, query }} />`}<//>`
+    }`;
 }

@@ -27,7 +27,9 @@ function All({ query: { cursor } }) {
 
 function Missed() {
   return html`<${Loaded} live=${useLive(() => get(["overview"]), [])}>
-    ${({ missed }) => html`<${Ledger} ticks=${missed} withSchedule empty="Every tick of the last day has run." />
+    ${({
+      missed,
+    }) => html`<${Ledger} ticks=${missed} withSchedule empty="No tick of the last day was missed. Those of a pause that somebody asked for do not count." />
       ${missed.length >= 100 && html`<${Empty}>Earlier ones are in the ledgers of their schedules.<//>`}`}
   <//>`;
 }
