@@ -1,12 +1,13 @@
-// Is all well? Every number leads to the list behind it.
+// What needs a person, and how busy the cluster is. Every number leads to the list behind it.
 
 import { get } from "../lib/api.js";
 import { count, number, sum, time, UNSUCCESSFUL } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
 import { link } from "../lib/route.js";
-import { countsInWords, Heading, Loaded, Section, State, Took } from "../parts/basics.js";
+import { countsInWords, Heading, Loaded, Section, Took } from "../parts/basics.js";
 import { RunTable } from "../parts/run-table.js";
 import { html } from "../vendor/preact.js";
+import { Attention, isInTrouble, Outage } from "./overview/attention.js";
 
 const HOUR_MS = 3_600_000;
 /** The last day moves on even if nothing happens. */
@@ -15,60 +16,37 @@ const EVERY_MS = 600_000;
 const VOTERS_EVERY_MS = 10_000;
 
 async function load() {
-  const [day, cluster, { nodes }, queue, { runs }] = await Promise.all([
+  const [day, cluster, { nodes }, queue, { runs }, { alerts }, { pools }] = await Promise.all([
     get(["overview"]),
     get(["cluster"]),
     get(["nodes"]),
     get(["queue"]),
     get(["runs"], { all: true, limit: 8 }),
+    get(["alerts"], { limit: 100 }),
+    get(["pools"]),
   ]);
-  return { day, cluster, nodes, queue, runs };
+  return { day, cluster, nodes, queue, runs, alerts, pools };
 }
 
 const Tile = ({ label, value, href, isBad, children }) => html`<a class=${`tile ${isBad ? "bad" : ""}`} href=${href}>
   <span>${label}</span><strong>${value}</strong><small>${children}</small>
 </a>`;
 
-function Tiles({ day, cluster, members, nodes, queue }) {
-  const voters = members.members.filter(({ vote }) => vote === "voter");
-  const answering = voters.filter(({ state }) => ["leads", "follows"].includes(state));
-  const leader = voters.find(({ state }) => state === "leads");
+function Tiles({ day, cluster, nodes, queue }) {
   const ready = nodes.filter(({ state }) => state === "ready");
-  const unwell = nodes.filter(({ state, drain }) => state !== "ready" && !drain);
   const failed = sum(day.hours.flatMap(({ counts }) => UNSUCCESSFUL.map((state) => counts[state] ?? 0)));
   const oldest = queue.groups.map(({ since }) => since).sort()[0];
-  const least = (value) => (day.complete ? "" : "≥ ") + number(value);
-  const concerns = [
-    answering.length < voters.length && `${count(voters.length - answering.length, "voter")} silent`,
-    unwell.length && `${count(unwell.length, "node")} not ready`,
-    failed && `${count(failed, "run")} failed`,
-    day.ticks_missed && `${count(day.ticks_missed, "tick")} not run`,
-    day.late.length && `${count(day.late.length, "schedule")} late`,
-  ].filter(Boolean);
-  return html`<p class="verdict">
-      <${State} state=${concerns.length ? "failed" : "succeeded"}
-        text=${concerns.length ? `Needs a look: ${concerns.join(", ")}` : "All is well"} />
-    </p>
-    <div class="tiles">
-      <${Tile} label="Running" value=${number(cluster.tasks_running)} href=${link(["runs"], { state: "running" })}>
-        elements on nodes
-      <//>
-      <${Tile} label="Queued" value=${number(cluster.tasks_queued)} href="#/queue">
-        ${oldest ? html`the oldest for <${Took} from=${oldest} />` : "nothing waits"}
-      <//>
-      <${Tile} label="Failed" value=${least(failed)} isBad=${failed}
-        href=${link(["runs"], { state: UNSUCCESSFUL.join(), since: day.since })}>runs in the last day<//>
-      <${Tile} label="Ticks not run" value=${least(day.ticks_missed)} isBad=${day.ticks_missed}
-        href=${link(["schedules"], { show: "missed" })}>in the last day<//>
-      <${Tile} label="Late" value=${number(day.late.length)} isBad=${day.late.length}
-        href=${link(["schedules"], { show: "late" })}>schedules past their deadline<//>
-      <${Tile} label="Nodes ready" value=${`${ready.length} of ${nodes.length}`} isBad=${unwell.length} href="#/nodes">
-        ${number(sum(ready.map(({ capacity }) => capacity.cpu_milli)) / 1000)} CPUs
-      <//>
-      <${Tile} label="Voters" value=${`${answering.length} of ${voters.length}`} href="#/cluster"
-        isBad=${answering.length < voters.length}>${leader ? `${leader.name} leads` : "no leader"}<//>
-      <a class="tile" href="#/cluster"><span>Survives</span>${members.survives}</a>
-    </div>`;
+  return html`<div class="tiles">
+    <${Tile} label="Running" value=${number(cluster.tasks_running)} href=${link(["runs"], { state: "running" })}>elements on nodes<//>
+    <${Tile} label="Queued" value=${number(cluster.tasks_queued)} href="#/queue">
+      ${oldest ? html`the oldest for <${Took} from=${oldest} />` : "nothing waits for a node"}
+    <//>
+    <${Tile} label="Failed" value=${(day.complete ? "" : "≥ ") + number(failed)}
+      href=${link(["runs"], { state: UNSUCCESSFUL.join(), since: day.since })}>runs in the last day<//>
+    <${Tile} label="Nodes ready" value=${`${ready.length} of ${nodes.length}`} isBad=${nodes.some(isInTrouble)} href="#/nodes">
+      ${number(sum(ready.map(({ capacity }) => capacity.cpu_milli)) / 1000)} CPUs
+    <//>
+  </div>`;
 }
 
 function Hours({ hours }) {
@@ -88,15 +66,17 @@ function Hours({ hours }) {
     </div>`;
 }
 
-export default function Overview() {
+export default function Overview({ query }) {
   const rest = useLive(load, [], { everyMs: EVERY_MS });
   const members = useLive(() => get(["cluster", "members"]), [], {
-    everyMs: (data) => data.members.length > 1 && VOTERS_EVERY_MS,
+    everyMs: (data) => (data.members.length > 1 || data.etcd) && VOTERS_EVERY_MS,
   });
   const data = rest.data && members.data && { ...rest.data, members: members.data };
   return html`<${Heading} title="Overview" />
+    ${!data && rest.error && members.data && html`<${Outage} members=${members.data} />`}
     <${Loaded} live=${{ data, error: rest.error ?? members.error }}>
-      ${(data) => html`<${Tiles} ...${data} />
+      ${(data) => html`<${Attention} ...${data} showsAll=${query.all} />
+        <${Tiles} ...${data} />
         <${Section} title="Runs that ended in the last day"><${Hours} hours=${data.day.hours} /><//>
         <${Section} title="Latest runs">
           <${RunTable} rows=${data.runs.map((run) => ({ run }))}

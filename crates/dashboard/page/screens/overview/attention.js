@@ -1,0 +1,124 @@
+// What needs a person, the most pressing kind first.
+
+import { count, number, printable, words } from "../../lib/format.js";
+import { link, linkWith } from "../../lib/route.js";
+import { Decision } from "../../parts/approval.js";
+import { Ago, Message, NodeLink, State, Took } from "../../parts/basics.js";
+import { titleOf } from "../../parts/run-table.js";
+import { html } from "../../vendor/preact.js";
+
+/** Of each kind, until somebody asks for all. */
+const SHOWN_MAX = 6;
+
+const entry = (state, kind, title, detail, action) => html`<li>
+  <${State} state=${state} text=${kind} />
+  <div><b>${title}</b>${detail && html`<div class="muted">${detail}</div>`}</div>
+  ${action}
+</li>`;
+
+const said = (text) => text && html`<${Message} text=${text} />`;
+
+function ofCluster({ members, missing, etcd, survives }) {
+  const silent = members.filter(({ vote, state }) => vote === "voter" && !["leads", "follows"].includes(state));
+  const about = (state, title, detail) => entry(state, "cluster", html`<a href="#/cluster">${title}</a>`, said(detail));
+  return [
+    etcd?.outage && about("failed", "etcd takes no changes", etcd.outage),
+    silent.length > 0 &&
+      about(
+        "failed",
+        `${count(silent.length, "voter")} silent: ${silent.map(({ name }) => name).join(", ")}`,
+        `It survives ${survives}.`,
+      ),
+    ...(etcd?.warnings ?? []).map((warning) => about("degraded", "etcd needs attention", warning)),
+    missing.length > 0 && about("degraded", "Copies are missing", missing.join("; ")),
+  ].filter(Boolean);
+}
+
+const ofApproval = (one) =>
+  entry(
+    "approval",
+    "approval",
+    html`<a href=${link(["runs", one.run])}>${one.task} in run ${one.run} ${one.name}</a>`,
+    html`${one.question && `${printable(one.question)} · `}waits for <${Took} from=${one.since} />`,
+    html`<${Decision} key=${`${one.run} ${one.task}`} ...${one} />`,
+  );
+
+function ofJob({ job, latest, summary, failures, since }) {
+  const title = html`<a href=${link(["runs", latest.run])}>${job ?? `${count(failures, "run")} without a name`}</a>`;
+  const streak =
+    failures > 1 && job
+      ? html`${number(failures)} runs in a row, the first <${Ago} at=${since} />`
+      : html`<${Ago} at=${latest.ended_at} />`;
+  const all = job ? link(["jobs", job]) : link(["runs"], { state: "failed,timed_out,lost,dead" });
+  return entry(
+    latest.state,
+    words(latest.state),
+    title,
+    html`${streak} · run ${latest.run}${!job && titleOf(latest) && ` ${titleOf(latest)}`}: ${said(summary.replace(`${latest.state}: `, ""))}`,
+    html`<a href=${all} aria-label=${`All runs of ${job ?? "this kind"}`}>All runs</a>`,
+  );
+}
+
+const ofSchedule = ({ id, description }) =>
+  entry(
+    "not_run",
+    "late",
+    html`<a href=${link(["schedules", id])}>${id}</a>`,
+    `${description}; a tick has not ended by its deadline`,
+  );
+
+function ofTicks({ ticks_missed, missed, complete }) {
+  const title = html`<a href=${link(["schedules"], { show: "missed" })}>${!complete && "At least "}${count(ticks_missed, "tick")} in the last day</a>`;
+  return ticks_missed
+    ? [entry("not_run", "not run", title, [...new Set(missed.map(({ job }) => job))].slice(0, 8).join(", "))]
+    : [];
+}
+
+/** One entry for each receiver whose latest alert has not arrived. */
+function ofAlerts(alerts, since) {
+  const latest = new Map();
+  for (const alert of alerts.toSorted((one, other) => one.raised_at.localeCompare(other.raised_at))) {
+    if (alert.kind !== "test" && (alert.error || alert.state === "sent"))
+      latest.set(`${alert.job} ${alert.receiver}`, alert);
+  }
+  const open = [...latest.values()].filter(
+    ({ state, ended_at }) => state === "waiting" || (state === "refused" && ended_at >= since),
+  );
+  const title = ({ job, run, receiver }) =>
+    html`<a href="#/alerts">An alert of ${job || `run ${run}`} has not reached ${printable(receiver)}</a>`;
+  return open.map((alert) => entry("not_run", "alert", title(alert), said(alert.error)));
+}
+
+const ofNode = ({ name, state, reason }) =>
+  entry(state, "node", html`<${NodeLink} name=${name} /> is ${state}`, said(reason));
+
+const ofPool = ({ name, problem, failure }) =>
+  entry("degraded", "pool", html`<a href="#/nodes">${name}</a> gets no machines`, said(problem ?? failure));
+
+export const isInTrouble = ({ state, drain }) => state !== "ready" && !drain;
+
+/** A node that cannot read the state still knows what is wrong with its cluster. */
+export function Outage({ members }) {
+  const entries = ofCluster(members);
+  return entries.length > 0 && html`<ul class="attention">${entries}</ul>`;
+}
+
+export function Attention({ day, members, nodes, alerts, pools, showsAll }) {
+  const kinds = [
+    ofCluster(members),
+    day.approvals.map(ofApproval),
+    day.failing.map(ofJob),
+    day.late.map(ofSchedule),
+    ofTicks(day),
+    ofAlerts(alerts, day.since),
+    nodes.filter(isInTrouble).map(ofNode),
+    pools.filter(({ problem, failures }) => problem || failures).map(ofPool),
+  ];
+  const [all, shown] = [kinds.flat(), kinds.flatMap((entries) => (showsAll ? entries : entries.slice(0, SHOWN_MAX)))];
+  if (!all.length) return html`<p class="verdict"><${State} state="succeeded" text="Nothing needs a person" /></p>`;
+  return html`<section class="first">
+    <h2>Needs a person</h2>
+    <ul class="attention">${shown}</ul>
+    ${all.length > shown.length && html`<p><a href=${linkWith({ all: true })}>Show ${number(all.length - shown.length)} more</a></p>`}
+  </section>`;
+}
