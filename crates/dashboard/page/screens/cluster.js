@@ -1,9 +1,9 @@
 // The members of the cluster, and what it survives.
 
 import { get } from "../lib/api.js";
-import { number, printable } from "../lib/format.js";
+import { bytes, number, printable } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
-import { Ago, Facts, Heading, Loaded, Section, State, Table } from "../parts/basics.js";
+import { Ago, Facts, Heading, Loaded, Message, Section, State, Table } from "../parts/basics.js";
 import { html } from "../vendor/preact.js";
 
 /** A voter that falls silent changes nothing in the journal. */
@@ -20,27 +20,46 @@ const COLUMNS = [
   ["Joined", ({ joined_at }) => html`<${Ago} at=${joined_at} />`],
 ];
 
+const ENDPOINTS = [
+  ["Endpoint", ({ address }) => printable(address)],
+  [
+    "State",
+    ({ error, leads }) =>
+      html`<${State} state=${error ? "silent" : leads ? "leads" : "follows"} />${error && html`<div><small>${printable(error)}</small></div>`}`,
+  ],
+  ["Version", ({ version }) => printable(version ?? "")],
+  ["Size", ({ size_bytes }) => size_bytes > 0 && bytes(size_bytes), "number"],
+];
+
+const Etcd = ({ outage, warnings, endpoints }) => html`<${Section} title="etcd">
+  ${outage && html`<p class="failure"><${Message} text=${outage} /></p>`}
+  ${warnings.map((text) => html`<p class="notice"><${Message} text=${text} /></p>`)}
+  <${Table} columns=${ENDPOINTS} rows=${endpoints} isStacked />
+<//>`;
+
 function Body({ cluster, status }) {
   const facts = {
     Survives: status.survives,
     Missing: status.missing.length > 0 && status.missing.map((line) => html`<div>${printable(line)}</div>`),
     Journal: status.etcd && printable(status.etcd.address),
-    Outage: status.etcd?.outage && printable(status.etcd.outage),
-    Voters: status.changing && "are being changed",
-    "This page is from": `${cluster.node_name}, version ${cluster.version}`,
-    Cluster: cluster.cluster_id,
+    Voters: `${status.members.filter(({ vote }) => vote === "voter").length}${status.changing ? ", which are being changed" : ""}`,
+    "This page is from": cluster && `${cluster.node_name}, version ${cluster.version}`,
+    Cluster: status.cluster,
     Incarnation: status.incarnation,
     Term: status.term,
     "Journal entries": number(status.applied),
   };
   return html`<${Facts} facts=${facts} />
-    <${Section} title="Members"><${Table} columns=${COLUMNS} rows=${status.members} isStacked /><//>`;
+    <${Section} title="Members"><${Table} columns=${COLUMNS} rows=${status.members} isStacked /><//>
+    ${status.etcd && html`<${Etcd} ...${status.etcd} />`}`;
 }
 
 export default function Cluster() {
-  const load = () => Promise.all([get(["cluster"]), get(["cluster", "members"])]);
+  // Only the members are known during an outage.
+  const cluster = useLive(() => get(["cluster"]), [], { isFinal: () => true }).data;
+  const load = () => get(["cluster", "members"]);
   return html`<${Heading} title="Cluster" />
     <${Loaded} live=${useLive(load, [], { everyMs: EVERY_MS })}>
-      ${([cluster, status]) => html`<${Body} cluster=${cluster} status=${status} />`}
+      ${(status) => html`<${Body} cluster=${cluster} status=${status} />`}
     <//>`;
 }

@@ -42,7 +42,7 @@ function forwarding({ url, behind_bytes, failure }) {
   return html`<div>${printable([url, progress, failure].filter(Boolean).join(": "))}</div>`;
 }
 
-function Body({ node, elements }) {
+function Body({ node, elements, reservation }) {
   const { drain } = node;
   const facts = {
     Reason: node.reason && html`<${Message} text=${node.reason} />`,
@@ -52,6 +52,9 @@ function Body({ node, elements }) {
     Data: drain?.gives_data
       ? "is being handed over"
       : drain?.keeps_data && printable(`stays here: ${drain.keeps_data}`),
+    "Keeps room for":
+      reservation &&
+      html`<a href=${link(["runs", reservation.run, "tasks", reservation.task])}>${reservation.task} of run ${reservation.run}</a>`,
     Capacity: resources(node.capacity),
     Version: node.version,
     Processor: node.url,

@@ -4,7 +4,7 @@ import { get } from "../lib/api.js";
 import { count, resources } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
 import { link } from "../lib/route.js";
-import { Empty, Facts, Heading, Loaded, RunLink, Took } from "../parts/basics.js";
+import { Ago, Empty, Facts, Heading, Loaded, NodeLink, RunLink, Time, Took } from "../parts/basics.js";
 import { Why } from "../parts/why.js";
 import { html } from "../vendor/preact.js";
 
@@ -20,7 +20,7 @@ function Group({ group, isExplained }) {
     Oldest: html`run <${RunLink} run=${group.run} />, for <${Took} from=${group.since} />`,
   };
   return html`<section class="card">
-    <h2>${resources(group.resources)}${group.held && ", held"}</h2>
+    <h2>${group.gang && `Gangs of ${group.gang} × `}${resources(group.resources)}${group.held && ", held"}</h2>
     <${Facts} facts=${facts} />
     ${
       isExplained
@@ -30,10 +30,26 @@ function Group({ group, isExplained }) {
   </section>`;
 }
 
+function Reservation({ run, task, expected, is_certain, nodes }) {
+  const facts = {
+    For: html`<a href=${link(["runs", run, "tasks", task])}>${task} of run ${run}</a>`,
+    On: nodes.map((name, at) => html`${at > 0 && ", "}<${NodeLink} name=${name} />`),
+    [is_certain ? "Starts by" : "Expected start"]: expected
+      ? html`<${Time} at=${expected} /> <small><${Ago} at=${expected} /></small>`
+      : "unknown: what runs there has no timeout",
+  };
+  return html`<section class="card reserved">
+    <h2>Reservation</h2>
+    <${Facts} facts=${facts} />
+    <p class="muted">Room is kept for it. Other tasks pass only if they do not delay it.</p>
+  </section>`;
+}
+
 export default function Queue() {
   return html`<${Heading} title="Queue"><a href=${link(["runs"], { state: "queued" })}>Queued runs</a><//>
     <${Loaded} live=${useLive(() => get(["queue"]), [])}>
-      ${({ groups, complete }) => html`
+      ${({ groups, reservation, reserved_nodes, complete }) => html`
+        ${reservation && html`<${Reservation} ...${reservation} nodes=${reserved_nodes} />`}
         ${!groups.length && html`<${Empty}>Nothing waits for a node.<//>`}
         ${groups.map((group, at) => html`<${Group} key=${at} group=${group} isExplained=${at < EXPLAINED_MAX} />`)}
         ${!complete && html`<${Empty}>More is waiting than is counted here.<//>`}`}

@@ -175,6 +175,19 @@ fn an_outage_of_etcd_is_named_and_the_cluster_goes_on_afterwards() {
 }
 
 #[test]
+fn the_dashboard_shows_etcd_and_its_outage() -> anyhow::Result<()> {
+    let harness = Harness::on_etcd(Etcd::start(1));
+    let (a, browser) = (harness.start_first("a"), browser::Browser::start()?);
+    browser.go(succeed(&harness, &a, &["ui"]).trim())?;
+    browser.click("Cluster")?;
+    browser.until_shown("Endpoint")?;
+    harness.etcd().kill(0);
+    browser.until("document.querySelector('td [data-state=silent]')")?;
+    browser.click("Overview")?;
+    browser.until_shown("etcd takes no changes")
+}
+
+#[test]
 fn after_etcd_was_restored_the_cluster_stops_until_it_is_recovered() {
     let harness = Harness::on_etcd(Etcd::start(1)).leasing(SHORT_LEASE);
     let mut a = harness.start_first("a");
