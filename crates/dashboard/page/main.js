@@ -5,36 +5,26 @@ import { isConnected } from "./lib/changes.js";
 import { askOtherTabs, end, hasRole, login, notice } from "./lib/login.js";
 import { link, route, setQuery } from "./lib/route.js";
 import { useValue } from "./lib/value.js";
-import { Empty, Failure, Heading } from "./parts/basics.js";
-import { html, render, useLayoutEffect, useState } from "./vendor/preact.js";
+import { Empty, Heading } from "./parts/basics.js";
+import { Screen } from "./parts/screen.js";
+import { Search } from "./parts/search.js";
+import { html, render, useLayoutEffect } from "./vendor/preact.js";
 
 /** The first part of an address, its title, the role that it needs, and the screen for one entry. */
 const SECTIONS = [
   ["overview", "Overview", "viewer"],
   ["runs", "Runs", "viewer", "run"],
-  ["queue", "Queue", "viewer"],
-  ["schedules", "Schedules", "viewer", "schedule"],
   ["jobs", "Jobs", "viewer", "job"],
+  ["schedules", "Schedules", "viewer", "schedule"],
+  ["queue", "Queue", "viewer"],
+  ["alerts", "Alerts", "viewer"],
   ["nodes", "Nodes", "viewer", "node"],
+  ["sharing", "Sharing", "viewer"],
   ["submit", "Submit", "submitter"],
   ["cluster", "Cluster", "viewer"],
   ["audit", "Audit", "admin"],
   ["tokens", "Tokens", "admin"],
 ];
-
-const screens = new Map();
-
-/** Loads the code of a screen when it is first shown. */
-function Screen({ name, ...rest }) {
-  const [outcome, setOutcome] = useState();
-  useLayoutEffect(() => {
-    import(`./screens/${name}.js`).then((module) => setOutcome(screens.set(name, module.default)), setOutcome);
-    // A browser does not try a module again.
-    return isConnected.watch((connected) => connected && !screens.has(name) && location.reload());
-  }, []);
-  if (screens.has(name)) return html`<${screens.get(name)} ...${rest} />`;
-  return outcome ? html`<${Failure} error=${outcome} />` : html`<p class="loading" aria-busy="true">Loading…</p>`;
-}
 
 function Page() {
   const { parts, query } = useValue(route);
@@ -49,6 +39,7 @@ function Page() {
   return html`<header class="top">
       <button type="button" class="skip" onClick=${() => document.querySelector("h1")?.focus()}>Skip to content</button>
       <a class="brand" href="#/"><img src="icon.svg" alt="" width="22" height="22" />Windlass</a>
+      <${Search} />
       <nav aria-label="Screens">
         ${offered.map(([to, title]) => html`<a href=${link([to])} aria-current=${to === section && "page"}>${title}</a>`)}
       </nav>

@@ -4,6 +4,7 @@ import { get, list, post } from "../lib/api.js";
 import { count, parseInstant, UNSUCCESSFUL, words } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
 import { hasRole, mayChange } from "../lib/login.js";
+import { linkWith } from "../lib/route.js";
 import { Action } from "../parts/action.js";
 import { countsInWords, Filter, Heading, Loaded, Pages } from "../parts/basics.js";
 import { RunTable } from "../parts/run-table.js";
@@ -19,7 +20,17 @@ const STATES = [
 /** What has started each run, which never changes. */
 const origins = new Map();
 
-async function load({ state, label, since, until, ended_before, name, owner, exit_code, cursor }) {
+/** A part of a name stands for the name, if only one has it. */
+async function load(query) {
+  const page = await loadPage(query);
+  if (page.entries.length || !query.name) return page;
+  const similar = (await get(["search"], { text: query.name })).runs.map(({ name }) => name);
+  const names = [...new Set(similar)].filter((name) => name?.toLowerCase().includes(query.name.toLowerCase()));
+  if (names.includes(query.name)) return page;
+  return { ...(names.length === 1 ? await loadPage({ ...query, name: names[0] }) : page), names };
+}
+
+async function loadPage({ state, label, since, until, ended_before, name, owner, exit_code, cursor }) {
   const page = await list(["runs"], "runs", {
     all: state !== "active",
     state: state !== "active" && state,
@@ -100,7 +111,9 @@ function List({ page, chosen, setChosen, isFlat }) {
     mayChange(run.owner) &&
     html`<input type="checkbox" aria-label=${`Select run ${run.run}`}
       checked=${chosen.has(run.run)} onChange=${() => setChosen(toggled(chosen, run.run))} />`;
-  return html`<${RunTable} rows=${rows} first=${hasRole("submitter") && [all, box, "tight"]}
+  const named = (name, at) => html`${at > 0 && ", "}<a href=${linkWith({ name })}>${name}</a>`;
+  return html`${page.names?.length > 0 && html`<p>Names with this in them: ${page.names.map(named)}</p>`}
+    <${RunTable} rows=${rows} first=${hasRole("submitter") && [all, box, "tight"]}
       empty=${page.next ? "No run matches among the latest." : "No run matches."} />
     <${Pages} page=${page} />`;
 }

@@ -1,8 +1,12 @@
 //! The dashboard in a real Chromium, and the routes that it rests on.
 
 mod connections;
+mod failures;
+mod graphs;
 mod hostile;
 mod logins;
+mod logs;
+mod over_time;
 mod screens;
 mod summaries;
 mod work;

@@ -9,14 +9,6 @@ use crate::node::Home;
 /// The code of that key in WebDriver.
 const BACKSPACE: char = '\u{e003}';
 
-/// Clicks a button, and the same in its dialog.
-fn confirm(browser: &Browser, name: &str) -> Result<()> {
-    browser.click(name)?;
-    browser.until("document.querySelector('dialog[open]')")?;
-    browser.click(name)?;
-    browser.until("!document.querySelector('dialog')")
-}
-
 #[test]
 fn a_command_is_submitted_watched_explained_and_canceled() -> Result<()> {
     let node = Home::new().up();
@@ -85,7 +77,9 @@ tasks:
     browser.click("Run")?;
     browser.fill("who", "wide-")?;
     browser.click("Run")?;
-    confirm(&browser, "Approve ask")?;
+    browser.click("Approve ask")?;
+    browser.click("Approve")?;
+    browser.until("!document.querySelector('dialog')")?;
     browser.click("Log")?;
     browser.until_shown("hello wide-world")?;
 
@@ -95,7 +89,7 @@ tasks:
     for (screen, text) in [
         ("runs/1", "Attempts"),
         ("runs", "greet"),
-        ("jobs/greet", "Versions"),
+        ("jobs/greet", "Latest runs"),
         ("schedules/greet", "Ledger"),
         ("nodes/alpha", "Room"),
     ] {
@@ -153,18 +147,94 @@ fn an_array_and_a_long_log_are_read_with_the_keyboard() -> Result<()> {
 }
 
 #[test]
-fn a_large_graph_has_boxes_for_the_tasks_in_view() -> Result<()> {
+fn an_approval_shows_its_question_and_is_rejected_with_a_reason() -> Result<()> {
     let node = Home::new().up();
-    let task = |at| format!("- {{name: t{at}, needs: [first], runner: noop}}\n");
-    let tasks: String = (1..=500).map(task).collect();
-    write(&node, "wide.yaml", &format!("tasks:\n- {{name: first, runner: noop}}\n{tasks}"));
-    windlass(&node, "run --file wide.yaml", "");
+    let tasks =
+        "[{name: gate, approval: 'Ship 2.4?'}, {name: ship, script: 'true', needs: [gate]}]";
+    apply(&node, &format!("name: release\ntasks: {tasks}"));
     let browser = logged_in(&node)?;
+    browser.until_shown("Nothing needs a person")?;
+    windlass(&node, "run -d release", "");
+    browser.until_shown("Ship 2.4?")?;
+    browser.click("Jobs")?;
+    browser.until_shown("needs approval")?;
+    browser.click("Overview")?;
+    browser.click("Reject gate")?;
+    browser.fill("Reason", &format!("not on a Friday{ENTER}"))?;
+    browser.until_shown("Nothing needs a person")?;
     browser.go(&at(&node, "runs/1"))?;
-    let has_box = |task| format!("document.querySelector('.graph a[href$=\"/{task}\"]')");
-    browser.until(&format!("{} && !{}", has_box("t1"), has_box("t500")))?;
-    browser.run("document.querySelector('.graph').scrollTop = 1e9", &[])?;
-    browser.until(&format!("!{} && {}", has_box("t1"), has_box("t500")))?;
+    browser.until_shown("rejected: not on a Friday")?;
+    let status = node.windlass(&["status", "1/ship", "--json"]).json();
+    assert_eq!(status["elements"][0]["attempts"], json!([]), "{status}");
+    Ok(())
+}
+
+#[test]
+fn a_part_of_a_name_finds_jobs_runs_and_nodes_from_the_keyboard() -> Result<()> {
+    let node = Home::new().up();
+    apply(&node, "name: hourly-rollup\ntasks: [{script: 'true'}]");
+    windlass(&node, "run hourly-rollup", "");
+    windlass(&node, "run --title Quarterly", "true");
+    let browser = logged_in(&node)?;
+    for (typed, screen) in [
+        ("HOURLY", "jobs/hourly-rollup"),
+        ("arter", "runs/2"),
+        ("1", "runs/1"),
+        ("lph", "nodes/alpha"),
+    ] {
+        browser.press("/")?;
+        browser.until("document.activeElement.matches('dialog input')")?;
+        browser.press(&format!("{typed}{ENTER}"))?;
+        browser.until(&format!(
+            "location.hash === '#/{screen}' && !document.querySelector('dialog')"
+        ))?;
+    }
+    browser.go(&at(&node, "runs?name=hourly"))?;
+    browser.until("document.querySelector('tbody')?.innerText.includes('1 hourly-rollup')")?;
     assert_eq!(browser.errors()?, NO_ERRORS);
     Ok(())
+}
+
+#[test]
+fn the_results_of_a_sweep_are_sorted_and_plotted() -> Result<()> {
+    let node = Home::new().up();
+    let script = r#"test $WINDLASS_ITEM_N != 3 && echo "{\"loss\": $((100 / WINDLASS_ITEM_N))}" > $WINDLASS_RESULT"#;
+    node.windlass(&["run", "--matrix", "n=1,20,3,5", "--", "sh", "-c", script]);
+    let browser = logged_in(&node)?;
+    browser.go(&at(&node, "runs/1"))?;
+    browser.until_shown("Item: n=3")?;
+    browser.click("Results")?;
+    let column = |at: u32| {
+        format!(
+            "[...document.querySelectorAll('td:nth-child({at})')].map((one) => one.innerText).join()"
+        )
+    };
+    browser.click("loss")?;
+    browser.until(&format!("{} === '5,20,100,' && {} === '20,5,1,3'", column(3), column(2)))?;
+    browser.click("loss ↑")?;
+    browser.until(&format!("{} === '100,20,5,'", column(3)))?;
+    let points = "return [...document.querySelectorAll('.plot circle')]
+        .map((one) => [one.cx.baseVal.value, one.cy.baseVal.value, one.textContent])
+        .sort(([one], [other]) => one - other)
+        .map(([, y, text], at, all) => [text, at === 0 || y > all[at - 1][1]])";
+    assert_eq!(
+        browser.run(points, &[])?,
+        json!([["n=1 loss=100", true], ["n=5 loss=20", true], ["n=20 loss=5", true]])
+    );
+    assert_eq!(browser.errors()?, NO_ERRORS);
+    Ok(())
+}
+
+#[test]
+fn a_task_with_checkpoints_is_moved() -> Result<()> {
+    let node = Home::new().up();
+    let script = "trap 'echo state > $WINDLASS_CHECKPOINT/saved; exit 85' USR1; echo ready; while :; do sleep 0.05; done";
+    windlass(&node, "run -d --checkpoint USR1", script);
+    let browser = logged_in(&node)?;
+    browser.go(&at(&node, "runs/1/log"))?;
+    browser.until_shown("ready")?;
+    confirm(&browser, "Move")?;
+    browser.click("Summary")?;
+    browser.until_shown("checkpoint: 6 B in 1 file")?;
+    browser.until_shown("#2")
 }
