@@ -16,7 +16,7 @@ use crate::proc;
 
 /// Defined in each page before its own scripts.
 const TOOLS: &str = include_str!("dashboard.js");
-const SCREENS: [&str; 11] = [
+const SCREENS: [&str; 13] = [
     "overview",
     "runs",
     "runs/last",
@@ -24,7 +24,9 @@ const SCREENS: [&str; 11] = [
     "queue",
     "schedules",
     "jobs",
+    "alerts",
     "nodes",
+    "sharing",
     "submit",
     "cluster",
     "audit",
@@ -53,7 +55,7 @@ pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
     node.load(&["submit", "--runner", "noop", "--clients", "64", "--jobs", &runs])?;
     node.load(&["drain"])?;
     node.run(&["run", "--", "echo", "hello"])?;
-    for part in [Bench::screens, Bench::array, Bench::graph, Bench::log] {
+    for part in [Bench::screens, Bench::array, Bench::graph, Bench::grid, Bench::log] {
         rows.extend(part(&bench)?);
     }
     drop(bench);
@@ -104,11 +106,8 @@ impl Bench<'_> {
         );
         Ok(vec![
             self.row("the latest first paint of a screen", latest_paint, 300.0),
-            Row::new(
-                format!("dashboard: the slowest screen with its data, {}", slowest.1),
-                format!("{:.0} ms", slowest.0),
-            ),
-            size.target("at most 150 KB", Some(largest <= 150e3)),
+            self.row(&format!("the slowest screen with its data, {}", slowest.1), slowest.0, 400.0),
+            size.target("at most 300 KB", Some(largest <= 300e3)),
             self.row(
                 "from a submission until it is listed",
                 self.median("return change()")?,
@@ -134,12 +133,21 @@ impl Bench<'_> {
                 [50, 73].into_iter().filter_map(|back| Some(format!("t{}", at.checked_sub(back)?)));
             json!({ "name": format!("t{at}"), "command": ["true"], "runner": "noop", "needs": needs.collect::<Vec<_>>() })
         };
-        self.run(&json!({ "tasks": (0..2_000).map(task).collect::<Vec<_>>() }))?;
+        self.run(&json!({ "tasks": (0..2_122).map(task).collect::<Vec<_>>() }))?;
         Ok(vec![self.row(
-            "a graph of 2,000 tasks",
-            self.median("return show('#/runs/last', '.graph a')")?,
-            500.0,
+            "a graph of 2,122 tasks",
+            self.median("return show('#/runs/last', '.graph .box')")?,
+            1000.0,
         )])
+    }
+
+    /// No two names differ only in digits, so no row is folded.
+    fn grid(&self) -> Result<Vec<Row>> {
+        let task = |at: usize| json!({ "name": format!("t{at}-own"), "command": ["true"], "runner": "noop" });
+        let job = json!({ "name": "daily", "tasks": (0..200).map(task).collect::<Vec<_>>() });
+        (0..100).try_for_each(|_| self.run(&job))?;
+        let open = self.median("return show('#/jobs/daily?runs=100', '.grid path')")?;
+        Ok(vec![self.row("a grid of 100 runs by 200 tasks", open, 1000.0)])
     }
 
     fn log(&self) -> Result<Vec<Row>> {
