@@ -124,7 +124,8 @@ impl<'a, T: Table> Scan<'a, T> {
             return None;
         };
         let meta = part.blocks(T::KIND)[block];
-        let Some(rows) = part.cached_rows::<T>(&meta) else {
+        let (from, to) = (self.wanted.from.run, self.wanted.to.run);
+        let Some(rows) = part.cached_rows::<T>(&meta, from == to) else {
             if part.mark_damaged() {
                 let path = part.path.display();
                 tracing::error!(%path, "a file of history is damaged; what is whole is served");
@@ -136,7 +137,11 @@ impl<'a, T: Table> Scan<'a, T> {
                 own.retain(|row| self.wanted.matches(row));
                 own
             }
-            Err(kept) => kept.iter().filter(|row| self.wanted.matches(row)).cloned().collect(),
+            Err(kept) => {
+                let later = kept[kept.partition_point(|row| T::last(row).run < from)..].iter();
+                let within = later.take_while(|row| T::key(row).run <= to);
+                within.filter(|row| self.wanted.matches(row)).cloned().collect()
+            }
         };
         if self.wanted.backward {
             rows.reverse();

@@ -202,6 +202,7 @@ impl History {
     /// parts are merged, old runs deleted, and their space is reclaimed. `now_ms` is the current
     /// time in Unix milliseconds.
     pub fn maintain(&self, now_ms: u64) -> Result<bool, Error> {
+        self.catalog.read().parts.iter().for_each(|part| part.forget_neighbors());
         let more = self.maintenance().step(&self.catalog, &self.needed, now_ms);
         more.map_err(failed(&self.catalog.dir))
     }

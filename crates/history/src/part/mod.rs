@@ -46,9 +46,12 @@ pub(crate) struct Part {
     damaged: AtomicBool,
     /// The approximate bytes of deleted runs.
     pub(crate) dead_bytes: AtomicU64,
-    /// The last block that was read of a table with caching: its offset and its rows.
-    cached: Mutex<Option<(u64, Arc<dyn Any + Send + Sync>)>>,
+    /// The last block that was cached of each kind.
+    cached: Mutex<[Option<CachedBlock>; Kind::Index as usize]>,
 }
+
+/// Its offset and its rows.
+type CachedBlock = (u64, Arc<dyn Any + Send + Sync>);
 
 /// The file name for a range of flushes.
 pub(crate) fn format_name(flushes: (u64, u64)) -> String {

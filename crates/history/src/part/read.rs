@@ -90,20 +90,35 @@ impl Part {
     }
 
     /// The rows of a block, from the cache if possible; `None` if it cannot be read or is damaged.
-    pub(crate) fn cached_rows<T: Table>(&self, meta: &Meta) -> Option<Arc<Vec<T::Row>>> {
-        if !T::IS_CACHED {
+    ///
+    /// Whoever asks for one of its runs often asks for the next one too, as `sacct` and `usage` do.
+    pub(crate) fn cached_rows<T: Table>(
+        &self,
+        meta: &Meta,
+        is_for_one_run: bool,
+    ) -> Option<Arc<Vec<T::Row>>> {
+        let has_neighbors = is_for_one_run && meta.first.run < meta.last.run;
+        if !T::IS_CACHED && !has_neighbors {
             return self.read_rows::<T>(meta).map(Arc::new);
         }
         let cached = || self.cached.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((offset, rows)) = cached().clone()
+        if let Some((offset, rows)) = cached()[T::KIND as usize].clone()
             && offset == meta.offset
             && let Ok(rows) = rows.downcast()
         {
             return Some(rows);
         }
         let rows = Arc::new(self.read_rows::<T>(meta)?);
-        *cached() = Some((meta.offset, rows.clone()));
+        cached()[T::KIND as usize] = Some((meta.offset, rows.clone()));
         Some(rows)
+    }
+
+    /// Frees the blocks that were only cached for their neighbors.
+    pub(crate) fn forget_neighbors(&self) {
+        let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        for kind in [Kind::Attempts, Kind::Spans, Kind::Jobs, Kind::Names] {
+            cached[kind as usize] = None;
+        }
     }
 
     /// The rows of a block, read from disk; `None` if it cannot be read or is damaged.

@@ -35,13 +35,13 @@ pub(super) fn visit(
     first: RunId,
     mut visit: impl FnMut(&PastRun, &mut dyn Iterator<Item = AttemptFact>) -> bool,
 ) -> u64 {
-    let (mut damaged, mut unknown) = (0, 0);
+    let (mut damaged, mut unknown, mut last_job) = (0, 0, None);
     let readable =
         history.attempts_from(first).inspect(|one| damaged += u64::from(one.is_none())).flatten();
     let mut attempts = readable.filter(|attempt| attempt.outcome.started_us > 0).peekable();
     while let Some(id) = attempts.peek().map(|attempt| attempt.run) {
         let mut own = std::iter::from_fn(|| attempts.next_if(|attempt| attempt.run == id));
-        match find(view, history, id) {
+        match find(view, history, id, &mut last_job) {
             Some(run) if !visit(&run, &mut own) => break,
             Some(_) => {}
             // History may have attempts of a run that is newer than the view.
@@ -53,10 +53,17 @@ pub(super) fn visit(
     damaged + unknown
 }
 
-fn find(view: &View, history: &History, id: RunId) -> Option<PastRun> {
+/// A job as it is stored, and decoded. The next run often has the same.
+type LastJob = Option<(Arc<[u8]>, Arc<JobSpec>)>;
+
+fn find(view: &View, history: &History, id: RunId, last: &mut LastJob) -> Option<PastRun> {
     if let Some(run) = view.state.run(id) {
         return Some(PastRun { id, spec: run.spec.clone(), submitted_ms: run.submitted_ms });
     }
     let Lookup::Found(RunHead { submitted_ms, .. }) = history.head(id) else { return None };
-    Some(PastRun { id, spec: crate::resolve::job(history, id).ok()?, submitted_ms })
+    let Lookup::Found(bytes) = history.job(id) else { return None };
+    if last.as_ref().is_none_or(|(known, _)| *known != bytes) {
+        *last = Some((bytes.clone(), Arc::new(proto::decode_job(&bytes).ok()?)));
+    }
+    Some(PastRun { id, spec: last.as_ref()?.1.clone(), submitted_ms })
 }
