@@ -5,11 +5,12 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::DefaultBodyLimit;
 use axum::extract::Request;
-use axum::middleware::{from_fn, from_fn_with_state, map_response};
+use axum::middleware::{Next, from_fn, from_fn_with_state, map_response};
 use axum::response::Response;
 use axum::routing::{MethodRouter, any, get, post};
 use http::header::X_CONTENT_TYPE_OPTIONS;
 use http::{HeaderValue, StatusCode};
+use model::Role;
 
 use super::limiter::{self, Limiter};
 use super::problem::Problem;
@@ -19,6 +20,7 @@ use super::{
     logins, members, moves, negotiate, nodes, openapi, output, pools, runs, schedules, scripts,
     secrets, security, sharing, signals, submit, summary, warnings,
 };
+use crate::caller::Caller;
 use crate::calls::Service;
 
 /// Concurrent requests, each of which takes only moments.
@@ -165,6 +167,7 @@ pub(crate) fn router(service: Arc<Service>) -> Router {
         .merge(other_routes)
         .layer(from_fn_with_state(requests, limiter::limit))
         .layer(from_fn(warnings::add_headers))
+        .layer(from_fn(refuse_members))
         .route("/v1", any(fallback::no_route))
         .route("/v1/{*rest}", any(fallback::no_route))
         .layer(map_response(nosniff))
@@ -180,6 +183,16 @@ fn unversioned_routes() -> Router<Rest> {
         .route("/readyz", get(nodes::readyz))
         .route("/leaderz", get(nodes::leaderz))
         .method_not_allowed_fallback(method_not_allowed)
+}
+
+/// Every other token may see what a viewer sees, so routes that only read need no check of their own.
+async fn refuse_members(request: Request, next: Next) -> Result<Response, Problem> {
+    if let Ok(caller) = Caller::from_extensions(request.extensions())
+        && caller.is_member
+    {
+        caller.require_role(Role::Viewer, "use REST")?;
+    }
+    Ok(next.run(request).await)
 }
 
 async fn method_not_allowed(request: Request) -> Problem {

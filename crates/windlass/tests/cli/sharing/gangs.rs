@@ -3,6 +3,7 @@
 use super::*;
 use crate::jobs::{read, refused, write};
 use crate::node::Home;
+use crate::rest::client::Call;
 
 fn run(node: &Node, flags: &str, script: &str) -> CommandOutput {
     let flags = Vec::from_iter(flags.split_whitespace());
@@ -84,6 +85,10 @@ fn the_right_of_a_member_reaches_its_own_gang_alone() {
     refused(member.line("exec 1 -- true"), "not a member of the same gang");
     for words in ["ps", "logs 1", "cancel 2", "run -- true"] {
         refused(member.line(words), "a member of a gang may start commands in the others, but not");
+    }
+    for path in ["overview", "search?text=a", "runs/1/timeline", "queue"] {
+        let bearer = format!("Bearer {}", member.token);
+        Call::get(&node, format!("/v1/{path}")).header("authorization", bearer).answer().with(403);
     }
     done(line(&node, "cancel 2"));
     line(&node, "wait 2");
