@@ -51,7 +51,7 @@ fn commands_of_other_programs_are_translated() {
     exit code: 2
     --- stderr ---
     error: there is no command `submit`
-    hint: `windlass run -d -- COMMAND` submits a command and does not wait for it
+    hint: `windlass run -d -- COMMAND` submits a command and does not wait for it; `windlass slurm link DIR` makes `sbatch` itself work
     ");
     check!(no_node, ["kill", "-9", "309"], @r"
     exit code: 2
