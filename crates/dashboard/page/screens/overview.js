@@ -12,6 +12,8 @@ import { Attention, isInTrouble, Outage } from "./overview/attention.js";
 const HOUR_MS = 3_600_000;
 /** The last day moves on even if nothing happens. */
 const EVERY_MS = 600_000;
+/** A delivery or a provider that fails changes nothing in the journal. */
+const TRIES_EVERY_MS = 5000;
 /** A voter that falls silent changes nothing in the journal. */
 const VOTERS_EVERY_MS = 10_000;
 
@@ -67,7 +69,10 @@ function Hours({ hours }) {
 }
 
 export default function Overview({ query }) {
-  const rest = useLive(load, [], { everyMs: EVERY_MS });
+  const rest = useLive(load, [], {
+    everyMs: ({ alerts, pools }) =>
+      pools.length || alerts.some(({ state }) => state === "waiting") ? TRIES_EVERY_MS : EVERY_MS,
+  });
   const members = useLive(() => get(["cluster", "members"]), [], {
     everyMs: (data) => (data.members.length > 1 || data.etcd) && VOTERS_EVERY_MS,
   });
