@@ -3,7 +3,7 @@
 use browser::ENTER;
 
 use super::*;
-use crate::jobs::{line, write};
+use crate::jobs::write;
 use crate::node::Home;
 
 /// Lays out random graphs in both directions, and returns what overlaps.
@@ -114,11 +114,14 @@ fn the_timeline_marks_the_tasks_that_the_end_has_waited_for() -> Result<()> {
     let file = "tasks:
   - {name: quick, script: 'true'}
   - {name: start, script: 'true'}
-  - {name: aside, script: 'sleep 0.01; touch done', needs: [quick]}
+  - {name: aside, script: 'true', needs: [quick]}
   - {name: slow, script: 'until test -e done; do sleep 0.05; done; sleep 0.05', needs: [start]}
   - {name: end, script: 'true', needs: [quick, slow]}";
     write(&node, "job.yaml", file);
-    done(line(&node, "run --file job.yaml"));
+    windlass(&node, "run -d --file job.yaml", "");
+    windlass(&node, "wait 1/aside", "");
+    write(&node, "done", "");
+    windlass(&node, "wait 1", "");
     let browser = logged_in(&node)?;
     browser.go(&at(&node, "runs/1/timeline"))?;
     browser.until("[...document.querySelectorAll('.critical a')].map((one) => one.innerText).join() === 'start,slow,end'")?;
