@@ -117,7 +117,9 @@ impl World {
         let Some(link) = self.links.by_id.get_mut(&link).filter(open) else {
             return vec![];
         };
-        if !loses_messages {
+        // The session of a processor is a channel within the leader. Its executor relies on that: it
+        // starts without knowing a number, so it could not tell that its first assignment is missing.
+        if !loses_messages || self.nodes[link.node].is_processor {
             let at_us = (self.now_us + delay).max(link.last_us[way]);
             link.last_us[way] = at_us;
             return vec![at_us];
