@@ -3,6 +3,7 @@
 //! The supervisor reports new extents as it writes them. An attempt is dropped from here once it is
 //! in history: its end frame then lists all of its extents.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
@@ -22,6 +23,28 @@ struct Inner {
     followers: BTreeMap<RunId, Vec<Weak<Follower>>>,
     /// Number of subscriptions until followers that have gone are removed again.
     sweep_in: usize,
+    /// For each run with holds, their number and the attempts to drop after the last one.
+    holds: BTreeMap<RunId, (usize, Vec<Attempt>)>,
+}
+
+/// Keeps the attempts of a run from being dropped. A reader has one from before it looks at history
+/// until it follows: an attempt that ends in between would be found in neither place.
+pub(crate) struct Hold {
+    live: Arc<LiveOutput>,
+    run: RunId,
+}
+
+impl Drop for Hold {
+    fn drop(&mut self) {
+        let inner = &mut *lock(&self.live.inner);
+        let Entry::Occupied(mut holds) = inner.holds.entry(self.run) else { return };
+        holds.get_mut().0 -= 1;
+        if holds.get().0 == 0 {
+            for attempt in holds.remove().1 {
+                inner.attempts.remove(&attempt);
+            }
+        }
+    }
 }
 
 /// Minimum number of subscriptions between two sweeps.
@@ -106,8 +129,17 @@ impl LiveOutput {
     pub fn forget(&self, ended: &[Attempt]) {
         let mut inner = lock(&self.inner);
         for attempt in ended {
-            inner.attempts.remove(attempt);
+            match inner.holds.get_mut(&attempt.element.run) {
+                Some((_, later)) => later.push(*attempt),
+                None => _ = inner.attempts.remove(attempt),
+            }
         }
+    }
+
+    /// Defers [`LiveOutput::forget`] for the attempts of a run.
+    pub(crate) fn hold(self: &Arc<Self>, run: RunId) -> Hold {
+        lock(&self.inner).holds.entry(run).or_default().0 += 1;
+        Hold { live: self.clone(), run }
     }
 
     /// All extents of a run's running attempts so far, and a follower for those that come later.
@@ -238,6 +270,18 @@ mod tests {
         reported(&live, vec![extent(0, 10)], false);
         assert_eq!(live.extents_of(&[attempt()].into())[&attempt()], [extent(0, 10)]);
         live.forget(&[attempt()]);
+        assert!(live.follow(RunId(1)).0.is_empty());
+    }
+
+    #[test]
+    fn an_attempt_is_removed_only_after_the_last_hold_of_its_run() {
+        let live = Arc::new(LiveOutput::default());
+        reported(&live, vec![extent(0, 10)], false);
+        let [first, second, _other] = [1, 1, 2].map(|run| live.hold(RunId(run)));
+        live.forget(&[attempt()]);
+        drop(first);
+        assert_eq!(live.follow(RunId(1)).0[&attempt()], [extent(0, 10)]);
+        drop(second);
         assert!(live.follow(RunId(1)).0.is_empty());
     }
 }

@@ -53,20 +53,22 @@ enum Location {
 type Locations = BTreeMap<Attempt, Location>;
 
 impl LocalOutput {
-    /// Starts to read.
+    /// Starts to read. It follows the active attempts from the moment of the call.
     pub(crate) fn read(&self, request: ReadRequest) -> OutputReader {
         let (sender, pieces) = mpsc::channel(PIECES_MAX);
+        let (live, follower) =
+            (!request.live.is_empty()).then(|| self.live.follow(request.run)).unzip();
         let reader = LocalReader {
             local: self.clone(),
             request,
-            follower: None,
+            follower,
             merge: Some(Merge::default()),
             sender: sender.clone(),
             caught_up_reported: false,
         };
         // The task ends when its reader is dropped.
         tokio::spawn(async move {
-            if let Err(error) = reader.run().await {
+            if let Err(error) = reader.run(live.unwrap_or_default()).await {
                 let _ = sender.send(Err(error)).await; // The reader may have been dropped.
             }
         });
@@ -86,13 +88,8 @@ struct LocalReader {
 }
 
 impl LocalReader {
-    async fn run(mut self) -> Result<(), ReadError> {
-        let mut live = BTreeMap::new();
-        if !self.request.live.is_empty() {
-            // Subscribe first, so that nothing is missed in between.
-            let (existing, follower) = self.local.live.follow(self.request.run);
-            (live, self.follower) = (existing, Some(follower));
-        }
+    /// `live` is what the active attempts had written when the follower began.
+    async fn run(mut self, live: BTreeMap<Attempt, Vec<Extent>>) -> Result<(), ReadError> {
         let mut locations = self.locate_ended().await?;
         for (attempt, extents) in live.into_iter().filter(|(a, _)| self.request.selects(*a)) {
             locations.entry(attempt).or_insert(Location::Extents(extents));

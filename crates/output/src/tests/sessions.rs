@@ -186,3 +186,13 @@ async fn unrecoverable_output_is_marked() {
     assert_eq!(piece.chunks[0].chunk.attempt, attempt(1));
     assert!(some(&mut reader).await.is_none());
 }
+
+#[tokio::test]
+async fn an_attempt_that_ends_just_after_a_read_began_is_read_first() {
+    let mut worker = Worker::new();
+    worker.write(attempt(1), 10, b"first\n");
+    let mut reader = worker.local.read(live(true));
+    worker.local.live.forget(&[attempt(1)]);
+    worker.write(attempt(2), 20, b"second\n");
+    assert!(text(&some(&mut reader).await.unwrap().unwrap()).starts_with("first\n"));
+}
