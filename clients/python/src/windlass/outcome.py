@@ -13,6 +13,8 @@ VERSION = "{}.{}".format(*sys.version_info)
 OTHER_PYTHON = "choose another interpreter with `python=` or `image=`"
 #: How much of the end of stderr an error shows.
 STDERR_BYTES = 2000
+#: The exit codes of a container's init or a shell that cannot execute the interpreter.
+NOT_EXECUTED = (126, 127)
 
 #: The values, and the exception that has ended them.
 Outcome = tuple[list[Any], BaseException | None]
@@ -34,6 +36,8 @@ def read(run: Run, element: dict[str, Any]) -> Outcome:
     if not (ended.get("artifacts") or {}).get("files"):
         stderr = b"".join(one.data for one in run.output(select, follow=False) if one.stream == "stderr")
         tail = stderr[-STDERR_BYTES:].decode(errors="replace")
+        if ended["exit_code"] in NOT_EXECUTED:
+            return [], CannotStart(f"{name}: {tail.strip() or summary}; {OTHER_PYTHON}")
         return [], TaskError(f"{name} has ended without a result: {summary}\n{tail}".strip())
     head, _, data = run.read(remote.OUTCOME, select).partition(b"\n")
     return _decode(f"{name} on {attempt['node']}", json.loads(head), data)

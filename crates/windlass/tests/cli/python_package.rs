@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
+use crate::containers::engine::Engine;
 use crate::jobs::{done, refused};
 use crate::node::{CommandOutput, Home, Node};
 use crate::python::python;
@@ -48,6 +49,14 @@ fn the_executor_runs_functions() {
 #[test]
 fn the_examples_of_the_guide_run() {
     pytest("test_guide.py");
+}
+
+#[test]
+fn the_executor_runs_the_python_of_an_image() {
+    let engine = Engine::start(&[]);
+    let node = engine.node(Home::new(), &[]);
+    let script = Path::new(PACKAGE).join("tests/in_image.py");
+    done(CommandOutput(with_package(node.home()).arg(script).arg(node.api()).output().unwrap()));
 }
 
 #[test]
