@@ -165,6 +165,9 @@ pub struct TickRecord {
     pub run: Option<u64>,
     /// The state of the run that it started, as long as history has that.
     pub run_state: Option<String>,
+    /// `approval` if that run waits for one, otherwise `release` if it is held. Left out if neither.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub run_waits_for: Option<String>,
     /// When this was decided.
     pub decided_at: Option<String>,
 }
@@ -183,6 +186,7 @@ impl From<&api::TickStatus> for TickRecord {
             reason: text(reason).or(text(&record.detail)),
             run: (record.run > 0).then_some(record.run),
             run_state: text(&status.run_state),
+            run_waits_for: text(&status.run_waits_for),
             decided_at: at_ms(record.decided_ms),
             job: record.job,
             schedule: record.schedule,
@@ -213,7 +217,7 @@ pub struct RequestedTick {
 
 impl From<&api::RunScheduleResponse> for RequestedTick {
     fn from(answer: &api::RunScheduleResponse) -> RequestedTick {
-        let status = |record| api::TickStatus { record: Some(record), run_state: String::new() };
+        let status = |record| api::TickStatus { record: Some(record), ..Default::default() };
         RequestedTick { tick: answer.record.clone().map(|record| (&status(record)).into()) }
     }
 }

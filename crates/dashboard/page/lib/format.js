@@ -7,7 +7,7 @@ export const UNSUCCESSFUL = ["failed", "timed_out", "lost", "dead"];
 
 export const number = new Intl.NumberFormat("en").format;
 export const count = (value, noun) => `${number(value)} ${noun}${value === 1 ? "" : "s"}`;
-export const words = (name) => name.replaceAll("_", " ");
+export const words = (name) => (name === "approval" ? "needs approval" : name.replaceAll("_", " "));
 export const sum = (numbers) => numbers.reduce((total, one) => total + one, 0);
 export const cpus = (milli) => `${number(milli / 1000)} CPU${milli === 1000 ? "" : "s"}`;
 export const cause = ({ actor, reason }) => (reason ? `${actor}: ${reason}` : actor);
@@ -79,6 +79,9 @@ export function printable(text) {
 /** A program and its arguments, as a shell would read them. */
 export const shellLine = (command) =>
   command.map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`)).join(" ");
+
+/** The state that is shown for a run: what it needs of a person comes first. */
+export const stateOfRun = (run) => (run.awaiting_approval ? "approval" : run.held ? "held" : run.state);
 
 const LATER = ["stopping", "unknown", "running", "scheduled", "queued", "waiting"];
 

@@ -17,8 +17,6 @@ const APART_MAX = 3;
 /** One failure among a million must still be seen. */
 const SHARE_MIN = 4;
 
-const WORDS = { approval: "needs approval", upstream_failed: "did not run" };
-
 const ruler = new OffscreenCanvas(1, 1).getContext("2d");
 /** The fonts are those of the style sheet. */
 function widthOf(text, font = "600 13px") {
@@ -63,7 +61,7 @@ function statusOf(members) {
 
 function Face({ label, width, members, state, counts }) {
   const all = sum(Object.values(counts));
-  const name = WORDS[state] ?? words(state ?? "not run");
+  const name = state === "upstream_failed" ? "did not run" : words(state ?? "not run");
   const share = all === counts[state] ? number(all) : `${number(counts[state] ?? 0)} of ${number(all)}`;
   const text = all > 1 ? `${share} ${name}` : name;
   const parts = inOrder(counts);

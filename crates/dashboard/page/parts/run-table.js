@@ -1,17 +1,13 @@
 // A list of runs.
 
-import { printable } from "../lib/format.js";
+import { printable, stateOfRun } from "../lib/format.js";
 import { link } from "../lib/route.js";
 import { html } from "../vendor/preact.js";
 import { Ago, Counts, State, Table, Took } from "./basics.js";
 
 export const titleOf = (run) => printable(run.labels.title ?? run.name ?? "");
 
-export function RunState({ run }) {
-  if (run.awaiting_approval) return html`<${State} state="approval" text="needs approval" />`;
-  if (run.held) return html`<${State} state="held" />`;
-  return html`<${State} state=${run.state} />`;
-}
+export const RunState = ({ run }) => html`<${State} state=${stateOfRun(run)} />`;
 
 /** Each row has a `run`, and may have a `depth` and something `below` its name. `first` is a column before the others. */
 export function RunTable({ rows, first, empty }) {

@@ -8,15 +8,17 @@ import { Ago, Message, RunLink, State, Table } from "./basics.js";
 /** A time in the zone of its schedule. */
 export const local = (text) => text.slice(0, 19).replace("T", " ").replace(/:00$/, "");
 
+const WAITING = { approval: "approval", release: "held" };
+
 /** The state whose color a tick has. Those that the overview counts are `not_run`. */
-export function stateOf({ outcome, reason, run_state }) {
-  if (outcome === "ran") return run_state ?? "succeeded";
+export function stateOf({ outcome, reason, run_state, run_waits_for }) {
+  if (outcome === "ran") return WAITING[run_waits_for] ?? run_state ?? "succeeded";
   if (reason === "paused") return "paused";
   return ["excluded", "dst"].includes(reason) ? "skipped" : "not_run";
 }
 
 export const Outcome = ({ tick }) =>
-  html`<${State} state=${stateOf(tick)} text=${tick.reason === "paused" ? "paused" : (tick.run_state ?? tick.outcome)} />`;
+  html`<${State} state=${stateOf(tick)} text=${tick.reason === "paused" || tick.run_state ? undefined : tick.outcome} />`;
 
 export function Ledger({ ticks, withSchedule, empty }) {
   const columns = [

@@ -1,7 +1,7 @@
 // The registered jobs, each with its latest runs and its next tick.
 
 import { get, list } from "../lib/api.js";
-import { printable, time, words } from "../lib/format.js";
+import { printable, stateOfRun, time, words } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
 import { link } from "../lib/route.js";
 import { Ago, Heading, Loaded, Pages, Table } from "../parts/basics.js";
@@ -13,8 +13,8 @@ const name = (job) => html`<a href=${link(["jobs", job.name])}>${job.name}</a>
 
 const strip = ({ runs }) =>
   runs.length > 0 &&
-  html`<span class="strip" role="img" aria-label=${runs.map(({ state }) => words(state)).join(", ")}>
-    ${runs.toReversed().map(({ run, state, submitted_at }) => html`<i data-state=${state} title=${`Run ${run}, ${words(state)}, ${time(submitted_at)}`} />`)}
+  html`<span class="strip" role="img" aria-label=${runs.map(stateOfRun).map(words).join(", ")}>
+    ${runs.toReversed().map((run) => html`<i data-state=${stateOfRun(run)} title=${`Run ${run.run}, ${words(stateOfRun(run))}, ${time(run.submitted_at)}`} />`)}
   </span>`;
 
 const last = ({ runs: [run] }) =>

@@ -1,7 +1,7 @@
 // The list of runs: filters, folding, and actions on several.
 
 import { get, list, post } from "../lib/api.js";
-import { count, parseInstant, UNSUCCESSFUL, words } from "../lib/format.js";
+import { count, parseInstant, stateOfRun, UNSUCCESSFUL, words } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
 import { hasRole, mayChange } from "../lib/login.js";
 import { linkWith } from "../lib/route.js";
@@ -93,7 +93,7 @@ function List({ page, chosen, setChosen, isFlat }) {
   const [open, setOpen] = useState(new Set());
   const rowsOf = ({ run, folded, key }, depth) => {
     const states = {};
-    for (const node of folded) states[node.run.state] = (states[node.run.state] ?? 0) + 1;
+    for (const state of folded.map(({ run }) => stateOfRun(run))) states[state] = (states[state] ?? 0) + 1;
     const below =
       folded.length > 0 &&
       html`<button type="button" class="fold" aria-expanded=${open.has(key)}

@@ -1,6 +1,6 @@
 // The latest runs of a job by tasks, with their durations above. The cells are a few paths, however many there are.
 
-import { duration, number, ranges, time, words } from "../../lib/format.js";
+import { duration, number, ranges, stateOfRun, time, words } from "../../lib/format.js";
 import { link } from "../../lib/route.js";
 import { foldName, isMoreUrgent, shortener, stemOf } from "../../lib/tasks.js";
 import { useSize } from "../../parts/size.js";
@@ -54,7 +54,7 @@ function Durations({ runs, column }) {
   const bar = ({ run, version, rerun_of }, at) => {
     const text = [
       `Run ${run.run}`,
-      words(run.state),
+      words(stateOfRun(run)),
       duration(took(run)),
       time(run.submitted_at),
       version && `version ${version}`,
@@ -63,7 +63,7 @@ function Durations({ runs, column }) {
     const isNew = at > 0 && version && runs[at - 1].version && version > runs[at - 1].version;
     return html`<a key=${run.run} href=${link(["runs", run.run])} tabindex="-1" class=${isNew && "new"} data-version=${version}
       title=${text.filter(Boolean).join(", ")} style=${{ width: `${column}px` }}>
-      <i data-state=${run.state} style=${{ height: `${(100 * took(run)) / longest}%` }} />
+      <i data-state=${stateOfRun(run)} style=${{ height: `${(100 * took(run)) / longest}%` }} />
     </a>`;
   };
   return html`<div class="names"><small>up to ${duration(longest)}</small></div><div class="durations" aria-hidden="true">${runs.map(bar)}</div>`;

@@ -1,7 +1,7 @@
 // Two runs side by side: their parameters, files, nodes and times.
 
 import { get } from "../../lib/api.js";
-import { count, duration, printable, time } from "../../lib/format.js";
+import { count, duration, printable, stateOfRun, time } from "../../lib/format.js";
 import { link } from "../../lib/route.js";
 import { parameters, shortener } from "../../lib/tasks.js";
 import { Empty, Filter, Loaded, Section, State, Table } from "../../parts/basics.js";
@@ -27,7 +27,7 @@ async function withTasks(detail) {
 function factsOf({ run, job, source, tasks }) {
   const nodes = [...new Set([...tasks.values()].flatMap((task) => task.nodes))].sort();
   return new Map([
-    ["State", run.state],
+    ["State", stateOfRun(run)],
     ["Submitted", time(run.submitted_at)],
     ["Took", run.started_at && duration(between(run.started_at, run.ended_at))],
     ["Owner", run.owner],

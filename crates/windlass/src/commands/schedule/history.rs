@@ -87,6 +87,9 @@ fn utc(ms: u64) -> String {
 pub(super) fn result(tick: &TickStatus) -> String {
     let record = tick.record.clone().unwrap_or_default();
     match record.outcome.parse() {
+        Ok(TickOutcome::Ran) if !tick.run_waits_for.is_empty() => {
+            format!("run {} {}, waits for {}", record.run, tick.run_state, tick.run_waits_for)
+        }
         Ok(TickOutcome::Ran) => {
             format!("run {} {}", record.run, tick.run_state).trim_end().to_owned()
         }
@@ -132,6 +135,7 @@ mod tests {
                 ..TickRecord::default()
             }),
             run_state: "failed".into(),
+            ..TickStatus::default()
         };
         let ticks = [
             tick("ran", "catch_up", 7, 1),

@@ -116,7 +116,11 @@ mod tests {
             id: "nightly".into(),
             schedule: Some(spec),
             next_ms: 8_200_000,
-            last: Some(TickStatus { record: Some(record), run_state: "running".into() }),
+            last: Some(TickStatus {
+                record: Some(record),
+                run_state: "running".into(),
+                ..TickStatus::default()
+            }),
             waiting: 2,
             ..ScheduleStatus::default()
         };

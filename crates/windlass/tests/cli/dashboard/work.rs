@@ -170,6 +170,25 @@ fn an_approval_shows_its_question_and_is_rejected_with_a_reason() -> Result<()> 
 }
 
 #[test]
+fn a_tick_says_what_its_run_waits_for() -> Result<()> {
+    let node = Home::new().up();
+    apply(&node, "name: ask\nschedule: {cron: '0 0 1 1 *'}\ntasks: [{name: gate, approval: true}]");
+    windlass(&node, "schedule run ask", "");
+    let history = ["schedule", "history", "ask", "--json"];
+    node.until(&history, |ledger| ledger["ticks"][0]["run_waits_for"] == "approval");
+    assert!(node.windlass(&history[..3]).stdout().contains("run 1 queued, waits for approval"));
+    let browser = logged_in(&node)?;
+    for screen in ["schedules", "schedules/ask"] {
+        browser.go(&at(&node, screen))?;
+        browser.until_shown("needs approval")?;
+    }
+    windlass(&node, "approve 1", "");
+    browser.until_shown("succeeded")?;
+    assert_eq!(node.windlass(&history).json()["ticks"][0].get("run_waits_for"), None);
+    Ok(())
+}
+
+#[test]
 fn a_part_of_a_name_finds_jobs_runs_and_nodes_from_the_keyboard() -> Result<()> {
     let node = Home::new().up();
     apply(&node, "name: hourly-rollup\ntasks: [{script: 'true'}]");
