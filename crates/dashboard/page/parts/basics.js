@@ -57,12 +57,12 @@ export function Loaded({ live: { data, error }, children }) {
 export const State = ({ state, text = format.words(state) }) =>
   html`<span class="state" data-state=${state}>${text}</span>`;
 
-/** The share of each state, and the numbers. */
-export const Counts = ({ counts }) => html`<span class="counts">
+/** The share of each state, and the numbers. Only where it is narrow does a line break within one of them. */
+export const Counts = ({ counts, isNarrow }) => html`<span class="counts">
   <span class="bar" aria-hidden="true">
     ${format.inOrder(counts).map(([state, count]) => html`<i data-state=${state} style=${{ flexGrow: count }} />`)}
   </span>
-  <small>${countsInWords(counts)}</small>
+  <small>${isNarrow ? countsInWords(counts).replaceAll("\u00a0", " ") : countsInWords(counts)}</small>
 </span>`;
 
 export const countsInWords = (counts) =>

@@ -61,7 +61,7 @@ function Calendar({ ledger, upcoming, zone, chosen, isLatest }) {
       return html`<div class=${classes}>${day}<small>${date < earliest ? "…" : planned.has(date) && "due"}</small></div>`;
     }
     return html`<a class=${classes} href=${linkWith({ day: date !== chosen && date })} aria-current=${date === chosen && "date"}
-      title=${`${date}: ${countsInWords(counts)}`}>${day}<${Counts} counts=${counts} /></a>`;
+      title=${`${date}: ${countsInWords(counts)}`}>${day}<${Counts} counts=${counts} isNarrow /></a>`;
   };
   return html`<div class="calendar">
       ${["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"].map((name) => html`<small>${name}</small>`)}
