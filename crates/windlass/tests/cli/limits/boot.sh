@@ -17,6 +17,7 @@ install "$init" root/init
 (cd root && find . | busybox cpio -o -H newc 2> /dev/null) > initramfs
 
 # Its clock counts instructions, so that nothing in it times out because the host is busy.
-exec timeout 600 qemu-system-x86_64 -accel tcg -cpu max -smp 1 -m 1024 -nographic -no-reboot -nic none \
+# The limit only ends a machine that hangs: beside other tests, two minutes of emulation can take ten.
+exec timeout 1800 qemu-system-x86_64 -accel tcg -cpu max -smp 1 -m 1024 -nographic -no-reboot -nic none \
     -icount shift=1,sleep=off -rtc clock=vm \
     -kernel "$kernel"/boot/vmlinuz-* -initrd initramfs -append 'console=ttyS0 quiet loglevel=0 panic=-1'
