@@ -172,7 +172,11 @@ impl Harness {
 
     pub(crate) fn token(&self, node: &Node, words: &[&str]) -> String {
         let words = [&["cluster", "token"], words].concat();
-        let made = self.ask(node, &words);
+        // The leader may be handing over, as it does after a voter was removed.
+        let made = until("a leader answers", || {
+            let made = self.ask(node, &words);
+            (!text(&made.stderr).contains("the outcome is unknown")).then_some(made)
+        });
         assert!(made.status.success(), "{}", text(&made.stderr));
         let token = text(&made.stdout).trim().to_owned();
         if words.contains(&"worker") {
