@@ -23,24 +23,24 @@ struct Inner {
     followers: BTreeMap<RunId, Vec<Weak<Follower>>>,
     /// Number of subscriptions until followers that have gone are removed again.
     sweep_in: usize,
-    /// For each run with holds, their number and the attempts to drop after the last one.
-    holds: BTreeMap<RunId, (usize, Vec<Attempt>)>,
+    /// For each run that has a [`KeepGuard`], their number and the attempts to drop after the last one.
+    kept: BTreeMap<RunId, (usize, Vec<Attempt>)>,
 }
 
 /// Keeps the attempts of a run from being dropped. A reader has one from before it looks at history
 /// until it follows: an attempt that ends in between would be found in neither place.
-pub(crate) struct Hold {
+pub(crate) struct KeepGuard {
     live: Arc<LiveOutput>,
     run: RunId,
 }
 
-impl Drop for Hold {
+impl Drop for KeepGuard {
     fn drop(&mut self) {
         let inner = &mut *lock(&self.live.inner);
-        let Entry::Occupied(mut holds) = inner.holds.entry(self.run) else { return };
-        holds.get_mut().0 -= 1;
-        if holds.get().0 == 0 {
-            for attempt in holds.remove().1 {
+        let Entry::Occupied(mut kept) = inner.kept.entry(self.run) else { return };
+        kept.get_mut().0 -= 1;
+        if kept.get().0 == 0 {
+            for attempt in kept.remove().1 {
                 inner.attempts.remove(&attempt);
             }
         }
@@ -129,7 +129,7 @@ impl LiveOutput {
     pub fn forget(&self, ended: &[Attempt]) {
         let mut inner = lock(&self.inner);
         for attempt in ended {
-            match inner.holds.get_mut(&attempt.element.run) {
+            match inner.kept.get_mut(&attempt.element.run) {
                 Some((_, later)) => later.push(*attempt),
                 None => _ = inner.attempts.remove(attempt),
             }
@@ -137,9 +137,9 @@ impl LiveOutput {
     }
 
     /// Defers [`LiveOutput::forget`] for the attempts of a run.
-    pub(crate) fn hold(self: &Arc<Self>, run: RunId) -> Hold {
-        lock(&self.inner).holds.entry(run).or_default().0 += 1;
-        Hold { live: self.clone(), run }
+    pub(crate) fn keep(self: &Arc<Self>, run: RunId) -> KeepGuard {
+        lock(&self.inner).kept.entry(run).or_default().0 += 1;
+        KeepGuard { live: self.clone(), run }
     }
 
     /// All extents of a run's running attempts so far, and a follower for those that come later.
@@ -274,10 +274,10 @@ mod tests {
     }
 
     #[test]
-    fn an_attempt_is_removed_only_after_the_last_hold_of_its_run() {
+    fn an_attempt_is_removed_only_after_the_last_guard_of_its_run() {
         let live = Arc::new(LiveOutput::default());
         reported(&live, vec![extent(0, 10)], false);
-        let [first, second, _other] = [1, 1, 2].map(|run| live.hold(RunId(run)));
+        let [first, second, _other] = [1, 1, 2].map(|run| live.keep(RunId(run)));
         live.forget(&[attempt()]);
         drop(first);
         assert_eq!(live.follow(RunId(1)).0[&attempt()], [extent(0, 10)]);

@@ -121,10 +121,10 @@ impl Reader {
         let mut changes = self.context.watchers.subscribe(self.resolved.run);
         let view = self.view();
         let had_ended = self.has_ended(&view).await?;
-        let hold = self.context.sources.local.live.hold(self.resolved.run);
+        let guard = self.context.sources.local.live.keep(self.resolved.run);
         let ended = self.ended().await;
         self.start_reads(&view, ended, !had_ended);
-        drop(hold);
+        drop(guard);
         if had_ended {
             return self.finish().await;
         }
