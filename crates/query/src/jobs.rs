@@ -11,7 +11,7 @@ use proto::api;
 use timetable::{Timetable, Zones};
 
 use crate::facts;
-use crate::runs::{ended_summary, live_summary};
+use crate::runs::live_summary;
 use crate::view::View;
 
 /// The maximum number of nodes that are named for a task.
@@ -170,20 +170,21 @@ pub fn version(version: &JobVersion) -> api::JobVersion {
 /// An entry of the ledger, with the state of the run that it started.
 pub fn tick_status(view: &View, history: &History, record: &TickRecord) -> api::TickStatus {
     let started = record.run.filter(|_| record.outcome == TickOutcome::Ran);
-    let run = started.and_then(|run| match (view.state.run(run), history.head(run)) {
-        (_, Lookup::Found(head)) => Some(ended_summary(&head)),
-        (live, _) => live.map(|live| live_summary(view, run, &live)),
+    let found = started.and_then(|run| match (view.state.run(run), history.head(run)) {
+        (_, Lookup::Found(head)) => Some((head.profile.state, "")),
+        (live, _) => {
+            let summary = live_summary(view, run, &*live?);
+            let waits_for = match (&summary.awaiting_approval[..], &summary.held) {
+                ([], None) => "",
+                ([], Some(_)) => "release",
+                _ => "approval",
+            };
+            Some((summary.state, waits_for))
+        }
     });
-    let waits_for = match &run {
-        Some(run) if !run.awaiting_approval.is_empty() => "approval",
-        Some(run) if run.held.is_some() => "release",
-        _ => "",
-    };
-    api::TickStatus {
-        record: Some(record.into()),
-        run_state: run.map(|run| run.state.to_string()).unwrap_or_default(),
-        run_waits_for: waits_for.to_owned(),
-    }
+    let (run_state, run_waits_for) =
+        found.map(|(state, waits_for)| (state.to_string(), waits_for.into())).unwrap_or_default();
+    api::TickStatus { record: Some(record.into()), run_state, run_waits_for }
 }
 
 /// The nodes on which an element of a task of this job fits, now or later.

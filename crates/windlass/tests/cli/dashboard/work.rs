@@ -172,7 +172,10 @@ fn an_approval_shows_its_question_and_is_rejected_with_a_reason() -> Result<()> 
 #[test]
 fn a_tick_says_what_its_run_waits_for() -> Result<()> {
     let node = Home::new().up();
-    apply(&node, "name: ask\nschedule: {cron: '0 0 1 1 *'}\ntasks: [{name: gate, approval: true}]");
+    apply(
+        &node,
+        "name: ask\nschedule: {cron: '0 0 1 1 *'}\ntasks: [{script: 'true', approval: true}]",
+    );
     windlass(&node, "schedule run ask", "");
     let history = ["schedule", "history", "ask", "--json"];
     node.until(&history, |ledger| ledger["ticks"][0]["run_waits_for"] == "approval");
@@ -182,7 +185,11 @@ fn a_tick_says_what_its_run_waits_for() -> Result<()> {
         browser.go(&at(&node, screen))?;
         browser.until_shown("needs approval")?;
     }
+    windlass(&node, "hold 1", "");
     windlass(&node, "approve 1", "");
+    node.until(&history, |ledger| ledger["ticks"][0]["run_waits_for"] == "release");
+    browser.until_shown("held")?;
+    windlass(&node, "release 1", "");
     browser.until_shown("succeeded")?;
     assert_eq!(node.windlass(&history).json()["ticks"][0].get("run_waits_for"), None);
     Ok(())
