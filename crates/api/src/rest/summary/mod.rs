@@ -1,7 +1,7 @@
 //! Much at a glance, for pages and for scripts that would otherwise read many lists.
 //!
-//! These routes only read, and need the role of a viewer, which every token has that gets here. gRPC has the facts
-//! that they sum up, but not the sums.
+//! These routes only read, and are open to every token that may use REST. gRPC has the facts that they
+//! sum up, but not the sums.
 
 pub(super) mod changes;
 pub(super) mod cluster;
