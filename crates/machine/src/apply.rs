@@ -5,6 +5,7 @@ use proto::record::{Batch, command::Kind};
 use crate::answer::{Answer, Refusal};
 use crate::command::{self, alert, pool, sharing};
 use crate::context::Context;
+use crate::drain::Ask;
 use crate::event::Event;
 use crate::fire;
 use crate::graph;
@@ -98,7 +99,9 @@ impl State {
             Some(Kind::LoseNode(lose)) => command::lose_node::apply(self, context, lose),
             Some(Kind::Recover(recover)) => command::recover::begin(self, context, recover),
             Some(Kind::EndRecovery(end)) => command::recover::end(self, context, end),
-            Some(Kind::DrainNode(drain)) => command::drain_node::drain(self, context, drain),
+            Some(Kind::DrainNode(drain)) => {
+                command::drain_node::drain(self, context, drain, Ask::All)
+            }
             Some(Kind::ResumeNode(resume)) => command::drain_node::resume(self, context, resume),
             Some(Kind::RemoveNode(remove)) => command::remove_node::apply(self, context, remove),
             Some(Kind::SubmitJob(submit)) => command::submit_job::apply(self, context, submit),

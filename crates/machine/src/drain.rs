@@ -9,26 +9,69 @@
 //! This module must never end an attempt itself: that happens when the node reports its end or is
 //! lost.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{Attempt, NodeId, StopCause, TaskSpec};
+use model::{Amounts, Attempt, NodeId, StopCause, TaskSpec};
 
 use crate::context::Context;
 use crate::event::Event;
-use crate::node::Assigned;
+use crate::fit::{Demand, NodeLimits, Taken};
+use crate::node::{Assigned, Node};
 use crate::run::ActiveAttempt;
 use crate::state::State;
 use crate::withdrawal;
 
+/// Which tasks with checkpoints are asked for one as a drain begins.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Ask {
+    All,
+    /// Only those for which another node has room now. The others run to their end.
+    IfRoomElsewhere,
+}
+
 /// Asks for checkpoints, and withdraws all other attempts that are not known to have started.
-pub(crate) fn begin(state: &mut State, context: &mut Context, node: NodeId) {
-    let has_checkpoints =
-        |spec: &TaskSpec, live: &ActiveAttempt| spec.checkpoint.is_some() && live.stop.is_none();
-    interrupt(state, context, node, StopCause::Checkpoint, has_checkpoints);
-    let attempts = attempts(state, node, |_, live| withdrawal::may_withdraw(live));
+pub(crate) fn begin(state: &mut State, context: &mut Context, node: NodeId, ask: Ask) {
+    let staying = if ask == Ask::All { BTreeSet::new() } else { without_room(state, node) };
+    let moves = |spec: &TaskSpec, live: &ActiveAttempt| {
+        spec.checkpoint.is_some() && live.stop.is_none() && !staying.contains(&live.seq)
+    };
+    interrupt(state, context, node, StopCause::Checkpoint, moves);
+    let attempts = attempts(state, node, |_, live| {
+        withdrawal::may_withdraw(live) && !staying.contains(&live.seq)
+    });
     if !attempts.is_empty() {
         context.events.push(Event::Withdraw { node, attempts });
     }
+}
+
+/// The assignments with checkpoints that could not go on at once if they left their node.
+fn without_room(state: &State, node: NodeId) -> BTreeSet<u64> {
+    let is_leaving = |other: &Node| {
+        let pool = other.labels.get(model::pool::LABEL).and_then(|name| state.pools.get(name));
+        pool.is_some_and(|pool| pool.is_removed)
+    };
+    let others = state.nodes.values().filter(|other| other.takes_work() && !is_leaving(other));
+    let mut others: Vec<_> = others.map(|other| (other, Taken::of(other))).collect();
+    let mut stays = |at: &Assigned| {
+        let run = state.runs.touched(at.run)?;
+        let spec =
+            Some(&run.spec.tasks[at.task as usize]).filter(|spec| spec.checkpoint.is_some())?;
+        let requirements = spec.requirements();
+        let demand =
+            Demand { wants: at.wants, ..Demand::new(&run.spec, spec, requirements.as_deref()) };
+        let (quota, held) =
+            (state.sharing.quota(&run.spec.owner), state.sharing.held(&run.spec.owner));
+        let is_allowed =
+            quota.is_none_or(|quota| quota.fit_count(&Amounts::default(), &held).is_ok());
+        let fits = |(other, taken): &&mut (&Arc<Node>, Taken)| {
+            taken.room(other, NodeLimits::default()).fit(&demand, 1).is_ok()
+        };
+        let found = others.iter_mut().find(fits).filter(|_| run.held.is_none() && is_allowed);
+        Some(found.map(|(other, taken)| taken.add(other, &demand, 1)).is_none())
+    };
+    let assigned = state.node(node).into_iter().flat_map(|node| &node.assigned);
+    assigned.filter(|(_, at)| stays(at) == Some(true)).map(|(seq, _)| *seq).collect()
 }
 
 /// Stops everything on the node, once the drain's deadline has passed.

@@ -228,8 +228,7 @@ impl State {
             }
             let loans = node.assigned.iter().filter_map(|(seq, at)| Some((at.loan?.lender, *seq)));
             let loans: BTreeSet<_> = loans.collect();
-            let have_lenders = loans.iter().all(|(lender, _)| node.assigned.contains_key(lender));
-            if !have_lenders || !loans.iter().eq(node.borrowers.iter()) {
+            if !node.has_all_lenders() || !loans.iter().eq(node.borrowers.iter()) {
                 fault("its loans disagree with its assignments");
             }
             if node.assigned.get_max().is_some_and(|(seq, _)| *seq > node.last_seq) {

@@ -197,6 +197,13 @@ impl Node {
         all.saturating_sub(loans.map(|loan| loan.cpu_milli).sum())
     }
 
+    /// Whether each loan is from another assignment of this node.
+    pub(crate) fn has_all_lenders(&self) -> bool {
+        self.borrowers
+            .iter()
+            .all(|(lender, seq)| lender != seq && self.assigned.contains_key(lender))
+    }
+
     pub(crate) fn borrowers_of(&self, lender: u64) -> impl Iterator<Item = u64> + '_ {
         self.borrowers.range((lender, 0)..=(lender, u64::MAX)).map(|(_, seq)| *seq)
     }
@@ -254,6 +261,21 @@ impl Node {
             }
             self.allocated.add(assigned.own());
         }
+    }
+
+    /// Gives an assignment another loan. Returns the CPUs that it had of its own before, and has now.
+    pub(crate) fn set_loan(&mut self, seq: u64, loan: Loan) -> Option<(u64, u64)> {
+        let assigned = self.assigned.get_mut(&seq)?;
+        let before = assigned.own();
+        assigned
+            .loan
+            .replace(loan)
+            .iter()
+            .for_each(|old| _ = self.borrowers.remove(&(old.lender, seq)));
+        self.borrowers.insert((loan.lender, seq));
+        self.allocated.sub(before);
+        self.allocated.add(assigned.own());
+        Some((before.cpu_milli, assigned.own().cpu_milli))
     }
 
     /// Allocates free resources to prefetched attempts, in order.

@@ -7,7 +7,7 @@ use proto::record::Batch;
 ///
 /// During a rolling upgrade, batches and snapshots use the highest level that all control nodes
 /// support, so new features are written and applied only once that level is reached.
-pub const LEVEL: u32 = 11;
+pub const LEVEL: u32 = 12;
 /// The level of control nodes that do not report one: that of the first release.
 pub const FIRST_LEVEL: u32 = model::job::level::FIRST;
 /// From this level on, prefetched attempts are allocated free resources immediately, not only when
@@ -50,6 +50,11 @@ pub const LEVEL_ALERTS: u32 = model::job::alerts::LEVEL;
 
 /// From this level on, there are shares, quotas, reservations, preemption and gangs.
 pub const LEVEL_SHARING: u32 = model::job::level::SHARING;
+/// From this level on, nothing stops a task or its children at a periodic checkpoint, and the end of a
+/// machine asks for one only if the task can go on elsewhere.
+pub(crate) const LEVEL_IN_PLACE: u32 = 12;
+/// From this level on, `on_oom` asks for no more than a quota allows, and as much as a pool has.
+pub(crate) const LEVEL_MEMORY_OF_POOLS: u32 = 12;
 
 /// Why a record cannot be applied by this binary.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

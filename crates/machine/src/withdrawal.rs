@@ -10,6 +10,7 @@ use model::{Attempt, NodeId, RunId};
 
 use crate::context::Context;
 use crate::event::Event;
+use crate::record::LEVEL_IN_PLACE;
 use crate::run::ActiveAttempt;
 use crate::state::State;
 
@@ -25,7 +26,13 @@ pub(crate) fn of_run(state: &State, context: &mut Context, id: RunId) {
     // A gang that has its room goes on, since some of its members may have started.
     let tasks = run.tasks.iter().zip(0..);
     for (task, position) in tasks.filter(|(_, at)| run.spec.tasks[*at as usize].gang.is_none()) {
-        for (ordinal, live) in task.live.iter().filter(|(_, live)| may_withdraw(live)) {
+        // Between two attempts with a checkpoint in between, an element counts as running.
+        let has_begun = |ordinal| {
+            context.level >= LEVEL_IN_PLACE && task.progress.get(ordinal).checkpoint.is_some()
+        };
+        for (ordinal, live) in
+            task.live.iter().filter(|(at, live)| may_withdraw(live) && !has_begun(**at))
+        {
             let attempt = run.attempt(id, position, *ordinal, live.number);
             by_node.entry(live.node).or_default().push(attempt);
         }

@@ -18,6 +18,7 @@ pub(crate) fn drain(
     state: &mut State,
     context: &mut Context,
     drain: &DrainNode,
+    ask: drain::Ask,
 ) -> Result<Answer, Refusal> {
     let node = NodeId::from_bytes(&drain.node_id).ok_or(proto::InvalidField("node_id"))?;
     let name = state.node_name(node).ok_or(Refusal::UnknownNode { node })?.to_owned();
@@ -40,7 +41,7 @@ pub(crate) fn drain(
     }
     match at_once {
         true => drain::stop(state, context, node),
-        false => drain::begin(state, context, node),
+        false => drain::begin(state, context, node, ask),
     }
     if !drain.resent {
         drain::report_if_drained(state, context, node);

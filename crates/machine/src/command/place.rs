@@ -40,8 +40,7 @@ pub(crate) fn apply(
         match check_alone(state, context, node, pick) {
             Ok((count, loan)) => {
                 assign(state, context, (node, place.epoch), pick, loan);
-                state.waiting -= count;
-                state.update_queue(RunId(pick.run), pick.task);
+                leave_queue(state, (RunId(pick.run), pick.task), count);
                 placed += count;
             }
             Err(reason) => context.events.push(refused(pick, reason)),
@@ -68,9 +67,22 @@ pub(super) fn at_once(
     let Some(epoch) = state.node(node).map(|node| node.epoch) else { return };
     if !state.is_recovering && check_alone(state, context, node, &pick).is_ok() {
         assign(state, context, (node, epoch), &pick, None);
-        state.waiting -= 1;
-        state.update_queue(run, task);
+        leave_queue(state, (run, task), 1);
     }
+}
+
+/// Notes that elements of a task are placed.
+fn leave_queue(state: &mut State, (run, task): (RunId, TaskPosition), count: u64) {
+    state.waiting -= count;
+    state.sharing.end_reservation((run, task));
+    state.update_queue(run, task);
+}
+
+/// Whether all elements of a pick wait, and may have their next attempt in this batch.
+pub(super) fn is_queued(state: &State, context: &Context, pick: &Pick) -> bool {
+    let task =
+        state.runs.touched(RunId(pick.run)).and_then(|run| run.tasks.get(pick.task as usize));
+    task.is_some_and(|task| count(task, pick, fence(state, context.index)).is_ok())
 }
 
 /// Places all members of a gang, or none.
@@ -89,8 +101,7 @@ pub(crate) fn gang(
     };
     picks.iter().for_each(|(node, pick)| assign(state, context, *node, pick, None));
     let count = gang.nodes.iter().map(|node| u64::from(node.members)).sum();
-    state.waiting -= count;
-    state.update_queue(run, task);
+    leave_queue(state, (run, task), count);
     Ok(Answer::Placed { count })
 }
 
@@ -261,7 +272,7 @@ fn count(task: &TaskRun, pick: &Pick, fence: Fence) -> Result<u64, PickRefusal> 
     }
 }
 
-fn assign(
+pub(super) fn assign(
     state: &mut State,
     context: &mut Context,
     (node, epoch): (NodeId, u64),
@@ -322,7 +333,6 @@ fn assign(
     let amounts = Amounts { resources, counted: spec.counted.times(count) };
     sharing.holdings.place(&run.spec.owner, count, &amounts);
     sharing.holdings.preemptible.extend(spec.preemptible.then_some((run_id, task)));
-    sharing.end_reservation((run_id, task));
     run.graph.iter_mut().for_each(|graph| graph.counts.placed += count);
     context.events.push(Event::Assigned {
         node,

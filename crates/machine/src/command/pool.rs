@@ -14,8 +14,10 @@ use super::{drain_node, member, remove_node};
 use crate::answer::{Answer, Refusal};
 use crate::change::{Action, Change};
 use crate::context::Context;
+use crate::drain::Ask;
 use crate::members::{JoinToken, JoinTokenId, Members};
 use crate::pools::{Failures, Machine, Pool, Pools};
+use crate::record::LEVEL_IN_PLACE;
 use crate::state::State;
 
 const REMOVED: &str = "its pool is removed";
@@ -166,7 +168,13 @@ pub(crate) fn end_machine(
     {
         let (node_id, because) = (node.to_bytes(), Some(because));
         let drain = DrainNode { node_id, wait_ms: end.wait_ms, because, ..DrainNode::default() };
-        drain_node::drain(state, context, &drain)?;
+        let has_time = end.wait_ms.is_none() && context.level >= LEVEL_IN_PLACE;
+        drain_node::drain(
+            state,
+            context,
+            &drain,
+            if has_time { Ask::IfRoomElsewhere } else { Ask::All },
+        )?;
     }
     Ok(Answer::Done)
 }

@@ -7,12 +7,12 @@ use model::{Attempt, Cause, Element, NodeId, Outcome, RunId, StopCause};
 use proto::job::AttemptEnd;
 use proto::record::Report;
 
-use super::{node_in_epoch, place};
+use super::{in_place, node_in_epoch, place};
 use crate::answer::{Answer, Refusal};
 use crate::context::Context;
 use crate::end;
 use crate::event::Event;
-use crate::record::{LEVEL_HOLD, LEVEL_SHARING};
+use crate::record::{LEVEL_HOLD, LEVEL_IN_PLACE, LEVEL_SHARING};
 use crate::run::{ActiveAttempt, Run};
 use crate::sharing::dominant;
 use crate::state::State;
@@ -169,9 +169,14 @@ fn ended(
         None => Some(node),
         Some(_) => state.runs.touched(run)?.tasks[task as usize].progress.get(ordinal).moves_to,
     });
+    let is_periodic = keeps_room && live.stop.is_none() && context.level >= LEVEL_IN_PLACE;
+    let same =
+        (is_periodic && next == Next::AtOnce).then(|| in_place::Place::of(state, node, live.seq));
     end::attempt(state, context, attempt, outcome, because);
-    if let Some(to) = to.flatten() {
-        place::at_once(state, context, to, (run, task, ordinal));
+    match (same.flatten(), to.flatten()) {
+        (Some(same), _) => same.take(state, context, (run, task, ordinal)),
+        (None, Some(to)) => place::at_once(state, context, to, (run, task, ordinal)),
+        (None, None) => {}
     }
     if keeps_room && let Some(node) = state.node_mut(node) {
         node.allocate();

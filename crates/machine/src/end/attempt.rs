@@ -7,14 +7,14 @@ use model::{
     RunId, TaskSpec, TaskState,
 };
 
+use super::more_memory;
 use super::verdict::{Verdict, verdict};
 use crate::attempt_results;
 use crate::context::Context;
 use crate::drain;
 use crate::event::{AttemptEnded, Event};
-use crate::fit::{Demand, Room};
 use crate::node::Node;
-use crate::record::LEVEL_SHARING;
+use crate::record::{LEVEL_IN_PLACE, LEVEL_SHARING};
 use crate::run::{ActiveAttempt, Child, Failure, Progress, RetryState, Run, TaskRun};
 use crate::sharing::{Dominant, dominant};
 use crate::state::State;
@@ -39,6 +39,7 @@ pub(super) fn end(
     for_gang: Option<Verdict>,
 ) {
     let element = attempt.element;
+    let raised = more_memory::next_limit(state, context.level, attempt, &outcome);
     let Some(run) = state.runs.get_mut(element.run) else { return };
     let run_spec = run.spec.clone();
     let spec = &run_spec.tasks[element.task as usize];
@@ -47,7 +48,6 @@ pub(super) fn end(
     record_start(run, outcome.started_us);
     let run_canceled = run.canceled.is_some() && !spec.graph.is_finally;
     let task = &mut run.tasks[element.task as usize];
-    let raised = raised_memory(state.nodes.values(), &run_spec, spec, &live, &outcome);
     let own = || verdict(spec, task, &live, run_canceled, attempt, &outcome, raised.is_some());
     let verdict = match for_gang.unwrap_or_else(own) {
         Verdict::Final(state) => Verdict::Final(spec.final_state(state)),
@@ -81,7 +81,10 @@ pub(super) fn end(
         state.sharing.holdings.preemptible.remove(&(element.run, element.task));
     }
     let final_state = if let Verdict::Final(state) = verdict { Some(state) } else { None };
-    if run.graph.is_some() {
+    if let Some(graph) = &mut run.graph {
+        if outcome.is_checkpointed() && context.level >= LEVEL_IN_PLACE {
+            graph.children.note_checkpoint(element.task, ordinal);
+        }
         note_in_graph(run, (element.task, ordinal), live.number, final_state, &outcome, list);
         context.unsettled.insert(element.run);
     }
@@ -179,23 +182,6 @@ fn note_in_graph(
         attempt_results::keep(run, at, outcome, list);
         run.note_ended(at.0, &RangeSet::from_iter([at.1]), state);
     }
-}
-
-/// The next limit of memory for an attempt that has exceeded its own, if `on_oom` allows one and a
-/// node is large enough for it.
-fn raised_memory<'a>(
-    mut nodes: impl Iterator<Item = &'a Arc<Node>>,
-    job: &JobSpec,
-    spec: &TaskSpec,
-    live: &ActiveAttempt,
-    outcome: &Outcome,
-) -> Option<u64> {
-    (outcome.exceeded_memory() && outcome.stopped.is_none()).then_some(())?;
-    let raised =
-        spec.limits.raised_memory(live.raised_memory_bytes.max(spec.limits.memory_bytes))?;
-    let requirements = spec.requirements();
-    let demand = Demand::new(job, spec, requirements.as_deref()).raised(spec, raised);
-    nodes.any(|node| Room::empty(node).fit(&demand, 1).is_ok()).then_some(raised)
 }
 
 /// Updates the queue, and terminates the rest of the task if too many elements have failed.

@@ -2,6 +2,7 @@
 
 mod attempt;
 mod gang;
+mod more_memory;
 mod verdict;
 
 use std::sync::Arc;

@@ -64,7 +64,13 @@ pub(crate) fn add_child(state: &mut State, id: RunId, spec: &JobSpec, digest: &[
 
 fn child(spec: &JobSpec, parent: Parent, digest: &[u8]) -> Child {
     let name = spec.name.as_str().into();
-    Child { attempt: parent.attempt.number, name, digest: digest.into(), state: None }
+    Child {
+        attempt: parent.attempt.number,
+        name,
+        digest: digest.into(),
+        state: None,
+        is_in_checkpoint: false,
+    }
 }
 
 /// Whether a child would wait for its parent, which ends only after it.

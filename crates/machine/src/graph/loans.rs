@@ -2,11 +2,12 @@
 //!
 //! Otherwise tasks that wait for their children could fill the cluster, and wait for ever.
 
-use model::{NodeId, Resources, TaskPosition};
+use model::{Element, NodeId, Parent, Resources, TaskPosition};
 
 use crate::fit::{Demand, NodeLimits, Room};
 use crate::node::Loan;
-use crate::run::Run;
+use crate::record::LEVEL_IN_PLACE;
+use crate::run::{ActiveAttempt, Run};
 use crate::state::State;
 
 impl State {
@@ -18,7 +19,7 @@ impl State {
         task: TaskPosition,
         limits: impl FnOnce(NodeId) -> Option<NodeLimits>,
     ) -> Option<(NodeId, Loan)> {
-        let (_, lender) = self.current_attempt(child.spec.graph.parent?)?;
+        let lender = self.lender(child.spec.graph.parent?)?;
         let node = self.node(lender.node).filter(|node| node.takes_work())?;
         let spec = &child.spec.tasks[task as usize];
         let cpu_milli = node.lendable_cpu_milli(lender.seq).min(spec.resources.cpu_milli);
@@ -32,5 +33,16 @@ impl State {
         let is_allowed = || self.sharing.check_quota(&child.spec.owner, &demand.amounts()).is_ok();
         (fits && spec.gang.is_none() && is_allowed())
             .then_some((node.id, Loan { lender: lender.seq, cpu_milli }))
+    }
+
+    /// The attempt of its parent that a child belongs to now, which may be a later one.
+    fn lender(&self, parent: Parent) -> Option<&ActiveAttempt> {
+        if self.level < LEVEL_IN_PLACE {
+            return Some(self.current_attempt(parent)?.1);
+        }
+        let Element { run, task, index } = parent.attempt.element;
+        let run = self.runs.touched(run)?;
+        let ordinal = run.spec.tasks.get(task as usize)?.indices().ordinal(index)?;
+        run.tasks[task as usize].live.get(&ordinal)
     }
 }

@@ -20,6 +20,8 @@ pub struct Child {
     pub digest: Arc<[u8]>,
     /// Its final state; `None` until it has ended.
     pub state: Option<TaskState>,
+    /// Its parent has written a checkpoint since, so all later attempts know of it.
+    pub is_in_checkpoint: bool,
 }
 
 impl Child {
@@ -74,6 +76,13 @@ impl Children {
         self.all.insert(key, child);
     }
 
+    /// Notes that an element has written a checkpoint.
+    pub(crate) fn note_checkpoint(&mut self, task: TaskPosition, ordinal: u32) {
+        for key in self.live.range(keys(task, ordinal..=ordinal)) {
+            self.all[key].is_in_checkpoint = true;
+        }
+    }
+
     /// Gives a named child of an earlier attempt to the attempt that submits it again.
     pub(crate) fn find_again(
         &mut self,
@@ -104,6 +113,7 @@ impl Children {
             name: child.name.to_string(),
             digest: child.digest.to_vec(),
             state: child.state.map(|state| state.to_string()).unwrap_or_default(),
+            is_in_checkpoint: child.is_in_checkpoint,
         };
         self.all.iter().map(message).collect()
     }
@@ -112,12 +122,23 @@ impl Children {
 impl FromIterator<proto::record::Child> for Children {
     fn from_iter<I: IntoIterator<Item = proto::record::Child>>(messages: I) -> Children {
         let mut children = Children::default();
-        for proto::record::Child { run, task, ordinal, attempt, name, digest, state } in messages {
+        for message in messages {
+            let proto::record::Child {
+                run,
+                task,
+                ordinal,
+                attempt,
+                name,
+                digest,
+                state,
+                is_in_checkpoint,
+            } = message;
             let child = Child {
                 attempt,
                 name: name.into(),
                 digest: digest.into(),
                 state: state.parse().ok(),
+                is_in_checkpoint,
             };
             children.set((task, ordinal, RunId(run)), child);
         }

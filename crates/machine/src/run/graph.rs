@@ -148,7 +148,8 @@ impl Run {
     }
 
     /// Tells the graph that an attempt has ended. Of the children of one that did not succeed, only
-    /// those with a name are left for the next; one that did succeed keeps only its own.
+    /// those with a name are left for the next; one that did succeed keeps only its own. Those that
+    /// were there at a checkpoint belong to all attempts after it.
     pub(crate) fn note_attempt_ended(
         &mut self,
         (task, ordinal): (TaskPosition, u32),
@@ -159,6 +160,7 @@ impl Run {
         graph.counts.placed -= 1;
         for (run, child) in graph.children.live_of(task, ordinal..=ordinal) {
             let why = match succeeded {
+                _ if child.is_in_checkpoint => continue,
                 true if child.attempt != number => {
                     "the last attempt of its task did not submit it again"
                 }

@@ -200,6 +200,13 @@ impl Holdings {
         holding.amounts.add(amounts);
     }
 
+    /// Notes that an element has another number of CPUs of its own, since it has borrowed some.
+    pub(crate) fn change_cpus(&mut self, owner: &str, (before, now): (u64, u64)) {
+        let Some(holding) = self.by_owner.get_mut(owner) else { return };
+        let cpu_milli = &mut holding.amounts.resources.cpu_milli;
+        *cpu_milli = cpu_milli.saturating_sub(before).saturating_add(now);
+    }
+
     /// Notes that the start of an element is reported.
     pub(crate) fn start(&mut self, owner: &str, amounts: Dominant) {
         let Some(holding) = self.by_owner.get_mut(owner) else { return };

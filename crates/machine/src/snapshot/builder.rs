@@ -85,11 +85,10 @@ impl StateBuilder {
             if seq > node.last_seq {
                 return Err("an assignment is numbered above the last one".to_owned());
             }
-            // Assignments come in order, and a lender is placed before its borrowers.
-            if assigned.loan.is_some_and(|loan| !node.assigned.contains_key(&loan.lender)) {
-                return Err("an attempt has borrowed from one that is not there".to_owned());
-            }
             node.restore(seq, assigned);
+        }
+        if !self.state.nodes.values().all(|node| node.has_all_lenders()) {
+            return Err("an attempt has borrowed from one that is not there".to_owned());
         }
         for (id, stored) in self.state.runs.stored() {
             if let StoredRun::Touched(run, _) = stored

@@ -154,9 +154,12 @@ fn a_drain_asks_at_once_and_still_has_its_deadline() {
 }
 
 #[test]
-fn a_held_run_waits_after_its_checkpoint() {
-    let mut world = running(0);
-    world.apply(hold(&world.state, 0), (1, 1));
-    ends(&mut world, 0, STORED);
-    assert_eq!((task(&world).queued.len(), progress(&world)), (1, (Some(1), 5)));
+fn a_hold_does_not_stop_a_task_at_its_checkpoint() {
+    for (level, (queued, live)) in [(11, (1, 0)), (machine::LEVEL, (0, 1))] {
+        let mut world = running(0);
+        world.apply(hold(&world.state, 0), (1, 1));
+        world.apply_at(level, report(&world.state, 0, 0, STORED, false).unwrap(), (1, 1));
+        assert_eq!((task(&world).queued.len(), task(&world).live.len()), (queued, live));
+        assert_eq!(progress(&world), (Some(1), 5));
+    }
 }

@@ -108,12 +108,20 @@ impl World {
             }
             Event::Assigned { node, run, items, fence, .. } => {
                 assert!(!self.state.is_recovering(), "nothing is placed in a recovery");
-                assert!(self.state.node(node).unwrap().takes_work());
-                let placed = self.state.run(run).unwrap();
-                assert!(placed.held.is_none(), "nothing of a held run is placed");
-                let is_ssd = self.state.node(node).unwrap().labels.contains_key("disk");
-                let constraints = &placed.spec.tasks[0].nodes.constraints;
-                assert!(constraints.is_empty() || is_ssd, "constraints hold");
+                let (on, placed) = (self.state.node(node).unwrap(), self.state.run(run).unwrap());
+                let is_last_attempt = |event: &Event| {
+                    matches!(event, Event::AttemptEnded(end)
+                        if (end.node, end.attempt.element.run) == (node, run) && end.outcome.is_checkpointed())
+                };
+                if !self.events.iter().any(is_last_attempt) {
+                    assert!(on.takes_work());
+                    assert!(placed.held.is_none(), "nothing of a held run is placed");
+                    let constraints = &placed.spec.tasks[0].nodes.constraints;
+                    assert!(
+                        constraints.is_empty() || on.labels.contains_key("disk"),
+                        "constraints hold"
+                    );
+                }
                 for (index, number) in items {
                     let before = self.fences.insert((run, index), (fence.0, number));
                     let (old_fence, old_number) = before.unwrap_or_default();

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod backfill;
+mod checkpoints;
 mod fair_share;
 mod gangs;
 mod preemption;
@@ -35,6 +36,19 @@ fn limited(cpus: u64, seconds: u64) -> TaskSpec {
     TaskSpec { timeout_ms: seconds * SECOND, ..task(cpus) }
 }
 
+fn with_checkpoints(task: TaskSpec) -> TaskSpec {
+    TaskSpec { checkpoint: Some(Box::default()), ..task }
+}
+
+fn with_children(mut task: TaskSpec) -> TaskSpec {
+    task.graph.children = true;
+    task
+}
+
+fn cpus(count: u64) -> Quota {
+    Quota { cpu_milli: Some(count * 1000), ..Quota::default() }
+}
+
 fn array(elements: u32, task: TaskSpec) -> TaskSpec {
     TaskSpec { array: Some(ArraySpec { last: elements - 1, ..ArraySpec::SINGLE }), ..task }
 }
@@ -61,7 +75,25 @@ impl World {
     /// Returns the run, unless it is refused.
     fn try_submit(&mut self, owner: &str, mut task: TaskSpec) -> Option<u64> {
         task.fill_gang();
-        let job = JobSpec { owner: owner.to_owned(), tasks: vec![task], ..JobSpec::default() };
+        self.submit_job(JobSpec {
+            owner: owner.to_owned(),
+            tasks: vec![task],
+            ..JobSpec::default()
+        })
+    }
+
+    /// Submits a child of a run with one running element.
+    fn submit_child(&mut self, parent: u64, task: TaskSpec) -> u64 {
+        let (run, mut job) =
+            (self.run(parent), JobSpec { tasks: vec![task], ..JobSpec::default() });
+        let live = &run.tasks[0].live[&0];
+        let attempt = run.attempt(RunId(parent), 0, 0, live.number);
+        (job.owner, job.graph.parent) =
+            (run.spec.owner.clone(), Some(model::Parent { attempt, fence: live.fence }));
+        self.submit_job(job).unwrap()
+    }
+
+    fn submit_job(&mut self, job: JobSpec) -> Option<u64> {
         let submit = record::SubmitJob { job: proto::encode_job(&job), ..Default::default() };
         let is_created = |event: &Event| matches!(event, Event::RunCreated { .. });
         self.apply(Kind::SubmitJob(submit)).iter().any(is_created).then(|| self.state.last_run().0)
@@ -123,20 +155,26 @@ impl World {
         record::Report { node_id: node.to_bytes(), epoch, ..Default::default() }
     }
 
-    fn end_attempt(
-        &mut self,
-        (node, attempt): (model::NodeId, Attempt),
-        code: i32,
-        stopped: Option<StopCause>,
-    ) {
+    fn end_attempt(&mut self, at: (model::NodeId, Attempt), code: i32, stopped: Option<StopCause>) {
+        self.end_as(at, Outcome { stopped, ..Outcome::from_ending(Ending::Exited { code }) });
+    }
+
+    /// Lets the first running element of a run end with a checkpoint.
+    fn checkpoint(&mut self, run: u64) {
+        let stored = model::Artifacts { tree: [1; 32], attributes: None, files: 1, bytes: 1 };
+        let outcome = Outcome {
+            stopped: Some(StopCause::Checkpoint),
+            results: model::Results { checkpoint: Some(stored.into()), ..Default::default() }
+                .into(),
+            ..Outcome::from_ending(Ending::Exited { code: 85 })
+        };
+        self.end_as(self.attempts(|of, _| of == run)[0], outcome);
+    }
+
+    fn end_as(&mut self, (node, attempt): (model::NodeId, Attempt), outcome: Outcome) {
         let run = self.state.run(attempt.element.run).unwrap();
         let started_us = run.tasks[0].live[&attempt.element.index].started_us;
-        let outcome = Outcome {
-            stopped,
-            started_us,
-            ended_us: self.now_ms * 1000,
-            ..Outcome::from_ending(Ending::Exited { code })
-        };
+        let outcome = Outcome { started_us, ended_us: self.now_ms * 1000, ..outcome };
         let end = AttemptEnd { attempt: Some(attempt.into()), outcome: Some(outcome.into()) };
         self.apply(Kind::Report(record::Report { ends: vec![end], ..self.report(node) }));
     }

@@ -5,10 +5,6 @@ use machine::PickRefusal;
 use super::super::support::node_id;
 use super::*;
 
-fn cpus(count: u64) -> Quota {
-    Quota { cpu_milli: Some(count * 1000), ..Quota::default() }
-}
-
 #[test]
 fn an_owner_has_its_own_quota_or_the_default() {
     let mut world = World::new(&[8]);
