@@ -148,7 +148,13 @@ impl Watch {
         steps: &mut Vec<Step>,
     ) {
         let mut busy = self.tracked.values().filter(|tracked| tracked.calls.is_busy()).count();
-        for (id, tracked) in &mut self.tracked {
+        // Above the maximum, those end first that have the least to finish.
+        let mut all: Vec<_> = self.tracked.iter_mut().collect();
+        all.sort_by_cached_key(|(id, _)| {
+            let node = pool.machines.get(*id).and_then(|machine| facts.state.node(machine.node?));
+            node.map(|node| node.assigned.len())
+        });
+        for (id, tracked) in all {
             let (listed, may_call) = (self.listed.get(id), busy < CALLS_MAX);
             let step = match pool.machines.get(id) {
                 // One of a later incarnation belongs to the cluster that has replaced this one.

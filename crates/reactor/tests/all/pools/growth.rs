@@ -1,6 +1,6 @@
 //! How many machines are started, and when they end.
 
-use machine::{Answer, Node, Refusal};
+use machine::{Answer, Refusal};
 use model::{Constraint, Counted, NodeId, Resources, TaskSpec, WhenFull};
 use proto::record::{self, command::Kind};
 
@@ -69,9 +69,7 @@ fn no_machine_starts_for_work_beyond_a_quota() {
 fn free_room_on_other_nodes_is_used_first() {
     let mut world = World::new(&[pool("p", 10, 4)]);
     world.run(20);
-    let like =
-        Node { capacity: Resources { cpu_milli: 8_000, memory_bytes: 0 }, ..Node::default() };
-    world.register(NodeId::from_bytes(&[7; 16]).unwrap(), "own", &like);
+    world.add_own_node(8);
     world.submit(12, |_| {});
     world.run(10);
     assert_eq!(world.sizes(), [1]);

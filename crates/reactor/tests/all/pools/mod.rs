@@ -4,4 +4,5 @@
 
 mod faults;
 mod growth;
+mod together;
 mod world;

@@ -104,6 +104,10 @@ impl World {
 
     /// Lets all placed attempts succeed.
     pub(super) fn finish(&mut self) {
+        self.end_all(&model::Outcome::from_ending(model::Ending::Exited { code: 0 }));
+    }
+
+    pub(super) fn end_all(&mut self, outcome: &model::Outcome) {
         for node in self.state.nodes().clone().values() {
             let end = |at: &machine::Assigned| {
                 let run = self.state.run(at.run).unwrap();
@@ -111,9 +115,7 @@ impl World {
                 let element = model::Element { run: at.run, task: 0, index: at.ordinal + 1 };
                 job::AttemptEnd {
                     attempt: Some(model::Attempt { element, number }.into()),
-                    outcome: Some(
-                        model::Outcome::from_ending(model::Ending::Exited { code: 0 }).into(),
-                    ),
+                    outcome: Some(outcome.clone().into()),
                 }
             };
             let ends = node.assigned.values().map(end).collect();
@@ -253,7 +255,15 @@ impl World {
         }
     }
 
-    pub(super) fn register(&mut self, node: NodeId, name: &str, like: &machine::Node) {
+    /// Adds a node that belongs to no pool, with this many CPUs and 64 MiB.
+    pub(super) fn add_own_node(&mut self, cpus: u64) -> NodeId {
+        let capacity = Resources { cpu_milli: cpus * 1000, memory_bytes: 64 << 20 };
+        let id = NodeId::from_bytes(&[7; 16]).unwrap();
+        self.register(id, "own", &machine::Node { capacity, ..Default::default() });
+        id
+    }
+
+    fn register(&mut self, node: NodeId, name: &str, like: &machine::Node) {
         let label = |(key, value)| job::Label { key, value };
         self.commit(Kind::RegisterNode(record::RegisterNode {
             node_id: node.to_bytes(),

@@ -1,0 +1,68 @@
+//! Pools together with checkpoints, more memory, quotas, reservations and gangs.
+
+use model::{Ending, Outcome, RunId, TaskSpec};
+use proto::record::{self, command::Kind};
+
+use super::world::{World, pool};
+
+fn cpus(count: u64) -> impl FnOnce(&mut TaskSpec) {
+    move |task| task.resources.cpu_milli = count * 1000
+}
+
+/// How many elements of a run are placed.
+fn placed(world: &World, run: u64) -> usize {
+    world.state.run(RunId(run)).unwrap().tasks[0].live.len()
+}
+
+#[test]
+fn a_lower_maximum_ends_idle_machines_first() {
+    let mut world = World::new(&[proto::job::Pool { min: 3, ..pool("p", 3, 1) }]);
+    world.run(5);
+    let first = world.pool("p").machines.keys().next().unwrap().clone();
+    world.submit(1, |task| task.nodes.names = vec![first.clone()]);
+    world.run(1);
+    world.set(pool("p", 1, 1));
+    world.run(10);
+    let staying = world.pool("p").machines.values().filter(|one| one.ending.is_none());
+    assert_eq!(Vec::from_iter(staying.map(|one| &one.id)), [&first]);
+}
+
+#[test]
+fn the_removal_of_a_pool_asks_for_a_checkpoint_only_if_the_task_can_go_on_elsewhere() {
+    for (own_cpus, is_asked) in [(1, false), (2, true)] {
+        let mut world = World::new(&[proto::job::Pool { min: 2, ..pool("p", 2, 2) }]);
+        world.submit(1, |task| {
+            task.checkpoint = Some(Box::default());
+            cpus(2)(task);
+        });
+        world.run(5);
+        world.add_own_node(own_cpus);
+        world.commit(Kind::RemovePool(record::RemovePool {
+            name: "p".into(),
+            ..Default::default()
+        }));
+        let run = world.state.run(RunId(1)).unwrap();
+        assert_eq!(run.tasks[0].live[&0].stop.is_some(), is_asked);
+    }
+}
+
+#[test]
+fn a_retry_with_more_memory_gets_a_machine_unless_the_quota_could_never_allow_it() {
+    for (quota_bytes, is_retried) in [(96 << 20, true), (95 << 20, false)] {
+        let mut world = World::new(&[pool("p", 1, 1)]);
+        world.add_own_node(1);
+        let quota =
+            Some(model::Quota { memory_bytes: Some(quota_bytes), ..Default::default() }.into());
+        world.commit(Kind::SetQuota(record::SetQuota { quota, ..Default::default() }.into()));
+        world.submit(1, |task| {
+            (task.resources.memory_bytes, task.limits.memory_bytes) = (48 << 20, 48 << 20);
+            task.limits.on_oom = Some(model::OnOom::parse("x2,max=1GiB").unwrap());
+        });
+        world.run(20);
+        assert_eq!((placed(&world, 1), world.sizes()), (1, vec![0]));
+        let usage = model::Usage { oom: Some(model::Oom::Limit), ..Default::default() }.into();
+        world.end_all(&Outcome { usage, ..Outcome::from_ending(Ending::Signaled { signal: 9 }) });
+        world.run(5);
+        assert_eq!(world.state.run(RunId(1)).map(|_| placed(&world, 1)), is_retried.then_some(1));
+    }
+}
