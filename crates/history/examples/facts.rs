@@ -53,6 +53,7 @@ fn attempt(run: u64, ordinal: u32, seed: &mut u64) -> AttemptFact {
             output_bytes: noise % 40,
             ..Outcome::from_ending(Ending::Exited { code: i32::from(failed) })
         },
+        occupancy: Default::default(),
         because: None,
         state: Some(if failed { TaskState::Failed } else { TaskState::Succeeded }),
     }

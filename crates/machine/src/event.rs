@@ -235,6 +235,8 @@ pub struct AttemptEnded {
     pub placed_ms: u64,
     /// How it ended.
     pub outcome: Outcome,
+    /// For how long it has had its room.
+    pub occupancy: model::Occupancy,
     /// Who or what ended it; `None` if it ended by itself.
     pub because: Option<Arc<Cause>>,
     /// The element's final state; `None` if the element was queued again.

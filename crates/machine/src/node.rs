@@ -13,6 +13,9 @@ use model::{
     TaskPosition,
 };
 
+use crate::context::Context;
+use crate::record::LEVEL_OCCUPANCY;
+
 /// A node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Node {
@@ -96,6 +99,21 @@ pub struct Loan {
     pub lender: u64,
     /// How many, in thousandths.
     pub cpu_milli: u64,
+    /// Since when, Unix milliseconds; 0 if that is not known.
+    pub since_ms: u64,
+}
+
+impl Loan {
+    /// The same loan, from the current batch on.
+    pub(crate) fn since(self, context: &Context) -> Loan {
+        Loan { since_ms: if context.level >= LEVEL_OCCUPANCY { context.now_ms } else { 0 }, ..self }
+    }
+
+    /// Its CPUs in thousandths, times the milliseconds for which it is known to have lasted by then.
+    pub fn cpu_ms(&self, until_ms: u64) -> u64 {
+        let lasted_ms = if self.since_ms == 0 { 0 } else { until_ms.saturating_sub(self.since_ms) };
+        self.cpu_milli.saturating_mul(lasted_ms)
+    }
 }
 
 impl Assigned {
@@ -229,8 +247,13 @@ impl Node {
         self.assigned.insert(seq, assigned);
     }
 
+    /// The loans that end with an assignment: its own, and those of its children.
+    pub(crate) fn loans_of(&self, seq: u64) -> impl Iterator<Item = Loan> + '_ {
+        self.borrowers_of(seq).chain([seq]).filter_map(|seq| self.assigned.get(&seq)?.loan)
+    }
+
     /// Removes an assignment. Its resources are not given to prefetched attempts yet.
-    pub(crate) fn remove(&mut self, seq: u64) {
+    pub(crate) fn remove(&mut self, seq: u64, context: &Context) {
         let Some(removed) = self.assigned.remove(&seq) else { return };
         self.counted_in_use.sub(&removed.counted);
         self.gpus_in_use.sub(removed.gpus, &removed.counted);
@@ -240,7 +263,7 @@ impl Node {
             self.allocated.sub(removed.own());
         }
         if !self.borrowers.is_empty() {
-            self.end_loans(seq, removed.loan);
+            self.end_loans(seq, removed.loan.map(|loan| loan.since(context)));
         }
     }
 

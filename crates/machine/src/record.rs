@@ -55,6 +55,8 @@ pub const LEVEL_SHARING: u32 = model::job::level::SHARING;
 pub(crate) const LEVEL_IN_PLACE: u32 = 12;
 /// From this level on, `on_oom` asks for no more than a quota allows, and as much as a pool has.
 pub(crate) const LEVEL_MEMORY_OF_POOLS: u32 = 12;
+/// From this level on, attempts keep since when they have their room, and since when they share CPUs.
+pub(crate) const LEVEL_OCCUPANCY: u32 = 12;
 
 /// Why a record cannot be applied by this binary.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

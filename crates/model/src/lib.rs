@@ -25,6 +25,7 @@ pub mod selector;
 pub mod state;
 pub mod tick;
 
+mod occupancy;
 pub mod outcome;
 pub mod slots;
 pub mod usage;
@@ -60,6 +61,7 @@ pub use lease::{
     LEASE_MARGIN_MS, LEASE_MS_DEFAULT, LEASE_MS_MAX, LEASE_MS_MIN, lease_heartbeat_ms,
     lease_kill_ms, lease_term_ms,
 };
+pub use occupancy::Occupancy;
 pub use outcome::{Ending, NotStarted, Outcome, OutputRef, RemoteJob, StopCause};
 pub use quota::{Amounts, Quota};
 pub use ranges::RangeSet;

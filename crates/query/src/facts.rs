@@ -62,6 +62,7 @@ fn attempt(ended: &AttemptEnded) -> AttemptFact {
         node: ended.node,
         placed_ms: ended.placed_ms,
         outcome: ended.outcome.clone(),
+        occupancy: ended.occupancy,
         because: ended.because.clone(),
         state: ended.state,
     }

@@ -104,6 +104,7 @@ impl World {
             node: NodeId::from_bytes(&[1; 16]).unwrap(),
             placed_ms: 5,
             outcome,
+            occupancy: Default::default(),
             because: None,
             state,
         };

@@ -74,6 +74,7 @@ fn attempt(run: u64, ordinal: u32) -> Fact {
             ended_us: NOW_MS * 1_000 + 7,
             ..Outcome::from_ending(ending)
         },
+        occupancy: Default::default(),
         because: None,
         state: Some(if failed { TaskState::Failed } else { TaskState::Succeeded }),
     })

@@ -8,7 +8,7 @@ use model::{Cause, Ending, Fence, NodeId, Outcome, OutputRef, RunId, StopCause, 
 use uuid::Uuid;
 
 use super::table::{Key, Kind, Table};
-use super::{artifacts, checkpoints, remote, results, usage};
+use super::{artifacts, checkpoints, occupancy, remote, results, usage};
 use crate::bytes::{Decoder, Encoder};
 use crate::codes;
 use crate::fact::{AttemptFact, StateSet};
@@ -89,6 +89,7 @@ impl Table for Attempts {
             artifacts::details_column(rows),
             checkpoints::column(rows),
             remote::column(rows),
+            occupancy::column(rows),
         ];
         let used = later.iter().rposition(|column| !column.is_empty()).map_or(0, |last| last + 1);
         later[..used].iter().for_each(|column| out.bytes(column));
@@ -125,6 +126,7 @@ impl Table for Attempts {
             artifacts::read_details,
             checkpoints::read,
             remote::read,
+            occupancy::read,
         ] {
             read(Decoder(if bytes.is_empty() { &[] } else { bytes.bytes()? }), &mut found)?;
         }
@@ -241,6 +243,7 @@ impl Previous {
             node,
             placed_ms,
             outcome,
+            occupancy: model::Occupancy::default(),
             because: shape.because.clone(),
             state: shape.state,
         })
@@ -367,12 +370,17 @@ mod tests {
                 .into(),
                 ..Outcome::from_ending(Ending::Exited { code: 3 })
             },
+            occupancy: model::Occupancy {
+                is_since_placement: true,
+                until_ms: 4_000,
+                shared_cpu_ms: 0,
+                raised_memory_bytes: 7,
+            },
             because: None,
             state: Some(TaskState::Failed),
         };
         let mut block = Encoder(Attempts::encode(&[&row]));
         block.bytes(b"a column that this version does not know");
-        let rows = Attempts::decode(&block.0, 1).unwrap();
-        assert_eq!((rows.len(), rows[0].run, &rows[0].outcome), (1, row.run, &row.outcome));
+        assert_eq!(Attempts::decode(&block.0, 1).unwrap(), [row]);
     }
 }

@@ -15,6 +15,7 @@ mod checkpoints;
 mod heads;
 mod jobs;
 mod names;
+mod occupancy;
 mod remote;
 mod results;
 mod spans;

@@ -52,6 +52,7 @@ pub(crate) fn attempt(
             output_truncated: seed.is_multiple_of(11),
             ..Outcome::from_ending(ending)
         },
+        occupancy: Default::default(),
         because: seed
             .is_multiple_of(9)
             .then(|| Arc::new(Cause::new("user:ann", format!("{seed}")))),

@@ -45,7 +45,7 @@ impl Place {
         state.waiting -= 1;
         state.update_queue(run, task);
         for (seq, loan) in self.lent {
-            lend_again(state, self.node, seq, loan);
+            lend_again(state, self.node, seq, loan.since(context));
         }
         if state.drain(self.node).is_some() {
             context.events.retain(

@@ -12,7 +12,7 @@ use crate::context::Context;
 use crate::event::{Event, PickRefusal};
 use crate::fit::{Demand, NodeLimits, Room};
 use crate::node::{Assigned, Loan, Node};
-use crate::record::{LEVEL_ALLOCATE_AT_ONCE, LEVEL_NEEDS_OF_JOBS};
+use crate::record::{LEVEL_ALLOCATE_AT_ONCE, LEVEL_NEEDS_OF_JOBS, LEVEL_OCCUPANCY};
 use crate::run::{ActiveAttempt, Run, TaskRun};
 use crate::state::State;
 
@@ -281,6 +281,7 @@ pub(super) fn assign(
 ) {
     let fence = fence(state, context.index);
     let run_id = RunId(pick.run);
+    let loan = loan.map(|loan| loan.since(context));
     let State { runs, nodes, locks, sharing, .. } = state;
     let (Some(run), Some(node_entry)) = (runs.get_mut(run_id), nodes.get_mut(&node)) else {
         return;
@@ -316,6 +317,7 @@ pub(super) fn assign(
                     seq,
                     fence,
                     placed_ms: context.now_ms,
+                    has_room_since_placement: !pick.prefetched && context.level >= LEVEL_OCCUPANCY,
                     started_us: 0,
                     failures: retry_state.failures,
                     losses: retry_state.losses,

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use model::{
-    Amounts, Attempt, Cause, Element, Ending, ItemList, JobSpec, Outcome, ParentEnd, RangeSet,
-    RunId, TaskSpec, TaskState,
+    Amounts, Attempt, Cause, Element, Ending, ItemList, JobSpec, Occupancy, Outcome, ParentEnd,
+    RangeSet, RunId, TaskSpec, TaskState,
 };
 
 use super::more_memory;
@@ -14,7 +14,7 @@ use crate::context::Context;
 use crate::drain;
 use crate::event::{AttemptEnded, Event};
 use crate::node::Node;
-use crate::record::{LEVEL_IN_PLACE, LEVEL_SHARING};
+use crate::record::{LEVEL_IN_PLACE, LEVEL_OCCUPANCY, LEVEL_SHARING};
 use crate::run::{ActiveAttempt, Child, Failure, Progress, RetryState, Run, TaskRun};
 use crate::sharing::{Dominant, dominant};
 use crate::state::State;
@@ -88,6 +88,7 @@ pub(super) fn end(
         note_in_graph(run, (element.task, ordinal), live.number, final_state, &outcome, list);
         context.unsettled.insert(element.run);
     }
+    let occupancy = occupancy(state, context, &live, &outcome);
     release(state, context, (&run_spec, spec), &live, &outcome);
     let ActiveAttempt { fence, node, placed_ms, .. } = live;
     let ended = AttemptEnded {
@@ -97,6 +98,7 @@ pub(super) fn end(
         node,
         placed_ms,
         outcome,
+        occupancy,
         because,
         state: final_state,
     };
@@ -105,6 +107,30 @@ pub(super) fn end(
     let limits_parallel = spec.indices().parallel_max() > 0;
     follow_up(state, context, element, verdict, limits_parallel);
     remove_run_if_ended(state, context, element.run);
+}
+
+/// For how long an attempt has had the room that it is about to give back.
+fn occupancy(
+    state: &State,
+    context: &Context,
+    live: &ActiveAttempt,
+    outcome: &Outcome,
+) -> Occupancy {
+    if context.level < LEVEL_OCCUPANCY {
+        return Occupancy::default();
+    }
+    // Nobody has seen the end of a lost attempt, and a member of a gang has waited for the others.
+    let ends_now = outcome.ended_us == 0 || live.succeeded.is_some();
+    let until_ms = if ends_now { context.now_ms } else { outcome.ended_us / 1000 };
+    let node = state.node(live.node).filter(|node| !node.borrowers.is_empty());
+    let loans = node.into_iter().flat_map(|node| node.loans_of(live.seq));
+    let is_known = outcome.usage.memory_limit_bytes == live.raised_memory_bytes;
+    Occupancy {
+        is_since_placement: live.has_room_since_placement,
+        until_ms: if ends_now { until_ms } else { 0 },
+        shared_cpu_ms: loans.map(|loan| loan.cpu_ms(until_ms)).fold(0, u64::saturating_add),
+        raised_memory_bytes: if is_known { 0 } else { live.raised_memory_bytes },
+    }
 }
 
 /// Returns what an attempt has held to its locks, its node and its owner.
@@ -119,7 +145,7 @@ fn release(
     let mut resources = spec.resources_at(live.raised_memory_bytes);
     let (had, none) = (dominant(resources, &spec.counted), Dominant::default());
     if let Some(node) = state.node_mut(live.node) {
-        resources.cpu_milli = remove_from(node, live.seq).unwrap_or(resources.cpu_milli);
+        resources.cpu_milli = remove_from(node, live.seq, context).unwrap_or(resources.cpu_milli);
         if !outcome.is_checkpointed() {
             node.allocate();
         }
@@ -138,9 +164,9 @@ fn release(
 }
 
 /// Removes an assignment. On a node with loans, it returns the CPUs that the owner then has less.
-fn remove_from(node: &mut Node, seq: u64) -> Option<u64> {
+fn remove_from(node: &mut Node, seq: u64, context: &Context) -> Option<u64> {
     if node.borrowers.is_empty() {
-        node.remove(seq);
+        node.remove(seq, context);
         return None;
     }
     let concerned: Vec<u64> = node.borrowers_of(seq).chain([seq]).collect();
@@ -148,7 +174,7 @@ fn remove_from(node: &mut Node, seq: u64) -> Option<u64> {
         concerned.iter().filter_map(|seq| node.assigned.get(seq)).map(|at| at.own().cpu_milli).sum()
     };
     let before = own(node);
-    node.remove(seq);
+    node.remove(seq, context);
     Some(before.saturating_sub(own(node)))
 }
 

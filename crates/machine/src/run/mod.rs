@@ -129,6 +129,8 @@ pub struct ActiveAttempt {
     pub fence: Fence,
     /// When it was placed, Unix milliseconds.
     pub placed_ms: u64,
+    /// Whether it is known to have had its room since then, and not to have waited on its node.
+    pub has_room_since_placement: bool,
     /// When it started, Unix microseconds; 0 if no start has been reported.
     pub started_us: u64,
     /// Failures before this attempt.

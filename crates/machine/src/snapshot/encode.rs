@@ -296,6 +296,8 @@ fn placed(state: &State, ordinal: u32, live: &ActiveAttempt) -> Placed {
         prefetched: assignment.is_some_and(|assignment| assignment.prefetched),
         lender_seq: loan.map_or(0, |loan| loan.lender),
         borrowed_cpu_milli: loan.map_or(0, |loan| loan.cpu_milli),
+        borrowed_since_ms: loan.map_or(0, |loan| loan.since_ms),
+        has_room_since_placement: live.has_room_since_placement,
         raised_memory_bytes: live.raised_memory_bytes,
         gpus: assignment.map_or(0, |assignment| assignment.gpus.0),
         outcome: live.succeeded.as_deref().map(|outcome| Box::new(outcome.clone().into())),

@@ -122,7 +122,11 @@ impl RunBuilder {
         for placed in item.placed {
             let (ordinal, prefetched, gpus) =
                 (placed.ordinal, placed.prefetched, GpuSet(placed.gpus));
-            let loan = Loan { lender: placed.lender_seq, cpu_milli: placed.borrowed_cpu_milli };
+            let loan = Loan {
+                lender: placed.lender_seq,
+                cpu_milli: placed.borrowed_cpu_milli,
+                since_ms: placed.borrowed_since_ms,
+            };
             let live = active_attempt(placed)?;
             let assigned = Assigned {
                 run,
@@ -197,6 +201,7 @@ fn active_attempt(placed: Placed) -> Result<ActiveAttempt, String> {
         seq: placed.seq,
         fence: Fence(placed.fence),
         placed_ms: placed.placed_ms,
+        has_room_since_placement: placed.has_room_since_placement,
         started_us: placed.started_us,
         failures: placed.failures,
         losses: placed.losses,

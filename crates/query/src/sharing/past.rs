@@ -27,7 +27,7 @@ pub(super) fn first_run(
     first
 }
 
-/// Passes each run from `first` on to `visit`, with its ended attempts that have started, until that
+/// Passes each run from `first` on to `visit`, with its ended attempts that have had room, until that
 /// returns false. Returns the number of records that cannot be read.
 pub(super) fn visit(
     view: &View,
@@ -38,7 +38,9 @@ pub(super) fn visit(
     let (mut damaged, mut unknown, mut last_job) = (0, 0, None);
     let readable =
         history.attempts_from(first).inspect(|one| damaged += u64::from(one.is_none())).flatten();
-    let mut attempts = readable.filter(|attempt| attempt.outcome.started_us > 0).peekable();
+    let mut attempts = readable
+        .filter(|one| one.outcome.started_us > 0 || one.occupancy.is_since_placement)
+        .peekable();
     while let Some(id) = attempts.peek().map(|attempt| attempt.run) {
         let mut own = std::iter::from_fn(|| attempts.next_if(|attempt| attempt.run == id));
         match find(view, history, id, &mut last_job) {

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use history::History;
+use history::{AttemptFact, History};
+use machine::{Assigned, Run};
 use model::{JobId, JobSpec, Outcome, TaskSpec, gpus};
 use proto::api::{UsageReport, UsageRow};
 
@@ -49,8 +50,49 @@ impl GroupBy {
     }
 }
 
-/// Gets the job and the task of an attempt, when it has run in microseconds, and how it has ended.
-type Visit<'a> = &'a mut dyn FnMut(&JobSpec, &TaskSpec, Range<u64>, Option<&Outcome>);
+/// What one attempt has reserved.
+struct Reserved<'a> {
+    spec: &'a TaskSpec,
+    /// When, in Unix microseconds.
+    time: Range<u64>,
+    /// Its limit of memory, or 0 for that of its task.
+    memory_limit_bytes: u64,
+    /// What another attempt counts already, in thousandths of CPUs times milliseconds.
+    shared_cpu_ms: u64,
+    /// How it has ended, if it has.
+    outcome: Option<&'a Outcome>,
+}
+
+impl<'a> Reserved<'a> {
+    fn of_ended(job: &'a JobSpec, attempt: &'a AttemptFact) -> Option<Reserved<'a>> {
+        let AttemptFact { outcome, occupancy, .. } = attempt;
+        Some(Reserved {
+            spec: &job.tasks[attempt.task as usize],
+            time: occupancy.time_us(attempt.placed_ms, outcome)?,
+            memory_limit_bytes: outcome.usage.memory_limit_bytes.max(occupancy.raised_memory_bytes),
+            shared_cpu_ms: occupancy.shared_cpu_ms,
+            outcome: Some(outcome),
+        })
+    }
+
+    fn of_placed(run: &'a Run, at: &Assigned, now_ms: u64) -> Option<Reserved<'a>> {
+        let live = run.tasks[at.task as usize].live.get(&at.ordinal)?;
+        let from_us = if live.has_room_since_placement {
+            live.placed_ms.saturating_mul(1000)
+        } else {
+            live.started_us
+        };
+        (from_us > 0).then(|| Reserved {
+            spec: &run.spec.tasks[at.task as usize],
+            time: from_us..now_ms.saturating_mul(1000),
+            memory_limit_bytes: live.raised_memory_bytes,
+            shared_cpu_ms: at.loan.map_or(0, |loan| loan.cpu_ms(now_ms)),
+            outcome: None,
+        })
+    }
+}
+
+type Visit<'a> = &'a mut dyn FnMut(&JobSpec, &Reserved<'_>);
 
 /// Passes on each attempt of the runs that had not ended by `since_ms`. Returns the number of damaged records.
 fn visit(view: &View, history: &History, (since_ms, now_ms): (u64, u64), each: Visit<'_>) -> u64 {
@@ -62,28 +104,14 @@ fn visit(view: &View, history: &History, (since_ms, now_ms): (u64, u64), each: V
             let task = live.as_ref().map(|live| &live.tasks[attempt.task as usize]);
             let runs = task.and_then(|task| task.live.get(&attempt.ordinal));
             if runs.is_none_or(|runs| runs.number > attempt.number) {
-                let Outcome { started_us, ended_us, .. } = attempt.outcome;
-                each(
-                    &run.spec,
-                    &run.spec.tasks[attempt.task as usize],
-                    started_us..ended_us,
-                    Some(&attempt.outcome),
-                );
+                Reserved::of_ended(&run.spec, &attempt).iter().for_each(|one| each(&run.spec, one));
             }
         }
         true
     });
     for at in view.state.nodes().values().flat_map(|node| node.assigned.values()) {
         let Some(run) = view.state.run(at.run) else { continue };
-        let live = run.tasks[at.task as usize].live.get(&at.ordinal);
-        if let Some(live) = live.filter(|live| live.started_us > 0) {
-            each(
-                &run.spec,
-                &run.spec.tasks[at.task as usize],
-                live.started_us..now_ms.saturating_mul(1000),
-                None,
-            );
-        }
+        Reserved::of_placed(&run, at, now_ms).iter().for_each(|one| each(&run.spec, one));
     }
     damaged
 }
@@ -98,7 +126,8 @@ pub fn series(
     let (since_us, step_us) = (since_ms.saturating_mul(1000), step_ms.max(1).saturating_mul(1000));
     let step_of = |us: u64| us.saturating_sub(since_us) / step_us;
     let mut owners = BTreeMap::<String, Vec<UsageRow>>::new();
-    visit(view, history, (since_ms, now_ms), &mut |job, spec, time, outcome| {
+    visit(view, history, (since_ms, now_ms), &mut |job, reserved| {
+        let time = &reserved.time;
         if time.end >= since_us && (owners.len() < ROWS_MAX || owners.contains_key(&job.owner)) {
             let rows =
                 owners.entry(job.owner.clone()).or_insert_with(|| vec![UsageRow::default(); steps]);
@@ -109,9 +138,7 @@ pub fn series(
                 add(
                     &mut rows[step as usize],
                     &(from_us..from_us.saturating_add(step_us)),
-                    spec,
-                    time.clone(),
-                    outcome,
+                    reserved,
                 );
             }
         }
@@ -130,8 +157,8 @@ pub fn usage(
 ) -> UsageReport {
     let period_us = period.start.saturating_mul(1000)..period.end.saturating_mul(1000);
     let mut rows: BTreeMap<String, UsageRow> = BTreeMap::new();
-    let damaged = visit(view, history, (period.start, now_ms), &mut |job, spec, time, outcome| {
-        add(rows.entry(by.key(job)).or_default(), &period_us, spec, time, outcome);
+    let damaged = visit(view, history, (period.start, now_ms), &mut |job, reserved| {
+        add(rows.entry(by.key(job)).or_default(), &period_us, reserved);
     });
     let rows = rows.into_iter().filter(|(_, row)| row.attempts > 0);
     let mut rows: Vec<UsageRow> = rows.map(|(name, row)| UsageRow { name, ..row }).collect();
@@ -147,28 +174,26 @@ pub fn usage(
     }
 }
 
-/// Adds an attempt that has run during `time`. Both ranges are in microseconds.
-fn add(
-    row: &mut UsageRow,
-    period: &Range<u64>,
-    spec: &TaskSpec,
-    time: Range<u64>,
-    outcome: Option<&Outcome>,
-) {
-    // Nobody has seen the end of a lost attempt.
+/// Adds the part of an attempt that lies in a period, in microseconds.
+fn add(row: &mut UsageRow, period: &Range<u64>, attempt: &Reserved<'_>) {
+    let Reserved { spec, ref time, memory_limit_bytes, shared_cpu_ms, outcome } = *attempt;
+    // An attempt that took no time is still one.
     let time = time.start..time.end.max(time.start.saturating_add(1));
     let within_us = time.end.min(period.end).saturating_sub(time.start.max(period.start));
     if within_us == 0 {
         return;
     }
     let hours = within_us as f64 / 1000.0 / HOUR_MS;
-    let reserved = spec.resources_at(outcome.map_or(0, |outcome| outcome.usage.memory_limit_bytes));
+    let (reserved, all_us) =
+        (spec.resources_at(memory_limit_bytes), (time.end - time.start) as f64);
+    let own_cpu_milli =
+        (reserved.cpu_milli as f64 - shared_cpu_ms as f64 * 1000.0 / all_us).max(0.0);
     row.attempts += 1;
-    row.cpu_hours_reserved += hours * reserved.cpu_milli as f64 / 1000.0;
+    row.cpu_hours_reserved += hours * own_cpu_milli / 1000.0;
     row.memory_hours_reserved += hours * reserved.memory_bytes as f64 / GIB;
     row.gpu_hours_reserved += hours * spec.counted.get(gpus::NAME) as f64 / gpus::WHOLE as f64;
     if let Some(outcome) = outcome {
-        row.cpu_hours_used += hours * outcome.cpu_us as f64 / (time.end - time.start) as f64;
+        row.cpu_hours_used += hours * outcome.cpu_us as f64 / all_us;
         let peak_bytes = outcome.memory_peak_bytes.max(outcome.usage.memory_peak_bytes);
         row.memory_hours_used += hours * peak_bytes as f64 / GIB;
     }
@@ -188,8 +213,11 @@ mod tests {
         let ended = Outcome::from_ending(model::Ending::Exited { code: 0 });
         let outcome = Outcome { cpu_us: 4 * HOUR_US, memory_peak_bytes: 1 << 30, ..ended };
         let mut row = UsageRow::default();
-        add(&mut row, &(2 * HOUR_US..9 * HOUR_US), &spec, 0..4 * HOUR_US, Some(&outcome));
-        add(&mut row, &(5 * HOUR_US..9 * HOUR_US), &spec, 0..4 * HOUR_US, Some(&outcome));
+        let (time, outcome) = (0..4 * HOUR_US, Some(&outcome));
+        let attempt =
+            Reserved { spec: &spec, time, memory_limit_bytes: 0, shared_cpu_ms: 0, outcome };
+        add(&mut row, &(2 * HOUR_US..9 * HOUR_US), &attempt);
+        add(&mut row, &(5 * HOUR_US..9 * HOUR_US), &attempt);
         assert_eq!((row.attempts, row.cpu_hours_reserved, row.cpu_hours_used), (1, 8.0, 2.0));
         assert_eq!(
             (row.memory_hours_reserved, row.memory_hours_used, row.gpu_hours_reserved),

@@ -54,7 +54,9 @@ fn cluster(view: &View) -> Workload {
 /// The attempts are ordered by task, element and number.
 fn tasks(run: &past::PastRun, attempts: &mut dyn Iterator<Item = AttemptFact>) -> Vec<PastTask> {
     let (mut tasks, mut last): (BTreeMap<TaskPosition, PastTask>, _) = (BTreeMap::new(), None);
-    for AttemptFact { task: position, ordinal, outcome, .. } in attempts {
+    for AttemptFact { task: position, ordinal, outcome, .. } in
+        attempts.filter(|one| one.outcome.started_us > 0)
+    {
         let spec = &run.spec.tasks[position as usize];
         let new = || PastTask { task: Some((&for_placement(spec)).into()), ..PastTask::default() };
         let task = tasks.entry(position).or_insert_with(new);

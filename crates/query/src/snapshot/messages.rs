@@ -51,6 +51,7 @@ pub(super) fn attempt_fact(
         node: NodeId::from_bytes(&ended.node_id)?,
         placed_ms: ended.placed_ms,
         outcome: ended.outcome?.try_into().ok()?,
+        occupancy: Default::default(),
         because: ended.because.map(|because| Arc::new(because.into())),
         state: Some(ended.state.parse().ok()?),
     })

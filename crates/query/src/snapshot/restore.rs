@@ -158,6 +158,7 @@ fn stand_ins(
             node: NodeId::default(),
             placed_ms: 0,
             outcome: Outcome { results: results.into(), ..exited },
+            occupancy: Default::default(),
             because: Some(restored()),
             state: Some(TaskState::Succeeded),
         }

@@ -19,6 +19,7 @@ use super::*;
 mod locks;
 mod planner;
 mod queue;
+mod usage;
 
 /// A cluster in which some nodes may be disconnected.
 struct World {
