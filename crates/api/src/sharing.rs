@@ -24,13 +24,21 @@ impl Service {
         caller: &Caller,
         request: SetSharesRequest,
     ) -> Result<Shares, Refused> {
-        let SetSharesRequest { fair_share, half_life_ms, min_run_time_ms, weights, reason, actor } =
-            request;
+        let SetSharesRequest {
+            fair_share,
+            half_life_ms,
+            min_run_time_ms,
+            guesses,
+            weights,
+            reason,
+            actor,
+        } = request;
         caller.require_role(Role::Operator, "set shares")?;
         let set = SetShares {
             fair_share,
             half_life_ms,
             min_run_time_ms,
+            guesses,
             weights,
             ..SetShares::default()
         };

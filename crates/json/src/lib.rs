@@ -144,7 +144,7 @@ pub use token::{CreateToken, CreatedToken, Revoke, Token, Tokens};
 pub use tree::ParseError;
 pub use value::ParamValue;
 pub use verify::{Verified, VerifiedNode};
-pub use why::{Holder, Reason, Usual, Why, Whys};
+pub use why::{Expected, Holder, Reason, Usual, Why, Whys};
 
 macro_rules! allow_duplicates {
     ($($sent:ty),*) => { $(impl RequestBody for $sent { const ALLOWS_DUPLICATES: bool = true; })* };

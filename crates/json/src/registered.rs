@@ -187,12 +187,18 @@ pub struct TaskNodes {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schema(required = false)]
     pub pools: Vec<String>,
+    /// What would keep it waiting or refuse it beyond the room on each node, such as a quota. Left out
+    /// if there is nothing.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    pub obstacles: Vec<String>,
 }
 
 impl From<&api::TaskNodes> for TaskNodes {
     fn from(nodes: &api::TaskNodes) -> TaskNodes {
-        let api::TaskNodes { task, free, busy, names, unenforced, pools } = nodes.clone();
-        TaskNodes { task, free, busy, nodes: names, unenforced, pools }
+        let api::TaskNodes { task, free, busy, names, unenforced, pools, obstacles } =
+            nodes.clone();
+        TaskNodes { task, free, busy, nodes: names, unenforced, pools, obstacles }
     }
 }
 

@@ -177,6 +177,10 @@ pub struct RunStatus {
     /// The runs that its tasks have submitted. Left out if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub children: Vec<Child>,
+    /// When the selected elements are expected to start and to end, by the id of each group, as in `why`.
+    /// Left out if nothing is known.
+    #[serde(skip_serializing_if = "std::collections::BTreeMap::is_empty")]
+    pub expected: std::collections::BTreeMap<String, crate::why::Expected>,
 }
 
 impl From<&api::GetRunResponse> for RunStatus {
@@ -194,6 +198,7 @@ impl From<&api::GetRunResponse> for RunStatus {
             source: job.and_then(|job| job.source.as_ref()).map(Source::from),
             parent: job.and_then(|job| job.graph.as_ref()?.parent).map(Parent::from),
             children: answer.children.iter().map(Child::from).collect(),
+            expected: Default::default(),
         }
     }
 }

@@ -38,7 +38,7 @@ impl From<Gang> for model::Gang {
     }
 }
 
-/// Room that a node keeps for the first task in the queue that does not fit.
+/// Room that a node keeps for a task that does not fit.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 pub struct Reservation {
     /// The number of the run.
@@ -48,14 +48,19 @@ pub struct Reservation {
     /// When it is expected to start.
     #[schema(format = "date-time")]
     pub expected: Option<String>,
-    /// Whether that follows from timeouts alone.
+    /// Whether timeouts guarantee that it starts by then, unless a higher priority comes.
     pub is_certain: bool,
+    /// The nodes that keep it.
+    pub nodes: Vec<String>,
+    /// The expected start and what it rests on, in words.
+    pub text: String,
 }
 
 impl From<&api::Reservation> for Reservation {
     fn from(reservation: &api::Reservation) -> Reservation {
-        let api::Reservation { run, task, expected_ms, is_certain } = reservation.clone();
-        Reservation { run, task, expected: at_ms(expected_ms), is_certain }
+        let api::Reservation { run, task, expected_ms, is_certain, nodes, text } =
+            reservation.clone();
+        Reservation { run, task, expected: at_ms(expected_ms), is_certain, nodes, text }
     }
 }
 
@@ -68,6 +73,8 @@ pub struct Shares {
     pub half_life_ms: u64,
     /// How long an attempt runs before it may be preempted, in milliseconds.
     pub min_run_time_ms: u64,
+    /// Whether a task may pass a reservation by a guess of its run time. Otherwise it takes a timeout.
+    pub guesses: bool,
     /// The owners with a weight, recent use or unfinished runs. The one whose turn is next comes first.
     pub owners: Vec<OwnerShare>,
 }
@@ -93,7 +100,8 @@ pub struct OwnerShare {
 
 impl From<&api::Shares> for Shares {
     fn from(shares: &api::Shares) -> Shares {
-        let api::Shares { fair_share, half_life_ms, min_run_time_ms, owners } = shares.clone();
+        let api::Shares { fair_share, half_life_ms, min_run_time_ms, guesses, owners } =
+            shares.clone();
         let owner = |api::OwnerShare { owner, weight, share, used, resource, used_hours, runs }| {
             OwnerShare { owner, weight, share, used, resource, used_hours, runs }
         };
@@ -101,6 +109,7 @@ impl From<&api::Shares> for Shares {
             fair_share,
             half_life_ms,
             min_run_time_ms,
+            guesses,
             owners: owners.into_iter().map(owner).collect(),
         }
     }
@@ -116,6 +125,8 @@ pub struct SetShares {
     pub half_life_ms: Option<u64>,
     /// How long an attempt runs before it may be preempted, in milliseconds.
     pub min_run_time_ms: Option<u64>,
+    /// Whether a task may pass a reservation by a guess of its run time.
+    pub guesses: Option<bool>,
     /// The weights of owners, from 1 to 1,000,000.
     #[schema(example = json!({ "ann": 2 }))]
     pub weights: BTreeMap<String, u32>,
@@ -128,9 +139,25 @@ pub struct SetShares {
 
 impl From<SetShares> for api::SetSharesRequest {
     fn from(set: SetShares) -> api::SetSharesRequest {
-        let SetShares { fair_share, half_life_ms, min_run_time_ms, weights, reason, actor } = set;
+        let SetShares {
+            fair_share,
+            half_life_ms,
+            min_run_time_ms,
+            guesses,
+            weights,
+            reason,
+            actor,
+        } = set;
         let (reason, actor) = (reason.unwrap_or_default(), actor.unwrap_or_default());
-        api::SetSharesRequest { fair_share, half_life_ms, min_run_time_ms, weights, reason, actor }
+        api::SetSharesRequest {
+            fair_share,
+            half_life_ms,
+            min_run_time_ms,
+            guesses,
+            weights,
+            reason,
+            actor,
+        }
     }
 }
 

@@ -88,7 +88,9 @@ pub struct Hour {
 pub struct Queue {
     /// The highest priority first, and what is held last.
     pub groups: Vec<QueueGroup>,
-    /// The task that room is kept for; `null` if there is none.
+    /// The tasks that room is kept for, in their order.
+    pub reservations: Vec<Reservation>,
+    /// The first of them; `null` if there is none.
     pub reservation: Option<Reservation>,
     /// The nodes that keep it.
     pub reserved_nodes: Vec<String>,

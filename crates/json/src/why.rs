@@ -50,6 +50,50 @@ pub struct Why {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schema(required = false)]
     pub items: Vec<ElementItem>,
+    /// When they are expected to start and to end. Left out if nothing is known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expected: Option<Expected>,
+}
+
+/// When elements are expected to start and to end.
+///
+/// A basis is `timeout`, `task` (other attempts of the same task), `owner` (its last tasks), `default`,
+/// `age` (as long again as it has run) or `preemption`.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct Expected {
+    /// When the first of them starts; `null` if it has started, or if others are ahead of it.
+    #[schema(format = "date-time")]
+    pub start: Option<String>,
+    /// Whether timeouts guarantee that, unless a higher priority comes.
+    pub is_certain: bool,
+    /// What is known of the end that it waits for.
+    pub start_basis: Option<String>,
+    /// The start and what it rests on, in words.
+    pub start_text: Option<String>,
+    /// When the first queued element ends, or the last placed one; `null` if its start is unknown.
+    #[schema(format = "date-time")]
+    pub end: Option<String>,
+    /// How long a queued element runs, in milliseconds.
+    pub run_ms: Option<u64>,
+    /// What those two rest on.
+    pub end_basis: Option<String>,
+    /// The same in words.
+    pub end_text: Option<String>,
+}
+
+impl From<&api::Expected> for Expected {
+    fn from(expected: &api::Expected) -> Expected {
+        Expected {
+            start: at_ms(expected.start_ms),
+            is_certain: expected.is_certain,
+            start_basis: text(&expected.start_basis),
+            start_text: text(&expected.start_text),
+            end: at_ms(expected.end_ms),
+            run_ms: (expected.run_ms > 0).then_some(expected.run_ms),
+            end_basis: text(&expected.end_basis),
+            end_text: text(&expected.end_text),
+        }
+    }
 }
 
 /// The item of an element.
@@ -71,6 +115,7 @@ impl From<&api::Why> for Why {
             state: why.state.clone(),
             since: at_ms(why.since_ms),
             reasons: why.reasons.iter().map(Reason::from).collect(),
+            expected: why.expected.as_ref().map(Expected::from),
             usual: why.usual.as_ref().map(Usual::from),
             attempts: why.attempts.iter().map(Attempt::from).collect(),
             items: (why.items.iter().cloned())

@@ -188,6 +188,7 @@ fn mark(context: &mut Context, mark: u64) -> Answer {
 fn level_of(kind: &Kind) -> u32 {
     match kind {
         Kind::PlaceGang(_) | Kind::Reserve(_) | Kind::Preempt(_) => LEVEL_SHARING,
+        Kind::SetShares(set) if set.guesses.is_some() => crate::record::LEVEL_GUESSES,
         Kind::SetShares(_) | Kind::SetQuota(_) => LEVEL_SHARING,
         Kind::FailWebhook(_) => LEVEL_ALERTS,
         Kind::SetReceiver(_) | Kind::SetMailServer(_) | Kind::TestAlert(_) => LEVEL_ALERTS,

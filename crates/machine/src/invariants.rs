@@ -92,7 +92,7 @@ impl State {
             check(may_wait, "a member has succeeded, and waits for nobody");
             let goes_on = task.live.values().any(|live| !live.is_being_ended());
             check(spec.gang.is_none() || is_whole || !goes_on, "a gang runs in part");
-            let is_in_queue = queue.contains(&(Shape::of(&run.spec, spec), id, position));
+            let is_in_queue = queue.contains(&(self.shape(run, (id, position)), id, position));
             let agrees = is_in_queue == run.can_place_more(position);
             check(agrees, "the queue disagrees with what is queued");
         }
@@ -248,8 +248,8 @@ impl State {
 
     /// Reports a reservation whose task does not wait for a node.
     pub(crate) fn stale_reservation(&self) -> Option<&'static str> {
-        let reservation = self.sharing.reservation()?;
-        (!self.is_queued(reservation.task)).then_some("sharing: the reserved task is not queued")
+        let are_queued = self.sharing.reservations().iter().all(|one| self.is_queued(one.task));
+        (!are_queued).then_some("sharing: a reserved task is not queued")
     }
 
     /// What the owners hold, counted from the assignments.

@@ -30,6 +30,7 @@ mod new_run;
 pub mod node;
 pub mod pools;
 pub mod queue;
+mod queueing;
 mod record;
 pub mod run;
 pub mod runs;
@@ -59,8 +60,9 @@ pub use pools::{Machine, Pool, Pools};
 pub use queue::{Queue, Shape};
 pub use record::{
     DecodeError, FIRST_LEVEL, LEVEL, LEVEL_ALERTS, LEVEL_ATTRIBUTES, LEVEL_ECS, LEVEL_EXEC,
-    LEVEL_GRAPHS, LEVEL_HOLD, LEVEL_JOBS, LEVEL_LIMITS, LEVEL_POOLS, LEVEL_PROCESSORS,
-    LEVEL_RERUN_RESULTS, LEVEL_SHARING, LEVEL_SNAPSHOT_FILES, decode, decode_up_to, encode,
+    LEVEL_GRAPHS, LEVEL_GUESSES, LEVEL_HOLD, LEVEL_JOBS, LEVEL_LIMITS, LEVEL_POOLS,
+    LEVEL_PROCESSORS, LEVEL_RERUN_RESULTS, LEVEL_SHARING, LEVEL_SNAPSHOT_FILES, decode,
+    decode_up_to, encode,
 };
 pub use run::{
     ActiveAttempt, Children, GraphRun, Progress, RetryState, Run, TaskResults, TaskRun, Verdict,

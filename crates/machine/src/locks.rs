@@ -40,6 +40,11 @@ impl Locks {
         wants.iter().map(|(name, amount)| self.free(name) / amount).min().unwrap_or(u64::MAX)
     }
 
+    /// The same locks, with nothing held.
+    pub fn unheld(&self) -> Locks {
+        Locks { sizes: self.sizes.clone(), held: OrdMap::new() }
+    }
+
     /// The locks whose size is set, by name.
     pub fn sizes(&self) -> impl ExactSizeIterator<Item = (&str, u64)> {
         self.sizes.iter().map(|(name, size)| (&**name, *size))
@@ -58,7 +63,8 @@ impl Locks {
         }
     }
 
-    pub(crate) fn release(&mut self, wants: &Counted) {
+    /// Gives back the locks of one element.
+    pub fn release(&mut self, wants: &Counted) {
         for (name, amount) in wants.iter() {
             match self.held.get_mut(name) {
                 Some(held) if *held > amount => *held -= amount,

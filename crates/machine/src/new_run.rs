@@ -6,6 +6,7 @@ use model::{JobSpec, RunId};
 
 use crate::context::Context;
 use crate::event::Event;
+use crate::record::LEVEL_GUESSES;
 use crate::run::Run;
 use crate::runs::StoredRun;
 use crate::state::{RunIndexEntry, State};
@@ -25,6 +26,9 @@ pub(crate) fn insert(state: &mut State, context: &mut Context, run: Run, encoded
     timers::of_run(state.level, id, &run).for_each(|timer| state.timers.set(timer));
     context.events.push(Event::RunCreated { run: id });
     context.unsettled.extend(run.graph.as_ref().map(|_| id));
+    if context.level >= LEVEL_GUESSES {
+        state.sharing.run_times.begin_run(id, &run.spec);
+    }
     let index_entry = RunIndexEntry::new(&run);
     if run.graph.is_none() && run.rerun_of.is_none() {
         state.insert_run(id, StoredRun::fresh(context.now_ms, encoded), &index_entry);

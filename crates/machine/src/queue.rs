@@ -1,10 +1,12 @@
 //! Tasks with elements that can be placed, grouped by shape.
 //!
 //! Placement treats all tasks of one shape alike: if there is no room for the first, there is none
-//! for the others. The cost of a plan therefore depends on the number of shapes and of placed
+//! for the others, and if the one with the shortest timeout may not pass a reservation, none may.
+//! The cost of a plan therefore depends on the number of shapes and of placed
 //! elements, not on how many elements are waiting.
 
 use std::cmp::Reverse;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
@@ -19,8 +21,8 @@ pub struct Shape {
     pub priority: Reverse<u32>,
     /// The owner of the run.
     pub owner: Arc<str>,
-    /// How long an attempt runs at most, in milliseconds; `None` if it has no timeout.
-    pub timeout_ms: Option<u64>,
+    /// About how long its earlier attempts have run, in milliseconds; `None` if there were none.
+    pub ran_ms: Option<u64>,
     /// The gang, if its elements have to be placed at once.
     pub gang: Option<Gang>,
     /// The resources each element needs.
@@ -35,12 +37,11 @@ pub struct Shape {
 
 impl Shape {
     /// The shape of a task of this job.
-    pub fn of(job: &model::JobSpec, spec: &TaskSpec) -> Shape {
-        let timeouts = [spec.timeout_ms, spec.total_timeout_ms].into_iter();
+    pub fn of(job: &model::JobSpec, spec: &TaskSpec, ran_ms: Option<u64>) -> Shape {
         Shape {
             priority: Reverse(spec.priority),
             owner: job.owner.as_str().into(),
-            timeout_ms: timeouts.filter(|ms| *ms > 0).min(),
+            ran_ms,
             gang: spec.gang,
             wants: spec.resources,
             placement: spec.placement,
@@ -58,8 +59,60 @@ impl Shape {
 /// A task with elements that can be placed.
 pub type QueuedTask = (RunId, TaskPosition);
 
-/// The queued tasks of one shape, ordered by the age of their run.
-pub type QueuedTasks = OrdSet<QueuedTask>;
+/// Stands for no timeout, and comes after all others.
+pub const NO_TIMEOUT: u64 = u64::MAX;
+
+/// How long an attempt of a task runs at most, in milliseconds.
+pub fn timeout_ms(spec: &TaskSpec) -> u64 {
+    [spec.timeout_ms, spec.total_timeout_ms]
+        .into_iter()
+        .filter(|ms| *ms > 0)
+        .min()
+        .unwrap_or(NO_TIMEOUT)
+}
+
+/// The queued tasks of one shape, each with its [`timeout_ms`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct QueuedTasks {
+    by_age: OrdMap<QueuedTask, u64>,
+    /// Only those that have one.
+    by_timeout: OrdSet<(u64, QueuedTask)>,
+}
+
+impl QueuedTasks {
+    /// All of them, by the age of their run.
+    pub fn by_age(&self) -> &OrdMap<QueuedTask, u64> {
+        &self.by_age
+    }
+
+    /// The oldest one, or the next after this one.
+    pub fn next_by_age(&self, last: Option<QueuedTask>) -> Option<(QueuedTask, u64)> {
+        match last {
+            None => self.by_age.get_min().copied(),
+            Some(last) => self.after(Bound::Excluded(last)).next(),
+        }
+    }
+
+    /// The one with the shortest timeout, or the next after this one.
+    pub fn next_by_timeout(&self, last: Option<(QueuedTask, u64)>) -> Option<(QueuedTask, u64)> {
+        let timed = match last {
+            None => self.by_timeout.get_min(),
+            Some((task, ms)) => {
+                self.by_timeout.range((Bound::Excluded((ms, task)), Bound::Unbounded)).next()
+            }
+        };
+        timed.map(|(ms, task)| (*task, *ms)).or_else(|| {
+            let from = last
+                .filter(|(_, ms)| *ms == NO_TIMEOUT)
+                .map_or(Bound::Unbounded, |(task, _)| Bound::Excluded(task));
+            self.after(from).find(|(_, ms)| *ms == NO_TIMEOUT)
+        })
+    }
+
+    fn after(&self, from: Bound<QueuedTask>) -> impl Iterator<Item = (QueuedTask, u64)> {
+        self.by_age.range((from, Bound::Unbounded)).map(|(task, ms)| (*task, *ms))
+    }
+}
 
 /// The queued tasks by shape, and by the age of their run within a shape.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -78,30 +131,40 @@ impl Queue {
         self.shapes.iter()
     }
 
+    /// A shape as it is in the queue, with its tasks.
+    pub fn get(&self, shape: &Shape) -> Option<(&Shape, &QueuedTasks)> {
+        self.shapes.get_key_value(shape)
+    }
+
     /// All queued tasks, shape by shape.
     pub fn iter(&self) -> impl Iterator<Item = (Shape, RunId, TaskPosition)> + '_ {
         let of_shape = |(shape, tasks): (&Shape, &QueuedTasks)| {
             let shape = shape.clone();
-            tasks.clone().into_iter().map(move |(run, task)| (shape.clone(), run, task))
+            tasks.by_age.clone().into_iter().map(move |((run, task), _)| (shape.clone(), run, task))
         };
         self.shapes.iter().flat_map(of_shape)
     }
 
     /// The number of queued tasks.
     pub fn len(&self) -> usize {
-        self.shapes.values().map(OrdSet::len).sum()
+        self.shapes.values().map(|tasks| tasks.by_age.len()).sum()
     }
 
-    pub(crate) fn insert(&mut self, shape: Shape, task: QueuedTask) {
-        self.shapes.entry(shape).or_default().insert(task);
-    }
-
-    pub(crate) fn remove(&mut self, shape: Shape, task: QueuedTask) {
-        if let Some(tasks) = self.shapes.get_mut(&shape) {
-            tasks.remove(&task);
-            if tasks.is_empty() {
-                self.shapes.remove(&shape);
-            }
+    pub(crate) fn insert(&mut self, shape: Shape, task: QueuedTask, timeout_ms: u64) {
+        let tasks = self.shapes.entry(shape).or_default();
+        if tasks.by_age.insert(task, timeout_ms).is_none() && timeout_ms != NO_TIMEOUT {
+            tasks.by_timeout.insert((timeout_ms, task));
         }
+    }
+
+    /// Returns whether the task was queued.
+    pub(crate) fn remove(&mut self, shape: &Shape, task: QueuedTask) -> bool {
+        let Some(tasks) = self.shapes.get_mut(shape) else { return false };
+        let Some(timeout_ms) = tasks.by_age.remove(&task) else { return false };
+        tasks.by_timeout.remove(&(timeout_ms, task));
+        if tasks.by_age.is_empty() {
+            self.shapes.remove(shape);
+        }
+        true
     }
 }

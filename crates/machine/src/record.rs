@@ -57,6 +57,8 @@ pub(crate) const LEVEL_IN_PLACE: u32 = 12;
 pub(crate) const LEVEL_MEMORY_OF_POOLS: u32 = 12;
 /// From this level on, attempts keep since when they have their room, and since when they share CPUs.
 pub(crate) const LEVEL_OCCUPANCY: u32 = 12;
+/// From this level on, run times are remembered, and several tasks can have a reservation.
+pub const LEVEL_GUESSES: u32 = 12;
 
 /// Why a record cannot be applied by this binary.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -120,8 +120,8 @@ impl Runs {
         }
     }
 
-    /// Returns a run if it has changed since its submission.
-    pub(crate) fn touched(&self, run: RunId) -> Option<&Run> {
+    /// Returns a run if it has changed since its submission, which needs no decoding.
+    pub fn touched(&self, run: RunId) -> Option<&Run> {
         match self.by_id.get(&run)? {
             StoredRun::Touched(run, _) => Some(run),
             StoredRun::Fresh(_) => None,

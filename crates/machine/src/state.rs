@@ -16,7 +16,7 @@ use crate::locks::Locks;
 use crate::members::{JoinToken, JoinTokenId, Members};
 use crate::node::{Drain, Node};
 use crate::pools::Pools;
-use crate::queue::{Queue, QueuedTask, Shape};
+use crate::queue::{Queue, Shape, timeout_ms};
 use crate::run::{ActiveAttempt, Child, ChildKey, Run};
 use crate::runs::{Runs, StoredRun};
 use crate::secrets::NamedSecrets;
@@ -269,12 +269,6 @@ impl State {
         self.owners.keys().map(|owner| &**owner)
     }
 
-    /// Whether a task exists, and has elements that can be placed.
-    pub(crate) fn is_queued(&self, (id, task): QueuedTask) -> bool {
-        self.run(id)
-            .is_some_and(|run| (task as usize) < run.tasks.len() && run.can_place_more(task))
-    }
-
     /// The uploaded lists and files that runs and registered jobs refer to.
     pub fn uploads(&self) -> BTreeSet<Items> {
         let mut uploads = BTreeSet::new();
@@ -408,8 +402,9 @@ impl State {
             self.graphs.insert(id, run);
         }
         self.runs.insert(id, run);
-        for (shape, task) in &index_entry.queued {
-            self.queue.insert(shape.clone(), (id, *task));
+        for (shape, task, timeout_ms) in &index_entry.queued {
+            let ran_ms = self.sharing.run_times.rounded_ms((id, *task));
+            self.queue.insert(Shape { ran_ms, ..shape.clone() }, (id, *task), *timeout_ms);
         }
     }
 
@@ -427,40 +422,13 @@ impl State {
             }
         }
         timers::of_run(self.level, id, &run).for_each(|timer| self.timers.clear(&timer));
+        self.sharing.run_times.end_run(id);
         self.graphs.count -= u64::from(run.graph.is_some());
         spec.graph
             .after
             .iter()
             .for_each(|after| _ = self.graphs.followers.remove(&(after.run, id)));
         Some(run)
-    }
-
-    /// Updates the place of all tasks of a run in the queue.
-    pub(crate) fn update_queue_of_run(&mut self, run: RunId) {
-        let tasks = self.runs.touched(run).map_or(0, |run| run.tasks.len());
-        (0..tasks as TaskPosition).for_each(|task| self.update_queue(run, task));
-    }
-
-    /// Removes all tasks of a run from the queue.
-    pub(crate) fn remove_from_queue(&mut self, id: RunId) {
-        let Some(run) = self.runs.touched(id) else { return };
-        for (spec, task) in run.spec.tasks.iter().zip(0..) {
-            self.queue.remove(Shape::of(&run.spec, spec), (id, task));
-            self.sharing.end_reservation((id, task));
-        }
-    }
-
-    /// Adds a task to the queue or removes it, depending on whether more of its elements can be
-    /// placed.
-    pub(crate) fn update_queue(&mut self, run: RunId, task: TaskPosition) {
-        let Some(state) = self.runs.touched(run) else { return };
-        let shape = Shape::of(&state.spec, &state.spec.tasks[task as usize]);
-        if state.can_place_more(task) {
-            self.queue.insert(shape, (run, task));
-        } else {
-            self.queue.remove(shape, (run, task));
-            self.sharing.end_reservation((run, task));
-        }
     }
 }
 
@@ -469,8 +437,8 @@ impl State {
 pub(crate) struct RunIndexEntry {
     pub(crate) name: String,
     pub(crate) owner: String,
-    /// The tasks that have elements to place.
-    queued: Vec<(Shape, TaskPosition)>,
+    /// The tasks that have elements to place, with their timeouts.
+    queued: Vec<(Shape, TaskPosition, u64)>,
     /// The number of waiting elements.
     waiting: u64,
 }
@@ -479,11 +447,14 @@ impl RunIndexEntry {
     pub(crate) fn new(run: &Run) -> RunIndexEntry {
         let tasks = run.tasks.iter().zip(0..).filter(|(task, _)| !task.queued.is_empty());
         let queued = tasks.map(|(_, task)| task).filter(|task| run.can_place_more(*task));
-        let shape = |task| Shape::of(&run.spec, &run.spec.tasks[task as usize]);
+        let entry = |task| {
+            let spec = &run.spec.tasks[task as usize];
+            (Shape::of(&run.spec, spec, None), task, timeout_ms(spec))
+        };
         RunIndexEntry {
             name: run.spec.name.clone(),
             owner: run.spec.owner.clone(),
-            queued: queued.map(|task| (shape(task), task)).collect(),
+            queued: queued.map(entry).collect(),
             waiting: run.tasks.iter().map(|task| task.waiting()).sum(),
         }
     }

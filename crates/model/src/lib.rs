@@ -38,6 +38,7 @@ pub mod instant;
 pub mod lease;
 pub mod lines;
 pub mod text;
+mod time_basis;
 pub mod words;
 
 pub use controllers::Controllers;
@@ -74,4 +75,5 @@ pub use roles::Roles;
 pub use selector::{RunSelector, Selector};
 pub use state::{Cause, TaskState};
 pub use tick::{TickOutcome, TickRecord, Trigger};
+pub use time_basis::TimeBasis;
 pub use usage::{Load, Oom, Usage};

@@ -108,6 +108,21 @@ impl Amounts {
         self.counted.add(&other.counted);
     }
 
+    /// These amounts, without the resources of which `other` has none.
+    #[must_use]
+    pub fn only_those_in(&self, other: &Amounts) -> Amounts {
+        let kept = |own: u64, other: u64| if other > 0 { own } else { 0 };
+        let counted = self.counted.iter().filter(|(name, _)| other.counted.get(name) > 0);
+        let (own, other) = (self.resources, other.resources);
+        Amounts {
+            resources: Resources {
+                cpu_milli: kept(own.cpu_milli, other.cpu_milli),
+                memory_bytes: kept(own.memory_bytes, other.memory_bytes),
+            },
+            counted: counted.map(|(name, amount)| (name.to_owned(), amount)).collect(),
+        }
+    }
+
     /// Multiplies all amounts by `count`.
     #[must_use]
     pub fn times(&self, count: u64) -> Amounts {

@@ -37,8 +37,15 @@ impl Resources {
     /// Subtracts `other`, which must not exceed `self`.
     pub fn sub(&mut self, other: Resources) {
         debug_assert!(self.cpu_milli >= other.cpu_milli && self.memory_bytes >= other.memory_bytes);
-        self.cpu_milli = self.cpu_milli.saturating_sub(other.cpu_milli);
-        self.memory_bytes = self.memory_bytes.saturating_sub(other.memory_bytes);
+        *self = self.beyond(other);
+    }
+
+    /// How much more it is than `other`, or 0, for each amount.
+    pub fn beyond(self, other: Resources) -> Resources {
+        Resources {
+            cpu_milli: self.cpu_milli.saturating_sub(other.cpu_milli),
+            memory_bytes: self.memory_bytes.saturating_sub(other.memory_bytes),
+        }
     }
 
     /// Multiplies all amounts by `count`.

@@ -123,7 +123,15 @@ fn check_room(view: &View, id: NodeId, run: &Run, elements: &Elements) -> Result
         let demand = demand.raised(spec, raised.max().unwrap_or(0));
         let room = Room { allocated, counted: &counted, ..Room::now(node, view.limits(id)) };
         match room.fit(&demand, count) {
-            Ok(fit) if fit == count => {}
+            Ok(fit) if fit == count => {
+                if let Some((other, _)) =
+                    view.state.room_is_kept_for(node, spec.priority, &demand, count)
+                {
+                    return Err(refuse(&format!(
+                        "keeps its room for run {other}\nhint: without `--to`, it waits in the queue for any node"
+                    )));
+                }
+            }
             Ok(fit) => {
                 return Err(refuse(&format!(
                     "has room for only {fit} of {count} elements\nhint: move fewer, as `ID[FIRST-LAST]`"

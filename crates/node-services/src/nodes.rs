@@ -24,7 +24,7 @@ pub struct NodeDetail {
     pub node: NodeStatus,
     /// The elements placed there, in order of placement, up to the requested limit.
     pub elements: Vec<ElementStatus>,
-    /// The task that it keeps room for.
+    /// The first task that it keeps room for.
     pub reservation: Option<proto::api::Reservation>,
 }
 
@@ -49,9 +49,8 @@ impl Nodes<'_> {
         let node = find(self.statuses(&view, &progress).await, id)?;
         let elements = query::placed(&view, node.id, limit);
         let reserved =
-            system::blocking::in_place(|| query::sharing::reservation(&view, system::now_ms()));
-        let reservation =
-            reserved.and_then(|(task, nodes)| nodes.contains(&node.id).then_some(task));
+            system::blocking::in_place(|| query::sharing::reservations(&view, system::now_ms()));
+        let reservation = reserved.into_iter().find(|one| one.nodes.contains(&node.name));
         Ok(NodeDetail { node, elements, reservation })
     }
 

@@ -44,7 +44,8 @@ impl Sharing<'_> {
             )?;
             check((1..=WEIGHT_MAX).contains(weight), "weights: each must be 1 to 1,000,000")?;
         }
-        self.committer.require_level(LEVEL_SHARING).await?;
+        let level = if set.guesses.is_some() { machine::LEVEL_GUESSES } else { LEVEL_SHARING };
+        self.committer.require_level(level).await?;
         let set = SetShares { because: Some(because.into()), from: self.committer.source(), ..set };
         self.committer.commit_done(Kind::SetShares(set)).await?;
         self.shares().await

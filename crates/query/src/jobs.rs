@@ -187,8 +187,15 @@ pub fn tick_status(view: &View, history: &History, record: &TickRecord) -> api::
     api::TickStatus { record: Some(record.into()), run_state, run_waits_for }
 }
 
-/// The nodes on which an element of a task of this job fits, now or later.
-pub fn task_nodes(view: &View, job: &model::JobSpec, task: &TaskSpec) -> api::TaskNodes {
+/// For each task of a job, the nodes on which an element fits, now or later, and what else is in its way.
+pub fn task_nodes(view: &View, now_ms: u64, job: &model::JobSpec) -> Vec<api::TaskNodes> {
+    let tasks = job.tasks.iter().zip(crate::why::unsubmitted::obstacles(view, now_ms, job));
+    tasks
+        .map(|(task, obstacles)| api::TaskNodes { obstacles, ..nodes_of(view, job, task) })
+        .collect()
+}
+
+fn nodes_of(view: &View, job: &model::JobSpec, task: &TaskSpec) -> api::TaskNodes {
     let requirements = task.requirements();
     let demand = Demand::new(job, task, requirements.as_deref());
     let nodes = view.state.nodes().values();
@@ -202,6 +209,7 @@ pub fn task_nodes(view: &View, job: &model::JobSpec, task: &TaskSpec) -> api::Ta
     });
     api::TaskNodes {
         task: task.name.clone(),
+        obstacles: Vec::new(),
         pools: crate::pools::suitable(&view.state, demand)
             .map(|pool| pool.spec.name.clone())
             .collect(),

@@ -252,14 +252,15 @@ impl Listing {
         let (task, spec) = (&run.tasks[0], &run.spec.tasks[0]);
         let waits_for_runs =
             run.graph.as_ref().is_some_and(|graph| graph.after.len() < run.spec.graph.after.len());
-        match self.view.state.sharing().reservation() {
+        let sharing = self.view.state.sharing();
+        match sharing.reservation((id, 0)) {
             _ if run.held.is_some() => "JobHeldUser",
             _ if is_blocked && (waits_for_runs || run.spec.graph.not_before_ms == 0) => {
                 "Dependency"
             }
             _ if is_blocked || task.queued.is_empty() && !task.delayed.is_empty() => "BeginTime",
             _ if task.parallel_left(spec.indices().parallel_max()) == 0 => "JobArrayTaskLimit",
-            Some(reservation) if reservation.task.0 != id => "Priority",
+            None if !sharing.reservations().is_empty() => "Priority",
             _ => "Resources",
         }
     }

@@ -100,7 +100,7 @@ pub(super) async fn plan(
     let (job, runs) = (job(&caller, request).await?, rest.service.handle.runs());
     warn(&extensions, in_place(|| jobfile::advice(&job)).iter().map(Fault::to_string));
     let tasks = runs.read(|view, _| {
-        Ok(job.tasks.iter().map(|task| (&task_nodes(view, &job, task)).into()).collect())
+        Ok(task_nodes(view, system::now_ms(), &job).iter().map(Into::into).collect())
     });
     Ok(Json(Plan { tasks: tasks.await? }))
 }

@@ -20,6 +20,7 @@ pub(super) fn why(why: query::Why) -> api::Why {
             run_ms: usual.run_ms,
             wait_ms: usual.wait_ms,
         }),
+        expected: why.expected,
         attempts: why.attempts.into_iter().map(attempt).collect(),
         items: (why.items.into_iter())
             .filter_map(|(index, item)| Some(api::ElementItem { index, item: item.into_text()? }))
@@ -32,7 +33,7 @@ fn reason(reason: query::Reason) -> api::Reason {
         run: holder.run.0,
         name: holder.name,
         elements: holder.elements,
-        reserved: Some(holder.reserved.into()),
+        reserved: Some(proto::resources(holder.reserved.resources, &holder.reserved.counted)),
     };
     api::Reason {
         code: reason.code.to_string(),

@@ -14,12 +14,16 @@ const Reason = ({ text, change, until, holders }) => html`<li>
   ${change && html`<div class="muted">What changes it: <${Message} text=${change} /></div>`}
 </li>`;
 
-const Group = ({ id, state, count: elements, reasons }) => html`<div class="why">
+const Group = ({ id, state, count: elements, reasons, expected }) => html`<div class="why">
   <p>
     <${State} state=${state} /> <b>${id.length > 60 ? `${id.slice(0, 60)}…` : id}</b>
     ${elements > 1 && html` <small>${count(elements, "element")}</small>`}
   </p>
-  <ul>${reasons.map(Reason)}</ul>
+  <ul>
+    ${reasons.map(Reason)}
+    ${expected?.start_text && html`<li>it is expected to start ${expected.start_text}</li>`}
+    ${expected?.end_text && html`<li>it is expected to end ${expected.end_text}</li>`}
+  </ul>
 </div>`;
 
 /** With `state`, only about the elements in it, and never about the states `without`. What has succeeded is explained only if there is nothing else. */

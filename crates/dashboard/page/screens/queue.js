@@ -4,7 +4,7 @@ import { get } from "../lib/api.js";
 import { count, resources } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
 import { link } from "../lib/route.js";
-import { Ago, Empty, Facts, Heading, Loaded, NodeLink, RunLink, Time, Took } from "../parts/basics.js";
+import { Empty, Facts, Heading, Loaded, NodeLink, RunLink, Time, Took } from "../parts/basics.js";
 import { Why } from "../parts/why.js";
 import { html } from "../vendor/preact.js";
 
@@ -30,26 +30,24 @@ function Group({ group, isExplained }) {
   </section>`;
 }
 
-function Reservation({ run, task, expected, is_certain, nodes }) {
+function Reservation({ run, task, expected, is_certain, nodes, text }) {
   const facts = {
     For: html`<a href=${link(["runs", run, "tasks", task])}>${task} of run ${run}</a>`,
     On: nodes.map((name, at) => html`${at > 0 && ", "}<${NodeLink} name=${name} />`),
-    [is_certain ? "Starts by" : "Expected start"]: expected
-      ? html`<${Time} at=${expected} /> <small><${Ago} at=${expected} /></small>`
-      : "unknown: what runs there has no timeout",
+    [is_certain ? "Starts by" : "Expected start"]: html`<${Time} at=${expected} /> <small>${text}</small>`,
   };
   return html`<section class="card reserved">
     <h2>Reservation</h2>
     <${Facts} facts=${facts} />
-    <p class="muted">Room is kept for it. Other tasks pass only if they do not delay it.</p>
+    <p class="muted">Room is kept for it. Other tasks pass only if they are expected to end in time.</p>
   </section>`;
 }
 
 export default function Queue() {
   return html`<${Heading} title="Queue"><a href=${link(["runs"], { state: "queued" })}>Queued runs</a><//>
     <${Loaded} live=${useLive(() => get(["queue"]), [])}>
-      ${({ groups, reservation, reserved_nodes, complete }) => html`
-        ${reservation && html`<${Reservation} ...${reservation} nodes=${reserved_nodes} />`}
+      ${({ groups, reservations, complete }) => html`
+        ${reservations.map(Reservation)}
         ${!groups.length && html`<${Empty}>Nothing waits for a node.<//>`}
         ${groups.map((group, at) => html`<${Group} key=${at} group=${group} isExplained=${at < EXPLAINED_MAX} />`)}
         ${!complete && html`<${Empty}>More is waiting than is counted here.<//>`}`}

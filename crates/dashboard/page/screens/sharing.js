@@ -88,7 +88,7 @@ function Owners({ shares, quotas }) {
     Boolean,
   );
   return html`<${Section} title="Shares">
-      <p class="muted">${turns}</p><${Table} columns=${SHARES} rows=${shares.owners} empty="No owner has used the cluster." isStacked />
+      <p class="muted">${turns}${!shares.guesses && " Guesses are off: only a task with a timeout passes a reservation."}</p><${Table} columns=${SHARES} rows=${shares.owners} empty="No owner has used the cluster." isStacked />
     <//>
     <${Section} title="Quotas">
       ${usual.length > 0 && html`<p class="muted">By default, an owner may have ${usual.join(", ")}.</p>`}

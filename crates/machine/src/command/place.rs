@@ -12,7 +12,8 @@ use crate::context::Context;
 use crate::event::{Event, PickRefusal};
 use crate::fit::{Demand, NodeLimits, Room};
 use crate::node::{Assigned, Loan, Node};
-use crate::record::{LEVEL_ALLOCATE_AT_ONCE, LEVEL_NEEDS_OF_JOBS, LEVEL_OCCUPANCY};
+use crate::queue::QueuedTask;
+use crate::record::{LEVEL_ALLOCATE_AT_ONCE, LEVEL_GUESSES, LEVEL_NEEDS_OF_JOBS, LEVEL_OCCUPANCY};
 use crate::run::{ActiveAttempt, Run, TaskRun};
 use crate::state::State;
 
@@ -55,7 +56,7 @@ pub(crate) fn apply(
     Ok(Answer::Placed { count: placed })
 }
 
-/// Places one queued element without a plan, unless a plan would be refused.
+/// Places one queued element without a plan, unless a plan would be refused or the room is kept for another.
 pub(super) fn at_once(
     state: &mut State,
     context: &mut Context,
@@ -65,16 +66,41 @@ pub(super) fn at_once(
     let ordinals = vec![Range { first: ordinal, last: ordinal }];
     let pick = Pick { run: run.0, task, ordinals, ..Pick::default() };
     let Some(epoch) = state.node(node).map(|node| node.epoch) else { return };
-    if !state.is_recovering && check_alone(state, context, node, &pick).is_ok() {
+    let is_kept = context.level >= LEVEL_GUESSES
+        && takes_kept_room(state, node, (run, task, ordinal)).is_some();
+    if !state.is_recovering && !is_kept && check_alone(state, context, node, &pick).is_ok() {
         assign(state, context, (node, epoch), &pick, None);
         leave_queue(state, (run, task), 1);
     }
 }
 
+/// The task whose room an element would take on a node.
+fn takes_kept_room(
+    state: &State,
+    node: NodeId,
+    (id, task, ordinal): (RunId, TaskPosition, u32),
+) -> Option<QueuedTask> {
+    let run = state.runs.touched(id)?;
+    let (spec, raised) =
+        (&run.spec.tasks[task as usize], run.tasks[task as usize].raised_memory_bytes(ordinal));
+    let requirements = spec.requirements();
+    let demand = Demand::new(&run.spec, spec, requirements.as_deref()).raised(spec, raised);
+    state
+        .room_is_kept_for(state.node(node)?, spec.priority, &demand, 1)
+        .filter(|other| *other != (id, task))
+}
+
 /// Notes that elements of a task are placed.
 fn leave_queue(state: &mut State, (run, task): (RunId, TaskPosition), count: u64) {
     state.waiting -= count;
-    state.sharing.end_reservation((run, task));
+    // The room is kept for an element that needs more than the others, and that is still waiting.
+    let is_raised = |run: &Run| {
+        let of = &run.tasks[task as usize];
+        of.queued.first().is_some_and(|first| of.raised_memory_bytes(first) > 0)
+    };
+    if state.level < LEVEL_GUESSES || !state.runs.touched(run).is_some_and(is_raised) {
+        state.sharing.end_reservation((run, task));
+    }
     state.update_queue(run, task);
 }
 

@@ -9,6 +9,7 @@ use proto::record::{Reserve, SetQuota, SetShares};
 use crate::answer::{Answer, Refusal};
 use crate::change::{Action, Change};
 use crate::context::Context;
+use crate::record::LEVEL_GUESSES;
 use crate::sharing::{Reservation, Sharing};
 use crate::state::State;
 
@@ -25,6 +26,7 @@ pub(crate) fn set_shares(
     state.sharing = changed;
     let settings = [
         set.fair_share.map(|is_on| format!("fair share {}", if is_on { "on" } else { "off" })),
+        set.guesses.map(|is_on| format!("guesses {}", if is_on { "on" } else { "off" })),
         set.half_life_ms.map(|ms| format!("half-life {}", text::exact_duration_ms(ms))),
         set.min_run_time_ms.map(|ms| format!("minimum run time {}", text::exact_duration_ms(ms))),
     ];
@@ -72,9 +74,12 @@ pub(crate) fn reserve(
     if !state.is_queued(task) {
         return Err(Refusal::UnknownTask { run: task.0, task: task.1 });
     }
-    let before = state.sharing.reservation().filter(|before| before.task == task);
-    let since_ms = before.map_or(context.now_ms, |before| before.since_ms);
-    let reservation = Reservation::new(reserve, since_ms, context.now_ms);
-    state.sharing.reservation = Some(Arc::new(reservation.ok_or(InvalidField("node_ids"))?));
+    let since_ms = state.sharing.reservation(task).map_or(context.now_ms, |before| before.since_ms);
+    let reservation =
+        Reservation::new(reserve, since_ms, context.now_ms).ok_or(InvalidField("node_ids"))?;
+    if context.level < LEVEL_GUESSES {
+        state.sharing.reservations = Arc::default();
+    }
+    state.sharing.reserve(reservation);
     Ok(Answer::Done)
 }

@@ -3,20 +3,18 @@
 use std::sync::Arc;
 
 use model::{
-    Amounts, Attempt, Cause, Element, Ending, ItemList, JobSpec, Occupancy, Outcome, ParentEnd,
-    RangeSet, RunId, TaskSpec, TaskState,
+    Attempt, Cause, Element, ItemList, Outcome, ParentEnd, RangeSet, RunId, TaskSpec, TaskState,
 };
 
+use super::accounts::{note_run_time, occupancy, release};
 use super::more_memory;
 use super::verdict::{Verdict, verdict};
 use crate::attempt_results;
 use crate::context::Context;
 use crate::drain;
 use crate::event::{AttemptEnded, Event};
-use crate::node::Node;
-use crate::record::{LEVEL_IN_PLACE, LEVEL_OCCUPANCY, LEVEL_SHARING};
+use crate::record::LEVEL_IN_PLACE;
 use crate::run::{ActiveAttempt, Child, Failure, Progress, RetryState, Run, TaskRun};
-use crate::sharing::{Dominant, dominant};
 use crate::state::State;
 use crate::termination;
 
@@ -53,6 +51,7 @@ pub(super) fn end(
         Verdict::Final(state) => Verdict::Final(spec.final_state(state)),
         retry => retry,
     };
+    let saved_ms = task.progress.get(ordinal).ran_ms;
     note_progress(spec, task, (ordinal, &live), verdict, &outcome);
     match verdict {
         Verdict::Final(state) => {
@@ -90,6 +89,7 @@ pub(super) fn end(
     }
     let occupancy = occupancy(state, context, &live, &outcome);
     release(state, context, (&run_spec, spec), &live, &outcome);
+    note_run_time(state, context, (&run_spec, element), (&live, saved_ms), &outcome);
     let ActiveAttempt { fence, node, placed_ms, .. } = live;
     let ended = AttemptEnded {
         attempt,
@@ -107,75 +107,6 @@ pub(super) fn end(
     let limits_parallel = spec.indices().parallel_max() > 0;
     follow_up(state, context, element, verdict, limits_parallel);
     remove_run_if_ended(state, context, element.run);
-}
-
-/// For how long an attempt has had the room that it is about to give back.
-fn occupancy(
-    state: &State,
-    context: &Context,
-    live: &ActiveAttempt,
-    outcome: &Outcome,
-) -> Occupancy {
-    if context.level < LEVEL_OCCUPANCY {
-        return Occupancy::default();
-    }
-    // Nobody has seen the end of a lost attempt, and a member of a gang has waited for the others.
-    let ends_now = outcome.ended_us == 0 || live.succeeded.is_some();
-    let until_ms = if ends_now { context.now_ms } else { outcome.ended_us / 1000 };
-    let node = state.node(live.node).filter(|node| !node.borrowers.is_empty());
-    let loans = node.into_iter().flat_map(|node| node.loans_of(live.seq));
-    let is_known = outcome.usage.memory_limit_bytes == live.raised_memory_bytes;
-    Occupancy {
-        is_since_placement: live.has_room_since_placement,
-        until_ms: if ends_now { until_ms } else { 0 },
-        shared_cpu_ms: loans.map(|loan| loan.cpu_ms(until_ms)).fold(0, u64::saturating_add),
-        raised_memory_bytes: if is_known { 0 } else { live.raised_memory_bytes },
-    }
-}
-
-/// Returns what an attempt has held to its locks, its node and its owner.
-fn release(
-    state: &mut State,
-    context: &Context,
-    (job, spec): (&JobSpec, &TaskSpec),
-    live: &ActiveAttempt,
-    outcome: &Outcome,
-) {
-    state.locks.release(&spec.locks);
-    let mut resources = spec.resources_at(live.raised_memory_bytes);
-    let (had, none) = (dominant(resources, &spec.counted), Dominant::default());
-    if let Some(node) = state.node_mut(live.node) {
-        resources.cpu_milli = remove_from(node, live.seq, context).unwrap_or(resources.cpu_milli);
-        if !outcome.is_checkpointed() {
-            node.allocate();
-        }
-    }
-    let (counted, uncounted) = if live.started_us > 0 { (had, none) } else { (none, had) };
-    let has_run = live.started_us > 0 || !matches!(outcome.ending, Ending::NotStarted(_));
-    if context.level >= LEVEL_SHARING && has_run {
-        // The clock of the node may have been set meanwhile.
-        let most_ms = context.now_ms.saturating_sub(live.placed_ms);
-        let ran_ms =
-            outcome.ended_us.checked_sub(outcome.started_us).map_or(most_ms, |us| us / 1000);
-        state.sharing.charge(&job.owner, context.now_ms, uncounted, ran_ms.min(most_ms));
-    }
-    let amounts = Amounts { resources, counted: spec.counted.clone() };
-    state.sharing.holdings.release(&job.owner, &amounts, counted);
-}
-
-/// Removes an assignment. On a node with loans, it returns the CPUs that the owner then has less.
-fn remove_from(node: &mut Node, seq: u64, context: &Context) -> Option<u64> {
-    if node.borrowers.is_empty() {
-        node.remove(seq, context);
-        return None;
-    }
-    let concerned: Vec<u64> = node.borrowers_of(seq).chain([seq]).collect();
-    let own = |node: &Node| -> u64 {
-        concerned.iter().filter_map(|seq| node.assigned.get(seq)).map(|at| at.own().cpu_milli).sum()
-    };
-    let before = own(node);
-    node.remove(seq, context);
-    Some(before.saturating_sub(own(node)))
 }
 
 fn note_progress(

@@ -1,5 +1,6 @@
 //! Ends attempts, and decides whether the element is retried, ends, or ends its run.
 
+mod accounts;
 mod attempt;
 mod gang;
 mod more_memory;

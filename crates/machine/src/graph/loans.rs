@@ -36,7 +36,7 @@ impl State {
     }
 
     /// The attempt of its parent that a child belongs to now, which may be a later one.
-    fn lender(&self, parent: Parent) -> Option<&ActiveAttempt> {
+    pub fn lender(&self, parent: Parent) -> Option<&ActiveAttempt> {
         if self.level < LEVEL_IN_PLACE {
             return Some(self.current_attempt(parent)?.1);
         }

@@ -4,6 +4,8 @@
 
 use model::{Counted, Resources, gpus};
 
+use super::run_times::LastTimes;
+
 /// Thousandths of CPUs, MiB and thousandths of GPUs; as a use, each times milliseconds.
 pub type Dominant = [u64; 3];
 
@@ -28,6 +30,8 @@ pub struct Account {
     pub at_ms: u64,
     /// About how long its last attempts have run, in milliseconds; 0 until one has ended.
     pub usual_ms: u64,
+    /// The last of those that have run to their own end.
+    pub(super) last: LastTimes,
 }
 
 impl Account {

@@ -1,21 +1,27 @@
-//! What owners hold and have used, their weights and quotas, and the one reservation.
+//! What owners hold and have used, their weights and quotas, run times, and the reservations.
 //!
 //! The machine counts, and enforces quotas. Who goes next is up to the planner.
 
 mod account;
 pub(crate) mod admission;
+mod reservations;
+mod run_times;
 pub(crate) mod snapshot;
 
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 use model::quota::Shortage;
-use model::{Amounts, NodeId, Quota};
+use model::{Amounts, Quota};
 
 pub use account::{Account, Dominant, dominant};
+pub use reservations::Reservation;
+pub use run_times::LastTimes;
 
 use crate::queue::QueuedTask;
 
+/// How long an attempt is taken to run if nothing is known about it or its owner, in milliseconds.
+pub const UNKNOWN_RUN_TIME_MS: u64 = 10_000;
 /// Whenever there are this many more accounts, those that no longer count are dropped.
 const ACCOUNTS_SWEPT_AT: usize = 1024;
 
@@ -28,26 +34,20 @@ pub struct Settings {
     pub half_life_ms: u64,
     /// How long an attempt runs before it may be preempted, in milliseconds.
     pub min_run_time_ms: u64,
+    /// Whether a task may pass a reservation by a guess of its run time. Otherwise it takes a timeout.
+    pub guesses: bool,
 }
 
 impl Default for Settings {
     /// Those of a cluster that is older than fair share.
     fn default() -> Settings {
-        Settings { fair_share: false, half_life_ms: 3_600_000, min_run_time_ms: 30_000 }
+        Settings {
+            fair_share: false,
+            half_life_ms: 3_600_000,
+            min_run_time_ms: 30_000,
+            guesses: true,
+        }
     }
-}
-
-/// The task that room is kept for. When it can start follows from what runs on the nodes.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Reservation {
-    /// The task.
-    pub task: QueuedTask,
-    /// Its node, or one for each member of a gang.
-    pub nodes: Vec<NodeId>,
-    /// Since when the task has it, Unix milliseconds.
-    pub since_ms: u64,
-    /// When these nodes were chosen.
-    pub chosen_ms: u64,
 }
 
 /// What the placed elements of an owner have.
@@ -78,7 +78,8 @@ pub struct Sharing {
     pub(crate) quotas: OrdMap<Arc<str>, Arc<Quota>>,
     accounts: OrdMap<Arc<str>, Account>,
     pub(crate) holdings: Holdings,
-    pub(crate) reservation: Option<Arc<Reservation>>,
+    pub(crate) reservations: Arc<Vec<Reservation>>,
+    pub(crate) run_times: run_times::RunTimes,
 }
 
 impl Sharing {
@@ -142,14 +143,14 @@ impl Sharing {
         &self.holdings.preemptible
     }
 
-    /// The reservation. Its task is in the queue.
-    pub fn reservation(&self) -> Option<&Reservation> {
-        self.reservation.as_deref()
+    /// How long the last attempts of a task have run, in its run or in earlier ones with the same name.
+    pub fn times_of_task(&self, task: QueuedTask) -> LastTimes {
+        self.run_times.of_tasks.get(&task).copied().unwrap_or_default()
     }
 
-    /// Ends the reservation if this task has it.
-    pub(crate) fn end_reservation(&mut self, task: QueuedTask) {
-        self.reservation.take_if(|reservation| reservation.task == task);
+    /// How long the last attempts of an owner have run.
+    pub fn times_of_owner(&self, owner: &str) -> LastTimes {
+        self.accounts.get(owner).map(|account| account.last).unwrap_or_default()
     }
 
     /// Brings the account of an owner up to date. Call it before the owner's running attempts change.

@@ -1,24 +1,26 @@
-//! Shares, quotas, accounts and the reservation in snapshots.
+//! Shares, quotas, accounts, run times and reservations in snapshots.
 
 use std::sync::Arc;
 
-use model::{NodeId, Quota, RunId};
+use model::{Quota, RunId};
 use proto::record::snapshot_sharing::Kind as Item;
 use proto::record::{
-    Reserve, SetQuota, SetShares, SnapshotAccount, SnapshotReservation, SnapshotSharing,
+    SetQuota, SetShares, SnapshotAccount, SnapshotReservation, SnapshotRunTimes, SnapshotSharing,
     snapshot_item::Kind,
 };
 
-use super::{Account, Reservation, Settings, Sharing};
+use super::{Account, LastTimes, Reservation, Settings, Sharing};
+use crate::state::State;
 
 /// There are none below the level of sharing, where everything has its default.
 pub(crate) fn items(sharing: &Sharing) -> impl Iterator<Item = Kind> + '_ {
-    let Settings { fair_share, half_life_ms, min_run_time_ms } = sharing.settings;
+    let Settings { fair_share, half_life_ms, min_run_time_ms, guesses } = sharing.settings;
     let is_set = sharing.settings != Settings::default() || !sharing.weights.is_empty();
     let shares = is_set.then(|| SetShares {
         fair_share: Some(fair_share),
         half_life_ms: Some(half_life_ms),
         min_run_time_ms: Some(min_run_time_ms),
+        guesses: (!guesses).then_some(false),
         weights: sharing
             .weights
             .iter()
@@ -30,39 +32,68 @@ pub(crate) fn items(sharing: &Sharing) -> impl Iterator<Item = Kind> + '_ {
         let (owner, quota) = (owner.to_owned(), Some(quota.clone().into()));
         Item::Quota(SetQuota { owner, quota, ..SetQuota::default() })
     });
-    let accounts = sharing.accounts.iter().map(|(owner, &Account { used, at_ms, usual_ms })| {
-        Item::Account(SnapshotAccount {
-            owner: owner.to_string(),
-            used: used.into(),
-            at_ms,
-            usual_ms,
-        })
-    });
-    let reservation = sharing.reservation().map(|reservation| {
-        let Reservation { task: (run, task), ref nodes, since_ms, chosen_ms } = *reservation;
-        let node_ids = nodes.iter().map(|node| node.to_bytes()).collect();
-        let reserve = Some(Reserve { run: run.0, task, node_ids });
+    let accounts =
+        sharing.accounts.iter().map(|(owner, &Account { used, at_ms, usual_ms, last })| {
+            Item::Account(SnapshotAccount {
+                owner: owner.to_string(),
+                used: used.into(),
+                at_ms,
+                usual_ms,
+                last_s: last.to_message(),
+            })
+        });
+    let reservations = sharing.reservations().iter().map(|one| {
+        let (reserve, since_ms, chosen_ms) = (Some(one.to_message()), one.since_ms, one.chosen_ms);
         Item::Reservation(SnapshotReservation { reserve, since_ms, chosen_ms })
     });
-    let all = shares.map(Item::Shares).into_iter().chain(quotas).chain(accounts).chain(reservation);
+    let of_tasks = sharing.run_times.of_tasks.iter().map(|(&(run, task), times)| {
+        SnapshotRunTimes { last_s: times.to_message(), run: run.0, task, ..Default::default() }
+    });
+    let of_names =
+        sharing.run_times.of_names.iter().map(|(name, &(times, at_ms))| SnapshotRunTimes {
+            last_s: times.to_message(),
+            name: name.to_string(),
+            at_ms,
+            ..Default::default()
+        });
+    let all =
+        shares.map(Item::Shares).into_iter().chain(quotas).chain(accounts).chain(reservations);
+    let all = all.chain(of_tasks.chain(of_names).map(Item::RunTimes));
     all.map(|item| Kind::Sharing(Box::new(SnapshotSharing { kind: Some(item) })))
 }
 
-pub(crate) fn add(sharing: &mut Sharing, item: SnapshotSharing) -> Result<(), String> {
+/// The runs are read before this.
+pub(crate) fn add(state: &mut State, item: SnapshotSharing) -> Result<(), String> {
+    let sharing = &mut state.sharing;
     match item.kind.ok_or("its kind is unknown")? {
         Item::Shares(shares) => sharing.set_shares(&shares),
         Item::Quota(set) => {
             let quota = Quota::from(set.quota.unwrap_or_default());
             sharing.quotas.insert(set.owner.into(), Arc::new(quota));
         }
-        Item::Account(SnapshotAccount { owner, used, at_ms, usual_ms }) => {
+        Item::Account(SnapshotAccount { owner, used, at_ms, usual_ms, last_s }) => {
             let used = used.try_into().map_err(|_| "an account has other resources")?;
-            sharing.accounts.insert(owner.into(), Account { used, at_ms, usual_ms });
+            sharing.accounts.insert(
+                owner.into(),
+                Account { used, at_ms, usual_ms, last: LastTimes::from_message(&last_s) },
+            );
         }
         Item::Reservation(SnapshotReservation { reserve, since_ms, chosen_ms }) => {
             let reservation = Reservation::new(&reserve.unwrap_or_default(), since_ms, chosen_ms);
-            sharing.reservation = Some(Arc::new(reservation.ok_or("a node id is invalid")?));
+            sharing.reserve(reservation.ok_or("a node id is invalid")?);
         }
+        Item::RunTimes(SnapshotRunTimes { last_s, run: 0, name, at_ms, .. }) => {
+            sharing
+                .run_times
+                .of_names
+                .insert(name.into(), (LastTimes::from_message(&last_s), at_ms));
+        }
+        Item::RunTimes(SnapshotRunTimes { last_s, run, task, .. })
+            if state.runs.contains(RunId(run)) =>
+        {
+            state.set_run_times((RunId(run), task), LastTimes::from_message(&last_s));
+        }
+        Item::RunTimes(_) => return Err("run times belong to a run that is not there".to_owned()),
     }
     Ok(())
 }
@@ -75,6 +106,7 @@ impl Sharing {
             fair_share: set.fair_share.unwrap_or(before.fair_share),
             half_life_ms: set.half_life_ms.unwrap_or(before.half_life_ms),
             min_run_time_ms: set.min_run_time_ms.unwrap_or(before.min_run_time_ms),
+            guesses: set.guesses.unwrap_or(before.guesses),
         };
         for (owner, weight) in &set.weights {
             match weight {
@@ -82,14 +114,5 @@ impl Sharing {
                 _ => self.weights.insert(owner.as_str().into(), *weight),
             };
         }
-    }
-}
-
-impl Reservation {
-    /// `None` if the id of a node is invalid.
-    pub(crate) fn new(reserve: &Reserve, since_ms: u64, chosen_ms: u64) -> Option<Reservation> {
-        let nodes =
-            reserve.node_ids.iter().map(|id| NodeId::from_bytes(id)).collect::<Option<_>>()?;
-        Some(Reservation { task: (RunId(reserve.run), reserve.task), nodes, since_ms, chosen_ms })
     }
 }

@@ -69,7 +69,7 @@ impl StateBuilder {
             Kind::Secret(secret) => jobs::add_secret(&mut self.state, secret),
             Kind::Lock(lock) => jobs::add_lock(&mut self.state, &lock),
             Kind::Pool(pool) => crate::pools::snapshot::add(&mut self.state.pools, *pool),
-            Kind::Sharing(item) => crate::sharing::snapshot::add(&mut self.state.sharing, *item),
+            Kind::Sharing(item) => crate::sharing::snapshot::add(&mut self.state, *item),
             Kind::Staged(staged) => {
                 let added = self.state.staged.add(&staged.part.unwrap_or_default(), staged.at_ms);
                 added.map_err(|refusal| refusal.to_string())

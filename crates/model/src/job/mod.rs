@@ -11,6 +11,7 @@ mod checkpoint;
 mod container;
 mod faults;
 mod files;
+mod for_placement;
 mod gang;
 pub mod graph;
 pub(crate) mod id;

@@ -164,7 +164,7 @@ pub fn cpus(milli: u64) -> String {
 /// When a task is expected to start: `within 5m 00s` if timeouts say so, otherwise `in about 5m 00s`.
 pub fn expected_start(wait_ms: u64, is_certain: bool) -> String {
     match (wait_ms, is_certain) {
-        (..1_000, _) => "as soon as what runs there has ended".to_owned(),
+        (..1_000, _) => "as soon as what it waits for has ended".to_owned(),
         (_, true) => format!("within {}", duration_ms(wait_ms)),
         (_, false) => format!("in about {}", duration_ms(wait_ms)),
     }

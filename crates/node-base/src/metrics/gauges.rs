@@ -79,7 +79,8 @@ impl Gauges {
         out.gauge("queue_tasks", "Tasks with elements that want a node", tasks as u64)?;
         let now_ms = system::now_ms();
         let firsts = state.queue().shapes().take(SHAPES_MAX);
-        let firsts = firsts.filter_map(|(_, tasks)| tasks.get_min().map(|(run, _)| *run));
+        let firsts =
+            firsts.filter_map(|(_, tasks)| tasks.next_by_age(None).map(|((run, _), _)| run));
         let oldest = firsts.min().and_then(|run| state.run(run));
         let waits = oldest.map_or(0, |run| (now_ms).saturating_sub(run.submitted_ms));
         let help = "How long the oldest run has lived of those that want a node";

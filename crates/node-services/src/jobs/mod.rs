@@ -256,7 +256,7 @@ fn with_plan(applied: api::AppliedJob, view: &View, definition: &JobDefinition) 
     api::AppliedJob {
         before: before.map(|before| proto::public_definition(&before.definition)),
         after: Some(proto::public_definition(definition)),
-        tasks: job.tasks.iter().map(|task| jobs::task_nodes(view, job, task)).collect(),
+        tasks: system::blocking::in_place(|| jobs::task_nodes(view, now_ms(), job)),
         ..applied
     }
 }

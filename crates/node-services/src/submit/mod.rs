@@ -169,7 +169,9 @@ impl Submissions<'_> {
             (_, Some(request)) => payload::hash(request, None, keys),
             _ => payload::hash(&payload::of(&spec, &job), rerun.as_ref(), keys),
         };
-        if has_secrets || !gone.is_empty() {
+        // After the hash, so that a repeated request is the same whatever the quota is by then.
+        let is_lowered = self.state.applied_view().state.lower_child_priorities(&mut spec);
+        if has_secrets || is_lowered || !gone.is_empty() {
             drop(job);
             if has_secrets {
                 self.secrets.seal(&mut spec)?;

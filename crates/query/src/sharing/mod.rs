@@ -1,5 +1,6 @@
-//! How the cluster is shared: shares, quotas, the reservation, and what was used.
+//! How the cluster is shared: shares, quotas, reservations, and what was used.
 
+pub(crate) mod expected;
 mod past;
 mod usage;
 mod workload;
@@ -11,7 +12,7 @@ use machine::sharing::Dominant;
 use model::NodeId;
 use proto::api;
 use reactor::placement::standing::{Standing, capacity};
-use reactor::placement::{NodeAvailability, PlacementInput, Plan};
+use reactor::placement::{Expected, NodeAvailability, PlacementInput, Plan};
 
 pub use usage::{GroupBy, series, usage};
 pub use workload::workload;
@@ -51,12 +52,13 @@ pub fn shares(state: &State, now_ms: u64) -> api::Shares {
             runs: state.owner_run_count(owner),
         }
     };
-    let machine::sharing::Settings { fair_share, half_life_ms, min_run_time_ms } =
+    let machine::sharing::Settings { fair_share, half_life_ms, min_run_time_ms, .. } =
         state.sharing().settings();
     api::Shares {
         fair_share,
         half_life_ms,
         min_run_time_ms,
+        guesses: state.has_guesses(),
         owners: standings.into_iter().map(share).collect(),
     }
 }
@@ -82,17 +84,30 @@ pub fn quotas(state: &State) -> api::Quotas {
     api::Quotas { default_quota: quota(""), owners: owners.into_iter().map(one).collect() }
 }
 
-/// The task that room is kept for, and on which nodes.
-pub fn reservation(view: &View, now_ms: u64) -> Option<(api::Reservation, Vec<NodeId>)> {
-    view.state.sharing().reservation()?;
-    let expected = plan(view, now_ms).expected.filter(|one| one.is_kept)?;
-    let (run, task) = expected.task;
-    let task = view.state.run(run)?.spec.tasks[task as usize].name.clone();
-    let (expected_ms, is_certain) = (expected.at_ms, expected.is_certain);
-    Some((
-        api::Reservation { run: run.0, task, expected_ms, is_certain },
-        Vec::from_iter(expected.nodes),
-    ))
+/// The tasks that room is kept for, in their order.
+pub fn reservations(view: &View, now_ms: u64) -> Vec<api::Reservation> {
+    if view.state.sharing().reservations().is_empty() {
+        return Vec::new();
+    }
+    let reservation = |one: Expected| {
+        let (run, task) = one.task;
+        Some(api::Reservation {
+            run: run.0,
+            task: view.state.run(run)?.spec.tasks[task as usize].name.clone(),
+            expected_ms: one.at_ms,
+            is_certain: one.is_certain,
+            nodes: Vec::from_iter(BTreeSet::from_iter(
+                one.nodes.iter().map(|id| view.node_name(*id)),
+            )),
+            text: expected::start_text(&one, now_ms),
+        })
+    };
+    plan(view, now_ms)
+        .expected
+        .into_iter()
+        .filter(|one| one.is_kept)
+        .filter_map(reservation)
+        .collect()
 }
 
 /// What the planner would do now on the nodes that are ready. How much each may prefetch is only known

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use model::{Resources, RunId, TaskState};
+use model::{Amounts, RunId, TaskState};
 
 use crate::status::AttemptStatus;
 
@@ -31,6 +31,8 @@ pub struct Why {
     pub attempts: Vec<AttemptStatus>,
     /// The items of the first few elements, each with its index.
     pub items: Vec<(u32, crate::item::Item)>,
+    /// When they are expected to start and to end.
+    pub expected: Option<proto::api::Expected>,
 }
 
 /// Typical times.
@@ -86,7 +88,7 @@ pub struct Holder {
     /// The number of its elements on the node.
     pub elements: u64,
     /// Their total resources.
-    pub reserved: Resources,
+    pub reserved: Amounts,
 }
 
 macro_rules! codes {
@@ -138,13 +140,13 @@ codes! {
     NodeBusy = "node_busy",
     /// The resources of a node are kept for a task further ahead.
     KeptFree = "kept_free",
-    /// It is the first task that does not fit, and is expected to start at a certain time.
+    /// Room is kept for it, or it is next, and it is expected to start at a certain time.
     Next = "next",
     /// Other owners have their turn first.
     FairShare = "fair_share",
     /// It would exceed the quota of its owner.
     Quota = "quota",
-    /// Attempts of a lower priority are being stopped for it.
+    /// Attempts of a lower priority are being stopped for it, or will be.
     Preempts = "preempts",
     /// Its last attempt was stopped for a task of a higher priority.
     Preempted = "preempted",
@@ -168,8 +170,8 @@ codes! {
     Needs = "needs",
     /// Its run waits for other runs.
     After = "after",
-/// Its run does not begin before a time.
-NotBefore = "not_before",
+    /// Its run does not begin before a time.
+    NotBefore = "not_before",
     /// It waits for a person.
     Approval = "approval",
     /// It runs after all other tasks.
@@ -223,4 +225,12 @@ impl FromStr for ReasonCode {
 /// Formats a count, such as `1 element` or `12 elements`.
 pub(super) fn count_of(count: u64, thing: &str) -> String {
     format!("{count} {thing}{}", if count == 1 { "" } else { "s" })
+}
+
+/// Names the first few: `a, b, c and 12 more`.
+pub(super) fn some_of(names: impl ExactSizeIterator<Item = String>) -> String {
+    const NAMED_MAX: usize = 3;
+    let more = names.len().saturating_sub(NAMED_MAX);
+    let named = names.take(NAMED_MAX).collect::<Vec<_>>().join(", ");
+    if more == 0 { named } else { format!("{named} and {more} more") }
 }

@@ -63,6 +63,7 @@ impl Context<'_> {
             since_ms: 0,
             reasons: Vec::new(),
             usual: None,
+            expected: None,
             attempts: Vec::new(),
             items: (ordinals.iter().take(ITEMS_MAX))
                 .filter_map(|ordinal| Some((index(ordinal), crate::item::Item::of(spec, ordinal)?)))

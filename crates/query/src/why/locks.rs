@@ -1,65 +1,57 @@
 //! Explains elements that wait for a lock.
 
 use machine::State;
-use model::{Resources, RunId, TaskSpec};
+use model::{Amounts, RunId, TaskSpec};
 
 use super::answer::{Holder, Reason, ReasonCode};
 use crate::locks;
 
-/// A reason for each lock that the next element of a run cannot get. `chosen` of its elements are
-/// about to be placed.
-pub(super) fn reasons(state: &State, run: RunId, spec: &TaskSpec, chosen: u64) -> Vec<Reason> {
-    let wanted = &spec.locks;
-    if wanted.is_empty() {
-        return Vec::new();
+/// Why an element cannot get one of its locks. What is free of it may be `kept_for` another run.
+pub(super) fn reason(
+    state: &State,
+    spec: &TaskSpec,
+    name: &str,
+    kept_for: Option<RunId>,
+) -> Reason {
+    let (size, held) = (state.locks().size(name), state.locks().held(name));
+    let amount = spec.locks.get(name).saturating_mul(spec.at_once());
+    let raise = |size: u64| format!("`windlass lock set {name} {size}` makes the lock larger");
+    if amount > size {
+        let text = format!("it needs {amount} of the lock `{name}`, whose size is only {size}");
+        return Reason::new(ReasonCode::Locked, text, raise(amount));
     }
-    let all = locks::locks(state);
-    let reason = |(name, amount): (&str, u64)| {
-        let (size, held) = (state.locks().size(name), state.locks().held(name));
-        let raise = |size: u64| format!("`windlass lock set {name} {size}` makes the lock larger");
-        if amount > size {
-            let text = format!("it needs {amount} of the lock `{name}`, whose size is only {size}");
-            return Some(Reason::new(ReasonCode::Locked, text, raise(amount)));
-        }
-        let free = state.locks().free(name);
-        if free / amount > chosen {
-            let (first, _) = locks::ahead(state, name, spec.priority, run)
-                .filter(|(_, needed)| free.saturating_sub(*needed) / amount <= chosen)?;
-            let text = format!("run {first} is ahead of it in the queue for the lock `{name}`");
-            return Some(Reason::new(
-                ReasonCode::Locked,
-                text,
-                format!("run {first} starts, or is canceled"),
-            ));
-        }
-        let holders = all.get(name).map_or(&[][..], |lock| &lock.holders);
-        let by: Vec<String> = holders.iter().map(u64::to_string).collect();
-        let by = match by.len() {
-            0 => "elements that are being placed".to_owned(),
-            1 => format!("run {}", by[0]),
-            _ => format!("runs {}", by.join(", ")),
-        };
-        let text = match size {
-            1 => format!("the lock `{name}` is held by {by}"),
-            _ => {
-                format!("it needs {amount} of the lock `{name}`; {held} of {size} are held by {by}")
-            }
-        };
-        let change = format!("one of them ends, or {}", raise(held.max(size) + amount));
-        let holders = holders.iter().filter_map(|id| holder(state, RunId(*id), name)).collect();
-        Some(Reason { holders, ..Reason::new(ReasonCode::Locked, text, change) })
+    if let Some(first) = kept_for {
+        let text = format!("run {first} is ahead of it in the queue for the lock `{name}`");
+        return Reason::new(
+            ReasonCode::Locked,
+            text,
+            format!("run {first} starts, or is canceled"),
+        );
+    }
+    let holders = locks::locks(state).remove(name).unwrap_or_default().holders;
+    let by: Vec<String> = holders.iter().map(u64::to_string).collect();
+    let by = match by.len() {
+        0 => "elements that are being placed".to_owned(),
+        1 => format!("run {}", by[0]),
+        _ => format!("runs {}", by.join(", ")),
     };
-    wanted.iter().filter_map(reason).collect()
+    let text = match size {
+        1 => format!("the lock `{name}` is held by {by}"),
+        _ => format!("it needs {amount} of the lock `{name}`; {held} of {size} are held by {by}"),
+    };
+    let change = format!("one of them ends, or {}", raise(held.max(size) + amount));
+    let holders = holders.iter().filter_map(|id| holder(state, RunId(*id), name)).collect();
+    Reason { holders, ..Reason::new(ReasonCode::Locked, text, change) }
 }
 
 fn holder(state: &State, id: RunId, lock: &str) -> Option<Holder> {
     let run = state.run(id)?;
-    let (mut elements, mut reserved) = (0, Resources::default());
+    let (mut elements, mut reserved) = (0, Amounts::default());
     for (spec, task) in
         run.spec.tasks.iter().zip(run.tasks.iter()).filter(|(spec, _)| spec.locks.get(lock) > 0)
     {
         elements += task.live.len() as u64;
-        (0..task.live.len()).for_each(|_| reserved.add(spec.resources));
+        reserved.add(&spec.amounts().times(task.live.len() as u64));
     }
     Some(Holder { run: id, name: run.spec.name.clone(), elements, reserved })
 }

@@ -10,6 +10,7 @@ mod answer;
 mod blocked;
 mod context;
 mod ended;
+mod holders;
 mod locks;
 mod obstacles;
 mod overdue;
@@ -19,6 +20,8 @@ mod queue_position;
 mod sharing;
 #[cfg(test)]
 mod tests;
+mod turn;
+pub(crate) mod unsubmitted;
 mod usage;
 mod usual;
 mod waiting;

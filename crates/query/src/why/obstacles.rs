@@ -1,25 +1,26 @@
 //! Explains for each node why it cannot take one more element, which runs hold its resources, and
 //! which get them first.
 
-use std::collections::BTreeMap;
-
 use machine::node::Assigned;
 use machine::{Demand, Misfit, Node, Room};
 use model::counted::{shown_amount, shown_name};
-use model::{Capabilities, NodeId, Resources, RunId, TaskSpec, text};
+use model::{Capabilities, NodeId, Resources, TaskSpec, text};
 
 use super::super::nodes::describe_drain;
-use super::answer::{Holder, Reason, ReasonCode, count_of};
+use super::answer::{Reason, ReasonCode, count_of, some_of};
 use super::context::Context;
+use super::holders::{self, Lack};
 
-/// Maximum number of nodes listed individually.
-const NODES_MAX: usize = 16;
-/// Maximum number of runs listed per node.
-const HOLDERS_MAX: usize = 3;
+/// The most reasons about nodes.
+const REASONS_MAX: usize = 16;
+/// What holds for this many nodes is said once.
+const ALIKE_MIN: usize = 3;
+/// Stands for the name of a node in such a reason.
+const ANY: &str = "NAME";
 
 /// What prevents the nodes from taking an element.
 pub(super) struct Obstacles {
-    /// A reason for each node that cannot take the element, or one for all of them.
+    /// Why nodes cannot take the element.
     pub(super) reasons: Vec<Reason>,
     /// For each full node, the prefetched elements that get its next free resources.
     pub(super) prefetched: Vec<Reason>,
@@ -28,56 +29,62 @@ pub(super) struct Obstacles {
 }
 
 impl Context<'_> {
-    /// Explains why no node can take one more element of the task.
+    /// Explains why nodes cannot take one more element of the task.
     pub(super) fn obstacles(&self, task: &TaskSpec) -> Obstacles {
-        let nodes = self.view.state.nodes();
         let mut obstacles =
             Obstacles { reasons: Vec::new(), prefetched: Vec::new(), any_free: false };
-        let pools = self.pools(task);
-        if nodes.is_empty() && pools.is_empty() {
-            obstacles.reasons.push(Reason::new(
-                ReasonCode::NoNode,
-                "there is no node that could run it",
-                "start one with `windlass up`",
-            ));
-        }
-        let (mut omitted, mut omitted_code) = (0, None);
-        for (id, node) in nodes {
-            let reason = match self.obstacle(*id, node, task) {
-                None => {
-                    obstacles.any_free = true;
-                    continue;
-                }
-                Some(reason) => reason,
+        let (mut alike, mut omitted): (Vec<(Reason, Vec<&Node>)>, Vec<ReasonCode>) =
+            Default::default();
+        for node in self.view.state.nodes().values() {
+            let Some((reason, _)) = self.obstacle(ANY, node, task) else {
+                obstacles.any_free = true;
+                continue;
             };
-            if reason.code == ReasonCode::NoRoom && obstacles.prefetched.len() < NODES_MAX {
-                obstacles.prefetched.extend(self.prefetched(*id, node));
+            if reason.code == ReasonCode::NoRoom && obstacles.prefetched.len() < ALIKE_MIN {
+                obstacles.prefetched.extend(self.prefetched(node.id, node));
             }
-            match obstacles.reasons.len() < NODES_MAX {
-                true => obstacles.reasons.push(reason),
-                false => {
-                    let is_alike = omitted_code.is_none_or(|code| code == reason.code);
-                    omitted_code = Some(if is_alike { reason.code } else { ReasonCode::NoRoom });
-                    omitted += 1;
-                }
+            match alike.iter().position(|(other, _)| other.text == reason.text) {
+                Some(at) => alike[at].1.push(node),
+                None if alike.len() < REASONS_MAX => alike.push((reason, vec![node])),
+                None => omitted.push(reason.code),
             }
         }
-        if let Some(code) = omitted_code {
+        for (_, nodes) in &alike {
+            let at_once = if nodes.len() < ALIKE_MIN { 1 } else { nodes.len() };
+            obstacles
+                .reasons
+                .extend(nodes.chunks(at_once).filter_map(|nodes| self.of_nodes(nodes, task)));
+        }
+        if let Some(first) = omitted.first() {
             obstacles.reasons.push(Reason::new(
-                code,
-                format!("{} more cannot take it either", count_of(omitted, "node")),
+                if omitted.iter().all(|code| code == first) { *first } else { ReasonCode::NoRoom },
+                format!("{} more cannot take it either", count_of(omitted.len() as u64, "node")),
                 "`windlass node ls` shows them",
             ));
-        }
-        if !obstacles.any_free {
-            obstacles.reasons.splice(..0, pools);
         }
         obstacles
     }
 
-    fn obstacle(&self, id: NodeId, node: &Node, task: &TaskSpec) -> Option<Reason> {
-        let name = self.view.node_name(id);
-        let mut reason = if let Some(drain) = &node.drain {
+    /// One reason for nodes that have the same.
+    fn of_nodes(&self, nodes: &[&Node], task: &TaskSpec) -> Option<Reason> {
+        let (mut reason, lack) =
+            self.obstacle(if nodes.len() == 1 { &nodes[0].name } else { ANY }, nodes[0], task)?;
+        reason.holders =
+            lack.map_or(Vec::new(), |lack| holders::of(&self.view.state, nodes, &lack));
+        if let [node] = nodes {
+            reason.node = node.name.clone();
+        } else {
+            let names = some_of(nodes.iter().map(|node| node.name.clone()));
+            let each = format!("each of {} nodes ({names})", nodes.len());
+            reason.text = reason.text.replacen(&format!("node {ANY}"), &each, 1);
+        }
+        Some(reason)
+    }
+
+    /// Why a node cannot take an element, and what others hold of that.
+    fn obstacle(&self, name: &str, node: &Node, task: &TaskSpec) -> Option<(Reason, Option<Lack>)> {
+        let (id, mut lack) = (node.id, None);
+        let reason = if let Some(drain) = &node.drain {
             let silent = if self.view.is_ready(id) { "" } else { ", and does not answer" };
             Reason::new(
                 ReasonCode::NodeDrained,
@@ -107,17 +114,16 @@ impl Context<'_> {
             let requirements = task.requirements();
             let demand = Demand::new(&self.resolved.spec, task, requirements.as_deref());
             let misfit = Room::now(node, self.view.limits(id)).fit(&demand, 1).err()?;
-            self.misfit(&name, node, task, misfit)
+            lack = lacking(node, task, &misfit);
+            self.misfit(name, node, task, misfit)
         };
-        reason.node = name;
-        Some(reason)
+        Some((reason, lack))
     }
 
     /// Explains why a node that takes work cannot take an element of the task.
     fn misfit(&self, name: &str, node: &Node, task: &TaskSpec, misfit: Misfit) -> Reason {
         let (wants, has) = (task.resources, node.capacity);
         let headroom = task.placement.headroom_percent;
-        let with_holders = |reason| Reason { holders: self.holders(node, true), ..reason };
         match misfit {
             Misfit::OtherNode => Reason::new(
                 ReasonCode::NodeExcluded,
@@ -148,50 +154,25 @@ impl Context<'_> {
                 "submit it again with less or with a smaller headroom, or give the node more",
             ),
             Misfit::TooFew(resource) => too_few(name, node, task, &resource),
-            Misfit::Full => self.full(name, node, wants),
-            Misfit::InUse(resource) => with_holders(in_use(name, node, task, &resource)),
-            Misfit::TasksMax => with_holders(Reason::new(
+            Misfit::Full => full(name, node, wants),
+            Misfit::InUse(resource) => in_use(name, node, task, &resource),
+            Misfit::TasksMax => Reason::new(
                 ReasonCode::NoRoom,
                 format!(
                     "node {name} runs {}, and its limits of open files and processes allow no more",
                     count_of(node.running(), "task")
                 ),
                 "one of those that run there ends; with higher limits (`ulimit -Hn`, `ulimit -u`, `pids.max`) the node runs more at once",
-            )),
-            Misfit::Headroom => Reason {
-                holders: self.holders(node, wants.cpu_milli > 0),
-                ..Reason::new(
-                    ReasonCode::Headroom,
-                    format!(
-                        "node {name} has room, but would not keep {headroom}% free: it wants {wants}, the node has {has} and has reserved {}",
-                        node.allocated
-                    ),
-                    "one of those that hold the room ends or is canceled, or it is submitted again with a smaller headroom",
-                )
-            },
+            ),
+            Misfit::Headroom => Reason::new(
+                ReasonCode::Headroom,
+                format!(
+                    "node {name} has room, but would not keep {headroom}% free: it wants {wants}, the node has {has} and has reserved {}",
+                    node.allocated
+                ),
+                "one of those that hold the room ends or is canceled, or it is submitted again with a smaller headroom",
+            ),
         }
-    }
-
-    fn full(&self, name: &str, node: &Node, wants: Resources) -> Reason {
-        let free = free_of(node);
-        let mut lacks = Vec::new();
-        if wants.cpu_milli > free.cpu_milli {
-            let (wants, free) = (text::cpus(wants.cpu_milli), text::cpus(free.cpu_milli));
-            let all = text::cpus(node.capacity.cpu_milli);
-            lacks.push(format!("cpus (it wants {wants}, {free} of {all} are free)"));
-        }
-        if wants.memory_bytes > free.memory_bytes {
-            let (wants, free) = (text::size(wants.memory_bytes), text::size(free.memory_bytes));
-            let all = text::size(node.capacity.memory_bytes);
-            lacks.push(format!("memory (it wants {wants}, {free} of {all} is free)"));
-        }
-        let mut reason = Reason::new(
-            ReasonCode::NoRoom,
-            format!("node {name} has too little free: {}", lacks.join(" and ")),
-            "one of those that hold the room ends or is canceled, or it is submitted again with less",
-        );
-        reason.holders = self.holders(node, wants.cpu_milli > free.cpu_milli);
-        reason
     }
 
     /// The elements prefetched by a full node. Resources that become free are allocated to them, in
@@ -214,45 +195,48 @@ impl Context<'_> {
             text,
             "they start and end, or are canceled; `windlass why` explains what they wait for",
         );
-        reason.holders = self.sum(node, true, fits_node);
+        reason.holders = holders::among(
+            &self.view.state,
+            node.assigned.values().filter(|at| fits_node(at)),
+            &Lack::Cpus,
+        );
         reason.node = name;
         (count > 0).then_some(reason)
     }
+}
 
-    /// The runs with the most resources allocated on a node.
-    pub(super) fn holders(&self, node: &Node, by_cpu: bool) -> Vec<Holder> {
-        self.sum(node, by_cpu, |at| !at.prefetched)
-    }
-
-    /// The runs with the most resources among the matching assignments of a node.
-    fn sum(&self, node: &Node, by_cpu: bool, of: impl Fn(&Assigned) -> bool) -> Vec<Holder> {
-        let mut by_run: BTreeMap<RunId, (u64, Resources)> = BTreeMap::new();
-        for at in node.assigned.values().filter(|at| of(at)) {
-            let (count, sum) = by_run.entry(at.run).or_default();
-            *count += 1;
-            sum.add(at.wants);
+/// What a node would have enough of if others did not hold it.
+fn lacking(node: &Node, task: &TaskSpec, misfit: &Misfit) -> Option<Lack> {
+    let cpu_milli = task.resources.cpu_milli;
+    match misfit {
+        Misfit::InUse(resource) => Some(Lack::Counted(resource.to_string())),
+        Misfit::Full if cpu_milli <= node.capacity.beyond(node.allocated).cpu_milli => {
+            Some(Lack::Memory)
         }
-        let mut holders: Vec<_> = by_run.into_iter().collect();
-        let size = |of: &Resources| match by_cpu {
-            true => (of.cpu_milli, of.memory_bytes),
-            false => (of.memory_bytes, of.cpu_milli),
-        };
-        holders.sort_by_key(|(run, (_, sum))| (std::cmp::Reverse(size(sum)), *run));
-        let holder = |(run, (elements, reserved))| Holder {
-            run,
-            name: self.view.state.run(run).map(|run| run.spec.name.clone()).unwrap_or_default(),
-            elements,
-            reserved,
-        };
-        holders.into_iter().take(HOLDERS_MAX).map(holder).collect()
+        Misfit::Headroom if cpu_milli == 0 => Some(Lack::Memory),
+        Misfit::Full | Misfit::Headroom | Misfit::TasksMax => Some(Lack::Cpus),
+        _ => None,
     }
 }
 
-fn free_of(node: &Node) -> Resources {
-    Resources {
-        cpu_milli: node.capacity.cpu_milli.saturating_sub(node.allocated.cpu_milli),
-        memory_bytes: node.capacity.memory_bytes.saturating_sub(node.allocated.memory_bytes),
+fn full(name: &str, node: &Node, wants: Resources) -> Reason {
+    let free = node.capacity.beyond(node.allocated);
+    let mut lacks = Vec::new();
+    if wants.cpu_milli > free.cpu_milli {
+        let (wants, free) = (text::cpus(wants.cpu_milli), text::cpus(free.cpu_milli));
+        let all = text::cpus(node.capacity.cpu_milli);
+        lacks.push(format!("cpus (it wants {wants}, {free} of {all} are free)"));
     }
+    if wants.memory_bytes > free.memory_bytes {
+        let (wants, free) = (text::size(wants.memory_bytes), text::size(free.memory_bytes));
+        let all = text::size(node.capacity.memory_bytes);
+        lacks.push(format!("memory (it wants {wants}, {free} of {all} is free)"));
+    }
+    Reason::new(
+        ReasonCode::NoRoom,
+        format!("node {name} has too little free: {}", lacks.join(" and ")),
+        "one of those that hold the room ends or is canceled, or it is submitted again with less",
+    )
 }
 
 fn unmet(name: &str, constraint: &model::Constraint) -> Reason {

@@ -10,8 +10,10 @@ use super::super::live::shown_state;
 use super::super::nodes::describe_drain;
 use super::answer::{Reason, ReasonCode, Why};
 use super::context::Context;
+use super::holders::{self, Lack};
 use super::overdue::starting;
 use crate::facts::describe_stop;
+use crate::sharing::expected;
 
 /// Maximum length of an id quoted in a command.
 const ID_CHARS_MAX: usize = 60;
@@ -83,6 +85,13 @@ pub(super) fn groups(
         if state != TaskState::Stopping {
             group.usual = context.usual(task, None);
         }
+        if !prefetched
+            && !has_succeeded
+            && matches!(state, TaskState::Scheduled | TaskState::Running)
+        {
+            let (now_ms, task) = (context.conditions.now_ms, (context.resolved.run, task));
+            group.expected = expected::of_placed(&context.view.state, now_ms, run, task, &lives);
+        }
         answers.push(group);
     }
 }
@@ -119,7 +128,7 @@ impl Context<'_> {
             "one of those that hold the room ends or is canceled",
         );
         if let Some(node) = self.view.state.node(node) {
-            reason.holders = self.holders(node, true);
+            reason.holders = holders::of(&self.view.state, &[node], &Lack::Cpus);
         }
         reason
     }

@@ -39,7 +39,7 @@ impl Context<'_> {
             cannot(text, format!("`windlass pool add {name} --replace …` with a higher `--max`"))
         } else {
             let text = format!("pool {name} has room for a machine that would fit it");
-            let change = "it starts one, unless something else holds the element back";
+            let change = "nothing has to: it starts one within seconds, unless tasks further ahead use up its maximum";
             Reason::new(ReasonCode::PoolStarting, text, change)
         }
     }

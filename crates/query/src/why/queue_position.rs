@@ -53,7 +53,9 @@ impl Context<'_> {
                 continue;
             }
             let end = if higher { (RunId(u64::MAX), TaskPosition::MAX) } else { own_place };
-            let first = tasks.range(..end).next().filter(|_| scanned < SCANNED_MAX);
+            let tasks = tasks.by_age();
+            let first =
+                tasks.range(..end).next().map(|(task, _)| task).filter(|_| scanned < SCANNED_MAX);
             if let Some((other, position)) =
                 first.and_then(|(run, at)| Some((state.run(*run)?, at)))
                 && self.suits_no_node(&other.spec, &other.spec.tasks[*position as usize])
@@ -62,7 +64,7 @@ impl Context<'_> {
                 continue;
             }
             let room = COUNTED_MAX.saturating_sub(queue_position.tasks as usize);
-            for (run, position) in tasks.range(..end).take(room) {
+            for ((run, position), _) in tasks.range(..end).take(room) {
                 queue_position.tasks += 1;
                 queue_position.higher += u64::from(higher);
                 queue_position.priority_max = queue_position.priority_max.max(shape.priority.0);

@@ -1,40 +1,19 @@
-//! Explains what follows from sharing the cluster: turns, quotas, the reservation, preemption and gangs.
+//! Explains what follows from sharing the cluster: fair share, preemption, and gangs that start again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::{ElementRecord, StateSet};
-use machine::{Demand, Room, Run};
+use machine::Run;
 use model::{RangeSet, RunId, StopCause, TaskPosition, text};
 use proto::api::OwnerShare;
-use reactor::placement::Expected;
 
 use super::answer::{Reason, ReasonCode, count_of};
 use super::context::Context;
 
-/// The most nodes, owners or runs that a reason names.
+/// The most owners or runs that a reason names.
 const NAMED_MAX: usize = 3;
 
 impl Context<'_> {
-    /// The reason for a task whose next element would exceed its quota, once `chosen` are placed.
-    pub(super) fn quota(&self, task: TaskPosition, chosen: u64) -> Option<Reason> {
-        let (spec, owner) = (self.spec(task), &self.resolved.spec.owner);
-        let mut held = self.view.state.sharing().held(owner);
-        held.add(&spec.amounts().times(chosen));
-        let quota = self.view.state.sharing().quota(owner)?;
-        let shortage = quota.fit_count(&held, &spec.amounts().times(spec.at_once())).err()?;
-        let [limit, held, wanted] = [shortage.limit, shortage.held, shortage.wanted]
-            .map(|amount| shortage.resource.describe(amount));
-        let text = format!(
-            "the quota of `{owner}` allows {limit}; its tasks have {held}, and this one needs {wanted}"
-        );
-        let ends = if shortage.wanted <= shortage.limit { "one of them ends, or " } else { "" };
-        Some(Reason::new(
-            ReasonCode::Quota,
-            text,
-            format!("{ends}an operator raises it with `windlass quota set`"),
-        ))
-    }
-
     /// The reason for a task that other owners with the same priority are ahead of.
     pub(super) fn fair_share(&self, task: TaskPosition) -> Option<Reason> {
         let (state, owner) = (&self.view.state, &self.resolved.spec.owner);
@@ -64,49 +43,6 @@ impl Context<'_> {
             "they catch up, and use halves every {half_life}; `windlass share ls` shows all"
         );
         (!ahead.is_empty()).then(|| Reason::new(ReasonCode::FairShare, text, change))
-    }
-
-    /// The reason for the first task that does not fit, if there is more to say than that it is the first.
-    pub(super) fn next(&self, expected: &Expected) -> Option<Reason> {
-        let (nodes, when) = (self.nodes(expected), self.when(expected));
-        let text = match expected.is_kept {
-            true => format!("room is kept for it on {nodes}, and it is expected to start {when}"),
-            false => format!("it is next, and is expected to start on {nodes} {when}"),
-        };
-        let change = match expected.is_certain {
-            true => {
-                "what runs there ends, by its timeouts at the latest; only a higher priority can delay it"
-            }
-            false => {
-                "what runs there ends; a task without a timeout is taken to run as long again as it has"
-            }
-        };
-        let reason =
-            Reason { until_ms: expected.at_ms, ..Reason::new(ReasonCode::Next, text, change) };
-        (expected.is_kept || expected.is_certain).then_some(reason)
-    }
-
-    /// The reason for a task that would fit on a node whose room is kept for another.
-    pub(super) fn kept_free(&self, task: TaskPosition, expected: &Expected) -> Option<Reason> {
-        let (spec, run) = (self.spec(task), expected.task.0);
-        let requirements = spec.requirements();
-        let demand = Demand::new(&self.resolved.spec, spec, requirements.as_deref());
-        let mut nodes = expected.nodes.iter().filter_map(|id| self.view.state.node(*id));
-        let fits =
-            nodes.any(|node| Room::now(node, self.view.limits(node.id)).fit(&demand, 1).is_ok());
-        let (nodes, when) = (self.nodes(expected), self.when(expected));
-        let text =
-            format!("room on {nodes} is kept for run {run}, which is expected to start {when}");
-        let change = match expected.at_ms.saturating_sub(self.conditions.now_ms) / 1000 * 1000 {
-            0 => format!("run {run} starts, or is canceled"),
-            ms => format!(
-                "run {run} starts; a task with a `--timeout` below {} may pass it",
-                text::exact_duration_ms(ms)
-            ),
-        };
-        let reason =
-            Reason { until_ms: expected.at_ms, ..Reason::new(ReasonCode::KeptFree, text, change) };
-        (fits && expected.is_kept).then_some(reason)
     }
 
     /// The reason for a run that attempts are being stopped for.
@@ -163,53 +99,14 @@ impl Context<'_> {
         ))
     }
 
-    /// The reason for the queued members of a gang.
-    pub(super) fn gang(&self, run: &Run, task: TaskPosition) -> Option<Reason> {
-        let (spec, of) = (self.spec(task), &run.tasks[task as usize]);
-        let gang = spec.gang?;
-        if !of.live.is_empty() || !of.delayed.is_empty() {
-            let text = "the gang starts again as a whole, once all members have stopped and waited for their retry";
-            return Some(Reason::new(
-                ReasonCode::Gang,
-                text,
-                "nothing has to, unless a node does not answer",
-            ));
-        }
-        let requirements = spec.requirements();
-        let demand = Demand::new(&self.resolved.spec, spec, requirements.as_deref());
-        let nodes = self
-            .view
-            .state
-            .nodes()
-            .values()
-            .filter(|node| node.takes_work() && self.view.is_ready(node.id));
-        let fit =
-            |node| Room::now(node, self.view.limits(node.id)).fit(&demand, gang.per_node_max());
-        let room: u64 = nodes.filter_map(|node| fit(node).ok()).sum();
-        let apart = if gang.share_nodes { "" } else { " on different nodes" };
-        let text = format!(
-            "its {} members start together{apart}, and there is room for {room}",
-            gang.size
-        );
-        (room < spec.at_once())
-            .then(|| Reason::new(ReasonCode::Gang, text, "tasks end, or more nodes join"))
-    }
-
-    fn nodes(&self, expected: &Expected) -> String {
-        let nodes: BTreeSet<String> =
-            expected.nodes.iter().map(|node| self.view.node_name(*node)).collect();
-        let named = nodes.iter().take(NAMED_MAX).cloned().collect::<Vec<_>>().join(", ");
-        match nodes.len() {
-            1 => format!("node {named}"),
-            ..=NAMED_MAX => format!("nodes {named}"),
-            count => format!("nodes {named} and {} more", count - NAMED_MAX),
-        }
-    }
-
-    fn when(&self, expected: &Expected) -> String {
-        text::expected_start(
-            expected.at_ms.saturating_sub(self.conditions.now_ms),
-            expected.is_certain,
-        )
+    /// The reason for queued members of a gang whose others are not queued yet.
+    pub(super) fn regroups(&self, run: &Run, task: TaskPosition) -> Option<Reason> {
+        let of = &run.tasks[task as usize];
+        self.spec(task).gang.filter(|_| !of.live.is_empty() || !of.delayed.is_empty())?;
+        Some(Reason::new(
+            ReasonCode::Gang,
+            "the gang starts again as a whole, once all members have stopped and waited for their retry",
+            "nothing has to, unless a node does not answer",
+        ))
     }
 }

@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use machine::{RetryState, Run, TaskRun};
 use model::{RangeSet, RunId, TaskPosition, TaskState, text};
-use reactor::placement::Expected;
 
 use super::answer::{Reason, ReasonCode, Why, count_of};
 use super::context::Context;
 use super::queue_position::QueuePosition;
+use super::turn::Turn;
+use crate::sharing::expected;
 
 /// Maximum number of elements examined individually.
 const SCANNED_MAX: usize = 10_000;
@@ -19,7 +20,7 @@ const SCANNED_MAX: usize = 10_000;
 pub(super) struct Plan {
     /// The elements of each task that it would place.
     chosen: BTreeMap<(RunId, TaskPosition), RangeSet>,
-    expected: Option<Expected>,
+    whole: reactor::placement::Plan,
 }
 
 /// Adds the groups of queued elements of a task.
@@ -68,8 +69,11 @@ pub(super) fn groups(
         false => context.queue_position(task, context.spec(task)),
     };
     group.reasons.extend(context.preempted(run, task, &rest));
-    let expected = plan.expected.as_ref();
-    group.reasons.extend(obstacles(context, run, (task, expected), &queue_position, chosen.len()));
+    let (view, now_ms, queued) =
+        (context.view, context.conditions.now_ms, (context.resolved.run, task));
+    let turn = Turn::new(view, now_ms, &plan.whole, run, queued);
+    group.reasons.extend(obstacles(context, run, (task, &turn), &queue_position, chosen.len()));
+    group.expected = expected::of_queued(&view.state, now_ms, run, queued, turn.start());
     let prefetched = queue_position.elements.map(|elements| elements + chosen.len());
     group.usual = context.usual(task, prefetched);
     answers.push(group);
@@ -79,12 +83,74 @@ pub(super) fn groups(
 fn obstacles(
     context: &Context<'_>,
     whole: &Run,
-    (task, expected): (TaskPosition, Option<&Expected>),
+    (task, turn): (TaskPosition, &Turn<'_>),
     queue_position: &QueuePosition,
     chosen: u64,
 ) -> Vec<Reason> {
-    let spec = context.spec(task);
-    let run = context.resolved.run;
+    let (spec, run) = (context.spec(task), context.resolved.run);
+    let mut reasons = own_limits(context, whole, task, chosen);
+    reasons.extend(context.regroups(whole, task));
+    reasons.extend(context.preempts());
+    let (kept, limits): (Vec<_>, Vec<_>) = turn
+        .reasons()
+        .into_iter()
+        .partition(|reason| matches!(reason.code, ReasonCode::KeptFree | ReasonCode::Next));
+    let wants_machine =
+        reasons.iter().all(|reason| reason.code == ReasonCode::Preempts) && !turn.is_limited();
+    let lacks_room = kept
+        .iter()
+        .chain(&limits)
+        .any(|reason| matches!(reason.code, ReasonCode::KeptFree | ReasonCode::Gang));
+    reasons.extend(limits);
+    // The first in line may need more than the others, after `on_oom`.
+    let raised = context.view.state.run(run).and_then(|run| {
+        let of = &run.tasks[task as usize];
+        Some(of.raised_memory_bytes(of.queued.first()?))
+    });
+    let resources = spec.resources_at(raised.unwrap_or(0));
+    let spec = model::TaskSpec { resources, ..spec.clone() };
+    let (obstacles, pools) = (context.obstacles(&spec), context.pools(&spec));
+    if context.view.state.nodes().is_empty() && pools.is_empty() {
+        let text = "there is no node that could run it";
+        reasons.push(Reason::new(ReasonCode::NoNode, text, "start one with `windlass up`"));
+    }
+    if wants_machine && (lacks_room || !obstacles.any_free) {
+        reasons.extend(pools);
+    }
+    reasons.extend(obstacles.reasons);
+    if !obstacles.any_free {
+        reasons.extend(obstacles.prefetched);
+    }
+    if kept.iter().all(|reason| reason.code != ReasonCode::Next) {
+        reasons.extend(queue_position.reason(run));
+        reasons.extend(context.fair_share(task));
+    }
+    reasons.extend(kept);
+    let is_locked =
+        reasons.iter().any(|reason| matches!(reason.code, ReasonCode::Locked | ReasonCode::Quota));
+    if obstacles.any_free && chosen > 0 && !is_locked {
+        let text = format!(
+            "{} of the same task {} before it and take the remaining room",
+            count_of(chosen, "element"),
+            if chosen == 1 { "is placed" } else { "are placed" },
+        );
+        reasons.push(Reason::new(ReasonCode::Behind, text, "one of those that run ends"));
+    }
+    // The codes listed before it concern a single node.
+    let is_global = |reason: &Reason| reason.code >= ReasonCode::KeptFree;
+    if obstacles.any_free && !reasons.iter().any(is_global) {
+        reasons.push(Reason::new(
+            ReasonCode::KeptFree,
+            "the room that is free is kept for tasks further ahead",
+            "those tasks start or are canceled; `windlass node ls` shows where tasks wait",
+        ));
+    }
+    reasons
+}
+
+/// What keeps a task out of the queue, or stops all placement.
+fn own_limits(context: &Context<'_>, whole: &Run, task: TaskPosition, chosen: u64) -> Vec<Reason> {
+    let (spec, run) = (context.spec(task), context.resolved.run);
     let mut reasons = context.global_obstacles();
     if let Some(because) = &whole.held {
         let colon = if because.reason.is_empty() { "" } else { ": " };
@@ -109,48 +175,6 @@ fn obstacles(
                 "the array runs at most {most} of its elements at once, and has that many on nodes"
             ),
             "one of them ends; a new submit may have a higher limit (`--array …%MAX`)",
-        ));
-    }
-    reasons.extend(super::locks::reasons(&context.view.state, run, spec, chosen));
-    reasons.extend(context.quota(task, chosen));
-    reasons.extend(context.gang(whole, task));
-    reasons.extend(context.preempts());
-    // The first in line may need more than the others, after `on_oom`.
-    let raised = context.view.state.run(run).and_then(|run| {
-        let of = &run.tasks[task as usize];
-        Some(of.raised_memory_bytes(of.queued.first()?))
-    });
-    let resources = spec.resources_at(raised.unwrap_or(0));
-    let obstacles = context.obstacles(&model::TaskSpec { resources, ..spec.clone() });
-    reasons.extend(obstacles.reasons);
-    if !obstacles.any_free {
-        reasons.extend(obstacles.prefetched);
-    }
-    match expected.filter(|expected| expected.task == (run, task)) {
-        Some(own) => reasons.extend(context.next(own)),
-        None => {
-            reasons.extend(queue_position.reason(run));
-            reasons.extend(context.fair_share(task));
-            reasons.extend(expected.and_then(|other| context.kept_free(task, other)));
-        }
-    }
-    let is_locked =
-        reasons.iter().any(|reason| matches!(reason.code, ReasonCode::Locked | ReasonCode::Quota));
-    if obstacles.any_free && chosen > 0 && !is_locked {
-        let text = format!(
-            "{} of the same task {} before it and take the remaining room",
-            count_of(chosen, "element"),
-            if chosen == 1 { "is placed" } else { "are placed" },
-        );
-        reasons.push(Reason::new(ReasonCode::Behind, text, "one of those that run ends"));
-    }
-    // The codes listed before it concern a single node.
-    let is_global = |reason: &Reason| reason.code >= ReasonCode::KeptFree;
-    if obstacles.any_free && !reasons.iter().any(is_global) {
-        reasons.push(Reason::new(
-            ReasonCode::KeptFree,
-            "the room that is free is kept for tasks further ahead",
-            "those tasks start or are canceled; `windlass node ls` shows where tasks wait",
         ));
     }
     reasons
@@ -253,14 +277,14 @@ impl Context<'_> {
             return Plan::default();
         }
         let planned = crate::sharing::plan(self.view, self.conditions.now_ms);
-        let mut plan = Plan { expected: planned.expected, ..Plan::default() };
-        for pick in planned.places.into_iter().flat_map(|place| place.picks) {
+        let mut plan = Plan::default();
+        for pick in planned.places.iter().flat_map(|place| &place.picks) {
             let ordinals = plan.chosen.entry((RunId(pick.run), pick.task)).or_default();
             proto::element_ranges(&pick.ordinals).for_each(|range| ordinals.insert_range(range));
         }
         let all = || RangeSet::from_iter([0..=u32::MAX - 1]);
         plan.chosen.extend(planned.gangs.iter().map(|gang| ((RunId(gang.run), gang.task), all())));
-        plan
+        Plan { whole: planned, ..plan }
     }
 }
 

@@ -72,6 +72,8 @@ pub struct Control {
     needs_plan: bool,
     /// When the last plan has asked for the next, by the time of the cluster.
     plan_again_ms: Option<u64>,
+    /// When to look for elements that are stuck on their nodes, on the monotonic clock; `None` if none waits there.
+    parked_look_ms: Option<u64>,
     /// What the planner needs beside the state and the nodes.
     placement: PlacementInput,
     /// The node is shutting down, so nothing more is placed.
@@ -103,6 +105,7 @@ impl Control {
             planning: None,
             needs_plan: false,
             plan_again_ms: None,
+            parked_look_ms: None,
             placement: PlacementInput::default(),
             closing: false,
             placement_paused: false,
@@ -226,6 +229,7 @@ impl Control {
             }
             self.leases.begin(now.steady_ms);
             self.ticker.begin(now);
+            self.look_for_parked(now);
             self.create_cluster();
             self.register_sessions(effects);
         }
@@ -288,6 +292,7 @@ impl Control {
                 }
             }
             self.sessions.events(now, &self.state, &applied.events, effects);
+            self.watch_prefetched(now, &applied.events);
             if level > 0 && self.state.level() > level {
                 // An upgrade is complete: nodes may offer what the former level did not know.
                 self.register_sessions(effects);
@@ -393,6 +398,7 @@ impl Control {
         self.leases.end_recovery(&self.state, lease_ms, now.steady_ms, &mut self.batcher);
         let is_sole_voter = self.sessions.has_sole_voter();
         self.ticker.propose(&self.state, now, is_sole_voter, &mut self.batcher);
+        self.take_back_parked(now, stamp_ms, effects);
         if !self.batcher.is_idle() {
             return; // This is called again when the batch is delivered.
         }
@@ -411,7 +417,10 @@ impl Control {
         }
         let next_timer_ms =
             next_timer_ms.map(|next_timer_ms| self.cluster_clock.steady_at(next_timer_ms));
-        let Some(at_ms) = next_timer_ms.into_iter().chain(look_ms).min() else { return };
+        let Some(at_ms) = next_timer_ms.into_iter().chain(look_ms).chain(self.parked_look_ms).min()
+        else {
+            return;
+        };
         let at_ms = at_ms.min(now.steady_ms + TIMER_MS_MAX);
         if self.timer_at_ms.is_none_or(|asked| asked > at_ms) {
             self.timer_at_ms = Some(at_ms);

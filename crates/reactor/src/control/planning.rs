@@ -5,7 +5,10 @@ use machine::Node;
 use super::batch::Origin;
 use super::{Control, Effect};
 use crate::Now;
-use crate::placement::Plan;
+use crate::placement::{self, Plan};
+
+/// The pause between two looks for elements that are stuck on their nodes, in milliseconds.
+const PARKED_LOOK_MS: u64 = 1_000;
 
 impl Control {
     /// Whether anything may be placed now.
@@ -32,6 +35,32 @@ impl Control {
         }
         self.planning = self.leader;
         effects.push(Effect::Plan { state: self.state.clone(), placement_input });
+    }
+
+    /// Has the next look follow if any element waits on its node.
+    pub(super) fn look_for_parked(&mut self, now: Now) {
+        let is_any = self.state.nodes().values().any(|node| node.prefetched > 0);
+        self.parked_look_ms = is_any.then_some(now.steady_ms + PARKED_LOOK_MS);
+    }
+
+    /// The same without a look at all nodes, after these events.
+    pub(super) fn watch_prefetched(&mut self, now: Now, events: &[machine::Event]) {
+        let waits = |event: &machine::Event| matches!(event, machine::Event::Assigned { node, .. } if self.state.node(*node).is_some_and(|node| node.prefetched > 0));
+        if self.parked_look_ms.is_none() && events.iter().any(waits) {
+            self.parked_look_ms = Some(now.steady_ms + PARKED_LOOK_MS);
+        }
+    }
+
+    /// Asks nodes to return what is stuck there. That needs no command: it counts once a node reports it.
+    pub(super) fn take_back_parked(&mut self, now: Now, time_ms: u64, effects: &mut Vec<Effect>) {
+        if self.parked_look_ms.is_none_or(|at_ms| at_ms > now.steady_ms) {
+            return;
+        }
+        let parked = placement::parked(&self.state, time_ms).into_iter();
+        let events: Vec<_> =
+            parked.map(|(node, attempts)| machine::Event::Withdraw { node, attempts }).collect();
+        self.sessions.events(now, &self.state, &events, effects);
+        self.look_for_parked(now);
     }
 
     pub(super) fn planned(&mut self, plan: Plan) {

@@ -1,254 +1,239 @@
-//! Goes through the queue: by priority, the reserved task first, and then turn by turn.
+//! Goes through the queue: by priority, and in each the reserved tasks, the children that can borrow, and
+//! then all tasks turn by turn.
 //!
-//! The first task that does not fit is the *head*. It preempts what it may, or gets the reservation.
-//! Working that out looks at everything that runs, so it waits until another task could pass.
+//! Room that another task waits for goes to the shortest, in a second round. All other room goes by the
+//! order of the queue.
 
-use machine::queue::{QueuedTask, QueuedTasks};
-use machine::{Demand, LEVEL_SHARING, Shape, State};
-use model::{TaskPosition, WhenFull};
-use proto::record::Reserve;
+use machine::queue::QueuedTasks;
+use machine::{Shape, State};
+use model::WhenFull;
 
-use super::input::{Backfill, Expected, PlacementInput, Plan};
-use super::picks::{Picks, Placed};
-use super::preemption::{self, Preemption};
-use super::reservation;
+use super::guess;
+use super::input::{Backfill, Plan};
+use super::loans::Loans;
+use super::picks::{Picks, Placed, Queued};
+use super::request::{KeptRoom, Request};
 use super::standing::Standing;
-use super::turns::{Then, Turn, Turns};
+use super::turns::{Then, Turns};
+use super::waiting::{Growth, Needs, Waiting};
 
-/// What is known of the head.
-enum Head<'a> {
-    /// Every task so far fits, or waits for something else than room.
-    None,
-    /// It needs no reservation: a node is about to take it.
-    Served,
-    /// No task has come behind it that has room.
-    Waits(QueuedTask, &'a Shape, Demand<'a>),
-    /// Room is kept for it.
-    Reserved(Expected),
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Round {
+    Reserved,
+    First,
+    Second,
 }
 
 /// A plan in the making.
 pub(super) struct PlanBuilder<'a> {
     state: &'a State,
-    input: &'a PlacementInput,
     picks: Picks<'a>,
-    head: Head<'a>,
-    preemption: Preemption,
-    /// The tasks that the plan has tried to make room for.
-    blocked: Vec<QueuedTask>,
+    loans: Loans<'a>,
+    waiting: Waiting<'a>,
+    /// The tasks that could have passed a reservation in the first round.
+    deferred: Vec<Queued<'a>>,
 }
 
 impl<'a> PlanBuilder<'a> {
-    pub(super) fn new(picks: Picks<'a>, input: &'a PlacementInput) -> PlanBuilder<'a> {
-        let (state, preemption) = (picks.candidates.state, Preemption::default());
-        PlanBuilder { state, input, picks, head: Head::None, preemption, blocked: Vec::new() }
-    }
-
-    pub(super) fn plan(mut self) -> Plan {
-        let queue = self.state.queue();
-        let lowest = queue.shapes().next_back().map(|(shape, _)| shape.priority);
-        let mut shapes = queue.shapes().peekable();
+    /// Goes through the whole queue.
+    pub(super) fn new(picks: Picks<'a>, growth: Option<Growth>) -> PlanBuilder<'a> {
+        let (state, loans, waiting) = (picks.state, Loans::new(&picks), Waiting::new(growth));
+        let mut builder = PlanBuilder { state, picks, loans, waiting, deferred: Vec::new() };
+        let reserved = reserved(state);
+        let lowest = state.queue().shapes().next_back().map(|(shape, _)| shape.priority);
+        let mut shapes = state.queue().shapes().peekable();
         while let Some((Shape { priority, .. }, _)) = shapes.peek() {
             let priority = *priority;
-            self.picks.candidates.set_priority(priority.0, Some(priority) != lowest);
-            let mut of_priority = Vec::new();
-            while let Some(next) = shapes.next_if(|(shape, _)| shape.priority == priority) {
-                of_priority.push(next);
-            }
-            if !self.place_priority(of_priority) {
+            builder.picks.candidates.begin_priority(Some(priority) != lowest);
+            reserved
+                .iter()
+                .filter(|one| one.shape.priority == priority)
+                .for_each(|one| builder.place_reserved(*one));
+            builder.lend(priority.0);
+            let of_priority =
+                std::iter::from_fn(|| shapes.next_if(|(shape, _)| shape.priority == priority));
+            if !builder.take_turns(of_priority.collect()) {
                 break;
             }
         }
-        self.finish()
+        builder
+    }
+
+    fn place_reserved(&mut self, queued: Queued<'a>) {
+        if self.loans.prospect(self.state, queued).is_some() {
+            self.waiting.settle(&mut self.picks, &self.loans);
+            self.loans.lend(&mut self.picks, queued);
+        }
+        while self.picks.placed(queued.task) == 0
+            && self.take_turn(queued, 1, Round::Reserved) == Then::Again
+        {}
+    }
+
+    fn lend(&mut self, priority: u32) {
+        while let Some(queued) = self.loans.next(priority) {
+            self.waiting.settle(&mut self.picks, &self.loans);
+            self.loans.lend(&mut self.picks, queued);
+        }
     }
 
     /// Returns whether the plan may go on.
-    fn place_priority(&mut self, shapes: Vec<(&'a Shape, &'a QueuedTasks)>) -> bool {
-        let sharing = self.state.sharing();
-        if let Some(task) = sharing.reservation().map(|reservation| reservation.task)
-            && let Some((shape, tasks)) = shapes.iter().find(|(_, tasks)| tasks.contains(&task))
-            && let Placed::NoRoom(_) | Placed::NoRoomForOne = self.place(task, shape, 1)
-        {
-            self.lacks_room(task, shape, tasks);
-        }
+    fn take_turns(&mut self, shapes: Vec<(&'a Shape, &'a QueuedTasks)>) -> bool {
+        let (state, backfill) = (self.state, self.picks.input.backfill);
         let (capacity, now_ms) =
             (self.picks.candidates.nodes.capacity(), self.picks.candidates.now_ms);
-        let is_fair = sharing.settings().fair_share;
-        let standing =
-            |owner: &str| is_fair.then(|| Standing::new(self.state, owner, capacity, now_ms));
-        let mut turns = Turns::new(shapes, standing);
-        loop {
-            match (&self.head, self.input.backfill) {
-                (Head::None | Head::Served, _) | (_, Backfill::Arrival) => {}
-                (_, Backfill::Shortest) => turns.shortest_first(),
-                (_, Backfill::Off) => return false,
+        let is_fair = state.sharing().settings().fair_share;
+        let mut turns = Turns::new(shapes, |owner| {
+            is_fair.then(|| Standing::new(state, owner, capacity, now_ms))
+        });
+        for round in [Round::First, Round::Second] {
+            if round == Round::Second {
+                let guess_ms = |shape: &Shape| {
+                    guess::of_shape(state, shape).map_or(u64::MAX, |guess| guess.ms)
+                };
+                turns.begin_second_round((backfill == Backfill::Shortest).then_some(guess_ms));
             }
-            let Some(turn) = turns.next() else { return true };
-            if self.picks.is_full() {
-                return false;
+            while let Some(turn) = turns.next() {
+                if self.picks.is_full()
+                    || backfill == Backfill::Off && self.waiting.has_reservation()
+                {
+                    return false;
+                }
+                let before = self.picks.placed(turn.queued.task);
+                let then = self.take_turn(turn.queued, turn.most, round);
+                turns.end(turn, self.picks.placed(turn.queued.task) - before, then);
             }
-            let before = self.picks.placed(turn.task);
-            let placed = self.place(turn.task, turn.shape, turn.most);
-            let count = self.picks.placed(turn.task) - before;
-            turns.end(turn, count, self.follow_up(turn, placed));
         }
+        for queued in std::mem::take(&mut self.deferred) {
+            if !self.picks.is_done(queued) {
+                self.waiting.add(&mut self.picks, &self.loans, queued, None);
+            }
+        }
+        true
     }
 
-    fn place(&mut self, task: QueuedTask, shape: &'a Shape, most: u64) -> Placed {
-        if matches!(self.head, Head::Waits(..))
-            && self.picks.obstacle(task, shape).is_none()
-            && self.picks.has_room(shape)
+    fn take_turn(&mut self, queued: Queued<'a>, most: u64, round: Round) -> Then {
+        if self.picks.is_done(queued) {
+            return self.next(queued);
+        }
+        // What holds for the whole shape, whatever is kept for others.
+        let any = Request::one(queued.shape);
+        if self.picks.limits.held(&any).is_some_and(|held| held.fit_count(&any) == 0) {
+            return self.refused(queued, Placed::Limited, round, None);
+        }
+        if !self.picks.has_room(&any)
+            && !self.waiting.growth.as_ref().is_some_and(|growth| growth.suits(&any))
         {
-            self.reserve();
+            return self.refused(queued, Placed::NoRoom, round, None);
         }
-        match self.picks.obstacle(task, shape) {
-            Some(obstacle) => obstacle,
-            None if self.picks.has_room(shape) => self.picks.place(task, shape, most),
-            None => Placed::NoRoom(0),
+        self.waiting.settle(&mut self.picks, &self.loans);
+        let defers = round == Round::First && self.may_defer(queued);
+        let placed = self.picks.place(
+            queued,
+            most,
+            if defers { KeptRoom::Avoided } else { KeptRoom::Passed },
+        );
+        if let Placed::All | Placed::Turn = placed {
+            return if placed == Placed::Turn { Then::Again } else { self.next(queued) };
         }
+        let request = self.picks.next_request(queued);
+        if defers && placed == Placed::NoRoom && self.picks.has_room(&request) {
+            self.deferred.push(queued);
+            return Then::Later;
+        }
+        self.refused(queued, placed, round, Some(request))
     }
 
-    fn follow_up(&mut self, Turn { shape, task, tasks, .. }: Turn<'a>, placed: Placed) -> Then {
-        let goes_on = match placed {
-            Placed::Turn => return Then::Again,
-            // The reserved task has had its place in the quota kept, which now looks like a shortage.
-            Placed::OverQuota(_) if self.blocked.contains(&task) => false,
-            Placed::OverQuota(shortage) => {
-                self.picks.quotas.wait(shape, &shortage);
-                return Then::Done;
-            }
-            Placed::All => true,
-            Placed::Locked => false,
-            Placed::NoRoom(from) if shape.placement.when_full == WhenFull::Fail => {
-                self.picks.reject(task, shape, from)
-            }
-            Placed::NoRoom(_) | Placed::NoRoomForOne => {
-                self.lacks_room(task, shape, tasks);
-                matches!(placed, Placed::NoRoomForOne)
-            }
-        };
-        if !goes_on {
-            let (demand, candidates) = (Demand::of(shape), &self.picks.candidates);
-            self.picks.locks.wait(demand, shape.at_once(), || candidates.could_ever_run(&demand));
-            return Then::Done;
-        }
-        let is_full = self.picks.room_in_runs.get(&task.0) == Some(&0);
-        Then::Behind((task.0, if is_full { TaskPosition::MAX } else { task.1 }))
+    fn next(&self, queued: Queued<'_>) -> Then {
+        if self.picks.is_run_full(queued.task.0) { Then::NextRun } else { Then::Next }
     }
 
-    /// Makes room for a task, or lets it be the head.
-    fn lacks_room(&mut self, task: QueuedTask, shape: &'a Shape, tasks: &QueuedTasks) {
-        let is_reserved =
-            self.state.sharing().reservation().is_some_and(|stored| stored.task == task)
-                && self.picks.placed(task) == 0;
-        let may_be_head =
-            matches!((&self.head, is_reserved), (Head::None, _) | (Head::Served, true));
-        let may_preempt = self.preemption.applies(self.state, shape);
-        if !may_be_head && !may_preempt || self.blocked.contains(&task) {
-            return;
+    /// Whether a task leaves kept room to shorter ones. Meanwhile others would take its locks or its quota.
+    fn may_defer(&mut self, queued: Queued<'a>) -> bool {
+        if self.picks.candidates.holds.iter().next().is_none() || self.waiting.growth.is_some() {
+            return false;
         }
-        let Some(run) = self.state.run(task.0) else { return };
-        let (request, candidates) =
-            (self.picks.next_request(&run, task, shape), &self.picks.candidates);
-        if !candidates.fit_when_idle(shape, &request.demand) {
-            return;
-        }
-        // A node with room has yet to ask for work, or the short tasks on one have yet to end.
-        let is_served = shape.gang.is_none()
-            && (candidates.can_allocate(&request) || candidates.prefetches_soon(&request));
-        let is_narrow = || {
-            let has_begun =
-                !run.tasks[task.1 as usize].live.is_empty() || self.picks.placed(task) > 0;
-            shape.gang.is_none() && (has_begun || candidates.fits_after_any_end(&request.demand))
-        };
-        let needs_reservation = may_be_head && !is_served && (is_reserved || !is_narrow());
-        self.blocked.push(task);
-        let is_served = is_served || may_preempt && self.preempt(task, shape, tasks);
-        if may_be_head {
-            self.head =
-                if is_served { Head::Served } else { Head::Waits(task, shape, request.demand) };
-        }
-        if needs_reservation {
-            self.reserve();
-        }
-    }
-
-    /// Makes room for a task and for those of its shape behind it. Returns whether there is any.
-    fn preempt(&mut self, first: QueuedTask, shape: &'a Shape, tasks: &QueuedTasks) -> bool {
-        // The room would go to a head that is further ahead.
-        self.reserve();
-        let before = self.preemption.elements;
-        for task in tasks.range(first..).take(preemption::ELEMENTS_MAX as usize) {
-            let Some(run) = self.state.run(task.0) else { continue };
-            let (demand, allowed) = (
-                self.picks.next_request(&run, *task, shape).demand,
-                self.picks.allowed(&run, *task, shape),
-            );
-            let left = preemption::ELEMENTS_MAX.saturating_sub(self.preemption.elements);
-            let most = allowed.min(left.max(shape.at_once()));
-            if allowed < shape.at_once() || left == 0 {
-                break;
-            }
-            let count = self.preemption.make_room(
-                &mut self.picks.candidates,
-                (*task, shape),
-                &demand,
-                most,
-            );
-            self.picks.quotas.take(shape, &demand, count);
-            self.picks.locks.take(demand, count);
-            self.blocked.push(*task);
-            if count < most {
-                break;
-            }
-        }
-        self.preemption.elements > before
-    }
-
-    /// Keeps room for the head, if it still waits for that.
-    fn reserve(&mut self) {
-        if let Head::Waits(task, shape, demand) = self.head {
-            let expected = reservation::make(&mut self.picks.candidates, task, shape, &demand);
-            self.picks.quotas.take(shape, &demand, shape.at_once());
-            self.head = expected.map_or(Head::Served, Head::Reserved);
-        }
-    }
-
-    fn finish(mut self) -> Plan {
-        let is_kept = matches!(self.head, Head::Reserved(_));
-        if self.input.explains {
-            self.reserve();
-        }
-        let expected = if let Head::Reserved(expected) = self.head {
-            Some(Expected { is_kept, ..expected })
-        } else {
-            None
-        };
-        // The placement of an element ends the reservation of its task.
-        let stored =
-            self.state.sharing().reservation().filter(|stored| self.picks.placed(stored.task) == 0);
-        let is_new = |expected: &&Expected| {
-            stored.is_none_or(|stored| {
-                (stored.task, &stored.nodes) != (expected.task, &expected.nodes)
+        let request = self.picks.next_request(queued);
+        let is_overdue = || {
+            let ready_ms =
+                self.state.run(queued.task.0).and_then(|run| run.ready_ms(queued.task.1));
+            ready_ms.is_some_and(|ms| {
+                ms.saturating_add(request.lasts.guess_ms) < self.picks.candidates.now_ms
             })
         };
-        let may_store = is_kept && self.state.level() >= LEVEL_SHARING;
-        let reserve =
-            expected.as_ref().filter(is_new).filter(|_| may_store).map(|expected| Reserve {
-                run: expected.task.0.0,
-                task: expected.task.1,
-                node_ids: expected.nodes.iter().map(|node| node.to_bytes()).collect(),
-            });
-        let Picks { mut candidates, gangs, rejected, .. } = self.picks;
-        Plan {
-            gangs,
-            rejected,
-            preempted: self.preemption.commands,
-            reserve,
-            expected,
-            again_ms: candidates.holds.again_ms(),
-            turn: candidates.turn,
-            places: candidates.places(),
+        queued.shape.placement.when_full == WhenFull::Wait
+            && request.locks().is_empty()
+            && !(self.state.sharing().quota(&queued.shape.owner).is_some() && is_overdue())
+    }
+
+    /// Follows up on a task that cannot start. `request` is `None` if no task of its shape could.
+    fn refused(
+        &mut self,
+        queued: Queued<'a>,
+        why: Placed,
+        round: Round,
+        request: Option<Request<'a>>,
+    ) -> Then {
+        if why == Placed::NoRoom
+            && queued.shape.placement.when_full == WhenFull::Fail
+            && self.picks.reject(queued)
+        {
+            // An element that has had an attempt does wait.
+            let run = self.state.runs().touched(queued.task.0);
+            if run.is_some_and(|run| !run.tasks[queued.task.1 as usize].retry_state.is_empty()) {
+                self.waiting.add(&mut self.picks, &self.loans, queued, request);
+            }
+            return self.next(queued);
+        }
+        if self.waiting.make_room(&mut self.picks, &self.loans, queued) {
+            return Then::Again;
+        }
+        if round != Round::Second {
+            self.waiting.add(&mut self.picks, &self.loans, queued, request);
+        }
+        match request {
+            None => Then::Done,
+            Some(request) if request.is_raised() && self.picks.skip_raised(queued.task) => {
+                Then::Again
+            }
+            Some(_) if round != Round::Second => Then::Later,
+            // The next one takes at least as long, unless it is in another order or this one is an exception.
+            Some(request)
+                if self.picks.input.backfill == Backfill::Arrival || request.lasts.is_exception =>
+            {
+                Then::Next
+            }
+            Some(_) => Then::Done,
         }
     }
+
+    pub(super) fn plan(self) -> Plan {
+        let Picks { mut candidates, gangs, rejected, .. } = self.picks;
+        let (again_ms, turn) = (candidates.holds.again_ms(), candidates.turn);
+        self.waiting.finish(Plan {
+            gangs,
+            rejected,
+            again_ms,
+            turn,
+            places: candidates.places(),
+            ..Plan::default()
+        })
+    }
+
+    pub(super) fn needs(self) -> Needs {
+        self.waiting.needs(&self.picks)
+    }
+}
+
+/// The tasks with a stored reservation, the oldest first.
+fn reserved(state: &State) -> Vec<Queued<'_>> {
+    let queued = |task: machine::queue::QueuedTask| {
+        let (shape, tasks) = state.queue().get(&state.shape(&*state.run(task.0)?, task))?;
+        Some(Queued { task, timeout_ms: *tasks.by_age().get(&task)?, shape })
+    };
+    state
+        .sharing()
+        .reservations()
+        .iter()
+        .filter_map(|reservation| queued(reservation.task))
+        .collect()
 }

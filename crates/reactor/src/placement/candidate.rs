@@ -14,13 +14,24 @@ use super::ranked::RankKey;
 /// How many elements may be prefetched on a busy node if they are more urgent than others that wait.
 /// This keeps an urgent task from waiting for the backlog.
 const URGENT_PREFETCHED: u64 = 16;
-/// A prefetched element that has waited this long is no longer passed by others, in milliseconds.
-const STARVED_AFTER_MS: u64 = 10_000;
 /// An attempt that has run this long is not expected to end soon, in milliseconds.
 const LONG_MS: u64 = 1_000;
 
 /// Sort key: most free CPUs first, then most free memory, then fewest allocated elements.
 pub(super) type Free = (Reverse<u64>, Reverse<u64>, u64);
+
+/// The nodes in the order in which they get work, so that machines which cost money can end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum NodeKind {
+    Own,
+    BusyMachine,
+    IdleMachine,
+}
+
+impl NodeKind {
+    pub(super) const ALL: [NodeKind; 3] =
+        [NodeKind::Own, NodeKind::BusyMachine, NodeKind::IdleMachine];
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Candidate {
@@ -28,6 +39,8 @@ pub(super) struct Candidate {
     /// False for a vacant slot.
     is_connected: bool,
     pub(super) node: Arc<Node>,
+    /// It belongs to a pool.
+    pub(super) is_machine: bool,
     pub(super) has_offer: bool,
     pub(super) taken: Taken,
     limits: NodeLimits,
@@ -36,9 +49,8 @@ pub(super) struct Candidate {
     /// The plan has prefetched its part here, so for `pull` its offer no longer covers
     /// prefetching.
     has_its_part: bool,
-    /// The number of a plan, and the priority above which an element must be for that plan to place
-    /// it here: resources are being kept for an element that has waited for long.
-    priority_floor: Cell<(u64, Option<u32>)>,
+    /// The number of a plan, and what the attempts had then that are not expected to end soon.
+    lasting: Cell<(u64, Resources)>,
     /// The last plan that placed something here.
     pub(super) changed_in: u64,
     pub(super) picks: Vec<Pick>,
@@ -63,6 +75,14 @@ impl Candidate {
         (self.taken, self.prefetched) = (Taken::of(node), node.prefetched);
         self.has_its_part = false;
         self.picks.clear();
+    }
+
+    pub(super) fn kind(&self) -> NodeKind {
+        match (self.is_machine, self.taken.running) {
+            (false, _) => NodeKind::Own,
+            (true, 0) => NodeKind::IdleMachine,
+            (true, _) => NodeKind::BusyMachine,
+        }
     }
 
     /// The node with what the plan has placed there.
@@ -136,15 +156,6 @@ impl Candidate {
         (self.prefetched < most).then(|| self.prefetched * 1000 / most)
     }
 
-    /// Whether plan number `plan` may place an element of this priority here. That depends on the
-    /// time, so it is worked out once per plan and only on demand.
-    pub(super) fn accepts(&self, priority: u32, state: &State, plan: u64) -> bool {
-        if self.priority_floor.get().0 != plan {
-            self.priority_floor.set((plan, starved_priority(state, &self.node)));
-        }
-        self.priority_floor.get().1.is_none_or(|above| priority > above)
-    }
-
     /// Whether short tasks have ended here lately, so that the next ones are prefetched.
     pub(super) fn is_prefetching(&self) -> bool {
         self.prefetch_limit > 0
@@ -152,54 +163,29 @@ impl Candidate {
 
     /// Whether a prefetched element would get its room from short tasks alone. One that has to wait
     /// for a long task stays in the queue, where it can get a reservation.
-    pub(super) fn has_room_soon(&self, state: &State, wants: Resources, is_urgent: bool) -> bool {
-        let is_usual = self
-            .node
-            .assigned
-            .get_max()
-            .is_some_and(|(_, last)| last.wants.has_room(Resources::default(), wants));
-        // Only on the node can an urgent element pass those that already wait there.
-        if is_urgent && self.node.prefetched > 0 || !is_urgent && is_usual {
-            return true;
+    pub(super) fn has_room_soon(&self, state: &State, wants: Resources, plan: u64) -> bool {
+        if self.lasting.get().0 != plan {
+            let mut lasting = Resources::default();
+            allocated(&self.node)
+                .filter(|at| is_long(state, at))
+                .for_each(|at| lasting.add(at.own()));
+            self.lasting.set((plan, lasting));
         }
-        let mut lasting = Resources::default();
-        allocated(&self.node).filter(|at| is_long(state, at)).for_each(|at| lasting.add(at.own()));
-        self.node.capacity.has_room(lasting, wants)
+        self.node.capacity.has_room(self.lasting.get().1, wants)
     }
 
     /// Adds a pick, merging it with the last one if both are of the same task.
     pub(super) fn push(&mut self, pick: Pick) {
         match self.picks.last_mut() {
             Some(last)
-                if (last.run, last.task, last.prefetched)
-                    == (pick.run, pick.task, pick.prefetched) =>
+                if (last.run, last.task, last.prefetched, last.borrows || pick.borrows)
+                    == (pick.run, pick.task, pick.prefetched, false) =>
             {
                 last.ordinals.extend(pick.ordinals);
             }
             _ => self.picks.push(pick),
         }
     }
-}
-
-/// The priority of the first prefetched element that would fit the node, if it has waited too long
-/// for its resources.
-fn starved_priority(state: &State, node: &Node) -> Option<u32> {
-    let fits = |wants| node.capacity.has_room(Resources::default(), wants);
-    let (_, first) = (node.prefetched > 0).then(|| {
-        let mut assigned = node.assigned.range(node.prefetched_seq_min..);
-        assigned.find(|(_, assigned)| assigned.prefetched && fits(assigned.wants))
-    })??;
-    let run = state.run(first.run)?;
-    let live = run.tasks[first.task as usize].live.get(&first.ordinal)?;
-    if live.placed_ms.saturating_add(STARVED_AFTER_MS) >= state.time_ms() {
-        return None;
-    }
-    // If other elements of the task already run here, this one is not starved, only next in the
-    // queue.
-    let same_task =
-        |other: &Assigned| !other.prefetched && (other.run, other.task) == (first.run, first.task);
-    let priority = run.spec.tasks[first.task as usize].priority;
-    (!node.assigned.values().any(same_task)).then_some(priority)
 }
 
 /// The assignments of a node that have their resources.
@@ -209,8 +195,10 @@ pub(super) fn allocated(node: &Node) -> impl Iterator<Item = &Assigned> {
 
 fn is_long(state: &State, at: &Assigned) -> bool {
     let now_ms = state.time_ms();
-    let started = |run: Arc<machine::Run>| {
-        run.tasks[at.task as usize].live.get(&at.ordinal)?.started_ms(now_ms)
-    };
-    state.run(at.run).and_then(started).is_some_and(|started_ms| now_ms - started_ms >= LONG_MS)
+    let live = state
+        .runs()
+        .touched(at.run)
+        .and_then(|run| run.tasks[at.task as usize].live.get(&at.ordinal));
+    live.and_then(|live| live.started_ms(now_ms))
+        .is_some_and(|started_ms| now_ms - started_ms >= LONG_MS)
 }

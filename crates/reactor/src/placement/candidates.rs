@@ -1,15 +1,18 @@
 //! The candidate nodes of one plan, and the resources that the plan has left on them.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
-use machine::{Demand, Shape, State, Taken};
-use model::{Amounts, NodeId};
+use machine::{Demand, Node, Shape, State};
+use model::{Amounts, GpuSet, NodeId, TimeBasis};
 use proto::record::{Pick, Place};
 
 use super::candidate::{Candidate, Free, allocated};
-use super::forecast::Leaving;
+use super::guess::Guess;
 use super::holds::Holds;
 use super::input::PlacementInput;
+use super::leaving::{self, Leaving};
 use super::nodes::Nodes;
 use super::ranked::{NodeFilter, Slot};
 use super::request::Request;
@@ -20,11 +23,13 @@ pub(super) struct Candidates<'a> {
     /// The time of the plan, Unix milliseconds.
     pub(super) now_ms: u64,
     /// The room that is kept for tasks further ahead.
-    pub(super) holds: Holds,
+    pub(super) holds: Holds<'a>,
     /// What the plan has allocated, with how many elements are alike.
-    pub(super) planned: Vec<(Slot, Leaving, u64)>,
+    planned: BTreeMap<Slot, Vec<(Leaving<'a>, u64)>>,
+    /// What ran before the plan, on the nodes that were asked about.
+    running: RefCell<BTreeMap<NodeId, Rc<[Leaving<'a>]>>>,
     /// Number of waiting elements, of all tasks.
-    waiting: u64,
+    pub(super) waiting: u64,
     /// The most elements that `pull` prefetches on one node: an equal part of all that wait.
     part: u64,
     /// How many elements with this demand fit on nodes without an offer. These nodes will ask for
@@ -34,7 +39,6 @@ pub(super) struct Candidates<'a> {
     pub(super) turn: Option<NodeId>,
     /// The index of the last applied entry, which is unique to this plan.
     pub(super) after: u64,
-    priority: u32,
     is_urgent: bool,
 }
 
@@ -58,23 +62,22 @@ impl<'a> Candidates<'a> {
         Candidates {
             now_ms,
             holds: Holds::new(now_ms),
-            planned: Vec::new(),
+            planned: BTreeMap::new(),
+            running: RefCell::default(),
             waiting: state.waiting(),
             part: state.waiting().div_ceil((nodes.ids.len() as u64).max(1)),
             others_capacity: BTreeMap::new(),
             turn: input.turn,
             after: state.applied(),
-            priority: 0,
             is_urgent: false,
             nodes,
             state,
         }
     }
 
-    /// Sets the priority of the elements placed next. Urgent ones may be prefetched beyond the
-    /// usual limit.
-    pub(super) fn set_priority(&mut self, priority: u32, is_urgent: bool) {
-        (self.priority, self.is_urgent) = (priority, is_urgent);
+    /// Begins with the next priority. Urgent elements may be prefetched beyond the usual limit.
+    pub(super) fn begin_priority(&mut self, is_urgent: bool) {
+        self.is_urgent = is_urgent;
         self.others_capacity.clear();
     }
 
@@ -138,19 +141,20 @@ impl<'a> Candidates<'a> {
         })
     }
 
-    /// Whether these elements would fit at once if no tasks ran.
-    pub(super) fn fit_when_idle(&self, shape: &Shape, demand: &Demand<'_>) -> bool {
-        let (none, per_node) = (Taken::default(), shape.gang.map_or(1, |gang| gang.per_node_max()));
-        let mut count = 0;
-        self.all().any(|(_, candidate)| {
-            count += candidate.room_with(&none).fit(demand, per_node).unwrap_or(0);
-            count >= shape.at_once()
-        })
+    /// The attempts that had their room on a node before this plan.
+    pub(super) fn running(&self, node: &Node) -> Rc<[Leaving<'a>]> {
+        let mut running = self.running.borrow_mut();
+        running
+            .entry(node.id)
+            .or_insert_with(|| leaving::on_node(self.state, self.now_ms, node).into())
+            .clone()
     }
 
-    /// Whether any node could run such an element if it were empty.
-    pub(super) fn could_ever_run(&self, demand: &Demand<'_>) -> bool {
-        self.all().any(|(_, candidate)| candidate.empty_room().fit(demand, 1).is_ok())
+    /// What the plan has allocated on a node, or on all.
+    pub(super) fn planned(&self, slot: Option<Slot>) -> impl Iterator<Item = &Leaving<'a>> {
+        let of_nodes = self.planned.range(slot.map_or(0..=Slot::MAX, |slot| slot..=slot));
+        let alike = of_nodes.flat_map(|(_, alike)| alike);
+        alike.flat_map(|(leaving, count)| std::iter::repeat_n(leaving, *count as usize))
     }
 
     /// The nodes with free resources for the request, the most free first.
@@ -197,10 +201,8 @@ impl<'a> Candidates<'a> {
         let candidate = &self.nodes.candidates[slot];
         match request.may_use(candidate) {
             true => match candidate.room().fit(&request.demand, request.count) {
-                Ok(count) if self.accepts(candidate) => {
-                    self.holds.allow(slot, candidate, request, count)
-                }
-                _ => 0,
+                Ok(count) => self.holds.allow(slot, candidate, request, count),
+                Err(_) => 0,
             },
             false => 0,
         }
@@ -213,7 +215,8 @@ impl<'a> Candidates<'a> {
             if request.is_pull() { self.part_left(candidate, &request.demand) } else { u64::MAX };
         let left = candidate.prefetched_max(self.is_urgent).saturating_sub(candidate.prefetched);
         let count = left.min(part).min(request.count);
-        let may = count > 0 && !self.holds.has(slot) && self.may_wait_on(candidate, request);
+        let may =
+            count > 0 && self.holds.on(slot).is_empty() && self.may_wait_on(candidate, request);
         if may { count } else { 0 }
     }
 
@@ -223,8 +226,7 @@ impl<'a> Candidates<'a> {
             && candidate.node.ecs().is_none()
             && candidate.can_start_more()
             && candidate.empty_room().fit(&request.demand, 1).is_ok()
-            && self.accepts(candidate)
-            && candidate.has_room_soon(self.state, request.demand.wants, self.is_urgent)
+            && candidate.has_room_soon(self.state, request.demand.wants, self.nodes.plan)
     }
 
     /// How many more elements `pull` may prefetch on a node: at most its part, and only
@@ -240,23 +242,49 @@ impl<'a> Candidates<'a> {
         self.waiting.saturating_sub(self.others_capacity.get(demand).copied().unwrap_or(0))
     }
 
-    fn accepts(&self, candidate: &Candidate) -> bool {
-        candidate.accepts(self.priority, self.state, self.nodes.plan)
-    }
-
     /// Allocates resources on the node for `count` of the requested elements.
-    pub(super) fn allocate(&mut self, slot: Slot, request: &Request<'_>, count: u64) {
+    pub(super) fn allocate(&mut self, slot: Slot, request: &Request<'a>, count: u64) {
         self.waiting = self.waiting.saturating_sub(count);
         let (demand, mut gpus) = (&request.demand, Vec::new());
         self.nodes
             .assign(slot, |candidate| gpus = candidate.taken.add(&candidate.node, demand, count));
         self.holds.allocate(slot, &self.nodes.candidates[slot], request, count);
-        let leaving = Leaving::starting(self.now_ms, request.timeout_ms, demand.amounts());
+        let (leaving, planned) = (self.starting(request), self.planned.entry(slot).or_default());
         match gpus.is_empty() {
-            true => self.planned.push((slot, leaving, count)),
-            false => self.planned.extend(
-                gpus.into_iter().map(|gpus| (slot, Leaving { gpus, ..leaving.clone() }, 1)),
-            ),
+            true => planned.push((leaving, count)),
+            false => planned
+                .extend(gpus.into_iter().map(|gpus| (Leaving { gpus, ..leaving.clone() }, 1))),
+        }
+    }
+
+    /// An attempt that starts now.
+    fn starting(&self, request: &Request<'a>) -> Leaving<'a> {
+        let (lasts, now_ms) = (request.lasts, self.now_ms);
+        let at = match lasts.guess_ms {
+            // Without guesses and a timeout, it is expected to run as long again as it has.
+            u64::MAX => Guess { ms: now_ms, basis: TimeBasis::Age },
+            ms if ms == lasts.timeout_ms => {
+                Guess { ms: now_ms.saturating_add(ms), basis: TimeBasis::Timeout }
+            }
+            ms => {
+                let basis = super::guess::of_shape(self.state, request.shape)
+                    .map_or(TimeBasis::Task, |guess| guess.basis);
+                Guess { ms: now_ms.saturating_add(ms), basis }
+            }
+        };
+        Leaving {
+            at,
+            limit_ms: now_ms.saturating_add(lasts.timeout_ms),
+            begun_ms: now_ms,
+            run: request.run,
+            owner: &request.shape.owner,
+            priority: request.shape.priority.0,
+            amounts: request.demand.amounts(),
+            gpus: GpuSet::default(),
+            locks: request.locks(),
+            is_stopping: false,
+            may_lend: lasts.may_lend,
+            preemptible: None,
         }
     }
 

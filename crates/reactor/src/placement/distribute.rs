@@ -27,9 +27,9 @@ pub(super) fn has_room(candidates: &Candidates<'_>, request: &Request<'_>) -> bo
 }
 
 /// Places as many elements as possible, in order.
-pub(super) fn distribute(
-    candidates: &mut Candidates<'_>,
-    mut request: Request<'_>,
+pub(super) fn distribute<'a>(
+    candidates: &mut Candidates<'a>,
+    mut request: Request<'a>,
 ) -> Vec<Portion> {
     let policy = request.demand.placement.policy;
     let mut portions = Vec::new();
@@ -84,7 +84,7 @@ fn choose(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<(Slot, u
     match request.demand.placement.policy {
         Policy::Pull => pull::next(candidates, request),
         Policy::Spread => spread::next(candidates, request),
-        Policy::Pack => pack::next(candidates, request),
+        Policy::Pack => pack::fullest(candidates, request),
         Policy::RoundRobin => round_robin::next(candidates, request),
         Policy::Random => random::next(candidates, request),
     }

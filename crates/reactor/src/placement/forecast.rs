@@ -1,108 +1,133 @@
-//! When an attempt is expected to end, and when a node then has room.
-//!
-//! An attempt with a timeout ends by then. One without is expected to run as long again as it has.
+//! When a node has room for a task, by the expected ends of what runs there.
 
-use machine::{Assigned, Demand, State, Taken};
-use model::{Amounts, GpuSet};
+use machine::{Demand, Taken};
 
-use super::candidate::{Candidate, allocated};
-
-/// What an attempt gives back, and when.
-#[derive(Clone, Debug)]
-pub(super) struct Leaving {
-    /// Unix milliseconds.
-    pub(super) at_ms: u64,
-    /// Whether a timeout ends it by then.
-    pub(super) is_certain: bool,
-    pub(super) amounts: Amounts,
-    pub(super) gpus: GpuSet,
-}
-
-impl Leaving {
-    /// An attempt that starts now.
-    pub(super) fn starting(now_ms: u64, timeout_ms: Option<u64>, amounts: Amounts) -> Leaving {
-        let at_ms = now_ms.saturating_add(timeout_ms.unwrap_or(0));
-        Leaving { at_ms, is_certain: timeout_ms.is_some(), amounts, gpus: GpuSet::default() }
-    }
-
-    fn of(state: &State, now_ms: u64, at: &Assigned) -> Option<Leaving> {
-        let run = state.run(at.run)?;
-        let (task, spec) = (&run.tasks[at.task as usize], &run.spec.tasks[at.task as usize]);
-        let live = task.live.get(&at.ordinal)?;
-        let started_ms = live.started_ms(now_ms).unwrap_or(now_ms);
-        let left_ms = spec.timeout_ms.saturating_sub(task.progress.get(at.ordinal).ran_ms);
-        let own = (spec.timeout_ms > 0).then(|| started_ms.saturating_add(left_ms));
-        let ready_ms = run.ready_ms(at.task).filter(|_| spec.total_timeout_ms > 0);
-        let total = ready_ms.map(|ready_ms| ready_ms.saturating_add(spec.total_timeout_ms));
-        let limit_ms =
-            own.into_iter().chain(total).chain(live.is_being_ended().then_some(now_ms)).min();
-        Some(Leaving {
-            at_ms: limit_ms.unwrap_or(now_ms.saturating_add(now_ms - started_ms)).max(now_ms),
-            is_certain: limit_ms.is_some(),
-            amounts: Amounts { resources: at.own(), counted: at.counted.clone() },
-            gpus: at.gpus,
-        })
-    }
-}
+use super::candidate::Candidate;
+use super::candidates::Candidates;
+use super::gate::PROMISE_MS_MAX;
+use super::leaving::Leaving;
+use super::ranked::Slot;
+use super::scarce::Scarce;
 
 /// A node, with what runs there in the order of the expected ends.
-pub(super) struct Forecast<'a> {
-    node: &'a Candidate,
+pub(super) struct Forecast<'p, 'a> {
+    pub(super) node: &'p Candidate,
+    /// What the task asks of this node.
+    pub(super) demand: Demand<'a>,
     now_ms: u64,
-    leaving: Vec<Leaving>,
+    has_guesses: bool,
+    pub(super) leaving: Vec<Leaving<'a>>,
 }
 
-impl<'a> Forecast<'a> {
-    /// `planned` is what the plan has allocated on the node.
+/// When there is room for one more element. Times are Unix milliseconds.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Opening {
+    pub(super) at_ms: u64,
+    /// When timeouts make room at the latest, if they do.
+    pub(super) latest_ms: Option<u64>,
+    /// The two are the same, and only timeouts are to pass.
+    pub(super) is_firm: bool,
+}
+
+/// A node at the time when a task has room there.
+pub(super) struct Then<'f, 'a> {
+    /// Without the task.
+    pub(super) taken: Taken,
+    /// The attempts that have ended for it, in that order.
+    pub(super) waits_for: Vec<&'f Leaving<'a>>,
+}
+
+/// Whether something that is expected at one time, and certain by another, is to be taken as certain.
+pub(super) fn is_firm(has_guesses: bool, now_ms: u64, at_ms: u64, latest_ms: u64) -> bool {
+    if has_guesses {
+        latest_ms <= now_ms.saturating_add(PROMISE_MS_MAX)
+    } else {
+        latest_ms == at_ms
+    }
+}
+
+impl<'p, 'a> Forecast<'p, 'a> {
+    /// For a task that may preempt what is below a priority.
     pub(super) fn new(
-        state: &State,
-        now_ms: u64,
-        node: &'a Candidate,
-        planned: impl Iterator<Item = Leaving>,
-    ) -> Forecast<'a> {
-        let running = allocated(&node.node).filter_map(|at| Leaving::of(state, now_ms, at));
-        let mut leaving: Vec<Leaving> = running.chain(planned).collect();
-        leaving.sort_by_key(|one| one.at_ms);
-        Forecast { node, now_ms, leaving }
+        candidates: &'p Candidates<'a>,
+        slot: Slot,
+        demand: Demand<'a>,
+        preempts_below: u32,
+    ) -> Forecast<'p, 'a> {
+        let (node, now_ms) = (&candidates.nodes.candidates[slot], candidates.now_ms);
+        let running = candidates.running(&node.node);
+        let all = running.iter().chain(candidates.planned(Some(slot)));
+        let mut leaving: Vec<Leaving> =
+            all.map(|one| one.for_task(preempts_below, now_ms)).collect();
+        leaving.sort_by_key(|one| one.at.ms);
+        Forecast { node, demand, now_ms, has_guesses: candidates.state.has_guesses(), leaving }
     }
 
-    /// For each of up to `most` elements, when there is room for it and whether that is certain.
-    pub(super) fn openings(&self, demand: &Demand<'_>, most: u64) -> Vec<(u64, bool)> {
-        let times = self.times(self.leaving.iter(), demand, most);
-        let certain = self.times(self.leaving.iter().filter(|one| one.is_certain), demand, most);
+    /// One for each of up to `most` elements.
+    pub(super) fn openings(&self, most: u64) -> Vec<Opening> {
+        let times = self.times(self.leaving.iter().map(|one| (one.at.ms, one)), most);
+        let limited = self.leaving.iter().filter(|one| one.limit_ms < u64::MAX);
+        let mut limited: Vec<_> = limited.map(|one| (one.limit_ms, one)).collect();
+        limited.sort_by_key(|(limit_ms, _)| *limit_ms);
         // Elements that wait on the node get the room first, for a time that nobody knows.
-        let is_certain = |at: usize| self.node.prefetched == 0 && certain.get(at) == times.get(at);
-        (0..times.len()).map(|at| (times[at], is_certain(at))).collect()
+        let latest = if self.node.prefetched == 0 {
+            self.times(limited.into_iter(), most)
+        } else {
+            Vec::new()
+        };
+        let opening = |(at, at_ms): (usize, u64)| {
+            let latest_ms = latest.get(at).copied();
+            let firm_ms = latest_ms.filter(|ms| is_firm(self.has_guesses, self.now_ms, at_ms, *ms));
+            Opening { at_ms: firm_ms.unwrap_or(at_ms), latest_ms, is_firm: firm_ms.is_some() }
+        };
+        times.into_iter().enumerate().map(opening).collect()
     }
 
-    /// What is still taken at a time when `count` elements have room. Of the attempts whose ends are
-    /// guesses, only those are gone that have to be: the room of the others is not spare.
-    pub(super) fn taken_at(&self, at_ms: u64, demand: &Demand<'_>, count: u64) -> Taken {
-        let mut taken = self.node.taken.clone();
-        let gone = || self.leaving.iter().take_while(|one| one.at_ms <= at_ms);
-        gone().filter(|one| one.is_certain).for_each(|one| taken.remove(&one.amounts, one.gpus));
-        for one in gone().filter(|one| !one.is_certain) {
-            if self.node.room_with(&taken).fit(demand, count) == Ok(count) {
-                break;
+    /// The node at a time when `count` elements have room. Of the attempts that are not certain to have
+    /// ended by then, only those are gone that have to be: the room of the others is not spare.
+    pub(super) fn then(&self, at_ms: u64, is_firm: bool, count: u64) -> Then<'_, 'a> {
+        let mut then = Then { taken: self.node.taken.clone(), waits_for: Vec::new() };
+        let is_certain = |one: &Leaving| one.limit_ms <= at_ms && one.preemptible.is_none();
+        let is_possible = |one: &Leaving| {
+            one.at.ms <= at_ms && !is_certain(one) && (!is_firm || one.preemptible.is_some())
+        };
+        let certain = self.leaving.iter().filter(|one| is_certain(one));
+        for one in certain.chain(self.leaving.iter().filter(|one| is_possible(one))) {
+            let room = self.node.room_with(&then.taken);
+            let is_needed = room.fit(&self.demand, count) != Ok(count)
+                && Scarce::of(room, &self.demand, count).is_in(&one.amounts);
+            if is_needed || is_certain(one) {
+                then.taken.remove(&one.amounts, one.gpus);
             }
-            taken.remove(&one.amounts, one.gpus);
+            then.waits_for.extend(is_needed.then_some(one));
         }
-        taken
+        then
+    }
+
+    /// Whether `count` elements would fit without the attempts that have begun after a time.
+    pub(super) fn fits_without_those_after(&self, begun_ms: u64, count: u64) -> bool {
+        let mut taken = self.node.taken.clone();
+        self.leaving
+            .iter()
+            .filter(|one| one.begun_ms > begun_ms)
+            .for_each(|one| taken.remove(&one.amounts, one.gpus));
+        self.node.room_with(&taken).fit(&self.demand, count) == Ok(count)
     }
 
     fn times<'b>(
         &self,
-        mut leaving: impl Iterator<Item = &'b Leaving>,
-        demand: &Demand<'_>,
+        mut leaving: impl Iterator<Item = (u64, &'b Leaving<'b>)>,
         most: u64,
     ) -> Vec<u64> {
         let (mut taken, mut times, mut at_ms) = (self.node.taken.clone(), Vec::new(), self.now_ms);
         loop {
-            let count = self.node.room_with(&taken).fit(demand, most).unwrap_or(0);
+            let count = self.node.room_with(&taken).fit(&self.demand, most).unwrap_or(0);
             times.resize(times.len().max(count as usize), at_ms);
-            let Some(next) = leaving.next().filter(|_| count < most) else { return times };
+            let Some((next_ms, next)) = leaving.next().filter(|_| count < most) else {
+                return times;
+            };
             taken.remove(&next.amounts, next.gpus);
-            at_ms = next.at_ms;
+            at_ms = next_ms;
         }
     }
 }

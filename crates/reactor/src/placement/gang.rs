@@ -5,44 +5,65 @@ use std::collections::BTreeSet;
 use model::Gang;
 use proto::record::{GangNode, PlaceGang};
 
+use super::candidate::NodeKind;
 use super::candidates::Candidates;
 use super::ranked::{NodeFilter, Slot};
 use super::request::Request;
 
-/// The nodes with the number of members on each; `None` unless all fit.
+/// The nodes with the number of members on each, for as many members as fit.
 pub(super) fn find(
     candidates: &Candidates<'_>,
     request: &Request<'_>,
     gang: Gang,
-) -> Option<Vec<(Slot, u64)>> {
+) -> Vec<(Slot, u64)> {
     let (mut found, mut seen, mut left) = (Vec::new(), BTreeSet::new(), u64::from(gang.size));
-    for request in (Request { count: gang.per_node_max(), ..*request }).by_preference() {
+    let by_kind = candidates.nodes.has_pools() && request.is_pull();
+    let kinds = || {
+        NodeKind::ALL.into_iter().map(|kind| by_kind.then_some(kind)).take(if by_kind {
+            3
+        } else {
+            1
+        })
+    };
+    let requests = Request { count: gang.per_node_max(), ..*request }.by_preference();
+    for request in requests.flat_map(|request| kinds().map(move |kind| Request { kind, ..request }))
+    {
         // A gang that ends before the reservation goes there first, and leaves the other nodes to
         // tasks that do not.
         for is_held in [true, false] {
             let fits = candidates.fits(&request, NodeFilter::All);
-            let fits = fits.filter(|fit| candidates.holds.has(fit.slot) == is_held);
+            let fits = fits.filter(|fit| candidates.holds.on(fit.slot).is_empty() != is_held);
             for fit in fits.filter(|fit| seen.insert(fit.slot)) {
                 let members = fit.allocatable.min(left);
                 found.push((fit.slot, members));
                 left -= members;
                 if left == 0 {
-                    return Some(found);
+                    return found;
                 }
             }
         }
     }
-    None
+    found
+}
+
+/// For how many members there is no room.
+pub(super) fn lacking(candidates: &Candidates<'_>, request: &Request<'_>, gang: Gang) -> u64 {
+    u64::from(gang.size) - members(&find(candidates, request, gang))
+}
+
+fn members(found: &[(Slot, u64)]) -> u64 {
+    found.iter().map(|(_, members)| members).sum()
 }
 
 /// Places all members, or none.
-pub(super) fn place(
-    candidates: &mut Candidates<'_>,
-    request: &Request<'_>,
+pub(super) fn place<'a>(
+    candidates: &mut Candidates<'a>,
+    request: &Request<'a>,
     gang: Gang,
 ) -> Option<PlaceGang> {
-    let mut nodes = Vec::new();
-    for (slot, members) in find(candidates, request, gang)? {
+    let (mut nodes, found) = (Vec::new(), find(candidates, request, gang));
+    (members(&found) == u64::from(gang.size)).then_some(())?;
+    for (slot, members) in found {
         candidates.allocate(slot, request, members);
         let node = &candidates.nodes.candidates[slot].node;
         nodes.push(GangNode {

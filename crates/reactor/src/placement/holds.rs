@@ -1,52 +1,63 @@
 //! The room that one plan keeps on nodes for tasks that cannot start yet.
 //!
-//! Another task may use a node with a hold if it ends before the room is needed, or if it leaves enough.
+//! Another task may use a node with a hold if it passes its gate, or if it leaves enough.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use machine::Taken;
+use machine::queue::QueuedTask;
+use model::Resources;
 
 use super::candidate::Candidate;
+use super::gate::Gate;
+use super::guess::Lasts;
 use super::ranked::Slot;
-use super::request::Request;
+use super::request::{KeptRoom, Request};
+use super::scarce::Scarce;
 
 /// The least time until a plan is repeated only because time has passed, in milliseconds.
 const AGAIN_MS_MIN: u64 = 1_000;
 
 /// Room on one node.
 #[derive(Clone, Debug)]
-pub(super) struct Hold {
-    /// When it is needed, Unix milliseconds.
-    pub(super) until_ms: u64,
-    /// Whether that time moves away as long as nothing ends, since it is only a guess.
-    pub(super) recedes: bool,
-    /// What is taken then, with what the room is kept for.
+pub(super) struct Hold<'a> {
+    pub(super) task: QueuedTask,
+    pub(super) gate: Rc<Gate>,
+    /// What is taken when the task starts, with the task.
     pub(super) then: Taken,
+    /// What the task takes beyond what those leave that it waits for.
+    pub(super) beyond: Resources,
+    pub(super) scarce: Scarce<'a>,
 }
 
 #[derive(Debug)]
-pub(super) struct Holds {
+pub(super) struct Holds<'a> {
     now_ms: u64,
-    by_node: BTreeMap<Slot, Vec<Hold>>,
+    by_node: BTreeMap<Slot, Vec<Hold<'a>>>,
     /// When a plan could do more although nothing has changed.
     again_ms: Cell<Option<u64>>,
 }
 
-impl Holds {
-    pub(super) fn new(now_ms: u64) -> Holds {
+impl<'a> Holds<'a> {
+    pub(super) fn new(now_ms: u64) -> Holds<'a> {
         Holds { now_ms, by_node: BTreeMap::new(), again_ms: Cell::new(None) }
     }
 
-    pub(super) fn add(&mut self, slot: Slot, hold: Hold) {
+    pub(super) fn add(&mut self, slot: Slot, hold: Hold<'a>) {
         self.by_node.entry(slot).or_default().push(hold);
     }
 
-    pub(super) fn has(&self, slot: Slot) -> bool {
-        self.by_node.contains_key(&slot)
+    pub(super) fn on(&self, slot: Slot) -> &[Hold<'a>] {
+        self.by_node.get(&slot).map_or(&[], Vec::as_slice)
     }
 
-    /// How many of `count` elements that fit on the node now delay nothing.
+    pub(super) fn iter(&self) -> impl Iterator<Item = (Slot, &Hold<'a>)> {
+        self.by_node.iter().flat_map(|(slot, holds)| holds.iter().map(|hold| (*slot, hold)))
+    }
+
+    /// How many of `count` elements that fit on the node now may go there.
     pub(super) fn allow(
         &self,
         slot: Slot,
@@ -54,15 +65,26 @@ impl Holds {
         request: &Request<'_>,
         count: u64,
     ) -> u64 {
-        let end_ms = self.end_ms(request);
-        let holds = self.by_node.get(&slot).into_iter().flatten();
-        holds.filter(|hold| end_ms > hold.until_ms).fold(count, |count, hold| {
-            let spare = node.room_with(&hold.then).fit(&request.demand, count).unwrap_or(0);
-            if spare == 0 && hold.recedes && request.timeout_ms.is_some() {
-                self.plan_again(self.now_ms.saturating_add(end_ms - hold.until_ms));
-            }
-            spare
-        })
+        self.on(slot).iter().fold(count, |count, hold| self.allows(hold, node, request, count))
+    }
+
+    /// The same for one hold.
+    pub(super) fn allows(
+        &self,
+        hold: &Hold<'_>,
+        node: &Candidate,
+        request: &Request<'_>,
+        count: u64,
+    ) -> u64 {
+        match request.kept_room {
+            KeptRoom::Ignored => count,
+            KeptRoom::Avoided if hold.scarce.is_in(&request.demand.amounts()) => 0,
+            _ if count == 0 || hold.gate.lets_pass(self.now_ms, request.lasts) => count,
+            _ => node.room_with(&hold.then).fit(&request.demand, count).unwrap_or_else(|_| {
+                self.note_refusal(&hold.gate, request.lasts);
+                0
+            }),
+        }
     }
 
     /// Notes elements that the plan has allocated.
@@ -73,11 +95,17 @@ impl Holds {
         request: &Request<'_>,
         count: u64,
     ) {
-        let end_ms = self.end_ms(request);
         let holds = self.by_node.get_mut(&slot).into_iter().flatten();
-        for hold in holds.filter(|hold| end_ms > hold.until_ms) {
+        for hold in holds.filter(|hold| !hold.gate.lets_pass(self.now_ms, request.lasts)) {
             hold.then.add(&node.node, &request.demand, count);
         }
+    }
+
+    /// Asks for another plan when a task may pass a gate that it may not pass now.
+    pub(super) fn note_refusal(&self, gate: &Gate, lasts: Lasts) {
+        gate.next_chance_ms(self.now_ms, lasts)
+            .into_iter()
+            .for_each(|at_ms| self.plan_again(at_ms));
     }
 
     /// Asks for another plan at this time, or soon after it.
@@ -88,9 +116,5 @@ impl Holds {
 
     pub(super) fn again_ms(&self) -> Option<u64> {
         self.again_ms.get()
-    }
-
-    fn end_ms(&self, request: &Request<'_>) -> u64 {
-        request.timeout_ms.map_or(u64::MAX, |ms| self.now_ms.saturating_add(ms))
     }
 }

@@ -1,9 +1,12 @@
 //! The input and the result of a plan.
 
+use std::collections::BTreeMap;
+
 use imbl::{OrdMap, OrdSet};
-use machine::NodeLimits;
 use machine::queue::QueuedTask;
-use model::{Items, NodeId, TaskSpec};
+use machine::{NodeLimits, Shape};
+use model::quota::Shortage;
+use model::{Items, NodeId, RunId, TaskSpec, TimeBasis};
 use proto::record::{Place, PlaceGang, Preempt, RejectUnplaceable, Reserve, command::Kind};
 
 /// What the planner needs beside the state.
@@ -20,15 +23,15 @@ pub struct PlacementInput {
     pub backfill: Backfill,
     /// The time, Unix milliseconds, if it is later than that of the state.
     pub now_ms: u64,
-    /// Whether the plan says when the first task that does not fit is expected to start, even if no
-    /// room has to be kept for it.
+    /// Whether the plan has the obstacles of waiting tasks, and expected starts even where no room
+    /// has to be kept.
     pub explains: bool,
 }
 
 /// Which tasks may pass one that does not fit, if they do not delay it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Backfill {
-    /// Those with the shortest timeout first.
+    /// Those with the shortest expected run time first.
     #[default]
     Shortest,
     /// The oldest first.
@@ -37,7 +40,7 @@ pub enum Backfill {
     Off,
 }
 
-/// When and where the first task that does not fit is expected to start.
+/// When and where a task that does not fit is expected to start.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Expected {
     /// The task.
@@ -46,10 +49,49 @@ pub struct Expected {
     pub nodes: Vec<NodeId>,
     /// Unix milliseconds.
     pub at_ms: u64,
-    /// Whether that follows from timeouts alone.
+    /// Whether it starts by then unless a higher priority comes.
     pub is_certain: bool,
     /// Whether room is kept for it. None is if nothing could take it, and any end makes enough.
     pub is_kept: bool,
+    /// What the time rests on, with the run whose end that is.
+    pub waits_for: Option<(TimeBasis, RunId)>,
+    /// The runs that it is going to preempt.
+    pub preempts: Vec<RunId>,
+    /// Whether another task may pass it by a guess now, and not only by its timeout.
+    pub takes_guesses: bool,
+}
+
+/// What keeps a task from starting, beyond the room on each node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    /// The quota of its owner.
+    Quota {
+        /// What it lacks.
+        shortage: Shortage,
+        /// The task further ahead that has claimed what would be enough.
+        kept_for: Option<QueuedTask>,
+    },
+    /// One of its locks.
+    Lock {
+        /// Its name.
+        name: String,
+        /// The task further ahead that has claimed what would be enough.
+        kept_for: Option<QueuedTask>,
+    },
+    /// It would fit on nodes whose room is kept for another task.
+    Kept {
+        /// That task.
+        task: QueuedTask,
+        /// Those nodes.
+        nodes: Vec<NodeId>,
+    },
+    /// Not all members of its gang fit.
+    Gang {
+        /// How many do now.
+        now: u64,
+        /// How many would on idle nodes, with all pools at their maximum.
+        ever: u64,
+    },
 }
 
 /// What may be placed on a node.
@@ -72,10 +114,12 @@ pub struct Plan {
     pub gangs: Vec<PlaceGang>,
     /// The attempts to stop for tasks of a higher priority.
     pub preempted: Vec<Preempt>,
-    /// The reservation, if it is new or has moved.
-    pub reserve: Option<Reserve>,
-    /// The expected start of the first task that does not fit.
-    pub expected: Option<Expected>,
+    /// The reservations that are new or have changed.
+    pub reserve: Vec<Reserve>,
+    /// The expected starts of the tasks with a reservation, in their order.
+    pub expected: Vec<Expected>,
+    /// If the plan explains, those of the first task of each shape that has to wait.
+    pub obstacles: BTreeMap<Shape, Vec<Obstacle>>,
     /// When another plan could do more although nothing has changed, Unix milliseconds.
     pub again_ms: Option<u64>,
     /// Elements that fit on no node and must not wait.
@@ -107,15 +151,16 @@ impl Plan {
         places_nothing
             && self.rejected.is_empty()
             && self.preempted.is_empty()
-            && self.reserve.is_none()
+            && self.reserve.is_empty()
     }
 
     /// The commands, in the order in which they hold.
     pub fn commands(self) -> impl Iterator<Item = Kind> {
-        (self.places.into_iter().map(Kind::Place))
-            .chain(self.gangs.into_iter().map(Kind::PlaceGang))
+        // An element that is placed in advance would take the room of a gang that came after it.
+        (self.gangs.into_iter().map(Kind::PlaceGang))
+            .chain(self.places.into_iter().map(Kind::Place))
             .chain(self.rejected.into_iter().map(Kind::RejectUnplaceable))
             .chain(self.preempted.into_iter().map(Kind::Preempt))
-            .chain(self.reserve.map(Kind::Reserve))
+            .chain(self.reserve.into_iter().map(Kind::Reserve))
     }
 }

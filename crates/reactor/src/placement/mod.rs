@@ -5,14 +5,17 @@
 //! tasks wait.
 //!
 //! ```text
-//!  builder ──> turns       who goes next: priority, then owners by their standing, then age
-//!     ├──────> picks       locks and quotas; then a policy, each in a file of its own, or `gang`
-//!     ├──────> preemption  ┐ for a task that does not fit; both leave `holds`
-//!     └──────> reservation ┘ on nodes, which the tasks behind it respect
+//!  builder ──> turns     who goes next: priority, then owners by their standing, then age
+//!     ├──────> picks     `limits`: locks and quotas; then a policy, each in a file of its own, or `gang`
+//!     ├──────> loans     children on the CPUs of their parents
+//!     └──────> waiting   for a task that cannot start: preemption, machines, a reservation. It leaves
+//!                        `holds` on nodes and claims on `limits`, each with a `gate` that says who may pass
 //! ```
 //!
 //! The planner keeps an index of the nodes between plans. A plan therefore costs what it places and
 //! what has changed since the last one, not the number of nodes.
+//!
+//! This is the only answer to "may it start, and if not, why": pools, `why` and `plan` ask it too.
 //!
 //! A plan is only a proposal: the machine checks every pick again when it is committed. Planning
 //! runs outside the control task, on a view of the state, and looks at a bounded number of tasks.
@@ -26,34 +29,39 @@ mod chunks;
 mod distribute;
 mod forecast;
 mod gang;
+mod gate;
+pub mod guess;
 mod holds;
+mod leaving;
+mod limits;
 mod loans;
-mod locks;
 mod nodes;
 mod pack;
+mod parked;
 mod picks;
-mod preemption;
 mod prefetched;
 mod pull;
-mod quotas;
 mod random;
 mod ranked;
 mod request;
-mod reservation;
 mod round_robin;
+mod scarce;
 mod spread;
 pub mod standing;
 mod turns;
+mod waiting;
 mod when_full;
 
 use machine::State;
-use model::RunId;
 
 use builder::PlanBuilder;
 use candidates::Candidates;
-pub use input::{Backfill, Expected, NodeAvailability, PlacementInput, Plan};
+pub use input::{Backfill, Expected, NodeAvailability, Obstacle, PlacementInput, Plan};
 use nodes::Nodes;
+pub use parked::parked;
 use picks::Picks;
+use waiting::Growth;
+pub use waiting::{Needs, RESERVATIONS_MAX, Supply, limits_in_the_way};
 
 /// Makes plans. The index it keeps between them only saves work: the result is always that of
 /// [`plan`].
@@ -65,19 +73,28 @@ pub struct Planner {
 impl Planner {
     /// Plans for `state` on the nodes of `input`.
     pub fn plan(&mut self, state: &State, input: &PlacementInput) -> Plan {
+        PlanBuilder::new(self.picks(state, input), None).plan()
+    }
+
+    fn picks<'a>(&'a mut self, state: &'a State, input: &'a PlacementInput) -> Picks<'a> {
         self.nodes.sync(state, input);
-        let mut places = loans::plan(state, input);
-        let mut picks = Picks::new(Candidates::new(&mut self.nodes, state, input), input);
-        // A run with a loan gets nothing else in this plan, which could pick the same element.
-        let borrowers = places.iter().flat_map(|place| &place.picks);
-        picks.room_in_runs = borrowers.map(|pick| (RunId(pick.run), 0)).collect();
-        let plan = PlanBuilder::new(picks, input).plan();
-        places.extend(plan.places);
-        Plan { places, ..plan }
+        Picks::new(Candidates::new(&mut self.nodes, state, input), input)
     }
 }
 
 /// Plans for `state` on the nodes of `input`, without an index from earlier plans.
 pub fn plan(state: &State, input: &PlacementInput) -> Plan {
     Planner::default().plan(state, input)
+}
+
+/// The machines that would get work if pools started them. The first of `supplies` that suits a task is used first.
+pub fn needs(state: &State, input: &PlacementInput, supplies: Vec<Supply>) -> Needs {
+    if state.queue().is_empty() || supplies.is_empty() {
+        return Needs::default();
+    }
+    let mut planner = Planner::default();
+    let mut picks = planner.picks(state, input);
+    // No command has to hold all these elements.
+    picks.left = u64::MAX;
+    PlanBuilder::new(picks, Some(Growth::new(supplies))).needs()
 }

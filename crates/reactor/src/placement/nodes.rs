@@ -28,6 +28,8 @@ pub(super) struct Nodes {
     eligible: usize,
     /// Number of nodes in the state that are there for overflow.
     overflow: usize,
+    /// The names of the pools at the last sync.
+    pools: Vec<String>,
     /// What the nodes that take work have together.
     capacity: [u128; 3],
     /// The connected nodes that take work. Vacant slots are in no ranking.
@@ -52,6 +54,10 @@ pub(super) struct Nodes {
 impl Nodes {
     /// Applies all changes since the last plan. Returns the number of nodes it looked at.
     pub(super) fn sync(&mut self, state: &State, input: &PlacementInput) -> usize {
+        if !state.pools().iter().map(|pool| &pool.spec.name).eq(&self.pools) {
+            let pools = state.pools().iter().map(|pool| pool.spec.name.clone()).collect();
+            *self = Nodes { pools, ..Nodes::default() };
+        }
         self.plan += 1;
         let mut changed = std::mem::take(&mut self.planned);
         for item in self.state_nodes.diff(state.nodes()) {
@@ -81,6 +87,32 @@ impl Nodes {
     /// What the nodes that take work have together.
     pub(super) fn capacity(&self) -> Dominant {
         self.capacity.map(|sum| sum.try_into().unwrap_or(u64::MAX))
+    }
+
+    /// The slot of a node that is connected and takes work.
+    pub(super) fn slot(&self, id: NodeId) -> Option<Slot> {
+        self.slots.get(&id).copied()
+    }
+
+    /// Whether any node may be a machine of a pool.
+    pub(super) fn has_pools(&self) -> bool {
+        !self.pools.is_empty()
+    }
+
+    /// Adds an idle machine that does not exist yet. No later plan may use this index.
+    pub(super) fn imagine(&mut self, template: &Arc<Node>) -> Slot {
+        // It comes after all real nodes.
+        let number = (u128::MAX << 32) + self.candidates.len() as u128;
+        let id = NodeId::from_bytes(&number.to_be_bytes()).expect("16 bytes are an id");
+        let (slot, availability) =
+            (self.insert(id), NodeAvailability { has_offer: true, ..Default::default() });
+        self.change(slot, |candidate| {
+            candidate.reset(id, template, availability);
+            candidate.is_machine = true;
+        });
+        self.ids.push((id, slot));
+        self.eligible += 1;
+        slot
     }
 
     /// Whether every node that takes work is connected.
@@ -124,6 +156,8 @@ impl Nodes {
             (Some((node, availability)), slot) => {
                 let at = slot.unwrap_or_else(|| self.insert(id));
                 self.change(at, |candidate| candidate.reset(id, &node, availability));
+                let pool = node.labels.get(model::pool::LABEL);
+                self.candidates[at].is_machine = pool.is_some_and(|pool| self.pools.contains(pool));
                 slot.is_none()
             }
             (None, Some(slot)) => {

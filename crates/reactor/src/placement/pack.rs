@@ -3,14 +3,17 @@
 use std::cmp::Reverse;
 
 use super::candidates::Candidates;
-use super::ranked::Slot;
+use super::ranked::{NodeFilter, Slot};
 use super::request::Request;
 
-pub(super) fn next(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<(Slot, u64)> {
+/// The fullest node that may be used, and how many elements fit there.
+pub(super) fn fullest(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<(Slot, u64)> {
     // Nodes with too few CPUs all rank after those with enough, so start at that boundary.
     let too_few = request.demand.wants.cpu_milli.checked_sub(1);
     let enough = too_few.map(|too_few| (Reverse(too_few), Reverse(u64::MAX), 0));
     let able = candidates.nodes.by_free.descending(enough);
+    let is_any = candidates.node_filter(request) == NodeFilter::All;
+    let able = able.filter(|(.., slot)| is_any || candidates.nodes.candidates[*slot].has_offer);
     able.map(|(.., slot)| (*slot, candidates.allocatable(*slot, request)))
         .find(|(_, allocatable)| *allocatable > 0)
 }

@@ -5,15 +5,14 @@ use std::collections::BTreeMap;
 use machine::queue::QueuedTask;
 use machine::{Run, Shape, State};
 use model::RunId;
-use model::quota::Shortage;
 use proto::record::{Pick, PlaceGang, RejectUnplaceable};
 
 use super::candidates::Candidates;
 use super::chunks::Chunks;
+use super::guess::Lasts;
 use super::input::PlacementInput;
-use super::locks::PlannedLocks;
-use super::quotas::PlannedQuotas;
-use super::request::Request;
+use super::limits::Limits;
+use super::request::{KeptRoom, Request};
 use super::{distribute, gang, when_full};
 
 /// The most elements placed by one plan, or `ELEMENTS_MAX_PER_NODE` times the number of nodes if
@@ -28,20 +27,25 @@ const REJECTED_MAX: usize = 1024;
 /// The most chunks of one task that a turn places.
 const CHUNKS_MAX: usize = 1024;
 
+/// A task in the queue.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Queued<'a> {
+    pub(super) task: QueuedTask,
+    pub(super) timeout_ms: u64,
+    pub(super) shape: &'a Shape,
+}
+
 /// Why a task has no more elements placed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Placed {
     /// Everything that may be placed now is placed.
     All,
     /// It has placed as many as it was allowed to.
     Turn,
-    /// No node has free resources for the elements from this ordinal on.
-    NoRoom(u32),
-    /// An element needs more than the others of its shape, and no node has room for that.
-    NoRoomForOne,
-    /// The remaining elements cannot get their locks.
-    Locked,
-    /// They would exceed the quota of their owner.
-    OverQuota(Shortage),
+    /// The next element gets no room.
+    NoRoom,
+    /// It would exceed the quota of its owner, or cannot get its locks.
+    Limited,
 }
 
 /// How far a plan has got with a task that has had a turn.
@@ -49,19 +53,22 @@ pub(super) enum Placed {
 struct Cursor {
     from: u32,
     placed: u64,
+    /// The elements that attempts are being stopped for.
+    served: u64,
+    /// Elements that need more memory than the others are left out if they cannot start.
+    skips_raised: bool,
 }
 
 /// What a plan has placed so far.
 pub(super) struct Picks<'a> {
-    state: &'a State,
-    input: &'a PlacementInput,
+    pub(super) state: &'a State,
+    pub(super) input: &'a PlacementInput,
     pub(super) candidates: Candidates<'a>,
     pub(super) gangs: Vec<PlaceGang>,
     pub(super) rejected: Vec<RejectUnplaceable>,
-    pub(super) locks: PlannedLocks,
-    pub(super) quotas: PlannedQuotas<'a>,
+    pub(super) limits: Limits<'a>,
     /// How many more elements may be placed of the runs that have a limit, as far as examined.
-    pub(super) room_in_runs: BTreeMap<RunId, u64>,
+    room_in_runs: BTreeMap<RunId, u64>,
     cursors: BTreeMap<QueuedTask, Cursor>,
     /// How many more elements may be placed.
     pub(super) left: u64,
@@ -77,8 +84,7 @@ impl<'a> Picks<'a> {
             input,
             gangs: Vec::new(),
             rejected: Vec::new(),
-            locks: PlannedLocks::new(state),
-            quotas: PlannedQuotas::new(state.sharing()),
+            limits: Limits::new(state),
             room_in_runs: BTreeMap::new(),
             cursors: BTreeMap::new(),
             left: ELEMENTS_MAX.max(ELEMENTS_MAX_PER_NODE * candidates.nodes.ids.len() as u64),
@@ -94,91 +100,117 @@ impl<'a> Picks<'a> {
 
     /// How many elements of a task the plan has placed.
     pub(super) fn placed(&self, task: QueuedTask) -> u64 {
-        self.cursors.get(&task).map_or(0, |cursor| cursor.placed)
+        self.cursor(task).placed
     }
 
-    /// Why no element of a task may be placed whatever room there is, if that is so.
-    pub(super) fn obstacle(&mut self, task: QueuedTask, shape: &'a Shape) -> Option<Placed> {
-        let demand = machine::Demand::of(shape);
-        // The reserved task comes up twice.
-        let seen = (self.placed(task) > 0).then(|| self.state.run(task.0)).flatten();
-        let is_done = seen.is_some_and(|run| self.waiting(&run, task) == 0);
-        if is_done || self.room_in_run(task.0) < shape.at_once() || self.awaits_list(task) {
-            return Some(Placed::All);
-        }
-        match self.quotas.fit_count(shape, &demand) {
-            Err(shortage) => Some(Placed::OverQuota(shortage)),
-            Ok(_) => (self.locks.fit_count(demand) < shape.at_once()).then_some(Placed::Locked),
-        }
+    fn cursor(&self, task: QueuedTask) -> Cursor {
+        self.cursors.get(&task).copied().unwrap_or_default()
     }
 
-    /// Whether any task of a shape could get room, without looking at one.
-    pub(super) fn has_room(&mut self, shape: &'a Shape) -> bool {
-        let request = Request::one(shape);
-        self.candidates.count_others_capacity(shape);
-        match shape.gang {
-            Some(members) => gang::find(&self.candidates, &request, members).is_some(),
+    /// Whether no more of a task may be placed, whatever room there is.
+    pub(super) fn is_done(&mut self, Queued { task, shape, .. }: Queued<'_>) -> bool {
+        // A task can come up more than once.
+        let Cursor { placed, served, .. } = self.cursor(task);
+        let seen = (placed + served > 0).then(|| self.state.run(task.0)).flatten();
+        let is_placed = seen.is_some_and(|run| self.waiting(&run, task) == 0);
+        is_placed || self.room_in_run(task.0) < shape.at_once() || self.awaits_list(task)
+    }
+
+    /// Whether a run has as many elements placed as it may.
+    pub(super) fn is_run_full(&self, id: RunId) -> bool {
+        self.room_in_runs.get(&id) == Some(&0)
+    }
+
+    /// Whether a request could be placed anywhere, as far as room goes.
+    pub(super) fn has_room(&mut self, request: &Request<'a>) -> bool {
+        self.candidates.count_others_capacity(request.shape);
+        let request = Request { overflows: true, ..*request };
+        match request.shape.gang {
+            // A gang that may use kept room goes there first, so it has its turn with the others that do.
+            Some(_)
+                if request.kept_room == KeptRoom::Avoided && self.is_any_kept_from(&request) =>
+            {
+                false
+            }
+            Some(members) => gang::lacking(&self.candidates, &request, members) == 0,
             None => distribute::has_room(&self.candidates, &request),
         }
     }
 
+    fn is_any_kept_from(&self, request: &Request<'_>) -> bool {
+        let (amounts, nodes) = (request.demand.amounts(), &self.candidates.nodes.candidates);
+        let mut holds = self.candidates.holds.iter();
+        holds.any(|(slot, hold)| {
+            hold.scarce.is_in(&amounts) && nodes[slot].room().fit(&request.demand, 1).is_ok()
+        })
+    }
+
+    /// How many of the requested elements their quota and their locks allow.
+    pub(super) fn allowed(&mut self, request: &Request<'a>) -> u64 {
+        self.limits.fit_count(request, &self.candidates.holds, self.candidates.now_ms)
+    }
+
     /// The request for the next element of a task, which may need more than its shape.
-    pub(super) fn next_request(
-        &self,
-        run: &Run,
-        task: QueuedTask,
-        shape: &'a Shape,
-    ) -> Request<'a> {
-        let from = self.cursors.get(&task).map_or(0, |cursor| cursor.from);
-        let first = Chunks::new(&run.tasks[task.1 as usize], from).next(1);
-        self.request(run, task, shape, first.map_or(0, |chunk| chunk.first()))
+    pub(super) fn next_request(&self, queued: Queued<'a>) -> Request<'a> {
+        let (from, run) = (self.cursor(queued.task).from, self.state.runs().touched(queued.task.0));
+        let first =
+            run.and_then(|run| Chunks::new(&run.tasks[queued.task.1 as usize], from).next(1));
+        self.request(queued, first.map_or(from, |chunk| chunk.first()))
     }
 
-    /// How many more elements of a task may be placed if there is room.
-    pub(super) fn allowed(&mut self, run: &Run, task: QueuedTask, shape: &'a Shape) -> u64 {
-        let demand = self.next_request(run, task, shape).demand;
-        let within_quota = self.quotas.fit_count(shape, &demand).unwrap_or(0);
-        self.waiting(run, task).min(within_quota).min(self.locks.fit_count(demand))
+    /// Lets a task go on without the elements that need more memory and cannot start. Returns whether
+    /// that is news.
+    pub(super) fn skip_raised(&mut self, task: QueuedTask) -> bool {
+        !std::mem::replace(&mut self.cursors.entry(task).or_default().skips_raised, true)
     }
 
-    /// Places up to `most` elements of a task that has no obstacle, or a whole gang.
-    pub(super) fn place(&mut self, task: QueuedTask, shape: &'a Shape, most: u64) -> Placed {
-        self.tasks_left -= usize::from(!self.cursors.contains_key(&task));
+    /// Places up to `most` elements of a task that is not done, or a whole gang.
+    pub(super) fn place(&mut self, queued: Queued<'a>, most: u64, kept_room: KeptRoom) -> Placed {
+        let Queued { task, shape, .. } = queued;
+        self.tasks_left -= usize::from(!self.cursors.contains_key(&task) && self.tasks_left > 0);
+        let request = Request { kept_room, ..self.next_request(queued) };
+        // Most tasks that cannot start are turned away before their run is decoded.
+        if !self.cursors.entry(task).or_default().skips_raised {
+            match (self.allowed(&request), self.has_room(&request)) {
+                (0, _) => return Placed::Limited,
+                (_, false) => return Placed::NoRoom,
+                _ => {}
+            }
+        }
         let Some(run) = self.state.run(task.0) else { return Placed::All };
         if let Some(members) = shape.gang {
-            if self.waiting(&run, task) < shape.at_once() {
-                return Placed::All;
-            }
-            let request = self.request(&run, task, shape, 0);
             let Some(placed) = gang::place(&mut self.candidates, &request, members) else {
-                return Placed::NoRoom(0);
+                return Placed::NoRoom;
             };
             self.gangs.push(placed);
-            self.count(task, shape, &request, shape.at_once());
+            self.count(&request, shape.at_once());
             return Placed::All;
         }
         let (waiting, before) = (self.waiting(&run, task), self.placed(task));
-        let result = self.place_chunks(&run, task, shape, waiting.min(most).min(self.left));
+        let result = self.place_chunks(&run, queued, kept_room, waiting.min(most).min(self.left));
         let has_more = self.placed(task) - before == most && most < waiting;
         result.unwrap_or(if has_more { Placed::Turn } else { Placed::All })
     }
 
     /// Rejects elements that fit on no node and must not wait. Returns whether the next task of the
     /// shape should be examined.
-    pub(super) fn reject(&mut self, (id, task): QueuedTask, shape: &Shape, from: u32) -> bool {
+    pub(super) fn reject(&mut self, queued: Queued<'a>) -> bool {
         // A node without an offer, or one that is not connected right now, may still take them.
         if !self.candidates.nodes.all_connected()
-            || self.candidates.can_allocate(&Request::one(shape))
+            || self
+                .candidates
+                .can_allocate(&Request { overflows: true, ..self.next_request(queued) })
             || self.rejected.len() >= REJECTED_MAX
         {
             return false;
         }
+        let ((id, task), cursor) = (queued.task, self.cursor(queued.task));
         let Some(run) = self.state.run(id) else { return true };
         let of = &run.tasks[task as usize];
         let most = of.parallel_left(run.spec.tasks[task as usize].indices().parallel_max());
-        let from = from.max(self.cursors.get(&(id, task)).map_or(0, |cursor| cursor.from));
-        let ordinals = when_full::never_placed(of, from, most - self.placed((id, task)));
-        if !ordinals.is_empty() {
+        let ordinals = when_full::never_placed(of, cursor.from, most - cursor.placed);
+        let is_new = !self.rejected.iter().any(|other| (other.run, other.task) == (id.0, task));
+        if !ordinals.is_empty() && is_new {
             self.rejected.push(RejectUnplaceable { run: id.0, task, ordinals });
         }
         true
@@ -188,27 +220,22 @@ impl<'a> Picks<'a> {
     fn place_chunks(
         &mut self,
         run: &Run,
-        task: QueuedTask,
-        shape: &'a Shape,
+        queued: Queued<'a>,
+        kept_room: KeptRoom,
         mut wanted: u64,
     ) -> Option<Placed> {
-        let from = self.cursors.entry(task).or_default().from;
-        let (mut chunks, mut result) = (Chunks::new(&run.tasks[task.1 as usize], from), None);
+        let (task, of) = (queued.task, &run.tasks[queued.task.1 as usize]);
+        let Cursor { from, skips_raised, .. } = self.cursor(task);
+        let mut chunks = Chunks::new(of, from);
         for _ in 0..CHUNKS_MAX {
             let Some(mut chunk) = chunks.next(wanted) else { break };
-            let request =
-                Request { avoid: chunk.last_node, ..self.request(run, task, shape, chunk.first()) };
-            let is_raised = request.demand.wants != shape.wants;
-            let count = match (
-                self.quotas.fit_count(shape, &request.demand),
-                self.locks.fit_count(request.demand),
-            ) {
-                (Err(_), _) if is_raised => continue,
-                (Err(shortage), _) => return Some(Placed::OverQuota(shortage)),
-                (_, 0) => return Some(Placed::Locked),
-                (Ok(within_quota), unlocked) => chunk.len().min(within_quota).min(unlocked),
-            };
-            let mut placed = 0;
+            let request = self.request(queued, chunk.first());
+            // Kept room that it may use is better than a wait on another node.
+            let may_prefetch = request.may_prefetch
+                && kept_room != KeptRoom::Avoided
+                && run.allows_prefetch(task.1);
+            let request = Request { avoid: chunk.last_node, kept_room, may_prefetch, ..request };
+            let (count, mut placed) = (chunk.len().min(self.allowed(&request)), 0);
             for portion in
                 distribute::distribute(&mut self.candidates, Request { count, ..request })
             {
@@ -219,54 +246,71 @@ impl<'a> Picks<'a> {
                 placed += portion.count;
             }
             wanted -= placed;
-            self.count(task, shape, &request, placed);
-            if placed > 0 {
-                self.cursors.entry(task).or_default().from = chunk.first();
-            }
-            match (placed < count, is_raised) {
-                (true, true) => result = Some(Placed::NoRoomForOne),
-                (true, false) => return Some(Placed::NoRoom(chunk.first())),
+            self.count(&request, placed);
+            self.cursors.entry(task).or_default().from = chunk.first();
+            match (count == 0, placed < count) {
                 // The next round finds what has cut the chunk short.
-                (false, _) => chunks = Chunks::new(&run.tasks[task.1 as usize], chunk.first()),
+                (false, false) => chunks = Chunks::new(of, chunk.first()),
+                _ if skips_raised && request.is_raised() => {}
+                (true, _) => return Some(Placed::Limited),
+                (_, true) => return Some(Placed::NoRoom),
             }
         }
-        result
+        None
     }
 
-    fn request(
-        &self,
-        run: &Run,
-        (id, task): QueuedTask,
-        shape: &'a Shape,
-        first: u32,
-    ) -> Request<'a> {
-        let (one, spec) = (Request::one(shape), &run.spec.tasks[task as usize]);
-        let reserved = self.state.sharing().reservation().map(|reservation| reservation.task);
+    /// A run that is not touched has no earlier attempts, and is not decoded for this.
+    fn request(&self, Queued { task, timeout_ms, shape }: Queued<'a>, first: u32) -> Request<'a> {
+        let (one, run) = (Request::one(shape), self.state.runs().touched(task.0));
+        let tried = run.and_then(|run| run.tasks[task.1 as usize].retry_state.get(&first));
+        let raised = run.zip(tried).map(|(run, tried)| {
+            one.demand.raised(&run.spec.tasks[task.1 as usize], tried.raised_memory_bytes)
+        });
         Request {
-            run: id,
-            task,
+            run: task.0,
+            task: task.1,
             first,
-            demand: one.demand.raised(spec, run.tasks[task as usize].raised_memory_bytes(first)),
-            // On a node it would wait without its reservation.
-            may_prefetch: run.allows_prefetch(task) && reserved != Some((id, task)),
+            demand: raised.unwrap_or(one.demand),
+            lasts: Lasts::of(self.state, self.candidates.now_ms, shape, (task, timeout_ms)),
+            kept_room: KeptRoom::Passed,
+            // On a node it would wait without its reservation, or once more after it was taken back from one.
+            may_prefetch: self.state.sharing().reservation(task).is_none()
+                && tried.is_none_or(|tried| tried.failures > 0)
+                && run.is_none_or(|run| run.allows_prefetch(task.1)),
             overflows: false,
             ..one
         }
     }
 
-    fn count(&mut self, task: QueuedTask, shape: &'a Shape, request: &Request<'_>, count: u64) {
-        self.cursors.entry(task).or_default().placed += count;
-        self.left = self.left.saturating_sub(count);
-        self.locks.take(request.demand, count);
-        self.quotas.take(shape, &request.demand, count);
-        self.room_in_runs.entry(task.0).and_modify(|room| *room -= count);
+    /// Notes the next element of a task as placed by other means.
+    pub(super) fn count_first(&mut self, request: &Request<'a>) {
+        self.count(request, 1);
+        self.cursors.entry(request.queued()).or_default().from = request.first.saturating_add(1);
     }
 
-    /// The elements of a task that are not placed yet, and that its array and its run allow.
-    fn waiting(&mut self, run: &Run, (id, task): QueuedTask) -> u64 {
-        let (of, spec) = (&run.tasks[task as usize], &run.spec.tasks[task as usize]);
+    /// Notes elements that attempts are being stopped for.
+    pub(super) fn serve(&mut self, request: &Request<'a>, count: u64) {
+        self.cursors.entry(request.queued()).or_default().served += count;
+        self.take(request, count);
+    }
+
+    fn count(&mut self, request: &Request<'a>, count: u64) {
+        self.cursors.entry(request.queued()).or_default().placed += count;
+        self.left = self.left.saturating_sub(count);
+        self.take(request, count);
+    }
+
+    fn take(&mut self, request: &Request<'a>, count: u64) {
+        self.limits.take(request, count);
+        self.room_in_runs.entry(request.run).and_modify(|room| *room -= count);
+    }
+
+    /// The elements of a task that have no room yet, and that its array and its run allow.
+    pub(super) fn waiting(&mut self, run: &Run, (id, task): QueuedTask) -> u64 {
+        let (of, spec, cursor) =
+            (&run.tasks[task as usize], &run.spec.tasks[task as usize], self.cursor((id, task)));
         let all = of.queued.len().min(of.parallel_left(spec.indices().parallel_max()));
-        (all - self.placed((id, task))).min(self.room_in_run(id))
+        (all - cursor.placed - cursor.served).min(self.room_in_run(id))
     }
 
     fn awaits_list(&self, (id, task): QueuedTask) -> bool {
@@ -277,8 +321,9 @@ impl<'a> Picks<'a> {
 
     /// How many more elements of a run this plan may place.
     fn room_in_run(&mut self, id: RunId) -> u64 {
-        let limit =
-            || self.state.has_graphs().then(|| Some(self.state.run(id)?.parallel_left()))?;
+        let limit = || {
+            self.state.has_graphs().then(|| Some(self.state.runs().touched(id)?.parallel_left()))?
+        };
         let room = self.room_in_runs.get(&id).copied().or_else(limit).unwrap_or(u64::MAX);
         self.room_in_runs.extend((room < u64::MAX).then_some((id, room)));
         room

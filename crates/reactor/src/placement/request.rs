@@ -1,9 +1,22 @@
 //! What a plan asks the nodes for.
 
+use machine::queue::QueuedTask;
 use machine::{Demand, Shape};
-use model::{NodeId, Policy, RunId, TaskPosition};
+use model::{Counted, NodeId, Policy, RunId, TaskPosition};
 
-use super::candidate::Candidate;
+use super::candidate::{Candidate, NodeKind};
+use super::guess::Lasts;
+
+/// What a request makes of room that is kept for other tasks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum KeptRoom {
+    /// It takes nothing that another task waits for, since the shortest get that first.
+    Avoided,
+    /// It takes what it may by its run time, and what is spare.
+    Passed,
+    /// It only asks what is there.
+    Ignored,
+}
 
 /// Elements of one task that can be placed interchangeably.
 #[derive(Clone, Copy, Debug)]
@@ -15,8 +28,11 @@ pub(super) struct Request<'a> {
     pub(super) count: u64,
     /// What each element asks of its node.
     pub(super) demand: Demand<'a>,
-    /// How long an attempt runs at most, in milliseconds.
-    pub(super) timeout_ms: Option<u64>,
+    pub(super) shape: &'a Shape,
+    pub(super) lasts: Lasts,
+    pub(super) kept_room: KeptRoom,
+    /// Only nodes of this kind come into question.
+    pub(super) kind: Option<NodeKind>,
     /// The node of the previous attempt. Another one is preferred.
     pub(super) avoid: Option<NodeId>,
     /// Only nodes that the task prefers come into question.
@@ -28,7 +44,7 @@ pub(super) struct Request<'a> {
 }
 
 impl<'a> Request<'a> {
-    /// A request for one element of any task of a shape.
+    /// Asks whether there is room for one element of any task of a shape.
     pub(super) fn one(shape: &'a Shape) -> Request<'a> {
         let (run, avoid, preferred_only) = (RunId(0), None, false);
         Request {
@@ -37,12 +53,36 @@ impl<'a> Request<'a> {
             first: 0,
             count: 1,
             demand: Demand::of(shape),
-            timeout_ms: shape.timeout_ms,
+            shape,
+            lasts: Lasts::FOR_EVER,
+            kept_room: KeptRoom::Ignored,
+            kind: None,
             avoid,
             preferred_only,
             may_prefetch: true,
             overflows: true,
         }
+    }
+
+    pub(super) fn queued(&self) -> QueuedTask {
+        (self.run, self.task)
+    }
+
+    /// Whether it needs more memory than the others of its shape, after `on_oom`.
+    pub(super) fn is_raised(&self) -> bool {
+        self.demand.wants.memory_bytes != self.shape.wants.memory_bytes
+    }
+
+    /// The locks that each element takes.
+    pub(super) fn locks(&self) -> &'a Counted {
+        static NONE: Counted = Counted::NONE;
+        self.demand.requirements.map_or(&NONE, |requirements| &requirements.locks)
+    }
+
+    /// The same for an element that borrows this much of its CPUs.
+    pub(super) fn borrowing(mut self, cpu_milli: u64) -> Request<'a> {
+        self.demand.wants.cpu_milli = self.demand.wants.cpu_milli.saturating_sub(cpu_milli);
+        self
     }
 
     /// Whether the request may be placed on this node, if it fits.
@@ -53,6 +93,7 @@ impl<'a> Request<'a> {
         };
         let node = &candidate.node;
         Some(candidate.id) != self.avoid
+            && self.kind.is_none_or(|kind| kind == candidate.kind())
             && (!self.preferred_only || is_preferred())
             && (self.overflows
                 || !node.is_overflow()

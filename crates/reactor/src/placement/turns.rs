@@ -1,28 +1,39 @@
 //! The order in which a plan looks at the tasks of one priority.
 //!
 //! Each owner has a line of tasks, the older runs first, and the owner with the lowest load has the
-//! next turn. Without fair share there is one line for all. Behind a task that does not fit, each line
-//! goes on with its shortest tasks.
+//! next turn. Without fair share there is one line for all. Shapes that could only use room which is
+//! kept for another task have a second round, in which each line goes on with its shortest tasks.
 
-use std::collections::BTreeSet;
-use std::ops::Bound;
+use std::cmp::Reverse;
+use std::collections::{BTreeSet, BinaryHeap};
 
 use machine::queue::{QueuedTask, QueuedTasks};
 use machine::sharing::{Dominant, dominant};
 use machine::{Demand, Shape};
 
+use super::picks::Queued;
 use super::standing::Standing;
 
 /// A turn places at least this much work, in milliseconds. Short tasks that alternated one by one
 /// would each need a pick and an assignment of their own.
 const TURN_MS_MIN: u64 = 20;
 
-/// The next task of a shape: its timeout if the shortest go first, the task, and the shape's position.
-type Next = (u64, QueuedTask, usize);
+/// The next task of a shape.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Next {
+    /// Its guess and its timeout, if the shortest go first.
+    rank: (u64, u64),
+    task: QueuedTask,
+    timeout_ms: u64,
+    /// The position of its shape.
+    at: usize,
+}
 
 struct Line {
     standing: Option<Standing>,
-    next: BTreeSet<Next>,
+    next: BinaryHeap<Reverse<Next>>,
+    /// The positions of the shapes for the second round.
+    later: Vec<usize>,
 }
 
 pub(super) struct Turns<'a> {
@@ -30,27 +41,30 @@ pub(super) struct Turns<'a> {
     lines: Vec<Line>,
     /// The lines with tasks, by the bits of their load and by their next task.
     order: BTreeSet<(u64, Next, usize)>,
-    is_shortest_first: bool,
+    /// While the shortest go first, the guess for each shape.
+    guesses_ms: Option<Vec<u64>>,
 }
 
 /// One task's turn.
 #[derive(Clone, Copy)]
 pub(super) struct Turn<'a> {
-    pub(super) shape: &'a Shape,
-    pub(super) task: QueuedTask,
-    /// All tasks of the shape.
-    pub(super) tasks: &'a QueuedTasks,
+    pub(super) queued: Queued<'a>,
     /// How many elements it may place before it is another owner's turn.
     pub(super) most: u64,
     position: (usize, usize),
 }
 
 /// How a shape goes on after a turn.
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Then {
     /// With the same task.
     Again,
-    /// With the first task behind this one.
-    Behind(QueuedTask),
+    /// With the next task.
+    Next,
+    /// With the first task of the next run.
+    NextRun,
+    /// In the second round.
+    Later,
     /// Not at all.
     Done,
 }
@@ -67,21 +81,27 @@ impl<'a> Turns<'a> {
         for (at, (shape, tasks)) in shapes.iter().enumerate() {
             if at == 0 || lines[0].standing.is_some() && shapes[at - 1].0.owner != shape.owner {
                 let standing = is_shared.then(|| standing(&shape.owner)).flatten();
-                lines.push(Line { standing, next: BTreeSet::new() });
+                lines.push(Line { standing, next: BinaryHeap::new(), later: Vec::new() });
             }
+            let first = tasks.next_by_age(None).map(|(task, timeout_ms)| Next {
+                rank: (0, 0),
+                task,
+                timeout_ms,
+                at,
+            });
             let line = lines.len() - 1;
-            lines[line].next.extend(tasks.get_min().map(|task| (0, *task, at)));
+            lines[line].next.extend(first.map(Reverse));
         }
-        let mut turns = Turns { shapes, lines, order: BTreeSet::new(), is_shortest_first: false };
+        let mut turns = Turns { shapes, lines, order: BTreeSet::new(), guesses_ms: None };
         (0..turns.lines.len()).for_each(|line| turns.enter(line));
         turns
     }
 
-    /// Takes the next turn, which has to be given back with [`Turns::end`].
+    /// Takes the next turn of this round, which has to be given back with [`Turns::end`].
     pub(super) fn next(&mut self) -> Option<Turn<'a>> {
-        let (_, (_, task, at), line) = self.order.pop_first()?;
-        self.lines[line].next.pop_first();
-        let (shape, tasks) = self.shapes[at];
+        let (_, Next { task, timeout_ms, at, .. }, line) = self.order.pop_first()?;
+        self.lines[line].next.pop();
+        let shape = self.shapes[at].0;
         let most = match (&self.lines[line].standing, self.order.first()) {
             (Some(own), Some((other, ..))) => {
                 let until_other = own.elements_until(f64::from_bits(*other), size(shape));
@@ -89,51 +109,62 @@ impl<'a> Turns<'a> {
             }
             _ => u64::MAX,
         };
-        Some(Turn { shape, task, tasks, most, position: (line, at) })
+        Some(Turn { queued: Queued { task, timeout_ms, shape }, most, position: (line, at) })
     }
 
     /// Ends a turn that has placed `count` elements.
     pub(super) fn end(&mut self, turn: Turn<'a>, count: u64, then: Then) {
-        let (line, at) = turn.position;
+        let ((line, at), Queued { task, timeout_ms, shape }) = (turn.position, turn.queued);
+        let last = if then == Then::NextRun { (task.0, u32::MAX) } else { task };
         let next = match then {
-            Then::Again => Some(&turn.task),
-            Then::Behind(last) => {
-                turn.tasks.range((Bound::Excluded(last), Bound::Unbounded)).next()
-            }
-            Then::Done => None,
+            Then::Again => Some(self.ranked(at, (task, timeout_ms))),
+            Then::Next | Then::NextRun => self.after(at, Some((last, timeout_ms))),
+            Then::Later | Then::Done => None,
         };
-        let next = next.map(|task| (self.rank(at), *task, at));
-        self.lines[line].next.extend(next);
-        self.lines[line].standing.iter_mut().for_each(|own| own.place(size(turn.shape), count));
+        let own = &mut self.lines[line];
+        own.next.extend(next.map(Reverse));
+        own.later.extend((then == Then::Later).then_some(at));
+        own.standing.iter_mut().for_each(|own| own.place(size(shape), count));
         self.enter(line);
     }
 
-    /// From now on, the tasks with the shortest timeouts go first in each line.
-    pub(super) fn shortest_first(&mut self) {
-        if std::mem::replace(&mut self.is_shortest_first, true) {
-            return;
-        }
-        self.order.clear();
+    /// Begins the second round. With a guess for each shape, the shortest tasks go first.
+    pub(super) fn begin_second_round(&mut self, guess_ms: Option<impl Fn(&Shape) -> u64>) {
+        self.guesses_ms = guess_ms.map(|guess_ms| {
+            let mut all = vec![0; self.shapes.len()];
+            self.lines
+                .iter()
+                .flat_map(|line| &line.later)
+                .for_each(|at| all[*at] = guess_ms(self.shapes[*at].0));
+            all
+        });
         for line in 0..self.lines.len() {
-            let next =
-                self.lines[line].next.iter().map(|(_, task, at)| (self.rank(*at), *task, *at));
-            self.lines[line].next = next.collect();
+            let later = std::mem::take(&mut self.lines[line].later);
+            self.lines[line].next =
+                later.into_iter().filter_map(|at| self.after(at, None)).map(Reverse).collect();
             self.enter(line);
         }
     }
 
-    /// Tasks with locks stay in the order of their runs, in which they get them.
-    fn rank(&self, at: usize) -> u64 {
-        let shape = self.shapes[at].0;
-        let has_locks = shape.requirements.as_ref().is_some_and(|wanted| !wanted.locks.is_empty());
-        let timeout_ms = shape.timeout_ms.filter(|_| !has_locks).unwrap_or(u64::MAX);
-        if self.is_shortest_first { timeout_ms } else { 0 }
+    fn after(&self, at: usize, last: Option<(QueuedTask, u64)>) -> Option<Next> {
+        let tasks = self.shapes[at].1;
+        let next = match self.guesses_ms {
+            Some(_) => tasks.next_by_timeout(last),
+            None => tasks.next_by_age(last.map(|(task, _)| task)),
+        };
+        Some(self.ranked(at, next?))
+    }
+
+    fn ranked(&self, at: usize, (task, timeout_ms): (QueuedTask, u64)) -> Next {
+        let rank =
+            self.guesses_ms.as_ref().map_or((0, 0), |all| (all[at].min(timeout_ms), timeout_ms));
+        Next { rank, task, timeout_ms, at }
     }
 
     fn enter(&mut self, at: usize) {
         let line = &self.lines[at];
         let load = line.standing.map_or(0.0, |standing| standing.load());
-        self.order.extend(line.next.first().map(|next| (load.to_bits(), *next, at)));
+        self.order.extend(line.next.peek().map(|next| (load.to_bits(), next.0, at)));
     }
 }
 

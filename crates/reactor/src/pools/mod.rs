@@ -6,7 +6,6 @@
 //! It must never ask a provider for a machine that is not committed.
 
 mod calls;
-mod demand;
 mod lifecycle;
 mod watch;
 
@@ -19,6 +18,7 @@ use proto::record::command::Kind;
 
 use crate::Now;
 use crate::control::Connections;
+use crate::placement::{self, NodeAvailability, PlacementInput, Supply};
 use watch::Watch;
 
 /// The pause after a failed start. It doubles with each further one.
@@ -82,10 +82,6 @@ impl Facts<'_> {
         connection.is_some_and(|connection| connection.degraded.is_empty() || !node.has_driver())
     }
 
-    fn limits(&self, node: &Node) -> machine::NodeLimits {
-        self.connections.get(&node.id).map(|connection| connection.limits).unwrap_or_default()
-    }
-
     fn incarnation(&self) -> u16 {
         self.state.cluster().map_or(0, |cluster| cluster.incarnation)
     }
@@ -101,6 +97,33 @@ pub fn retry_ms(pool: &Pool) -> u64 {
 pub fn starting(state: &State, pool: &Pool) -> u64 {
     let machines = pool.machines.values().filter(|machine| machine.ending.is_none());
     machines.filter(|machine| machine.node.and_then(|id| state.node(id)).is_none()).count() as u64
+}
+
+fn limits(connections: &Connections, node: &Node) -> machine::NodeLimits {
+    connections.get(&node.id).map(|connection| connection.limits).unwrap_or_default()
+}
+
+/// What the pools could add, in the order in which they grow. `allowed` is how many machines one may start.
+fn supplies(
+    state: &State,
+    connections: &Connections,
+    allowed: impl Fn(&Pool) -> u64,
+) -> Vec<Supply> {
+    let supply = |pool: &Pool| {
+        let nodes = pool.machines.values().filter_map(|machine| state.nodes().get(&machine.node?));
+        let empty = nodes.filter(|node| node.takes_work() && node.assigned.is_empty());
+        Supply {
+            pool: pool.spec.name.clone(),
+            template: pool.template.clone(),
+            starting: starting(state, pool),
+            allowed: allowed(pool),
+            empty: empty.map(|node| (node.clone(), limits(connections, node))).collect(),
+        }
+    };
+    let mut supplies: Vec<Supply> = state.pools().iter().map(supply).collect();
+    // The smallest machine is likely the cheapest, and one without GPUs all the more.
+    supplies.sort_by_key(|supply| (!supply.template.counted.is_empty(), supply.template.capacity));
+    supplies
 }
 
 impl Scaler {
@@ -124,21 +147,25 @@ impl Scaler {
             let watch = self.watches.entry(pool.spec.name.clone());
             watch.or_insert_with(|| Watch::new(pool, now)).follow(pool, facts);
         }
-        let mut supplies: Vec<_> = state
-            .pools()
-            .iter()
-            .map(|pool| self.watches[&pool.spec.name].supply(pool, facts))
-            .collect();
-        // The smallest machine is likely the cheapest, and one without GPUs all the more.
-        supplies.sort_by_key(|supply| {
-            (!supply.pool.template.counted.is_empty(), supply.pool.template.capacity)
-        });
+        let allowed = |pool: &Pool| self.watches[&pool.spec.name].allowed(pool, facts);
+        let supplies = supplies(state, connections, allowed);
         let is_new = now.steady_ms < self.since_ms + RECONNECT_MS;
         let is_expected = |node: &Node| is_new || node.labels.contains_key(model::pool::LABEL);
         let nodes = state.nodes().values().map(|node| &**node);
         let nodes =
             nodes.filter(|node| node.takes_work() && (facts.is_ready(node) || is_expected(node)));
-        let needs = demand::needs(state, nodes.map(|node| (node, facts.limits(node))), supplies);
+        let offer = |node: &Node| {
+            (
+                node.id,
+                NodeAvailability {
+                    prefetched: 0,
+                    has_offer: true,
+                    limits: limits(connections, node),
+                },
+            )
+        };
+        let input = PlacementInput { nodes: nodes.map(offer).collect(), ..Default::default() };
+        let needs = placement::needs(state, &input, supplies);
         let mut steps = Vec::new();
         for (pool, watch) in state.pools().iter().zip(self.watches.values_mut()) {
             let of_pool = watch.steps(pool, facts, &needs);

@@ -14,9 +14,9 @@ use proto::record::command::Kind;
 use proto::record::{EndMachine, ReportPool};
 
 use super::calls::Calls;
-use super::demand::{Needs, Supply};
 use super::lifecycle::{Subject, Tracked};
 use super::{Call, Facts, Reply, Step, retry_ms, starting};
+use crate::placement::Needs;
 
 /// The pause between two lists: while a machine is being stopped, while there are any, and without.
 const LIST_MS_STOPPING: u64 = 1_000;
@@ -82,7 +82,7 @@ impl Watch {
     }
 
     /// How many machines the pool may start now.
-    fn allowed(&self, pool: &Pool, facts: Facts<'_>) -> u64 {
+    pub(super) fn allowed(&self, pool: &Pool, facts: Facts<'_>) -> u64 {
         let is_current =
             |id: &String| incarnation_of(&pool.spec.name, id) == Some(facts.incarnation());
         let is_clean = self.strays(pool).next().is_none() && pool.machines.keys().all(is_current);
@@ -98,18 +98,7 @@ impl Watch {
         }
     }
 
-    pub(super) fn supply<'a>(&self, pool: &'a Pool, facts: Facts<'a>) -> Supply<'a> {
-        let nodes = pool.machines.values().filter_map(|machine| facts.state.node(machine.node?));
-        let empty = nodes.filter(|node| node.takes_work() && node.assigned.is_empty());
-        Supply {
-            pool,
-            starting: starting(facts.state, pool),
-            allowed: self.allowed(pool, facts),
-            empty: empty.map(|node| (node, facts.limits(node))).collect(),
-        }
-    }
-
-    pub(super) fn steps(&mut self, pool: &Pool, facts: Facts<'_>, needs: &Needs<'_>) -> Vec<Step> {
+    pub(super) fn steps(&mut self, pool: &Pool, facts: Facts<'_>, needs: &Needs) -> Vec<Step> {
         let (mut steps, now_ms) = (Vec::new(), facts.now.steady_ms);
         let is_useful = |machine: &&std::sync::Arc<Machine>| {
             let node = machine.node.and_then(|id| facts.state.node(id));
@@ -143,7 +132,7 @@ impl Watch {
         &mut self,
         pool: &Pool,
         facts: Facts<'_>,
-        needs: &Needs<'_>,
+        needs: &Needs,
         mut useful: u64,
         steps: &mut Vec<Step>,
     ) {
@@ -202,7 +191,7 @@ fn is_ours(pool: &Pool, id: &str, facts: Facts<'_>) -> bool {
 fn surplus(
     subject: &Subject<'_>,
     idle_ms: Option<u64>,
-    needs: &Needs<'_>,
+    needs: &Needs,
     useful: &mut u64,
 ) -> Option<EndMachine> {
     let spec = &subject.pool.spec;

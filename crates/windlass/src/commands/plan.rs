@@ -8,6 +8,7 @@ use proto::api::AppliedJob;
 use crate::failure::{Failure, exit};
 use crate::job_file::JobFile;
 use crate::register::{self, Registration};
+use crate::show::table::printable;
 use crate::show::{diff, out};
 
 const EXIT_CODES: &str = "\
@@ -80,6 +81,9 @@ fn text(job: &AppliedJob, shown: &json::AppliedJob) -> String {
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
         let nodes = format!("{}{more}", task.nodes.join(", "));
         let place = match (task.free, task.busy) {
+            _ if !task.obstacles.is_empty() => {
+                format!("cannot run now: {}", printable(&task.obstacles.join("; ")))
+            }
             (0, 0) if !task.pools.is_empty() => {
                 format!("would wait for a machine of the pool {}", task.pools.join(" or "))
             }

@@ -54,6 +54,9 @@ struct SetArgs {
     /// Preempt an attempt only after it has run for TIME (default: 30s)
     #[arg(long, value_name = "TIME", value_parser = text::parse_duration_ms)]
     min_run_time: Option<u64>,
+    /// Let tasks pass a reservation by a guess of their run time (default: on)
+    #[arg(long, value_name = "on|off", value_parser = switch)]
+    guesses: Option<bool>,
     /// Record a reason in the audit log
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     reason: String,
@@ -89,6 +92,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
                 fair_share: args.fair_share,
                 half_life_ms: args.half_life,
                 min_run_time_ms: args.min_run_time,
+                guesses: args.guesses,
                 weights: args.owner.zip(args.weight).into_iter().collect(),
                 reason: args.reason,
                 actor: user::actor(),
@@ -131,5 +135,12 @@ fn page(shares: &Shares) -> String {
             format!("{} of one {unit}", text::duration_ms((one.used_hours * 3_600_000.0) as u64)),
         ]);
     }
-    format!("fair share  {turns}\npreemption  after a run time of {least}\n\n{}", table.render())
+    let guesses = match shares.guesses {
+        true => "on: a task that is expected to end in time may pass a reservation",
+        false => "off: only a task with a timeout may pass a reservation",
+    };
+    format!(
+        "fair share  {turns}\npreemption  after a run time of {least}\nguesses     {guesses}\n\n{}",
+        table.render()
+    )
 }

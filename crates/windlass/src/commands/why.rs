@@ -108,6 +108,13 @@ impl Page {
         for reason in &why.reasons {
             self.reason(&mut text, reason);
         }
+        let expected = why
+            .expected
+            .iter()
+            .flat_map(|one| [("  starts: ", &one.start_text), ("  ends: ", &one.end_text)]);
+        for (head, words) in expected.filter(|(_, words)| !words.is_empty()) {
+            self.lines(&mut text, head, head.len(), words);
+        }
         if let Some(usual) = why.usual.as_ref().map(usual) {
             self.lines(&mut text, "  usual: ", 9, &usual);
         }

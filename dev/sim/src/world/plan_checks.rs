@@ -103,7 +103,7 @@ fn rejected(
     };
     // Room may be kept for an element that waits on a node, or for one.
     let kept = state.nodes().values().any(|node| node.prefetched > 0)
-        || plan.expected.as_ref().is_some_and(|expected| expected.is_kept)
+        || !plan.expected.is_empty()
         || !state.sharing().preemptible().is_empty();
     let found = takers.keys().find(|id| has_room(id) == Some(true));
     found.filter(|_| !kept).map(|id| format!("{turn:?} although node {id} has room"))

@@ -1,7 +1,5 @@
 //! The last day, the queue, usage over time, and the search.
 
-use std::collections::BTreeSet;
-
 use axum::Json;
 use axum::extract::State;
 use json::{
@@ -68,14 +66,12 @@ pub(in crate::rest) async fn overview(State(rest): State<Rest>) -> Result<Json<O
     responses((status = 200, description = "The queue", body = Queue)))]
 pub(in crate::rest) async fn queue(State(rest): State<Rest>) -> Result<Json<Queue>, Problem> {
     let runs = rest.service.handle.runs();
-    let read = runs.read(|view, _| {
-        let (reservation, nodes) = sharing::reservation(view, now_ms()).unzip();
-        let nodes =
-            BTreeSet::from_iter(nodes.into_iter().flatten().map(|node| view.node_name(node)));
-        let nodes = Vec::from_iter(nodes);
-        Ok((summary::queue(view), reservation.as_ref().map(Into::into), nodes))
-    });
-    let (queue, reservation, reserved_nodes) = read.await?;
+    let read =
+        runs.read(|view, _| Ok((summary::queue(view), sharing::reservations(view, now_ms()))));
+    let (queue, reservations) = read.await?;
+    let reservations: Vec<json::Reservation> = reservations.iter().map(Into::into).collect();
+    let reservation = reservations.first().cloned();
+    let reserved_nodes = reservation.iter().flat_map(|first| first.nodes.clone()).collect();
     let group = |(request, waiting): (Request, Waiting)| {
         let (since_ms, run, task) = waiting.oldest;
         QueueGroup {
@@ -94,7 +90,13 @@ pub(in crate::rest) async fn queue(State(rest): State<Rest>) -> Result<Json<Queu
         }
     };
     let groups = queue.groups.into_iter().map(group).collect();
-    Ok(Json(Queue { groups, reservation, reserved_nodes, complete: queue.is_complete }))
+    Ok(Json(Queue {
+        groups,
+        reservations,
+        reservation,
+        reserved_nodes,
+        complete: queue.is_complete,
+    }))
 }
 
 /// Periods of the same length, until now.

@@ -203,8 +203,11 @@ fn a_queued_element_lists_all_obstacles() {
     assert_eq!(world.codes("1"), (Queued, vec![BeingPlaced]));
     world.place();
     world.submit(task(2_000));
-    assert_eq!(world.codes("2"), (Queued, vec![NoRoom, Next]));
+    assert_eq!(world.codes("2"), (Queued, vec![NoRoom]));
     let answers = world.why("2");
+    let expected = answers[0].expected.clone().unwrap();
+    assert_eq!((expected.end_ms - expected.start_ms, &*expected.end_basis), (10_000, "default"));
+    assert!(expected.start_text.contains("it waits for the end of run 1, guessed"), "{expected:?}");
     let reason = &answers[0].reasons[0];
     assert!(reason.text.contains("it wants 2, 1 of 2 are free"), "{}", reason.text);
     assert_eq!((reason.holders[0].run, reason.holders[0].elements), (RunId(1), 1));
@@ -251,7 +254,10 @@ fn a_queued_element_lists_prefetched_elements_before_it() {
     assert_eq!(world.codes("3"), (Queued, vec![NoRoom, Behind]));
     let reason = world.why("3")[0].reasons[1].clone();
     assert_eq!((reason.node.as_str(), reason.holders[0].run), ("n0", RunId(2)));
-    assert_eq!((reason.holders[0].elements, reason.holders[0].reserved.cpu_milli), (3, 3_000));
+    assert_eq!(
+        (reason.holders[0].elements, reason.holders[0].reserved.resources.cpu_milli),
+        (3, 3_000)
+    );
     assert!(reason.text.starts_with("3 elements that are placed on node n0"), "{}", reason.text);
     // When the first element ends, two of them get its resources and one is left waiting.
     world.report(1, exited(0));

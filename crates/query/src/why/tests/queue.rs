@@ -48,8 +48,13 @@ fn a_run_that_waits_for_a_label_keeps_no_node_free() {
 }
 
 #[test]
-fn many_nodes_without_a_label_are_not_called_full() {
+fn what_holds_for_many_nodes_is_said_once() {
     let mut world = World::new(&[1; 20]);
     world.submit(with_label());
-    assert_eq!(world.codes("1"), (Queued, vec![NodeExcluded; 17]));
+    assert_eq!(world.codes("1"), (Queued, vec![NodeExcluded]));
+    let text = &world.why("1")[0].reasons[0].text;
+    assert!(
+        text.starts_with("each of 20 nodes (") && text.contains("and 17 more) does not"),
+        "{text}"
+    );
 }

@@ -15,7 +15,7 @@ mod placement_input;
 use std::collections::{BTreeMap, BTreeSet};
 
 use machine::{Answer, State};
-use model::{Attempt, Capabilities, Counted, NodeId, Outcome};
+use model::{Attempt, Capabilities, Counted, Ending, NodeId, NotStarted, Outcome};
 use proto::record::{self, command::Kind};
 use proto::session::{Hello, LeaseAck, ReportAck, ToControl, Welcome, to_control, to_worker};
 
@@ -383,7 +383,10 @@ impl Sessions {
                 }
                 // A node that is still running will register again, as a new one.
                 machine::Event::NodeRemoved { node, .. } => self.lose_node(*node, effects),
-                machine::Event::AttemptEnded(ended) => {
+                // One that was taken back is no sign of short tasks.
+                machine::Event::AttemptEnded(ended)
+                    if ended.outcome.ending != Ending::NotStarted(NotStarted::Withdrawn) =>
+                {
                     if let Some((_, session)) = self.session_of(ended.node) {
                         session.end_rate.ended(now.steady_ms, duration_us(&ended.outcome));
                         self.availability_cache.mark_changed(ended.node);

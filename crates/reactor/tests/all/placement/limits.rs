@@ -50,7 +50,7 @@ fn with_limits(limits: &[NodeLimits]) -> PlacementInput {
 }
 
 #[test]
-fn an_element_that_ran_out_of_memory_reserves_more_and_blocks_no_others() {
+fn an_element_that_ran_out_of_memory_reserves_more_and_keeps_its_turn() {
     let mut state = cluster(&[(8_000, 250 * MIB)]);
     submit(&mut state, 3, |task| {
         (task.resources.memory_bytes, task.limits.memory_bytes) = (100 * MIB, 200 * MIB);
@@ -59,8 +59,7 @@ fn an_element_that_ran_out_of_memory_reserves_more_and_blocks_no_others() {
     let mib = |at: &machine::Assigned| at.wants.memory_bytes / MIB;
     assert_eq!(place(&mut state, mib), [(0, 100), (1, 100)]);
     end(&mut state, 0, Some(Oom::Limit));
-    assert_eq!(place(&mut state, mib), [(1, 100), (2, 100)]);
-    end(&mut state, 1, Some(Oom::Machine));
+    assert_eq!(place(&mut state, mib), [(1, 100)]);
     let picks = vec![record::Pick {
         run: 1,
         ordinals: vec![record::Range::default()],
@@ -71,10 +70,12 @@ fn an_element_that_ran_out_of_memory_reserves_more_and_blocks_no_others() {
         NOW_MS,
         Kind::Place(record::Place { node_id: node_id(0).to_bytes(), epoch: 1, picks }),
     );
-    assert_eq!(place(&mut state, mib), [(2, 100)], "the machine refuses it too");
-    end(&mut state, 2, None);
+    assert_eq!(place(&mut state, mib), [(1, 100)], "the machine refuses it too");
+    end(&mut state, 1, Some(Oom::Machine));
     assert_eq!(place(&mut state, mib), [(0, 200)], "only its own limit makes an element return");
     end(&mut state, 0, Some(Oom::Limit));
+    assert_eq!(place(&mut state, mib), [(2, 100)]);
+    end(&mut state, 2, None);
     assert!(state.run(RunId(1)).is_none(), "no node could hold 400 MiB");
 }
 

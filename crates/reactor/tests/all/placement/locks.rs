@@ -106,7 +106,7 @@ fn a_task_that_waits_for_room_keeps_its_turn_and_no_more_than_its_amount() {
     let mut state = with_lock(2);
     submit_with(&mut state, "", |task| task.timeout_ms = 60_000);
     submit_with(&mut state, "db", |task| task.resources.cpu_milli = 10_000);
-    (0..2).for_each(|_| submit_with(&mut state, "db", |task| task.timeout_ms = 1_000));
+    (0..2).for_each(|_| submit_with(&mut state, "db", |task| task.resources.cpu_milli = 0));
     assert_eq!(place(&mut state), [1, 3]);
-    assert_eq!([3, 4, 1].map(|run| end(&mut state, run)), [vec![4], vec![], vec![2]]);
+    assert_eq!([3, 1].map(|run| end(&mut state, run)), [vec![4], vec![2]]);
 }

@@ -149,7 +149,7 @@ fn play(
         let plan = plan(&state, &input);
         check(&state, &tasks, &input, &plan)?;
         input.turn = plan.turn;
-        let kept = plan.expected.clone().map(|expected| expected.nodes).unwrap_or_default();
+        let kept = Vec::from_iter(plan.expected.iter().flat_map(|expected| expected.nodes.clone()));
         commit(&mut state, NOW_MS, plan);
         prop_assert_eq!(state.check_invariants(), Vec::<String>::new());
         check_left(&state, &tasks, &kept)?;
@@ -167,7 +167,7 @@ proptest! {
     ) {
         play(&nodes, waves, |state, tasks, input, plan| {
             let rank = |run: RunId| (Reverse(tasks[&run].priority), run);
-            let head = plan.expected.as_ref().map(|expected| rank(expected.task.0));
+            let head = plan.expected.first().map(|expected| rank(expected.task.0));
             let [planned, naive] = [placed(plan, false), naive(state, tasks, input)].map(|mut all| {
                 all.retain(|(run, _), _| head.is_none_or(|head| rank(*run) <= head));
                 all

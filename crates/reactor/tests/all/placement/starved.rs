@@ -2,9 +2,9 @@
 //! reserved in vain.
 
 use machine::State;
-use model::{NodeId, RunId};
+use model::{Attempt, Ending, NodeId, NotStarted, Outcome, RunId, StopCause};
 use proto::record::{self, command::Kind};
-use reactor::placement::plan;
+use reactor::placement::{parked, plan};
 
 use super::support::{NOW_MS, Task, apply, cluster, commit, input, submit};
 
@@ -26,6 +26,7 @@ fn big_waits_ms(
         while state.waiting() < 2 * nodes as u64 * cpu {
             submit(&mut state, now_ms, &small);
         }
+        return_parked(&mut state, now_ms);
         let plan = plan(&state, &input);
         commit(&mut state, now_ms, plan);
         let big_run = big.and_then(|big| state.run(big));
@@ -39,6 +40,26 @@ fn big_waits_ms(
         end_small(&mut state, now_ms, small_ms, big);
     }
     None
+}
+
+/// Does what nodes do when they are asked for the elements that are stuck there.
+fn return_parked(state: &mut State, now_ms: u64) {
+    for (node, attempts) in parked(state, now_ms) {
+        let outcome = Outcome {
+            stopped: Some(StopCause::Drain),
+            ..Outcome::from_ending(Ending::NotStarted(NotStarted::Withdrawn))
+        };
+        let end = |attempt: Attempt| proto::job::AttemptEnd {
+            attempt: Some(attempt.into()),
+            outcome: Some(outcome.clone().into()),
+        };
+        let (node_id, ends) = (node.to_bytes(), attempts.into_iter().map(end).collect());
+        apply(
+            state,
+            now_ms,
+            Kind::Report(record::Report { node_id, epoch: 1, ends, ..Default::default() }),
+        );
+    }
 }
 
 /// Ends the small tasks that have run for about `small_ms`.
@@ -74,7 +95,7 @@ fn a_big_task_is_not_starved_by_a_stream_of_small_ones() {
     let worlds = worlds.flat_map(|world| policies.map(|policy| (world, policy)));
     for (((nodes, cpu, small_ms), prefetched), policy) in worlds {
         let waited_ms = big_waits_ms((nodes, cpu, small_ms), prefetched, policy);
-        // The time until a task that waits on a node is no longer passed, and for older ones to end.
+        // The time until a task that waits on a node is taken back, and for older ones to end.
         let most_ms = prefetched.min(1) * 10_000 + 4 * small_ms + 1_000;
         assert!(
             waited_ms.is_some_and(|waited_ms| waited_ms <= most_ms),

@@ -136,6 +136,8 @@ fn facts(node: &NodeStatus, now_ms: u64) -> Vec<(&'static str, String)> {
 
 fn reservation(kept: &proto::api::Reservation, now_ms: u64) -> String {
     let when = text::expected_start(kept.expected_ms.saturating_sub(now_ms), kept.is_certain);
+    // An older node does not say what that rests on.
+    let when = if kept.text.is_empty() { when } else { printable(&kept.text) };
     format!("for {}/{}, which is expected to start {when}", kept.run, printable(&kept.task))
 }
 

@@ -4,6 +4,7 @@ mod attempt;
 mod checkpoints;
 mod element;
 mod elements;
+mod expected;
 mod spec;
 mod stderr;
 mod tasks;
@@ -66,16 +67,19 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         let limit =
             if args.all { elements::ALL } else { args.limit.unwrap_or(elements::DEFAULT_LIMIT) };
         let answer = elements::fetch(&mut client, &args.id, limit, &args.states).await?;
-        out::json(&json::RunStatus::from(&answer))?;
+        let expected = expected::fetch(&mut client, &args.id, &answer).await;
+        let expected = expected.iter().map(|(id, one)| (id.clone(), one.into())).collect();
+        out::json(&json::RunStatus { expected, ..json::RunStatus::from(&answer) })?;
         return Ok(0);
     }
     let room = if args.all { Some(elements::ALL) } else { args.limit };
     let mut answer = elements::worst_first(&mut client, &args.id, room, &args.states).await?;
     let end = stderr::last_lines(&client, &answer).await;
+    let expected = expected::facts(&expected::fetch(&mut client, &args.id, &answer).await);
     if room.is_none() {
-        elements::shrink(&mut answer.elements, end.len());
+        elements::shrink(&mut answer.elements, end.len() + expected.len());
     }
-    out::data(text(&answer, system::now_ms()))?;
+    out::data(text(&answer, expected, system::now_ms()))?;
     let (shown, total) = (answer.elements.len() as u64, answer.elements_total);
     let limit = u64::from(room.unwrap_or(u32::MAX));
     if !args.states.is_empty() {
@@ -98,10 +102,10 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     Ok(0)
 }
 
-fn text(answer: &GetRunResponse, now_ms: u64) -> String {
+fn text(answer: &GetRunResponse, expected: element::Facts, now_ms: u64) -> String {
     let mut paragraphs = Vec::new();
     if let Some(run) = &answer.run {
-        paragraphs.push(lines(facts(answer, run, now_ms)));
+        paragraphs.push(lines(facts(answer, run, expected, now_ms)));
     }
     paragraphs.extend(tasks::table(answer));
     match answer.elements.as_slice() {
@@ -122,7 +126,12 @@ fn lines(facts: element::Facts) -> String {
     facts.iter().map(|(name, text)| format!("{name:<11}{}\n", value(name, text))).collect()
 }
 
-fn facts(answer: &GetRunResponse, run: &RunSummary, now_ms: u64) -> element::Facts {
+fn facts(
+    answer: &GetRunResponse,
+    run: &RunSummary,
+    expected: element::Facts,
+    now_ms: u64,
+) -> element::Facts {
     let name = match crate::show::title::of(run) {
         "" => String::new(),
         name => format!(" ({name})"),
@@ -146,6 +155,7 @@ fn facts(answer: &GetRunResponse, run: &RunSummary, now_ms: u64) -> element::Fac
     if run.started_us > 0 {
         facts.push(("started", time::human_utc_ms(run.started_us / 1000)));
     }
+    facts.extend(expected);
     if run.ended_ms > 0 {
         let took = match run.started_us {
             0 => String::new(),
@@ -257,7 +267,7 @@ mod tests {
             canceled: Some(because),
             ..Default::default()
         };
-        insta::assert_snapshot!(text(&answer, 0), @r"
+        insta::assert_snapshot!(text(&answer, Vec::new(), 0), @r"
         run        812 (nightly)
         state      canceled
         command    sleep 60

@@ -1,5 +1,6 @@
 //! One node that several owners share, and simulations.
 
+mod expected;
 mod gangs;
 mod quotas;
 mod simulate;

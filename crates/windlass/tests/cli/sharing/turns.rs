@@ -7,7 +7,7 @@ use crate::node::Home;
 #[test]
 fn a_short_task_uses_the_cpu_that_is_kept_for_a_wider_one() {
     let node = Home::new().up();
-    done(line(&node, "run -d --cpus 3 --timeout 1h -- sleep 600"));
+    done(line(&node, "run -d --cpus 3 --timeout 10m -- sleep 600"));
     until_running(&node, "1", 1);
     done(line(&node, "run -d --cpus 4 -- true"));
     let next = reason(&node, "2", "next");

@@ -17,7 +17,7 @@ fn with_wide_task(running: TaskSpec) -> World {
 #[test]
 fn only_a_task_that_ends_in_time_passes() {
     let mut world = with_wide_task(limited(3, 20));
-    let expected = world.plan().expected.unwrap();
+    let expected = world.expected(2);
     assert_eq!((expected.at_ms - world.now_ms, expected.is_certain), (20 * SECOND, true));
     for task in [task(1), limited(1, 21), limited(1, 20)] {
         world.submit("ann", task);
@@ -54,11 +54,12 @@ fn without_a_timeout_a_task_passes_only_on_room_that_is_not_needed() {
 #[test]
 fn a_running_task_without_a_timeout_is_expected_to_run_as_long_again() {
     let mut world = with_wide_task(task(3));
+    world.set_shares(record::SetShares { guesses: Some(false), ..Default::default() });
     world.pass(10);
     world.submit("ann", limited(1, 15));
     assert_eq!(world.place(), NONE);
     let plan = world.plan();
-    let expected = plan.expected.unwrap();
+    let expected = world.expected(2);
     assert_eq!((expected.at_ms - world.now_ms, expected.is_certain), (10 * SECOND, false));
     assert_eq!(
         plan.again_ms,

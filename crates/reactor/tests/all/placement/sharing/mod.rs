@@ -6,14 +6,17 @@ mod backfill;
 mod checkpoints;
 mod fair_share;
 mod gangs;
+mod guesses;
 mod preemption;
 mod quotas;
+mod reservations;
+mod together;
 
 use machine::{Event, State};
 use model::{ArraySpec, Attempt, Ending, JobSpec, Outcome, Quota, RunId, StopCause, TaskSpec};
 use proto::job::{AttemptEnd, AttemptStart};
 use proto::record::{self, command::Kind};
-use reactor::placement::{PlacementInput, Plan, plan};
+use reactor::placement::{Expected, PlacementInput, Plan, plan};
 
 use super::support::{NOW_MS, apply, cluster, commit, input};
 
@@ -208,9 +211,35 @@ impl World {
         self.state.run(RunId(run)).unwrap()
     }
 
-    /// The run that room is kept for.
+    /// The runs that room is kept for.
+    fn all_reserved(&self) -> Vec<u64> {
+        self.plan_that_explains()
+            .expected
+            .iter()
+            .filter(|one| one.is_kept)
+            .map(|one| one.task.0.0)
+            .collect()
+    }
+
+    /// The first of them.
     fn reserved(&self) -> Option<u64> {
-        self.state.sharing().reservation().map(|reservation| reservation.task.0.0)
+        self.all_reserved().first().copied()
+    }
+
+    fn plan_that_explains(&self) -> Plan {
+        plan(&self.state, &PlacementInput { explains: true, ..self.input.clone() })
+    }
+
+    fn expected(&self, run: u64) -> Expected {
+        self.plan_that_explains().expected.into_iter().find(|one| one.task.0.0 == run).unwrap()
+    }
+
+    /// Lets a task of this owner run for a time and end, on nodes that have room for it.
+    fn teach(&mut self, owner: &str, seconds: u64) {
+        let run = self.submit(owner, task(0));
+        assert_eq!(self.place(), [run]);
+        self.pass(seconds);
+        self.end(run);
     }
 
     /// Goes on with what a snapshot has of the state.

@@ -1,0 +1,53 @@
+//! Keeps the queue and the reservations in step with the runs.
+
+use model::{RunId, TaskPosition};
+
+use crate::queue::{QueuedTask, Shape, timeout_ms};
+use crate::run::Run;
+use crate::state::State;
+
+impl State {
+    /// The shape that a task of this run has in the queue.
+    pub fn shape(&self, run: &Run, task: QueuedTask) -> Shape {
+        Shape::of(
+            &run.spec,
+            &run.spec.tasks[task.1 as usize],
+            self.sharing.run_times.rounded_ms(task),
+        )
+    }
+
+    /// Whether a task exists, and has elements that can be placed.
+    pub(crate) fn is_queued(&self, (id, task): QueuedTask) -> bool {
+        self.run(id)
+            .is_some_and(|run| (task as usize) < run.tasks.len() && run.can_place_more(task))
+    }
+
+    /// Updates the place of all tasks of a run in the queue.
+    pub(crate) fn update_queue_of_run(&mut self, run: RunId) {
+        let tasks = self.runs.touched(run).map_or(0, |run| run.tasks.len());
+        (0..tasks as TaskPosition).for_each(|task| self.update_queue(run, task));
+    }
+
+    /// Removes all tasks of a run from the queue.
+    pub(crate) fn remove_from_queue(&mut self, id: RunId) {
+        let Some(run) = self.runs.touched(id) else { return };
+        for task in (0..run.tasks.len() as TaskPosition).map(|task| (id, task)) {
+            let shape = self.shape(run, task);
+            self.queue.remove(&shape, task);
+            self.sharing.end_reservation(task);
+        }
+    }
+
+    /// Adds a task to the queue or removes it, depending on whether more of its elements can be
+    /// placed.
+    pub(crate) fn update_queue(&mut self, id: RunId, task: TaskPosition) {
+        let Some(run) = self.runs.touched(id) else { return };
+        let shape = self.shape(run, (id, task));
+        if run.can_place_more(task) {
+            self.queue.insert(shape, (id, task), timeout_ms(&run.spec.tasks[task as usize]));
+        } else {
+            self.queue.remove(&shape, (id, task));
+            self.sharing.end_reservation((id, task));
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! How long attempts have run lately: those of each task, and of the tasks of jobs with a name.
+//!
+//! The planner guesses from this. No command may depend on a guess.
+
+use std::sync::Arc;
+
+use imbl::OrdMap;
+use model::{JobSpec, RunId, TaskPosition};
+
+use crate::queue::{QueuedTask, Shape, timeout_ms};
+use crate::state::State;
+
+/// The most tasks that are remembered by name. Beyond that, the older half is forgotten.
+const NAMES_MAX: usize = 10_000;
+/// The tasks of a larger job are not remembered by name, since they would push out all others.
+const TASKS_OF_JOB_MAX: usize = 1_000;
+
+/// The run times of the last two attempts in whole seconds, the latest first; 0 for none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LastTimes([u32; 2]);
+
+impl LastTimes {
+    /// The longer one, in milliseconds. Their mean would be too short half of the time.
+    pub fn longest_ms(self) -> Option<u64> {
+        Some(u64::from(self.0[0].max(self.0[1])) * 1000).filter(|ms| *ms > 0)
+    }
+
+    pub(super) fn with(self, ran_ms: u64) -> LastTimes {
+        LastTimes([ran_ms.div_ceil(1000).max(1).try_into().unwrap_or(u32::MAX), self.0[0]])
+    }
+
+    pub(super) fn to_message(self) -> Vec<u32> {
+        self.0.into_iter().take_while(|seconds| *seconds > 0).collect()
+    }
+
+    pub(super) fn from_message(seconds: &[u32]) -> LastTimes {
+        LastTimes([0, 1].map(|at| seconds.get(at).copied().unwrap_or(0)))
+    }
+
+    /// The longer one, rounded up to four steps for each doubling, so that there are few shapes.
+    fn rounded_ms(self) -> Option<u64> {
+        let seconds = self.longest_ms()? / 1000;
+        Some(seconds.next_multiple_of(1 << seconds.ilog2().saturating_sub(2)) * 1000)
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct RunTimes {
+    /// For the tasks of runs that have not ended.
+    pub(super) of_tasks: OrdMap<QueuedTask, LastTimes>,
+    /// With the time at which the task has last ended.
+    pub(super) of_names: OrdMap<Arc<str>, (LastTimes, u64)>,
+}
+
+/// What makes tasks of different runs the same one. Nobody's tasks say anything about those of others.
+fn name(job: &JobSpec, task: TaskPosition) -> Option<String> {
+    (!job.name.is_empty() && job.tasks.len() <= TASKS_OF_JOB_MAX).then(|| {
+        [&*job.owner, &job.namespace, &job.name, &job.tasks[task as usize].name].join("\0")
+    })
+}
+
+impl RunTimes {
+    /// Lets the tasks of a new run begin with what is known by their names.
+    pub(crate) fn begin_run(&mut self, id: RunId, job: &JobSpec) {
+        let names =
+            (0..job.tasks.len() as TaskPosition).map_while(|task| Some((task, name(job, task)?)));
+        for (task, name) in names {
+            self.of_tasks
+                .extend(self.of_names.get(name.as_str()).map(|(times, _)| ((id, task), *times)));
+        }
+    }
+
+    pub(crate) fn end_run(&mut self, id: RunId) {
+        while let Some((&task, _)) =
+            self.of_tasks.get_next(&(id, 0)).filter(|((run, _), _)| *run == id)
+        {
+            self.of_tasks.remove(&task);
+        }
+    }
+
+    /// What the shape of a task has of its run times.
+    pub(crate) fn rounded_ms(&self, task: QueuedTask) -> Option<u64> {
+        self.of_tasks.get(&task)?.rounded_ms()
+    }
+
+    fn remember(&mut self, name: &str, times: LastTimes, now_ms: u64) {
+        self.of_names.insert(name.into(), (times, now_ms));
+        if self.of_names.len() > NAMES_MAX {
+            let mut all: Vec<_> = std::mem::take(&mut self.of_names).into_iter().collect();
+            all.sort_by_key(|(_, (_, at_ms))| *at_ms);
+            self.of_names = all.into_iter().skip(NAMES_MAX / 2).collect();
+        }
+    }
+}
+
+impl State {
+    /// Notes an attempt that has run to its own end, with the time before its checkpoints.
+    pub(crate) fn note_run_time(&mut self, job: &JobSpec, task: QueuedTask, ran_ms: u64) {
+        let times = self.sharing.times_of_task(task).with(ran_ms);
+        let account = self.sharing.open_account(&job.owner, self.time_ms);
+        account.last = account.last.with(ran_ms);
+        if !self.runs.touched(task.0).is_some_and(|run| run.tasks[task.1 as usize].has_ended()) {
+            self.set_run_times(task, times);
+        } else if let Some(name) = name(job, task.1) {
+            self.sharing.run_times.remember(&name, times, self.time_ms);
+        }
+    }
+
+    /// Notes an attempt that was stopped and runs again, if it shows that its task takes longer than was known.
+    pub(crate) fn note_least_run_time(&mut self, job: &JobSpec, task: QueuedTask, ran_ms: u64) {
+        let own = self.sharing.times_of_task(task);
+        let known_ms =
+            own.longest_ms().or_else(|| self.sharing.times_of_owner(&job.owner).longest_ms());
+        if ran_ms > known_ms.unwrap_or(super::UNKNOWN_RUN_TIME_MS) {
+            self.set_run_times(task, own.with(ran_ms));
+        }
+    }
+
+    /// A queued task gets the shape that has these times.
+    pub(crate) fn set_run_times(&mut self, task: QueuedTask, times: LastTimes) {
+        let before = self.sharing.times_of_task(task);
+        if before == times {
+            return;
+        }
+        self.sharing.run_times.of_tasks.insert(task, times);
+        let run = self.run(task.0).filter(|run| {
+            before.rounded_ms() != times.rounded_ms() && run.tasks.len() > task.1 as usize
+        });
+        let Some(run) = run else { return };
+        let spec = &run.spec.tasks[task.1 as usize];
+        if self.queue.remove(&Shape::of(&run.spec, spec, before.rounded_ms()), task) {
+            self.queue.insert(
+                Shape::of(&run.spec, spec, times.rounded_ms()),
+                task,
+                timeout_ms(spec),
+            );
+        }
+    }
+
+    /// Whether the planner may go by guesses.
+    pub fn has_guesses(&self) -> bool {
+        self.level >= crate::record::LEVEL_GUESSES && self.sharing.settings.guesses
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_longer_of_the_last_two_counts_in_few_steps() {
+        let after =
+            |all: &[u64]| all.iter().fold(LastTimes::default(), |times, ms| times.with(*ms));
+        assert_eq!(
+            [&[][..], &[0], &[9_000, 1_200], &[9_000, 1_200, 5]].map(|all| after(all).longest_ms()),
+            [None, Some(1_000), Some(9_000), Some(2_000)]
+        );
+        assert_eq!(
+            [7, 9, 61, 3_600].map(|s| after(&[s * 1000]).rounded_ms().unwrap() / 1000),
+            [7, 10, 64, 4_096]
+        );
+    }
+
+    #[test]
+    fn the_names_that_have_ended_last_are_kept() {
+        let mut all = RunTimes::default();
+        (0..=NAMES_MAX as u64)
+            .for_each(|at| all.remember(&at.to_string(), LastTimes::default(), at));
+        assert_eq!(all.of_names.len(), NAMES_MAX / 2 + 1);
+        assert!(all.of_names.contains_key("10000") && !all.of_names.contains_key("4999"));
+    }
+}

@@ -1,0 +1,64 @@
+//! When elements are expected to start and to end, and what that rests on.
+
+use machine::queue::QueuedTask;
+use machine::{ActiveAttempt, Run, State};
+use model::{TimeBasis, text};
+use proto::api;
+use reactor::placement::{Expected, guess};
+
+/// `in about 5m 0s, when run 3 ends (guessed from the last tasks of its owner)`.
+pub(crate) fn start_text(expected: &Expected, now_ms: u64) -> String {
+    let when = text::expected_start(expected.at_ms.saturating_sub(now_ms), expected.is_certain);
+    match expected.waits_for {
+        Some((basis, run)) => {
+            format!("{when}; it waits for the end of run {run}, {}", basis.describe())
+        }
+        None => when,
+    }
+}
+
+/// For the next element of a queued task. `start` is what the plan expects of it.
+pub(crate) fn of_queued(
+    state: &State,
+    now_ms: u64,
+    run: &Run,
+    task: QueuedTask,
+    start: Option<&Expected>,
+) -> Option<api::Expected> {
+    let mut expected = api::Expected::default();
+    if let Some(start) = start {
+        (expected.start_ms, expected.is_certain) = (start.at_ms, start.is_certain);
+        expected.start_basis = start.waits_for.map_or("", |(basis, _)| basis.name()).to_owned();
+        expected.start_text = start_text(start, now_ms);
+    }
+    if let Some(guess) = guess::run_time(state, now_ms, run, task) {
+        (expected.run_ms, expected.end_basis) = (guess.ms, guess.basis.name().to_owned());
+        expected.end_ms = start.map_or(0, |start| start.at_ms.saturating_add(guess.ms));
+        let about = if guess.basis == TimeBasis::Timeout { "at most" } else { "about" };
+        let time = text::duration_ms(guess.ms);
+        expected.end_text = format!("{about} {time} after its start, {}", guess.basis.describe());
+    }
+    (expected != api::Expected::default()).then_some(expected)
+}
+
+/// For the last of these placed elements of a task.
+pub(crate) fn of_placed(
+    state: &State,
+    now_ms: u64,
+    run: &Run,
+    task: QueuedTask,
+    lives: &[(u32, &ActiveAttempt)],
+) -> Option<api::Expected> {
+    let ends = lives.iter().map(|live| guess::end(state, now_ms, run, task, *live).expected);
+    let last = ends
+        .max_by_key(|end| end.ms)
+        .filter(|end| state.has_guesses() || end.basis == TimeBasis::Timeout)?;
+    let within = if last.basis == TimeBasis::Timeout { "within" } else { "in about" };
+    let time = text::duration_ms(last.ms.saturating_sub(now_ms));
+    Some(api::Expected {
+        end_ms: last.ms,
+        end_basis: last.basis.name().to_owned(),
+        end_text: format!("{within} {time}, {}", last.basis.describe()),
+        ..api::Expected::default()
+    })
+}

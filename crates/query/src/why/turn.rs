@@ -1,0 +1,195 @@
+//! Puts into words what the planner has found at the turn of a task: quotas, locks, reservations, gangs
+//! and a preemption that is to come.
+
+use std::collections::BTreeSet;
+
+use machine::queue::QueuedTask;
+use machine::{Demand, Run};
+use model::quota::Shortage;
+use model::{NodeId, RunId, TaskSpec, text};
+use reactor::placement::{Expected, Obstacle, Plan, limits_in_the_way};
+
+use super::answer::{Reason, ReasonCode, some_of};
+use crate::view::View;
+
+/// A queued task in a plan.
+pub(super) struct Turn<'a> {
+    view: &'a View,
+    now_ms: u64,
+    plan: &'a Plan,
+    run: &'a Run,
+    task: QueuedTask,
+    obstacles: Vec<Obstacle>,
+}
+
+impl<'a> Turn<'a> {
+    pub(super) fn new(
+        view: &'a View,
+        now_ms: u64,
+        plan: &'a Plan,
+        run: &'a Run,
+        task: QueuedTask,
+    ) -> Turn<'a> {
+        let shape = view.state.shape(run, task);
+        // A plan does not come to a task that is held, for example.
+        let obstacles = plan
+            .obstacles
+            .get(&shape)
+            .cloned()
+            .unwrap_or_else(|| limits_in_the_way(&view.state, &shape));
+        Turn { view, now_ms, plan, run, task, obstacles }
+    }
+
+    /// When it is expected to start, if that is known.
+    pub(super) fn start(&self) -> Option<&'a Expected> {
+        self.expected(self.task)
+    }
+
+    /// Whether a new machine would not help.
+    pub(super) fn is_limited(&self) -> bool {
+        self.obstacles.iter().any(|obstacle| match obstacle {
+            Obstacle::Quota { .. } | Obstacle::Lock { .. } => true,
+            Obstacle::Gang { ever, .. } => *ever < self.spec().at_once(),
+            Obstacle::Kept { .. } => false,
+        })
+    }
+
+    pub(super) fn reasons(&self) -> Vec<Reason> {
+        let other =
+            |task: &Option<QueuedTask>| task.filter(|task| *task != self.task).map(|(run, _)| run);
+        let reason = |obstacle: &Obstacle| match obstacle {
+            Obstacle::Quota { shortage, kept_for } => Some(self.quota(shortage, other(kept_for))),
+            Obstacle::Lock { name, kept_for } => {
+                Some(super::locks::reason(&self.view.state, self.spec(), name, other(kept_for)))
+            }
+            Obstacle::Kept { task, nodes } => {
+                (*task != self.task).then(|| self.kept_free(*task, nodes))
+            }
+            Obstacle::Gang { now, ever } => Some(self.gang(*now, *ever)),
+        };
+        let own =
+            self.start().into_iter().flat_map(|start| [self.will_preempt(start), self.next(start)]);
+        self.obstacles.iter().map(reason).chain(own).flatten().collect()
+    }
+
+    fn spec(&self) -> &'a TaskSpec {
+        &self.run.spec.tasks[self.task.1 as usize]
+    }
+
+    fn expected(&self, task: QueuedTask) -> Option<&'a Expected> {
+        self.plan.expected.iter().find(|expected| expected.task == task)
+    }
+
+    fn quota(&self, shortage: &Shortage, kept_for: Option<RunId>) -> Reason {
+        let [limit, held, wanted] = [shortage.limit, shortage.held, shortage.wanted]
+            .map(|amount| shortage.resource.describe(amount));
+        let (rest, change) = match kept_for {
+            Some(run) => (
+                format!("what is free of it is kept for run {run}, which is ahead"),
+                format!("run {run} starts or is canceled, or "),
+            ),
+            None => (
+                format!("its tasks have {held}, and this one needs {wanted}"),
+                if shortage.wanted <= shortage.limit { "one of them ends, or " } else { "" }
+                    .to_owned(),
+            ),
+        };
+        Reason::new(
+            ReasonCode::Quota,
+            format!("the quota of `{}` allows {limit}; {rest}", self.run.spec.owner),
+            format!("{change}an operator raises it with `windlass quota set`"),
+        )
+    }
+
+    fn kept_free(&self, other: QueuedTask, nodes: &[NodeId]) -> Reason {
+        let (run, expected) = (other.0, self.expected(other));
+        let when = expected.map(|one| format!(", which is expected to start {}", self.when(one)));
+        let text = format!(
+            "room on {} is kept for run {run}{}",
+            self.nodes(nodes),
+            when.unwrap_or_default()
+        );
+        let until_ms = expected.map_or(0, |one| one.at_ms);
+        let change = match until_ms.saturating_sub(self.now_ms) / 1000 * 1000 {
+            0 => format!("run {run} starts, or is canceled"),
+            ms => {
+                let or = if expected.is_some_and(|one| one.takes_guesses) {
+                    ", or that is expected to take less,"
+                } else {
+                    ""
+                };
+                format!(
+                    "run {run} starts; a task with a `--timeout` below {}{or} may pass it",
+                    text::exact_duration_ms(ms)
+                )
+            }
+        };
+        Reason { until_ms, ..Reason::new(ReasonCode::KeptFree, text, change) }
+    }
+
+    fn gang(&self, now: u64, ever: u64) -> Reason {
+        let (spec, size) = (self.spec(), self.spec().at_once());
+        let apart =
+            if spec.gang.is_some_and(|gang| gang.share_nodes) { "" } else { " on different nodes" };
+        let members = format!("its {size} members start together{apart}");
+        let requirements = spec.requirements();
+        let pools = crate::pools::suitable(
+            &self.view.state,
+            Demand::new(&self.run.spec, spec, requirements.as_deref()),
+        );
+        let pools: Vec<String> = pools.map(|pool| pool.spec.name.clone()).collect();
+        let (text, change) = match (ever < size, pools.is_empty()) {
+            (false, _) => {
+                (format!("{members}, and there is room for {now}"), "tasks end, or more nodes join")
+            }
+            (true, true) => (
+                format!("{members}, and even idle, the nodes that take work have room for {ever}"),
+                "more nodes join or take work again",
+            ),
+            (true, false) => (
+                format!(
+                    "{members}, and even idle, the nodes and the pool {} at its maximum have room for {ever}",
+                    pools.join(" and ")
+                ),
+                "more nodes join, or `windlass pool add … --replace` gives a pool a higher `--max`",
+            ),
+        };
+        Reason::new(ReasonCode::Gang, text, change)
+    }
+
+    fn will_preempt(&self, start: &Expected) -> Option<Reason> {
+        let runs = some_of(start.preempts.iter().map(|run| format!("run {run}")));
+        let least = text::exact_duration_ms(self.view.state.sharing().settings().min_run_time_ms);
+        let text = format!(
+            "it will preempt {runs}, with a lower priority, after the minimum run time of {least}"
+        );
+        let change = "nothing has to; `windlass share set --min-run-time` changes that time";
+        (!start.preempts.is_empty()).then(|| Reason::new(ReasonCode::Preempts, text, change))
+    }
+
+    fn next(&self, start: &Expected) -> Option<Reason> {
+        let (nodes, when) = (self.nodes(&start.nodes), self.when(start));
+        let text = match start.is_kept {
+            true => format!("room is kept for it on {nodes}, and it is expected to start {when}"),
+            false => format!("it is next, and is expected to start on {nodes} {when}"),
+        };
+        let change = match start.is_certain {
+            true => {
+                "what runs there ends, by its timeouts at the latest; only a higher priority can delay it"
+            }
+            false => "what runs there ends, which may be sooner or later than expected",
+        };
+        let reason =
+            Reason { until_ms: start.at_ms, ..Reason::new(ReasonCode::Next, text, change) };
+        (start.is_kept || start.is_certain).then_some(reason)
+    }
+
+    fn nodes(&self, nodes: &[NodeId]) -> String {
+        let names: BTreeSet<String> = nodes.iter().map(|node| self.view.node_name(*node)).collect();
+        format!("node{} {}", if names.len() == 1 { "" } else { "s" }, some_of(names.into_iter()))
+    }
+
+    fn when(&self, expected: &Expected) -> String {
+        text::expected_start(expected.at_ms.saturating_sub(self.now_ms), expected.is_certain)
+    }
+}

@@ -1,0 +1,71 @@
+//! What would keep the tasks of a job waiting if it were submitted now.
+
+use std::collections::BTreeMap;
+
+use machine::{Answer, Shape};
+use model::{JobSpec, TaskSpec};
+use proto::record::{Batch, Command, Header, SubmitJob, command::Kind};
+
+use super::answer::ReasonCode;
+use super::turn::Turn;
+use crate::view::View;
+
+/// The most tasks with different requests that are tried. Each takes a plan.
+const PLANS_MAX: usize = 16;
+
+/// For each task, what is in its way beyond the room on each node.
+pub(crate) fn obstacles(view: &View, now_ms: u64, job: &JobSpec) -> Vec<Vec<String>> {
+    if let Some(refusal) = view.state.sharing().refuses(job, 0) {
+        return vec![vec![format!("every run would be refused: {refusal}")]; job.tasks.len()];
+    }
+    let mut tried: BTreeMap<(Shape, u64), Vec<String>> = BTreeMap::new();
+    let of_task = |task: &TaskSpec| {
+        let key = (Shape::of(job, task, None), machine::queue::timeout_ms(task));
+        if task.is_gate() || tried.len() == PLANS_MAX && !tried.contains_key(&key) {
+            return Vec::new();
+        }
+        tried
+            .entry(key)
+            .or_insert_with(|| alone(view, now_ms, job, task).unwrap_or_default())
+            .clone()
+    };
+    job.tasks.iter().map(of_task).collect()
+}
+
+/// Submits one element of a task to a copy of the state, and asks the planner.
+fn alone(view: &View, now_ms: u64, job: &JobSpec, task: &TaskSpec) -> Option<Vec<String>> {
+    let array = task.array.filter(|_| task.gang.is_some());
+    let tasks = vec![TaskSpec { name: task.name.clone(), array, ..task.for_placement() }];
+    let job =
+        JobSpec { name: job.name.clone(), owner: job.owner.clone(), tasks, ..JobSpec::default() };
+    let submit =
+        Kind::SubmitJob(SubmitJob { job: proto::encode_job(&job), ..SubmitJob::default() });
+    let mut view = view.clone();
+    let (level, incarnation) = (view.state.level(), view.state.cluster()?.incarnation.into());
+    let header = Some(Header { level, incarnation, time_ms: now_ms, ..Header::default() });
+    let batch = Batch { header, commands: vec![Command { kind: Some(submit) }] };
+    let id = match view.state.apply(view.state.applied() + 1, (0, 0), &batch).answers.pop()? {
+        Answer::Submitted { run, .. } => run,
+        Answer::Refused(refusal) => {
+            return Some(vec![format!("a run would be refused now: {refusal}")]);
+        }
+        _ => return None,
+    };
+    let (plan, run) = (crate::sharing::plan(&view, now_ms), view.state.run(id)?);
+    let mut placed = plan
+        .places
+        .iter()
+        .flat_map(|place| &place.picks)
+        .map(|pick| pick.run)
+        .chain(plan.gangs.iter().map(|gang| gang.run));
+    if placed.any(|run| run == id.0) {
+        return None;
+    }
+    let reasons = Turn::new(&view, now_ms, &plan, &run, (id, 0)).reasons().into_iter();
+    Some(
+        reasons
+            .filter(|reason| reason.code != ReasonCode::Next)
+            .map(|reason| reason.text)
+            .collect(),
+    )
+}

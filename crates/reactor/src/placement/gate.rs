@@ -1,0 +1,63 @@
+//! Which tasks may use what is kept for one that waits.
+
+use model::RunId;
+
+use super::guess::Lasts;
+
+/// If timeouts make room within this time, in milliseconds, no guess is worth the promise that it would break.
+pub(super) const PROMISE_MS_MAX: u64 = 10 * 60_000;
+
+/// When a task needs what is kept for it, and who may use that until then. Times are Unix milliseconds.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Gate {
+    /// When the task is expected to start.
+    pub(super) until_ms: u64,
+    /// When timeouts let it start at the latest; 0 if they do not.
+    pub(super) latest_ms: u64,
+    /// From when on a guess is enough to pass. Before that it takes a timeout.
+    pub(super) guesses_from_ms: u64,
+    /// Its time follows from timeouts alone, and only timeouts pass it.
+    pub(super) is_firm: bool,
+    /// The runs that have to give something back first.
+    pub(super) waits_for: Vec<RunId>,
+}
+
+impl Gate {
+    /// For a task that starts as soon as it can.
+    pub(super) fn closed(now_ms: u64) -> Gate {
+        Gate { until_ms: now_ms, guesses_from_ms: u64::MAX, is_firm: true, ..Gate::default() }
+    }
+
+    pub(super) fn takes_guesses(&self, at_ms: u64) -> bool {
+        !self.is_firm && at_ms >= self.guesses_from_ms
+    }
+
+    /// Whether a task that starts at this time may use what is kept.
+    pub(super) fn lets_pass(&self, at_ms: u64, lasts: Lasts) -> bool {
+        let ends_by_ms = at_ms.saturating_add(lasts.timeout_ms);
+        let is_guessed_in_time =
+            || ends_by_ms <= self.latest_ms || at_ms.saturating_add(lasts.guess_ms) < self.until_ms;
+        // The parent may be waiting for it, and would then never give its own room back.
+        let is_awaited = || lasts.parent.is_some_and(|parent| self.waits_for.contains(&parent));
+        let is_in_time = match self.is_firm {
+            true => ends_by_ms <= self.until_ms && !lasts.may_lend,
+            false => {
+                ends_by_ms <= self.until_ms || self.takes_guesses(at_ms) && is_guessed_in_time()
+            }
+        };
+        is_in_time || is_awaited()
+    }
+
+    /// When a task that may not pass now should be looked at again, if nothing else changes. The start
+    /// moves away as long as what it waits for outlasts its guess.
+    pub(super) fn next_chance_ms(&self, now_ms: u64, lasts: Lasts) -> Option<u64> {
+        let lasts_ms = if self.takes_guesses(now_ms) { lasts.guess_ms } else { lasts.timeout_ms };
+        let recedes = (lasts_ms != u64::MAX).then(|| {
+            let lacks_ms = now_ms.saturating_add(lasts_ms).saturating_sub(self.until_ms);
+            let outlasts_ms = if self.until_ms > now_ms { self.until_ms } else { u64::MAX };
+            now_ms.saturating_add(lacks_ms).min(outlasts_ms)
+        });
+        let opens = Some(self.guesses_from_ms).filter(|ms| (now_ms + 1..u64::MAX).contains(ms));
+        recedes.into_iter().chain(opens).min().filter(|_| !self.is_firm)
+    }
+}

@@ -1,0 +1,116 @@
+//! Adds the machines of pools to a plan that is never committed, to learn which of them would get work.
+//!
+//! So a pool obeys whatever the planner does, without knowing any of its rules.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use machine::queue::QueuedTask;
+use machine::{Node, NodeLimits, Room};
+use model::{NodeId, WhenFull};
+
+use super::super::gang;
+use super::super::picks::Picks;
+use super::super::ranked::Slot;
+use super::super::request::Request;
+
+/// What a pool could add to the nodes.
+#[derive(Clone, Debug)]
+pub struct Supply {
+    /// The name of the pool.
+    pub pool: String,
+    /// The node that each of its machines becomes.
+    pub template: Arc<Node>,
+    /// Its machines that have not joined yet.
+    pub starting: u64,
+    /// How many more it may start now.
+    pub allowed: u64,
+    /// Those of its nodes that are empty, with what they have reported.
+    pub empty: Vec<(Arc<Node>, NodeLimits)>,
+}
+
+/// What the queued work needs.
+#[derive(Debug, Default)]
+pub struct Needs {
+    /// The number of new machines, by pool.
+    pub new: BTreeMap<String, u64>,
+    /// The nodes that would get some of it.
+    pub nodes: BTreeSet<NodeId>,
+}
+
+pub(in crate::placement) struct Growth {
+    /// The first that suits a task is used first.
+    supplies: Vec<Supply>,
+    needs: Needs,
+    /// The task that has last got machines, with the number of its elements that were placed then.
+    last: Option<(QueuedTask, u64)>,
+}
+
+impl Supply {
+    /// How many of the requested elements one of its machines would take.
+    fn room(&self, request: &Request<'_>) -> u64 {
+        let (demand, most) =
+            (&request.demand, request.shape.gang.map_or(1, |gang| gang.per_node_max()));
+        // What a real machine of the pool cannot take, such as a limit that it cannot enforce, more
+        // of them could not take either.
+        let mut real =
+            self.empty.iter().map(|(node, limits)| Room::now(node, *limits).fit(demand, 1));
+        let suits = demand.placement.when_full == WhenFull::Wait
+            && (self.empty.is_empty() || real.any(|fit| fit.is_ok()));
+        Room::empty(&self.template).fit(demand, most).ok().filter(|_| suits).unwrap_or(0)
+    }
+}
+
+impl Growth {
+    pub(in crate::placement) fn new(supplies: Vec<Supply>) -> Growth {
+        Growth { supplies, needs: Needs::default(), last: None }
+    }
+
+    /// Whether a machine could be added for a request.
+    pub(in crate::placement) fn suits(&self, request: &Request<'_>) -> bool {
+        self.supplies
+            .iter()
+            .any(|supply| supply.starting + supply.allowed > 0 && supply.room(request) > 0)
+    }
+
+    /// Adds a machine for one element, or all that a gang lacks. Returns whether it has.
+    pub(super) fn grow(&mut self, picks: &mut Picks<'_>, request: &Request<'_>) -> bool {
+        let mut lacking = request
+            .shape
+            .gang
+            .map_or(1, |members| gang::lacking(&picks.candidates, request, members));
+        let room: u64 = self
+            .supplies
+            .iter()
+            .map(|supply| (supply.starting + supply.allowed) * supply.room(request))
+            .sum();
+        let progress = Some((request.queued(), picks.placed(request.queued())));
+        // Machines for a part of a gang would idle.
+        if room < lacking || std::mem::replace(&mut self.last, progress) == progress {
+            return false;
+        }
+        for is_new in [false, true] {
+            for supply in &mut self.supplies {
+                let each = supply.room(request);
+                let left = if is_new { &mut supply.allowed } else { &mut supply.starting };
+                let count = if each == 0 { 0 } else { lacking.div_ceil(each).min(*left) };
+                (*left, lacking) = (*left - count, lacking.saturating_sub(count * each));
+                for _ in 0..count {
+                    picks.candidates.nodes.imagine(&supply.template);
+                    *self.needs.new.entry(supply.pool.clone()).or_default() += u64::from(is_new);
+                }
+            }
+        }
+        true
+    }
+
+    /// `promised` are the nodes whose room is being freed for a task.
+    pub(super) fn needs(self, picks: &Picks<'_>, promised: &BTreeSet<Slot>) -> Needs {
+        let nodes = &picks.candidates.nodes;
+        let used = picks
+            .candidates
+            .all()
+            .filter(|(slot, node)| node.changed_in == nodes.plan || promised.contains(slot));
+        Needs { nodes: used.map(|(_, node)| node.id).collect(), ..self.needs }
+    }
+}

@@ -1,0 +1,214 @@
+//! What a plan does for a task that cannot start: it makes room for it, or keeps room, quota and locks.
+//!
+//! Working that out looks at everything that runs, so it is put off until another task could pass.
+
+mod claims;
+mod growth;
+mod obstacles;
+mod openings;
+mod preemption;
+mod reservation;
+mod rivals;
+mod victims;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use machine::queue::QueuedTask;
+use machine::{Demand, Shape};
+use model::Gang;
+
+use super::gate::Gate;
+use super::input::{Backfill, Obstacle, Plan};
+use super::loans::Loans;
+use super::picks::{Picks, Queued};
+use super::request::Request;
+pub(super) use growth::Growth;
+pub use growth::{Needs, Supply};
+pub use obstacles::limits_in_the_way;
+use openings::Waiter;
+use preemption::Preemption;
+pub use reservation::RESERVATIONS_MAX;
+use reservation::Reservations;
+
+/// The most tasks that one plan reserves for although no other task could pass them.
+const EARLY_MAX: usize = 8;
+
+#[derive(Default)]
+pub(super) struct Waiting<'a> {
+    /// The tasks that nothing is kept for yet, each with its request if that is not the one for its next element.
+    pending: Vec<(Queued<'a>, Option<Box<Request<'a>>>)>,
+    seen: BTreeSet<QueuedTask>,
+    /// One shape for each kind of nodes and of counted resources that tasks wait for.
+    kinds: Vec<&'a Shape>,
+    /// Of tasks that ask for the same, only the first can get a reservation.
+    tried: BTreeSet<(Demand<'a>, Option<Gang>)>,
+    reservations: Reservations<'a>,
+    preemption: Preemption<'a>,
+    pub(super) growth: Option<Growth>,
+    obstacles: BTreeMap<Shape, Vec<Obstacle>>,
+}
+
+impl<'a> Waiting<'a> {
+    pub(super) fn new(growth: Option<Growth>) -> Waiting<'a> {
+        Waiting { growth, ..Waiting::default() }
+    }
+
+    pub(super) fn has_reservation(&self) -> bool {
+        self.reservations.is_any()
+    }
+
+    /// Preempts for a task, or adds machines for it. Returns whether it has, so that the task is worth another turn.
+    pub(super) fn make_room(
+        &mut self,
+        picks: &mut Picks<'a>,
+        loans: &Loans<'a>,
+        queued: Queued<'a>,
+    ) -> bool {
+        let may_preempt = self.preemption.applies(picks.state, queued.shape);
+        if !may_preempt && self.growth.is_none() || self.seen.contains(&queued.task) {
+            return false;
+        }
+        // The room would go to a task that is further ahead.
+        self.settle(picks, loans);
+        let request = picks.next_request(queued);
+        let is_allowed = picks.allowed(&request) > 0;
+        if is_allowed && is_served(picks, &request) {
+            return false;
+        }
+        if may_preempt && self.preemption.make_room(picks, &request) {
+            return true;
+        }
+        let Some(growth) = &mut self.growth else { return false };
+        // A task that will preempt for its quota or its locks needs its machine first.
+        let waiter = Waiter::new(picks.state, request, None);
+        let wait = (may_preempt && !picks.has_room(&request))
+            .then(|| claims::wait(picks, &waiter))
+            .flatten();
+        let is_wanted = is_allowed || wait.is_some_and(|wait| wait.needs_only_preemption);
+        is_wanted && growth.grow(picks, &request) && is_allowed
+    }
+
+    /// Notes a task that cannot start.
+    pub(super) fn add(
+        &mut self,
+        picks: &mut Picks<'a>,
+        loans: &Loans<'a>,
+        queued: Queued<'a>,
+        request: Option<Request<'a>>,
+    ) {
+        if !self.seen.insert(queued.task) {
+            return;
+        }
+        self.pending.push((queued, request.map(Box::new)));
+        if picks.input.explains
+            || picks.input.backfill == Backfill::Off
+            || self.reserves_early(picks, queued)
+        {
+            self.settle(picks, loans);
+        }
+    }
+
+    /// Whether a task is to have its reservation before any other could pass it, so that users see it and
+    /// moves respect it. One that starts as soon as anything ends is not worth a command.
+    fn reserves_early(
+        &mut self,
+        picks: &Picks<'a>,
+        Queued { task, shape, .. }: Queued<'a>,
+    ) -> bool {
+        let kind = |shape: &'a Shape| {
+            shape.requirements.as_ref().map(|wanted| (&wanted.nodes, &wanted.counted))
+        };
+        if self.kinds.len() == EARLY_MAX
+            || self.kinds.iter().any(|other| kind(other) == kind(shape))
+        {
+            return false;
+        }
+        self.kinds.push(shape);
+        let is_narrow = || {
+            let has_begun = picks
+                .state
+                .runs()
+                .touched(task.0)
+                .is_some_and(|run| !run.tasks[task.1 as usize].live.is_empty());
+            shape.gang.is_none()
+                && (has_begun
+                    || picks.placed(task) > 0
+                    || picks.candidates.fits_after_any_end(&Demand::of(shape)))
+        };
+        picks.state.sharing().reservation(task).is_none() && !is_narrow()
+    }
+
+    /// Keeps what the tasks so far need. Nothing may be placed before this.
+    pub(super) fn settle(&mut self, picks: &mut Picks<'a>, loans: &Loans<'a>) {
+        let mut pending = std::mem::take(&mut self.pending);
+        for (queued, request) in pending.drain(..) {
+            let (shape, is_plain) = (queued.shape, request.is_none() && !picks.input.explains);
+            let is_like_another = || self.tried.contains(&(Demand::of(shape), shape.gang));
+            if is_plain && is_like_another() && picks.limits.held(&Request::one(shape)).is_none() {
+                continue;
+            }
+            let request = request.map_or_else(|| picks.next_request(queued), |request| *request);
+            self.keep_for(
+                picks,
+                Waiter::new(picks.state, request, loans.prospect(picks.state, queued)),
+            );
+        }
+        self.pending = pending;
+    }
+
+    fn keep_for(&mut self, picks: &mut Picks<'a>, waiter: Waiter<'a>) {
+        let (request, least, now_ms) = (waiter.request, waiter.least(), picks.candidates.now_ms);
+        if picks.input.explains && !self.obstacles.contains_key(request.shape) {
+            self.obstacles.insert(request.shape.clone(), obstacles::of(picks, &waiter));
+        }
+        let held = picks.limits.held(&least);
+        if held.as_ref().is_some_and(|held| held.emptied(picks.state).fit_count(&least) == 0) {
+            return;
+        }
+        let limited = claims::wait(picks, &waiter);
+        let gate = if limited.is_none() && is_served(picks, &request) {
+            Some(Rc::new(Gate::closed(now_ms)))
+        } else {
+            // No node is kept idle for a quota or a lock, unless they were free when the reservation was made.
+            let is_due = limited.as_ref().is_none_or(|wait| wait.needs_only_preemption)
+                || waiter.stored(picks).is_some();
+            let is_first = is_due && self.tried.insert((request.demand, request.shape.gang));
+            let reserved = is_first
+                .then(|| self.reservations.make(picks, &waiter, limited.as_ref()))
+                .flatten();
+            reserved.or_else(|| {
+                held.as_ref()
+                    .and_then(|_| claims::gate_without_reservation(picks, &waiter, limited))
+            })
+        };
+        if let Some(gate) = gate.filter(|_| held.is_some()) {
+            picks.limits.claim(least, claims::for_locks(picks, &waiter, gate));
+        }
+    }
+
+    /// Adds what was done for waiting tasks to a plan.
+    pub(super) fn finish(self, plan: Plan) -> Plan {
+        let (reserve, expected) = self.reservations.finish();
+        Plan {
+            preempted: self.preemption.commands,
+            reserve,
+            expected,
+            obstacles: self.obstacles,
+            ..plan
+        }
+    }
+
+    /// What the pools have to do for this plan.
+    pub(super) fn needs(self, picks: &Picks<'_>) -> Needs {
+        let promised = self.preemption.promised_nodes();
+        self.growth.map(|growth| growth.needs(picks, &promised)).unwrap_or_default()
+    }
+}
+
+/// Whether a node with room has yet to ask for work, or the short tasks on one have yet to end.
+fn is_served(picks: &Picks<'_>, request: &Request<'_>) -> bool {
+    let candidates = &picks.candidates;
+    request.shape.gang.is_none()
+        && (candidates.can_allocate(request) || candidates.prefetches_soon(request))
+}

@@ -1,0 +1,190 @@
+//! When and where a task that waits could start: on the nodes, and with machines that pools could add.
+
+use std::collections::BTreeMap;
+
+use machine::sharing::Reservation;
+use machine::{Demand, Room, State};
+use model::NodeId;
+
+use super::super::candidate::Candidate;
+use super::super::candidates::Candidates;
+use super::super::forecast::Forecast;
+use super::super::picks::Picks;
+use super::super::ranked::Slot;
+use super::super::request::Request;
+
+/// The next element of a task that cannot start, or its whole gang.
+#[derive(Clone, Copy)]
+pub(super) struct Waiter<'a> {
+    pub(super) request: Request<'a>,
+    /// The node of its parent, and the CPUs that it could borrow there.
+    loan: Option<(NodeId, u64)>,
+    /// It may preempt what is below this priority.
+    pub(super) preempts_below: u32,
+}
+
+/// Room for one element.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Opening {
+    pub(super) at_ms: u64,
+    pub(super) is_guess: bool,
+    pub(super) node: NodeId,
+    pub(super) slot: Slot,
+    pub(super) latest_ms: Option<u64>,
+}
+
+/// The nodes that could take a task.
+pub(super) struct Openings<'p, 'a> {
+    pub(super) forecasts: BTreeMap<Slot, Forecast<'p, 'a>>,
+    /// The earliest first.
+    pub(super) all: Vec<Opening>,
+}
+
+impl<'a> Waiter<'a> {
+    pub(super) fn new(
+        state: &State,
+        request: Request<'a>,
+        loan: Option<(NodeId, u64)>,
+    ) -> Waiter<'a> {
+        let may_preempt = !state.sharing().preemptible().is_empty()
+            && state.sharing().may_preempt(&request.shape.owner);
+        Waiter {
+            request,
+            loan,
+            preempts_below: if may_preempt { request.shape.priority.0 } else { 0 },
+        }
+    }
+
+    /// The least that it needs of its quota.
+    pub(super) fn least(&self) -> Request<'a> {
+        self.request.borrowing(self.loan.map_or(0, |(_, cpu_milli)| cpu_milli))
+    }
+
+    pub(super) fn demand_on(&self, node: NodeId) -> Demand<'a> {
+        let borrows = self.loan.is_some_and(|(lender, _)| lender == node);
+        if borrows { self.least().demand } else { self.request.demand }
+    }
+
+    pub(super) fn per_node_max(&self) -> u64 {
+        self.request.shape.gang.map_or(1, |gang| gang.per_node_max())
+    }
+
+    /// Whether it would fit on a node that runs nothing.
+    pub(super) fn could_use(&self, node: &Candidate) -> bool {
+        node.empty_room().fit(&self.request.demand, 1).is_ok()
+    }
+
+    /// Its reservation, unless that ends with an element which the plan has placed.
+    pub(super) fn stored(&self, picks: &Picks<'a>) -> Option<&'a Reservation> {
+        let task = self.request.queued();
+        picks
+            .state
+            .sharing()
+            .reservation(task)
+            .filter(|_| picks.placed(task) == 0 || self.request.is_raised())
+    }
+
+    /// For how long its task has been ready to run, in milliseconds.
+    pub(super) fn waited_ms(&self, candidates: &Candidates<'_>) -> u64 {
+        let ready_ms =
+            candidates.state.run(self.request.run).and_then(|run| run.ready_ms(self.request.task));
+        ready_ms.map_or(0, |ready_ms| candidates.now_ms.saturating_sub(ready_ms))
+    }
+
+    /// How many of its elements would fit at once on the nodes if they ran nothing.
+    pub(super) fn room_on_nodes(&self, candidates: &Candidates<'_>, enough: u64) -> u64 {
+        let (none, mut count) = (machine::Taken::default(), 0);
+        for (_, node) in candidates.all() {
+            count +=
+                node.room_with(&none).fit(&self.request.demand, self.per_node_max()).unwrap_or(0);
+            if count >= enough {
+                break;
+            }
+        }
+        count
+    }
+
+    /// The same for the machines that have not joined, or that pools could still start. With `is_soon`,
+    /// only pools count whose last start has not failed.
+    pub(super) fn room_in_pools(&self, state: &State, is_soon: bool) -> u64 {
+        let pools = state
+            .pools()
+            .open()
+            .filter(|pool| !is_soon || pool.problem.is_empty() && pool.failures.count == 0);
+        let room = |pool: &machine::Pool| {
+            let each =
+                Room::empty(&pool.template).fit(&self.request.demand, self.per_node_max()).ok()?;
+            let nodes = pool.machines.values().filter_map(|machine| state.node(machine.node?));
+            let joined = nodes.filter(|node| is_soon || node.takes_work()).count() as u64;
+            Some(each * u64::from(pool.spec.max).saturating_sub(joined))
+        };
+        pools.filter_map(room).sum()
+    }
+}
+
+impl<'p, 'a> Openings<'p, 'a> {
+    pub(super) fn of(
+        candidates: &'p Candidates<'a>,
+        waiter: &Waiter<'a>,
+        only_parent: bool,
+    ) -> Openings<'p, 'a> {
+        let mut found = Openings { forecasts: BTreeMap::new(), all: Vec::new() };
+        let may_use = |node: &Candidate| {
+            !only_parent || waiter.loan.is_some_and(|(lender, _)| lender == node.id)
+        };
+        for (slot, node) in
+            candidates.all().filter(|(_, node)| may_use(node) && waiter.could_use(node))
+        {
+            let forecast =
+                Forecast::new(candidates, slot, waiter.demand_on(node.id), waiter.preempts_below);
+            found.all.extend(forecast.openings(waiter.per_node_max()).into_iter().map(|one| {
+                Opening {
+                    at_ms: one.at_ms,
+                    is_guess: !one.is_firm,
+                    node: node.id,
+                    slot,
+                    latest_ms: one.latest_ms,
+                }
+            }));
+            found.forecasts.insert(slot, forecast);
+        }
+        found.all.sort_unstable();
+        found
+    }
+
+    /// Of the openings up to the time when there are enough, those that come last: the others are idle
+    /// for longer, and so are of more use to other tasks.
+    pub(super) fn earliest(&self, count: usize) -> Option<Vec<Opening>> {
+        let last = self.all.get(count.checked_sub(1)?)?;
+        let end = self
+            .all
+            .partition_point(|other| (other.at_ms, other.is_guess) <= (last.at_ms, last.is_guess));
+        Some(self.all[end - count..end].to_vec())
+    }
+
+    /// The first openings on these nodes, and as many others as it takes. Those up to `first_ms` go before all.
+    pub(super) fn on(&self, nodes: &[NodeId], count: usize, first_ms: u64) -> Vec<Opening> {
+        let mut wanted: BTreeMap<NodeId, usize> = BTreeMap::new();
+        nodes.iter().for_each(|node| *wanted.entry(*node).or_default() += 1);
+        let mut takes = |opening: &Opening| {
+            wanted.get_mut(&opening.node).filter(|left| **left > 0).map(|left| *left -= 1).is_some()
+        };
+        let mut all: Vec<_> =
+            self.all.iter().map(|one| (one.at_ms > first_ms, !takes(one), *one)).collect();
+        all.sort_unstable();
+        all.into_iter().take(count).map(|(.., opening)| opening).collect()
+    }
+}
+
+/// When all of them are there, and whether only timeouts are to pass.
+pub(super) fn start(openings: &[Opening]) -> (u64, bool) {
+    let at_ms = openings.iter().map(|opening| opening.at_ms).max().unwrap_or(0);
+    (at_ms, openings.iter().all(|opening| !opening.is_guess))
+}
+
+/// How many are on each node.
+pub(super) fn by_node(openings: &[Opening]) -> BTreeMap<Slot, u64> {
+    let mut counts = BTreeMap::new();
+    openings.iter().for_each(|opening| *counts.entry(opening.slot).or_default() += 1);
+    counts
+}

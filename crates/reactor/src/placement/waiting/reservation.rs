@@ -1,0 +1,284 @@
+//! Chooses the nodes that keep room for a task, and works out when it starts and who may pass it.
+//!
+//! The nodes are in the state, and the time follows from what runs there. A reservation that went
+//! wherever the guess is best would never be met: on the node that it has just left, new tasks look
+//! as if they were about to end. So on a guess it stays for as long again as it has lasted.
+
+use std::rc::Rc;
+
+use machine::queue::QueuedTask;
+use machine::sharing::Reservation;
+use machine::{LEVEL_GUESSES, LEVEL_SHARING, State};
+use model::{NodeId, TimeBasis};
+use proto::record::Reserve;
+
+use super::super::candidates::Candidates;
+use super::super::forecast::{Forecast, Then};
+use super::super::gate::Gate;
+use super::super::holds::Hold;
+use super::super::input::Expected;
+use super::super::leaving::Leaving;
+use super::super::picks::Picks;
+use super::super::ranked::Slot;
+use super::super::scarce::Scarce;
+use super::claims::Wait;
+use super::openings::{self, Opening, Openings, Waiter};
+use super::rivals::Rivals;
+
+/// The most tasks that room is kept for at once.
+pub const RESERVATIONS_MAX: usize = 32;
+/// The most attempts that one plan looks at for reservations after the first.
+const EXAMINED_MAX: usize = 100_000;
+/// The least time for which a reservation stays on its nodes because of a guess, or for which only
+/// timeouts pass it, in milliseconds.
+const STAYS_MS_MIN: u64 = 10_000;
+/// From this wrong guess on, only timeouts pass for a while.
+const WRONG_GUESSES_MAX: u32 = 2;
+
+/// The reservations of one plan.
+#[derive(Default)]
+pub(super) struct Reservations<'a> {
+    rivals: Rivals<'a>,
+    expected: Vec<Expected>,
+    commands: Vec<Reserve>,
+    examined: usize,
+}
+
+/// One of the nodes of a reservation, at the time when its task starts.
+struct Site<'f, 'a> {
+    slot: Slot,
+    forecast: &'f Forecast<'f, 'a>,
+    count: u64,
+    then: Then<'f, 'a>,
+}
+
+impl<'a> Reservations<'a> {
+    pub(super) fn is_any(&self) -> bool {
+        !self.expected.is_empty()
+    }
+
+    pub(super) fn finish(self) -> (Vec<Reserve>, Vec<Expected>) {
+        (self.commands, self.expected)
+    }
+
+    /// Keeps room for a task, if it gets a reservation. `limited` is its wait for a quota or for locks.
+    pub(super) fn make(
+        &mut self,
+        picks: &mut Picks<'a>,
+        waiter: &Waiter<'a>,
+        limited: Option<&Wait>,
+    ) -> Option<Rc<Gate>> {
+        let (stored, request) = (waiter.stored(picks), &waiter.request);
+        let is_alone = !self.rivals.could_take_room_of(&picks.candidates, waiter);
+        self.rivals.note_waiting(waiter, stored.is_some());
+        let has_budget = self.expected.len() < RESERVATIONS_MAX && self.examined < EXAMINED_MAX;
+        (has_budget && self.rivals.may_be_enough(&picks.candidates, waiter, stored.is_some()))
+            .then_some(())?;
+        // Its quota may allow it only with the CPUs of its parent.
+        let only_parent = waiter.least().demand != request.demand && picks.allowed(request) == 0;
+        let candidates = &picks.candidates;
+        let mut openings = Openings::of(candidates, waiter, only_parent);
+        self.examined +=
+            openings.forecasts.values().map(|node| 1 + node.leaving.len()).sum::<usize>();
+        openings.all.retain(|opening| {
+            passes_holds(candidates, &openings.forecasts[&opening.slot], waiter, opening)
+        });
+        let (chosen, needs_machines) = choose(candidates, waiter, &openings, stored)?;
+        let (at_ms, is_firm) = openings::start(&chosen);
+        let site = |(slot, count)| {
+            let forecast = &openings.forecasts[&slot];
+            Site { slot, forecast, count, then: forecast.then(at_ms, is_firm, count) }
+        };
+        let sites: Vec<Site> = openings::by_node(&chosen).into_iter().map(site).collect();
+        let waits_for: Vec<&Leaving> =
+            sites.iter().flat_map(|site| site.then.waits_for.iter().copied()).collect();
+        self.rivals
+            .is_enough(candidates, waiter, stored.is_some(), (at_ms, &waits_for))
+            .then_some(())?;
+        let kept = kept(candidates, request.queued(), stored, &chosen, &sites);
+        let gate = Rc::new(gate(picks.state, &kept, &chosen, &waits_for));
+        let last =
+            waits_for.iter().max_by_key(|one| if is_firm { one.limit_ms } else { one.at.ms });
+        let last = last.map(|one| {
+            (
+                if is_firm && one.preemptible.is_none() {
+                    TimeBasis::Timeout
+                } else {
+                    one.at.basis
+                },
+                one.run,
+            )
+        });
+        let later = limited.filter(|wait| wait.gate.until_ms >= at_ms);
+        let (gate, last) = later.map_or((gate, last), |wait| (wait.gate.clone(), wait.last));
+        let preempts = waits_for.iter().filter(|one| one.preemptible.is_some()).map(|one| one.run);
+        let mut preempts: Vec<_> = preempts
+            .chain(
+                limited
+                    .and_then(|wait| wait.last)
+                    .filter(|(basis, _)| *basis == TimeBasis::Preemption)
+                    .map(|(_, run)| run),
+            )
+            .collect();
+        preempts.sort_unstable();
+        preempts.dedup();
+        let is_sure = is_alone
+            && !needs_machines
+            && preempts.is_empty()
+            && !waits_for.iter().any(|one| one.may_lend);
+        self.expected.push(Expected {
+            task: kept.task,
+            nodes: kept.nodes.clone(),
+            at_ms: gate.until_ms,
+            is_certain: is_sure
+                && is_firm
+                && limited.is_none_or(|wait| wait.gate.is_firm && wait.last.is_some()),
+            is_kept: !picks.input.explains || stored.is_some(),
+            waits_for: last,
+            preempts,
+            takes_guesses: gate.takes_guesses(candidates.now_ms),
+        });
+        let holds: Vec<(Slot, Hold)> =
+            sites.into_iter().map(|site| (site.slot, hold(kept.task, &gate, site))).collect();
+        self.rivals.note_reserved(waiter, stored.is_some(), kept.since_ms, &holds);
+        holds.into_iter().for_each(|(slot, hold)| picks.candidates.holds.add(slot, hold));
+        // Older versions store only one.
+        let level_min = if self.expected.len() == 1 { LEVEL_SHARING } else { LEVEL_GUESSES };
+        self.commands.extend(
+            (stored != Some(&kept) && picks.state.level() >= level_min).then(|| kept.to_message()),
+        );
+        Some(gate)
+    }
+}
+
+/// Whether the task could use an opening without delaying those that have room kept on that node.
+fn passes_holds(
+    candidates: &Candidates<'_>,
+    node: &Forecast<'_, '_>,
+    waiter: &Waiter<'_>,
+    opening: &Opening,
+) -> bool {
+    candidates.holds.on(opening.slot).iter().all(|hold| {
+        let leaves_enough = || {
+            let mut taken = node.then(opening.at_ms, !opening.is_guess, 1).taken.allocated;
+            taken.add(node.demand.wants);
+            !hold.scarce.is_in(&node.demand.amounts())
+                && node.node.node.capacity.has_room(taken, hold.beyond)
+        };
+        // If it has room now, it is only this hold that it waits for.
+        hold.gate.lets_pass(opening.at_ms, waiter.request.lasts)
+            || node.node.room().fit(&node.demand, 1).is_err() && leaves_enough()
+    })
+}
+
+/// The openings that the task has, or better ones, and whether the rest of its gang needs new machines.
+fn choose(
+    candidates: &Candidates<'_>,
+    waiter: &Waiter<'_>,
+    openings: &Openings<'_, '_>,
+    stored: Option<&Reservation>,
+) -> Option<(Vec<Opening>, bool)> {
+    let (all, now_ms) = (waiter.request.shape.at_once(), candidates.now_ms);
+    let ready = openings.all.partition_point(|opening| opening.at_ms <= now_ms) as u64;
+    let on_machines = if all > 1 {
+        waiter.room_in_pools(candidates.state, true).min(all.saturating_sub(ready))
+    } else {
+        0
+    };
+    let count = (all - on_machines) as usize;
+    let best = openings.earliest(count)?;
+    let Some(stored) = stored else { return Some((best, on_machines > 0)) };
+    // A machine that has joined for a gang has to wait for the others.
+    let kept = openings.on(&stored.nodes, count, if on_machines > 0 { now_ms } else { 0 });
+    let ((best_ms, best_is_firm), (kept_ms, kept_is_firm)) =
+        (openings::start(&best), openings::start(&kept));
+    let stays_ms = stored.chosen_ms.saturating_sub(stored.since_ms).max(STAYS_MS_MIN);
+    let moves_from_ms = stored.chosen_ms.saturating_add(stays_ms);
+    let moves = match best_is_firm {
+        // For a gang, other nodes that are as early may leave more of the idle ones to others.
+        true => best_ms < kept_ms || best_ms == kept_ms && count > 1,
+        false => best_ms < kept_ms && !kept_is_firm && now_ms >= moves_from_ms,
+    };
+    Some((if moves { best } else { kept }, on_machines > 0))
+}
+
+/// The reservation as it is to be stored.
+///
+/// A guess has turned out wrong once the task waits only for attempts that have passed it. Those are then
+/// what it waits for. So while one that never ends is in its way, no guess is wrong, and short tasks go on.
+fn kept(
+    candidates: &Candidates<'_>,
+    task: QueuedTask,
+    stored: Option<&Reservation>,
+    chosen: &[Opening],
+    sites: &[Site<'_, '_>],
+) -> Reservation {
+    let mut nodes: Vec<NodeId> = chosen.iter().map(|opening| opening.node).collect();
+    nodes.sort_unstable();
+    let (now_ms, since_ms) =
+        (candidates.now_ms, stored.map_or(candidates.now_ms, |stored| stored.since_ms));
+    let Some(stored) =
+        stored.filter(|stored| nodes.iter().any(|node| stored.nodes.binary_search(node).is_ok()))
+    else {
+        return Reservation {
+            task,
+            nodes,
+            since_ms,
+            chosen_ms: now_ms,
+            wrong_guesses: 0,
+            strict_ms: 0,
+        };
+    };
+    let passed = sites
+        .iter()
+        .flat_map(|site| &site.then.waits_for)
+        .filter(|one| one.begun_ms > stored.chosen_ms);
+    let oldest_ms = passed
+        .map(|one| one.begun_ms)
+        .min()
+        .filter(|_| candidates.state.has_guesses() && !openings::start(chosen).1);
+    match oldest_ms.filter(|_| {
+        sites
+            .iter()
+            .all(|site| site.forecast.fits_without_those_after(stored.chosen_ms, site.count))
+    }) {
+        None if nodes == stored.nodes => stored.clone(),
+        None => Reservation { nodes, chosen_ms: now_ms, ..*stored },
+        Some(oldest_ms) => {
+            let wrong_guesses = stored.wrong_guesses.saturating_add(1);
+            let strict_ms =
+                (now_ms - oldest_ms).max(stored.strict_ms.saturating_mul(2)).max(STAYS_MS_MIN);
+            let strict_ms = if wrong_guesses < WRONG_GUESSES_MAX { 0 } else { strict_ms };
+            Reservation { task, nodes, since_ms, chosen_ms: now_ms, wrong_guesses, strict_ms }
+        }
+    }
+}
+
+fn gate(state: &State, kept: &Reservation, chosen: &[Opening], waits_for: &[&Leaving<'_>]) -> Gate {
+    let (until_ms, is_firm) = openings::start(chosen);
+    let latest_ms = chosen
+        .iter()
+        .try_fold(0, |latest_ms: u64, opening| Some(latest_ms.max(opening.latest_ms?)));
+    let guesses_from_ms =
+        if state.has_guesses() { kept.chosen_ms.saturating_add(kept.strict_ms) } else { u64::MAX };
+    let waits_for = waits_for.iter().map(|one| one.run).collect();
+    Gate { until_ms, latest_ms: latest_ms.unwrap_or(0), guesses_from_ms, is_firm, waits_for }
+}
+
+fn hold<'a>(
+    task: QueuedTask,
+    gate: &Rc<Gate>,
+    Site { forecast, count, then, .. }: Site<'_, 'a>,
+) -> Hold<'a> {
+    let (node, demand, mut taken) = (forecast.node, &forecast.demand, then.taken);
+    taken.add(&node.node, demand, count);
+    let freed = then.waits_for.iter().map(|one| one.amounts.resources);
+    let beyond = freed.fold(demand.wants.times(count), model::Resources::beyond);
+    Hold {
+        task,
+        gate: gate.clone(),
+        then: taken,
+        beyond,
+        scarce: Scarce::of(node.room(), demand, count),
+    }
+}

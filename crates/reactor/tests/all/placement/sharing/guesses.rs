@@ -1,0 +1,146 @@
+//! Every task has an expected run time, and may pass a reservation by it.
+
+use model::TimeBasis;
+use reactor::placement::guess;
+
+use super::*;
+
+/// One of four CPUs is taken by a task without a timeout that has run for an hour, and run 2 waits for all.
+fn beside_a_service() -> World {
+    let mut world = World::new(&[4]);
+    world.submit("ops", task(1));
+    world.place();
+    world.pass(3600);
+    world.submit("ann", task(4));
+    assert_eq!((world.place(), world.reserved()), (vec![], Some(2)));
+    world
+}
+
+fn guess_s(world: &World, run: u64) -> (u64, TimeBasis) {
+    let guess =
+        guess::run_time(&world.state, world.now_ms, &world.run(run), (RunId(run), 0)).unwrap();
+    (guess.ms / SECOND, guess.basis)
+}
+
+#[test]
+fn a_guess_comes_from_the_task_then_from_its_owner_and_is_never_above_the_timeout() {
+    let mut world = World::new(&[1]);
+    let first = world.submit("bob", task(9));
+    assert_eq!(guess_s(&world, first), (10, TimeBasis::Default));
+    [500, 70, 40].into_iter().for_each(|seconds| world.teach("bob", seconds));
+    assert_eq!(guess_s(&world, first), (70, TimeBasis::Owner));
+    let short = world.submit("bob", limited(9, 30));
+    assert_eq!(guess_s(&world, short), (30, TimeBasis::Timeout));
+    let sweep = world.submit("bob", array(3, task(1)));
+    world.place();
+    world.pass(5);
+    world.end(sweep);
+    world.restart();
+    assert_eq!(guess_s(&world, sweep), (5, TimeBasis::Task));
+}
+
+#[test]
+fn a_guess_counts_the_time_before_a_checkpoint() {
+    let mut world = World::new(&[1]);
+    world.teach("ann", 100);
+    let long = world.submit("ann", with_checkpoints(task(1)));
+    world.place();
+    world.pass(60);
+    world.checkpoint(long);
+    world.place();
+    let waiting = world.submit("ann", task(1));
+    assert_eq!(world.expected(waiting).at_ms - world.now_ms, 40 * SECOND);
+}
+
+#[test]
+fn a_task_that_never_ends_does_not_close_its_node_to_short_ones() {
+    let mut world = beside_a_service();
+    for _ in 0..50 {
+        let tick = world.submit("bob", task(1));
+        assert_eq!(world.place(), [tick]);
+        world.pass(60);
+        world.end(tick);
+    }
+    assert_eq!(world.end(1), [2]);
+}
+
+#[test]
+fn a_task_that_is_known_to_be_long_does_not_pass() {
+    let mut world = World::new(&[4]);
+    world.teach("bob", 7200);
+    world.submit("ops", task(1));
+    world.place();
+    world.pass(3600);
+    world.submit("ann", task(4));
+    world.submit("bob", task(1));
+    assert_eq!(world.place(), NONE);
+}
+
+#[test]
+fn with_guesses_off_only_a_timeout_passes() {
+    let mut world = beside_a_service();
+    world.set_shares(record::SetShares { guesses: Some(false), ..Default::default() });
+    world.submit("bob", task(1));
+    let timed = world.submit("bob", limited(1, 60));
+    assert_eq!(world.place(), [timed]);
+}
+
+#[test]
+fn after_two_wrong_guesses_only_timeouts_pass() {
+    let mut world = World::new(&[4]);
+    world.teach("slow", 100_000);
+    let mut blocker = world.submit("ops", task(1));
+    world.place();
+    world.pass(3600);
+    let wide = world.submit("ann", task(4));
+    world.place();
+    // A guess is judged when another task could pass.
+    world.submit("slow", task(1));
+    for owner in ["bob", "cy"] {
+        world.pass(20);
+        let passing = world.submit(owner, task(1));
+        assert_eq!(world.place(), [passing]);
+        world.pass(100);
+        assert_eq!(world.end(blocker), NONE);
+        blocker = passing;
+    }
+    world.restart();
+    world.submit("dee", task(1));
+    let timed = world.submit("eve", limited(1, 5));
+    assert_eq!(world.place(), [timed]);
+    world.end(timed);
+    assert_eq!(world.end(blocker), [wide]);
+}
+
+#[test]
+fn a_start_is_promised_only_if_timeouts_give_it_within_ten_minutes() {
+    for (timeout_s, is_promised) in [(600, true), (601, false)] {
+        let mut world = World::new(&[4]);
+        world.teach("ops", 300);
+        world.submit("ops", limited(3, timeout_s));
+        world.place();
+        let wide = world.submit("ann", task(4));
+        world.submit("bob", task(1));
+        assert_eq!(world.place().is_empty(), is_promised);
+        let expected = world.expected(wide);
+        let (wait_s, basis) =
+            if is_promised { (600, TimeBasis::Timeout) } else { (300, TimeBasis::Owner) };
+        assert_eq!(
+            (expected.is_certain, expected.at_ms - world.now_ms),
+            (is_promised, wait_s * SECOND)
+        );
+        assert_eq!(expected.waits_for, Some((basis, RunId(2))));
+    }
+}
+
+#[test]
+fn a_child_passes_a_reservation_that_waits_for_its_parent() {
+    let mut world = World::new(&[4]);
+    world.teach("ann", 9000);
+    let driver = world.submit("ann", with_children(limited(1, 60)));
+    world.place();
+    world.submit("bob", task(4));
+    world.place();
+    let child = world.submit_child(driver, task(3));
+    assert_eq!(world.place(), [child]);
+}

@@ -1,0 +1,67 @@
+//! What users are told about a task that waits, and guesses with real tasks.
+
+use super::*;
+use crate::jobs::write;
+use crate::node::Home;
+
+#[test]
+fn a_task_without_a_timeout_passes_beside_a_service_unless_guesses_are_off() {
+    let node = Home::new().up();
+    done(line(&node, "run -d --timeout 48h -- sleep 600"));
+    until_running(&node, "1", 1);
+    done(line(&node, "run -d --cpus 4 -- true"));
+    reason(&node, "2", "next");
+    assert_eq!(done(line(&node, "run -- echo passed")), "passed\n");
+
+    let expected = &status(&node, "2")["expected"]["2/main"];
+    assert_eq!((&expected["is_certain"], &expected["end_basis"]), (&false.into(), &"owner".into()));
+    let shown = done(line(&node, "status 2"));
+    assert!(shown.contains("\nstarts ") && shown.contains("the end of run 1, guessed"), "{shown}");
+    assert!(done(line(&node, "why 1")).contains("  ends: in about "));
+
+    assert_eq!(line(&node, "share set --guesses off --json").json()["guesses"], false);
+    done(line(&node, "run -d -- true"));
+    assert!(reason(&node, "4", "kept_free").contains("is kept for run 2"));
+    assert_eq!(status(&node, "2")["expected"]["2/main"]["start_basis"], "timeout");
+}
+
+#[test]
+fn plan_and_why_name_the_quota() {
+    let node = Home::new().up();
+    let ann = Owner::new(&node, "ann");
+    done(line(&node, "quota set ann --cpus 2"));
+    let plan = |cpus: u32| {
+        write(
+            &node,
+            "j.yaml",
+            &format!("name: j\ntasks: [{{script: 'true', resources: {{cpus: {cpus}}}}}]\n"),
+        );
+        ann.line("plan j.yaml").stdout()
+    };
+    assert!(plan(3).contains("every run would be refused: the quota of `ann` allows 2 cpus"));
+    assert!(plan(2).contains("can run now on alpha"));
+    done(ann.line("run -d --timeout 10m -- sleep 600"));
+    until_running(&node, "1", 1);
+    assert!(
+        plan(2).contains("cannot run now: the quota of `ann` allows 2 cpus; its tasks have 1 cpu")
+    );
+    done(ann.line("run -d --cpus 2 -- true"));
+    done(ann.line("run -d -- true"));
+    assert!(reason(&node, "3", "quota").contains("is kept for run 2"));
+}
+
+#[test]
+fn why_names_a_coming_preemption_and_who_holds_what_is_lacking() {
+    let node = Home::new().up_as("alpha", "4", &["--resource", "license=2"]);
+    done(line(&node, "run -d --cpus 2 -- sleep 600"));
+    done(line(&node, "run -d --preemptible --priority 10 --reserve license=2 -- sleep 600"));
+    until_running(&node, "2", 1);
+    done(line(&node, "share set --min-run-time 1h"));
+    done(line(&node, "run -d --reserve license=1 -- true"));
+    assert!(reason(&node, "3", "preempts").starts_with("it will preempt run 2"));
+    let why = done(line(&node, "why 3"));
+    assert!(
+        why.contains("held by run 2") && why.contains("license") && !why.contains("held by run 1"),
+        "{why}"
+    );
+}
