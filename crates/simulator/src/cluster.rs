@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use machine::{Answer, Event, State};
-use model::{Attempt, Element, Ending, JobSpec, NodeId, Outcome, RunId, StopCause};
+use model::{Attempt, Element, Ending, JobSpec, NodeId, Outcome, Parent, RunId, StopCause};
 use proto::job::{AttemptEnd, AttemptStart, Label};
 use proto::record::{self, Batch, Command, Header, command::Kind};
 use reactor::placement::{PlacementInput, Planner};
 
+use crate::children::Families;
+use crate::gone::Visits;
 use crate::report::Times;
 use crate::{Job, Policies, Report, Workload};
 
@@ -19,7 +21,8 @@ const AHEAD_MS: u64 = 1_000;
 struct Running {
     node: NodeId,
     started_ms: u64,
-    ends_ms: u64,
+    /// `None` while it waits for its children.
+    ends_ms: Option<u64>,
     stopped: Option<StopCause>,
 }
 
@@ -40,19 +43,26 @@ struct Cluster<'a> {
     saved_ms: BTreeMap<Element, u64>,
     times: Vec<Vec<Times>>,
     preemptions: u64,
+    families: Families,
+    visits: Visits<'a>,
 }
 
 /// Runs a workload until nothing more can happen.
 pub fn simulate(workload: &Workload, policies: &Policies) -> Report {
-    let mut cluster = Cluster::new(&workload.jobs);
-    cluster.commit(setup(workload, policies));
-    let nodes = cluster.state.nodes().keys().map(|node| (*node, 0));
+    let ids: Vec<NodeId> = (1u128..)
+        .take(workload.nodes.len())
+        .filter_map(|number| NodeId::from_bytes(&number.to_be_bytes()))
+        .collect();
+    let mut cluster = Cluster::new(&workload.jobs, Visits::new(workload, &ids));
+    cluster.commit(setup(workload, policies, &ids));
+    let nodes = ids.iter().filter(|id| !cluster.visits.contains(**id)).map(|id| (*id, 0));
     let input = PlacementInput { backfill: policies.backfill, ..PlacementInput::of(nodes) };
     let (mut planner, mut input, mut again_ms) = (Planner::default(), input, None);
     while let Some(now_ms) = cluster.next_ms().into_iter().chain(again_ms).min() {
         cluster.now_ms = now_ms.max(cluster.now_ms);
         cluster.end_attempts();
         cluster.submit();
+        cluster.visits.update(&mut input, cluster.now_ms);
         again_ms = loop {
             let plan = planner.plan(&cluster.state, &input);
             if plan.is_empty() {
@@ -63,15 +73,16 @@ pub fn simulate(workload: &Workload, policies: &Policies) -> Report {
             cluster.report_starts();
         };
     }
-    let report = Report::new(&workload.jobs, &cluster.times, workload.cpu_milli());
+    let report = Report::new(workload, &cluster.times, cluster.visits.cpu_ms());
     Report { preemptions: cluster.preemptions, ..report }
 }
 
 /// The commands that found the cluster.
-fn setup(workload: &Workload, policies: &Policies) -> Vec<Kind> {
+fn setup(workload: &Workload, policies: &Policies, ids: &[NodeId]) -> Vec<Kind> {
     let found = record::CreateCluster { cluster_id: vec![1; 16], incarnation: 1 };
     let shares = record::SetShares {
         fair_share: Some(policies.fair_share),
+        guesses: policies.guesses,
         half_life_ms: policies.half_life_ms,
         min_run_time_ms: policies.min_run_time_ms,
         weights: policies.weights.clone(),
@@ -91,9 +102,9 @@ fn setup(workload: &Workload, policies: &Policies) -> Vec<Kind> {
     for (name, size) in workload.locks.clone() {
         commands.push(Kind::SetLock(record::SetLock { name, size, ..Default::default() }));
     }
-    for (node, number) in workload.nodes.iter().zip(1u128..) {
+    for (node, id) in workload.nodes.iter().zip(ids) {
         commands.push(Kind::RegisterNode(record::RegisterNode {
-            node_id: number.to_be_bytes().into(),
+            node_id: id.to_bytes(),
             name: node.name.clone(),
             capacity: Some(proto::resources(node.capacity.resources, &node.capacity.counted)),
             labels: node.labels.iter().cloned().map(|(key, value)| Label { key, value }).collect(),
@@ -105,12 +116,13 @@ fn setup(workload: &Workload, policies: &Policies) -> Vec<Kind> {
 }
 
 impl<'a> Cluster<'a> {
-    fn new(jobs: &'a [Job]) -> Cluster<'a> {
+    fn new(jobs: &'a [Job], visits: Visits<'a>) -> Cluster<'a> {
         let mut needs: Vec<_> = jobs.iter().map(|job| (job.needs.len(), Vec::new())).collect();
         for (at, job) in jobs.iter().enumerate() {
             job.needs.iter().for_each(|need| needs[*need].1.push(at));
         }
-        let ready = jobs.iter().enumerate().filter(|(_, job)| job.needs.is_empty());
+        let ready =
+            jobs.iter().enumerate().filter(|(_, job)| job.needs.is_empty() && job.child.is_none());
         Cluster {
             jobs,
             state: State::new(),
@@ -124,12 +136,20 @@ impl<'a> Cluster<'a> {
             saved_ms: BTreeMap::new(),
             times: jobs.iter().map(|job| vec![Times::default(); job.run_ms.len()]).collect(),
             preemptions: 0,
+            families: Families::new(jobs),
+            visits,
         }
     }
 
     fn next_ms(&self) -> Option<u64> {
         let end_ms = self.ends.first().map(|(at_ms, _)| *at_ms);
-        self.due.first().map(|(at_ms, _)| *at_ms).into_iter().chain(end_ms).min()
+        self.due
+            .first()
+            .map(|(at_ms, _)| *at_ms)
+            .into_iter()
+            .chain(end_ms)
+            .chain(self.visits.next_ms())
+            .min()
     }
 
     /// Submits the jobs that are due. The batch also brings the time if there are none.
@@ -139,8 +159,9 @@ impl<'a> Cluster<'a> {
         let due: Vec<usize> = due.into_iter().map(|(_, at)| at).collect();
         let submit = |at: &usize| {
             let Job { owner, task, .. } = &self.jobs[*at];
-            let job =
+            let mut job =
                 JobSpec { owner: owner.clone(), tasks: vec![task.clone()], ..JobSpec::default() };
+            job.graph.parent = self.parent(&self.jobs[*at]);
             Kind::SubmitJob(record::SubmitJob {
                 job: proto::encode_job(&job),
                 ..Default::default()
@@ -150,8 +171,29 @@ impl<'a> Cluster<'a> {
         for (answer, at) in answers.into_iter().zip(due) {
             if let Answer::Submitted { run, .. } = answer {
                 self.runs.insert(run, at);
+                self.times[at][0].submitted_ms = Some(self.now_ms);
             }
         }
+    }
+
+    /// The attempt that submits a job, if it still runs.
+    fn parent(&self, job: &Job) -> Option<Parent> {
+        let attempt = self
+            .families
+            .parent(job)
+            .filter(|attempt| self.running.get(attempt).is_some_and(|one| one.stopped.is_none()))?;
+        let run = self.state.run(attempt.element.run)?;
+        let ordinal = run.spec.tasks[0].indices().ordinal(attempt.element.index)?;
+        Some(Parent { attempt, fence: run.tasks[0].live.get(&ordinal)?.fence })
+    }
+
+    /// Lets a running attempt end at another time.
+    fn end_at(&mut self, attempt: Attempt, at_ms: u64) {
+        let Some(running) = self.running.get_mut(&attempt) else { return };
+        if let Some(before_ms) = running.ends_ms.replace(at_ms) {
+            self.ends.remove(&(before_ms, attempt));
+        }
+        self.ends.insert((at_ms, attempt));
     }
 
     fn end_attempts(&mut self) {
@@ -161,6 +203,7 @@ impl<'a> Cluster<'a> {
         {
             self.ends.pop_first();
             let Some(running) = self.running.remove(&attempt) else { continue };
+            self.visits.used_until(running.node, self.now_ms);
             let outcome = Outcome {
                 stopped: running.stopped,
                 started_us: in_us(running.started_ms),
@@ -207,10 +250,24 @@ impl<'a> Cluster<'a> {
             }
             Event::AttemptEnded(ended) if ended.state.is_some() => {
                 let (job, at) = self.element(ended.attempt.element);
-                self.times[job][at].ended_ms = Some(self.now_ms);
+                let (of, times) = (&self.jobs[job], &mut self.times[job][at]);
+                times.extra_cpu_ms -= ended.occupancy.shared_cpu_ms as f64;
+                if times.ended_ms.replace(self.now_ms).is_none() && of.task.graph.children {
+                    let ran_ms =
+                        ended.outcome.ended_us.saturating_sub(ended.outcome.started_us) / 1000;
+                    times.extra_cpu_ms +=
+                        of.cpu_milli() as f64 * (ran_ms as f64 - of.run_ms[at] as f64);
+                }
             }
             Event::RunEnded { run, .. } => {
                 let Some(job) = self.runs.remove(&run) else { return };
+                self.visits.job_ended(&self.jobs[job], self.now_ms);
+                let waiting = self.families.end(&self.jobs[job]).filter(|(parent, _)| {
+                    self.running.get(parent).is_some_and(|one| one.ends_ms.is_none())
+                });
+                if let Some((parent, tail_ms)) = waiting {
+                    self.end_at(parent, self.now_ms.saturating_add(tail_ms));
+                }
                 for next in std::mem::take(&mut self.needs[job].1) {
                     self.needs[next].0 -= 1;
                     self.due.extend((self.needs[next].0 == 0).then_some((self.now_ms, next)));
@@ -225,8 +282,18 @@ impl<'a> Cluster<'a> {
         self.times[job][at].started_ms.get_or_insert(now_ms);
         let saved_ms = self.saved_ms.get(&attempt.element).copied().unwrap_or(0);
         let ends_ms = now_ms.saturating_add(self.jobs[job].run_ms[at].saturating_sub(saved_ms));
-        self.running.insert(attempt, Running { node, started_ms: now_ms, ends_ms, stopped: None });
-        self.ends.insert((ends_ms, attempt));
+        self.running
+            .insert(attempt, Running { node, started_ms: now_ms, ends_ms: None, stopped: None });
+        // The first member of a gang stands for all.
+        let is_first = self.jobs[job].task.gang.is_none() || attempt.element.index == 0;
+        let (children, waits) =
+            if is_first { self.families.start((job, at), attempt) } else { Default::default() };
+        self.due.extend(
+            children.into_iter().map(|(after_ms, child)| (now_ms.saturating_add(after_ms), child)),
+        );
+        if !waits {
+            self.end_at(attempt, ends_ms);
+        }
         let start = AttemptStart { attempt: Some(attempt.into()), started_us: in_us(now_ms) };
         self.starts.entry(node).or_default().push(start);
     }
@@ -235,14 +302,13 @@ impl<'a> Cluster<'a> {
     fn stop(&mut self, attempt: Attempt, cause: StopCause) {
         let ((job, _), now_ms) = (self.element(attempt.element), self.now_ms);
         let Some(running) = self.running.get_mut(&attempt) else { return };
-        self.ends.remove(&(running.ends_ms, attempt));
-        (running.ends_ms, running.stopped) = (now_ms, Some(cause.for_node()));
-        self.ends.insert((now_ms, attempt));
-        let task = &self.jobs[job].task;
+        running.stopped = Some(cause.for_node());
+        let (task, ran_ms) = (&self.jobs[job].task, now_ms - running.started_ms);
         self.preemptions += u64::from(task.gang.is_none() || attempt.element.index == 0);
         if task.checkpoint.is_some() {
-            *self.saved_ms.entry(attempt.element).or_default() += now_ms - running.started_ms;
+            *self.saved_ms.entry(attempt.element).or_default() += ran_ms;
         }
+        self.end_at(attempt, now_ms);
     }
 
     /// The position of its job, and of its run time there.

@@ -5,16 +5,19 @@
 //!
 //! This crate must never decide who goes next, or read a clock or a file.
 
+mod children;
 mod cluster;
+mod gone;
 mod past;
 mod report;
 pub mod swf;
 mod workload;
 
 pub use cluster::simulate;
+pub use past::Past;
 pub use reactor::placement::Backfill;
 pub use report::{Figures, Report};
-pub use workload::{Job, Node, Policies, Workload};
+pub use workload::{Child, Job, Node, Policies, Workload};
 
 /// Why a workload cannot be simulated.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

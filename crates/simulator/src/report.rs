@@ -1,8 +1,9 @@
 //! Sums up waits, slowdown and utilization.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
-use crate::{Job, Workload};
+use crate::{Job, Node, Workload};
 
 /// A shorter job counts as this long in its slowdown, in milliseconds.
 const SLOWDOWN_BOUND_MS: u64 = 10_000;
@@ -42,25 +43,39 @@ pub struct Report {
 pub(crate) struct Times {
     pub(crate) started_ms: Option<u64>,
     pub(crate) ended_ms: Option<u64>,
+    /// When it was submitted, if not at the time of its job.
+    pub(crate) submitted_ms: Option<u64>,
+    /// The CPUs that it has had beyond its run time, less those that it has shared; in thousandths
+    /// times milliseconds.
+    pub(crate) extra_cpu_ms: f64,
 }
 
 impl Report {
-    /// What has really happened on nodes with this many thousandths of CPUs; `None` if the workload does
-    /// not say that for any job.
-    pub fn real(workload: &Workload, cpu_milli: u64) -> Option<Report> {
+    /// What has really happened; `None` if the workload does not say that for any job.
+    pub fn real(workload: &Workload) -> Option<Report> {
         let times = |job: &Job| {
-            let one = |(started_ms, run_ms): (&u64, &u64)| Times {
-                started_ms: Some(*started_ms),
-                ended_ms: Some(started_ms.saturating_add(*run_ms)),
+            let one = |time: Range<u64>| Times {
+                started_ms: Some(time.start),
+                ended_ms: Some(time.end),
+                submitted_ms: None,
+                extra_cpu_ms: -(job.shared_cpu_ms as f64) / job.run_ms.len() as f64,
             };
-            job.started_ms.iter().zip(&job.run_ms).map(one).collect()
+            (0..job.started_ms.len()).map(|at| one(job.real_time(at))).collect()
         };
         let times: Vec<Vec<Times>> = workload.jobs.iter().map(times).collect();
-        Some(Report::new(&workload.jobs, &times, cpu_milli)).filter(|report| report.all.jobs > 0)
+        let stay = |node: &Node| {
+            Some(
+                node.capacity.resources.cpu_milli as f64
+                    * node.stay.as_ref().map(|time| time.end - time.start)? as f64,
+            )
+        };
+        let gone_cpu_ms = workload.nodes.iter().filter_map(stay).sum();
+        Some(Report::new(workload, &times, gone_cpu_ms)).filter(|report| report.all.jobs > 0)
     }
 
-    /// `times` has those of the elements of each job.
-    pub(crate) fn new(jobs: &[Job], times: &[Vec<Times>], cpu_milli: u64) -> Report {
+    /// `times` has those of the elements of each job, and `gone_cpu_ms` what the nodes that have gone had.
+    pub(crate) fn new(workload: &Workload, times: &[Vec<Times>], gone_cpu_ms: f64) -> Report {
+        let jobs = &workload.jobs;
         let ends =
             |times: &Vec<Times>| times.iter().filter_map(|one| one.ended_ms).max().unwrap_or(0);
         let ends: Vec<u64> = times.iter().map(ends).collect();
@@ -68,10 +83,12 @@ impl Report {
         let span_ms = ends.iter().max().map_or(0, |last_ms| last_ms.saturating_sub(first_ms));
         let mut report = Report { span_s: span_ms as f64 / 1000.0, ..Report::default() };
         for (job, times) in jobs.iter().zip(times) {
-            let ready_ms =
-                job.needs.iter().map(|need| ends[*need]).fold(job.submitted_ms, u64::max);
+            let submitted_ms = times.first().and_then(|one| one.submitted_ms);
+            let ready_ms = submitted_ms.unwrap_or_else(|| {
+                job.needs.iter().map(|need| ends[*need]).fold(job.submitted_ms, u64::max)
+            });
             for (times, run_ms) in times.iter().zip(&job.run_ms) {
-                let Times { started_ms: Some(started_ms), ended_ms: Some(ended_ms) } = *times
+                let Times { started_ms: Some(started_ms), ended_ms: Some(ended_ms), .. } = *times
                 else {
                     report.never_ran += 1;
                     continue;
@@ -83,13 +100,15 @@ impl Report {
                     wait_max_s: started_ms.saturating_sub(ready_ms) as f64 / 1000.0,
                     bounded_slowdown_mean: (took_ms / SLOWDOWN_BOUND_MS.max(*run_ms) as f64)
                         .max(1.0),
-                    utilization: job.cpu_milli() as f64 * *run_ms as f64,
+                    utilization: job.cpu_milli() as f64 * *run_ms as f64 + times.extra_cpu_ms,
                 };
                 report.all.add(one);
                 report.owners.entry(job.owner.clone()).or_default().add(one);
             }
         }
-        let all = cpu_milli as f64 * span_ms as f64;
+        // A node may have been larger then, and older records do not tell what was lent.
+        let all = (workload.cpu_milli() as f64 * span_ms as f64 + gone_cpu_ms)
+            .max(report.all.utilization);
         report.owners.values_mut().chain([&mut report.all]).for_each(|sums| sums.divide(all));
         report
     }

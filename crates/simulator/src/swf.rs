@@ -101,13 +101,10 @@ fn job(row: &[f64], size: usize, limit: usize, node_cpus: u64) -> Option<Job> {
         first_only: false,
     });
     task.fill_gang();
+    let owner = if user < 0.0 { "unknown".to_owned() } else { user.to_string() };
     Some(Job {
-        owner: if user < 0.0 { "unknown".to_owned() } else { user.to_string() },
-        submitted_ms: ms(SUBMITTED),
-        needs: Vec::new(),
-        task,
-        run_ms: vec![ms(RAN).min(ms(limit))],
         started_ms: Vec::from_iter((row[WAITED - 1] >= 0.0).then(|| ms(SUBMITTED) + ms(WAITED))),
+        ..Job::new(owner, ms(SUBMITTED), task, ms(RAN).min(ms(limit)))
     })
 }
 

@@ -1,6 +1,7 @@
 //! What is simulated: nodes, jobs and policies.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use model::{Amounts, Quota, TaskSpec};
 use reactor::placement::Backfill;
@@ -14,6 +15,8 @@ pub struct Node {
     pub capacity: Amounts,
     /// Its labels.
     pub labels: Vec<(String, String)>,
+    /// When it has really had work, in milliseconds, if it has gone since.
+    pub stay: Option<Range<u64>>,
 }
 
 /// One task, submitted as a run of its own.
@@ -31,6 +34,23 @@ pub struct Job {
     pub run_ms: Vec<u64>,
     /// When each of them has really started; empty if that is not known.
     pub started_ms: Vec<u64>,
+    /// Who has submitted it, if a task has.
+    pub child: Option<Child>,
+    /// The CPUs that it has really shared with its parent or its children, in thousandths times milliseconds.
+    pub shared_cpu_ms: u64,
+    /// The names of the nodes that have gone since it ran on them.
+    pub gone_nodes: Vec<String>,
+}
+
+/// How a job belongs to the element that has submitted it.
+#[derive(Clone, Copy, Debug)]
+pub struct Child {
+    /// The position of the job of that element, and of its run time there.
+    pub parent: (usize, usize),
+    /// How long after the start of its parent it is submitted, in milliseconds.
+    pub after_ms: u64,
+    /// How long its parent went on after its end; `None` if the parent did not wait for it.
+    pub tail_ms: Option<u64>,
 }
 
 /// Nodes, and the work that comes to them.
@@ -51,6 +71,8 @@ pub struct Policies {
     pub backfill: Backfill,
     /// Whether owners take turns.
     pub fair_share: bool,
+    /// Whether a task may pass a reservation by a guess of its run time, unless it is the default.
+    pub guesses: Option<bool>,
     /// The half-life of their use, in milliseconds, unless it is the default.
     pub half_life_ms: Option<u64>,
     /// How long an attempt runs before it may be preempted, unless it is the default.
@@ -62,13 +84,35 @@ pub struct Policies {
 }
 
 impl Workload {
-    /// The CPUs of all nodes, in thousandths.
+    /// The CPUs of the nodes that are there all the time, in thousandths.
     pub fn cpu_milli(&self) -> u64 {
-        self.nodes.iter().map(|node| node.capacity.resources.cpu_milli).fold(0, u64::saturating_add)
+        let nodes = self.nodes.iter().filter(|node| node.stay.is_none());
+        nodes.map(|node| node.capacity.resources.cpu_milli).fold(0, u64::saturating_add)
     }
 }
 
 impl Job {
+    /// A job with one element that needs nothing else, and of which nothing more is known.
+    pub fn new(owner: String, submitted_ms: u64, task: TaskSpec, run_ms: u64) -> Job {
+        let (needs, started_ms, gone_nodes) = Default::default();
+        Job {
+            owner,
+            submitted_ms,
+            needs,
+            task,
+            run_ms: vec![run_ms],
+            started_ms,
+            child: None,
+            shared_cpu_ms: 0,
+            gone_nodes,
+        }
+    }
+
+    /// When an element has really run, in milliseconds.
+    pub(crate) fn real_time(&self, at: usize) -> Range<u64> {
+        self.started_ms[at]..self.started_ms[at].saturating_add(self.run_ms[at])
+    }
+
     /// The CPUs of one element, or of all members of a gang, in thousandths.
     pub(crate) fn cpu_milli(&self) -> u64 {
         self.task.resources.cpu_milli.saturating_mul(self.task.at_once())

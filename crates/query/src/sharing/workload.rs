@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use history::{AttemptFact, History};
-use model::{RunId, TaskPosition, TaskSpec, Topology};
+use model::{RunId, TaskPosition, Topology};
 use proto::api::{PastRun, PastTask, Workload, WorkloadNode};
 use proto::job::{Counted, Label};
 
@@ -25,12 +25,14 @@ pub fn workload(view: &View, history: &History, since_ms: u64, from: RunId) -> W
         if size >= PAGE_ELEMENTS {
             page.next_run = run.id.0;
         } else if run.submitted_ms >= since_ms {
-            let tasks = tasks(run, attempts);
+            let tasks = tasks(view, run, attempts);
             size += tasks.iter().map(|task| 100 + task.ran_ms.len()).sum::<usize>();
             page.runs.push(PastRun {
                 owner: run.spec.owner.clone(),
                 submitted_ms: run.submitted_ms,
                 tasks,
+                run: run.id.0,
+                parent: run.spec.graph.parent.map(|parent| parent.attempt.into()),
             });
         }
         page.next_run == 0
@@ -38,9 +40,13 @@ pub fn workload(view: &View, history: &History, since_ms: u64, from: RunId) -> W
     page
 }
 
+/// Whether a node is simulated for the whole time.
+fn stays(node: &machine::Node) -> bool {
+    node.takes_work() && node.ecs().is_none()
+}
+
 fn cluster(view: &View) -> Workload {
-    let nodes =
-        view.state.nodes().values().filter(|node| node.takes_work() && node.ecs().is_none());
+    let nodes = view.state.nodes().values().filter(|node| stays(node));
     let node = |node: &std::sync::Arc<machine::Node>| WorkloadNode {
         name: node.name.clone(),
         capacity: Some(proto::resources(node.capacity, &node.counted)),
@@ -52,18 +58,33 @@ fn cluster(view: &View) -> Workload {
 }
 
 /// The attempts are ordered by task, element and number.
-fn tasks(run: &past::PastRun, attempts: &mut dyn Iterator<Item = AttemptFact>) -> Vec<PastTask> {
+fn tasks(
+    view: &View,
+    run: &past::PastRun,
+    attempts: &mut dyn Iterator<Item = AttemptFact>,
+) -> Vec<PastTask> {
     let (mut tasks, mut last): (BTreeMap<TaskPosition, PastTask>, _) = (BTreeMap::new(), None);
-    for AttemptFact { task: position, ordinal, outcome, .. } in
+    for AttemptFact { task: position, ordinal, outcome, node, occupancy, .. } in
         attempts.filter(|one| one.outcome.started_us > 0)
     {
         let spec = &run.spec.tasks[position as usize];
-        let new = || PastTask { task: Some((&for_placement(spec)).into()), ..PastTask::default() };
+        let new = || PastTask {
+            task: Some((&spec.for_placement()).into()),
+            position,
+            ..PastTask::default()
+        };
         let task = tasks.entry(position).or_insert_with(new);
         if last.replace((position, ordinal)) != Some((position, ordinal)) {
             task.started_ms.push((outcome.started_us / 1000).saturating_sub(run.submitted_ms));
             task.ran_ms.push(0);
+            task.indices.extend(spec.graph.children.then(|| spec.indices().index(ordinal)));
         }
+        task.shared_cpu_ms += occupancy.shared_cpu_ms;
+        let element = task.ran_ms.len() as u32 - 1;
+        match view.state.node(node).is_some_and(stays) {
+            true => task.gone_nodes.remove(&element),
+            false => task.gone_nodes.insert(element, view.node_name(node)),
+        };
         let ran_ms = outcome.ended_us.saturating_sub(outcome.started_us).div_ceil(1000);
         task.ran_ms.last_mut().into_iter().for_each(|sum| *sum += ran_ms);
     }
@@ -84,23 +105,4 @@ fn tasks(run: &past::PastRun, attempts: &mut dyn Iterator<Item = AttemptFact>) -
         task.needs = needs.map(|at| at as u32).collect();
     }
     tasks.into_values().collect()
-}
-
-/// A task without its command, its variables and all else that the planner does not look at.
-fn for_placement(spec: &TaskSpec) -> TaskSpec {
-    let nodes = spec.requirements().map(|requirements| requirements.nodes.clone());
-    TaskSpec {
-        array: spec.array,
-        resources: spec.resources,
-        counted: spec.counted.clone(),
-        locks: spec.locks.clone(),
-        priority: spec.priority,
-        preemptible: spec.preemptible,
-        gang: spec.gang,
-        nodes: nodes.into(),
-        placement: model::Placement { when_full: model::WhenFull::Wait, ..spec.placement },
-        timeout_ms: spec.timeout_ms,
-        checkpoint: spec.checkpoint.as_ref().map(|_| Box::default()),
-        ..TaskSpec::new(Vec::new())
-    }
 }

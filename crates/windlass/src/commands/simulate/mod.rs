@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use client::{Client, Target};
 use model::text;
 use proto::api::{GetWorkloadRequest, ListQuotasRequest, ListSharesRequest};
-use simulator::{Policies, Report, Workload};
+use simulator::{Past, Policies, Report, Workload};
 
 use super::filter;
 use crate::failure::Failure;
@@ -68,7 +68,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         Some(path) => trace::read(path, &args.nodes, &args.add_nodes)?,
         None => history(&Client::connect(&target).await?, args.history.unwrap_or_default()).await?,
     };
-    let real = Report::real(&workload, workload.cpu_milli());
+    let real = Report::real(&workload);
     workload.nodes = nodes::changed(&workload.nodes, &args.nodes, &args.add_nodes)?;
     args.policies.apply(&mut policies, &mut workload)?;
     let report = simulator::simulate(&workload, &policies);
@@ -88,6 +88,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 async fn history(client: &Client, since_ms: u64) -> Result<Recorded, Failure> {
     let failed = |status: tonic::Status| client.failure("read the history", &status);
     let (mut recorded, mut from_run, mut elements) = (Recorded::default(), 0, 0);
+    let mut past = Past::default();
     loop {
         let page = client.sharing().get_workload(GetWorkloadRequest { since_ms, from_run }).await;
         let page = page.map_err(failed)?.into_inner();
@@ -102,10 +103,17 @@ async fn history(client: &Client, since_ms: u64) -> Result<Recorded, Failure> {
                 .hint("give a shorter one"));
         }
         (from_run, recorded.skipped) = (page.next_run, recorded.skipped + page.damaged);
-        recorded.workload.add_history(page).map_err(|error| Failure::new(error.to_string()))?;
+        past.add(page).map_err(|error| Failure::new(error.to_string()))?;
         if from_run == 0 {
             break;
         }
+    }
+    recorded.workload = past.finish();
+    let gone = recorded.workload.nodes.iter().filter(|node| node.stay.is_some()).count();
+    if gone > 0 {
+        out::note(format!(
+            "{gone} node(s) have gone or take no work; each counts while it had work, with the most that it ran at once"
+        ));
     }
     if recorded.workload.jobs.is_empty() {
         let ago = text::duration_ms(system::now_ms().saturating_sub(since_ms));

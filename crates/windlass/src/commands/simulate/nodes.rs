@@ -74,7 +74,7 @@ impl Nodes {
         let mut labels = real.first().map(|node| node.labels.clone()).unwrap_or_default();
         labels.retain(|label| real.iter().all(|node| node.labels.contains(label)));
         let capacity = Amounts { resources: Resources { cpu_milli, memory_bytes }, counted };
-        Ok(Node { name: String::new(), capacity, labels })
+        Ok(Node { name: String::new(), capacity, labels, stay: None })
     }
 }
 
@@ -89,7 +89,7 @@ pub(super) fn changed(
         if nodes.len() + some.count > NODES_MAX {
             return Err(Failure::usage("a simulation has at most 100,000 nodes"));
         }
-        nodes.extend(std::iter::repeat_n(some.node(real)?, some.count));
+        nodes.extend(std::iter::repeat_n(Node { stay: None, ..some.node(real)? }, some.count));
     }
     match nodes.is_empty() {
         true => Err(Failure::usage("the workload names no machines")

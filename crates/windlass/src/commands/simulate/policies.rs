@@ -14,6 +14,12 @@ pub(super) struct PolicyArgs {
     /// Who passes a job that does not fit: `shortest` (default), `arrival` or `off`
     #[arg(long, value_name = "ORDER", value_parser = backfill)]
     backfill: Option<Backfill>,
+    /// Let a job pass by a guess of its run time (default for a trace: on)
+    #[arg(long, value_name = "on|off", value_parser = switch)]
+    guesses: Option<bool>,
+    /// Take the time limits from all jobs, as if nobody had given one
+    #[arg(long)]
+    ignore_limits: bool,
     /// Let owners take turns (default for a trace: off)
     #[arg(long, value_name = "on|off", value_parser = switch, num_args = 0..=1, default_missing_value = "on")]
     fair_share: Option<bool>,
@@ -56,6 +62,7 @@ impl PolicyArgs {
         let implies_turns = self.half_life.is_some() || !self.weights.is_empty();
         policies.fair_share = self.fair_share.unwrap_or(policies.fair_share || implies_turns);
         policies.backfill = self.backfill.unwrap_or_default();
+        policies.guesses = self.guesses.or(policies.guesses);
         policies.half_life_ms = self.half_life.or(policies.half_life_ms);
         policies.min_run_time_ms = self.min_run_time.or(policies.min_run_time_ms);
         policies.weights.extend(self.weights);
@@ -67,6 +74,7 @@ impl PolicyArgs {
             let priority = self.priorities.iter().rfind(|(owner, _)| *owner == job.owner);
             job.task.priority = priority.map_or(job.task.priority, |(_, priority)| *priority);
             job.task.preemptible = self.preemptible.unwrap_or(job.task.preemptible);
+            job.task.timeout_ms = if self.ignore_limits { 0 } else { job.task.timeout_ms };
         }
         Ok(())
     }
@@ -79,6 +87,7 @@ pub(super) fn of_cluster(shares: Shares, quotas: Quotas) -> Policies {
     Policies {
         backfill: Backfill::default(),
         fair_share: shares.fair_share,
+        guesses: Some(shares.guesses),
         half_life_ms: Some(shares.half_life_ms),
         min_run_time_ms: Some(shares.min_run_time_ms),
         weights: shares.owners.into_iter().map(|one| (one.owner, one.weight)).collect(),
