@@ -1,6 +1,8 @@
 //! Opens data written by released versions. Each archive next to this file contains the data of one version and what it
 //! reported.
 
+mod level_11;
+
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
