@@ -16,7 +16,7 @@ use super::{Long, run_streamed};
 use crate::{package, workspace};
 
 /// Packages whose tests only compute, so that their run time does not matter.
-const PURE_PACKAGES: [&str; 15] = [
+const PURE_PACKAGES: [&str; 16] = [
     "calendar",
     "document",
     "gossip",
@@ -26,6 +26,7 @@ const PURE_PACKAGES: [&str; 15] = [
     "json",
     "machine",
     "model",
+    "progress",
     "proto",
     "query",
     "reactor",

@@ -246,6 +246,11 @@ const CRATES: &[CrateRule] = &[
         ],
     },
     CrateRule { name: "sim", may_use: &["splitmix", "reactor", "machine", "model", "proto"] },
+    // Uses `query` and `history`, since what users are told is among what it checks.
+    CrateRule {
+        name: "progress",
+        may_use: &["splitmix", "model", "proto", "history", "machine", "reactor", "query"],
+    },
     // Runs the real reactor on a real journal, with its own shell instead of the threaded one of `node`.
     CrateRule {
         name: "storm",

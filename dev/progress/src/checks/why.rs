@@ -1,0 +1,151 @@
+//! `why` tells the truth: without the obstacles that it names a task starts, and promises are kept.
+
+use std::collections::BTreeMap;
+
+use machine::{Event, State};
+use model::{Quota, RunId, TaskState};
+use proto::record::{self, command::Kind};
+use query::{NodeConditions, Reason, ReasonCode};
+
+use super::room::{Held, Need};
+use super::starts::ready;
+use crate::Fault;
+use crate::cluster::{Cluster, SECOND, apply};
+use crate::work::LOCK;
+
+/// A task that starts slowly has its timeout that much later, and a stop takes a second.
+const LATE_MS_MAX: u64 = 3 * SECOND;
+
+/// By when elements were promised to start, with their priority.
+#[derive(Default)]
+pub(super) struct Promises(BTreeMap<(RunId, u32), (u64, u32)>);
+
+impl Promises {
+    pub(super) fn check(&mut self, cluster: &Cluster, waiting: &[Need]) -> Result<(), Fault> {
+        let placed = cluster.events.iter().filter_map(|event| match event {
+            Event::Assigned { run, .. } => Some(cluster.state().run(*run)?.spec.tasks[0].priority),
+            _ => None,
+        });
+        let highest = placed.chain(waiting.iter().map(|need| need.spec.priority)).max();
+        self.0.retain(|element, (_, priority)| {
+            highest == Some(*priority)
+                && waiting.iter().any(|need| (need.run, need.ordinal) == *element)
+        });
+        match self.0.iter().find(|(_, (at_ms, _))| cluster.now_ms > at_ms + LATE_MS_MAX) {
+            Some(((run, _), (at_ms, _))) => {
+                Err(format!("run {run} was promised to start by {at_ms} ms"))
+            }
+            None => Ok(()),
+        }
+    }
+}
+
+pub(super) fn check(
+    cluster: &mut Cluster,
+    need: &Need,
+    promises: &mut Promises,
+) -> Result<(), Fault> {
+    let resolved = query::resolve(&cluster.view, &cluster.history, &need.run.to_string());
+    let conditions = NodeConditions { now_ms: cluster.now_ms, ..NodeConditions::default() };
+    let groups =
+        query::why(&cluster.view, &cluster.history, &resolved.expect("it waits"), &conditions);
+    let queued = groups.into_iter().filter(|group| group.state == TaskState::Queued);
+    let reasons: Vec<Reason> = queued.flat_map(|group| group.reasons).collect();
+    let has = |code| reasons.iter().any(|reason| reason.code == code);
+    let promise =
+        reasons.iter().find(|one| one.code == ReasonCode::Next && one.text.contains("within"));
+    if let Some(promise) = promise {
+        promises
+            .0
+            .entry((need.run, need.ordinal))
+            .or_insert((promise.until_ms, need.spec.priority));
+        cluster.note("promises");
+    }
+    // There is nothing to take away from a task that no node could hold.
+    if has(ReasonCode::BeingPlaced) || !Held::default().has_room(ready(cluster), need) {
+        return Ok(());
+    }
+    cluster.note("answers of why");
+    let mut state = cluster.state().clone();
+    reasons.iter().for_each(|reason| take_away(cluster, &mut state, need, reason));
+    // Others may be first for what has become free. But if nobody takes it, something else is in the way.
+    let reserved = reactor::placement::plan(&state, &cluster.input(false)).reserve;
+    let is_new = |one: &record::Reserve| {
+        one.run != need.run.0 && state.sharing().reservation((RunId(one.run), 0)).is_none()
+    };
+    let moves = reserved.iter().any(is_new) || starts(cluster, state.clone(), |_| true);
+    for other in state.runs().clone().ids().filter(|id| *id != need.run) {
+        apply(
+            &mut state,
+            cluster.now_ms,
+            Kind::HoldRun(record::HoldRun { run: other.0, ..Default::default() }),
+        );
+    }
+    let lacks_room = has(ReasonCode::NoRoom) || has(ReasonCode::Gang);
+    match (moves || lacks_room) && starts(cluster, state, |run| run == need.run) {
+        true => Ok(()),
+        false => {
+            let texts: Vec<&str> = reasons.iter().map(|reason| reason.text.as_str()).collect();
+            Err(format!("run {} does not start without what `why` names: {texts:?}", need.run))
+        }
+    }
+}
+
+fn take_away(cluster: &Cluster, state: &mut State, need: &Need, reason: &Reason) {
+    let mut commit = |kind| _ = apply(state, cluster.now_ms, kind);
+    match reason.code {
+        ReasonCode::Quota => {
+            let all = Some(Quota::NO_LIMIT);
+            let quota =
+                Some(Quota { cpu_milli: all, memory_bytes: all, ..Quota::default() }.into());
+            commit(Kind::SetQuota(
+                record::SetQuota { owner: need.owner.clone(), quota, ..Default::default() }.into(),
+            ));
+        }
+        ReasonCode::Locked => {
+            commit(Kind::SetLock(record::SetLock {
+                name: LOCK.to_owned(),
+                size: 1_000,
+                ..Default::default()
+            }));
+        }
+        ReasonCode::KeptFree => {
+            for run in reason
+                .text
+                .split("run ")
+                .skip(1)
+                .filter_map(|rest| rest.split([',', ' ']).next()?.parse().ok())
+            {
+                commit(Kind::HoldRun(record::HoldRun { run, ..Default::default() }));
+            }
+        }
+        // The node gets more of everything. A reason without a node is about all of them.
+        ReasonCode::NoRoom | ReasonCode::Gang => {
+            for node in
+                ready(cluster).filter(|node| reason.node.is_empty() || node.name == reason.node)
+            {
+                let labels = node.labels.clone().into_iter();
+                commit(Kind::RegisterNode(record::RegisterNode {
+                    node_id: node.id.to_bytes(),
+                    name: node.name.clone(),
+                    capacity: Some(proto::resources(
+                        node.capacity.times(30),
+                        &node.counted.times(30),
+                    )),
+                    labels: labels.map(|(key, value)| proto::job::Label { key, value }).collect(),
+                    supervisor_id: node.supervisor.to_bytes(),
+                    ..Default::default()
+                }));
+            }
+        }
+        _ => {}
+    }
+}
+
+/// Whether the next plan places an element of such a run.
+fn starts(cluster: &Cluster, mut state: State, is_it: impl Fn(RunId) -> bool) -> bool {
+    let plan = reactor::placement::plan(&state, &cluster.input(false));
+    let mut events =
+        plan.commands().flat_map(|kind| apply(&mut state, cluster.now_ms, kind).events);
+    events.any(|event| matches!(event, Event::Assigned { run, .. } if is_it(run)))
+}

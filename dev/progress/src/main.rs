@@ -1,0 +1,38 @@
+//! Runs one world, to look at it, or many, to count failures.
+
+use std::process::ExitCode;
+
+const USAGE: &str = "usage: progress (--seed N | --seeds A-B) [--trace]";
+
+fn main() -> ExitCode {
+    let words: Vec<String> = std::env::args().skip(1).collect();
+    let Some((first, last, trace)) = parse(&words) else {
+        eprintln!("{USAGE}");
+        return ExitCode::from(2);
+    };
+    let (mut seen, mut failed) = (progress::Seen::new(), 0);
+    for seed in first..=last {
+        match progress::run(seed, trace) {
+            Ok(one) => {
+                one.into_iter().for_each(|(what, count)| *seen.entry(what).or_default() += count)
+            }
+            Err(fault) => {
+                failed += 1;
+                eprintln!("seed {seed}: {fault}");
+            }
+        }
+    }
+    println!("{} seeds, {failed} failed: {seen:?}", last - first + 1);
+    ExitCode::from(u8::from(failed > 0))
+}
+
+fn parse(words: &[String]) -> Option<(u64, u64, bool)> {
+    let words: Vec<&str> = words.iter().map(String::as_str).collect();
+    let ((first, last), rest) = match &words[..] {
+        ["--seed", seed, rest @ ..] => ((*seed, *seed), rest),
+        ["--seeds", seeds, rest @ ..] => (seeds.split_once('-')?, rest),
+        _ => return None,
+    };
+    let (first, last) = (first.parse().ok()?, last.parse().ok()?);
+    (first <= last && matches!(rest, [] | ["--trace"])).then_some((first, last, !rest.is_empty()))
+}
