@@ -36,7 +36,7 @@ impl Gate {
     pub(super) fn lets_pass(&self, at_ms: u64, lasts: Lasts) -> bool {
         let ends_by_ms = at_ms.saturating_add(lasts.timeout_ms);
         let is_guessed_in_time =
-            || ends_by_ms <= self.latest_ms || at_ms.saturating_add(lasts.guess_ms) < self.until_ms;
+            || ends_by_ms < self.latest_ms || at_ms.saturating_add(lasts.guess_ms) < self.until_ms;
         // The parent may be waiting for it, and would then never give its own room back.
         let is_awaited = || lasts.parent.is_some_and(|parent| self.waits_for.contains(&parent));
         let is_in_time = match self.is_firm {

@@ -33,7 +33,7 @@ const EXAMINED_MAX: usize = 100_000;
 /// timeouts pass it, in milliseconds.
 const STAYS_MS_MIN: u64 = 10_000;
 /// From this wrong guess on, only timeouts pass for a while.
-const WRONG_GUESSES_MAX: u32 = 2;
+const WRONG_GUESSES_MAX: u32 = 3;
 
 /// The reservations of one plan.
 #[derive(Default)]

@@ -86,7 +86,7 @@ fn with_guesses_off_only_a_timeout_passes() {
 }
 
 #[test]
-fn after_two_wrong_guesses_only_timeouts_pass() {
+fn after_three_wrong_guesses_only_timeouts_pass() {
     let mut world = World::new(&[4]);
     world.teach("slow", 100_000);
     let mut blocker = world.submit("ops", task(1));
@@ -96,7 +96,7 @@ fn after_two_wrong_guesses_only_timeouts_pass() {
     world.place();
     // A guess is judged when another task could pass.
     world.submit("slow", task(1));
-    for owner in ["bob", "cy"] {
+    for owner in ["bob", "cy", "fay"] {
         world.pass(20);
         let passing = world.submit(owner, task(1));
         assert_eq!(world.place(), [passing]);
