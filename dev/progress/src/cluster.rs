@@ -140,6 +140,16 @@ impl Cluster {
         (self.view.state, self.planner, self.needs_plan) = (state, Planner::default(), true);
     }
 
+    /// What a user is told about the queued elements of a run.
+    pub(crate) fn why(&self, run: model::RunId) -> Vec<query::Reason> {
+        let resolved = query::resolve(&self.view, &self.history, &run.to_string());
+        let conditions = query::NodeConditions { now_ms: self.now_ms, ..Default::default() };
+        let groups =
+            query::why(&self.view, &self.history, &resolved.expect("it waits"), &conditions);
+        let queued = groups.into_iter().filter(|group| group.state == model::TaskState::Queued);
+        queued.flat_map(|group| group.reasons).collect()
+    }
+
     /// The input of a plan.
     pub(crate) fn input(&self, with_prefetch: bool) -> PlacementInput {
         let ready = self.view.connections.iter().filter(|(_, connection)| connection.ready);

@@ -164,7 +164,11 @@ impl Scaler {
                 },
             )
         };
-        let input = PlacementInput { nodes: nodes.map(offer).collect(), ..Default::default() };
+        let input = PlacementInput {
+            nodes: nodes.map(offer).collect(),
+            now_ms: now.unix_ms,
+            ..Default::default()
+        };
         let needs = placement::needs(state, &input, supplies);
         let mut steps = Vec::new();
         for (pool, watch) in state.pools().iter().zip(self.watches.values_mut()) {

@@ -78,8 +78,9 @@ impl Starts {
         for (waits, bound_ms) in waits.iter().zip(bounds_ms) {
             if let Some(((run, _), ms)) = waits.iter().find(|(_, ms)| *ms > bound_ms) {
                 return Err(format!(
-                    "run {run} has waited for {} s beside room that it could use",
-                    ms / SECOND
+                    "run {run} has waited for {} s beside room that it could use: {:?}",
+                    ms / SECOND,
+                    told(cluster, *run)
                 ));
             }
         }
@@ -115,7 +116,8 @@ impl Starts {
         };
         let starved = room::waiting(state).into_iter().find(could_run);
         if let Some(need) = starved.as_ref().filter(|_| last) {
-            return Err(format!("run {} has never started: {}", need.run, describe(&need.spec)));
+            let (run, task) = (need.run, describe(&need.spec));
+            return Err(format!("run {run} has never started: {task}: {:?}", told(cluster, run)));
         }
         let mut placed = ready(cluster).flat_map(|node| node.assigned.values());
         let goes_on = placed.any(|at| ends(&at.run) && !clients.work[&at.run].is_stream);
@@ -137,4 +139,8 @@ fn fits_on_parent(cluster: &Cluster, lasting: &Held, need: &Need) -> bool {
         && rest.each[room::CPUS] == 0
         && lasting.is_within_limits(state, &rest)
         && lasting.has_room(ready(cluster).filter(|one| Some(one.id) == node), &rest)
+}
+
+fn told(cluster: &Cluster, run: RunId) -> Vec<String> {
+    cluster.why(run).into_iter().map(|reason| reason.text).collect()
 }

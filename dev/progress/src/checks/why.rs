@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use machine::{Event, State};
-use model::{Quota, RunId, TaskState};
+use model::{Quota, RunId};
 use proto::record::{self, command::Kind};
-use query::{NodeConditions, Reason, ReasonCode};
+use query::{Reason, ReasonCode};
 
 use super::room::{Held, Need};
 use super::starts::ready;
@@ -45,12 +45,7 @@ pub(super) fn check(
     need: &Need,
     promises: &mut Promises,
 ) -> Result<(), Fault> {
-    let resolved = query::resolve(&cluster.view, &cluster.history, &need.run.to_string());
-    let conditions = NodeConditions { now_ms: cluster.now_ms, ..NodeConditions::default() };
-    let groups =
-        query::why(&cluster.view, &cluster.history, &resolved.expect("it waits"), &conditions);
-    let queued = groups.into_iter().filter(|group| group.state == TaskState::Queued);
-    let reasons: Vec<Reason> = queued.flat_map(|group| group.reasons).collect();
+    let reasons = cluster.why(need.run);
     let has = |code| reasons.iter().any(|reason| reason.code == code);
     let promise =
         reasons.iter().find(|one| one.code == ReasonCode::Next && one.text.contains("within"));
@@ -69,11 +64,13 @@ pub(super) fn check(
     let mut state = cluster.state().clone();
     reasons.iter().for_each(|reason| take_away(cluster, &mut state, need, reason));
     // Others may be first for what has become free. But if nobody takes it, something else is in the way.
-    let reserved = reactor::placement::plan(&state, &cluster.input(false)).reserve;
-    let is_new = |one: &record::Reserve| {
-        one.run != need.run.0 && state.sharing().reservation((RunId(one.run), 0)).is_none()
+    let reserved = |state: &State| {
+        let plan = reactor::placement::plan(state, &cluster.input(false));
+        Vec::from_iter(plan.expected.into_iter().map(|one| one.task.0))
     };
-    let moves = reserved.iter().any(is_new) || starts(cluster, state.clone(), |_| true);
+    let before = reserved(cluster.state());
+    let is_kept_anew = reserved(&state).iter().any(|run| *run != need.run && !before.contains(run));
+    let moves = is_kept_anew || starts(cluster, state.clone(), |_| true);
     for other in state.runs().clone().ids().filter(|id| *id != need.run) {
         apply(
             &mut state,
@@ -82,7 +79,9 @@ pub(super) fn check(
         );
     }
     let lacks_room = has(ReasonCode::NoRoom) || has(ReasonCode::Gang);
-    match (moves || lacks_room) && starts(cluster, state, |run| run == need.run) {
+    // Without the quota, the owner's tasks that are ahead claim more.
+    let is_behind_own = has(ReasonCode::Quota) && has(ReasonCode::Behind);
+    match (moves || lacks_room || is_behind_own) && starts(cluster, state, |run| run == need.run) {
         true => Ok(()),
         false => {
             let texts: Vec<&str> = reasons.iter().map(|reason| reason.text.as_str()).collect();

@@ -48,9 +48,11 @@ impl<'a> Waiter<'a> {
     ) -> Waiter<'a> {
         let may_preempt = !state.sharing().preemptible().is_empty()
             && state.sharing().may_preempt(&request.shape.owner);
+        // What it could borrow on a node that is too small for it is of no use.
+        let fits = |node| Room::empty(node).fit(&request.demand, 1).is_ok();
         Waiter {
             request,
-            loan,
+            loan: loan.filter(|(lender, _)| state.node(*lender).is_some_and(fits)),
             preempts_below: if may_preempt { request.shape.priority.0 } else { 0 },
         }
     }
