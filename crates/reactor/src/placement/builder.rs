@@ -85,8 +85,10 @@ impl<'a> PlanBuilder<'a> {
         let mut turns = Turns::new(shapes, |owner| {
             is_fair.then(|| Standing::new(state, owner, capacity, now_ms))
         });
+        let mut left = 0;
         for round in [Round::First, Round::Second] {
             if round == Round::Second {
+                left = self.picks.left;
                 let guess_ms = |shape: &Shape| {
                     guess::of_shape(state, shape).map_or(u64::MAX, |guess| guess.ms)
                 };
@@ -103,12 +105,20 @@ impl<'a> PlanBuilder<'a> {
                 turns.end(turn, self.picks.placed(turn.queued.task) - before, then);
             }
         }
+        self.note_deferred(self.picks.left < left);
+        true
+    }
+
+    /// Those that shorter tasks have passed may need a reservation, or that could go on for ever.
+    fn note_deferred(&mut self, are_passed: bool) {
         for queued in std::mem::take(&mut self.deferred) {
             if !self.picks.is_done(queued) {
                 self.waiting.add(&mut self.picks, &self.loans, queued, None);
+                if are_passed {
+                    self.waiting.settle(&mut self.picks, &self.loans);
+                }
             }
         }
-        true
     }
 
     fn take_turn(&mut self, queued: Queued<'a>, most: u64, round: Round) -> Then {

@@ -39,13 +39,14 @@ impl Gate {
             || ends_by_ms < self.latest_ms || at_ms.saturating_add(lasts.guess_ms) < self.until_ms;
         // The parent may be waiting for it, and would then never give its own room back.
         let is_awaited = || lasts.parent.is_some_and(|parent| self.waits_for.contains(&parent));
-        let is_in_time = match self.is_firm {
+        match self.is_firm {
             true => ends_by_ms <= self.until_ms && !lasts.may_lend,
             false => {
-                ends_by_ms <= self.until_ms || self.takes_guesses(at_ms) && is_guessed_in_time()
+                ends_by_ms <= self.until_ms
+                    || self.takes_guesses(at_ms) && is_guessed_in_time()
+                    || is_awaited()
             }
-        };
-        is_in_time || is_awaited()
+        }
     }
 
     /// When a task that may not pass now should be looked at again, if nothing else changes. The start

@@ -134,13 +134,38 @@ fn a_start_is_promised_only_if_timeouts_give_it_within_ten_minutes() {
 }
 
 #[test]
-fn a_child_passes_a_reservation_that_waits_for_its_parent() {
-    let mut world = World::new(&[4]);
-    world.teach("ann", 9000);
-    let driver = world.submit("ann", with_children(limited(1, 60)));
+fn a_child_passes_a_reservation_that_waits_for_its_parent_unless_that_times_out_soon() {
+    for (timeout_s, passes) in [(3600, true), (60, false)] {
+        let mut world = World::new(&[4]);
+        world.teach("ann", 9000);
+        let driver = world.submit("ann", with_children(limited(1, timeout_s)));
+        world.place();
+        world.submit("bob", task(4));
+        world.place();
+        let child = world.submit_child(driver, task(3));
+        assert_eq!(world.place() == [child], passes);
+    }
+}
+
+#[test]
+fn shorter_tasks_do_not_take_kept_room_from_an_older_one_for_ever() {
+    let mut world = World::new(&[2]);
+    world.set_shares(record::SetShares { fair_share: Some(false), ..Default::default() });
+    world.teach("bob", 20);
+    world.submit("ops", task(1));
     world.place();
-    world.submit("bob", task(4));
+    world.pass(3600);
+    world.submit("ann", task(2));
     world.place();
-    let child = world.submit_child(driver, task(3));
-    assert_eq!(world.place(), [child]);
+    let older = world.submit("bob", task(1));
+    let mut running = 0;
+    for _ in 0..30 {
+        let short = world.submit("cy", task(1));
+        if world.end(running) == [older] {
+            return;
+        }
+        running = short;
+        world.pass(2);
+    }
+    panic!("it is still passed after three times its run time");
 }
