@@ -6,6 +6,7 @@
 //! that only matter in very rare moments are checked by dedicated tests.
 
 mod moments;
+mod progress;
 mod rules;
 mod storm;
 
@@ -54,6 +55,16 @@ const CHECKERS: &[Checker] = &[
         package: "reactor",
         rules: moments::RULES,
         method: Method::Tests(&["drain", "leases", "worker"]),
+    },
+    Checker {
+        package: "progress",
+        rules: progress::IN_WORLDS,
+        method: Method::Worlds { seeds: 500, chunk: 5, more: &[] },
+    },
+    Checker {
+        package: "reactor",
+        rules: progress::IN_TESTS,
+        method: Method::Tests(&["placement::sharing"]),
     },
     Checker {
         package: "storm",

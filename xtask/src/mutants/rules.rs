@@ -139,7 +139,7 @@ pub(super) const RULES: &[Rule] = &[
     Rule {
         name: "elements rejected despite free nodes",
         file: "crates/reactor/src/placement/picks.rs",
-        from: "if !self.candidates.nodes.all_connected()\n            || self.candidates.can_allocate(",
+        from: "if !self.candidates.nodes.all_connected()\n            || self\n                .candidates\n                .can_allocate(",
         to: "if !self.candidates.nodes.all_connected()\n            && self.candidates.can_allocate(",
     },
     Rule {
