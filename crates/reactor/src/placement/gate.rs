@@ -1,8 +1,10 @@
 //! Which tasks may use what is kept for one that waits.
 
+use machine::State;
 use model::RunId;
 
 use super::guess::Lasts;
+use super::leaving::Leaving;
 
 /// If timeouts make room within this time, in milliseconds, no guess is worth the promise that it would break.
 pub(super) const PROMISE_MS_MAX: u64 = 10 * 60_000;
@@ -18,8 +20,25 @@ pub(super) struct Gate {
     pub(super) guesses_from_ms: u64,
     /// Its time follows from timeouts alone, and only timeouts pass it.
     pub(super) is_firm: bool,
-    /// The runs that have to give something back first.
+    /// The runs that have to give something back first, and those of their descendants that have children.
     pub(super) waits_for: Vec<RunId>,
+}
+
+/// The run that has submitted this one.
+fn parent_of(state: &State, run: RunId) -> Option<RunId> {
+    Some(state.runs().touched(run)?.spec.graph.parent?.attempt.element.run)
+}
+
+/// The runs of these attempts, for [`Gate::waits_for`].
+pub(super) fn with_descendants(state: &State, attempts: &[&Leaving<'_>]) -> Vec<RunId> {
+    let mut runs: Vec<RunId> = attempts.iter().map(|one| one.run).collect();
+    if attempts.iter().any(|one| one.may_lend) {
+        // A child is younger than its parent.
+        for id in state.parents() {
+            runs.extend(parent_of(state, *id).filter(|parent| runs.contains(parent)).map(|_| *id));
+        }
+    }
+    runs
 }
 
 impl Gate {

@@ -103,6 +103,15 @@ impl<'a> Picks<'a> {
         self.cursor(task).placed
     }
 
+    /// The same for all tasks that have any.
+    pub(super) fn all_placed(&self) -> BTreeMap<QueuedTask, u64> {
+        self.cursors
+            .iter()
+            .map(|(task, cursor)| (*task, cursor.placed))
+            .filter(|(_, placed)| *placed > 0)
+            .collect()
+    }
+
     fn cursor(&self, task: QueuedTask) -> Cursor {
         self.cursors.get(&task).copied().unwrap_or_default()
     }

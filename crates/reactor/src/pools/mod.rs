@@ -104,7 +104,7 @@ fn limits(connections: &Connections, node: &Node) -> machine::NodeLimits {
 }
 
 /// What the pools could add, in the order in which they grow. `allowed` is how many machines one may start.
-fn supplies(
+pub fn supplies(
     state: &State,
     connections: &Connections,
     allowed: impl Fn(&Pool) -> u64,

@@ -9,7 +9,7 @@ use model::TimeBasis;
 
 use super::super::candidates::Candidates;
 use super::super::forecast::is_firm;
-use super::super::gate::Gate;
+use super::super::gate::{Gate, with_descendants};
 use super::super::leaving::Leaving;
 use super::super::limits::Held;
 use super::super::picks::Picks;
@@ -70,7 +70,7 @@ pub(super) fn wait<'a>(picks: &mut Picks<'a>, waiter: &Waiter<'a>) -> Option<Wai
         latest_ms: if latest_ms == u64::MAX { 0 } else { latest_ms },
         guesses_from_ms: guesses_from_ms(candidates, waiter, is_young),
         is_firm,
-        waits_for: waits_for.iter().map(|one| one.run).collect(),
+        waits_for: with_descendants(candidates.state, &waits_for),
     };
     let basis =
         if is_firm && last.preemptible.is_none() { TimeBasis::Timeout } else { last.at.basis };
@@ -144,7 +144,7 @@ pub(super) fn gate_without_reservation<'a>(
         latest_ms: 0,
         guesses_from_ms: guesses_from_ms(candidates, waiter, is_young),
         is_firm,
-        waits_for: waits_for.map(|one| one.run).collect(),
+        waits_for: with_descendants(candidates.state, &Vec::from_iter(waits_for)),
     };
     let holds = counts.keys().flat_map(|slot| candidates.holds.on(*slot));
     let ahead = holds

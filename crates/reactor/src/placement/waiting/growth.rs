@@ -3,6 +3,7 @@
 //! So a pool obeys whatever the planner does, without knowing any of its rules.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::sync::Arc;
 
 use machine::queue::QueuedTask;
@@ -10,6 +11,7 @@ use machine::{Node, NodeLimits, Room};
 use model::{NodeId, WhenFull};
 
 use super::super::gang;
+use super::super::gate::Gate;
 use super::super::picks::Picks;
 use super::super::ranked::Slot;
 use super::super::request::Request;
@@ -36,6 +38,8 @@ pub struct Needs {
     pub new: BTreeMap<String, u64>,
     /// The nodes that would get some of it.
     pub nodes: BTreeSet<NodeId>,
+    /// How many elements of each task would then be placed.
+    pub placed: BTreeMap<QueuedTask, u64>,
 }
 
 pub(in crate::placement) struct Growth {
@@ -73,8 +77,21 @@ impl Growth {
             .any(|supply| supply.starting + supply.allowed > 0 && supply.room(request) > 0)
     }
 
-    /// Adds a machine for one element, or all that a gang lacks. Returns whether it has.
-    pub(super) fn grow(&mut self, picks: &mut Picks<'_>, request: &Request<'_>) -> bool {
+    /// Adds a machine for one element, or all that a gang lacks. Returns whether it has. A machine that
+    /// one of the `gangs` further ahead counts on would only be kept for that.
+    pub(super) fn grow(
+        &mut self,
+        picks: &mut Picks<'_>,
+        request: &Request<'_>,
+        gangs: &[(Request<'_>, Rc<Gate>)],
+    ) -> bool {
+        let now_ms = picks.candidates.now_ms;
+        let room_on = |supply: &Supply| {
+            let is_kept = |(gang, gate): &(Request<'_>, Rc<Gate>)| {
+                supply.room(gang) > 0 && !gate.lets_pass(now_ms, request.lasts)
+            };
+            if gangs.iter().any(is_kept) { 0 } else { supply.room(request) }
+        };
         let mut lacking = request
             .shape
             .gang
@@ -82,7 +99,7 @@ impl Growth {
         let room: u64 = self
             .supplies
             .iter()
-            .map(|supply| (supply.starting + supply.allowed) * supply.room(request))
+            .map(|supply| (supply.starting + supply.allowed) * room_on(supply))
             .sum();
         let progress = Some((request.queued(), picks.placed(request.queued())));
         // Machines for a part of a gang would idle.
@@ -91,7 +108,7 @@ impl Growth {
         }
         for is_new in [false, true] {
             for supply in &mut self.supplies {
-                let each = supply.room(request);
+                let each = room_on(supply);
                 let left = if is_new { &mut supply.allowed } else { &mut supply.starting };
                 let count = if each == 0 { 0 } else { lacking.div_ceil(each).min(*left) };
                 (*left, lacking) = (*left - count, lacking.saturating_sub(count * each));
@@ -111,6 +128,10 @@ impl Growth {
             .candidates
             .all()
             .filter(|(slot, node)| node.changed_in == nodes.plan || promised.contains(slot));
-        Needs { nodes: used.map(|(_, node)| node.id).collect(), ..self.needs }
+        Needs {
+            nodes: used.map(|(_, node)| node.id).collect(),
+            placed: picks.all_placed(),
+            ..self.needs
+        }
     }
 }

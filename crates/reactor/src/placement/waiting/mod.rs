@@ -86,7 +86,7 @@ impl<'a> Waiting<'a> {
             .then(|| claims::wait(picks, &waiter))
             .flatten();
         let is_wanted = is_allowed || wait.is_some_and(|wait| wait.needs_only_preemption);
-        is_wanted && growth.grow(picks, &request) && is_allowed
+        is_wanted && growth.grow(picks, &request, &self.reservations.on_machines) && is_allowed
     }
 
     /// Notes a task that cannot start.

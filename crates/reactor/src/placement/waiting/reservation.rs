@@ -14,12 +14,13 @@ use proto::record::Reserve;
 
 use super::super::candidates::Candidates;
 use super::super::forecast::{Forecast, Then};
-use super::super::gate::Gate;
+use super::super::gate::{Gate, with_descendants};
 use super::super::holds::Hold;
 use super::super::input::Expected;
 use super::super::leaving::Leaving;
 use super::super::picks::Picks;
 use super::super::ranked::Slot;
+use super::super::request::Request;
 use super::super::scarce::Scarce;
 use super::claims::Wait;
 use super::openings::{self, Opening, Openings, Waiter};
@@ -42,6 +43,8 @@ pub(super) struct Reservations<'a> {
     expected: Vec<Expected>,
     commands: Vec<Reserve>,
     examined: usize,
+    /// The gangs that count on all the machines which pools could still start for them.
+    pub(super) on_machines: Vec<(Request<'a>, Rc<Gate>)>,
 }
 
 /// One of the nodes of a reservation, at the time when its task starts.
@@ -122,8 +125,14 @@ impl<'a> Reservations<'a> {
             .collect();
         preempts.sort_unstable();
         preempts.dedup();
+        // A machine that idles for a gang may be ended before the others are free.
+        let may_end = |site: &Site| {
+            sites.len() > 1 && site.forecast.node.node.labels.contains_key(model::pool::LABEL)
+        };
+        self.on_machines.extend(needs_machines.then(|| (*request, gate.clone())));
         let is_sure = is_alone
             && !needs_machines
+            && !sites.iter().any(may_end)
             && preempts.is_empty()
             && !waits_for.iter().any(|one| one.may_lend);
         self.expected.push(Expected {
@@ -261,7 +270,7 @@ fn gate(state: &State, kept: &Reservation, chosen: &[Opening], waits_for: &[&Lea
         .try_fold(0, |latest_ms: u64, opening| Some(latest_ms.max(opening.latest_ms?)));
     let guesses_from_ms =
         if state.has_guesses() { kept.chosen_ms.saturating_add(kept.strict_ms) } else { u64::MAX };
-    let waits_for = waits_for.iter().map(|one| one.run).collect();
+    let waits_for = with_descendants(state, waits_for);
     Gate { until_ms, latest_ms: latest_ms.unwrap_or(0), guesses_from_ms, is_firm, waits_for }
 }
 

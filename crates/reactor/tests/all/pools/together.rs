@@ -66,3 +66,24 @@ fn a_retry_with_more_memory_gets_a_machine_unless_the_quota_could_never_allow_it
         assert_eq!(world.state.run(RunId(1)).map(|_| placed(&world, 1)), is_retried.then_some(1));
     }
 }
+
+#[test]
+fn no_machine_starts_for_a_task_behind_a_gang_that_would_keep_it_idle() {
+    let mut world = World::new(&[pool("p", 2, 2)]);
+    world.submit(1, |task| (task.resources.cpu_milli, task.timeout_ms) = (2000, 500_000));
+    world.run(20);
+    world.submit(1, |task| {
+        (task.array, task.gang) =
+            (None, Some(model::Gang { size: 2, share_nodes: false, first_only: false }));
+        task.fill_gang();
+        cpus(2)(task);
+    });
+    world.submit(4, cpus(2));
+    for _ in 0..100 {
+        world.run(1);
+        assert_eq!(world.sizes(), [1]);
+    }
+    world.end_all(&Outcome::from_ending(Ending::Exited { code: 0 }));
+    world.run(20);
+    assert_eq!((placed(&world, 2), placed(&world, 3)), (2, 0));
+}

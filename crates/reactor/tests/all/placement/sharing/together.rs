@@ -85,3 +85,16 @@ fn a_child_with_the_default_priority_gets_that_of_its_parent_if_the_quota_is_low
     assert!(world.state.lower_child_priorities(&mut job));
     assert_eq!([job.tasks[0].priority, job.tasks[1].priority], [20, 40]);
 }
+
+#[test]
+fn a_grandchild_passes_a_reservation_that_waits_for_its_grandparent() {
+    let mut world = World::new(&[4]);
+    world.set_shares(record::SetShares { guesses: Some(false), ..Default::default() });
+    let driver = world.submit("ann", with_children(task(1)));
+    world.place();
+    world.submit("bob", task(4));
+    let child = world.submit_child(driver, with_children(task(1)));
+    assert_eq!(world.place(), [child]);
+    let grandchild = world.submit_child(child, task(2));
+    assert_eq!(world.place(), [grandchild]);
+}
