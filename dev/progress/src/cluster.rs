@@ -197,3 +197,15 @@ impl Cluster {
         }
     }
 }
+
+/// An assignment with its run and its attempt.
+pub(crate) fn find(
+    cluster: &Cluster,
+    (node, seq): (NodeId, u64),
+) -> Option<(machine::Assigned, std::sync::Arc<machine::Run>, Attempt, machine::ActiveAttempt)> {
+    let at = cluster.state().node(node)?.assigned.get(&seq)?.clone();
+    let run = cluster.state().run(at.run)?;
+    let live = run.tasks[0].live.get(&at.ordinal)?.clone();
+    let attempt = run.attempt(at.run, 0, at.ordinal, live.number);
+    Some((at, run, attempt, live))
+}

@@ -9,7 +9,7 @@ use proto::record::{Report, command::Kind};
 
 use crate::Fault;
 use crate::clients::Clients;
-use crate::cluster::{Cluster, SECOND};
+use crate::cluster::{Cluster, SECOND, find};
 use crate::random::Random;
 use crate::work::Lasts;
 
@@ -24,18 +24,6 @@ pub(crate) struct Nodes {
 fn attempts(cluster: &Cluster) -> Vec<(NodeId, u64)> {
     let nodes = cluster.state().nodes().values().filter(|node| cluster.view.is_ready(node.id));
     nodes.flat_map(|node| node.assigned.keys().map(|seq| (node.id, *seq))).collect()
-}
-
-/// An assignment with its run and its attempt.
-pub(crate) fn find(
-    cluster: &Cluster,
-    (node, seq): (NodeId, u64),
-) -> Option<(Assigned, std::sync::Arc<Run>, Attempt, ActiveAttempt)> {
-    let at = cluster.state().node(node)?.assigned.get(&seq)?.clone();
-    let run = cluster.state().run(at.run)?;
-    let live = run.tasks[0].live.get(&at.ordinal)?.clone();
-    let attempt = run.attempt(at.run, 0, at.ordinal, live.number);
-    Some((at, run, attempt, live))
 }
 
 fn report(cluster: &Cluster, node: NodeId) -> Report {

@@ -9,6 +9,7 @@
 pub(crate) mod admission;
 mod decide;
 pub(crate) mod loans;
+mod priorities;
 mod release;
 
 use std::sync::Arc;

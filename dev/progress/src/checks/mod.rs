@@ -9,8 +9,7 @@ use machine::{Assigned, Run};
 
 use crate::Fault;
 use crate::clients::Clients;
-use crate::cluster::Cluster;
-use crate::nodes;
+use crate::cluster::{Cluster, find};
 use crate::random::Random;
 use room::{Held, Need};
 
@@ -78,7 +77,7 @@ impl Checks {
 fn reserved_cpu_milli(cluster: &Cluster) -> u64 {
     let nodes = cluster.state().nodes().values();
     let all = nodes.flat_map(|node| node.assigned.keys().map(|seq| (node.id, *seq)));
-    all.filter_map(|place| nodes::find(cluster, place))
+    all.filter_map(|place| find(cluster, place))
         .filter(|(_, _, attempt, live)| {
             live.started_us > 0 || !cluster.in_advance.contains(attempt)
         })
