@@ -82,11 +82,16 @@ fn fault(nodes: &[&Node], job: &JobSpec, task: &TaskSpec, may_grow: bool) -> Opt
     }
     if let Some(Misfit::TooFew(name)) = has(|misfit| matches!(misfit, Misfit::TooFew(_))) {
         let most = nodes.iter().map(|node| node.counted.get(name)).max().unwrap_or(0);
-        let [wants, most] =
+        let is_elsewhere = most >= task.counted.get(name);
+        let [count, most] =
             [task.counted.get(name), most].map(|amount| counted::shown_amount(name, amount));
         let name = counted::shown_name(name);
-        let problem =
-            format!("no suitable node has {wants} of `{name}`; the most there is: {most}");
+        let problem = match is_elsewhere {
+            true => format!(
+                "no node has both {count} of `{name}` and all else that it asks for, such as {wants}"
+            ),
+            false => format!("no suitable node has {count} of `{name}`; the most there is: {most}"),
+        };
         return fault("resources.counted", problem);
     }
     if has(|misfit| *misfit == Misfit::TooSmall).is_some() {

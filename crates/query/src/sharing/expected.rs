@@ -29,7 +29,13 @@ pub(crate) fn of_queued(
     if let Some(start) = start {
         (expected.start_ms, expected.is_certain) = (start.at_ms, start.is_certain);
         expected.start_basis = start.waits_for.map_or("", |(basis, _)| basis.name()).to_owned();
-        expected.start_text = start_text(start, now_ms);
+        let is_one =
+            run.tasks[task.1 as usize].queued.len() <= run.spec.tasks[task.1 as usize].at_once();
+        expected.start_text = format!(
+            "{}{}",
+            if is_one { "" } else { "with one element " },
+            start_text(start, now_ms)
+        );
     }
     if let Some(guess) = guess::run_time(state, now_ms, run, task) {
         (expected.run_ms, expected.end_basis) = (guess.ms, guess.basis.name().to_owned());

@@ -12,7 +12,8 @@ use machine::sharing::Dominant;
 use model::NodeId;
 use proto::api;
 use reactor::placement::standing::{Standing, capacity};
-use reactor::placement::{Expected, NodeAvailability, PlacementInput, Plan};
+use reactor::placement::{Expected, Needs, NodeAvailability, PlacementInput, Plan};
+use reactor::pools;
 
 pub use usage::{GroupBy, series, usage};
 pub use workload::workload;
@@ -113,10 +114,27 @@ pub fn reservations(view: &View, now_ms: u64) -> Vec<api::Reservation> {
 /// What the planner would do now on the nodes that are ready. How much each may prefetch is only known
 /// to the control part, and does not matter here: prefetched elements are already placed.
 pub(crate) fn plan(view: &View, now_ms: u64) -> Plan {
+    reactor::placement::plan(&view.state, &PlacementInput { explains: true, ..input(view, now_ms) })
+}
+
+/// What the pools are about to do.
+pub(crate) fn needs(view: &View, now_ms: u64) -> Needs {
+    let allowed = |pool: &machine::Pool| {
+        let may_grow =
+            !pool.is_removed && pool.problem.is_empty() && pools::retry_ms(pool) <= now_ms;
+        u64::from(may_grow) * u64::from(pool.spec.max).saturating_sub(pool.machines.len() as u64)
+    };
+    reactor::placement::needs(
+        &view.state,
+        &input(view, now_ms),
+        pools::supplies(&view.state, &view.connections, allowed),
+    )
+}
+
+fn input(view: &View, now_ms: u64) -> PlacementInput {
     let ready = view.state.nodes().keys().filter(|id| view.is_ready(**id));
     let spare =
         |id: &NodeId| NodeAvailability { prefetched: 0, has_offer: true, limits: view.limits(*id) };
     let nodes = ready.map(|id| (*id, spare(id))).collect();
-    let input = PlacementInput { nodes, now_ms, explains: true, ..PlacementInput::default() };
-    reactor::placement::plan(&view.state, &input)
+    PlacementInput { nodes, now_ms, ..PlacementInput::default() }
 }

@@ -148,6 +148,8 @@ codes! {
     Quota = "quota",
     /// Attempts of a lower priority are being stopped for it, or will be.
     Preempts = "preempts",
+    /// Attempts of a lower priority are preemptible, but not for it.
+    NoPreemption = "no_preemption",
     /// Its last attempt was stopped for a task of a higher priority.
     Preempted = "preempted",
     /// It waits for the other members of its gang.

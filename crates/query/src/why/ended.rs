@@ -129,7 +129,7 @@ fn reason(
         text.push_str(&match (status.state, spec.retries.attempts) {
             (TaskState::Canceled, _) => String::new(),
             (_, 0) if spec.limits.on_oom.is_some() && status.attempts.len() > 1 => {
-                format!("; after {tries}, with as much memory as `on_oom` and the nodes allow")
+                format!("; after {tries}, with as much memory as `on_oom`, the nodes and the quota allow")
             }
             (_, 0) => "; the job allows no retry".to_owned(),
             (_, allowed) => format!(

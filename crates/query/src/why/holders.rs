@@ -35,7 +35,8 @@ pub(super) fn among<'a>(
     for at in assigned {
         let (count, sum) = by_task.entry((at.run, at.task)).or_default();
         *count += 1;
-        sum.resources.add(at.wants);
+        // CPUs that are lent count for the parent.
+        sum.resources.add(at.own());
     }
     let size = |of: &Amounts| match lack {
         Lack::Cpus => (of.resources.cpu_milli, of.resources.memory_bytes),

@@ -14,6 +14,7 @@ mod holders;
 mod locks;
 mod obstacles;
 mod overdue;
+mod parents;
 mod placed;
 mod pools;
 mod queue_position;

@@ -26,17 +26,25 @@ pub(super) struct Obstacles {
     pub(super) prefetched: Vec<Reason>,
     /// Whether any node has enough free resources.
     pub(super) any_free: bool,
+    /// Whether any node that takes work has, or will have once other tasks have ended.
+    pub(super) any_suits: bool,
 }
 
 impl Context<'_> {
     /// Explains why nodes cannot take one more element of the task.
     pub(super) fn obstacles(&self, task: &TaskSpec) -> Obstacles {
-        let mut obstacles =
-            Obstacles { reasons: Vec::new(), prefetched: Vec::new(), any_free: false };
+        let mut obstacles = Obstacles {
+            reasons: Vec::new(),
+            prefetched: Vec::new(),
+            any_free: false,
+            any_suits: false,
+        };
         let (mut alike, mut omitted): (Vec<(Reason, Vec<&Node>)>, Vec<ReasonCode>) =
             Default::default();
         for node in self.view.state.nodes().values() {
-            let Some((reason, _)) = self.obstacle(ANY, node, task) else {
+            let obstacle = self.obstacle(ANY, node, task);
+            obstacles.any_suits |= obstacle.as_ref().is_none_or(|(_, lack)| lack.is_some());
+            let Some((reason, _)) = obstacle else {
                 obstacles.any_free = true;
                 continue;
             };
@@ -54,6 +62,12 @@ impl Context<'_> {
             obstacles
                 .reasons
                 .extend(nodes.chunks(at_once).filter_map(|nodes| self.of_nodes(nodes, task)));
+        }
+        let never = |reason: &&mut Reason| {
+            matches!(reason.code, ReasonCode::NodeTooSmall | ReasonCode::NodeExcluded)
+        };
+        for reason in obstacles.reasons.iter_mut().filter(never).filter(|_| obstacles.any_suits) {
+            reason.change = "nothing has to, since another node could take it".to_owned();
         }
         if let Some(first) = omitted.first() {
             obstacles.reasons.push(Reason::new(
@@ -92,7 +106,17 @@ impl Context<'_> {
                     "node {name} takes no work: it is {}{silent}",
                     describe_drain(&drain.because)
                 ),
-                format!("`windlass node resume {name}` takes it back"),
+                match self
+                    .view
+                    .state
+                    .pools()
+                    .iter()
+                    .flat_map(|pool| pool.machines.values())
+                    .any(|one| one.node == Some(id) && one.ending.is_some())
+                {
+                    true => "nothing: its pool is ending it".to_owned(),
+                    false => format!("`windlass node resume {name}` takes it back"),
+                },
             )
         } else if node.is_lost && node.ecs().is_some() {
             Reason::new(

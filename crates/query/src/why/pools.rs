@@ -1,28 +1,35 @@
 //! Explains what the pools do for an element that no node has room for.
 
-use machine::{Demand, Pool};
+use machine::{Demand, Pool, Room};
 use model::{TaskSpec, text};
+use reactor::placement::Needs;
 
 use super::answer::{Reason, ReasonCode, count_of};
 use super::context::Context;
 
 impl Context<'_> {
-    /// A reason for each pool whose machines would fit it.
-    pub(super) fn pools(&self, task: &TaskSpec) -> Vec<Reason> {
+    /// The pools whose machines would fit it.
+    pub(super) fn suitable_pools<'a>(&'a self, task: &TaskSpec) -> Vec<&'a Pool> {
         let requirements = task.requirements();
         let demand = Demand::new(&self.resolved.spec, task, requirements.as_deref());
-        crate::pools::suitable(&self.view.state, demand).map(|pool| self.pool(pool)).collect()
+        self.view
+            .state
+            .pools()
+            .open()
+            .filter(|pool| Room::empty(&pool.template).fit(&demand, 1).is_ok())
+            .collect()
     }
 
-    fn pool(&self, pool: &Pool) -> Reason {
+    /// What a pool does for it, if anything. `is_served` says whether it would get a machine of any pool.
+    pub(super) fn pool(&self, pool: &Pool, needs: &Needs, is_served: bool) -> Option<Reason> {
         let (name, max) = (&pool.spec.name, pool.spec.max);
         let starting = reactor::pools::starting(&self.view.state, pool);
         let retry_ms = reactor::pools::retry_ms(pool);
         let cannot = |text, change| Reason::new(ReasonCode::PoolCannotGrow, text, change);
-        if !pool.problem.is_empty() {
+        Some(if !pool.problem.is_empty() {
             let text = format!("pool {name} is held up: {}", pool.problem);
             cannot(text, "the leader keeps trying; `windlass pool ls` shows the pool".to_owned())
-        } else if starting > 0 {
+        } else if starting > 0 && is_served {
             let text = format!("pool {name} is starting {}", count_of(starting, "machine"));
             Reason::new(
                 ReasonCode::PoolStarting,
@@ -37,10 +44,21 @@ impl Context<'_> {
             let text =
                 format!("pool {name} has its maximum of {}", count_of(max.into(), "machine"));
             cannot(text, format!("`windlass pool add {name} --replace …` with a higher `--max`"))
-        } else {
+        } else if is_served && needs.new.get(name).is_some_and(|count| *count > 0) {
             let text = format!("pool {name} has room for a machine that would fit it");
-            let change = "nothing has to: it starts one within seconds, unless tasks further ahead use up its maximum";
-            Reason::new(ReasonCode::PoolStarting, text, change)
-        }
+            Reason::new(ReasonCode::PoolStarting, text, "nothing has to: it is about to start one")
+        } else if is_served {
+            return None;
+        } else {
+            let text = format!(
+                "pool {name} starts no machine for it: tasks further ahead would get that, or it would not be enough for its gang"
+            );
+            cannot(
+                text,
+                format!(
+                    "tasks end, or `windlass pool add {name} --replace …` with a higher `--max`"
+                ),
+            )
+        })
     }
 }

@@ -34,8 +34,15 @@ impl Context<'_> {
         !nodes.is_empty() && nodes.values().all(|node| Room::empty(node).fit(&demand, 1).is_err())
     }
 
+    fn is_in_nobodys_way(&self, job: &JobSpec, task: &TaskSpec) -> bool {
+        let (quota, wanted) =
+            (self.view.state.sharing().quota(&job.owner), task.amounts().times(task.at_once()));
+        quota.is_some_and(|quota| quota.fit_count(&model::Amounts::default(), &wanted).is_err())
+            || self.suits_no_node(job, task)
+    }
+
     /// Determines what is ahead of a task: tasks with a higher priority, and older runs with the
-    /// same priority; with fair share only those of its owner. Those that suit no node are in nobody's way.
+    /// same priority; with fair share only those of its owner. Those that could never start are in nobody's way.
     pub(super) fn queue_position(&self, task: TaskPosition, spec: &TaskSpec) -> QueuePosition {
         let state = &self.view.state;
         let own_place = (self.resolved.run, task);
@@ -58,7 +65,7 @@ impl Context<'_> {
                 tasks.range(..end).next().map(|(task, _)| task).filter(|_| scanned < SCANNED_MAX);
             if let Some((other, position)) =
                 first.and_then(|(run, at)| Some((state.run(*run)?, at)))
-                && self.suits_no_node(&other.spec, &other.spec.tasks[*position as usize])
+                && self.is_in_nobodys_way(&other.spec, &other.spec.tasks[*position as usize])
             {
                 scanned += 1;
                 continue;

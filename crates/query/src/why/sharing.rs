@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use history::{ElementRecord, StateSet};
 use machine::Run;
-use model::{RangeSet, RunId, StopCause, TaskPosition, text};
+use model::{RangeSet, RunId, StopCause, TaskPosition, TaskSpec, text};
 use proto::api::OwnerShare;
 
 use super::answer::{Reason, ReasonCode, count_of};
@@ -70,6 +70,36 @@ impl Context<'_> {
         );
         let change = "they write their checkpoints or end, and are killed after their grace";
         (!victims.is_empty()).then(|| Reason::new(ReasonCode::Preempts, text, change))
+    }
+
+    /// The reason why a task does not preempt what has a lower priority and allows that.
+    pub(super) fn spares(&self, spec: &TaskSpec) -> Option<Reason> {
+        let (state, owner) = (&self.view.state, &self.resolved.spec.owner);
+        let runs = state
+            .sharing()
+            .preemptible()
+            .iter()
+            .filter_map(|(id, task)| Some((*id, state.run(*id)?, *task)));
+        let mut lower =
+            runs.filter(|(_, run, task)| run.spec.tasks[*task as usize].priority < spec.priority);
+        let (text, change) = if state.sharing().may_preempt(owner) {
+            let (id, ..) = lower.find(|(id, ..)| state.parents().contains(id))?;
+            (
+                format!(
+                    "run {id} has a lower priority, but is not preempted while it has children"
+                ),
+                "its children end",
+            )
+        } else {
+            let (id, ..) = lower.next()?;
+            (
+                format!(
+                    "run {id} has a lower priority, but the quota of `{owner}` does not let it preempt"
+                ),
+                "an operator allows it with `windlass quota set --preempt on`",
+            )
+        };
+        Some(Reason::new(ReasonCode::NoPreemption, text, change))
     }
 
     /// The reason for queued elements, if the first of them has been preempted.

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use machine::queue::QueuedTask;
 use machine::{Demand, Run};
 use model::quota::Shortage;
-use model::{NodeId, RunId, TaskSpec, text};
+use model::{NodeId, RunId, TaskSpec, TimeBasis, text};
 use reactor::placement::{Expected, Obstacle, Plan, limits_in_the_way};
 
 use super::answer::{Reason, ReasonCode, some_of};
@@ -160,18 +160,31 @@ impl<'a> Turn<'a> {
     fn will_preempt(&self, start: &Expected) -> Option<Reason> {
         let runs = some_of(start.preempts.iter().map(|run| format!("run {run}")));
         let least = text::exact_duration_ms(self.view.state.sharing().settings().min_run_time_ms);
-        let text = format!(
-            "it will preempt {runs}, with a lower priority, after the minimum run time of {least}"
-        );
-        let change = "nothing has to; `windlass share set --min-run-time` changes that time";
+        let (when, change) =
+            match start.waits_for.filter(|(basis, _)| *basis != TimeBasis::Preemption) {
+                Some((_, run)) => (
+                    format!("once run {run} has ended"),
+                    "until then, that would not make enough room",
+                ),
+                None => (
+                    format!("after the minimum run time of {least}"),
+                    "nothing has to; `windlass share set --min-run-time` changes that time",
+                ),
+            };
+        let text = format!("it will preempt {runs}, with a lower priority, {when}");
         (!start.preempts.is_empty()).then(|| Reason::new(ReasonCode::Preempts, text, change))
     }
 
     fn next(&self, start: &Expected) -> Option<Reason> {
         let (nodes, when) = (self.nodes(&start.nodes), self.when(start));
+        let it = if self.run.tasks[self.task.1 as usize].queued.len() > self.spec().at_once() {
+            "the first of them"
+        } else {
+            "it"
+        };
         let text = match start.is_kept {
-            true => format!("room is kept for it on {nodes}, and it is expected to start {when}"),
-            false => format!("it is next, and is expected to start on {nodes} {when}"),
+            true => format!("room is kept for {it} on {nodes}, and it is expected to start {when}"),
+            false => format!("{it} is next, and is expected to start on {nodes} {when}"),
         };
         let change = match start.is_certain {
             true => {

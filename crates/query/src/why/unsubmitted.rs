@@ -15,8 +15,20 @@ const PLANS_MAX: usize = 16;
 
 /// For each task, what is in its way beyond the room on each node.
 pub(crate) fn obstacles(view: &View, now_ms: u64, job: &JobSpec) -> Vec<Vec<String>> {
-    if let Some(refusal) = view.state.sharing().refuses(job, 0) {
-        return vec![vec![format!("every run would be refused: {refusal}")]; job.tasks.len()];
+    if view.state.sharing().refuses(job, 0).is_some() {
+        let of_task = |task: &TaskSpec| {
+            let alone = JobSpec {
+                owner: job.owner.clone(),
+                tasks: vec![task.clone()],
+                ..JobSpec::default()
+            };
+            let refusal = view.state.sharing().refuses(&alone, 0);
+            vec![format!(
+                "every run would be refused{}",
+                refusal.map_or(" for another task".to_owned(), |why| format!(": {why}"))
+            )]
+        };
+        return job.tasks.iter().map(of_task).collect();
     }
     let mut tried: BTreeMap<(Shape, u64), Vec<String>> = BTreeMap::new();
     let of_task = |task: &TaskSpec| {

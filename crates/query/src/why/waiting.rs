@@ -1,13 +1,17 @@
 //! Explains queued elements: everything that prevents them from running.
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use machine::{RetryState, Run, TaskRun};
 use model::{RangeSet, RunId, TaskPosition, TaskState, text};
+use reactor::placement::Needs;
 
+use super::answer::ReasonCode::{Behind, Gang, Held, KeptFree, Locked, Next, NoRoom, Quota};
 use super::answer::{Reason, ReasonCode, Why, count_of};
 use super::context::Context;
+use super::parents;
 use super::queue_position::QueuePosition;
 use super::turn::Turn;
 use crate::sharing::expected;
@@ -21,6 +25,8 @@ pub(super) struct Plan {
     /// The elements of each task that it would place.
     chosen: BTreeMap<(RunId, TaskPosition), RangeSet>,
     whole: reactor::placement::Plan,
+    /// What the pools would do, once that is asked.
+    needs: OnceCell<Needs>,
 }
 
 /// Adds the groups of queued elements of a task.
@@ -72,10 +78,24 @@ pub(super) fn groups(
     let (view, now_ms, queued) =
         (context.view, context.conditions.now_ms, (context.resolved.run, task));
     let turn = Turn::new(view, now_ms, &plan.whole, run, queued);
-    group.reasons.extend(obstacles(context, run, (task, &turn), &queue_position, chosen.len()));
+    group.reasons.extend(obstacles(
+        context,
+        run,
+        (task, &turn, plan),
+        &queue_position,
+        chosen.len(),
+    ));
+    parents::note(&view.state, run, &mut group.reasons);
     group.expected = expected::of_queued(&view.state, now_ms, run, queued, turn.start());
-    let prefetched = queue_position.elements.map(|elements| elements + chosen.len());
-    group.usual = context.usual(task, prefetched);
+    // The speed of the queue says nothing about a task that waits for something in particular.
+    let has =
+        |codes: &[ReasonCode]| group.reasons.iter().any(|reason| codes.contains(&reason.code));
+    let is_in_line = has(&[NoRoom, Behind])
+        && turn.start().is_none()
+        && !has(&[KeptFree, Quota, Locked, Gang, Held]);
+    let ahead =
+        queue_position.elements.filter(|_| is_in_line).map(|elements| elements + chosen.len());
+    group.usual = context.usual(task, ahead);
     answers.push(group);
 }
 
@@ -83,69 +103,73 @@ pub(super) fn groups(
 fn obstacles(
     context: &Context<'_>,
     whole: &Run,
-    (task, turn): (TaskPosition, &Turn<'_>),
+    (task, turn, plan): (TaskPosition, &Turn<'_>, &Plan),
     queue_position: &QueuePosition,
     chosen: u64,
 ) -> Vec<Reason> {
-    let (spec, run) = (context.spec(task), context.resolved.run);
+    let (spec, run, of) = (context.spec(task), context.resolved.run, &whole.tasks[task as usize]);
     let mut reasons = own_limits(context, whole, task, chosen);
     reasons.extend(context.regroups(whole, task));
+    let wants_machine = reasons.is_empty() && !turn.is_limited();
     reasons.extend(context.preempts());
-    let (kept, limits): (Vec<_>, Vec<_>) = turn
-        .reasons()
-        .into_iter()
-        .partition(|reason| matches!(reason.code, ReasonCode::KeptFree | ReasonCode::Next));
-    let wants_machine =
-        reasons.iter().all(|reason| reason.code == ReasonCode::Preempts) && !turn.is_limited();
-    let lacks_room = kept
-        .iter()
-        .chain(&limits)
-        .any(|reason| matches!(reason.code, ReasonCode::KeptFree | ReasonCode::Gang));
+    let (kept, limits): (Vec<_>, Vec<_>) =
+        turn.reasons().into_iter().partition(|reason| matches!(reason.code, KeptFree | Next));
     reasons.extend(limits);
     // The first in line may need more than the others, after `on_oom`.
-    let raised = context.view.state.run(run).and_then(|run| {
-        let of = &run.tasks[task as usize];
-        Some(of.raised_memory_bytes(of.queued.first()?))
-    });
-    let resources = spec.resources_at(raised.unwrap_or(0));
+    let resources =
+        spec.resources_at(of.queued.first().map_or(0, |first| of.raised_memory_bytes(first)));
     let spec = model::TaskSpec { resources, ..spec.clone() };
-    let (obstacles, pools) = (context.obstacles(&spec), context.pools(&spec));
+    let (obstacles, pools) = (context.obstacles(&spec), context.suitable_pools(&spec));
     if context.view.state.nodes().is_empty() && pools.is_empty() {
         let text = "there is no node that could run it";
         reasons.push(Reason::new(ReasonCode::NoNode, text, "start one with `windlass up`"));
     }
-    if wants_machine && (lacks_room || !obstacles.any_free) {
-        reasons.extend(pools);
+    let lacks_room = !obstacles.any_free
+        || kept.iter().chain(&reasons).any(|reason| matches!(reason.code, KeptFree | Gang));
+    if wants_machine && lacks_room && !pools.is_empty() {
+        let needs = plan
+            .needs
+            .get_or_init(|| crate::sharing::needs(context.view, context.conditions.now_ms));
+        let is_served = needs.placed.get(&(run, task)).is_some_and(|placed| *placed > chosen);
+        reasons.extend(pools.iter().filter_map(|pool| context.pool(pool, needs, is_served)));
     }
     reasons.extend(obstacles.reasons);
     if !obstacles.any_free {
         reasons.extend(obstacles.prefetched);
     }
-    if kept.iter().all(|reason| reason.code != ReasonCode::Next) {
+    if obstacles.any_suits && reasons.iter().all(|reason| reason.code != ReasonCode::Preempts) {
+        reasons.extend(context.spares(&spec));
+    }
+    // No place in the queue helps while no node could take it.
+    if (obstacles.any_suits || !pools.is_empty()) && kept.iter().all(|reason| reason.code != Next) {
         reasons.extend(queue_position.reason(run));
         reasons.extend(context.fair_share(task));
     }
     reasons.extend(kept);
-    let is_locked =
-        reasons.iter().any(|reason| matches!(reason.code, ReasonCode::Locked | ReasonCode::Quota));
-    if obstacles.any_free && chosen > 0 && !is_locked {
+    if obstacles.any_free {
+        reasons.extend(beside_room(&reasons, chosen));
+    }
+    reasons
+}
+
+/// The reason for a task that some node has room for, unless there is one already.
+fn beside_room(reasons: &[Reason], chosen: u64) -> Option<Reason> {
+    if chosen > 0 && !reasons.iter().any(|reason| matches!(reason.code, Locked | Quota)) {
         let text = format!(
             "{} of the same task {} before it and take the remaining room",
             count_of(chosen, "element"),
             if chosen == 1 { "is placed" } else { "are placed" },
         );
-        reasons.push(Reason::new(ReasonCode::Behind, text, "one of those that run ends"));
+        return Some(Reason::new(Behind, text, "one of those that run ends"));
     }
     // The codes listed before it concern a single node.
-    let is_global = |reason: &Reason| reason.code >= ReasonCode::KeptFree;
-    if obstacles.any_free && !reasons.iter().any(is_global) {
-        reasons.push(Reason::new(
-            ReasonCode::KeptFree,
+    reasons.iter().all(|reason| reason.code < KeptFree).then(|| {
+        Reason::new(
+            KeptFree,
             "the room that is free is kept for tasks further ahead",
             "those tasks start or are canceled; `windlass node ls` shows where tasks wait",
-        ));
-    }
-    reasons
+        )
+    })
 }
 
 /// What keeps a task out of the queue, or stops all placement.

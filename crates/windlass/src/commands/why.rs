@@ -118,8 +118,10 @@ impl Page {
         if let Some(usual) = why.usual.as_ref().map(usual) {
             self.lines(&mut text, "  usual: ", 9, &usual);
         }
-        // The last attempt is already covered by the reason.
-        if why.attempts.len() > 1 {
+        // The last attempt is already covered by the reason, unless the element is back in the queue.
+        let is_back = why.state == "queued"
+            && why.reasons.iter().all(|reason| !["backoff", "preempted"].contains(&&*reason.code));
+        if why.attempts.len() > 1 || is_back {
             why.attempts.iter().for_each(|attempt| self.attempt(&mut text, attempt));
         }
         text
@@ -132,7 +134,8 @@ impl Page {
         for holder in &reason.holders {
             self.lines(text, who, who.len(), &held(holder));
         }
-        if reason.until_ms > self.now_ms {
+        // The start of a task that is next has a line of its own.
+        if reason.until_ms > self.now_ms && reason.code != "next" {
             let until = time::human_utc_ms(reason.until_ms);
             let left = model::text::duration_ms(reason.until_ms - self.now_ms);
             self.lines(text, "    until ", 10, &format!("{until}, in {left}"));
@@ -226,7 +229,10 @@ fn usual(usual: &Usual) -> String {
     let mut parts = Vec::new();
     if usual.attempts > 0 {
         let ran = model::text::duration_ms(usual.run_ms);
-        parts.push(format!("it runs {ran} (the median of {} similar attempts)", usual.attempts));
+        parts.push(match usual.attempts {
+            1 => format!("it runs {ran} (as 1 similar attempt did)"),
+            many => format!("it runs {ran} (the median of {many} similar attempts)"),
+        });
     }
     if let Some(wait_ms) = usual.wait_ms {
         parts.push(match wait_ms {

@@ -70,6 +70,12 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     };
     let real = Report::real(&workload);
     workload.nodes = nodes::changed(&workload.nodes, &args.nodes, &args.add_nodes)?;
+    let gone = workload.nodes.iter().filter(|node| node.stay.is_some()).count();
+    if gone > 0 {
+        out::note(format!(
+            "{gone} node(s) have gone or take no work; each counts while it had work, with the most that it ran at once"
+        ));
+    }
     args.policies.apply(&mut policies, &mut workload)?;
     let report = simulator::simulate(&workload, &policies);
     if report.never_ran > 0 {
@@ -109,12 +115,6 @@ async fn history(client: &Client, since_ms: u64) -> Result<Recorded, Failure> {
         }
     }
     recorded.workload = past.finish();
-    let gone = recorded.workload.nodes.iter().filter(|node| node.stay.is_some()).count();
-    if gone > 0 {
-        out::note(format!(
-            "{gone} node(s) have gone or take no work; each counts while it had work, with the most that it ran at once"
-        ));
-    }
     if recorded.workload.jobs.is_empty() {
         let ago = text::duration_ms(system::now_ms().saturating_sub(since_ms));
         return Err(Failure::new(format!(

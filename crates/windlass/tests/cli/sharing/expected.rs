@@ -51,6 +51,20 @@ fn plan_and_why_name_the_quota() {
 }
 
 #[test]
+fn why_says_that_a_child_waits_for_its_parent_and_why_nothing_is_preempted() {
+    let node = Home::new().up();
+    let child = format!("{} run --lock db -- true", env!("CARGO_BIN_EXE_windlass"));
+    done(line(
+        &node,
+        &format!("run -d --children --preemptible --priority 10 --lock db -- {child}"),
+    ));
+    until(|| line(&node, "status 2").0.status.success());
+    assert!(reason(&node, "2", "locked").contains("run 1, from which it comes"));
+    done(line(&node, "run -d --cpus 4 -- true"));
+    assert!(reason(&node, "3", "no_preemption").ends_with("while it has children"));
+}
+
+#[test]
 fn why_names_a_coming_preemption_and_who_holds_what_is_lacking() {
     let node = Home::new().up_as("alpha", "4", &["--resource", "license=2"]);
     done(line(&node, "run -d --cpus 2 -- sleep 600"));

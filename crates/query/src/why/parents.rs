@@ -1,0 +1,34 @@
+//! Points out that a child waits for what its own parent holds, which may be for ever.
+
+use machine::{Run, State};
+use model::RunId;
+
+use super::answer::{Reason, ReasonCode};
+
+/// Adds that to the reasons of a queued task for which it holds.
+pub(super) fn note(state: &State, run: &Run, reasons: &mut [Reason]) {
+    let parent = |run: &Run| {
+        run.spec
+            .graph
+            .parent
+            .filter(|parent| state.lender(*parent).is_some())
+            .map(|parent| parent.attempt.element.run)
+    };
+    let ancestors: Vec<RunId> =
+        std::iter::successors(parent(run), |id| parent(&*state.run(*id)?)).collect();
+    for reason in reasons {
+        let holder = match reason.code {
+            ReasonCode::Quota => ancestors.first(),
+            ReasonCode::Locked | ReasonCode::NoRoom => {
+                ancestors.iter().find(|id| reason.holders.iter().any(|holder| holder.run == **id))
+            }
+            _ => None,
+        };
+        if let Some(id) = holder {
+            reason.text.push_str(&format!(
+                "; run {id}, from which it comes, has some of that and may be waiting for it"
+            ));
+            reason.change.push_str("; a parent lends its CPUs on its own node, and nothing else");
+        }
+    }
+}
