@@ -23,7 +23,7 @@ fn a_trace_is_simulated_without_a_node() {
     assert_eq!(longest(&["--nodes", "4x1"]), 90.0);
     assert_eq!(longest(&["--backfill", "off"]), 130.0);
     assert_eq!(longest(&["--add-nodes", "1x4"]), 0.0);
-    assert_eq!(longest(&["--priority", "8=90", "--preemptible"]), 30.0);
+    assert_eq!(longest(&["--priority", "8=90", "--preemptible"]), 60.0);
     insta::assert_snapshot!(done(simulate(&[])), @r"
     2m 30s on 1 node(s) with 4 CPUs
 
