@@ -128,9 +128,7 @@ impl State {
             Some(Kind::CreateJoinToken(new)) => command::member::create_token(self, context, new),
             Some(Kind::AdmitNode(admit)) => command::member::admit(self, context, admit),
             Some(Kind::SetMember(set)) => command::member::set(self, context, set),
-            Some(Kind::AuditEntry(audit_entry)) => {
-                command::audit_entry::apply(context, audit_entry)
-            }
+            Some(Kind::AuditEntry(entry)) => command::audit_entry::apply(context, entry),
             Some(Kind::ApplyJobs(apply)) => command::job::apply(self, context, apply),
             Some(Kind::RemoveJob(remove)) => command::job::remove(self, context, remove),
             Some(Kind::RecordTicks(ticks)) => Ok(command::schedule::record(self, context, ticks)),

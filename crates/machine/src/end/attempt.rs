@@ -91,7 +91,7 @@ pub(super) fn end(
     release(state, context, (&run_spec, spec), &live, &outcome);
     note_run_time(state, context, (&run_spec, element), (&live, saved_ms), &outcome);
     let ActiveAttempt { fence, node, placed_ms, .. } = live;
-    let ended = AttemptEnded {
+    context.events.push(Event::AttemptEnded(AttemptEnded {
         attempt,
         ordinal,
         fence,
@@ -101,8 +101,7 @@ pub(super) fn end(
         occupancy,
         because,
         state: final_state,
-    };
-    context.events.push(Event::AttemptEnded(ended));
+    }));
     drain::report_if_drained(state, context, node);
     let limits_parallel = spec.indices().parallel_max() > 0;
     follow_up(state, context, element, verdict, limits_parallel);

@@ -91,7 +91,7 @@ pub(super) fn groups(
     let has =
         |codes: &[ReasonCode]| group.reasons.iter().any(|reason| codes.contains(&reason.code));
     let is_in_line = has(&[NoRoom, Behind])
-        && turn.start().is_none()
+        && (turn.start().is_none() || queue_position.tasks == 0)
         && !has(&[KeptFree, Quota, Locked, Gang, Held]);
     let ahead =
         queue_position.elements.filter(|_| is_in_line).map(|elements| elements + chosen.len());

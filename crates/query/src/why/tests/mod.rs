@@ -214,7 +214,7 @@ fn a_queued_element_lists_all_obstacles() {
     world.register(2, 1);
     world.ready(1, false);
     world.submit(task(2_000));
-    assert_eq!(world.codes("3"), (Queued, vec![NodeNotReady, NodeTooSmall, Behind]));
+    assert_eq!(world.codes("3"), (Queued, vec![NodeNotReady, NodeTooSmall]));
     world.conditions.full_disk = Some("/data".into());
     world.conditions.closing = true;
     let all = vec![DiskReserve, GoingDown, NodeNotReady, NodeTooSmall];

@@ -4,12 +4,13 @@
 //! wherever the guess is best would never be met: on the node that it has just left, new tasks look
 //! as if they were about to end. So on a guess it stays for as long again as it has lasted.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use machine::queue::QueuedTask;
 use machine::sharing::Reservation;
 use machine::{LEVEL_GUESSES, LEVEL_SHARING, State};
-use model::{NodeId, TimeBasis};
+use model::{NodeId, RunId, TimeBasis};
 use proto::record::Reserve;
 
 use super::super::candidates::Candidates;
@@ -100,31 +101,10 @@ impl<'a> Reservations<'a> {
             .then_some(())?;
         let kept = kept(candidates, request.queued(), stored, &chosen, &sites);
         let gate = Rc::new(gate(picks.state, &kept, &chosen, &waits_for));
-        let last =
-            waits_for.iter().max_by_key(|one| if is_firm { one.limit_ms } else { one.at.ms });
-        let last = last.map(|one| {
-            (
-                if is_firm && one.preemptible.is_none() {
-                    TimeBasis::Timeout
-                } else {
-                    one.at.basis
-                },
-                one.run,
-            )
-        });
+        let last = last_end(&waits_for, is_firm);
         let later = limited.filter(|wait| wait.gate.until_ms >= at_ms);
         let (gate, last) = later.map_or((gate, last), |wait| (wait.gate.clone(), wait.last));
-        let preempts = waits_for.iter().filter(|one| one.preemptible.is_some()).map(|one| one.run);
-        let mut preempts: Vec<_> = preempts
-            .chain(
-                limited
-                    .and_then(|wait| wait.last)
-                    .filter(|(basis, _)| *basis == TimeBasis::Preemption)
-                    .map(|(_, run)| run),
-            )
-            .collect();
-        preempts.sort_unstable();
-        preempts.dedup();
+        let preempts = preempted(&waits_for, limited);
         // A machine that idles for a gang may be ended before the others are free.
         let may_end = |site: &Site| {
             sites.len() > 1 && site.forecast.node.node.labels.contains_key(model::pool::LABEL)
@@ -158,6 +138,21 @@ impl<'a> Reservations<'a> {
         );
         Some(gate)
     }
+}
+
+/// What the latest of these ends rests on, with its run.
+fn last_end(waits_for: &[&Leaving<'_>], is_firm: bool) -> Option<(TimeBasis, RunId)> {
+    let last = waits_for.iter().max_by_key(|one| if is_firm { one.limit_ms } else { one.at.ms })?;
+    let is_timeout = is_firm && last.preemptible.is_none();
+    Some((if is_timeout { TimeBasis::Timeout } else { last.at.basis }, last.run))
+}
+
+/// The runs that a task is going to preempt, for room or for its limits.
+fn preempted(waits_for: &[&Leaving<'_>], limited: Option<&Wait>) -> Vec<RunId> {
+    let for_room = waits_for.iter().filter(|one| one.preemptible.is_some()).map(|one| one.run);
+    let last = limited.and_then(|wait| wait.last);
+    let for_limits = last.filter(|(basis, _)| *basis == TimeBasis::Preemption).map(|(_, run)| run);
+    Vec::from_iter(BTreeSet::from_iter(for_room.chain(for_limits)))
 }
 
 /// Whether the task could use an opening without delaying those that have room kept on that node.
