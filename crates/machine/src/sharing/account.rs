@@ -31,7 +31,7 @@ pub struct Account {
     /// About how long its last attempts have run, in milliseconds; 0 until one has ended.
     pub usual_ms: u64,
     /// The last of those that have run to their own end.
-    pub(super) last: LastTimes,
+    pub(crate) last: LastTimes,
 }
 
 impl Account {

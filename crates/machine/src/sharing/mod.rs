@@ -5,7 +5,7 @@
 mod account;
 pub(crate) mod admission;
 mod reservations;
-mod run_times;
+pub(crate) mod run_times;
 pub(crate) mod snapshot;
 
 use std::sync::Arc;

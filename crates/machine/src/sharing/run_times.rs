@@ -7,8 +7,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use model::{JobSpec, RunId, TaskPosition};
 
-use crate::queue::{QueuedTask, Shape, timeout_ms};
-use crate::state::State;
+use crate::queue::QueuedTask;
 
 /// The most tasks that are remembered by name. Beyond that, the older half is forgotten.
 const NAMES_MAX: usize = 10_000;
@@ -25,7 +24,7 @@ impl LastTimes {
         Some(u64::from(self.0[0].max(self.0[1])) * 1000).filter(|ms| *ms > 0)
     }
 
-    pub(super) fn with(self, ran_ms: u64) -> LastTimes {
+    pub(crate) fn with(self, ran_ms: u64) -> LastTimes {
         LastTimes([ran_ms.div_ceil(1000).max(1).try_into().unwrap_or(u32::MAX), self.0[0]])
     }
 
@@ -38,7 +37,7 @@ impl LastTimes {
     }
 
     /// The longer one, rounded up to four steps for each doubling, so that there are few shapes.
-    fn rounded_ms(self) -> Option<u64> {
+    pub(crate) fn rounded_ms(self) -> Option<u64> {
         let seconds = self.longest_ms()? / 1000;
         Some(seconds.next_multiple_of(1 << seconds.ilog2().saturating_sub(2)) * 1000)
     }
@@ -47,13 +46,13 @@ impl LastTimes {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RunTimes {
     /// For the tasks of runs that have not ended.
-    pub(super) of_tasks: OrdMap<QueuedTask, LastTimes>,
+    pub(crate) of_tasks: OrdMap<QueuedTask, LastTimes>,
     /// With the time at which the task has last ended.
     pub(super) of_names: OrdMap<Arc<str>, (LastTimes, u64)>,
 }
 
 /// What makes tasks of different runs the same one. Nobody's tasks say anything about those of others.
-fn name(job: &JobSpec, task: TaskPosition) -> Option<String> {
+pub(crate) fn name(job: &JobSpec, task: TaskPosition) -> Option<String> {
     (!job.name.is_empty() && job.tasks.len() <= TASKS_OF_JOB_MAX).then(|| {
         [&*job.owner, &job.namespace, &job.name, &job.tasks[task as usize].name].join("\0")
     })
@@ -83,63 +82,13 @@ impl RunTimes {
         self.of_tasks.get(&task)?.rounded_ms()
     }
 
-    fn remember(&mut self, name: &str, times: LastTimes, now_ms: u64) {
+    pub(crate) fn remember(&mut self, name: &str, times: LastTimes, now_ms: u64) {
         self.of_names.insert(name.into(), (times, now_ms));
         if self.of_names.len() > NAMES_MAX {
             let mut all: Vec<_> = std::mem::take(&mut self.of_names).into_iter().collect();
             all.sort_by_key(|(_, (_, at_ms))| *at_ms);
             self.of_names = all.into_iter().skip(NAMES_MAX / 2).collect();
         }
-    }
-}
-
-impl State {
-    /// Notes an attempt that has run to its own end, with the time before its checkpoints.
-    pub(crate) fn note_run_time(&mut self, job: &JobSpec, task: QueuedTask, ran_ms: u64) {
-        let times = self.sharing.times_of_task(task).with(ran_ms);
-        let account = self.sharing.open_account(&job.owner, self.time_ms);
-        account.last = account.last.with(ran_ms);
-        if !self.runs.touched(task.0).is_some_and(|run| run.tasks[task.1 as usize].has_ended()) {
-            self.set_run_times(task, times);
-        } else if let Some(name) = name(job, task.1) {
-            self.sharing.run_times.remember(&name, times, self.time_ms);
-        }
-    }
-
-    /// Notes an attempt that was stopped and runs again, if it shows that its task takes longer than was known.
-    pub(crate) fn note_least_run_time(&mut self, job: &JobSpec, task: QueuedTask, ran_ms: u64) {
-        let own = self.sharing.times_of_task(task);
-        let known_ms =
-            own.longest_ms().or_else(|| self.sharing.times_of_owner(&job.owner).longest_ms());
-        if ran_ms > known_ms.unwrap_or(super::UNKNOWN_RUN_TIME_MS) {
-            self.set_run_times(task, own.with(ran_ms));
-        }
-    }
-
-    /// A queued task gets the shape that has these times.
-    pub(crate) fn set_run_times(&mut self, task: QueuedTask, times: LastTimes) {
-        let before = self.sharing.times_of_task(task);
-        if before == times {
-            return;
-        }
-        self.sharing.run_times.of_tasks.insert(task, times);
-        let run = self.run(task.0).filter(|run| {
-            before.rounded_ms() != times.rounded_ms() && run.tasks.len() > task.1 as usize
-        });
-        let Some(run) = run else { return };
-        let spec = &run.spec.tasks[task.1 as usize];
-        if self.queue.remove(&Shape::of(&run.spec, spec, before.rounded_ms()), task) {
-            self.queue.insert(
-                Shape::of(&run.spec, spec, times.rounded_ms()),
-                task,
-                timeout_ms(spec),
-            );
-        }
-    }
-
-    /// Whether the planner may go by guesses.
-    pub fn has_guesses(&self) -> bool {
-        self.level >= crate::record::LEVEL_GUESSES && self.sharing.settings.guesses
     }
 }
 

@@ -10,7 +10,7 @@ use proto::record::{
 };
 
 use super::{Account, LastTimes, Reservation, Settings, Sharing};
-use crate::state::State;
+use crate::queue::QueuedTask;
 
 /// There are none below the level of sharing, where everything has its default.
 pub(crate) fn items(sharing: &Sharing) -> impl Iterator<Item = Kind> + '_ {
@@ -62,9 +62,11 @@ pub(crate) fn items(sharing: &Sharing) -> impl Iterator<Item = Kind> + '_ {
     all.map(|item| Kind::Sharing(Box::new(SnapshotSharing { kind: Some(item) })))
 }
 
-/// The runs are read before this.
-pub(crate) fn add(state: &mut State, item: SnapshotSharing) -> Result<(), String> {
-    let sharing = &mut state.sharing;
+/// Returns the run times of a task instead of adding them, since they change its place in the queue.
+pub(crate) fn add(
+    sharing: &mut Sharing,
+    item: SnapshotSharing,
+) -> Result<Option<(QueuedTask, LastTimes)>, String> {
     match item.kind.ok_or("its kind is unknown")? {
         Item::Shares(shares) => sharing.set_shares(&shares),
         Item::Quota(set) => {
@@ -88,14 +90,11 @@ pub(crate) fn add(state: &mut State, item: SnapshotSharing) -> Result<(), String
                 .of_names
                 .insert(name.into(), (LastTimes::from_message(&last_s), at_ms));
         }
-        Item::RunTimes(SnapshotRunTimes { last_s, run, task, .. })
-            if state.runs.contains(RunId(run)) =>
-        {
-            state.set_run_times((RunId(run), task), LastTimes::from_message(&last_s));
+        Item::RunTimes(SnapshotRunTimes { last_s, run, task, .. }) => {
+            return Ok(Some(((RunId(run), task), LastTimes::from_message(&last_s))));
         }
-        Item::RunTimes(_) => return Err("run times belong to a run that is not there".to_owned()),
     }
-    Ok(())
+    Ok(None)
 }
 
 impl Sharing {

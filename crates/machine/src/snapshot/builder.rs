@@ -69,13 +69,24 @@ impl StateBuilder {
             Kind::Secret(secret) => jobs::add_secret(&mut self.state, secret),
             Kind::Lock(lock) => jobs::add_lock(&mut self.state, &lock),
             Kind::Pool(pool) => crate::pools::snapshot::add(&mut self.state.pools, *pool),
-            Kind::Sharing(item) => crate::sharing::snapshot::add(&mut self.state, *item),
+            Kind::Sharing(item) => self.add_sharing(*item),
             Kind::Staged(staged) => {
                 let added = self.state.staged.add(&staged.part.unwrap_or_default(), staged.at_ms);
                 added.map_err(|refusal| refusal.to_string())
             }
             _ => Err("the number of items does not match".to_owned()),
         }
+    }
+
+    /// The runs are read before this.
+    fn add_sharing(&mut self, item: proto::record::SnapshotSharing) -> Result<(), String> {
+        if let Some((task, times)) = crate::sharing::snapshot::add(&mut self.state.sharing, item)? {
+            if !self.state.runs.contains(task.0) {
+                return Err("run times belong to a run that is not there".to_owned());
+            }
+            self.state.set_run_times(task, times);
+        }
+        Ok(())
     }
 
     pub(super) fn finish(mut self) -> Result<(State, UnsuccessfulByTask), String> {

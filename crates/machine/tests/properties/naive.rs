@@ -13,7 +13,7 @@ use model::{Capabilities, Placement, Requirements, Resources, RunId, TaskPositio
 pub(crate) type QueuedTask =
     (u32, Resources, Placement, Option<Arc<Requirements>>, RunId, TaskPosition);
 
-/// All queued tasks by priority, owner, timeout, resources and placement, then by age.
+/// All queued tasks by priority, owner, run time, resources and placement, then by age.
 pub(crate) fn queue(state: &State) -> Vec<QueuedTask> {
     let mut queue = Vec::new();
     for (id, run) in state.runs().iter() {
@@ -31,12 +31,11 @@ pub(crate) fn queue(state: &State) -> Vec<QueuedTask> {
         let job = state.run(*run).unwrap().spec.clone();
         let spec = &job.tasks[*task as usize];
         let needs = Capabilities::needed_by(&job, spec);
-        let timeout_ms =
-            [spec.timeout_ms, spec.total_timeout_ms].into_iter().filter(|ms| *ms > 0).min();
+        let ran_ms = state.shape(&state.run(*run).unwrap(), (*run, *task)).ran_ms;
         (
             Reverse(*priority),
             job.owner.clone(),
-            timeout_ms,
+            ran_ms,
             *wants,
             *how,
             requirements.clone(),

@@ -1,0 +1,58 @@
+//! Notes how long attempts have run, and keeps the shapes of queued tasks in step with that.
+
+use model::JobSpec;
+
+use crate::queue::{QueuedTask, Shape, timeout_ms};
+use crate::sharing::run_times::name;
+use crate::sharing::{LastTimes, UNKNOWN_RUN_TIME_MS};
+use crate::state::State;
+
+impl State {
+    /// Notes an attempt that has run to its own end, with the time before its checkpoints.
+    pub(crate) fn note_run_time(&mut self, job: &JobSpec, task: QueuedTask, ran_ms: u64) {
+        let times = self.sharing.times_of_task(task).with(ran_ms);
+        let account = self.sharing.open_account(&job.owner, self.time_ms);
+        account.last = account.last.with(ran_ms);
+        if !self.runs.touched(task.0).is_some_and(|run| run.tasks[task.1 as usize].has_ended()) {
+            self.set_run_times(task, times);
+        } else if let Some(name) = name(job, task.1) {
+            self.sharing.run_times.remember(&name, times, self.time_ms);
+        }
+    }
+
+    /// Notes an attempt that was stopped and runs again, if it shows that its task takes longer than was known.
+    pub(crate) fn note_least_run_time(&mut self, job: &JobSpec, task: QueuedTask, ran_ms: u64) {
+        let own = self.sharing.times_of_task(task);
+        let known_ms =
+            own.longest_ms().or_else(|| self.sharing.times_of_owner(&job.owner).longest_ms());
+        if ran_ms > known_ms.unwrap_or(UNKNOWN_RUN_TIME_MS) {
+            self.set_run_times(task, own.with(ran_ms));
+        }
+    }
+
+    /// A queued task gets the shape that has these times.
+    pub(crate) fn set_run_times(&mut self, task: QueuedTask, times: LastTimes) {
+        let before = self.sharing.times_of_task(task);
+        if before == times {
+            return;
+        }
+        self.sharing.run_times.of_tasks.insert(task, times);
+        let run = self.run(task.0).filter(|run| {
+            before.rounded_ms() != times.rounded_ms() && run.tasks.len() > task.1 as usize
+        });
+        let Some(run) = run else { return };
+        let spec = &run.spec.tasks[task.1 as usize];
+        if self.queue.remove(&Shape::of(&run.spec, spec, before.rounded_ms()), task) {
+            self.queue.insert(
+                Shape::of(&run.spec, spec, times.rounded_ms()),
+                task,
+                timeout_ms(spec),
+            );
+        }
+    }
+
+    /// Whether the planner may go by guesses.
+    pub fn has_guesses(&self) -> bool {
+        self.level >= crate::record::LEVEL_GUESSES && self.sharing.settings().guesses
+    }
+}
