@@ -36,7 +36,8 @@ fn goes_on(home: Home, mut expected: Value, more: &[&str]) {
         assert!(logs.contains(printed), "{logs}");
     }
     assert_eq!(done(node.windlass(&["run", "load"])), "sample ***\n");
-    assert_eq!(ask(&["share", "ls"])["guesses"], true);
+    // They begin once the leader has raised the record level.
+    crate::node::until(|| ask(&["share", "ls"])["guesses"] == true);
 }
 
 #[test]
