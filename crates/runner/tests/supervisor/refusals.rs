@@ -75,7 +75,12 @@ fn a_program_that_is_being_written_is_temporary() {
     let outcome = node.run(&spec, 1);
     assert!(transient(&outcome).contains("Text file busy"), "{outcome:?}");
     drop(written);
-    assert_eq!(node.run(&spec, 2).ending, Ending::Exited { code: 0 });
+    // A process that another test is starting may have inherited the open file for a moment.
+    let mut number = 1;
+    testkit::until("the program runs", || {
+        number += 1;
+        node.run(&spec, number).ending == Ending::Exited { code: 0 }
+    });
 }
 
 #[test]
