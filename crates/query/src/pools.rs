@@ -37,6 +37,6 @@ fn machine(state: &State, machine: &Machine) -> MachineStatus {
 }
 
 /// The pools on whose machines an element with this demand fits.
-pub(crate) fn suitable<'a>(state: &'a State, demand: Demand<'a>) -> impl Iterator<Item = &'a Pool> {
+pub(crate) fn suitable<'a>(state: &'a State, demand: Demand<'_>) -> impl Iterator<Item = &'a Pool> {
     state.pools().open().filter(move |pool| Room::empty(&pool.template).fit(&demand, 1).is_ok())
 }

@@ -1,6 +1,6 @@
 //! Explains what the pools do for an element that no node has room for.
 
-use machine::{Demand, Pool, Room};
+use machine::{Demand, Pool};
 use model::{TaskSpec, text};
 use reactor::placement::Needs;
 
@@ -9,15 +9,10 @@ use super::context::Context;
 
 impl Context<'_> {
     /// The pools whose machines would fit it.
-    pub(super) fn suitable_pools<'a>(&'a self, task: &TaskSpec) -> Vec<&'a Pool> {
+    pub(super) fn suitable_pools(&self, task: &TaskSpec) -> Vec<&Pool> {
         let requirements = task.requirements();
         let demand = Demand::new(&self.resolved.spec, task, requirements.as_deref());
-        self.view
-            .state
-            .pools()
-            .open()
-            .filter(|pool| Room::empty(&pool.template).fit(&demand, 1).is_ok())
-            .collect()
+        crate::pools::suitable(&self.view.state, demand).collect()
     }
 
     /// What a pool does for it, if anything. `is_served` says whether it would get a machine of any pool.
