@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::ops::Bound;
 use std::rc::Rc;
 
 use machine::{Demand, Node, Shape, State};
@@ -25,7 +26,7 @@ pub(super) struct Candidates<'a> {
     /// The room that is kept for tasks further ahead.
     pub(super) holds: Holds<'a>,
     /// What the plan has allocated, with how many elements are alike.
-    planned: BTreeMap<Slot, Vec<(Leaving<'a>, u64)>>,
+    planned: BTreeMap<NodeId, Vec<(Leaving<'a>, u64)>>,
     /// What ran before the plan, on the nodes that were asked about.
     running: RefCell<BTreeMap<NodeId, Rc<[Leaving<'a>]>>>,
     /// Number of waiting elements, of all tasks.
@@ -152,7 +153,9 @@ impl<'a> Candidates<'a> {
 
     /// What the plan has allocated on a node, or on all.
     pub(super) fn planned(&self, slot: Option<Slot>) -> impl Iterator<Item = &Leaving<'a>> {
-        let of_nodes = self.planned.range(slot.map_or(0..=Slot::MAX, |slot| slot..=slot));
+        let only =
+            slot.map_or(Bound::Unbounded, |slot| Bound::Included(self.nodes.candidates[slot].id));
+        let of_nodes = self.planned.range((only, only));
         let alike = of_nodes.flat_map(|(_, alike)| alike);
         alike.flat_map(|(leaving, count)| std::iter::repeat_n(leaving, *count as usize))
     }
@@ -249,7 +252,8 @@ impl<'a> Candidates<'a> {
         self.nodes
             .assign(slot, |candidate| gpus = candidate.taken.add(&candidate.node, demand, count));
         self.holds.allocate(slot, &self.nodes.candidates[slot], request, count);
-        let (leaving, planned) = (self.starting(request), self.planned.entry(slot).or_default());
+        let leaving = self.starting(request);
+        let planned = self.planned.entry(self.nodes.candidates[slot].id).or_default();
         match gpus.is_empty() {
             true => planned.push((leaving, count)),
             false => planned

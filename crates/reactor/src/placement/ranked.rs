@@ -7,7 +7,8 @@ use std::collections::btree_set::Range;
 
 use model::NodeId;
 
-/// The position of a node in the list of candidates.
+/// The position of a node in the list of candidates. It depends on when the node was first seen, so
+/// the order of slots must decide nothing.
 pub(super) type Slot = usize;
 
 /// The sort key of a node, its id as a tie-breaker, and its slot.

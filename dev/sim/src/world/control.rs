@@ -144,8 +144,9 @@ impl World {
     /// Makes a plan and checks it.
     fn plan(&mut self, host: usize, state: &State, placement_input: &PlacementInput) -> Plan {
         let plan = self.hosts[host].planner.plan(state, placement_input);
-        if plan != reactor::placement::plan(state, placement_input) {
-            self.broken("a plan depends on the plans before it".to_owned());
+        let other = plan_checks::with_another_past(state, placement_input);
+        if plan != other {
+            self.broken(format!("a plan depends on the plans before it: {plan:?}, or {other:?}"));
         }
         if let Some(what) = plan_checks::violation(state, placement_input, &plan) {
             self.broken(what);

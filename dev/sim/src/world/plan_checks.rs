@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use machine::State;
 use model::{NodeId, Policy, Resources, RunId, TaskSpec, WhenFull};
 use proto::record::{Pick, RejectUnplaceable};
-use reactor::placement::{PlacementInput, Plan};
+use reactor::placement::{PlacementInput, Plan, Planner};
 
 use super::processors::{is_processor, may_run};
 
@@ -66,6 +66,16 @@ pub(super) fn violation(state: &State, input: &PlacementInput, plan: &Plan) -> O
         used.add(wants);
     }
     plan.rejected.iter().find_map(|turn| rejected((state, plan), &takers, &allocated, turn))
+}
+
+/// The plan of a new planner that has met the last node before the others.
+pub(super) fn with_another_past(state: &State, input: &PlacementInput) -> Plan {
+    let mut planner = Planner::default();
+    if let Some(last) = input.nodes.get_max().filter(|_| input.nodes.len() > 1) {
+        planner
+            .plan(state, &PlacementInput { nodes: [*last].into_iter().collect(), ..input.clone() });
+    }
+    planner.plan(state, input)
 }
 
 fn takers(state: &State, input: &PlacementInput) -> Takers {

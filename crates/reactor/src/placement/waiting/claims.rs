@@ -146,7 +146,7 @@ pub(super) fn gate_without_reservation<'a>(
         is_firm,
         waits_for: with_descendants(candidates.state, &Vec::from_iter(waits_for)),
     };
-    let holds = counts.keys().flat_map(|slot| candidates.holds.on(*slot));
+    let holds = counts.iter().map(|(slot, _)| slot).flat_map(|slot| candidates.holds.on(*slot));
     let ahead = holds
         .filter(|hold| !hold.gate.lets_pass(until_ms, waiter.request.lasts))
         .map(|hold| hold.gate.clone());

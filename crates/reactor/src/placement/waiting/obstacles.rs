@@ -26,6 +26,7 @@ pub(super) fn of<'a>(picks: &mut Picks<'a>, waiter: &Waiter<'a>) -> Vec<Obstacle
             kept.entry(hold.task).or_default().push(node.id);
         }
     }
+    kept.values_mut().for_each(|nodes| nodes.sort_unstable());
     obstacles.extend(kept.into_iter().map(|(task, nodes)| Obstacle::Kept { task, nodes }));
     if let Some(members) = request.shape.gang {
         let size = request.shape.at_once();

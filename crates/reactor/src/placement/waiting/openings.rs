@@ -184,9 +184,9 @@ pub(super) fn start(openings: &[Opening]) -> (u64, bool) {
     (at_ms, openings.iter().all(|opening| !opening.is_guess))
 }
 
-/// How many are on each node.
-pub(super) fn by_node(openings: &[Opening]) -> BTreeMap<Slot, u64> {
+/// How many are on each node, in the order of the ids.
+pub(super) fn by_node(openings: &[Opening]) -> Vec<(Slot, u64)> {
     let mut counts = BTreeMap::new();
-    openings.iter().for_each(|opening| *counts.entry(opening.slot).or_default() += 1);
-    counts
+    openings.iter().for_each(|one| *counts.entry((one.node, one.slot)).or_default() += 1);
+    counts.into_iter().map(|((_, slot), count)| (slot, count)).collect()
 }
