@@ -135,7 +135,8 @@ pub(super) async fn start(
         };
         worker_part::start(&config, data_dir, &info, life, links)
     });
-    spawn_shutdown(down_rx, Some((parts.inputs.clone(), parts.journal.clone())), closed);
+    let control = Some((parts.inputs.clone(), parts.journal.clone()));
+    spawn_shutdown(down_rx, control, closed, worker_part.is_none().then(|| parts.stopped.clone()));
     spawn_upkeep(&config, &parts, info.node);
     spawn_files_upkeep(&parts);
     spawn_repair(&parts, publish);

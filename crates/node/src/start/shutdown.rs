@@ -16,10 +16,13 @@ const REMOVED: &str = "this node was removed from the cluster; what it runs ends
 
 /// Shuts the node down on request. The control part stops placing tasks first, or it would place
 /// again what the worker part stops. If there are other voters, one of them takes over the lead.
+///
+/// The worker part stops the node once its tasks have ended. A node without one gives `stopped`.
 pub(super) fn spawn_shutdown(
     mut down: watch::Receiver<bool>,
     control: Option<(mpsc::Sender<Input>, Arc<dyn Group>)>,
     closed: watch::Sender<bool>,
+    stopped: Option<watch::Sender<Option<StopReason>>>,
 ) {
     tokio::spawn(async move {
         if down.wait_for(|down| *down).await.is_err() {
@@ -34,6 +37,9 @@ pub(super) fn spawn_shutdown(
             if voters > 1 {
                 journal.resign().await;
             }
+        }
+        if let Some(stopped) = stopped {
+            stop(&stopped, StopReason::Down);
         }
     });
 }

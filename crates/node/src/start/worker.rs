@@ -101,7 +101,7 @@ pub(super) async fn start(
     let life = data_dir.next_life()?;
     let WorkerPart { supervisor_pid, registered, session: session_client, forwarder, .. } =
         worker_part::start(&config, data_dir, &info, life, links);
-    spawn_shutdown(down_rx, None, closed);
+    spawn_shutdown(down_rx, None, closed, None);
     let tasks = vec![
         removal_watch,
         session_client,

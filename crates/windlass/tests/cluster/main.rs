@@ -21,6 +21,7 @@ mod join_settings;
 mod leader_change;
 mod local_copies;
 mod on_etcd;
+mod outages;
 mod permanent_loss;
 mod pools;
 mod processors;
