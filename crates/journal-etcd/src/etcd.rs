@@ -1,5 +1,6 @@
 //! The open journal, as a node uses it.
 
+use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -59,7 +60,15 @@ impl Etcd {
             let (later, head) = driver::look_after(&shared, &seen.unwrap_or(head)).await?;
             shared.advance(head, Vec::new(), later.sent);
             look = later;
-            file.write(head).await?;
+            match file.write(head).await {
+                // The node has to start in order to be purged. The driver tries again, and warns.
+                Err(Error::File { error, .. })
+                    if matches!(
+                        error.kind(),
+                        ErrorKind::StorageFull | ErrorKind::QuotaExceeded
+                    ) => {}
+                written => written?,
+            }
             tokio::spawn(run(shared.clone(), proposed, file.clone()));
         }
         driver::note(&shared, &look);

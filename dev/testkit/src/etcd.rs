@@ -29,6 +29,7 @@ pub struct Etcd {
     flags: Vec<String>,
     scheme: &'static str,
     ctl_flags: Vec<String>,
+    proxy: Option<Child>,
 }
 
 struct Member {
@@ -68,6 +69,7 @@ impl Etcd {
             flags: owned(flags),
             scheme,
             ctl_flags: owned(ctl_flags),
+            proxy: None,
         };
         drop(ports);
         (0..members).for_each(|member| etcd.restart(member));
@@ -105,6 +107,21 @@ impl Etcd {
         command.args(["--listen-peer-urls", &format!("http://{peer}")]);
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
         self.members[member].process = Some(command.spawn().unwrap());
+    }
+
+    /// Starts etcd's gRPC proxy in front of all members, and returns its `HOST:PORT` once it serves.
+    pub fn start_proxy(&mut self) -> String {
+        let address = TcpListener::bind(unique_addr()).unwrap().local_addr().unwrap().to_string();
+        let mut command = Command::new(program("etcd"));
+        command.env_clear().args(["grpc-proxy", "start", "--listen-addr", &address]);
+        command.args(["--endpoints", &self.endpoints().join(",")]).current_dir(self.dir.path());
+        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+        self.proxy = Some(command.spawn().unwrap());
+        until("the proxy serves", || {
+            let mut etcdctl = Command::new(program("etcdctl"));
+            run(etcdctl.env_clear().args(["--endpoints", &address, "get", "any"]))
+        });
+        address
     }
 
     /// Suspends a member. Its connections stay open.
@@ -217,6 +234,9 @@ impl Etcd {
 
 impl Drop for Etcd {
     fn drop(&mut self) {
+        if let Some(mut proxy) = self.proxy.take() {
+            let _ = proxy.kill().and_then(|()| proxy.wait());
+        }
         for member in 0..self.members.len() {
             self.kill(member);
             if std::thread::panicking() {

@@ -12,6 +12,8 @@ use crate::error::Error;
 /// If endpoints fail in different ways, the greatest is reported: it says most about etcd as a whole.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Failure {
+    /// The member does not vote yet, and serves no clients.
+    Learner,
     Unreachable(String),
     Slow,
     NoMajority,
@@ -29,11 +31,22 @@ pub(crate) enum Failure {
 impl Failure {
     /// Whether another endpoint may do better.
     pub(super) fn is_of_endpoint(&self) -> bool {
-        matches!(self, Self::Unreachable(_) | Self::Slow | Self::NoMajority | Self::Certificate(_))
+        matches!(
+            self,
+            Self::Learner
+                | Self::Unreachable(_)
+                | Self::Slow
+                | Self::NoMajority
+                | Self::Certificate(_)
+        )
     }
 
     pub(crate) fn outage(&self) -> Outage {
         let (cause, cure) = match self {
+            Self::Learner => (
+                "only learners of etcd are named, which serve no clients".to_owned(),
+                "name its voting members in `--journal`",
+            ),
             Self::Unreachable(detail) => (
                 format!("etcd cannot be reached ({detail})"),
                 "check that it runs at this address, and whether it expects TLS",
@@ -87,6 +100,8 @@ impl From<Status> for Failure {
         let text = status.message().trim_start_matches("etcdserver: ").to_owned();
         match (status.code(), text.as_str()) {
             (_, "mvcc: database space exceeded") => Failure::Full,
+            // Its code is `Unavailable` up to 3.5, and `FailedPrecondition` from 3.6.
+            (_, "rpc not supported for learner") => Failure::Learner,
             (_, "no leader" | "leader changed") => Failure::NoMajority,
             (_, "too many requests") | (Code::DeadlineExceeded, _) => Failure::Slow,
             (_, text) if text.starts_with("request timed out") => Failure::Slow,
@@ -112,6 +127,19 @@ impl From<Failure> for Error {
                 Error::Refused(failure.outage())
             }
             _ => Error::Unavailable(failure.outage()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_learner_of_any_version_is_passed_over() {
+        for code in [Code::Unavailable, Code::FailedPrecondition] {
+            let refusal = Status::new(code, "etcdserver: rpc not supported for learner");
+            assert!(Failure::from(refusal).is_of_endpoint(), "{code}");
         }
     }
 }

@@ -156,7 +156,9 @@ impl Client {
     pub(crate) async fn renew(&self, id: i64, timeout: Duration) -> Result<(), Failure> {
         self.call_within(timeout, pb::LeaseKeepAliveRequest { id }, |link, renew| async move {
             let mut leases = LeaseClient::new(link.channel.clone());
-            let answers = leases.lease_keep_alive(link.request(stream::iter([renew]))).await?;
+            // etcd's proxy cancels a renewal whose stream is closed before the answer.
+            let renewals = stream::iter([renew]).chain(stream::pending());
+            let answers = leases.lease_keep_alive(link.request(renewals)).await?;
             answers.into_inner().message().await.map(drop)
         })
         .await

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod basics;
+mod endpoints;
 mod failures;
 mod support;
 mod tls;

@@ -1,0 +1,44 @@
+//! What else can be behind an address than healthy members with the default limits.
+
+use std::time::Duration;
+
+use journal_etcd::Connection;
+use serde_json::Value;
+use testkit::etcd::Etcd;
+use testkit::{Mount, until};
+
+use crate::support::Cluster;
+
+#[test]
+fn the_lease_of_the_lock_is_renewed_through_a_proxy() {
+    let mut etcd = Etcd::start(1);
+    let proxy = etcd.start_proxy();
+    let mut cluster = Cluster::new(&etcd, "p");
+    cluster.connection = Connection::new(format!("etcd://{proxy}/p").parse().unwrap());
+    cluster.lock_ttl = Duration::from_secs(15);
+    let node = cluster.start(1, &[1]);
+    let leader = node.leads();
+    let leases = etcd.ctl(&["lease", "list"]);
+    let ask = ["lease", "timetolive", leases.lines().last().unwrap(), "--write-out", "json"];
+    let left_s =
+        || serde_json::from_str::<Value>(&etcd.ctl(&ask)).unwrap()["ttl"].as_i64().unwrap();
+    // One renewal may get through by chance.
+    let (mut before_s, mut renewals) = (left_s(), 0);
+    until("it is renewed three times", || {
+        let now_s = left_s();
+        renewals += u32::from(now_s > std::mem::replace(&mut before_s, now_s));
+        renewals >= 3
+    });
+    assert_eq!(node.leads(), leader);
+}
+
+#[test]
+fn a_node_starts_on_a_full_disk() {
+    let etcd = Etcd::start(1);
+    let cluster = Cluster::new(&etcd, "p");
+    let disk = Mount::small(&cluster.dir().join("1"), 1);
+    disk.fill();
+    let node = cluster.start(1, &[1]);
+    let index = node.commit("goes on");
+    assert_eq!(node.records(index), [(index, "goes on".into())]);
+}
