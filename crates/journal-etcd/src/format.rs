@@ -13,8 +13,6 @@ use crate::keys;
 
 /// The version of this layout.
 const FORMAT: u32 = 1;
-/// The size of the parts of records and snapshots. By default etcd accepts 1.5 MiB in a request.
-pub(crate) const PART_BYTES: usize = 1 << 20;
 /// The largest record that is stored in its entry.
 const INLINE_BYTES_MAX: usize = 32 << 10;
 /// How many entries are read at once. With the size above, this limits the answer.

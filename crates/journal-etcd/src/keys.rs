@@ -5,7 +5,7 @@
 //! /PREFIX/@leader               the lock, with the lease of its holder
 //! /PREFIX/@nodes/NUMBER         one for each control node that is alive, with its lease
 //! /PREFIX/@log/INDEX            an entry, with its record if that is small
-//! /PREFIX/@records/INDEX/PART   a large record
+//! /PREFIX/@records/INDEX/PART   a large record; a part may go on in PART.01, PART.02, …
 //! /PREFIX/@snapshots            which snapshots are complete
 //! /PREFIX/@states/ID/PART       a snapshot
 //! ```
@@ -20,6 +20,11 @@ use etcd_api::etcdserverpb::compare::{CompareTarget, TargetUnion};
 use etcd_api::etcdserverpb::request_op::Request;
 use etcd_api::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp};
 use journal::Index;
+
+/// The size of the parts of records, and the largest one of a snapshot.
+pub(crate) const PART_BYTES: usize = 1 << 20;
+/// The size of the pieces in which the part of a record is written, since etcd may have any limit.
+pub(crate) const PIECE_BYTES: usize = 64 << 10;
 
 /// Makes the keys under one prefix.
 pub(crate) struct Keys {
@@ -62,6 +67,15 @@ impl Keys {
 
     pub(crate) fn record_part(&self, index: Index, part: usize) -> Bytes {
         self.key(format_args!("records/{index:020}/{part:06}"))
+    }
+
+    /// Readers join all keys up to the next part, so to them it does not matter how a part is cut.
+    pub(crate) fn record_piece(&self, index: Index, piece: usize) -> Bytes {
+        let in_a_part = PART_BYTES / PIECE_BYTES;
+        match (piece / in_a_part, piece % in_a_part) {
+            (part, 0) => self.record_part(index, part),
+            (part, piece) => self.key(format_args!("records/{index:020}/{part:06}.{piece:02}")),
+        }
     }
 
     pub(crate) fn records(&self, indexes: Range<Index>) -> Range<Bytes> {

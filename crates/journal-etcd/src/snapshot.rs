@@ -11,10 +11,10 @@ use etcd_api::etcdserverpb::{Compare, RequestOp};
 use journal::{Index, LeaderId, Snapshot, SnapshotReader};
 use tokio::sync::mpsc;
 
-use crate::client::Client;
+use crate::client::{Client, Failure};
 use crate::error::Error;
-use crate::format::{self, Entry, PART_BYTES, Snapshots, StoredSnapshot};
-use crate::keys::{self, delete_all, get, put};
+use crate::format::{self, Entry, Snapshots, StoredSnapshot};
+use crate::keys::{self, PART_BYTES, delete_all, get, put};
 use crate::shared::Shared;
 
 /// Stores a snapshot as `leader`, and deletes what the one before it covers.
@@ -89,15 +89,30 @@ impl<'a> Upload<'a> {
         let mut stored = StoredSnapshot { id, index, leader, log_bytes, parts: 0, checksum: 0 };
         while let Some(part) = parts.recv().await {
             stored.checksum = crc32c::crc32c_append(stored.checksum, &part);
-            let part = put(self.client.keys.state_part(id, stored.parts), part);
-            let conditions = self.conditions(Some(format::encode(&self.snapshots)));
-            if !self.client.write(conditions, vec![part]).await? {
-                return Err(Error::Overtaken);
-            }
-            stored.parts += 1;
+            self.put_parts(part, &mut stored).await?;
         }
         let encoded = encoder.await.unwrap_or_else(|error| Err(error.into()));
         encoded.map(|()| stored).map_err(|error| Error::Content { fault: error.to_string() })
+    }
+
+    /// Writes these bytes as one part, or as several if etcd accepts less.
+    async fn put_parts(&self, mut rest: Bytes, stored: &mut StoredSnapshot) -> Result<(), Error> {
+        while !rest.is_empty() {
+            let bytes = rest.len().min(self.client.write_bytes_max());
+            let part =
+                put(self.client.keys.state_part(stored.id, stored.parts), rest.slice(..bytes));
+            let conditions = self.conditions(Some(format::encode(&self.snapshots)));
+            match self.client.write(conditions, vec![part]).await {
+                Ok(true) => {
+                    rest.advance(bytes);
+                    stored.parts += 1;
+                }
+                Ok(false) => return Err(Error::Overtaken),
+                Err(Failure::TooLarge) => self.client.write_less_than(bytes)?,
+                Err(failure) => return Err(failure.into()),
+            }
+        }
+        Ok(())
     }
 
     /// Makes the snapshot the newest, together with other changes.

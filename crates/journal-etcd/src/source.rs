@@ -12,7 +12,7 @@ use journal::{CommittedEntry, Index};
 use crate::config::Start;
 use crate::error::Error;
 use crate::format::{self, Condition, Entry, Head, PAGE_ENTRIES, Snapshots};
-use crate::keys::{get, get_all};
+use crate::keys::{PART_BYTES, get, get_all};
 use crate::shared::Shared;
 use crate::snapshot;
 
@@ -124,9 +124,10 @@ async fn record(shared: &Shared, entry: &Entry) -> Result<Option<Bytes>, Error> 
         return Ok(entry.inline.clone());
     }
     let keys = &shared.client.keys;
-    // An append that failed may have left further parts.
-    let end = keys.record_part(entry.index, entry.record_bytes.div_ceil(format::PART_BYTES));
+    // An append that failed may have left further parts and pieces.
+    let end = keys.record_part(entry.index, entry.record_bytes.div_ceil(PART_BYTES));
     let [parts] = shared.client.read([get_all(keys.record_part(entry.index, 0)..end)]).await?;
-    let record = parts.into_iter().map(|part| part.value).collect::<Vec<_>>().concat();
+    let mut record = parts.into_iter().map(|part| part.value).collect::<Vec<_>>().concat();
+    record.truncate(entry.record_bytes);
     Ok(entry.is_of(&record).then(|| record.into()))
 }

@@ -24,6 +24,8 @@ pub(crate) enum Failure {
     Denied(String),
     Full,
     Corrupt,
+    /// The request is above `--max-request-bytes`. Nothing of it was stored.
+    TooLarge,
     /// Any other answer.
     Rejected(String),
 }
@@ -76,9 +78,13 @@ impl Failure {
                 "etcd reports that its data is corrupt".to_owned(),
                 "replace the member that `etcdctl alarm list` names, and run `etcdctl alarm disarm`",
             ),
+            Self::TooLarge => (
+                "etcd rejects even small requests as too large".to_owned(),
+                "raise its `--max-request-bytes` to 128 KiB or more",
+            ),
             Self::Rejected(detail) => (
                 format!("etcd rejects a request ({detail})"),
-                "check that it has version 3.4 or newer, and accepts 1.5 MiB and 128 operations in a request",
+                "check that it has version 3.4 or newer, and accepts 128 operations in a request",
             ),
         };
         Outage { cause, cure: cure.to_owned() }
@@ -102,6 +108,10 @@ impl From<Status> for Failure {
             (_, "mvcc: database space exceeded") => Failure::Full,
             // Its code is `Unavailable` up to 3.5, and `FailedPrecondition` from 3.6.
             (_, "rpc not supported for learner") => Failure::Learner,
+            (_, "request is too large") => Failure::TooLarge,
+            (Code::ResourceExhausted, text) if text.contains("larger than max") => {
+                Failure::TooLarge
+            }
             (_, "no leader" | "leader changed") => Failure::NoMajority,
             (_, "too many requests") | (Code::DeadlineExceeded, _) => Failure::Slow,
             (_, text) if text.starts_with("request timed out") => Failure::Slow,

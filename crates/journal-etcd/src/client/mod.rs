@@ -8,7 +8,7 @@ mod transport;
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -32,7 +32,7 @@ use tonic::{Code, Request, Status};
 use crate::address::Address;
 use crate::config::Connection;
 use crate::error::Error;
-use crate::keys::Keys;
+use crate::keys::{Keys, PIECE_BYTES};
 
 /// How long an endpoint has for an answer. etcd itself would let a write wait for 7 s during an election.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -40,6 +40,9 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 const DOUBLINGS_MAX: u32 = 3;
 /// More than the largest record, or a page of entries.
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
+
+/// The values in one write, at first. This leaves room for keys and conditions within etcd's default of 1.5 MiB.
+const WRITE_BYTES_MAX: usize = 1 << 20;
 
 /// The client for one journal.
 pub(crate) struct Client {
@@ -50,6 +53,7 @@ pub(crate) struct Client {
     /// The endpoint that is tried first.
     current: watch::Sender<usize>,
     doublings: AtomicU32,
+    write_bytes_max: AtomicUsize,
 }
 
 /// A connection to one endpoint, logged in if there is a user.
@@ -86,6 +90,7 @@ impl Client {
             links: connection.address.endpoints().iter().map(|_| Mutex::default()).collect(),
             current: watch::Sender::new(0),
             doublings: AtomicU32::new(0),
+            write_bytes_max: AtomicUsize::new(WRITE_BYTES_MAX),
         })
     }
 
@@ -115,6 +120,17 @@ impl Client {
         changes: Vec<RequestOp>,
     ) -> Result<bool, Failure> {
         Ok(self.txn(conditions, changes).await?.succeeded)
+    }
+
+    /// How many bytes of values to send in one write. etcd does not tell its limit.
+    pub(crate) fn write_bytes_max(&self) -> usize {
+        self.write_bytes_max.load(Ordering::Relaxed)
+    }
+
+    /// Notes that a write of this size was too large. Fails if the next one cannot be smaller.
+    pub(crate) fn write_less_than(&self, bytes: usize) -> Result<(), Failure> {
+        self.write_bytes_max.fetch_min(PIECE_BYTES.max(bytes / 2), Ordering::Relaxed);
+        if bytes > PIECE_BYTES { Ok(()) } else { Err(Failure::TooLarge) }
     }
 
     async fn txn(

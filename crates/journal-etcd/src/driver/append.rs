@@ -11,11 +11,9 @@ use journal::{CommittedEntry, Index, LeaderId, ProposeError};
 use tokio::sync::oneshot;
 
 use crate::client::{Client, Failure};
-use crate::format::{self, Head, PART_BYTES};
-use crate::keys::{self, Keys};
+use crate::format::{self, Head};
+use crate::keys::{self, Keys, PIECE_BYTES};
 
-/// The values in one transaction. This leaves room for keys and conditions within etcd's 1.5 MiB.
-const TXN_BYTES_MAX: usize = PART_BYTES + (256 << 10);
 /// By default etcd accepts 128.
 const TXN_PUTS_MAX: usize = 100;
 
@@ -36,8 +34,8 @@ pub(super) struct Append {
     pub(super) entries: Vec<CommittedEntry>,
     pub(super) replies: Vec<oneshot::Sender<Result<Index, ProposeError>>>,
     conditions: Vec<Compare>,
-    /// Those that have not succeeded yet, each with the size of its values.
-    transactions: VecDeque<(usize, Vec<RequestOp>)>,
+    /// Those that have not succeeded yet, each with the size of its value.
+    puts: VecDeque<(usize, RequestOp)>,
 }
 
 impl Append {
@@ -68,13 +66,26 @@ impl Append {
 
     /// Sends what is left to send. Returns whether all conditions held.
     pub(super) async fn send(&mut self, client: &Client) -> Result<bool, Failure> {
-        while let Some((_, puts)) = self.transactions.front() {
-            if !client.write(self.conditions.clone(), puts.clone()).await? {
-                return Ok(false);
+        while !self.puts.is_empty() {
+            let (count, bytes) = self.next_write(client.write_bytes_max());
+            let puts = self.puts.iter().take(count).map(|(_, put)| put.clone()).collect();
+            match client.write(self.conditions.clone(), puts).await {
+                Ok(true) => drop(self.puts.drain(..count)),
+                Err(Failure::TooLarge) => client.write_less_than(bytes)?,
+                other => return other,
             }
-            self.transactions.pop_front();
         }
         Ok(true)
+    }
+
+    /// How many puts go into the next transaction, and the size of their values.
+    fn next_write(&self, bytes_max: usize) -> (usize, usize) {
+        let sums = self.puts.iter().take(TXN_PUTS_MAX).scan(0, |sum, (bytes, _)| {
+            *sum += bytes;
+            Some(*sum)
+        });
+        let fitting = (1..).zip(sums).take_while(|(_, sum)| *sum <= bytes_max);
+        fitting.last().expect("no value is larger than a piece")
     }
 
     fn new(keys: &Keys, head: Head, leader: LeaderId, begins_term: bool) -> Append {
@@ -82,15 +93,15 @@ impl Append {
             keys::has(keys.lock(), (!begins_term).then(|| format::lock(leader))),
             keys::has(keys.head(), Some(format::encode(&head))),
         ];
-        let (entries, replies, transactions) = Default::default();
-        Append { leader, begins_term, head, entries, replies, conditions, transactions }
+        let (entries, replies, puts) = Default::default();
+        Append { leader, begins_term, head, entries, replies, conditions, puts }
     }
 
     fn add(&mut self, keys: &Keys, record: Bytes) {
         let entry = self.head.append(self.leader, &record);
         if entry.inline.is_none() {
-            for (number, part) in record.chunks(PART_BYTES).enumerate() {
-                self.put(keys.record_part(entry.index, number), record.slice_ref(part), 0);
+            for (number, piece) in record.chunks(PIECE_BYTES).enumerate() {
+                self.put(keys.record_piece(entry.index, number), record.slice_ref(piece), 0);
             }
         }
         self.put(keys.entry(entry.index), entry.encode(), 0);
@@ -98,13 +109,6 @@ impl Append {
     }
 
     fn put(&mut self, key: Bytes, value: Bytes, lease: i64) {
-        let (size, put) = (value.len(), keys::put_leased(key, value, lease));
-        match self.transactions.back_mut() {
-            Some((bytes, puts)) if *bytes + size <= TXN_BYTES_MAX && puts.len() < TXN_PUTS_MAX => {
-                *bytes += size;
-                puts.push(put);
-            }
-            _ => self.transactions.push_back((size, vec![put])),
-        }
+        self.puts.push_back((value.len(), keys::put_leased(key, value, lease)));
     }
 }

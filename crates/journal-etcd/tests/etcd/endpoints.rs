@@ -1,13 +1,15 @@
 //! What else can be behind an address than healthy members with the default limits.
 
+use std::io::Read as _;
 use std::time::Duration;
 
-use journal_etcd::Connection;
+use journal::{Delivery, Journal};
+use journal_etcd::{Connection, Restore, restore};
 use serde_json::Value;
 use testkit::etcd::Etcd;
 use testkit::{Mount, until};
 
-use crate::support::Cluster;
+use crate::support::{CLUSTER, Cluster, wait};
 
 #[test]
 fn the_lease_of_the_lock_is_renewed_through_a_proxy() {
@@ -41,4 +43,27 @@ fn a_node_starts_on_a_full_disk() {
     let node = cluster.start(1, &[1]);
     let index = node.commit("goes on");
     assert_eq!(node.records(index), [(index, "goes on".into())]);
+}
+
+#[test]
+fn records_and_snapshots_are_cut_to_the_limit_of_etcd() {
+    let etcd = Etcd::start_with(1, &["--max-request-bytes=131072"]);
+    let large: Vec<u8> = (0..2_500_000u32).map(|at| (at % 251) as u8).collect();
+    let cluster = Cluster::new(&etcd, "p");
+    let node = cluster.start(1, &[1]);
+    let (index, last) = (node.commit(large.clone()), node.commit("small"));
+    let records = cluster.start(2, &[1]).records(last);
+    assert!(records == [(index, large.clone().into()), (last, "small".into())]);
+
+    // This client has not learned the limit yet.
+    let new = Restore { cluster: CLUSTER, incarnation: 2, upto: 900, term: 50, replace: true };
+    let content = large.clone();
+    wait(restore(&cluster.connection, new, Box::new(move |out| out.write_all(&content)))).unwrap();
+    let node = cluster.start(3, &[3]);
+    let Some(Delivery::Snapshot { mut reader, .. }) = wait(node.follow(0).next()) else {
+        panic!("it does not begin with a snapshot");
+    };
+    let mut read = Vec::new();
+    reader.read_to_end(&mut read).unwrap();
+    assert!(read == large);
 }
