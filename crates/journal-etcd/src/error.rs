@@ -27,6 +27,9 @@ pub enum Error {
     /// Try again later.
     #[error(transparent)]
     Unavailable(Outage),
+    /// Try again later: too few endpoints answer to tell whether entries are lost.
+    #[error(transparent)]
+    Disputed(Outage),
     /// Correct the credentials, or the rights in etcd.
     #[error(transparent)]
     Refused(Outage),
@@ -115,7 +118,7 @@ pub enum Error {
 impl Error {
     /// Whether the same may succeed later, without a change on this node.
     pub fn is_temporary(&self) -> bool {
-        matches!(self, Error::Unavailable(_))
+        matches!(self, Error::Unavailable(_) | Error::Disputed(_))
     }
 
     pub(crate) fn damaged(fault: impl Into<String>) -> Error {

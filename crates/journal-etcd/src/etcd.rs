@@ -47,7 +47,7 @@ impl Etcd {
         let file = (config.start != Start::Inspect).then(|| SeenFile::new(&config.dir));
         let seen = file.as_ref().map(SeenFile::read).transpose()?.flatten();
         let new = Head::new(config.cluster, 1);
-        let mut look = Look::take(&client, &new).await?;
+        let mut look = Look::take(&client, &seen.unwrap_or(new)).await?;
         if look.head.is_none() && seen.is_none() && config.start == Start::Create {
             let put = keys::put(client.keys.head(), format::encode(&new));
             client.write(vec![keys::has(client.keys.head(), None)], vec![put]).await?;

@@ -7,6 +7,7 @@ use journal::{Index, LeaderId, Snapshot};
 
 use crate::client::Client;
 use crate::config::Connection;
+use crate::driver::Look;
 use crate::error::Error;
 use crate::format::{self, Condition, Head};
 use crate::keys::{self, delete, delete_all, get, put};
@@ -43,13 +44,13 @@ pub struct Restore {
 /// Looks for a journal, and changes nothing.
 pub async fn find(connection: &Connection) -> Result<Option<Found>, Error> {
     let client = Client::new(connection)?;
-    let [head, lock] = client.read([get(client.keys.head()), get(client.keys.lock())]).await?;
-    let head = Head::read(&head)?.filter(|head| head.condition != Condition::Creating);
+    let Look { head, lock, .. } = Look::take(&client, &Head::new(0, 1)).await?;
+    let head = head.filter(|head| head.condition != Condition::Creating);
     Ok(head.map(|Head { cluster, incarnation, index, .. }| Found {
         cluster,
         incarnation,
         index,
-        is_led: !lock.is_empty(),
+        is_led: lock.is_some(),
     }))
 }
 
@@ -78,6 +79,8 @@ pub async fn restore(
 /// Ends all appends, and returns the head that says so.
 async fn close(client: &Client, restore: &Restore) -> Result<Head, Error> {
     let (keys, address) = (&client.keys, client.address().clone());
+    // This passes over a member that has come back empty.
+    Look::take(client, &Head::new(restore.cluster, 1)).await?;
     let [found] = client.read([get(keys.head())]).await?;
     let mut closed = Head::new(restore.cluster, restore.incarnation).with(Condition::Creating);
     match Head::read(&found)? {

@@ -44,6 +44,20 @@ const RESPONSE_BYTES_MAX: usize = 16 << 20;
 /// The values in one write, at first. This leaves room for keys and conditions within etcd's default of 1.5 MiB.
 const WRITE_BYTES_MAX: usize = 1 << 20;
 
+async fn send_txn(link: Link, txn: pb::TxnRequest) -> Result<pb::TxnResponse, Status> {
+    let mut kv = KvClient::new(link.channel.clone()).max_decoding_message_size(RESPONSE_BYTES_MAX);
+    kv.txn(link.request(txn)).await.map(tonic::Response::into_inner)
+}
+
+fn found<const N: usize>(answer: pb::TxnResponse) -> Result<[Vec<KeyValue>; N], Failure> {
+    let found = answer.responses.into_iter().filter_map(|one| match one.response? {
+        Response::ResponseRange(range) => Some(range.kvs),
+        _ => None,
+    });
+    let found = found.collect::<Vec<_>>().try_into();
+    found.map_err(|_| Failure::Rejected("the answer is incomplete".to_owned()))
+}
+
 /// The client for one journal.
 pub(crate) struct Client {
     pub(crate) keys: Keys,
@@ -103,13 +117,27 @@ impl Client {
         &self,
         ranges: [RequestOp; N],
     ) -> Result<[Vec<KeyValue>; N], Failure> {
-        let responses = self.txn(Vec::new(), ranges.into()).await?.responses;
-        let found = responses.into_iter().filter_map(|one| match one.response? {
-            Response::ResponseRange(range) => Some(range.kvs),
-            _ => None,
-        });
-        let found = found.collect::<Vec<_>>().try_into();
-        found.map_err(|_| Failure::Rejected("the answer is incomplete".to_owned()))
+        found(self.txn(Vec::new(), ranges.into()).await?)
+    }
+
+    /// The same at one endpoint.
+    pub(crate) async fn read_at<const N: usize>(
+        &self,
+        endpoint: usize,
+        ranges: [RequestOp; N],
+    ) -> Result<[Vec<KeyValue>; N], Failure> {
+        let txn = pb::TxnRequest { success: ranges.into(), ..Default::default() };
+        found(self.call_at(endpoint, TIMEOUT, txn, &send_txn).await?)
+    }
+
+    /// The endpoint that is tried first.
+    pub(crate) fn current(&self) -> usize {
+        *self.current.borrow()
+    }
+
+    /// Tries this endpoint first from now on.
+    pub(crate) fn prefer(&self, endpoint: usize) {
+        self.current.send_replace(endpoint);
     }
 
     /// Makes all changes if all conditions hold, and returns whether they did. They may also fail because the
@@ -139,12 +167,7 @@ impl Client {
         success: Vec<RequestOp>,
     ) -> Result<pb::TxnResponse, Failure> {
         let txn = pb::TxnRequest { compare, success, failure: Vec::new() };
-        self.call(txn, |link, txn| async move {
-            let kv = KvClient::new(link.channel.clone());
-            kv.max_decoding_message_size(RESPONSE_BYTES_MAX).txn(link.request(txn)).await
-        })
-        .await
-        .map(tonic::Response::into_inner)
+        self.call(txn, send_txn).await
     }
 
     /// Whether etcd still has this revision.
@@ -259,7 +282,7 @@ impl Client {
         message: M,
         send: impl Fn(Link, M) -> F,
     ) -> Result<T, Failure> {
-        let (first, count) = (*self.current.borrow(), self.links.len());
+        let (first, count) = (self.current(), self.links.len());
         let mut greatest = None;
         for endpoint in (first..count).chain(0..first) {
             match self.call_at(endpoint, timeout, message.clone(), &send).await {

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use journal::{CommittedEntry, LeaderId};
+use futures::future::join_all;
+use journal::{CommittedEntry, LeaderId, Outage};
 use tokio::time::Instant;
 
 use crate::address::Address;
@@ -25,7 +26,42 @@ pub(crate) struct Look {
 }
 
 impl Look {
+    /// Looks at the current endpoint. If that lacks the journal or entries of it, the others are asked too:
+    /// a member that has lost its disk may come back as an etcd of its own.
     pub(crate) async fn take(client: &Client, seen: &Head) -> Result<Look, Error> {
+        let address = client.address();
+        let lacks = |look: &Look| {
+            matches!(
+                look.head_after(seen, address),
+                Err(Error::Missing { .. } | Error::Restored(_))
+            )
+        };
+        let (look, count) = (Look::at(client, None, seen).await?, address.endpoints().len());
+        if count == 1 || !lacks(&look) {
+            return Ok(look);
+        }
+        let all = join_all((0..count).map(|endpoint| Look::at(client, Some(endpoint), seen))).await;
+        let answers = all.into_iter().enumerate().filter_map(|(at, look)| Some((at, look.ok()?)));
+        let answers: Vec<(usize, Look)> = answers.collect();
+        let is_majority = 2 * answers.len() > count;
+        let best = answers.into_iter().max_by_key(|(_, look)| (!lacks(look), look.head.is_some()));
+        match best {
+            // Who has seen nothing has nothing to lose.
+            Some((endpoint, look)) if !lacks(&look) || is_majority || seen.index == 0 => {
+                client.prefer(endpoint);
+                Ok(look)
+            }
+            _ => Err(Error::Disputed(Outage {
+                cause: format!(
+                    "the endpoints of `{address}` that answer lack entries of the journal, but most do not answer"
+                ),
+                cure: "bring back the members that have the journal, or the others of a new etcd"
+                    .to_owned(),
+            })),
+        }
+    }
+
+    async fn at(client: &Client, endpoint: Option<usize>, seen: &Head) -> Result<Look, Error> {
         let (sent, keys) = (Instant::now(), &client.keys);
         let ranges = [
             get(keys.head()),
@@ -34,7 +70,10 @@ impl Look {
             get(keys.snapshots()),
             get_all(keys.entries(seen.index..seen.index + PAGE_ENTRIES)),
         ];
-        let [head, lock, nodes, snapshots, entries] = client.read(ranges).await?;
+        let [head, lock, nodes, snapshots, entries] = match endpoint {
+            Some(endpoint) => client.read_at(endpoint, ranges).await?,
+            None => client.read(ranges).await?,
+        };
         Ok(Look {
             sent,
             head: Head::read(&head)?,

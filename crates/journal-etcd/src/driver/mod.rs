@@ -79,7 +79,9 @@ impl Driver {
                     report(&self.shared, None);
                     self.wait().await;
                 }
-                Err(Error::Unavailable(outage) | Error::Refused(outage)) => {
+                Err(
+                    Error::Unavailable(outage) | Error::Refused(outage) | Error::Disputed(outage),
+                ) => {
                     report(&self.shared, Some(outage));
                     sleep(LOOK_INTERVAL).await;
                     self.next_look = Instant::now();

@@ -4,7 +4,7 @@ use std::io::Read as _;
 use std::time::Duration;
 
 use journal::{Delivery, Journal};
-use journal_etcd::{Connection, Restore, restore};
+use journal_etcd::{Connection, Restore, find, restore};
 use serde_json::Value;
 use testkit::etcd::Etcd;
 use testkit::{Mount, until};
@@ -66,4 +66,24 @@ fn records_and_snapshots_are_cut_to_the_limit_of_etcd() {
     let mut read = Vec::new();
     reader.read_to_end(&mut read).unwrap();
     assert!(read == large);
+}
+
+#[test]
+fn a_member_that_has_come_back_empty_is_passed_over() {
+    let (empty, mut etcd) = (Etcd::start(1), Etcd::start(1));
+    let mut cluster = Cluster::new(&etcd, "p");
+    let first = cluster.start(1, &[1]);
+    let before = first.commit("before");
+    wait(first.shutdown());
+    let both = format!("etcd://{},{}/p", empty.endpoints()[0], etcd.endpoints()[0]);
+    cluster.connection = Connection::new(both.parse().unwrap());
+    assert_eq!(wait(find(&cluster.connection)).unwrap().unwrap().index, before);
+    let node = cluster.start(1, &[1]);
+    node.commit("after a start");
+
+    etcd.kill(0);
+    assert!(node.names("most do not answer").contains("bring back"));
+    etcd.restart(0);
+    let index = node.commit("after an outage");
+    assert_eq!(cluster.start(2, &[1]).records(index).len(), node.records(index).len());
 }
