@@ -85,6 +85,7 @@ fn etcd_to_message(store: node_services::StoreStatus) -> proto::api::EtcdStatus 
         error: endpoint.error.unwrap_or_default(),
         version: endpoint.version,
         leads: endpoint.leads,
+        learner: endpoint.is_learner,
         size_bytes: endpoint.size_bytes,
     });
     proto::api::EtcdStatus {

@@ -6,7 +6,8 @@ use etcd_api::etcdserverpb::StatusResponse;
 use journal::Outage;
 use tokio::time::{Instant, timeout};
 
-use crate::client::Failure;
+use crate::client::{Client, Failure};
+use crate::keys::get;
 use crate::shared::Shared;
 
 /// If etcd still has a revision that is this far behind, it seems never to be compacted.
@@ -44,8 +45,10 @@ pub struct EndpointHealth {
 /// What a member says about itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EndpointStatus {
-    /// Its version of etcd.
+    /// Its version of etcd. Empty if only root may ask; then nothing is known but that it serves.
     pub version: String,
+    /// It does not vote, and serves no clients.
+    pub is_learner: bool,
     /// It leads etcd.
     pub is_leader: bool,
     /// It knows a leader.
@@ -63,12 +66,16 @@ pub(crate) async fn check(shared: &Shared) -> Health {
     let names = client.address().endpoints();
     let ask = |endpoint| async move {
         let begun = Instant::now();
-        client.status(endpoint).await.map(|status| (status, begun.elapsed()))
+        status(client, endpoint).await.map(|status| (status, begun.elapsed()))
     };
     let answers = futures::future::join_all((0..names.len()).map(ask));
     let (answers, members) = tokio::join!(answers, timeout(QUESTION_TIMEOUT, client.voters()));
     let members = members.ok().and_then(Result::ok);
-    let statuses: Vec<_> = answers.iter().flatten().map(|(status, _)| status).collect();
+    let id = |status: &StatusResponse| status.header.map(|header| header.cluster_id);
+    let in_use = answers[client.current()].as_ref().ok().and_then(|(status, _)| id(status));
+    let is_other = |status: &StatusResponse| id(status).zip(in_use).is_some_and(|(a, b)| a != b);
+    let statuses = answers.iter().flatten().map(|(status, _)| status);
+    let statuses: Vec<_> = statuses.filter(|status| !is_other(status)).collect();
     let revision = statuses.iter().filter_map(|status| Some(status.header?.revision)).max();
     let old = revision.unwrap_or_default() - REVISIONS_KEPT_MAX;
     let keeps_old =
@@ -80,6 +87,9 @@ pub(crate) async fn check(shared: &Shared) -> Health {
     let append_took = shared.leading().map_or(Duration::ZERO, |_| append_took);
     let endpoint = |(endpoint, answer): (&String, &Result<(StatusResponse, Duration), Failure>)| {
         let status = match answer {
+            Ok((status, _)) if is_other(status) => {
+                Err("it belongs to another cluster of etcd than the endpoint in use".to_owned())
+            }
             Ok((status, latency)) => Ok(endpoint_status(status, *latency)),
             Err(Failure::Unreachable(detail)) => Err(detail.clone()),
             Err(Failure::Slow) => Err("no answer in time".to_owned()),
@@ -96,6 +106,19 @@ pub(crate) async fn check(shared: &Shared) -> Health {
     }
 }
 
+/// Some versions of etcd tell their status only to root. A read then shows whether the member serves.
+async fn status(client: &Client, endpoint: usize) -> Result<StatusResponse, Failure> {
+    match client.status(endpoint).await {
+        Err(Failure::Denied(_)) => {}
+        answer => return answer,
+    }
+    let is_learner = match client.read_at(endpoint, [get(client.keys.head())]).await {
+        Err(Failure::Learner) => true,
+        read => read.map(|_| false)?,
+    };
+    Ok(StatusResponse { is_learner, leader: u64::MAX, ..StatusResponse::default() })
+}
+
 /// Logs the warnings while this node leads, for operators who do not look at the status. Never returns.
 pub(crate) async fn warn(shared: &Shared) {
     loop {
@@ -109,6 +132,7 @@ pub(crate) async fn warn(shared: &Shared) {
 fn endpoint_status(status: &StatusResponse, latency: Duration) -> EndpointStatus {
     EndpointStatus {
         version: status.version.clone(),
+        is_learner: status.is_learner,
         is_leader: status.header.is_some_and(|header| header.member_id == status.leader),
         has_leader: status.leader != 0,
         size_bytes: status.db_size as u64,

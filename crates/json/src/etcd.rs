@@ -26,11 +26,13 @@ pub struct EtcdEndpoint {
     pub address: String,
     /// Why it cannot be used; `null` if it can.
     pub error: Option<String>,
-    /// The version of etcd; `null` after an error.
+    /// The version of etcd; `null` after an error, or if etcd tells only root.
     pub version: Option<String>,
     /// Whether it is the leader of etcd.
     pub leads: bool,
-    /// The size of its database; `null` after an error.
+    /// Whether it is a learner, which neither votes nor serves clients.
+    pub learner: bool,
+    /// The size of its database; `null` after an error, or if etcd tells only root.
     pub size_bytes: Option<u64>,
 }
 
@@ -41,7 +43,8 @@ impl From<&api::EtcdStatus> for Etcd {
             error: text(&endpoint.error),
             version: text(&endpoint.version),
             leads: endpoint.leads,
-            size_bytes: endpoint.error.is_empty().then_some(endpoint.size_bytes),
+            learner: endpoint.learner,
+            size_bytes: (!endpoint.version.is_empty()).then_some(endpoint.size_bytes),
         };
         Etcd {
             address: etcd.address.clone(),

@@ -41,9 +41,12 @@ pub struct EndpointStatus {
     pub address: String,
     /// Why it cannot be used. The other fields are set only if it can.
     pub error: Option<String>,
+    /// Empty if it tells its details only to root.
     pub version: String,
     /// It is the leader of the store.
     pub leads: bool,
+    /// It does not vote.
+    pub is_learner: bool,
     /// The size of its database.
     pub size_bytes: u64,
 }

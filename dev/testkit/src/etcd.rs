@@ -109,6 +109,18 @@ impl Etcd {
         self.members[member].process = Some(command.spawn().unwrap());
     }
 
+    /// Adds a learner as the last member, and does not wait for it.
+    pub fn add_learner(&mut self) {
+        let host = unique_addr();
+        let ports = [(); 2].map(|()| TcpListener::bind(host).unwrap());
+        let [client, peer] = ports.map(|port| port.local_addr().unwrap());
+        let (number, url) = (self.members.len(), format!("--peer-urls=http://{peer}"));
+        until("etcd takes it", || self.try_ctl(&["member", "add", "new", "--learner", &url]));
+        self.flags.push("--initial-cluster-state=existing".to_owned());
+        self.members.push(Member { client, peer, process: None });
+        self.restart(number);
+    }
+
     /// Starts etcd's gRPC proxy in front of all members, and returns its `HOST:PORT` once it serves.
     pub fn start_proxy(&mut self) -> String {
         let address = TcpListener::bind(unique_addr()).unwrap().local_addr().unwrap().to_string();

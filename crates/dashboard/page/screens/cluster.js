@@ -20,12 +20,19 @@ const COLUMNS = [
   ["Joined", ({ joined_at }) => html`<${Ago} at=${joined_at} />`],
 ];
 
+function endpointState({ error, learner, version, leads }) {
+  if (error) return "silent";
+  if (learner) return "learner";
+  if (!version) return "serves";
+  return leads ? "leads" : "follows";
+}
+
 const ENDPOINTS = [
   ["Endpoint", ({ address }) => printable(address)],
   [
     "State",
-    ({ error, leads }) =>
-      html`<${State} state=${error ? "silent" : leads ? "leads" : "follows"} />${error && html`<div><small>${printable(error)}</small></div>`}`,
+    (one) =>
+      html`<${State} state=${endpointState(one)} />${one.error && html`<div><small>${printable(one.error)}</small></div>`}`,
   ],
   ["Version", ({ version }) => printable(version ?? "")],
   ["Size", ({ size_bytes }) => size_bytes > 0 && bytes(size_bytes), "number"],

@@ -80,10 +80,31 @@ fn a_member_that_has_come_back_empty_is_passed_over() {
     assert_eq!(wait(find(&cluster.connection)).unwrap().unwrap().index, before);
     let node = cluster.start(1, &[1]);
     node.commit("after a start");
+    until("the status names it", || {
+        let status = wait(node.health()).endpoints.remove(0).status;
+        status.is_err_and(|why| why.contains("another cluster of etcd"))
+    });
 
     etcd.kill(0);
     assert!(node.names("most do not answer").contains("bring back"));
     etcd.restart(0);
     let index = node.commit("after an outage");
     assert_eq!(cluster.start(2, &[1]).records(index).len(), node.records(index).len());
+}
+
+#[test]
+fn a_learner_is_passed_over_and_shown_as_one() {
+    let mut etcd = Etcd::start(1);
+    etcd.add_learner();
+    let mut cluster = Cluster::new(&etcd, "p");
+    let all = etcd.endpoints();
+    cluster.connection =
+        Connection::new(format!("etcd://{},{}/p", all[1], all[0]).parse().unwrap());
+    let node = cluster.start(1, &[1]);
+    node.commit("goes on");
+    until("the status tells them apart", || {
+        let health = wait(node.health());
+        let learners = health.endpoints.into_iter().map(|one| one.status.map(|it| it.is_learner));
+        learners.eq([Ok(true), Ok(false)]) && health.members == Some(1)
+    });
 }

@@ -40,10 +40,12 @@ fn of_nodes(ControlNodes { count, silent, copies }: ControlNodes) -> String {
 
 fn of_store(store: &StoreStatus) -> String {
     let Some(members) = store.members else { return "what etcd survives is unknown".to_owned() };
-    let silent = store.endpoints.iter().filter(|endpoint| endpoint.error.is_some()).count();
+    let voters = || store.endpoints.iter().filter(|endpoint| !endpoint.is_learner);
+    let known = voters().count();
+    // An endpoint beyond the number of members, such as a learner that is down, takes nothing away.
+    let silent = members.saturating_sub(voters().filter(|one| one.error.is_none()).count());
     // Members that are no endpoints may be down, and a single endpoint may be a proxy or a member.
-    if store.endpoints.len() < members {
-        let known = store.endpoints.len();
+    if known < members {
         return format!(
             "what etcd survives is unknown: {known} of its {members} members are named"
         );
@@ -80,6 +82,7 @@ mod tests {
         let said = |members, endpoints: &str| {
             let endpoint = |sign| EndpointStatus {
                 error: (sign == '-').then(String::new),
+                is_learner: sign == 'l',
                 ..EndpointStatus::default()
             };
             let endpoints = endpoints.chars().map(endpoint).collect();
@@ -88,6 +91,9 @@ mod tests {
         assert_eq!(said(Some(1), "+"), "not the loss of a member of etcd");
         assert_eq!(said(Some(3), "+++"), "the loss of any one member of etcd");
         assert_eq!(said(Some(3), "++-"), "no other loss in etcd");
+        assert_eq!(said(Some(3), "++-l"), "no other loss in etcd");
+        assert_eq!(said(Some(3), "+++-"), "the loss of any one member of etcd");
+        assert!(said(Some(3), "++l").contains("2 of its 3 members are named"));
         assert_eq!(said(Some(5), "+++++"), "the loss of any 2 members of etcd");
         assert!(said(Some(3), "+").contains("unknown") && said(None, "-").contains("unknown"));
     }

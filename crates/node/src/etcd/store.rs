@@ -47,6 +47,7 @@ fn endpoint(EndpointHealth { endpoint: address, status }: EndpointHealth) -> End
             error: None,
             version: status.version,
             leads: status.is_leader,
+            is_learner: status.is_learner,
             size_bytes: status.size_bytes,
         },
         Err(error) => EndpointStatus { address, error: Some(error), ..EndpointStatus::default() },
