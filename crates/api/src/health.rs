@@ -19,6 +19,10 @@ const SERVICES: [&str; 3] = ["", "windlass.v1.Windlass", "windlass.v1.Jobs"];
 
 /// Whether the node sees everything that was acknowledged and can answer requests.
 pub(crate) async fn ready(handle: &Handle) -> Result<(), Refused> {
+    // A full etcd still confirms reads.
+    if let Some(outage) = handle.cluster().outage() {
+        return Err(Refused::Unavailable(outage));
+    }
     let late = || Refused::Unavailable("the journal does not answer".to_owned());
     let view = tokio::time::timeout(READY_TIMEOUT, handle.state().view()).await;
     view.map_err(|_| late())?.map(drop)

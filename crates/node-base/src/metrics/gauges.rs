@@ -140,6 +140,8 @@ impl Gauges {
     fn disk(&self, view: &View, out: &mut GaugeWriter<'_, '_>) -> fmt::Result {
         let help = "Bytes of journal behind the newest snapshot, which a start has to read";
         out.gauge("journal_bytes", help, self.journal.log_bytes())?;
+        let help = "1 while the etcd that stores the journal cannot be used, else 0";
+        out.gauge("journal_outage", help, u64::from(self.journal.outage().is_some()))?;
         let help = "The last entry of the journal that is applied and published";
         out.gauge("applied_index", help, view.state.applied())?;
         let help = "The last entry that the newest snapshot stands for";

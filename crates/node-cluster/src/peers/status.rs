@@ -163,6 +163,11 @@ impl Cluster<'_> {
         (!address.is_empty()).then_some(address)
     }
 
+    /// Why the etcd that stores the journal takes no changes at the moment.
+    pub fn outage(&self) -> Option<String> {
+        self.leader.outage()
+    }
+
     /// Whether this node leads, as far as it knows.
     pub fn leads(&self) -> bool {
         self.leader.now() == Some(LeaderLocation::Local)

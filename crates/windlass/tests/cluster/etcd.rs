@@ -168,6 +168,10 @@ fn an_outage_of_etcd_is_named_and_the_cluster_goes_on_afterwards() {
     let job = serde_json::json!({ "tasks": [{ "name": "main", "command": ["true"] }] });
     let refused = a.rest("POST", "/v1/runs", Some(job)).to_string();
     assert!(refused.contains("etcd") && refused.contains("hint"), "{refused}");
+    let mut ready = a.call("GET", "/readyz", None, &[]);
+    assert!(ready.status() == 503 && ready.body_mut().read_to_string().unwrap().contains("etcd"));
+    let metrics = a.call("GET", "/metrics", None, &[]).body_mut().read_to_string().unwrap();
+    assert!(metrics.contains("windlass_journal_outage 1"), "{metrics}");
 
     harness.etcd().restart(0);
     until("a job runs", || harness.ask(&a, &["run", "--", "true"]).status.success().then_some(()));
