@@ -72,8 +72,7 @@ pub fn resolve(view: &View, history: &History, text: &str) -> Result<Resolved, R
     let (spec, ended) = match view.state.run(run) {
         Some(live) => (live.spec.clone(), None),
         None => {
-            let head = ended_run(history, run)?
-                .ok_or_else(|| Refused::NotFound(Missing::Run, format!("there is no run {run}")))?;
+            let head = ended_run(history, run)?.ok_or_else(|| no_run(view, history, run))?;
             (job(history, run)?, Some(head))
         }
     };
@@ -132,6 +131,16 @@ pub fn ended_run(history: &History, run: RunId) -> Result<Option<RunHead>, Refus
         Lookup::NotFound if is_copy_pending => Err(copy_pending_error()),
         Lookup::NotFound => Ok(None),
         Lookup::Damaged => Err(damaged(run)),
+    }
+}
+
+/// A node that knows of a gap in its history cannot say that a run has never existed.
+fn no_run(view: &View, history: &History, run: RunId) -> Refused {
+    match history.is_incomplete() && run <= view.state.last_run() {
+        true => Refused::Unavailable(format!(
+            "run {run} has ended, and this node lacks older history\nhint: start or ask a control node that has it; `windlass cluster status` shows which do"
+        )),
+        false => Refused::NotFound(Missing::Run, format!("there is no run {run}")),
     }
 }
 
