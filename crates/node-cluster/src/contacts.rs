@@ -29,6 +29,8 @@ pub struct Contacts {
     known: watch::Sender<BTreeMap<NodeId, String>>,
     /// The nodes that were found at another address than the listed one. It is held during changes.
     moves: Mutex<BTreeMap<NodeId, Move>>,
+    /// The committed members, for their names.
+    members: Mutex<Members>,
 }
 
 /// Lists name the old address until the new one is committed, which may need the new one first.
@@ -43,8 +45,8 @@ impl Contacts {
     pub fn open(data_dir: &Path, own: NodeId, dialer: Arc<Dialer>) -> Contacts {
         let dir = data_dir.join("peer");
         let text = fs::read_to_string(dir.join(FILE)).unwrap_or_default();
-        let (known, moves) = Default::default();
-        let contacts = Contacts { dir, own, dialer, known, moves };
+        let (known, moves, members) = Default::default();
+        let contacts = Contacts { dir, own, dialer, known, moves, members };
         contacts.replace(text.lines().take(CONTACTS_MAX).filter_map(line).collect());
         contacts
     }
@@ -92,6 +94,7 @@ impl Contacts {
     /// Takes the contacts from the committed members, if there are any.
     pub(crate) fn update_from_members(&self, members: &Members) {
         if !members.is_empty() {
+            *self.members.lock().unwrap_or_else(PoisonError::into_inner) = members.clone();
             let control = members.iter().filter(|(_, member)| member.roles.control);
             self.set(control.map(|(node, member)| (node, member.address.clone())));
         }
@@ -107,6 +110,12 @@ impl Contacts {
         if !known.is_empty() {
             self.set(known.into_iter());
         }
+    }
+
+    /// The name of a node, or else its id.
+    pub(crate) fn name(&self, node: NodeId) -> String {
+        let members = self.members.lock().unwrap_or_else(PoisonError::into_inner);
+        members.get(node).map_or_else(|| node.to_string(), |member| member.name.clone())
     }
 
     /// The other control nodes and their addresses.

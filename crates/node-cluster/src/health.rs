@@ -7,7 +7,7 @@
 //! nobody can tell which one is wrong.
 //!
 //! A node whose disk is nearly full does not lead either if another voter has space, because a
-//! leader without space places nothing.
+//! leader without space places nothing. Nor does one that the others [cannot call](super::callers).
 //!
 //! The same check finds the record format level that all control nodes support, voters or not,
 //! since each of them applies the batches. A node that does not answer may have any version, so the
@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use journal::Group;
-use journal::Leadership;
+use journal::{Leadership, Membership};
 use model::NodeId;
 use peer::journal_number;
 use proto::peer::{HealthRequest, request, response};
@@ -28,6 +28,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use super::callers::Callers;
 use super::contacts::Contacts;
 use super::leader::{LeaderClient, ask_node};
 use node_base::clock::Clock;
@@ -92,6 +93,8 @@ struct Answers {
     /// How far each clock is ahead of this node's, in milliseconds.
     ahead_ms: BTreeMap<NodeId, i64>,
     full: BTreeSet<NodeId>,
+    /// What each other voter says about those that cannot call it.
+    unheard: BTreeMap<NodeId, Option<u32>>,
 }
 
 /// The task that checks the voters.
@@ -102,6 +105,7 @@ pub struct HealthMonitor {
     pub contacts: Arc<Contacts>,
     pub clock: Clock,
     pub disk: Arc<Disk>,
+    pub callers: Arc<Callers>,
     pub report: watch::Sender<HealthReport>,
 }
 
@@ -163,7 +167,8 @@ impl HealthMonitor {
         let has_room = |node: &NodeId| is_voter(node) && !full.contains(node);
         let others_have_room =
             answers.ahead_ms.keys().any(|node| *node != self.node && has_room(node));
-        let should_stand_down = is_wrong || full.contains(&self.node) && others_have_room;
+        let is_unfit = is_wrong || full.contains(&self.node) && others_have_room;
+        let is_out_of_reach = self.is_out_of_reach(&membership, &answers.unheard, is_unfit);
         let full_members: BTreeSet<u64> = full.iter().map(|node| journal_number(*node)).collect();
         // With the journal in etcd any one node can go on, and each checks its own disk.
         let is_full = self.leader.store.is_none()
@@ -176,13 +181,39 @@ impl HealthMonitor {
             is_full,
             known_level,
         });
-        if should_stand_down {
+        if is_unfit || is_out_of_reach {
             self.journal.defer_elections(STAND_DOWN_FOR);
             let leads = matches!(*self.journal.leadership().borrow(), Leadership::Leader(_));
             if leads {
                 self.journal.resign().await;
             }
         }
+    }
+
+    /// Whether another node should lead because voters cannot call this one.
+    fn is_out_of_reach(
+        &self,
+        membership: &Membership,
+        answers: &BTreeMap<NodeId, Option<u32>>,
+        is_unfit: bool,
+    ) -> bool {
+        let own = journal_number(self.node);
+        let reached: Vec<u64> = answers.keys().copied().map(journal_number).chain([own]).collect();
+        let can_commit = match &self.leader.store {
+            Some(store) => store.outage().is_none(),
+            None => membership.is_majority(|member| reached.contains(&member.node)),
+        };
+        let votes = membership.voters().any(|role| role.member.node == own);
+        let unheard = self.callers.note_check(answers, votes && can_commit && !is_unfit);
+        let leads = matches!(*self.journal.leadership().borrow(), Leadership::Leader(_));
+        if leads && !unheard.is_empty() {
+            let nodes: Vec<String> = unheard.iter().map(|node| self.contacts.name(*node)).collect();
+            tracing::error!(
+                nodes = nodes.join(", "),
+                "other control nodes cannot call this one, so it resigns; check its `--peer` and the firewalls"
+            );
+        }
+        !unheard.is_empty()
     }
 
     async fn ask_members(&self, members: &[(u64, bool)]) -> Answers {
@@ -216,6 +247,7 @@ impl HealthMonitor {
                 answers.levels.insert(journal_number(node), theirs.level.max(machine::FIRST_LEVEL));
                 if votes {
                     answers.add(node, ahead_ms, theirs.disk_is_low);
+                    answers.unheard.insert(node, theirs.unheard);
                 }
             }
         }

@@ -36,6 +36,7 @@
 )]
 
 pub mod api_proxy;
+pub mod callers;
 pub mod commit;
 mod config;
 mod connections;

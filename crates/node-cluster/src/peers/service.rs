@@ -26,6 +26,7 @@ use tonic::body::Body;
 
 use super::admit::Joins;
 use crate::api_proxy::ApiHandler;
+use crate::callers::Callers;
 use crate::commit::Committer;
 use crate::copies::CopyServer;
 use crate::files::Files;
@@ -57,6 +58,7 @@ pub struct PeerService {
     pub hook_failure: HookFailure,
     pub clock: Clock,
     pub disk: Arc<Disk>,
+    pub callers: Arc<Callers>,
     pub marks: Arc<Marks>,
     /// Set once the node has its state.
     pub is_started: AtomicBool,
@@ -97,6 +99,7 @@ impl PeerService {
         request: request::Kind,
     ) -> Result<response::Kind, Refused> {
         if let (true, request::Kind::Health(_)) = (from.roles.control, &request) {
+            self.callers.note_call(from.node);
             return Ok(response::Kind::Health(self.health()));
         }
         if let (true, request::Kind::Copies(_)) = (from.roles.control, &request) {
@@ -166,7 +169,9 @@ impl PeerService {
     }
 
     fn health(&self) -> Health {
+        let is_drained = self.state.applied_view().state.drain(self.this_node.node()).is_some();
         Health {
+            unheard: self.callers.unheard().filter(|_| !is_drained),
             unix_ms: self.clock.now().unix_ms,
             disk_is_low: self.disk.is_low(),
             level: machine::LEVEL,

@@ -28,6 +28,7 @@ use node_base::stopping::StopReason;
 use node_base::stopping::stop;
 use node_base::traces;
 use node_base::traces::Traces;
+use node_cluster::callers::Callers;
 use node_cluster::commit::Committer;
 use node_cluster::contacts::Contacts;
 use node_cluster::control_input::Input;
@@ -78,13 +79,14 @@ pub(super) fn build_parts(
     let applied_views = views.clone();
     journal.track_applied(Box::new(move || applied_views.borrow().state.applied()));
     let (inputs, inbox) = mpsc::channel(INPUTS_MAX);
-    let health = spawn_health_monitor(&this_node, &leader, &clock, &stores.disk);
+    let (health, callers) = spawn_health_monitor(&this_node, &leader, &clock, &stores.disk);
     let (sessions, local_sessions) = session_server(&this_node, &leader, &inputs, &stores);
     let pace = Arc::new(Pace::default());
     let state = StateReader::new(leader.clone(), views.clone(), pace.clone());
     let credentials = this_node.credentials.clone();
     let peer_listener = PeerListener::new(data_dir, config.cluster_config.clone(), credentials);
     let peers = PeerService {
+        callers,
         this_node: this_node.clone(),
         committer: Committer::new(leader.clone(), inputs.clone(), state.views()),
         copies: copy_server(&this_node, &stores, &state),
@@ -217,7 +219,8 @@ fn spawn_health_monitor(
     leader: &LeaderClient,
     clock: &Clock,
     disk: &Arc<Disk>,
-) -> watch::Receiver<HealthReport> {
+) -> (watch::Receiver<HealthReport>, Arc<Callers>) {
+    let callers = Arc::new(Callers::default());
     let (report, health) = watch::channel(HealthReport::default());
     let monitor = HealthMonitor {
         node: this_node.node(),
@@ -226,10 +229,11 @@ fn spawn_health_monitor(
         contacts: this_node.contacts.clone(),
         clock: clock.clone(),
         disk: disk.clone(),
+        callers: callers.clone(),
         report,
     };
     tokio::spawn(monitor.run());
-    health
+    (health, callers)
 }
 
 fn publisher(
