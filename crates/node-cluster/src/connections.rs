@@ -41,10 +41,19 @@ impl LeaderConnections {
                     free_disk_percent: load.and_then(|load| load.free_disk_percent()),
                 };
                 let (ready, degraded) = (one.ready, one.degraded);
-                let (pulls, forwarding) = (one.pulls, one.forwarding);
+                let (pulls, unstored, forwarding) = (one.pulls, one.unstored, one.forwarding);
                 Some((
                     node,
-                    Connection { ready, degraded, limits, enforcement, load, pulls, forwarding },
+                    Connection {
+                        ready,
+                        degraded,
+                        limits,
+                        enforcement,
+                        load,
+                        pulls,
+                        unstored,
+                        forwarding,
+                    },
                 ))
             });
             *known = (confirmed.version, each.collect());

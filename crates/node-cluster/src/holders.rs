@@ -30,8 +30,8 @@ pub(crate) struct TooFew<E> {
     copies: usize,
     needed: usize,
     holders: usize,
-    /// Why the last of the others has not taken it.
-    pub(crate) failure: Option<E>,
+    /// The name of the last of the others that has not taken it, and why.
+    pub(crate) failure: Option<(String, E)>,
 }
 
 impl Holders {
@@ -56,7 +56,11 @@ impl Holders {
         E: Send + 'static,
         F: Future<Output = Result<(), E>> + Send + 'static,
     {
-        let under_way = self.others().into_iter().map(copy).collect();
+        let named = |node| {
+            let (name, copied) = (self.contacts.name(node), copy(node));
+            async move { copied.await.map_err(|error| (name, error)) }
+        };
+        let under_way = self.others().into_iter().map(named).collect();
         wait_for_copies(&*self.copies_needed, self.patience, under_way).await
     }
 }
@@ -64,7 +68,7 @@ impl Holders {
 async fn wait_for_copies<E: 'static>(
     needed: &(dyn Fn() -> usize + Send + Sync),
     patience: Duration,
-    mut under_way: JoinSet<Result<(), E>>,
+    mut under_way: JoinSet<Result<(), (String, E)>>,
 ) -> Result<(), TooFew<E>> {
     let holders = 1 + under_way.len();
     let mut so_far = TooFew { copies: 1, needed: needed(), holders, failure: None };
@@ -89,7 +93,9 @@ impl<E: fmt::Display> fmt::Display for TooFew<E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let TooFew { copies, needed, holders, failure } = self;
         write!(f, "on {copies} of {holders} control nodes, and {needed} copies are needed")?;
-        failure.iter().try_for_each(|why| write!(f, ": {why}"))
+        failure
+            .iter()
+            .try_for_each(|(name, why)| write!(f, "; node {name} does not take one: {why}"))
     }
 }
 
@@ -109,7 +115,7 @@ mod tests {
     ) -> Result<(), String> {
         let copy = async |answer| match answer {
             '+' => Ok(()),
-            '-' => Err("it is full"),
+            '-' => Err(("b".to_owned(), "it is full")),
             _ => std::future::pending().await,
         };
         let under_way = others.chars().map(copy).collect();
@@ -133,7 +139,7 @@ mod tests {
         for (needed, others) in [(1, ""), (1, "?"), (2, "?+"), (2, "--+"), (3, "-?++")] {
             assert_eq!(check(needed, others).await, Ok(()), "{needed} of {others}");
         }
-        let refusal = "on 2 of 4 control nodes, and 3 copies are needed: it is full";
+        let refusal = "on 2 of 4 control nodes, and 3 copies are needed; node b does not take one: it is full";
         assert_eq!(check(3, "-+-").await.unwrap_err(), refusal);
     }
 }

@@ -120,7 +120,9 @@ impl Files {
         };
         match wait(&self.runtime, async move { holders.replicate(copy).await })? {
             Ok(()) => Ok(stored),
-            Err(TooFew { failure: Some(full @ Error::NoSpace(_)), .. }) => Err(full),
+            Err(too_few @ TooFew { failure: Some((_, Error::NoSpace(_))), .. }) => {
+                Err(Error::NoSpace(format!("the files are {too_few}")))
+            }
             Err(too_few) => Err(Error::Unavailable(format!("the files are {too_few}"))),
         }
     }
@@ -129,10 +131,18 @@ impl Files {
     pub fn deliver(self: &Arc<Self>, scan: &Scan) -> Result<(), Error> {
         let push =
             |sink: &dyn Sink| files::push(&scan.stored, |hash, size| scan.read(hash, size), sink);
+        // They have found room on one node. The lack of it on another is no fault of their task.
+        let waits = |error| match error {
+            Error::NoSpace(why) => Error::Unavailable(why),
+            other => other,
+        };
         if self.holders.is_some() {
-            return push(&self.store).and_then(|_| self.keep(scan.stored.id)).map(drop);
+            push(&self.store)?;
+            return self.keep(scan.stored.id).map(drop).map_err(waits);
         }
-        self.at_any_other(|other| push(other).and_then(|_| other.keep(scan.stored.id)))
+        self.at_any_other(|other| {
+            push(other).and_then(|_| other.keep(scan.stored.id).map_err(waits))
+        })
     }
 
     /// Tries one control node after the other. While one does not answer, the outcome is open.

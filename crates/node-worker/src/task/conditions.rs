@@ -1,6 +1,6 @@
 //! What a node reports about itself whenever it changes.
 
-use proto::job::{EngineEnforcement, Forwarding, ImagePull};
+use proto::job::{EngineEnforcement, Forwarding, ImagePull, Unstored};
 use reactor::worker::Event;
 use tokio::sync::watch;
 
@@ -11,6 +11,7 @@ use super::local_tasks::LocalTasks;
 pub(super) struct Conditions {
     loads: Option<watch::Receiver<model::Load>>,
     pulls: Option<watch::Receiver<Vec<ImagePull>>>,
+    unstored: Option<watch::Receiver<Vec<Unstored>>>,
     engine: Option<watch::Receiver<Option<EngineEnforcement>>>,
     forwarding: Option<watch::Receiver<Vec<Forwarding>>>,
 }
@@ -20,10 +21,18 @@ impl Conditions {
     pub(super) fn of(local: &LocalTasks) -> Conditions {
         let mut pulls = local.staging.images.progress();
         let mut forwarding = local.forwarder.as_ref().map(forwarding::Forwarder::status);
+        let mut unstored = local.staging.waiting.watch();
         pulls.mark_changed();
+        unstored.mark_changed();
         forwarding.iter_mut().for_each(watch::Receiver::mark_changed);
         let (loads, engine) = (local.loads.clone(), local.staging.images.enforcement());
-        Conditions { loads: Some(loads), pulls: Some(pulls), engine: Some(engine), forwarding }
+        Conditions {
+            loads: Some(loads),
+            pulls: Some(pulls),
+            unstored: Some(unstored),
+            engine: Some(engine),
+            forwarding,
+        }
     }
 
     /// The next change. Cancel safe.
@@ -31,6 +40,7 @@ impl Conditions {
         tokio::select! {
             load = next_value(&mut self.loads) => Event::Measured(load),
             pulls = next_value(&mut self.pulls) => Event::Pulling(pulls),
+            all = next_value(&mut self.unstored) => Event::Storing(all),
             engine = next_value(&mut self.engine) => Event::EngineEnforces(engine),
             all = next_value(&mut self.forwarding) => Event::Forwarding(all),
         }

@@ -10,6 +10,7 @@ mod images;
 pub mod load;
 mod local_tasks;
 mod staging;
+mod unstored;
 
 use std::io;
 use std::sync::Arc;

@@ -22,11 +22,12 @@ use tokio::task::JoinSet;
 
 use super::directory::{Collected, Directories, checkpoint_dir};
 use super::images::{Images, Provided, Wanted};
+use super::unstored::Waiting;
 use node_cluster::files::{Files, on_thread};
 
 /// How many directories are filled at once, and how many are searched or removed.
 const AT_ONCE_MAX: usize = 8;
-/// The pause before files are fetched or artifacts are sent again, while control nodes are away.
+/// The pause before files are fetched again, while control nodes are away.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// How often an attempt that CRIU dumps is looked at.
 const DUMP_INTERVAL: Duration = Duration::from_millis(100);
@@ -42,6 +43,7 @@ pub(super) enum Done {
 /// The attempts that have a directory, and the work on them.
 pub struct Staging {
     pub(super) images: Arc<Images>,
+    pub(super) waiting: Waiting,
     /// The node's CRIU; empty if it has none.
     criu: String,
     directories: Arc<Directories>,
@@ -67,6 +69,7 @@ struct Turn {
     directories: Arc<Directories>,
     lock: Arc<Mutex<()>>,
     slots: Arc<Semaphore>,
+    waiting: Waiting,
 }
 
 impl Turn {
@@ -115,28 +118,16 @@ impl Turn {
         if outcome.stopped() == StopCause::Checkpoint {
             return self.collect_checkpoint(outcome).await;
         }
-        let mut is_logged = false;
-        let (artifacts, fault) = loop {
-            match self.clone().run(Directories::collect).await {
-                Ok(Collected { artifacts: None, .. }) => return,
-                Ok(Collected { artifacts, missing, left_out }) => {
-                    let kept = if left_out.is_empty() { "" } else { " that can be kept" };
-                    outcome.results.get_or_insert_default().left_out = left_out;
-                    break (
-                        artifacts,
-                        missing.map(|path| format!("it has left no `{path}`{kept}")),
-                    );
-                }
-                Err(Error::Missing) => {
-                    return outcome.ending = Some(Ending::Gone(Default::default()));
-                }
-                Err(Error::Unavailable(error)) if !std::mem::replace(&mut is_logged, true) => {
-                    tracing::warn!(error, attempt = %self.attempt, "artifacts could not be stored yet");
-                }
-                Err(Error::Unavailable(_)) => {}
-                Err(error) => break (None, Some(format!("its artifacts cannot be kept: {error}"))),
+        let collect = || self.clone().run(Directories::collect);
+        let (artifacts, fault) = match self.waiting.until_stored(self.attempt, collect).await {
+            Ok(Collected { artifacts: None, .. }) => return,
+            Ok(Collected { artifacts, missing, left_out }) => {
+                let kept = if left_out.is_empty() { "" } else { " that can be kept" };
+                outcome.results.get_or_insert_default().left_out = left_out;
+                (artifacts, missing.map(|path| format!("it has left no `{path}`{kept}")))
             }
-            tokio::time::sleep(RETRY_INTERVAL).await;
+            Err(Error::Missing) => return outcome.ending = Some(Ending::Gone(Default::default())),
+            Err(error) => (None, Some(format!("its artifacts cannot be kept: {error}"))),
         };
         let results = outcome.results.get_or_insert_default();
         results.artifacts = artifacts.map(|artifacts| Box::new(artifacts.into()));
@@ -156,17 +147,8 @@ impl Turn {
 
     /// Control nodes that are away are waited for.
     async fn store_checkpoint(&self) -> Result<Artifacts, Error> {
-        let mut is_logged = false;
-        loop {
-            match self.clone().run(Directories::collect_checkpoint).await {
-                Err(Error::Unavailable(error)) if !std::mem::replace(&mut is_logged, true) => {
-                    tracing::warn!(error, attempt = %self.attempt, "a checkpoint could not be stored yet");
-                }
-                Err(Error::Unavailable(_)) => {}
-                stored => return stored,
-            }
-            tokio::time::sleep(RETRY_INTERVAL).await;
-        }
+        let collect = || self.clone().run(Directories::collect_checkpoint);
+        self.waiting.until_stored(self.attempt, collect).await
     }
 
     /// Stores each dump that the shim asks for, and tells it whether it may end its task.
@@ -199,6 +181,7 @@ impl Staging {
                 .collect(),
             directories,
             images,
+            waiting: Waiting::default(),
             criu: criu.map(|path| path.display().to_string()).unwrap_or_default(),
             dumped: BTreeMap::new(),
             wanted: BTreeMap::new(),
@@ -212,7 +195,8 @@ impl Staging {
 
     fn turn(&self, attempt: Attempt, slots: &Arc<Semaphore>) -> Option<Turn> {
         let lock = self.attempts.get(&attempt)?.clone();
-        Some(Turn { attempt, directories: self.directories.clone(), lock, slots: slots.clone() })
+        let (directories, waiting) = (self.directories.clone(), self.waiting.clone());
+        Some(Turn { attempt, directories, lock, slots: slots.clone(), waiting })
     }
 
     fn watch_dumps(&mut self, attempt: Attempt) {

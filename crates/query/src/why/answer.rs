@@ -134,6 +134,8 @@ codes! {
     NodeTooOld = "node_too_old",
     /// Its node is pulling its image.
     PullsImage = "pulls_image",
+    /// Its artifacts or its checkpoint have yet to reach enough control nodes.
+    WaitsForCopy = "waits_for_copy",
     /// A node cannot enforce limits of the task.
     NotEnforced = "not_enforced",
     /// A machine is busy with other things than tasks.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use machine::{ActiveAttempt, Progress, Run};
 use model::outcome::signal_name;
-use model::{Cause, NodeId, RangeSet, StopCause, TaskPosition, TaskState, text};
+use model::{Attempt, Cause, NodeId, RangeSet, StopCause, TaskPosition, TaskState, text};
 
 use super::super::live::shown_state;
 use super::super::nodes::describe_drain;
@@ -19,7 +19,7 @@ use crate::sharing::expected;
 const ID_CHARS_MAX: usize = 60;
 
 /// Placed elements with equal keys form a group.
-type GroupKey = (TaskState, NodeId, bool, Option<StopCause>, bool);
+type GroupKey<'a> = (TaskState, NodeId, bool, Option<StopCause>, bool, Option<&'a str>);
 
 /// Adds the groups of placed elements of a task.
 pub(super) fn groups(
@@ -30,19 +30,21 @@ pub(super) fn groups(
     answers: &mut Vec<Why>,
 ) {
     let task_run = &run.tasks[task as usize];
-    let mut by_key: BTreeMap<GroupKey, Vec<(u32, &ActiveAttempt)>> = BTreeMap::new();
+    let mut by_key: BTreeMap<GroupKey<'_>, Vec<(u32, &ActiveAttempt)>> = BTreeMap::new();
     for (ordinal, live) in ordinals.ranges().flat_map(|range| task_run.live.range(range)) {
         let node = context.view.state.node(live.node);
         let prefetched =
             node.and_then(|node| node.assigned.get(&live.seq)).is_some_and(|at| at.prefetched);
         let state = shown_state(context.view, live.node, live.state());
         let cause = live.stop.as_ref().map(|(cause, _)| *cause);
+        let attempt = run.attempt(context.resolved.run, task, *ordinal, live.number);
+        let unstored = context.unstored(live.node, attempt);
         by_key
-            .entry((state, live.node, prefetched, cause, live.succeeded.is_some()))
+            .entry((state, live.node, prefetched, cause, live.succeeded.is_some(), unstored))
             .or_default()
             .push((*ordinal, live));
     }
-    for ((state, node, prefetched, _, has_succeeded), lives) in by_key {
+    for ((state, node, prefetched, _, has_succeeded, unstored), lives) in by_key {
         let ordinals: RangeSet = lives.iter().map(|(ordinal, _)| *ordinal).collect();
         let mut group = context.group(task, &ordinals, state);
         // The group is described by its oldest element.
@@ -58,6 +60,7 @@ pub(super) fn groups(
         let (name, progress) = (context.view.node_name(node), task_run.progress.get(*ordinal));
         let mut reason = match state {
             _ if has_succeeded => waits_for_gang(&name),
+            _ if unstored.is_some() => waits_for_copy(&name, unstored.unwrap_or_default()),
             TaskState::Scheduled | TaskState::Unknown
                 if !prefetched && context.has_driver(node) =>
             {
@@ -87,6 +90,7 @@ pub(super) fn groups(
         }
         if !prefetched
             && !has_succeeded
+            && unstored.is_none()
             && matches!(state, TaskState::Scheduled | TaskState::Running)
         {
             let (now_ms, task) = (context.conditions.now_ms, (context.resolved.run, task));
@@ -106,6 +110,12 @@ impl Context<'_> {
 
     fn has_driver(&self, node: NodeId) -> bool {
         self.view.state.node(node).is_some_and(|node| node.has_driver())
+    }
+
+    /// Why the files of an attempt have not reached enough control nodes, if its node has said so.
+    fn unstored(&self, node: NodeId, attempt: Attempt) -> Option<&str> {
+        let mut all = self.view.connections.get(&node)?.unstored.iter();
+        all.find(|one| one.attempt == Some(attempt.into())).map(|one| one.why.as_str())
     }
 
     /// The reason for a task whose image is being pulled.
@@ -163,6 +173,14 @@ fn at_processor(context: &Context<'_>, node: NodeId, name: &str) -> Reason {
             ),
         ),
     }
+}
+
+fn waits_for_copy(name: &str, why: &str) -> Reason {
+    Reason::new(
+        ReasonCode::WaitsForCopy,
+        format!("its result is kept on node {name}, and waits for a copy: {why}"),
+        "that control node answers and has room, or is stopped or removed",
+    )
 }
 
 fn waits_for_gang(name: &str) -> Reason {

@@ -160,6 +160,8 @@ pub struct Connection {
     pub load: Option<model::Load>,
     /// The images that it is pulling.
     pub pulls: Vec<proto::job::ImagePull>,
+    /// Its attempts that have ended, and wait for copies of their files.
+    pub unstored: Vec<proto::job::Unstored>,
     /// Where it forwards output to, and how far it has got.
     pub forwarding: Vec<proto::job::Forwarding>,
 }

@@ -16,7 +16,7 @@ pub use config::{Config, Gpus};
 use lease::{Lease, LeaseRequest};
 use model::{Attempt, Element, Load, Resources, RunId};
 use offer::OfferTimer;
-use proto::job::{Enforcement, EngineEnforcement, ImagePull, Label};
+use proto::job::{Enforcement, EngineEnforcement, ImagePull, Label, Unstored};
 use proto::session::{
     Assignment, Condition, Heartbeat, Hello, Offer, SupervisorLost, ToControl, ToWorker, Welcome,
     to_control, to_worker,
@@ -53,6 +53,8 @@ pub enum Event {
     Measured(Load),
     /// The images that the node is pulling have changed, or their progress.
     Pulling(Vec<ImagePull>),
+    /// Other attempts wait for their artifacts to be stored, or for another reason.
+    Storing(Vec<Unstored>),
     /// The forwarding of output has got further, or has fallen behind.
     Forwarding(Vec<proto::job::Forwarding>),
     /// Which limits the container engine enforces, if there is one.
@@ -97,6 +99,7 @@ pub struct Worker {
     leaving: bool,
     load: Option<Load>,
     pulls: Vec<ImagePull>,
+    unstored: Vec<Unstored>,
     forwarding: Vec<proto::job::Forwarding>,
     /// Which limits the container engine enforces.
     engine: Option<EngineEnforcement>,
@@ -123,6 +126,7 @@ impl Worker {
             leaving: false,
             load: None,
             pulls: Vec::new(),
+            unstored: Vec::new(),
             forwarding: Vec::new(),
             engine: None,
             timer_at_ms: None,
@@ -197,6 +201,11 @@ impl Worker {
                 self.pulls = pulls;
                 self.condition(effects);
             }
+            Event::Storing(unstored) if unstored == self.unstored => {}
+            Event::Storing(unstored) => {
+                self.unstored = unstored;
+                self.condition(effects);
+            }
             Event::Forwarding(forwarding) => {
                 self.forwarding = forwarding;
                 self.condition(effects);
@@ -250,6 +259,7 @@ impl Worker {
                 .map(|own| Enforcement { engine: self.engine.clone(), ..own }),
             load: self.load.map(Into::into),
             pulls: self.pulls.clone(),
+            unstored: self.unstored.clone(),
             forwarding: self.forwarding.clone(),
         };
         self.lease.sent(LeaseRequest::Hello(self.last_hello), now.steady_ms);
@@ -268,7 +278,8 @@ impl Worker {
         let (degraded, load) = (supervisor.degraded.clone(), self.load.map(Into::into));
         let (pulls, engine) = (self.pulls.clone(), self.engine.clone());
         let (leaving, forwarding) = (self.leaving, self.forwarding.clone());
-        let condition = Condition { degraded, leaving, load, pulls, engine, forwarding };
+        let unstored = self.unstored.clone();
+        let condition = Condition { degraded, leaving, load, pulls, engine, unstored, forwarding };
         effects.push(to_control(to_control::Kind::Condition(condition)));
     }
 

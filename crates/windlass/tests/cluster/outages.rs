@@ -1,6 +1,7 @@
 //! A cluster tells the truth about itself when parts of it fail, with either journal.
 
-use testkit::text;
+use testkit::etcd::Etcd;
+use testkit::{Mount, text, until};
 
 use crate::harness::Harness;
 
@@ -11,4 +12,35 @@ fn down_ends_a_node_that_has_only_the_role_control() {
     let down = harness.ask(&a, &["down"]);
     assert!(down.status.success(), "{}", text(&down.stderr));
     assert!(a.exits_cleanly());
+}
+
+#[test]
+fn a_result_waits_for_its_copy_on_a_full_node_which_why_names() {
+    let harness = Harness::on_etcd(Etcd::start(1));
+    let disk = Mount::small(&harness.path("b"), 200);
+    let a = harness.start_first("a");
+    let b = harness.join("b", &a, "control");
+    let _worker = harness.join("w", &a, "worker");
+    harness.leader(&b, 2);
+    let gate = harness.path("gate");
+    let script = format!("until [ -e {} ]; do sleep 0.1; done; echo $0 >out", gate.display());
+    let runs = ["a", "w"].map(|node| {
+        let words = ["run", "-d", "--on", node, "--get", "out", "--", "sh", "-c", &script, node];
+        let submitted = harness.ask(&a, &words);
+        assert!(submitted.status.success(), "{}", text(&submitted.stderr));
+        text(&submitted.stdout).trim().parse::<u64>().unwrap()
+    });
+    let filler = disk.fill();
+    std::fs::write(gate, "").unwrap();
+    for run in runs {
+        until("`why` names the node", || {
+            let why = text(&harness.ask(&a, &["why", &run.to_string()]).stdout);
+            why.contains("node b does not take one").then_some(()).ok_or(why)
+        });
+    }
+    std::fs::remove_file(filler).unwrap();
+    for run in runs {
+        let waited = harness.ask(&a, &["wait", &run.to_string()]);
+        assert!(waited.status.success(), "{}", text(&waited.stderr));
+    }
 }

@@ -27,6 +27,7 @@ impl Session {
             enforcement: self.hello.enforcement.clone().unwrap_or_default(),
             load: self.hello.load.map(Into::into),
             pulls: self.hello.pulls.clone(),
+            unstored: self.hello.unstored.clone(),
             forwarding: self.hello.forwarding.clone(),
         }
     }
