@@ -40,6 +40,8 @@ pub enum Fault {
         version: String,
         /// The record format level that it needs.
         level: u32,
+        /// All of its checksums were verified.
+        is_whole: bool,
     },
     /// Its lists or files cannot be written to the data directory.
     #[error(

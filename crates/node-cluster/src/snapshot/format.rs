@@ -10,6 +10,9 @@ pub(super) const PART_HEAD: usize = 20;
 /// The largest body of a part that is not a chunk.
 pub(super) const PART_MAX: usize = 1 << 20;
 
+/// No later version may write a larger part, or older clients cannot save its snapshots.
+const LATER_PART_MAX: usize = 64 << 20;
+
 /// The kind of a part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u32)]
@@ -26,6 +29,8 @@ pub(super) enum Kind {
     /// no earlier tree has.
     Tree = 7,
     Chunk = 8,
+    /// Any other kind, in the snapshot of a later version. It is never written.
+    Unknown = 0,
 }
 
 /// The header of a part.
@@ -67,14 +72,24 @@ pub(super) fn part(kind: Kind, number: u64, body: &[u8], seed: u32) -> (Vec<u8>,
 }
 
 impl PartHead {
-    /// Decodes the header of part `number`.
-    pub(super) fn decode(head: &[u8; PART_HEAD], number: u64) -> Result<PartHead, &'static str> {
+    /// Decodes the header of part `number`. `is_newer` allows kinds of later versions.
+    pub(super) fn decode(
+        head: &[u8; PART_HEAD],
+        number: u64,
+        is_newer: bool,
+    ) -> Result<PartHead, &'static str> {
         let word =
             |at: usize| u32::from_le_bytes([head[at], head[at + 1], head[at + 2], head[at + 3]]);
         let told = u64::from(word(8)) | u64::from(word(12)) << 32;
         let length = word(4) as usize;
-        let kind = Kind::of(word(16)).ok_or("a part of an unknown kind")?;
-        if length > if kind == Kind::Chunk { files::CHUNK_BYTES } else { PART_MAX } {
+        let kind = Kind::of(word(16)).or(is_newer.then_some(Kind::Unknown));
+        let kind = kind.ok_or("a part of an unknown kind")?;
+        let length_max = match kind {
+            _ if is_newer => LATER_PART_MAX,
+            Kind::Chunk => files::CHUNK_BYTES,
+            _ => PART_MAX,
+        };
+        if length > length_max {
             return Err("a part that is too long");
         }
         if told != number {

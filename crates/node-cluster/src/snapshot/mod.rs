@@ -13,7 +13,8 @@
 //!
 //! Parts are numbered, and all checksums but the first are seeded with
 //! that of the head, so a part from another snapshot or a missing part is detected. The end part
-//! shows that the file is complete.
+//! shows that the file is complete. Later versions have to keep this frame, since older clients check
+//! their snapshots by it.
 //!
 //! A snapshot must never contain a key: the secrets of jobs are sealed in it, as they are in the
 //! journal. No part may be used before its checksum is verified.

@@ -14,6 +14,8 @@ pub(super) struct Parts<R> {
     number: u64,
     seed: u32,
     last_crc: u32,
+    /// The head says that a later version has written it.
+    is_newer: bool,
 }
 
 impl<R: Read> Parts<R> {
@@ -21,7 +23,14 @@ impl<R: Read> Parts<R> {
         let mut magic = [0; MAGIC.len()];
         let got = fill(&mut source, &mut magic)?;
         if &magic == MAGIC {
-            return Ok(Parts { source, at: magic.len() as u64, number: 0, seed: 0, last_crc: 0 });
+            return Ok(Parts {
+                source,
+                at: magic.len() as u64,
+                number: 0,
+                seed: 0,
+                last_crc: 0,
+                is_newer: false,
+            });
         }
         let found = match (got, magic[..6] == MAGIC[..6]) {
             (0, _) => "it is empty".to_owned(),
@@ -38,7 +47,8 @@ impl<R: Read> Parts<R> {
         if got < PART_HEAD {
             return Err(Fault::Truncated { at: self.at + got as u64 });
         }
-        let head = PartHead::decode(&fixed, self.number).map_err(|found| self.damaged(found))?;
+        let head = PartHead::decode(&fixed, self.number, self.is_newer)
+            .map_err(|found| self.damaged(found))?;
         let mut body = vec![0; head.length];
         let got = fill(&mut self.source, &mut body)?;
         let crc = match head.verify(&fixed, &body, self.seed) {
@@ -62,10 +72,7 @@ impl<R: Read> Parts<R> {
         let head: Head = serde_json::from_slice(&body).map_err(|error| Fault::Other {
             found: format!("its head does not say what it is: {error}"),
         })?;
-        if head.level > machine::LEVEL {
-            return Err(Fault::TooNew { version: head.version, level: head.level });
-        }
-        self.seed = self.last_crc;
+        (self.seed, self.is_newer) = (self.last_crc, head.level > machine::LEVEL);
         Ok(head)
     }
 
@@ -83,7 +90,7 @@ impl<R: Read> Parts<R> {
     pub(super) fn fault(&self, head: &Head, error: SnapshotError) -> Fault {
         match error {
             SnapshotError::TooNew { level } => {
-                Fault::TooNew { version: head.version.clone(), level }
+                Fault::TooNew { version: head.version.clone(), level, is_whole: false }
             }
             other => self.damaged(&other.to_string()),
         }

@@ -88,6 +88,12 @@ pub struct SnapshotContents {
 pub fn read(source: impl Read, sink: &mut dyn ContentSink) -> Result<SnapshotContents, Fault> {
     let mut parts = Parts::open(source)?;
     let head = parts.head()?;
+    if head.level > machine::LEVEL {
+        // A client can still save what it cannot read, once it knows that it is whole.
+        while parts.next()?.0 != Kind::End {}
+        parts.expect_end()?;
+        return Err(Fault::TooNew { version: head.version, level: head.level, is_whole: true });
+    }
     let mut reader = Reader { next: parts.next()?, parts, sink };
     let (state, ended) = reader.state(&head)?;
     let history = reader.history()?;

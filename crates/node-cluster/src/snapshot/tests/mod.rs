@@ -193,6 +193,21 @@ fn the_error_names_a_newer_version() {
 }
 
 #[test]
+fn the_checksums_of_a_newer_version_are_verified_whatever_its_parts_are() {
+    use super::format::{Kind, MAGIC, part};
+    let (_dir, _, items) = stored_lists();
+    let head = Head { level: machine::LEVEL + 1, ..head(&state(items)) };
+    let (first, seed) = part(Kind::Head, 0, &serde_json::to_vec(&head).unwrap(), 0);
+    let (new, end) = (part(Kind::Unknown, 1, b"new", seed).0, part(Kind::End, 2, b"?", seed).0);
+    let mut whole = [&MAGIC[..], &first, &new, &end].concat();
+    assert!(matches!(check(&whole[..]), Err(Fault::TooNew { is_whole: true, .. })));
+    let before_end = whole.len() - end.len();
+    assert!(matches!(check(&whole[..before_end]), Err(Fault::Truncated { .. })));
+    whole[before_end - 1] ^= 1;
+    assert!(matches!(check(&whole[..]), Err(Fault::Damaged { .. })));
+}
+
+#[test]
 fn missing_and_damaged_lists_are_reported() {
     let (dir, stored_lists, items) = stored_lists();
     let state = state(items);

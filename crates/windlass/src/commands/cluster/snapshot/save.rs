@@ -13,6 +13,7 @@ use proto::api::{SnapshotPiece, TakeSnapshotRequest};
 use super::summary::warn_of_missing_files;
 use crate::failure::{Failure, chain};
 use crate::show::out;
+use crate::show::table::printable;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -45,6 +46,7 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let mut client = Client::connect(&target).await?;
     let checked = take(&mut client, &mut destination, !args.no_files).await?;
     destination.finish()?;
+    let Some(checked) = checked else { return Ok(0) };
     warn_of_missing_files(&checked);
     if !checked.incomplete.is_empty() && !args.no_files {
         out::note(match checked.head.level < FILES_LEVEL {
@@ -63,12 +65,13 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// Sends every piece to the destination, and to a thread that verifies it.
+/// Sends every piece to the destination, and to a thread that verifies it. Returns no summary of a snapshot
+/// that is whole, but of a later version.
 async fn take(
     client: &mut Client,
     destination: &mut Destination,
     files: bool,
-) -> Result<SnapshotSummary, Failure> {
+) -> Result<Option<SnapshotSummary>, Failure> {
     let what = "take a snapshot of the cluster";
     let answer = client.rpc.take_snapshot(TakeSnapshotRequest { files }).await;
     let mut pieces = answer.map_err(|status| client.failure(what, &status))?.into_inner();
@@ -78,7 +81,14 @@ async fn take(
     drop(sender);
     let checked = checking.await.map_err(|error| Failure::new(error.to_string()))?;
     taken?;
-    checked.map_err(|fault| match fault {
+    if let Err(Fault::TooNew { version, is_whole: true, .. }) = &checked {
+        let version = printable(version);
+        out::note(format!(
+            "the snapshot is whole by its checksums, but only version {version} or later can read it; keep DATA_DIR/secrets.key beside it"
+        ));
+        return Ok(None);
+    }
+    checked.map(Some).map_err(|fault| match fault {
         Fault::Truncated { .. } => Failure::new(format!("cannot {what}: the node aborted it"))
             .hint("its log says why; then try again"),
         fault => Failure::new(format!("cannot {what}: {}", chain(&fault))),
