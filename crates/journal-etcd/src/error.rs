@@ -64,7 +64,7 @@ pub enum Error {
     Restored(Outage),
     /// This node belongs to a former incarnation.
     #[error(
-        "the journal at `{address}` was replaced by incarnation {incarnation}; join the cluster again with a new token"
+        "the journal at `{address}` was replaced by incarnation {incarnation}\nhint: keep this data directory as long as you may need something in it, and `windlass join` with a new token and an empty one"
     )]
     Replaced {
         /// Where it is.

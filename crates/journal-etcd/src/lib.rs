@@ -28,4 +28,4 @@ pub use config::{Config, Connection, LOCK_TTL, Start, User};
 pub use error::Error;
 pub use etcd::Etcd;
 pub use health::{EndpointHealth, EndpointStatus, Health};
-pub use restore::{Found, Restore, find, restore};
+pub use restore::{Found, Restore, find, restore, retire};

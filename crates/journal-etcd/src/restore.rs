@@ -76,6 +76,32 @@ pub async fn restore(
     upload.finish(snapshot, None, changes).await
 }
 
+/// Closes the journal of a cluster that goes on elsewhere in `incarnation`: its nodes stop, and none starts on it.
+/// Returns `false` if the prefix has no earlier incarnation of that cluster, and nothing was changed.
+pub async fn retire(
+    connection: &Connection,
+    cluster: u128,
+    incarnation: u64,
+) -> Result<bool, Error> {
+    let client = Client::new(connection)?;
+    loop {
+        let Some(head) = Look::take(&client, &Head::new(cluster, 1)).await?.head else {
+            return Ok(false);
+        };
+        let mut closed = head.with(Condition::LostEntries);
+        closed.incarnation = incarnation;
+        if head.cluster != cluster || head.incarnation >= incarnation {
+            return Ok(head.cluster == cluster && head == closed);
+        }
+        let keys = &client.keys;
+        let unchanged = keys::has(keys.head(), Some(format::encode(&head)));
+        // Without its lock, a leader stops moving the head.
+        client.write(Vec::new(), vec![delete(keys.lock())]).await?;
+        let changes = vec![put(keys.head(), format::encode(&closed)), delete(keys.lock())];
+        client.write(vec![unchanged], changes).await?;
+    }
+}
+
 /// Ends all appends, and returns the head that says so.
 async fn close(client: &Client, restore: &Restore) -> Result<Head, Error> {
     let (keys, address) = (&client.keys, client.address().clone());

@@ -106,20 +106,7 @@ impl DataDir {
 
     /// Reads the node's identity; `None` if the directory does not belong to a node yet.
     pub fn identity(&self) -> Result<Option<Identity>, StartError> {
-        let path = self.path.join(IDENTITY);
-        match fs::read(&path) {
-            Ok(bytes) => serde_json::from_slice(&bytes)
-                .map(Some)
-                .map_err(|error| StartError::Identity { path, why: error.to_string() }),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                if self.path.join("journal").exists() {
-                    let why = "the file is missing and the directory has a journal".to_owned();
-                    return Err(StartError::Identity { path, why });
-                }
-                Ok(None)
-            }
-            Err(source) => Err(StartError::DataDir { path, what: "cannot read it", source }),
-        }
+        read_identity(&self.path)
     }
 
     /// Like [`DataDir::identity`], but makes the directory that of a new node of this cluster if it
@@ -136,6 +123,24 @@ impl DataDir {
     /// Writes the node's identity.
     pub fn write_identity(&self, identity: &Identity) -> Result<(), StartError> {
         write_identity(&self.path, identity)
+    }
+}
+
+/// The identity in a data directory, which a running node may hold.
+pub fn read_identity(data_dir: &Path) -> Result<Option<Identity>, StartError> {
+    let path = data_dir.join(IDENTITY);
+    match fs::read(&path) {
+        Ok(bytes) => serde_json::from_slice(&bytes)
+            .map(Some)
+            .map_err(|error| StartError::Identity { path, why: error.to_string() }),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            if data_dir.join("journal").exists() {
+                let why = "the file is missing and the directory has a journal".to_owned();
+                return Err(StartError::Identity { path, why });
+            }
+            Ok(None)
+        }
+        Err(source) => Err(StartError::DataDir { path, what: "cannot read it", source }),
     }
 }
 

@@ -6,6 +6,9 @@ use journal::{BoxFuture, Index, Member};
 
 /// The service outside of the cluster that stores the journal.
 pub trait JournalStore: Send + Sync {
+    /// As for `--journal`.
+    fn address(&self) -> String;
+
     /// The prefix of the cluster's keys. Control nodes may reach them by different endpoints.
     fn prefix(&self) -> String;
 

@@ -312,6 +312,7 @@ impl Handle {
             lists: &self.parts.stores.lists,
             files: &self.parts.stores.files,
             version: &self.info.version,
+            store: self.parts.leader.store.as_deref(),
         }
     }
 

@@ -18,6 +18,7 @@ use tokio::sync::{Semaphore, mpsc};
 use node_cluster::files::{Files, ItemLists};
 use node_cluster::read::StateReader;
 use node_cluster::snapshot::{Aborted, Head, Incomplete, Sources, write};
+use node_cluster::store::JournalStore;
 
 /// Snapshots that may be taken at the same time.
 static PERMITS: Semaphore = Semaphore::const_new(2);
@@ -51,6 +52,7 @@ pub struct Snapshots<'a> {
     pub(crate) lists: &'a ItemLists,
     pub(crate) files: &'a Arc<Files>,
     pub(crate) version: &'a str,
+    pub(crate) store: Option<&'a dyn JournalStore>,
 }
 
 impl Snapshots<'_> {
@@ -77,6 +79,7 @@ impl Snapshots<'_> {
             taken_ms: system::now_ms(),
             version: self.version.to_owned(),
             level: view.state.level(),
+            journal: self.store.map(JournalStore::address),
         };
         let with_files = with_files && head.level >= LEVEL_SNAPSHOT_FILES;
         let left_out =

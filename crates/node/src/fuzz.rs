@@ -22,6 +22,7 @@ pub fn cluster_snapshot_of(state: &State) -> Vec<u8> {
         taken_ms: state.time_ms(),
         version: "0.1.0".to_owned(),
         level: machine::LEVEL,
+        journal: None,
     };
     let mut bytes = Vec::new();
     let sources = Sources {

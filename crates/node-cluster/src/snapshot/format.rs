@@ -120,6 +120,9 @@ pub struct Head {
     pub version: String,
     /// The record format level that is needed to read it.
     pub level: u32,
+    /// The address of the cluster's journal, if that is in etcd.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub journal: Option<String>,
 }
 
 /// The end part of a snapshot.

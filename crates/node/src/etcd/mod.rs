@@ -67,13 +67,20 @@ pub(crate) async fn open(
 
 /// The journal under the prefix, if there is one.
 pub(crate) async fn find(connection: &Connection) -> Result<Option<Found>, StartError> {
+    patiently(|| journal_etcd::find(connection)).await
+}
+
+/// Repeats a call for a few seconds while etcd is away.
+pub(crate) async fn patiently<T, F: Future<Output = Result<T, journal_etcd::Error>>>(
+    call: impl Fn() -> F,
+) -> Result<T, StartError> {
     let until = Instant::now() + FIND_TIMEOUT;
     loop {
-        match journal_etcd::find(connection).await {
+        match call().await {
             Err(error) if error.is_temporary() && Instant::now() < until => {
                 tokio::time::sleep(RETRY_INTERVAL).await;
             }
-            found => return found.map_err(unusable),
+            answer => return answer.map_err(unusable),
         }
     }
 }

@@ -9,6 +9,10 @@ use node_cluster::store::{EndpointStatus, JournalStore, StoreStatus};
 pub(crate) struct Store(pub(crate) Arc<Etcd>);
 
 impl JournalStore for Store {
+    fn address(&self) -> String {
+        self.0.address().to_string()
+    }
+
     fn prefix(&self) -> String {
         self.0.address().prefix().to_owned()
     }
@@ -21,7 +25,7 @@ impl JournalStore for Store {
         Box::pin(async {
             let health = self.0.health().await;
             StoreStatus {
-                address: self.0.address().to_string(),
+                address: self.address(),
                 outage: health.outage.map(message),
                 warnings: health.warnings,
                 members: health.members,

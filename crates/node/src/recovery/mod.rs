@@ -9,6 +9,7 @@
 //! the next one is higher, whatever became of it.
 
 mod error;
+mod former_journal;
 mod from_etcd;
 mod import;
 mod incarnation;
@@ -21,6 +22,7 @@ mod steps;
 mod tests;
 
 pub use error::Error;
+pub use former_journal::{FormerJournal, close_former_journal};
 pub(crate) use incarnation::{begin_incarnation, highest, rejoin, set_journal_aside};
 pub(crate) use notes::check_finished;
 pub use recover::Recovered;

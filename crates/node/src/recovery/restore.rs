@@ -19,6 +19,7 @@ use machine::State;
 use model::{ClusterId, NodeId};
 
 use super::error::{Error, failed};
+use super::former_journal::{self, FormerJournal};
 use super::import::import;
 use super::notes::{Incarnations, Pending, check_finished, sync};
 use super::single_voter::SingleVoterJournal;
@@ -70,6 +71,8 @@ pub struct Restored {
     pub last_run: u64,
     /// Where the former data is, if there was any.
     pub aside: Option<PathBuf>,
+    /// The journal in etcd that the cluster has left, if it has.
+    pub former_journal: Option<FormerJournal>,
     /// There is a key for the secrets of jobs. It may belong to another cluster.
     pub has_secrets_key: bool,
 }
@@ -119,11 +122,15 @@ pub(super) async fn restore_in(restore: Restore, before: StepHook<'_>) -> Result
     let whole = blocking(move || import(open(&source)?, &into)).await?;
     let SnapshotContents { checked: snapshot, state, ended, history } = whole;
     let facts = query::snapshot::facts(&state, ended, history);
-    let etcd = etcd.as_ref().map(|settings| (settings, replace));
+    // Settings that cannot be read are set aside like the rest.
+    let own = EtcdSettings::choose(&dir, None).ok().flatten();
+    let (now, etcd) = (etcd.as_ref(), etcd.as_ref().map(|settings| (settings, replace)));
     let new =
         NewJournal { dir: &dir, identity: &identity, incarnation, how: "restore", by: &by, etcd };
     let (last_run, aside) = install(new, state, facts, before).await?;
+    let of_snapshot = snapshot.head.journal.clone();
     Ok(Restored {
+        former_journal: former_journal::after_restore(&dir, own, of_snapshot, now).await,
         cluster: identity.cluster(),
         node: identity.node(),
         incarnation,

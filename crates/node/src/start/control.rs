@@ -18,7 +18,7 @@ use super::background::spawn_threads;
 use super::noop_workers;
 use super::open_journal;
 use super::parts::build_parts;
-use super::shutdown::{spawn_removal_watch, spawn_shutdown};
+use super::shutdown::{spawn_removal_watch, spawn_shutdown, watch_incarnation};
 use super::worker_part::{self, Links, WorkerPart, wait_registered};
 use crate::alerts::Alerts;
 use crate::config::Config;
@@ -194,6 +194,11 @@ async fn join_group(
         parts.journal.set_incarnation(cluster.incarnation.into());
         tracing::info!(incarnation = cluster.incarnation, "all that was committed is applied");
     }
+    let highest = highest.max(this_node.incarnation());
+    spawn_until_stopped(
+        parts,
+        watch_incarnation(this_node.clone(), highest, parts.stopped.clone()),
+    );
     open_listener(config, parts, socket).await?;
     Ok(view)
 }

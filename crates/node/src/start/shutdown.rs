@@ -6,6 +6,7 @@ use journal::Group;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
+use node_base::error::StartError;
 use node_base::stopping::StopReason;
 use node_base::stopping::stop;
 use node_cluster::control_input::Input;
@@ -42,6 +43,17 @@ pub(super) fn spawn_shutdown(
             stop(&stopped, StopReason::Down);
         }
     });
+}
+
+/// Stops a control node once it meets one of a higher incarnation. It could otherwise go on as the
+/// former cluster, beside the restored one.
+pub(super) async fn watch_incarnation(
+    this_node: Arc<NodeIdentity>,
+    highest: u16,
+    stopped: watch::Sender<Option<StopReason>>,
+) {
+    let found = this_node.credentials.wait_for_higher_incarnation(highest).await;
+    stop(&stopped, StopReason::Failed(StartError::StaleIncarnation { found }.to_string()));
 }
 
 /// Stops the node once the others report that it was removed from the cluster.

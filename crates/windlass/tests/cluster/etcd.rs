@@ -11,16 +11,16 @@ use testkit::{Signal, Wire, text, until};
 use crate::harness::{Harness, Node};
 
 /// A new incarnation starts nothing for as long as a lease lasts.
-const SHORT_LEASE: Duration = Duration::from_secs(2);
+pub(crate) const SHORT_LEASE: Duration = Duration::from_secs(2);
 
-fn succeed(harness: &Harness, node: &Node, words: &[&str]) -> String {
+pub(crate) fn succeed(harness: &Harness, node: &Node, words: &[&str]) -> String {
     let done = harness.ask(node, words);
     assert!(done.status.success(), "{words:?}: {}{}", text(&done.stdout), text(&done.stderr));
     text(&done.stdout)
 }
 
 /// Runs a command that needs no running node, on the directory of this name.
-fn offline(harness: &Harness, name: &str, words: &[&str]) -> Output {
+pub(crate) fn offline(harness: &Harness, name: &str, words: &[&str]) -> Output {
     harness.windlass().args(words).arg("--data-dir").arg(harness.path(name)).output().unwrap()
 }
 
@@ -38,14 +38,14 @@ fn status_with(harness: &Harness, node: &Node, wanted: &str) -> String {
 }
 
 /// Two control nodes that may both lead, the leader first.
-fn two(harness: &Harness) -> [Node; 2] {
+pub(crate) fn two(harness: &Harness) -> [Node; 2] {
     let a = harness.start_first("a");
     let b = harness.join("b", &a, "control,worker");
     if harness.leader(&b, 2) == "a" { [a, b] } else { [b, a] }
 }
 
 /// Registers a job that prints a secret.
-fn register_job(harness: &Harness, node: &Node) {
+pub(crate) fn register_job(harness: &Harness, node: &Node) {
     let mut run = harness.windlass();
     run.args(["run", "-N", node.api(), "--name", "kept", "--cron", "0 0 1 1 *"]);
     run.args(["--secret-env", "KEY", "--", "sh", "-c", "echo $KEY"]).env("KEY", "very-hidden");
@@ -53,7 +53,7 @@ fn register_job(harness: &Harness, node: &Node) {
     assert!(registered.status.success(), "{}", text(&registered.stderr));
 }
 
-fn run_job(harness: &Harness, node: &Node) {
+pub(crate) fn run_job(harness: &Harness, node: &Node) {
     let run = harness.json(node, &["run", "-d", "kept"]).unwrap()["run"].to_string();
     succeed(harness, node, &["wait", &run]);
     assert_eq!(succeed(harness, node, &["logs", &run]), "very-hidden\n");

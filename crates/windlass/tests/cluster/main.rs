@@ -9,6 +9,7 @@ mod clocks;
 mod drain_and_remove;
 mod ecs;
 mod etcd;
+mod etcd_hints;
 mod exec;
 mod files;
 mod forwarding;

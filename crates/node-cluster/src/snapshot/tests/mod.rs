@@ -49,6 +49,7 @@ fn head(state: &machine::State) -> Head {
         taken_ms: 7,
         version: "0.1.0".to_owned(),
         level: machine::LEVEL,
+        journal: None,
     }
 }
 

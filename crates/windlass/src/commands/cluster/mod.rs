@@ -1,6 +1,7 @@
 //! `windlass cluster`: commands for the cluster as a whole.
 
 mod ca;
+mod close_journal;
 mod recover;
 mod snapshot;
 mod status;
@@ -32,6 +33,8 @@ enum Command {
     Snapshot(snapshot::Args),
     /// Continue with one node after the majority is lost for good
     Recover(recover::Args),
+    /// Close the journal that a cluster has left behind in etcd
+    CloseJournal(close_journal::Args),
     /// Print the certificate of the cluster's authority
     Ca(ca::Args),
 }
@@ -44,6 +47,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         Command::Remove(args) => rm::execute(args, target).await,
         Command::Snapshot(args) => snapshot::execute(args, target).await,
         Command::Recover(args) => recover::execute(args).await,
+        Command::CloseJournal(args) => close_journal::execute(args).await,
         Command::Ca(args) => ca::execute(args, target).await,
     }
 }

@@ -2,14 +2,16 @@
 
 use std::path::{Path, PathBuf};
 
-use node::recovery::{RequestedBy, Restore, Restored, restore};
+use node::recovery::{FormerJournal, RequestedBy, Restore, Restored, restore};
 
 use super::summary::warn_of_missing_files;
+use crate::commands::cluster::close_journal;
 use crate::commands::cluster::recover::note_missing_key;
 use crate::commands::journal_args::JournalArgs;
 use crate::daemon::dirs;
 use crate::failure::{Failure, chain};
 use crate::show::out;
+use crate::show::table::printable;
 use crate::user;
 
 const EXAMPLES: &str = "\
@@ -54,9 +56,17 @@ pub(super) async fn execute(args: Args) -> Result<u8, Failure> {
     let data_dir = dirs::data_dir(data_dir)?;
     let by = RequestedBy { actor: user::actor(), reason };
     let etcd = journal.settings()?;
+    let journal = etcd.as_ref().map_or("built in".to_owned(), |etcd| etcd.address.clone());
     let wanted = Restore { file, data_dir: data_dir.clone(), etcd, replace, incarnation, by };
     let restored = restore(wanted).await.map_err(|error| Failure::new(chain(&error)))?;
-    out::data(words(&restored, &data_dir))?;
+    out::data(words(&restored, &journal, &data_dir))?;
+    if let Some(FormerJournal::Open { settings, why }) = &restored.former_journal {
+        let (address, why) = (printable(&settings.address), printable(why));
+        out::note(format!(
+            "warning: the former journal at `{address}` is still open ({why}): a control node that starts on it goes on as the old cluster, and schedules run twice\nhint: unless that cluster is meant to go on, run `{}`",
+            printable(&close_journal::command(&data_dir, settings))
+        ));
+    }
     warn_of_missing_files(&restored.snapshot);
     if !restored.has_secrets_key {
         note_missing_key(&data_dir);
@@ -64,17 +74,21 @@ pub(super) async fn execute(args: Args) -> Result<u8, Failure> {
     Ok(0)
 }
 
-fn words(restored: &Restored, dir: &Path) -> String {
+fn words(restored: &Restored, journal: &str, dir: &Path) -> String {
     let Restored { cluster, incarnation, last_run, aside, snapshot, .. } = restored;
     let taken = model::instant::rfc3339_ms(snapshot.head.taken_ms);
     let mut text = format!(
         "cluster      {cluster}, as of {taken}\n\
          incarnation  {incarnation}, after {}\n\
+         journal      {journal}\n\
          runs         {} continue; the next one is {}\n",
         snapshot.head.incarnation,
         snapshot.runs,
         last_run + 1,
     );
+    if let Some(FormerJournal::Closed(address)) = &restored.former_journal {
+        text.push_str(&format!("closed       the former journal at {address}\n"));
+    }
     if let Some(aside) = aside {
         text.push_str(&format!("before       the old data is in {}\n", aside.display()));
     }
