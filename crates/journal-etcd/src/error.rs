@@ -35,7 +35,7 @@ pub enum Error {
     Refused(Outage),
     /// The prefix is empty.
     #[error(
-        "there is no journal at `{address}`; check the prefix, or restore a snapshot if etcd has lost its data"
+        "there is no journal at `{address}`\nhint: check the prefix. If etcd has lost its data, run `windlass cluster recover` on a control node that has saved `rescued.snap`, or restore a backup with `windlass cluster snapshot restore --replace --journal {address}`"
     )]
     Missing {
         /// Where it was expected.
@@ -130,8 +130,8 @@ impl Error {
             cause: format!(
                 "the journal at `{address}` has lost entries, as when etcd is restored from a backup, so nothing is changed any more"
             ),
-            cure: "go on in a new incarnation: stop all control nodes, run `windlass cluster recover` or restore a \
-                   snapshot with `--replace` on one of them, and join the others again"
+            cure: "go on in a new incarnation: stop all control nodes, run `windlass cluster recover` on one that \
+                   has saved `rescued.snap`, or else on any, and join the others again with empty directories"
                 .to_owned(),
         })
     }

@@ -112,6 +112,11 @@ impl Etcd {
         self.shared.commit_state.borrow().committed
     }
 
+    /// Whether etcd has been seen to lack entries that this node has, and has not had them since.
+    pub fn is_ahead(&self) -> bool {
+        self.shared.known().is_ahead
+    }
+
     /// Where the journal is.
     pub fn address(&self) -> &Address {
         self.shared.client.address()

@@ -45,6 +45,8 @@ pub(crate) struct Known {
     /// When the key of each member was last seen, or else when the member became known.
     pub(crate) last_alive: BTreeMap<u64, Instant>,
     pub(crate) outage: Option<Outage>,
+    /// The outage is that etcd lacks entries which this node has.
+    pub(crate) is_ahead: bool,
     /// How long the last append took.
     pub(crate) append_took: Duration,
     /// Entries without gaps; empty, or up to the head.
@@ -64,6 +66,7 @@ impl Shared {
             alive: BTreeSet::new(),
             last_alive: BTreeMap::new(),
             outage: None,
+            is_ahead: false,
             append_took: Duration::ZERO,
             recent: VecDeque::new(),
             recent_bytes: 0,

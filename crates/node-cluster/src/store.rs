@@ -15,6 +15,12 @@ pub trait JournalStore: Send + Sync {
     /// Why the journal cannot be changed at the moment, with a hint at the cure. This is cheap.
     fn outage(&self) -> Option<String>;
 
+    /// The last entry that this node has, if the service has lost it.
+    fn lost_entry(&self) -> Option<Index>;
+
+    /// Sets what the outage says, after such a loss, about this node's own copy. `None` while that is being saved.
+    fn set_rescue(&self, note: Option<String>);
+
     /// Asks the service for its health.
     fn status(&self) -> BoxFuture<'_, StoreStatus>;
 

@@ -189,6 +189,17 @@ impl Etcd {
         file
     }
 
+    /// Starts all members again without any data, like containers without volumes.
+    pub fn wipe(&mut self) {
+        let all = 0..self.members.len();
+        all.clone().for_each(|member| self.kill(member));
+        for member in all {
+            fs::remove_dir_all(self.data(member)).unwrap();
+            self.restart(member);
+        }
+        self.wait_healthy();
+    }
+
     /// Replaces all members by ones that start from a backup, under the same addresses.
     pub fn restore(&mut self, backup: &Path) {
         let all = 0..self.members.len();

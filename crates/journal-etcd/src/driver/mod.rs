@@ -63,6 +63,7 @@ impl Driver {
         };
         // The node has more than etcd now, so it stays up for those who want to read or save that.
         let Error::Restored(outage) = error else { return shared.kill(&error.to_string()) };
+        shared.known().is_ahead = true;
         report(&shared, Some(outage));
         shared.set_leadership(Leadership::Follower { leader: None });
         let head = shared.known().head;
@@ -74,8 +75,11 @@ impl Driver {
     /// Returns the error that ends it.
     async fn drive(mut self) -> Error {
         loop {
-            match self.step().await {
+            let stepped = self.step().await;
+            self.shared.known().is_ahead |= matches!(stepped, Err(Error::Disputed(_)));
+            match stepped {
                 Ok(()) => {
+                    self.shared.known().is_ahead = false;
                     report(&self.shared, None);
                     self.wait().await;
                 }

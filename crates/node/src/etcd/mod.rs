@@ -1,12 +1,14 @@
 //! Opens a journal that is stored in etcd.
 //!
 //! ```text
+//!  rescue    the snapshot that a node saves when etcd has lost entries
 //!  settings  how etcd is reached, which the data directory remembers
 //!  store     what the rest of the node needs of it beside the journal
 //! ```
 //!
 //! A data directory must never change its kind of journal, except by a restore.
 
+pub(crate) mod rescue;
 mod settings;
 mod store;
 

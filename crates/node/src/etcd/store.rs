@@ -1,32 +1,60 @@
 //! A journal in etcd, as the parts of a node see it that must not know its kind.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use journal::{BoxFuture, Index, Journal, Member, Outage};
 use journal_etcd::{EndpointHealth, Etcd};
 use node_cluster::store::{EndpointStatus, JournalStore, StoreStatus};
 
-pub(crate) struct Store(pub(crate) Arc<Etcd>);
+pub(crate) struct Store {
+    etcd: Arc<Etcd>,
+    rescue: Mutex<Option<String>>,
+}
+
+impl Store {
+    pub(crate) fn new(etcd: Arc<Etcd>) -> Store {
+        Store { etcd, rescue: Mutex::default() }
+    }
+
+    /// Nobody may be told to stop a node before it has saved what only it has.
+    fn message(&self, Outage { cause, cure }: Outage) -> String {
+        match &*self.rescue.lock().unwrap_or_else(PoisonError::into_inner) {
+            _ if !self.etcd.is_ahead() => format!("{cause}\nhint: {cure}"),
+            Some(note) => format!("{cause}\n{note}\nhint: {cure}"),
+            None => {
+                format!("{cause}\nhint: keep this node running: it is saving what etcd has lost")
+            }
+        }
+    }
+}
 
 impl JournalStore for Store {
     fn address(&self) -> String {
-        self.0.address().to_string()
+        self.etcd.address().to_string()
     }
 
     fn prefix(&self) -> String {
-        self.0.address().prefix().to_owned()
+        self.etcd.address().prefix().to_owned()
     }
 
     fn outage(&self) -> Option<String> {
-        self.0.outage().map(message)
+        self.etcd.outage().map(|outage| self.message(outage))
+    }
+
+    fn lost_entry(&self) -> Option<Index> {
+        self.etcd.is_ahead().then(|| self.etcd.committed())
+    }
+
+    fn set_rescue(&self, note: Option<String>) {
+        *self.rescue.lock().unwrap_or_else(PoisonError::into_inner) = note;
     }
 
     fn status(&self) -> BoxFuture<'_, StoreStatus> {
         Box::pin(async {
-            let health = self.0.health().await;
+            let health = self.etcd.health().await;
             StoreStatus {
                 address: self.address(),
-                outage: health.outage.map(message),
+                outage: health.outage.map(|outage| self.message(outage)),
                 warnings: health.warnings,
                 members: health.members,
                 endpoints: health.endpoints.into_iter().map(endpoint).collect(),
@@ -35,12 +63,8 @@ impl JournalStore for Store {
     }
 
     fn set_members(&self, applied: Index, members: &[(Member, bool)]) {
-        self.0.set_members(applied, members);
+        self.etcd.set_members(applied, members);
     }
-}
-
-fn message(Outage { cause, cure }: Outage) -> String {
-    format!("{cause}\nhint: {cure}")
 }
 
 fn endpoint(EndpointHealth { endpoint: address, status }: EndpointHealth) -> EndpointStatus {

@@ -36,7 +36,7 @@ pub enum Error {
     },
     /// There is no journal under the prefix.
     #[error(
-        "`{0}` has no journal to recover\nhint: check the prefix; `windlass cluster snapshot restore --journal` makes one from a snapshot"
+        "`{0}` has no journal to recover\nhint: check the prefix. If etcd has lost its data, recover a control node that has saved `rescued.snap`, or run `windlass cluster snapshot save --stale FILE` at one that still runs; `windlass cluster snapshot restore FILE --replace --journal {0}` goes on from any snapshot"
     )]
     NotInEtcd(String),
     /// A node holds the lock in etcd.

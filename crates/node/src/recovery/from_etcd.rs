@@ -1,7 +1,8 @@
 //! Recovers a cluster from its journal in etcd: after etcd was restored from a backup, or after the
 //! disks of all control nodes were lost.
 //!
-//! This is a restore whose snapshot is the state in etcd. The history of the directory cannot be
+//! This is a restore whose snapshot is the state in etcd, or the one that the node has rescued if that
+//! is newer. The history of the directory cannot be
 //! kept, because it may tell of entries that etcd has lost.
 
 use std::path::Path;
@@ -14,12 +15,13 @@ use tokio::time::Instant;
 use super::error::Error;
 use super::notes::{Incarnations, Pending, check_finished};
 use super::recover::Recovered;
-use super::restore::{NewJournal, install};
+use super::restore::{NewJournal, Restore, Restored, install, open, restore};
 use super::single_voter::read_until;
 use super::steps::RequestedBy;
-use crate::etcd::{self, EtcdSettings};
+use crate::etcd::{self, EtcdSettings, rescue};
 use node_base::data_dir::DataDir;
 use node_base::secrets::Secrets;
+use node_cluster::snapshot;
 use node_worker::executor;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -30,6 +32,10 @@ pub(super) async fn recover(
     by: &RequestedBy,
 ) -> Result<Recovered, Error> {
     let found = find_without_leader(&settings).await?;
+    if is_rescue_newer(data_dir, found)? {
+        return from_rescue(data_dir, settings, by).await;
+    }
+    let found = found.ok_or_else(|| Error::NotInEtcd(settings.address.clone()))?;
     let data_dir = DataDir::open(data_dir)?;
     let dir = &data_dir.path;
     if Pending::read(dir)? == Some(Pending::Restore) {
@@ -64,20 +70,52 @@ pub(super) async fn recover(
         last_run,
         output: aside,
         has_secrets_key: Secrets::exist(dir),
+        rescued_ms: None,
+    })
+}
+
+fn is_rescue_newer(dir: &Path, found: Option<Found>) -> Result<bool, Error> {
+    let path = dir.join(rescue::FILE);
+    if !path.exists() {
+        return Ok(false);
+    }
+    let head = snapshot::check(open(&path)?)?.head;
+    let saved = (u64::from(head.incarnation), head.index);
+    // An interrupted attempt has left a higher incarnation in etcd.
+    let is_begun = Pending::read(dir)? == Some(Pending::Restore);
+    Ok(is_begun || found.is_none_or(|found| saved > (found.incarnation, found.index)))
+}
+
+async fn from_rescue(dir: &Path, etcd: EtcdSettings, by: &RequestedBy) -> Result<Recovered, Error> {
+    let (file, data_dir, etcd) = (dir.join(rescue::FILE), dir.to_owned(), Some(etcd));
+    let wanted = Restore { file, data_dir, etcd, replace: true, incarnation: None, by: by.clone() };
+    let Restored { cluster, node, incarnation, last_run, aside, has_secrets_key, snapshot, .. } =
+        restore(wanted).await?;
+    Ok(Recovered {
+        cluster,
+        node,
+        incarnation,
+        voters_lost: None,
+        unconfirmed: 0,
+        last_run,
+        output: aside,
+        has_secrets_key,
+        rescued_ms: Some(snapshot.head.taken_ms),
     })
 }
 
 /// Waits for the lock of a leader that has died. One that is alive would lose what it acknowledges
 /// from now on.
-async fn find_without_leader(settings: &EtcdSettings) -> Result<Found, Error> {
+async fn find_without_leader(settings: &EtcdSettings) -> Result<Option<Found>, Error> {
     let (connection, address) = (settings.connection()?, settings.address.clone());
     let until = Instant::now() + settings.time_to_miss_a_node();
     loop {
         match etcd::find(&connection).await? {
-            None => return Err(Error::NotInEtcd(address)),
-            Some(found) if !found.is_led => return Ok(found),
-            Some(_) if Instant::now() >= until => return Err(Error::LedInEtcd(address)),
-            Some(_) => tokio::time::sleep(POLL_INTERVAL).await,
+            Some(found) if found.is_led && Instant::now() >= until => {
+                return Err(Error::LedInEtcd(address));
+            }
+            Some(found) if found.is_led => tokio::time::sleep(POLL_INTERVAL).await,
+            found => return Ok(found),
         }
     }
 }

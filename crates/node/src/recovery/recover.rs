@@ -40,6 +40,8 @@ pub struct Recovered {
     pub output: Option<PathBuf>,
     /// There is a key for the secrets of jobs. It may belong to another cluster.
     pub has_secrets_key: bool,
+    /// When the node saved the state that it goes on from, if etcd had less; Unix milliseconds.
+    pub rescued_ms: Option<u64>,
 }
 
 pub(super) async fn recover_in(
@@ -94,6 +96,7 @@ pub(super) async fn recover_in(
         last_run,
         output,
         has_secrets_key: node_base::secrets::Secrets::exist(dir),
+        rescued_ms: None,
     })
 }
 

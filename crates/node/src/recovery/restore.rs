@@ -253,7 +253,7 @@ async fn make_journal(new: NewJournal<'_>, state: State) -> Result<(u64, u64), E
     committed.map(|()| (last_run, upto))
 }
 
-fn open(file: &Path) -> Result<io::BufReader<File>, Error> {
+pub(super) fn open(file: &Path) -> Result<io::BufReader<File>, Error> {
     let opened = File::open(file).map_err(failed("open", file))?;
     Ok(io::BufReader::with_capacity(1 << 20, opened))
 }

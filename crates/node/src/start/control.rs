@@ -22,6 +22,7 @@ use super::shutdown::{spawn_removal_watch, spawn_shutdown, watch_incarnation};
 use super::worker_part::{self, Links, WorkerPart, wait_registered};
 use crate::alerts::Alerts;
 use crate::config::Config;
+use crate::etcd::rescue;
 use crate::processors;
 use crate::publish::Publish;
 use crate::recovery;
@@ -142,6 +143,7 @@ pub(super) async fn start(
     spawn_repair(&parts, publish);
     spawn_until_stopped(&parts, crate::pools::run(parts.clone()));
     spawn_cluster(&config, data_dir, &parts, this_node.clone());
+    spawn_rescue(&parts, &handle, data_dir);
     let alerts = Alerts::new(&parts, handle.clone(), config.url());
     spawn_until_stopped(&parts, alerts.run(parts.journal.leadership()));
     let forwarder = worker_part.as_ref().and_then(|part| part.forwarder.clone());
@@ -154,6 +156,13 @@ pub(super) async fn start(
     };
     register_gauges(&parts, &info, last_contact_ms, supervisor_pid.clone());
     Ok((Control { handle, parts, traced, forwarder, publisher, removal_watch }, supervisor_pid))
+}
+
+/// Only a journal in etcd can lose what this node still has.
+fn spawn_rescue(parts: &Arc<Parts>, handle: &Handle, data_dir: &DataDir) {
+    if let Some(store) = parts.leader.store.clone() {
+        spawn_until_stopped(parts, rescue::run(store, handle.clone(), data_dir.path.clone()));
+    }
 }
 
 /// Opens the listener, announces the node, and waits until it has applied everything that is

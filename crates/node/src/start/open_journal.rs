@@ -82,7 +82,7 @@ pub(super) async fn open(
         let opened = etcd::open(settings, &data_dir.path, &this_node.identity, sync_observer);
         let journal = Arc::new(opened.await?);
         settings.keep(&data_dir.path)?;
-        let store = Arc::new(etcd::Store(journal.clone()));
+        let store = Arc::new(etcd::Store::new(journal.clone()));
         return Ok(OpenJournal { group: journal, consensus: None, store: Some(store) });
     }
     let config = raft::Config {

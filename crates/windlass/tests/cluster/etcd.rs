@@ -30,7 +30,7 @@ fn refusal(output: Output) -> String {
 }
 
 /// Waits until `cluster status` has this text, and returns all of it.
-fn status_with(harness: &Harness, node: &Node, wanted: &str) -> String {
+pub(crate) fn status_with(harness: &Harness, node: &Node, wanted: &str) -> String {
     until(&format!("the status has `{wanted}`"), || {
         Some(text(&harness.ask(node, &["cluster", "status"]).stdout))
             .filter(|status| status.contains(wanted))
@@ -192,17 +192,16 @@ fn the_dashboard_shows_etcd_and_its_outage() -> anyhow::Result<()> {
 }
 
 #[test]
-fn after_etcd_was_restored_the_cluster_stops_until_it_is_recovered() {
+fn a_node_that_was_stopped_while_etcd_was_restored_recovers_from_etcd() {
     let harness = Harness::on_etcd(Etcd::start(1)).leasing(SHORT_LEASE);
     let mut a = harness.start_first("a");
     register_job(&harness, &a);
     let backup = harness.etcd().backup();
     run_job(&harness, &a);
+    a.stop();
     harness.etcd().restore(&backup);
-    status_with(&harness, &a, "windlass cluster recover");
-    a.end();
-    assert!(a.fails_to_start(&harness).contains("windlass cluster recover"));
 
+    assert!(a.fails_to_start(&harness).contains("windlass cluster recover"));
     let recovered = offline(&harness, "a", &["cluster", "recover", "--yes"]);
     assert!(text(&recovered.stdout).contains("incarnation  2"), "{recovered:?}");
     a.restart(&harness);

@@ -1,9 +1,11 @@
 //! What an operator is told after an outage of etcd or a move out of it leads to a cluster that works.
 
+use std::path::Path;
+
 use testkit::etcd::Etcd;
 use testkit::{PATIENCE, text};
 
-use crate::etcd::{SHORT_LEASE, offline, register_job, run_job, succeed, two};
+use crate::etcd::{SHORT_LEASE, offline, register_job, run_job, status_with, succeed, two};
 use crate::harness::{Harness, Node};
 
 /// Two control nodes that are stopped, and the snapshot of their cluster.
@@ -81,4 +83,35 @@ fn after_a_recovery_the_other_control_node_is_told_how_to_join() {
     first.restart(&harness);
     let said = second.fails_to_start(&harness);
     join_with_an_empty_directory(&harness, second, &said, &first);
+}
+
+/// A job is registered after etcd's backup, and is there after `lose` and what the hints ask for.
+fn nothing_is_lost_by_following_the_hints(lose: fn(&mut Etcd, &Path)) {
+    let harness = Harness::on_etcd(Etcd::start(1)).leasing(SHORT_LEASE);
+    let [mut first, mut second] = two(&harness);
+    let backup = harness.etcd().backup();
+    register_job(&harness, &first);
+    lose(&mut harness.etcd(), &backup);
+
+    let status = status_with(&harness, &first, "stop all control nodes");
+    assert!(status.contains("this node has saved its state"), "{status}");
+    succeed(&harness, &first, &["down"]);
+    second.end();
+    assert!(first.fails_to_start(&harness).contains("windlass cluster recover"));
+    let recovered = offline(&harness, first.name, &["cluster", "recover", "--yes"]);
+    assert!(text(&recovered.stdout).contains("etcd had less"), "{recovered:?}");
+    first.restart(&harness);
+    run_job(&harness, &first);
+    let said = second.fails_to_start(&harness);
+    join_with_an_empty_directory(&harness, second, &said, &first);
+}
+
+#[test]
+fn a_node_saves_what_an_etcd_has_lost_that_came_back_empty() {
+    nothing_is_lost_by_following_the_hints(|etcd, _| etcd.wipe());
+}
+
+#[test]
+fn a_node_saves_what_the_backup_of_etcd_lacks() {
+    nothing_is_lost_by_following_the_hints(Etcd::restore);
 }

@@ -22,8 +22,9 @@ of the remaining voters while its node is stopped: the one with the highest
 `windlass_applied_index`, or the last leader. Anything that only the others had
 is lost, even if it was acknowledged. All other nodes have to join again.
 
-With the journal in etcd, use it after etcd was restored from a backup, or with
-`--journal` and an empty directory if the disks of all control nodes are lost.";
+With the journal in etcd, use it after etcd has lost its data or was restored
+from a backup, or with `--journal` and an empty directory if the disks of all
+control nodes are lost.";
 
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = EXAMPLES)]
@@ -70,7 +71,8 @@ fn warning(dir: &Path) -> String {
 
 fn warning_for_etcd(etcd: &EtcdSettings) -> String {
     format!(
-        "the cluster continues from what `{}` has now, with one node.\n\
+        "the cluster continues with one node, from what `{}` has now,\n\
+         or from this node's rescued.snap if that has more.\n\
          History and output start anew.\n\
          Running tasks are stopped here, and start again after the longest lease.\n\
          Stop all control nodes first, and do this on one of them only.",
@@ -103,6 +105,9 @@ fn words(recovered: &Recovered, dir: &Path) -> String {
     let Recovered { cluster, incarnation, voters_lost, unconfirmed, last_run, output, .. } =
         recovered;
     let mut text = format!("cluster      {cluster}\nincarnation  {incarnation}\n");
+    if let Some(rescued) = recovered.rescued_ms.map(model::instant::rfc3339_ms) {
+        text.push_str(&format!("state        what this node saved at {rescued}; etcd had less\n"));
+    }
     match voters_lost {
         None => {}
         Some(0) => text.push_str("voters lost  none\n"),
