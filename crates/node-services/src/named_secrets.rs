@@ -59,7 +59,7 @@ impl NamedSecrets<'_> {
             && let Some(node) = view.state.nodes().values().find(is_older)
         {
             return Err(Refused::Conflict(format!(
-                "node `{}` has an older version, which cannot mask secrets\nhint: upgrade it, and let the tasks end that it started before",
+                "node `{}` has an older version, which cannot mask secrets\nhint: upgrade it, and drain and resume it if it is never idle",
                 node.name
             )));
         }

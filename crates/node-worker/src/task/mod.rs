@@ -172,6 +172,7 @@ impl<C: Connector> Task<C> {
             self.step(Event::EngineEnforces(engine), &mut Vec::new());
         }
         let mut out = Vec::new();
+        self.step(Event::Outdated(self.connector.should_replace(connection)), &mut out);
         self.step(Event::SupervisorUp { hello, recovered }, &mut out);
         out
     }

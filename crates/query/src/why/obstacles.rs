@@ -160,7 +160,9 @@ impl Context<'_> {
             Misfit::Version => Reason::new(
                 ReasonCode::NodeTooOld,
                 format!("node {name} has an older version, which lacks an option of this task"),
-                "upgrade the node; after an upgrade it takes the task once its other tasks have ended",
+                format!(
+                    "upgrade the node; if its tasks then run for more than 30 s, `windlass node drain {name}` and `windlass node resume {name}`"
+                ),
             ),
             Misfit::NotEnforced(_) => self.not_enforced(node.id, task),
             Misfit::Busy => busy(name, self.view.limits(node.id).foreign),

@@ -399,10 +399,12 @@ impl Control {
         let is_sole_voter = self.sessions.has_sole_voter();
         self.ticker.propose(&self.state, now, is_sole_voter, &mut self.batcher);
         self.take_back_parked(now, stamp_ms, effects);
+        self.needs_plan |= self.sessions.renew_supervisors(now, &self.state);
         if !self.batcher.is_idle() {
             return; // This is called again when the batch is delivered.
         }
         let look_ms = self.leases.due_ms().into_iter().chain(ticker::wake_ms(&self.state, now));
+        let look_ms = look_ms.chain(self.sessions.renewal_look_ms());
         self.plan_again_ms.take_if(|at_ms| *at_ms <= self.state.time_ms());
         let next_timer_ms = self.state.timers().next_timer_ms();
         let next_timer_ms = next_timer_ms.into_iter().chain(self.plan_again_ms).min();

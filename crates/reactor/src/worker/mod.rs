@@ -45,6 +45,8 @@ pub enum Event {
         /// The recovered ends.
         recovered: Vec<proto::job::AttemptEnd>,
     },
+    /// Whether the next supervisor to connect is of an older version, and is replaced once it is idle.
+    Outdated(bool),
     /// The supervisor sent a message.
     FromSupervisor(FromSupervisor),
     /// The supervisor is gone.
@@ -84,6 +86,7 @@ pub struct Worker {
     config: Config,
     /// The hello of the supervisor, while it is running.
     supervisor: Option<supervisor::Hello>,
+    is_outdated: bool,
     /// The attempts that the supervisor holds: waiting, running, or ended but not forgotten.
     held: BTreeSet<Attempt>,
     /// The ends of a former supervisor's attempts, until they are committed.
@@ -115,6 +118,7 @@ impl Worker {
         Worker {
             config,
             supervisor: None,
+            is_outdated: false,
             held: BTreeSet::new(),
             recovered: Vec::new(),
             session_open: false,
@@ -186,6 +190,7 @@ impl Worker {
                 self.hello(now, effects);
             }
             Event::FromSupervisor(message) => self.on_supervisor_message(now, message, effects),
+            Event::Outdated(is_outdated) => self.is_outdated = is_outdated,
             Event::SupervisorLost => self.supervisor_lost(effects),
             Event::Measured(load) => {
                 self.load = Some(load);
@@ -255,6 +260,8 @@ impl Worker {
             leaving: self.leaving,
             tasks_max: config.tasks_max,
             task_level: proto::task_level(supervisor.level),
+            next_task_level: u32::from(self.is_outdated)
+                * proto::task_level(proto::SUPERVISOR_LEVEL),
             enforcement: (supervisor.enforcement.clone())
                 .map(|own| Enforcement { engine: self.engine.clone(), ..own }),
             load: self.load.map(Into::into),

@@ -1,10 +1,13 @@
 //! The connections of the nodes, for readers of the cluster's state. They follow from the sessions.
 
+use super::renewal::Renewal;
 use super::{Session, Sessions};
 use crate::control::effect::{Connection, Connections};
 
 /// Shown to users as the reason why a node is not ready.
 const LEAVING: &str = "it is being taken down";
+const RENEWING: &str =
+    "it takes no new work for up to 30 s, to replace the supervisor of an older version";
 
 impl Sessions {
     /// Returns the connections if they have changed since the last call.
@@ -19,7 +22,11 @@ impl Sessions {
 
 impl Session {
     pub(super) fn connection(&self) -> Connection {
-        let degraded = if self.leaving { LEAVING } else { &self.degraded };
+        let degraded = match self.renewal {
+            _ if self.leaving => LEAVING,
+            Renewal::Paused { .. } => RENEWING,
+            Renewal::NotNeeded | Renewal::Failed { .. } => &self.degraded,
+        };
         Connection {
             ready: self.epoch.is_some(),
             degraded: degraded.to_owned(),

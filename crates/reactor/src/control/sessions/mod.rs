@@ -11,6 +11,7 @@ mod connections;
 mod gang;
 mod messages;
 mod placement_input;
+mod renewal;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,6 +27,7 @@ use super::leases::Heartbeat;
 use crate::Now;
 use availability::AvailabilityCache;
 use messages::{assign, assignments, record_report, request_hello, send, stop, withdraw};
+use renewal::Renewal;
 
 /// What a session needs to react to a message.
 pub(super) struct Context<'a> {
@@ -49,6 +51,8 @@ pub(super) struct Sessions {
     connections: Connections,
     published: Connections,
     availability_cache: AvailabilityCache,
+    /// When to look at the nodes with an outdated supervisor, on the monotonic clock.
+    renewal_look_ms: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -68,6 +72,7 @@ struct Session {
     /// The node is shutting down.
     leaving: bool,
     supervisor_lost: bool,
+    renewal: Renewal,
     end_rate: EndRate,
     /// The node has made an offer and has been given nothing since.
     has_offer: bool,
@@ -122,6 +127,7 @@ impl Sessions {
             connections: Connections::new(),
             published: Connections::new(),
             availability_cache: AvailabilityCache::default(),
+            renewal_look_ms: None,
         }
     }
 
@@ -240,11 +246,15 @@ impl Sessions {
             degraded,
             leaving,
             supervisor_lost: false,
+            renewal: Renewal::default(),
             end_rate,
             has_offer: false,
             foreign: model::Resources::default(),
         };
         session.note_load(context.state);
+        if session.is_outdated() {
+            self.renewal_look_ms = Some(now.steady_ms);
+        }
         session.register(id, self.lease_ms(context.state, node), context);
         self.connections.insert(node, session.connection());
         self.availability_cache.mark_changed(node);

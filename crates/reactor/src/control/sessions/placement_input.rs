@@ -37,16 +37,15 @@ impl Sessions {
         PlacementInput { nodes: self.availability_cache.nodes().clone(), ..rest.clone() }
     }
 
-    /// What may be placed on a node. `None` if it is not registered or is shutting down.
+    /// What may be placed on a node. `None` if it takes no work.
     fn node_availability(&mut self, node: NodeId, now: Now) -> Option<NodeAvailability> {
         let (_, session) = self.session_of(node)?;
-        let takes = session.node == node && session.epoch.is_some() && !session.leaving;
+        let takes = session.node == node && session.takes_work();
         takes.then(|| session.node_availability(now))
     }
 
     fn matches_full_scan(&mut self, now: Now) -> bool {
-        let stays = |session: &&mut Session| session.epoch.is_some() && !session.leaving;
-        let welcome = self.by_id.values_mut().filter(stays);
+        let welcome = self.by_id.values_mut().filter(|session| session.takes_work());
         let nodes: OrdMap<_, _> = welcome.map(|of| (of.node, of.node_availability(now))).collect();
         nodes == *self.availability_cache.nodes()
     }

@@ -12,6 +12,7 @@ use reactor::control::{Config, Control, Effect, Event, LeaderId, SessionId, Unav
 use reactor::placement::Plan;
 
 mod graphs;
+mod renewal;
 mod ticks;
 
 const LEADER: LeaderId = (1, 1);
@@ -30,6 +31,7 @@ struct World {
     timers_ms: Vec<u64>,
     /// How many plans were requested.
     plans: usize,
+    connections: reactor::control::Connections,
 }
 
 impl World {
@@ -50,6 +52,7 @@ impl World {
             sent: vec![],
             timers_ms: vec![],
             plans: 0,
+            connections: Default::default(),
         }
     }
 
@@ -82,6 +85,7 @@ impl World {
                 Effect::Send { session, message } => self.sent.push((session, message)),
                 Effect::Timer(at_ms) => self.timers_ms.push(at_ms),
                 Effect::Plan { .. } => self.plans += 1,
+                Effect::Connections(connections) => self.connections = connections,
                 _ => {}
             }
         }
