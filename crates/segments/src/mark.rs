@@ -60,7 +60,10 @@ impl GapReason {
             }
             GapReason::Rotated => "the oldest goes beyond the limit of one attempt".to_owned(),
             GapReason::Gone => "its file is gone".to_owned(),
-            GapReason::Damaged => "its file is damaged".to_owned(),
+            GapReason::Damaged => {
+                "its machine lost power just after it was written, or its file is damaged"
+                    .to_owned()
+            }
             GapReason::Unreadable => "its file cannot be read".to_owned(),
             GapReason::NeverWritten => "the disk did not take it".to_owned(),
             GapReason::Removed => "it was removed (retention)".to_owned(),
@@ -134,6 +137,9 @@ mod tests {
         let mark = GapReason::Full.mark(1);
         assert_eq!(mark, "[windlass: 1 byte of output dropped here: the disk is full]");
         let mark = GapReason::Damaged.mark(1023);
-        assert_eq!(mark, "[windlass: 1023 bytes of output missing here: its file is damaged]");
+        assert_eq!(
+            mark,
+            "[windlass: 1023 bytes of output missing here: its machine lost power just after it was written, or its file is damaged]"
+        );
     }
 }

@@ -25,7 +25,7 @@ pub enum ReadError {
         source: io::Error,
     },
     /// There is no valid end frame at this place.
-    #[error("`{}` has no valid end of an attempt at byte {offset}: the file is damaged or was replaced", path.display())]
+    #[error("`{}` has no valid end of an attempt at byte {offset}: its machine lost power within a second of that end, or the file is damaged or was replaced", path.display())]
     NoEnd {
         /// The file.
         path: PathBuf,

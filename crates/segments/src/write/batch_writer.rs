@@ -51,6 +51,8 @@ pub(super) struct BatchWriter {
     /// Ends that it refused.
     pub(super) refused_ends: Vec<(Attempt, Box<Outcome>)>,
     pub(super) written: Vec<Written>,
+    /// The files that were written to, until the writer takes them.
+    pub(super) unsynced: Vec<FileId>,
     /// Attempts with something new to report.
     touched: Vec<Attempt>,
 }
@@ -86,6 +88,7 @@ impl BatchWriter {
             space_level: SpaceLevel::default(),
             refused_ends: Vec::new(),
             written: Vec::new(),
+            unsynced: Vec::new(),
             touched: Vec::new(),
         })
     }
@@ -344,6 +347,7 @@ impl BatchWriter {
     /// Updates the accounting after a flush.
     pub(super) fn apply(&mut self, file: FileId, flushed: FlushResult) {
         self.disk_error = flushed.disk_error.or(self.disk_error);
+        self.unsynced.extend((!flushed.whole.is_empty()).then_some(file));
         for entry in flushed.whole {
             if let (FrameContent::End(outcome), FileId::Segment(segment)) = (entry.content, file) {
                 let at = OutputRef { segment, offset: entry.offset };

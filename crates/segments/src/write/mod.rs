@@ -19,6 +19,7 @@ mod file_buffer;
 mod own;
 mod queue;
 mod space_level;
+mod syncer;
 mod writer;
 
 pub use config::Config;

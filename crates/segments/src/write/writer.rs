@@ -14,6 +14,7 @@ use super::batch_writer::BatchWriter;
 use super::config::Config;
 use super::disk::{Disk, RealDisk};
 use super::queue::{Queue, Written};
+use super::syncer::Syncer;
 use crate::extents::Extents;
 use crate::stream::Stream;
 
@@ -40,13 +41,16 @@ impl Writer {
     pub(crate) fn start_on(config: Config, disk: Box<dyn Disk>) -> io::Result<Writer> {
         let own_files = config.own_files;
         let queue = Arc::new(Queue::new(config.queue_bytes_max)?);
+        let syncer = Syncer::start(config.dir.clone())?;
         let mut batch_writer = BatchWriter::new(config, disk)?;
         let for_thread = Arc::clone(&queue);
         let run = move || {
             while let Some(batch) = for_thread.take() {
                 let written = batch_writer.write(&batch);
                 for_thread.done(batch, written);
+                syncer.add(batch_writer.unsynced.drain(..));
             }
+            syncer.finish();
             for_thread.finish();
         };
         let thread = std::thread::Builder::new().name("writer".to_owned()).spawn(run)?;
