@@ -8,7 +8,7 @@ use model::{
     Attempt, Element, Ending, NodeId, NotStarted, Outcome, Resources, RunId, StopCause,
     SupervisorId, lease_term_ms,
 };
-use proto::job::{Enforcement, OnLost, Runner};
+use proto::job::{Crowding, Enforcement, OnLost, Runner};
 use proto::supervisor::{
     Condition, Ended, FromSupervisor, Greeting, Hello, Lease, Start, Started, ToSupervisor,
     from_supervisor::Kind as Event, to_supervisor::Kind as Request,
@@ -20,6 +20,8 @@ use crate::follower::{Follower, Knowledge};
 use crate::job::{Job, job_id};
 
 const RUNS_NOTHING: &str = "this node is for benchmarks and runs nothing";
+/// For how long a node takes no more tasks than its service has had room for, in milliseconds.
+const CROWDED_MS: u64 = 30_000;
 
 /// The wall clock, and the clock of leases, which counts from boot.
 #[derive(Clone, Copy)]
@@ -48,6 +50,8 @@ pub(super) struct Attempts {
     enforcement: Option<Enforcement>,
     /// Why its service does not answer; empty if it does.
     degraded: String,
+    /// What the node takes since its service has had no room, and until when, in milliseconds since boot.
+    crowding: Option<(Crowding, u64)>,
     /// The version of the protocol in the daemon's greeting; `None` before that.
     daemon_version: Option<u32>,
     seen: LastAssignment,
@@ -89,6 +93,7 @@ impl Attempts {
             adopted: BTreeMap::new(),
             enforcement: None,
             degraded: String::new(),
+            crowding: None,
             daemon_version: None,
             seen: LastAssignment::default(),
             slots: Slots::new(Resources::default()),
@@ -189,8 +194,38 @@ impl Attempts {
     }
 
     pub(super) fn set_degraded(&mut self, degraded: String) {
-        self.degraded.clone_from(&degraded);
-        self.send(Event::Condition(Condition { degraded }));
+        self.degraded = degraded;
+        self.send_condition();
+    }
+
+    /// The service has no room for a job that is still followed, so the node takes no more than the others.
+    pub(super) fn crowded(&mut self, now: Now, why: String) {
+        let followed = self.held.values().filter(|state| matches!(state, State::Followed { .. }));
+        let crowding = Crowding { tasks_max: followed.count().saturating_sub(1) as u64, why };
+        let until_ms = self.crowded_until_ms().unwrap_or_else(|| {
+            tracing::warn!(why = crowding.why, "a node takes fewer tasks for a while");
+            now.steady_ms + CROWDED_MS
+        });
+        let new = Some((crowding, until_ms));
+        if std::mem::replace(&mut self.crowding, new.clone()) != new {
+            self.send_condition();
+        }
+    }
+
+    pub(super) fn crowded_until_ms(&self) -> Option<u64> {
+        self.crowding.as_ref().map(|(_, until_ms)| *until_ms)
+    }
+
+    /// Lets the node take all that fits again. Raising the limit slowly would let a task that is too
+    /// large for the service keep out all others.
+    pub(super) fn end_crowding(&mut self) {
+        self.crowding = None;
+        self.send_condition();
+    }
+
+    fn send_condition(&mut self) {
+        let crowding = self.crowding.clone().map(|(crowding, _)| crowding);
+        self.send(Event::Condition(Condition { degraded: self.degraded.clone(), crowding }));
     }
 
     pub(super) fn hello(&self) -> Hello {

@@ -105,7 +105,9 @@ impl Executor {
             // Benchmarks measure how much memory the node keeps.
             self.attempts.out.shrink_to_fit();
             let lease_ends_ms = self.attempts.lease_ends_ms();
+            let crowded_until_ms = self.attempts.crowded_until_ms();
             tokio::select! {
+                () = until(crowded_until_ms) => self.attempts.end_crowding(),
                 news = next_news(&mut self.calls) => self.learn(news),
                 () = until(lease_ends_ms) => self.attempts.enforce_lease(now()),
             }
@@ -125,6 +127,7 @@ impl Executor {
         let Some(calls) = &mut self.calls else { return };
         match news {
             News::Started(attempt, started_us) => self.attempts.started(attempt, started_us),
+            News::Full(why) => self.attempts.crowded(now(), why),
             News::Answer(of, answer) => {
                 let was_silent = !calls.silent.is_empty();
                 match &answer {

@@ -28,6 +28,8 @@ pub(super) enum News {
     Started(Attempt, u64),
     /// Whether the service answers for this attempt, or for `None` to the probe.
     Answer(Option<Attempt>, Result<(), String>),
+    /// The service has no room for another job, as the text says.
+    Full(String),
     Ended(Attempt, Box<Outcome>),
 }
 
@@ -59,6 +61,8 @@ pub(super) struct Follower {
     missing: Option<Missing>,
     /// It was killed because it was missing, so its status does not tell how it would have ended.
     is_given_up: bool,
+    /// Why the service has had no room for it, until the executor is told.
+    no_room: Option<String>,
 }
 
 /// A job has not been found since some time.
@@ -86,6 +90,7 @@ impl Follower {
             is_killed: false,
             missing: None,
             is_given_up: false,
+            no_room: None,
         }
     }
 
@@ -100,8 +105,16 @@ impl Follower {
             self.stopped = self.stopped.or(*stop.borrow_and_update()).or(timeout);
             let step = match self.step(&*driver).await {
                 Err(Error::Busy) if !is_silent => Ok(None),
+                // After a request that may still arrive, it can only be asked for again.
+                Err(Error::Full(why)) => {
+                    self.no_room = Some(why);
+                    Ok((self.knowledge == Knowledge::Unsent).then(|| self.put_back()))
+                }
                 step => step,
             };
+            if let Some(why) = self.no_room.take() {
+                let _ = news.send(News::Full(why));
+            }
             if std::mem::replace(&mut is_silent, step.is_err()) != step.is_err() {
                 let answer = step.as_ref().map(drop).map_err(ToString::to_string);
                 let _ = news.send(News::Answer(Some(attempt), answer));
@@ -214,7 +227,7 @@ impl Follower {
         let answer = driver.start(&self.job).await;
         self.knowledge = match &answer {
             Ok(None) => Knowledge::Exists,
-            Err(Error::Unreachable(_) | Error::Busy) => self.knowledge,
+            Err(Error::Unreachable(_) | Error::Busy | Error::Full(_)) => self.knowledge,
             Ok(Some(_)) if self.knowledge == Knowledge::Unsent => Knowledge::Refused,
             Ok(Some(_)) | Err(Error::Unknown(_)) => Knowledge::MayExist,
         };
@@ -223,7 +236,11 @@ impl Follower {
     }
 
     async fn ended(&mut self, driver: &dyn Driver, end: End) -> Result<Outcome, Error> {
-        let End { ending, log_bytes, was_killed, started_us, remote, usage } = end;
+        let End { ending, no_room, log_bytes, was_killed, started_us, remote, usage } = end;
+        if no_room.is_some() && self.stopped.is_none() {
+            self.no_room = no_room;
+            return Ok(self.put_back());
+        }
         // The service may say so only some time after the job has ended by itself.
         if was_killed == Some(false) && !matches!(ending, Ending::NotStarted(_)) {
             (self.stopped, self.is_given_up) = (None, false);
@@ -257,6 +274,12 @@ impl Follower {
         let output_truncated = log_bytes.is_none() && output_bytes >= COUNTED_BYTES_MAX;
         let (remote, usage) = (remote.into(), usage.into());
         Ok(Outcome { output_bytes, output_truncated, remote, usage, ..self.outcome(ending) })
+    }
+
+    /// The outcome with which the element returns to the queue, and nothing counts against it.
+    fn put_back(&self) -> Outcome {
+        let withdrawn = self.outcome(Ending::NotStarted(NotStarted::Withdrawn));
+        Outcome { stopped: Some(StopCause::Drain), ..withdrawn }
     }
 
     fn outcome(&self, ending: Ending) -> Outcome {

@@ -83,6 +83,8 @@ pub enum Status {
 pub struct End {
     /// How it has ended.
     pub ending: Ending,
+    /// It was accepted, but has never started for lack of room, as the text says.
+    pub no_room: Option<String>,
     /// The size of its output. Without one the output is fetched and counted.
     pub log_bytes: Option<u64>,
     /// Whether a kill has ended it, also that of another leader; `None` if the service does not say.
@@ -98,7 +100,15 @@ pub struct End {
 impl From<Ending> for End {
     fn from(ending: Ending) -> End {
         let (remote, usage) = Default::default();
-        End { ending, log_bytes: None, was_killed: None, started_us: None, remote, usage }
+        End {
+            ending,
+            no_room: None,
+            log_bytes: None,
+            was_killed: None,
+            started_us: None,
+            remote,
+            usage,
+        }
     }
 }
 
@@ -111,6 +121,10 @@ pub enum Error {
     /// The call had no effect, because the service takes only so many at a time. That is no fault.
     #[error("it takes no more requests at the moment")]
     Busy,
+    /// The call had no effect, because the service has no room for another job at the moment. That is no
+    /// fault either.
+    #[error("{0}")]
+    Full(String),
     /// The call may or may not have had its effect.
     #[error("{0}")]
     Unknown(String),

@@ -16,7 +16,7 @@ use crate::logs::Logs;
 use crate::pace::Pace;
 use crate::request::{Request, log_stream};
 use crate::settings::Settings;
-use crate::task::{STOP_REASON, Task, printable};
+use crate::task::{STOP_REASON, Task, no_room, printable};
 
 /// For how long after its placement a job is asked for. A token lasts for an hour at least; the
 /// rest is for clocks that differ, and for a request that is on its way.
@@ -134,7 +134,7 @@ impl Client {
         let task = match answer.await {
             Ok(Launched { mut tasks, failures }) => match (tasks.pop(), failures.first()) {
                 (Some(task), _) => task,
-                (None, Some(failure)) => return Ok(Some(no_room(failure))),
+                (None, Some(failure)) => return failed(failure).map(Some),
                 (None, None) => return Err(Error::Unknown("it answers with no task".to_owned())),
             },
             Err(aws::Error::Refused { code, body, message, .. }) if code == "ConflictException" => {
@@ -294,11 +294,14 @@ fn may_ask(job: &Job) -> bool {
     (system::now_us() / 1000).saturating_sub(job.placed_ms) < ASK_MS_MAX
 }
 
-/// ECS has found no machine for a task.
-fn no_room(failure: &Value) -> NotStarted {
+/// What an entry of `failures` says about its job.
+fn failed(failure: &Value) -> Result<NotStarted, Error> {
     let said = ["reason", "detail"].into_iter().filter_map(|field| failure[field].as_str());
     let said = printable(&said.collect::<Vec<_>>().join(": "));
-    NotStarted::Transient(format!("ECS has no room for it: {said}"))
+    match no_room(&said) {
+        Some(why) => Err(Error::Full(why)),
+        None => Ok(NotStarted::Transient(format!("ECS has found no machine for it: {said}"))),
+    }
 }
 
 /// What the failure of a request for a task says about its job.
@@ -309,16 +312,13 @@ fn refusal(error: aws::Error) -> Result<NotStarted, Error> {
         aws::Error::NoAnswer(_) | aws::Error::NotSent(_) => Err(failure(error)),
         aws::Error::Denied { .. } => Ok(NotStarted::Refused(why)),
         aws::Error::Refused { code, message, .. } if INVALID.contains(&code.as_str()) => {
-            let passes = [
-                "reached the limit",
-                "limit exceeded",
-                "capacity",
-                "inactive",
-                "no container instances",
-                "concurrent",
-            ];
-            let passes = passes.iter().any(|words| message.to_lowercase().contains(words));
-            Ok(if passes { NotStarted::Transient(why) } else { NotStarted::Refused(why) })
+            let passes =
+                ["inactive", "concurrent"].iter().any(|word| message.to_lowercase().contains(word));
+            match no_room(&message) {
+                Some(why) => Err(Error::Full(why)),
+                None if passes => Ok(NotStarted::Transient(why)),
+                None => Ok(NotStarted::Refused(why)),
+            }
         }
         // Only a proxy answers without a code of AWS, and it may have passed the request on.
         aws::Error::Refused { code, .. } if code.parse::<u16>().is_ok() => Err(Error::Unknown(why)),

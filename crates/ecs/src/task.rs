@@ -91,8 +91,12 @@ impl Task {
             unenforced: unenforced(job),
             ..Usage::default()
         };
+        let is_unstarted = matches!(ending, Ending::NotStarted(NotStarted::Transient(_)));
+        // A registry that throttles is asked again too, but not for ever.
+        let no_room = no_room(&said).filter(|_| is_unstarted && !said.contains("CannotPull"));
         let interruption = if ending == Ending::Gone { said } else { String::new() };
         End {
+            no_room,
             // The output is read to its end when somebody wants it: its last lines may come late.
             log_bytes: Some(0),
             was_killed: Some(was_killed),
@@ -119,6 +123,25 @@ impl Task {
             parts.into_iter().filter(|part| !part.is_empty()).map(printable).collect();
         parts.join(": ")
     }
+}
+
+/// The reason for users, if ECS says that a quota, the cluster or the capacity of AWS is used up, or passes on that
+/// EC2 throttles it.
+pub(crate) fn no_room(said: &str) -> Option<String> {
+    const WORDS: [&str; 8] = [
+        "reached the limit",
+        "limit exceeded",
+        "limitexceeded",
+        "capacity is unavailable",
+        "insufficientinstancecapacity",
+        "empty capacity provider",
+        "no container instances",
+        "resource:",
+    ];
+    // That is how a missing permission is named.
+    let lower = said.to_lowercase().replace("on resource:", "");
+    let is_so = WORDS.iter().any(|words| lower.contains(words));
+    is_so.then(|| format!("ECS has no room: {}", printable(said)))
 }
 
 /// Only what another attempt would surely meet again ends the element.

@@ -40,21 +40,18 @@ impl LeaderConnections {
                     foreign: one.foreign.map(Into::into).unwrap_or_default(),
                     free_disk_percent: load.and_then(|load| load.free_disk_percent()),
                 };
-                let (ready, degraded) = (one.ready, one.degraded);
-                let (pulls, unstored, forwarding) = (one.pulls, one.unstored, one.forwarding);
-                Some((
-                    node,
-                    Connection {
-                        ready,
-                        degraded,
-                        limits,
-                        enforcement,
-                        load,
-                        pulls,
-                        unstored,
-                        forwarding,
-                    },
-                ))
+                let connection = Connection {
+                    ready: one.ready,
+                    degraded: one.degraded,
+                    limits,
+                    enforcement,
+                    load,
+                    pulls: one.pulls,
+                    unstored: one.unstored,
+                    crowding: one.crowding,
+                    forwarding: one.forwarding,
+                };
+                Some((node, connection))
             });
             *known = (confirmed.version, each.collect());
         }

@@ -97,7 +97,9 @@ mod tests {
     use crate::supervisor::{Condition, FromSupervisor, from_supervisor::Kind};
 
     fn condition(text: &str) -> FromSupervisor {
-        FromSupervisor { kind: Some(Kind::Condition(Condition { degraded: text.to_owned() })) }
+        FromSupervisor {
+            kind: Some(Kind::Condition(Condition { degraded: text.to_owned(), crowding: None })),
+        }
     }
 
     #[test]

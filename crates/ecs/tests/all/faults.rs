@@ -6,7 +6,9 @@ use std::time::Instant;
 
 use driver::{Driver, Job, Sweep, job_id};
 use model::{ClusterId, Ending, NotStarted, StopCause};
-use testkit::ecs::Fault::{Delay, Deny, LoseAnswer, LoseRequest, NoRoom, Throttle};
+use testkit::ecs::Fault::{
+    Delay, Deny, LoseAnswer, LoseRequest, NoRoom, OverQuota, Throttle, ThrottledByEc2,
+};
 use testkit::ecs::{Ecs, IDLE_IMAGE};
 use testkit::until;
 
@@ -125,24 +127,46 @@ async fn a_task_that_an_earlier_leader_has_stopped_is_no_success() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_refusal_says_why_and_whether_to_try_again() {
+async fn a_refusal_says_why() {
     let ecs = Ecs::start();
-    ecs.fail_next("RunTask", &[Deny, NoRoom]);
+    ecs.fail_next("RunTask", &[Deny]);
     let mut leader = Leader::new(&ecs.url).await;
     let long = "x".repeat(8192);
-    for (index, script, is_transient, why) in [
-        (1, "true", false, "the credentials lack a permission for ecs:RunTask"),
-        (2, "true", true, "ECS has no room for it: RESOURCE:MEMORY"),
-        (3, &long, false, "characters as JSON, and ECS takes 8192"),
+    for (index, script, why) in [
+        (1, "true", "the credentials lack a permission for ecs:RunTask"),
+        (2, &long, "characters as JSON, and ECS takes 8192"),
     ] {
         leader.start(&sh(script), index..=index);
         let outcome = leader.end().await;
-        assert!(
-            outcome.describe().contains(why) && outcome.is_transient() == is_transient,
-            "{outcome:?}"
-        );
+        assert!(outcome.describe().contains(why) && !outcome.is_transient(), "{outcome:?}");
     }
-    assert_eq!(ecs.requests("RunTask"), 2);
+    assert_eq!(ecs.requests("RunTask"), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn without_room_an_element_is_put_back_and_the_node_takes_no_more_than_it_runs() {
+    let ecs = Ecs::start();
+    let mut leader = Leader::new(&ecs.url).await;
+    leader.start(&sh(ENDLESS), 1..=1);
+    leader.started().await;
+    ecs.fail_next("RunTask", &[NoRoom, OverQuota, ThrottledByEc2]);
+    for (index, said) in (2..).zip(["RESOURCE:MEMORY", "vCPUs", "RequestLimitExceeded"]) {
+        leader.start(&sh("true"), index..=index);
+        let crowding = leader.crowded().await;
+        assert!(crowding.tasks_max == 1 && crowding.why.contains(said), "{crowding:?}");
+        assert_eq!(leader.end().await.ending, Ending::NotStarted(NotStarted::Withdrawn));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lost_request_at_a_full_quota_waits_for_room_on_a_node_that_answers() {
+    let ecs = Ecs::start();
+    ecs.fail_next("RunTask", &[LoseRequest, OverQuota, OverQuota]);
+    let mut leader = Leader::new(&ecs.url).await;
+    leader.start(&sh("exit 3"), 1..=1);
+    leader.silent().await;
+    leader.answers().await;
+    assert_eq!(leader.end().await.ending, Ending::Exited { code: 3 });
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -116,6 +116,21 @@ impl Leader {
         self.before_end(degraded).await
     }
 
+    /// Waits until the node answers again.
+    pub(crate) async fn answers(&mut self) {
+        let is_so = |event| matches!(event, Event::Condition(now) if now.degraded.is_empty());
+        self.before_end(|event| is_so(event).then_some(())).await;
+    }
+
+    /// Waits until the node takes fewer tasks.
+    pub(crate) async fn crowded(&mut self) -> proto::job::Crowding {
+        self.before_end(|event| match event {
+            Event::Condition(condition) => condition.crowding,
+            _ => None,
+        })
+        .await
+    }
+
     pub(crate) async fn end(&mut self) -> Outcome {
         loop {
             if let Event::Ended(ended) = self.next().await {

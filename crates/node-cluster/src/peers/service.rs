@@ -203,6 +203,7 @@ fn connection((node, connection): (&NodeId, &reactor::control::Connection)) -> C
         enforcement: Some(connection.enforcement.clone()),
         load: connection.load.map(Into::into),
         pulls: connection.pulls.clone(),
+        crowding: connection.crowding.clone(),
         unstored: connection.unstored.clone(),
         forwarding: connection.forwarding.clone(),
         foreign: Some(connection.limits.foreign.into()),

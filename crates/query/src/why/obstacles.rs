@@ -182,14 +182,10 @@ impl Context<'_> {
             Misfit::TooFew(resource) => too_few(name, node, task, &resource),
             Misfit::Full => full(name, node, wants),
             Misfit::InUse(resource) => in_use(name, node, task, &resource),
-            Misfit::TasksMax => Reason::new(
-                ReasonCode::NoRoom,
-                format!(
-                    "node {name} runs {}, and its limits of open files and processes allow no more",
-                    count_of(node.running(), "task")
-                ),
-                "one of those that run there ends; with higher limits (`ulimit -Hn`, `ulimit -u`, `pids.max`) the node runs more at once",
-            ),
+            Misfit::TasksMax => {
+                let connection = self.view.connections.get(&node.id);
+                tasks_max(name, node, connection.map_or("", |one| &one.crowding))
+            }
             Misfit::Headroom => Reason::new(
                 ReasonCode::Headroom,
                 format!(
@@ -242,6 +238,22 @@ fn lacking(node: &Node, task: &TaskSpec, misfit: &Misfit) -> Option<Lack> {
         Misfit::Headroom if cpu_milli == 0 => Some(Lack::Memory),
         Misfit::Full | Misfit::Headroom | Misfit::TasksMax => Some(Lack::Cpus),
         _ => None,
+    }
+}
+
+fn tasks_max(name: &str, node: &Node, crowding: &str) -> Reason {
+    let runs = format!("node {name} runs {}", count_of(node.running(), "task"));
+    match crowding {
+        "" => Reason::new(
+            ReasonCode::NoRoom,
+            format!("{runs}, and its limits of open files and processes allow no more"),
+            "one of those that run there ends; with higher limits (`ulimit -Hn`, `ulimit -u`, `pids.max`) the node runs more at once",
+        ),
+        why => Reason::new(
+            ReasonCode::NoRoom,
+            format!("{runs}, and takes no more for now: {why}"),
+            "one of those that run there ends; more are tried again after 30 s",
+        ),
     }
 }
 

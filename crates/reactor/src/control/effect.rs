@@ -162,6 +162,8 @@ pub struct Connection {
     pub pulls: Vec<proto::job::ImagePull>,
     /// Its attempts that have ended, and wait for copies of their files.
     pub unstored: Vec<proto::job::Unstored>,
+    /// Why its service takes fewer tasks for now; empty if it does not.
+    pub crowding: String,
     /// Where it forwards output to, and how far it has got.
     pub forwarding: Vec<proto::job::Forwarding>,
 }

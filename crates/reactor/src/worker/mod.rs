@@ -16,7 +16,7 @@ pub use config::{Config, Gpus};
 use lease::{Lease, LeaseRequest};
 use model::{Attempt, Element, Load, Resources, RunId};
 use offer::OfferTimer;
-use proto::job::{Enforcement, EngineEnforcement, ImagePull, Label, Unstored};
+use proto::job::{Crowding, Enforcement, EngineEnforcement, ImagePull, Label, Unstored};
 use proto::session::{
     Assignment, Condition, Heartbeat, Hello, Offer, SupervisorLost, ToControl, ToWorker, Welcome,
     to_control, to_worker,
@@ -103,6 +103,7 @@ pub struct Worker {
     load: Option<Load>,
     pulls: Vec<ImagePull>,
     unstored: Vec<Unstored>,
+    crowding: Option<Crowding>,
     forwarding: Vec<proto::job::Forwarding>,
     /// Which limits the container engine enforces.
     engine: Option<EngineEnforcement>,
@@ -131,6 +132,7 @@ impl Worker {
             load: None,
             pulls: Vec::new(),
             unstored: Vec::new(),
+            crowding: None,
             forwarding: Vec::new(),
             engine: None,
             timer_at_ms: None,
@@ -267,6 +269,7 @@ impl Worker {
             load: self.load.map(Into::into),
             pulls: self.pulls.clone(),
             unstored: self.unstored.clone(),
+            crowding: self.crowding.clone(),
             forwarding: self.forwarding.clone(),
         };
         self.lease.sent(LeaseRequest::Hello(self.last_hello), now.steady_ms);
@@ -285,8 +288,9 @@ impl Worker {
         let (degraded, load) = (supervisor.degraded.clone(), self.load.map(Into::into));
         let (pulls, engine) = (self.pulls.clone(), self.engine.clone());
         let (leaving, forwarding) = (self.leaving, self.forwarding.clone());
-        let unstored = self.unstored.clone();
-        let condition = Condition { degraded, leaving, load, pulls, engine, unstored, forwarding };
+        let (unstored, crowding) = (self.unstored.clone(), self.crowding.clone());
+        let condition =
+            Condition { degraded, leaving, load, pulls, engine, unstored, crowding, forwarding };
         effects.push(to_control(to_control::Kind::Condition(condition)));
     }
 
@@ -412,6 +416,7 @@ impl Worker {
                 if let Some(supervisor) = &mut self.supervisor {
                     supervisor.degraded.clone_from(&condition.degraded);
                 }
+                self.crowding = condition.crowding;
                 self.condition(effects);
             }
             Some(from_supervisor::Kind::Lease(lease_update)) => {
@@ -434,7 +439,7 @@ impl Worker {
 
     /// Keeps the ends that the lost supervisor had reported. They are recovered ends now.
     fn supervisor_lost(&mut self, effects: &mut Vec<Effect>) {
-        self.supervisor = None;
+        (self.supervisor, self.crowding) = (None, None);
         self.held.clear();
         self.offers.held(&self.held);
         self.epoch = None;

@@ -37,6 +37,10 @@ pub enum Fault {
     Deny,
     /// `RunTask` finds no machine.
     NoRoom,
+    /// `RunTask` would exceed the account's quota of vCPUs.
+    OverQuota,
+    /// `RunTask` passes on that EC2 throttles it.
+    ThrottledByEc2,
 }
 
 /// The mock. Its tasks are killed on drop.
@@ -183,6 +187,15 @@ impl State {
             }
             Some(Fault::Deny) => {
                 return Some(Err(refusal("AccessDeniedException", "Not authorized.")));
+            }
+            Some(Fault::OverQuota) => {
+                let reason = "You\u{2019}ve reached the limit on the number of vCPUs you can run concurrently";
+                return Some(Ok(json!({ "tasks": [], "failures": [{ "reason": reason }] })));
+            }
+            Some(Fault::ThrottledByEc2) => {
+                let message =
+                    "Error retrieving subnet information (ErrorCode: RequestLimitExceeded)";
+                return Some(Err(refusal("InvalidParameterException", message)));
             }
             Some(Fault::NoRoom) => {
                 return Some(Ok(

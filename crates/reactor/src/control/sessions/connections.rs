@@ -35,6 +35,7 @@ impl Session {
             load: self.hello.load.map(Into::into),
             pulls: self.hello.pulls.clone(),
             unstored: self.hello.unstored.clone(),
+            crowding: self.hello.crowding.iter().map(|now| now.why.as_str()).collect(),
             forwarding: self.hello.forwarding.clone(),
         }
     }

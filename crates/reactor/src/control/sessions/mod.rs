@@ -205,6 +205,7 @@ impl Sessions {
                     (session.degraded, session.leaving) = (condition.degraded, condition.leaving);
                     (session.hello.load, session.hello.pulls) = (condition.load, condition.pulls);
                     session.hello.unstored = condition.unstored;
+                    session.hello.crowding = condition.crowding;
                     session.hello.forwarding = condition.forwarding;
                     session.hello.enforcement.get_or_insert_default().engine = condition.engine;
                     session.note_load(context.state);

@@ -69,8 +69,9 @@ impl Session {
     pub(super) fn limits(&self) -> NodeLimits {
         let [enforced, enforced_by_engine] =
             self.hello.enforcement.as_ref().map(Enforcement::controllers).unwrap_or_default();
+        let crowded = self.hello.crowding.as_ref().map_or(u64::MAX, |now| now.tasks_max);
         NodeLimits {
-            tasks_max: self.hello.tasks_max.unwrap_or(u64::MAX),
+            tasks_max: self.hello.tasks_max.unwrap_or(u64::MAX).min(crowded),
             task_level: self.hello.task_level.max(machine::FIRST_LEVEL),
             enforced,
             enforced_by_engine,
@@ -86,7 +87,10 @@ impl Session {
     fn node_availability(&mut self, now: Now) -> NodeAvailability {
         let has_offer = self.has_offer || !self.hello.offers;
         NodeAvailability {
-            prefetched: self.end_rate.prefetch_max(now.steady_ms),
+            prefetched: match self.hello.crowding {
+                Some(_) => 0,
+                None => self.end_rate.prefetch_max(now.steady_ms),
+            },
             has_offer,
             limits: self.limits(),
         }

@@ -312,7 +312,7 @@ impl EventLoop {
         if degraded != self.degraded {
             log::line(format_args!("degraded: `{degraded}`"));
             self.degraded.clone_from(&degraded);
-            self.daemon.send(Event::Condition(Condition { degraded }));
+            self.daemon.send(Event::Condition(Condition { degraded, crowding: None }));
         }
     }
 
