@@ -49,10 +49,13 @@ impl Api {
         let mut services = self.services.lock().expect("nothing panics with this lock");
         services.take_if(|(used, _)| *used != credentials);
         let (_, both) = services.get_or_insert_with(|| {
-            let endpoint = Some(ecs.endpoint.clone()).filter(|url| !url.is_empty());
-            let access = Access { region: ecs.region.clone(), endpoint, credentials };
-            let both = ["ecs", "logs"].map(|name| Service::new(name, &access));
-            (access.credentials, both)
+            let service = |name, urls: &[&String]| {
+                let endpoint = urls.iter().find(|url| !url.is_empty()).map(|url| (*url).clone());
+                let (region, credentials) = (ecs.region.clone(), credentials.clone());
+                Service::new(name, &Access { region, endpoint, credentials })
+            };
+            let logs = service("logs", &[&ecs.logs_endpoint, &ecs.endpoint]);
+            (credentials.clone(), [service("ecs", &[&ecs.endpoint]), logs])
         });
         Ok(both[usize::from(matches!(action, Action::Logs(_)))].clone())
     }

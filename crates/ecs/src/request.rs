@@ -107,6 +107,7 @@ fn definition(
         "networkMode": if ecs.subnets.is_empty() { "bridge" } else { "awsvpc" },
         "cpu": size.cpu_units.to_string(),
         "memory": size.memory_mib.to_string(),
+        "ephemeralStorage": (ecs.disk_bytes > 0).then(|| json!({ "sizeInGiB": ecs.disk_bytes.div_ceil(1 << 30) })),
         "executionRoleArn": ecs.execution_role,
         "taskRoleArn": ecs.task_role,
         "containerDefinitions": [container],
@@ -115,7 +116,10 @@ fn definition(
 
 fn run(settings: &Settings, id: &str, overrides: Value) -> Value {
     let (ecs, name) = (&settings.ecs, settings.name(id));
-    let is_spot = ecs.launch_type == FARGATE_SPOT;
+    let provider = match ecs.launch_type == FARGATE_SPOT {
+        true => Some("FARGATE_SPOT"),
+        false => Some(ecs.capacity_provider.as_str()).filter(|name| !name.is_empty()),
+    };
     let network = json!({ "awsvpcConfiguration": without_empty(json!({
         "subnets": ecs.subnets,
         "securityGroups": ecs.security_groups,
@@ -127,8 +131,8 @@ fn run(settings: &Settings, id: &str, overrides: Value) -> Value {
         // A token has at most 64 characters, and a name may have more.
         "clientToken": hex::encode(Sha256::digest(format!("{}/{name}", settings.family))),
         "startedBy": name,
-        "launchType": (!is_spot).then(|| ecs.launch_type.to_uppercase()),
-        "capacityProviderStrategy": is_spot.then(|| json!([{ "capacityProvider": "FARGATE_SPOT", "weight": 1 }])),
+        "launchType": provider.is_none().then(|| ecs.launch_type.to_uppercase()),
+        "capacityProviderStrategy": provider.map(|name| json!([{ "capacityProvider": name, "weight": 1 }])),
         "networkConfiguration": (!ecs.subnets.is_empty()).then_some(network),
         "overrides": overrides,
     }))
@@ -140,4 +144,41 @@ fn without_empty(mut object: Value) -> Value {
         fields.retain(|_, value| !value.is_null() && *value != "" && *value != json!([]));
     }
     object
+}
+
+#[cfg(test)]
+mod tests {
+    use model::ClusterId;
+    use proto::job::{Ecs, Processor};
+
+    use super::*;
+
+    fn request(ecs: Ecs) -> Result<Request, String> {
+        let ecs = Ecs {
+            region: "r".into(),
+            execution_role: "e".into(),
+            subnets: vec!["subnet-1".into()],
+            ..ecs
+        };
+        let mut node =
+            Processor { url: "ecs://c".into(), ecs: Some(ecs.into()), ..Default::default() };
+        crate::complete(&mut node)?;
+        let settings = Settings::new(&node, ClusterId::from_bytes(&[1; 16]).unwrap(), 1).unwrap();
+        Request::of(&settings, &Job::new("1".into(), Vec::new()))
+    }
+
+    #[test]
+    fn a_capacity_provider_replaces_the_launch_type_and_only_fargate_has_a_disk() {
+        let scaled = Ecs { capacity_provider: "grows".into(), ..Ecs::default() };
+        let Request { definition, run } = request(scaled.clone()).unwrap();
+        assert_eq!(run["capacityProviderStrategy"][0]["capacityProvider"], "grows");
+        assert!(
+            run.get("launchType").is_none() && definition["requiresCompatibilities"][0] == "EC2"
+        );
+
+        let large = request(Ecs { disk_bytes: 50 << 30, ..Ecs::default() }).unwrap();
+        assert_eq!(large.definition["ephemeralStorage"]["sizeInGiB"], 50);
+        assert!(request(Ecs { disk_bytes: 50 << 30, ..scaled }).is_err());
+        assert!(request(Ecs { disk_bytes: 20 << 30, ..Ecs::default() }).is_err());
+    }
 }

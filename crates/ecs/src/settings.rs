@@ -12,6 +12,8 @@ pub(crate) const EC2: &str = "ec2";
 const LOG_GROUP_DEFAULT: &str = "/windlass";
 /// The most that Fargate has for a CPU.
 const SLOT_MEMORY_BYTES: u64 = 8 << 30;
+/// The limits of `ephemeralStorage`.
+const DISK_GIB: std::ops::RangeInclusive<u64> = 21..=200;
 /// The limits of `awsvpcConfiguration`.
 const SUBNETS_MAX: usize = 16;
 const SECURITY_GROUPS_MAX: usize = 5;
@@ -62,8 +64,9 @@ pub fn complete(processor: &mut Processor) -> Result<(), String> {
         processor.memory_bytes = u64::from(processor.slots) * SLOT_MEMORY_BYTES;
     }
     let ecs = processor.ecs.get_or_insert_default();
+    let launch_type = if ecs.capacity_provider.is_empty() { FARGATE } else { EC2 };
     for (value, default) in
-        [(&mut ecs.launch_type, FARGATE), (&mut ecs.log_group, LOG_GROUP_DEFAULT)]
+        [(&mut ecs.launch_type, launch_type), (&mut ecs.log_group, LOG_GROUP_DEFAULT)]
     {
         if value.is_empty() {
             default.clone_into(value);
@@ -103,7 +106,18 @@ fn fault(ecs: &Ecs, has_secret: bool) -> Option<&'static str> {
         "expected a default image such as `debian:13`"
     } else if ecs.machine_role && has_secret {
         "the keys come either from `--secret` or from `--machine-role`"
-    } else if !ecs.endpoint.is_empty() && !is_endpoint(&ecs.endpoint) {
+    } else if !ecs.capacity_provider.is_empty()
+        && (is_fargate || !is_word(&ecs.capacity_provider, "-_"))
+    {
+        "a capacity provider is given by its name, and is for the launch type `ec2`"
+    } else if ecs.disk_bytes > 0
+        && (!is_fargate || !DISK_GIB.contains(&ecs.disk_bytes.div_ceil(1 << 30)))
+    {
+        "only Fargate has a `--disk`, from 21GiB to 200GiB"
+    } else if [&ecs.endpoint, &ecs.logs_endpoint]
+        .iter()
+        .any(|url| !url.is_empty() && !is_endpoint(url))
+    {
         "expected an endpoint such as `https://HOST`, without a password, a path or a query"
     } else {
         return None;

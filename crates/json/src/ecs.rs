@@ -35,6 +35,12 @@ pub struct Ecs {
     pub machine_role: bool,
     /// A URL that takes the place of those of ECS and CloudWatch Logs.
     pub endpoint: Option<String>,
+    /// A URL for CloudWatch Logs alone.
+    pub logs_endpoint: Option<String>,
+    /// The capacity provider that starts tasks, so that a cluster on EC2 grows for them.
+    pub capacity_provider: Option<String>,
+    /// The disk of each task on Fargate, from 21 to 200 GiB; 20 GiB by default.
+    pub disk_bytes: Option<u64>,
 }
 
 impl From<Ecs> for job::Ecs {
@@ -52,6 +58,9 @@ impl From<Ecs> for job::Ecs {
             overflow: ecs.overflow,
             machine_role: ecs.machine_role,
             endpoint: ecs.endpoint.unwrap_or_default(),
+            logs_endpoint: ecs.logs_endpoint.unwrap_or_default(),
+            capacity_provider: ecs.capacity_provider.unwrap_or_default(),
+            disk_bytes: ecs.disk_bytes.unwrap_or_default(),
         }
     }
 }
@@ -71,6 +80,9 @@ impl From<&job::Ecs> for Ecs {
             overflow: ecs.overflow,
             machine_role: ecs.machine_role,
             endpoint: text(&ecs.endpoint),
+            logs_endpoint: text(&ecs.logs_endpoint),
+            capacity_provider: text(&ecs.capacity_provider),
+            disk_bytes: (ecs.disk_bytes > 0).then_some(ecs.disk_bytes),
         }
     }
 }

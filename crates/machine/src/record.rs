@@ -59,6 +59,9 @@ pub(crate) const LEVEL_MEMORY_OF_POOLS: u32 = 12;
 pub(crate) const LEVEL_OCCUPANCY: u32 = 12;
 /// From this level on, run times are remembered, and several tasks can have a reservation.
 pub const LEVEL_GUESSES: u32 = 12;
+/// The capacity provider, the disk and the endpoint for logs of a node on ECS, and how long the machines of
+/// a pool wait for their cluster.
+pub const LEVEL_CLOUD_OPTIONS: u32 = 12;
 
 /// Why a record cannot be applied by this binary.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

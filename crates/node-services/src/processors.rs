@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use machine::{LEVEL_ECS, LEVEL_PROCESSORS};
+use machine::{LEVEL_CLOUD_OPTIONS, LEVEL_ECS, LEVEL_PROCESSORS};
 use model::job::limits::{LABELS_MAX, NAME_BYTES_MAX};
 use model::{Cause, Container, NodeId, Refused};
 use proto::job::{Label, Processor};
@@ -65,7 +65,14 @@ impl Processors<'_> {
         }
         let node = NodeId(uuid::Uuid::new_v4());
         self.probe(&processor).await.map_err(Refused::Invalid)?;
-        let level = if processor.ecs.is_some() { LEVEL_ECS } else { LEVEL_PROCESSORS };
+        let is_recent = |ecs: &proto::job::Ecs| {
+            ecs.disk_bytes > 0 || !ecs.logs_endpoint.is_empty() || !ecs.capacity_provider.is_empty()
+        };
+        let level = match processor.ecs.as_deref() {
+            Some(ecs) if is_recent(ecs) => LEVEL_CLOUD_OPTIONS,
+            Some(_) => LEVEL_ECS,
+            None => LEVEL_PROCESSORS,
+        };
         self.committer.require_level(level).await?;
         let (because, from) = (Some(because.into()), self.committer.source());
         let add = AddProcessor {

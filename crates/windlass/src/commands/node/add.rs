@@ -71,6 +71,13 @@ struct EcsArgs {
     #[arg(long, value_name = "TYPE", value_parser = ["fargate", "fargate-spot", "ec2"])]
     #[arg(hide_possible_values = true)]
     launch_type: Option<String>,
+    /// Start tasks through this capacity provider, so that a cluster grows
+    #[arg(long, value_name = "NAME", hide_short_help = true)]
+    capacity_provider: Option<String>,
+    /// Give each task on Fargate a disk of SIZE, from 21GiB to 200GiB
+    #[arg(long, value_name = "SIZE", value_parser = model::text::parse_size)]
+    #[arg(hide_short_help = true)]
+    disk: Option<u64>,
     /// Start tasks in this subnet (can be repeated)
     #[arg(long = "subnet", value_name = "ID")]
     subnets: Vec<String>,
@@ -101,6 +108,9 @@ struct EcsArgs {
     /// Call URL instead of the endpoints of ECS and CloudWatch Logs
     #[arg(long, value_name = "URL")]
     aws_endpoint: Option<String>,
+    /// Call URL for CloudWatch Logs, and `--aws-endpoint` only for ECS
+    #[arg(long, value_name = "URL", hide_short_help = true)]
+    aws_logs_endpoint: Option<String>,
 }
 
 impl EcsArgs {
@@ -119,6 +129,9 @@ impl EcsArgs {
             overflow: self.overflow,
             machine_role: self.machine_role,
             endpoint: self.aws_endpoint.unwrap_or_default(),
+            logs_endpoint: self.aws_logs_endpoint.unwrap_or_default(),
+            capacity_provider: self.capacity_provider.unwrap_or_default(),
+            disk_bytes: self.disk.unwrap_or_default(),
         };
         (ecs != Ecs::default()).then(|| Box::new(ecs))
     }

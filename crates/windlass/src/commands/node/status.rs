@@ -158,6 +158,9 @@ fn ecs(ecs: &proto::job::Ecs) -> Vec<(&'static str, String)> {
         ("task role", ecs.task_role.clone()),
         ("log group", ecs.log_group.clone()),
         ("endpoint", ecs.endpoint.clone()),
+        ("logs at", ecs.logs_endpoint.clone()),
+        ("provider", ecs.capacity_provider.clone()),
+        ("task disk", if ecs.disk_bytes > 0 { text::size(ecs.disk_bytes) } else { String::new() }),
     ];
     let set = facts.into_iter().filter(|(_, value)| !value.is_empty());
     set.map(|(name, value)| (name, printable(&value))).collect()
