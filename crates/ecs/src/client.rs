@@ -84,6 +84,12 @@ impl Client {
                 "cannot use the ECS cluster `{cluster}` in {region}: {why}\nhint: `windlass help cloud` says what it needs"
             )
         })?;
+        // No task has this id. Without the right to stop, no cancel and no timeout would end one.
+        let nothing = json!({ "cluster": cluster, "task": "0".repeat(32), "reason": STOP_REASON });
+        let stopped = self.api.change::<Value>(&self.stops, "StopTask", &nothing).await;
+        if let Err(why @ aws::Error::Denied { .. }) = stopped {
+            return Err(format!("{why}\nhint: `windlass help cloud` lists the permissions"));
+        }
         self.logs.check_group().await.map_err(|why| {
             let hint = match why.code() {
                 Some("ResourceNotFoundException") => format!(

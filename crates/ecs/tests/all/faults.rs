@@ -144,6 +144,15 @@ async fn a_refusal_says_why() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_could_not_stop_its_tasks_is_refused() {
+    let ecs = Ecs::start();
+    ecs.fail_next("StopTask", &[Deny]);
+    let driver = client(&ecs.url, 1, |_| ());
+    assert!(driver.check().await.unwrap_err().contains("permission for ecs:StopTask"));
+    driver.check().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn without_room_an_element_is_put_back_and_the_node_takes_no_more_than_it_runs() {
     let ecs = Ecs::start();
     let mut leader = Leader::new(&ecs.url).await;

@@ -23,6 +23,7 @@ const TAG_MACHINE: &str = "windlass:machine";
 const STATES: [&str; 5] = ["pending", "running", "shutting-down", "stopping", "stopped"];
 /// The statuses of a Spot request during its two minutes of warning.
 const MARKED: [&str; 3] = ["marked-for-termination", "marked-for-stop", "marked-for-hibernation"];
+const NO_INSTANCE: &str = "i-00000000000000000";
 const PAGES_MAX: usize = 100;
 
 type Parameters = Vec<(String, String)>;
@@ -48,6 +49,14 @@ impl Ec2 {
     }
 
     pub(crate) async fn dry_run(&self) -> Result<(), CallError> {
+        // Machines that cannot be ended cost money for ever.
+        let nothing = vec![pair("InstanceId.1", NO_INSTANCE), pair("DryRun", "true")];
+        let ended = self.call::<IgnoredAny>("TerminateInstances", nothing).await;
+        if let Err(why @ aws::Error::Denied { .. }) = ended {
+            return Err(CallError::Refused(format!(
+                "{why}; a policy that goes by tags has to allow it for the instance `{NO_INSTANCE}` too, which does not exist"
+            )));
+        }
         let mut parameters = self.launch(&self.pool, "");
         parameters.push(pair("DryRun", "true"));
         match self.call::<IgnoredAny>("RunInstances", parameters).await {

@@ -129,7 +129,7 @@ impl Instance {
 impl Cloud {
     fn answer(&mut self, form: &Form) -> Result<String, (u16, &'static str)> {
         match form["Action"].as_str() {
-            "RunInstances" if form.contains_key("DryRun") => Err((412, "DryRunOperation")),
+            _ if form.contains_key("DryRun") => Err((412, "DryRunOperation")),
             "RunInstances" => {
                 let is_same = |one: &Instance| one.request["ClientToken"] == form["ClientToken"];
                 let number =
