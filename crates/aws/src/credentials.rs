@@ -1,11 +1,16 @@
 //! Where the keys for a request come from.
 
 use std::fmt;
+use std::time::Duration;
 
 use reqsign_aws_v4::{
     Credential, DefaultCredentialProvider, RequestSigner, StaticCredentialProvider,
 };
-use reqsign_core::{Context, Signer};
+use reqsign_core::time::Timestamp;
+use reqsign_core::{Context, ProvideCredential, Signer};
+
+/// `reqsign` looks again two minutes before keys expire, so this keeps them for one.
+const UNDATED_KEYS_LIFE: Duration = Duration::from_secs(180);
 
 /// Where to find the keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,7 +69,7 @@ impl Credentials {
             Credentials::Chain { role } => {
                 let chain = DefaultCredentialProvider::builder();
                 let chain = if *role { chain } else { chain.no_ecs().no_imds() };
-                Signer::new(context, chain.build(), signer)
+                Signer::new(context, Expiring(chain.build()), signer)
             }
         }
     }
@@ -72,5 +77,24 @@ impl Credentials {
     /// Whether a metadata service may be asked.
     pub(crate) fn uses_role(&self) -> bool {
         matches!(self, Credentials::Chain { role: true })
+    }
+}
+
+/// Gives an end to keys that name none: those in a profile may be renewed at any time.
+#[derive(Debug)]
+struct Expiring(DefaultCredentialProvider);
+
+impl ProvideCredential for Expiring {
+    type Credential = Credential;
+
+    async fn provide_credential(
+        &self,
+        context: &Context,
+    ) -> reqsign_core::Result<Option<Credential>> {
+        let mut found = self.0.provide_credential(context).await?;
+        if let Some(keys) = &mut found {
+            keys.expires_in.get_or_insert_with(|| Timestamp::now() + UNDATED_KEYS_LIFE);
+        }
+        Ok(found)
     }
 }

@@ -1,6 +1,8 @@
 //! What `reqsign` needs of this machine to find credentials and to sign: files, programs, HTTP and hashes.
 
 use std::net::IpAddr;
+use std::os::unix::process::CommandExt as _;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -9,6 +11,7 @@ use reqsign_core::{
     CommandExecute, CommandOutput, Context, Env, Error, FileRead, HttpSend, Result,
 };
 use ring::{digest, hmac};
+use rustix::process::{Pid, Signal, kill_process_group};
 use system::blocking::blocking;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -62,9 +65,19 @@ impl HttpSend for Host {
 /// For the `credential_process` of a profile.
 impl CommandExecute for Host {
     async fn command_execute(&self, program: &str, arguments: &[&str]) -> Result<CommandOutput> {
-        let mut command = std::process::Command::new(program);
-        command.args(arguments);
-        let ended = blocking(move || command.output()).await.map_err(failed)??;
+        let mut command = Command::new(program);
+        command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let child = command.process_group(0).spawn()?;
+        let group = Pid::from_child(&child);
+        // Always on another thread, or the timeout could not pass on a runtime that has one.
+        let waiting = tokio::task::spawn_blocking(move || child.wait_with_output());
+        let ended = tokio::time::timeout(TIMEOUT, waiting).await;
+        let Ok(ended) = ended else {
+            // Its thread ends with it.
+            let _ = kill_process_group(group, Signal::KILL);
+            return Err(failed(format!("`{program}` was killed after {} s", TIMEOUT.as_secs())));
+        };
+        let ended = ended.map_err(failed)??;
         let status = ended.status.code().unwrap_or(-1);
         Ok(CommandOutput { status, stdout: ended.stdout, stderr: ended.stderr })
     }

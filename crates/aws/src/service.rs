@@ -1,12 +1,13 @@
 //! Signed requests to one service in one region, in the three protocols that AWS uses.
 
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use http::{Method, Request, Response, header};
 use percent_encoding::utf8_percent_encode;
 use reqsign_aws_v4::constants::{AWS_URI_ENCODE_SET, X_AMZ_CONTENT_SHA_256};
 use reqsign_aws_v4::{Credential, RequestSigner};
-use reqsign_core::{Env, OsEnv, Signer};
+use reqsign_core::{Context, Env, OsEnv, Signer};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -14,6 +15,16 @@ use crate::{Credentials, Error, host};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const ANSWER_BYTES_MAX: usize = 32 << 20;
+/// The codes with which the services refuse keys that have expired or were replaced.
+const STALE_KEYS: [&str; 7] = [
+    "AuthFailure",
+    "ExpiredToken",
+    "ExpiredTokenException",
+    "InvalidAccessKeyId",
+    "InvalidClientTokenId",
+    "RequestExpired",
+    "UnrecognizedClientException",
+];
 
 /// How to reach AWS.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,8 +41,9 @@ pub struct Access {
 #[derive(Clone)]
 pub struct Service {
     name: &'static str,
-    url: String,
-    signer: Signer<Credential>,
+    pub(crate) url: String,
+    context: Context,
+    signer: Arc<Mutex<Signer<Credential>>>,
     /// Sends the requests. Its limits and authorities may be changed.
     pub client: outbound::Client,
 }
@@ -50,7 +62,10 @@ impl Service {
         Service {
             name,
             url: endpoint.clone().unwrap_or_else(usual).trim_end_matches('/').to_owned(),
-            signer: credentials.signer(context, RequestSigner::new(name, region)),
+            signer: Arc::new(
+                credentials.signer(context.clone(), RequestSigner::new(name, region)).into(),
+            ),
+            context,
             client: outbound::Client::new(TIMEOUT, ANSWER_BYTES_MAX),
         }
     }
@@ -102,6 +117,10 @@ impl Service {
         self.send(action, head, body).await
     }
 
+    fn signer(&self) -> MutexGuard<'_, Signer<Credential>> {
+        self.signer.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     async fn send(
         &self,
         action: &str,
@@ -112,7 +131,8 @@ impl Service {
         let hash = hex::encode(ring::digest::digest(&ring::digest::SHA256, &body));
         let request = head.header(X_AMZ_CONTENT_SHA_256, hash).body(body).map_err(not_sent)?;
         let (mut head, body) = request.into_parts();
-        self.signer.sign(&mut head, None).await.map_err(|cause| {
+        let signer = self.signer().clone();
+        signer.sign(&mut head, None).await.map_err(|cause| {
             not_sent(format_args!(
                 "found no credentials for AWS ({cause}): set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY \
                  for the node, give its user a profile, or ask for the role of the machine"
@@ -120,7 +140,12 @@ impl Service {
         })?;
         let response = self.client.send(Request::from_parts(head, body)).await?;
         if !response.status().is_success() {
-            return Err(Error::of(&format!("{}:{action}", self.name), response));
+            let error = Error::of(&format!("{}:{action}", self.name), response);
+            if error.code().is_some_and(|code| STALE_KEYS.contains(&code)) {
+                // This drops the keys that were found.
+                *self.signer() = signer.with_context(self.context.clone());
+            }
+            return Err(error);
         }
         if response.body().len() >= self.client.body_bytes_max {
             return Err(unreadable("it is too large"));

@@ -104,6 +104,33 @@ async fn the_chain_reads_the_environment_before_a_profile() {
 }
 
 #[tokio::test]
+async fn keys_are_kept_until_they_are_refused_and_then_read_again() {
+    let profile = tempfile::NamedTempFile::new().unwrap();
+    let variables = [("AWS_SHARED_CREDENTIALS_FILE", profile.path().to_str().unwrap())];
+    let first = service(String::new(), Credentials::Chain { role: false }, &variables);
+    let expired = r#"{"__type":"ExpiredTokenException"}"#;
+    for (written, status, body, used) in
+        [("A", 200, "{}", "A"), ("B", 400, expired, "A"), ("C", 200, "{}", "C")]
+    {
+        let keys = format!("[default]\naws_access_key_id = {written}\naws_secret_access_key = S\n");
+        std::fs::write(&profile, keys).unwrap();
+        let (mut service, (url, server)) = (first.clone(), serve(status, body));
+        service.url = url;
+        assert_eq!(call(service).await.is_ok(), status == 200);
+        assert!(server.join().unwrap().contains(&format!("Credential={used}/")), "{written}");
+    }
+}
+
+#[tokio::test]
+async fn a_program_for_credentials_that_hangs_is_given_up() {
+    let config = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&config, "[default]\ncredential_process = sleep 3600\n").unwrap();
+    let variables = [("AWS_CONFIG_FILE", config.path().to_str().unwrap())];
+    let failed = call(service(serve(200, "{}").0, Credentials::Chain { role: false }, &variables));
+    assert!(matches!(failed.await, Err(Error::NotSent(_))));
+}
+
+#[tokio::test]
 async fn without_credentials_nothing_is_sent_and_no_role_is_asked_for() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     listener.set_nonblocking(true).unwrap();

@@ -4,15 +4,17 @@
 //! Calls run beside the loop, so a slow provider holds up nothing else. They are dropped with the
 //! leadership; the next leader finds out from the provider what has become of them.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use journal::while_leading;
 use machine::State;
 use model::pool::{CallError, machine_id};
 use model::{Refused, Roles};
-use proto::job::{Pool, Secret};
+use proto::job::{Pool, Secret, pool};
 use proto::record::{Boot, NewMachine, StartMachines, command::Kind};
+use provider::Provider;
 use reactor::pools::{Call, Reply, Scaler, Step};
 use tokio::task::JoinSet;
 
@@ -31,6 +33,26 @@ const ADDRESSES_MAX: usize = 5;
 
 type Answered = (Arc<Pool>, Call, Result<Reply, CallError>);
 
+/// The provider of each pool, with its settings. It keeps the credentials that it has found.
+#[derive(Default)]
+struct Providers(Mutex<BTreeMap<String, (Pool, Arc<Provider>)>>);
+
+impl Providers {
+    fn get(&self, state: &State, pool: &Pool, secrets: &Secrets) -> Result<Arc<Provider>, String> {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.retain(|name, _| state.pools().get(name).is_some());
+        // A named secret may have a new value.
+        let has_secret =
+            matches!(&pool.provider, Some(pool::Provider::Ec2(ec2)) if ec2.secret.is_some());
+        if let Some((_, kept)) = all.get(&pool.name).filter(|(of, _)| of == pool && !has_secret) {
+            return Ok(kept.clone());
+        }
+        let new = Arc::new(node_services::pools::provider(state, pool, secrets)?);
+        all.insert(pool.name.clone(), (pool.clone(), new.clone()));
+        Ok(new)
+    }
+}
+
 /// Runs until the journal ends.
 pub(crate) async fn run(parts: Arc<Parts>) {
     while_leading(parts.journal.leadership(), || lead(&parts)).await;
@@ -40,7 +62,7 @@ async fn lead(parts: &Parts) {
     let (state, clock) = (&parts.peers.state, &parts.peers.clock);
     let (mut views, mut scaler) = (state.views(), Scaler::new(clock.now()));
     let mut calls = JoinSet::<Answered>::new();
-    let mut is_confirmed = false;
+    let (mut is_confirmed, providers) = (false, Arc::new(Providers::default()));
     loop {
         while let Some(Ok((pool, call, result))) = calls.try_join_next() {
             if let Err(error) = &result {
@@ -64,8 +86,9 @@ async fn lead(parts: &Parts) {
                 Step::Commit(command) => parts.peers.committer.commit_done(command).await,
                 Step::Call(call) => {
                     let (state, secrets) = (state.clone(), parts.stores.secrets.clone());
+                    let providers = providers.clone();
                     calls.spawn(async move {
-                        let result = ask(&state, &secrets, &pool, &call).await;
+                        let result = ask(&state, &secrets, &providers, &pool, &call).await;
                         (pool, call, result)
                     });
                     continue;
@@ -121,12 +144,12 @@ async fn grow(parts: &Parts, state: &State, pool: &Pool, count: u64) -> Result<(
 async fn ask(
     state: &StateReader,
     secrets: &Secrets,
+    providers: &Providers,
     pool: &Pool,
     call: &Call,
 ) -> Result<Reply, CallError> {
     let view = state.view().await.map_err(|why| CallError::TryAgain(why.to_string()))?;
-    let provider = node_services::pools::provider(&view.state, pool, secrets);
-    let provider = provider.map_err(CallError::Refused)?;
+    let provider = providers.get(&view.state, pool, secrets).map_err(CallError::Refused)?;
     let machine = |id: &str| view.state.pools().get(&pool.name)?.machines.get(id).cloned();
     match call {
         Call::List => {
