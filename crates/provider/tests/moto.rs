@@ -54,7 +54,9 @@ async fn instances_are_started_found_by_their_tags_and_terminated() {
     let described = moto.boto(&DESCRIBE.replace("'ID'", &format!("'{instance}'")));
     let expected = format!("c5.large {subnet} spot {id} {id} a&b=<c>+\n#!/bin/sh\n");
     assert!(
-        described.starts_with(&expected) && described.contains("echo 'é + &'\n"),
+        described.starts_with(&expected)
+            && described.contains("Delegate=yes")
+            && described.contains("echo 'é + &'\n"),
         "{described}"
     );
 

@@ -23,6 +23,11 @@ const TAG_MACHINE: &str = "windlass:machine";
 const STATES: [&str; 5] = ["pending", "running", "shutting-down", "stopping", "stopped"];
 /// The statuses of a Spot request during its two minutes of warning.
 const MARKED: [&str; 3] = ["marked-for-termination", "marked-for-stop", "marked-for-hibernation"];
+/// The units of cloud-init do not delegate their cgroups, so a node inside of them could enforce no limits.
+const OWN_CGROUP: &str = r#"if [ -d /run/systemd/system ]; then
+    windlass() { systemd-run --scope --quiet -p Delegate=yes windlass "$@"; }
+fi
+"#;
 const NO_INSTANCE: &str = "i-00000000000000000";
 const PAGES_MAX: usize = 100;
 
@@ -109,7 +114,8 @@ impl Ec2 {
         let (template, version) = settings::template(launch_template);
         let by = if settings::is_template_id(template) { "Id" } else { "Name" };
         // In the background, so that cloud-init can finish. A machine without its node is of no use.
-        let user_data = format!("#!/bin/sh\n{{\n(\n{script})\nshutdown -h now\n}} < /dev/null &\n");
+        let user_data =
+            format!("#!/bin/sh\n{OWN_CGROUP}{{\n(\n{script})\nshutdown -h now\n}} < /dev/null &\n");
         let mut parameters = vec![
             pair("MinCount", "1"),
             pair("MaxCount", "1"),
