@@ -38,6 +38,8 @@ pub struct Listed {
     pub state: ListedState,
     /// The provider's own name for it, or empty.
     pub instance: String,
+    /// Why it has ended or is ending without being asked to, or empty.
+    pub reason: String,
 }
 
 /// What a provider does with a machine.
@@ -49,6 +51,8 @@ pub enum ListedState {
     Interrupted,
     /// It is on its way out, and needs no further call.
     Stopping,
+    /// It has gone, and is only listed for its reason.
+    Gone,
 }
 
 /// Why a call to a provider has no result.

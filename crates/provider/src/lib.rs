@@ -14,6 +14,7 @@ use proto::job::{Pool, pool};
 
 /// The most characters of a provider's own name for a machine.
 const INSTANCE_CHARS_MAX: usize = 100;
+const REASON_CHARS_MAX: usize = 400;
 
 /// The provider of one pool.
 pub struct Provider {
@@ -61,19 +62,20 @@ impl Provider {
         Ok(printable(&instance, INSTANCE_CHARS_MAX))
     }
 
-    /// The machines of the pool that have not gone, of all incarnations.
+    /// The machines of the pool of all incarnations; of those that have gone, only such as have a reason.
     pub async fn list(&self) -> Result<Vec<Listed>, CallError> {
         let mut machines = match &self.kind {
             Kind::Program(program) => program.list().await?,
             Kind::Ec2(ec2) => ec2.list().await?,
         };
-        for Listed { id, instance, .. } in &mut machines {
+        for Listed { id, instance, reason, .. } in &mut machines {
             // Whatever is listed and unknown gets stopped, so a wrong list must not count.
             if incarnation_of(&self.pool, id).is_none() {
                 let id = printable(id, INSTANCE_CHARS_MAX);
                 let why = format!("the provider lists `{id}`, which is no machine of this pool");
                 return Err(CallError::Refused(why));
             }
+            *reason = printable(reason, REASON_CHARS_MAX);
             *instance = printable(instance, INSTANCE_CHARS_MAX);
         }
         Ok(machines)

@@ -86,7 +86,7 @@ impl Program {
                     return Err(CallError::Refused(why));
                 }
             };
-            Ok(Listed { id: id.to_owned(), state, instance: String::new() })
+            Ok(Listed { id: id.to_owned(), state, instance: String::new(), reason: String::new() })
         };
         output.lines().map(str::trim).filter(|line| !line.is_empty()).map(listed).collect()
     }

@@ -67,7 +67,8 @@ async fn instances_are_started_found_by_their_tags_and_terminated() {
     for (other, id) in &others {
         other.start(id, "").await.unwrap();
     }
-    let listed = Listed { id: id.clone(), state: ListedState::Running, instance };
+    let listed =
+        Listed { id: id.clone(), state: ListedState::Running, instance, reason: String::new() };
     assert_eq!(own.list().await.unwrap(), [listed]);
     for _ in 0..2 {
         own.stop(&id).await.unwrap();

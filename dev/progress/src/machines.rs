@@ -48,6 +48,7 @@ impl Machines {
         match call {
             Call::List => {
                 let listed = |id: &String| Listed {
+                    reason: String::new(),
                     id: id.clone(),
                     state: ListedState::Running,
                     instance: String::new(),

@@ -53,6 +53,7 @@ impl Collector for Gauges {
         self.jobs(&view, &mut out)?;
         self.nodes(&view, &mut out)?;
         forwarding(&view, &mut out)?;
+        super::pools::encode(&view.state, out.0)?;
         self.disk(&view, &mut out)?;
         self.memory(&mut out)
     }

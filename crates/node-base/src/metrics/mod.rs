@@ -7,6 +7,7 @@
 
 mod buckets;
 mod gauges;
+mod pools;
 mod registrar;
 mod schedules;
 mod work;

@@ -43,12 +43,21 @@ pub(super) struct Instance {
     pub(super) instance_id: String,
     instance_state: InstanceState,
     #[serde(default)]
+    state_reason: StateReason,
+    #[serde(default)]
     tag_set: Set<Tag>,
 }
 
 #[derive(Deserialize)]
 struct InstanceState {
     name: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct StateReason {
+    code: String,
+    message: String,
 }
 
 #[derive(Default, Deserialize)]
@@ -94,7 +103,42 @@ impl Instance {
         &self.instance_state.name
     }
 
+    /// Why it has left the state `running`, unless somebody has asked for that.
+    pub(super) fn reason(&self) -> String {
+        let (StateReason { code, message }, id) = (&self.state_reason, &self.instance_id);
+        match code.as_str() {
+            _ if matches!(self.state(), "pending" | "running") => String::new(),
+            "" | "Client.UserInitiatedShutdown" => String::new(),
+            "Client.InstanceInitiatedShutdown" => format!(
+                "it has shut itself down, as it does if `--setup` or `windlass join` fails; `aws ec2 get-console-output --instance-id {id}` may show why"
+            ),
+            _ => format!("EC2 says of {id}: {message}"),
+        }
+    }
+
     pub(super) fn tag(&self, key: &str) -> Option<&str> {
         self.tag_set.item.iter().find(|tag| tag.key == key).map(|tag| tag.value.as_str())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_end_that_nobody_has_asked_for_has_a_reason() {
+        let reason = |code: &str| {
+            let item = format!(
+                "<item><instanceId>i-1</instanceId><instanceState><name>terminated</name></instanceState>\
+                 <stateReason><code>{code}</code><message>{code}: so it is</message></stateReason></item>"
+            );
+            aws::xml::<Instance>(item.as_bytes()).unwrap().reason()
+        };
+        assert_eq!(
+            reason("Client.InvalidKMSKey"),
+            "EC2 says of i-1: Client.InvalidKMSKey: so it is"
+        );
+        assert!(reason("Client.InstanceInitiatedShutdown").contains("get-console-output"));
+        assert_eq!(reason("Client.UserInitiatedShutdown"), "");
     }
 }

@@ -19,8 +19,6 @@ const VERSION: &str = "2016-11-15";
 const TAG_CLUSTER: &str = "windlass:cluster";
 const TAG_POOL: &str = "windlass:pool";
 const TAG_MACHINE: &str = "windlass:machine";
-/// All states but `terminated`. A stopped instance still costs money for its volumes.
-const STATES: [&str; 5] = ["pending", "running", "shutting-down", "stopping", "stopped"];
 /// The statuses of a Spot request during its two minutes of warning.
 const MARKED: [&str; 3] = ["marked-for-termination", "marked-for-stop", "marked-for-hibernation"];
 /// The units of cloud-init do not delegate their cgroups, so a node inside of them could enforce no limits.
@@ -87,19 +85,24 @@ impl Ec2 {
             false => Vec::new(),
         };
         let listed = |instance: Instance| {
+            let reason = instance.reason();
+            // A stopped instance still costs money for its volumes.
             let state = match instance.state() {
+                "terminated" if reason.is_empty() => return None,
+                "terminated" => ListedState::Gone,
                 "shutting-down" => ListedState::Stopping,
                 _ if interrupted.contains(&instance.instance_id) => ListedState::Interrupted,
                 _ => ListedState::Running,
             };
             let id = instance.tag(TAG_MACHINE)?.to_owned();
-            Some(Listed { id, state, instance: instance.instance_id })
+            Some(Listed { id, state, instance: instance.instance_id, reason })
         };
         Ok(instances.into_iter().filter_map(listed).collect())
     }
 
     pub(crate) async fn stop(&self, id: &str) -> Result<(), CallError> {
-        for instance in self.instances(Some(id)).await? {
+        let all = self.instances(Some(id)).await?;
+        for instance in all.into_iter().filter(|one| one.state() != "terminated") {
             let parameters = vec![pair("InstanceId.1", instance.instance_id)];
             self.call::<IgnoredAny>("TerminateInstances", parameters).await.map_err(call_error)?;
         }
@@ -143,19 +146,19 @@ impl Ec2 {
         parameters
     }
 
-    /// The instances of the pool, or of one of its machines.
+    /// The instances of the pool, or of one of its machines. EC2 shows them for an hour after their end.
     async fn instances(&self, id: Option<&str>) -> Result<Vec<Instance>, CallError> {
         let mut tags = vec![(TAG_CLUSTER, self.cluster.as_str()), (TAG_POOL, &self.pool)];
         tags.extend(id.map(|id| (TAG_MACHINE, id)));
-        let mut parameters = filter(1, "instance-state-name", &STATES);
-        for ((key, value), number) in tags.iter().zip(2..) {
+        let mut parameters = Parameters::new();
+        for ((key, value), number) in tags.iter().zip(1..) {
             parameters.extend(filter(number, &format!("tag:{key}"), &[value]));
         }
         let pages = self.pages("DescribeInstances", parameters).await?;
         let all = pages.into_iter().flat_map(Page::instances);
         // What is found here may be terminated, so the filters alone are not trusted with it.
         let has_tags = |one: &Instance| tags.iter().all(|(key, value)| one.tag(key) == Some(value));
-        Ok(all.filter(|one| has_tags(one) && STATES.contains(&one.state())).collect())
+        Ok(all.filter(has_tags).collect())
     }
 
     /// The Spot instances that EC2 is about to take away.

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use machine::{Machine, Pool};
-use model::pool::{CallError, Listed, incarnation_of};
+use model::pool::{CallError, Listed, ListedState, incarnation_of};
 use model::text::exact_duration_ms;
 use proto::job::pool::Provider;
 use proto::record::command::Kind;
@@ -36,6 +36,8 @@ pub(super) struct Watch {
     pub(super) refusal: Option<(String, u64)>,
     lists: Calls,
     listed: BTreeMap<String, Listed>,
+    /// Why machines have ended, as far as the last list says.
+    reasons: BTreeMap<String, String>,
     /// When the last list was asked for.
     listed_ms: Option<u64>,
     /// The machines of the state, and the strays.
@@ -50,6 +52,7 @@ impl Watch {
             refusal: None,
             lists: Calls::default(),
             listed: BTreeMap::new(),
+            reasons: BTreeMap::new(),
             listed_ms: None,
             tracked: pool.machines.keys().map(inherited).collect(),
         }
@@ -59,7 +62,8 @@ impl Watch {
     pub(super) fn follow(&mut self, pool: &Pool, facts: Facts<'_>) {
         self.tracked.retain(|id, _| pool.machines.contains_key(id) || self.listed.contains_key(id));
         for id in pool.machines.keys().chain(self.listed.keys()) {
-            self.tracked.entry(id.clone()).or_default().is_seen |= self.listed.contains_key(id);
+            self.tracked.entry(id.clone()).or_default().is_seen |=
+                self.listed.contains_key(id) || self.reasons.contains_key(id);
         }
         self.refusal.take_if(|(_, at_ms)| facts.now.steady_ms >= *at_ms + REFUSAL_MS);
     }
@@ -72,7 +76,10 @@ impl Watch {
         } else if let (Some(begun_ms), Ok(Reply::Listed(machines))) =
             (self.lists.end(result.as_ref().err(), now_ms), result)
         {
-            self.listed = machines.into_iter().map(|one| (one.id.clone(), one)).collect();
+            let ended = machines.iter().filter(|one| !one.reason.is_empty());
+            self.reasons = ended.map(|one| (one.id.clone(), one.reason.clone())).collect();
+            let present = machines.into_iter().filter(|one| one.state != ListedState::Gone);
+            self.listed = present.map(|one| (one.id.clone(), one)).collect();
             self.listed_ms = Some(begun_ms);
         }
     }
@@ -156,7 +163,10 @@ impl Watch {
                     let listed_ms = self.listed_ms;
                     let subject = Subject { facts, pool, machine, node, listed, listed_ms };
                     let idle_ms = tracked.idle_ms(&subject);
-                    let end = tracked.fault(&subject);
+                    let end = tracked.fault(&subject).map(|end| match self.reasons.get(id) {
+                        Some(why) => EndMachine { reason: format!("{}: {why}", end.reason), ..end },
+                        None => end,
+                    });
                     match end.or_else(|| surplus(&subject, idle_ms, needs, &mut useful)) {
                         Some(end) => Some(Step::Commit(Kind::EndMachine(end))),
                         None if machine.ending.is_some() => tracked.finish(&subject, may_call),

@@ -209,6 +209,7 @@ impl World {
                     .iter()
                     .filter(|(id, one)| of_pool(id) && one.visible_ms <= now_ms);
                 let listed = all.map(|(id, one)| Listed {
+                    reason: String::new(),
                     id: id.clone(),
                     state: one.state,
                     instance: String::new(),
