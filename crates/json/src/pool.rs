@@ -67,6 +67,8 @@ pub struct PoolSettings {
     pub idle_ms: u64,
     /// How long a machine may take to join before it is ended; 10 minutes if omitted.
     pub start_timeout_ms: u64,
+    /// How long the node of a machine goes on without contact with the cluster, if it runs no task; 24 hours if omitted.
+    pub exit_when_alone_ms: Option<u64>,
     /// The CPUs that each machine offers, in thousandths.
     pub cpu_milli: u64,
     /// The memory that each machine offers, in bytes.
@@ -210,6 +212,7 @@ impl From<job::Pool> for PoolSettings {
             max: pool.max,
             idle_ms: pool.idle_ms,
             start_timeout_ms: pool.start_timeout_ms,
+            exit_when_alone_ms: (pool.exit_when_alone_ms > 0).then_some(pool.exit_when_alone_ms),
             cpu_milli,
             memory_bytes,
             counted: counted.into_iter().map(|one| (one.name, one.amount)).collect(),
@@ -252,6 +255,7 @@ impl From<AddPool> for api::AddPoolRequest {
             max,
             idle_ms,
             start_timeout_ms,
+            exit_when_alone_ms: settings.exit_when_alone_ms.unwrap_or(0),
             resources: Some(job::Resources { cpu_milli, memory_bytes, counted: counted.collect() }),
             labels: list(settings.labels),
             setup: settings.setup.unwrap_or_default(),

@@ -37,6 +37,8 @@ pub struct Config {
     pub version: String,
     /// Limits and retention of what the node stores.
     pub storage: StorageConfig,
+    /// For a node that is only a worker: how long it waits for its cluster before it ends.
+    pub exit_when_alone: Option<std::time::Duration>,
     /// Where output is forwarded to, and read back from.
     pub forward: Vec<forwarding::Destination>,
     /// Additional workers that run nothing, for benchmarks.

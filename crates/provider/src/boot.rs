@@ -6,6 +6,8 @@ use proto::job::Pool;
 
 /// EC2 takes 16 KiB of user data, of which some is needed around the script.
 pub const BYTES_MAX: usize = 15_000;
+/// How long a node waits for its cluster, unless its pool says otherwise.
+const ALONE_MS_DEFAULT: u64 = 24 * 3_600_000;
 
 /// The script for /bin/sh. It runs for as long as the node, and passes its arguments on to `join`.
 pub fn script(pool: &Pool, id: &str, token: &str, addresses: &[String]) -> String {
@@ -27,12 +29,15 @@ pub fn script(pool: &Pool, id: &str, token: &str, addresses: &[String]) -> Strin
     };
     let words = |all: &[String]| all.iter().map(|one| quoted(one)).collect::<Vec<_>>().join(" ");
     let (flags, addresses, token) = (words(&flags), words(addresses), quoted(token));
+    // A variable and no flag, which an older version on the machine would refuse.
+    let alone_ms = Some(pool.exit_when_alone_ms).filter(|ms| *ms > 0).unwrap_or(ALONE_MS_DEFAULT);
     // A control node may have gone since. Once the node has joined, `join` starts it again.
     format!(
         r#"#!/bin/sh
 {setup}token=$(mktemp) || exit
 trap 'rm -f "$token"' EXIT
 echo {token} > "$token"
+export WINDLASS_UP_EXIT_WHEN_ALONE={alone_ms}ms
 for round in 1 2 3; do
     for address in {addresses}; do
         windlass join "$address" --token "@$token" {flags} "$@" && exit
@@ -61,7 +66,7 @@ mod tests {
     fn run(setup: &str) -> String {
         let dir = tempfile::tempdir().unwrap();
         let program = dir.path().join("windlass");
-        let fake = "#!/bin/sh\ntest $2 = b:1 && cat \"${4#@}\" && shift 4 && printf '%s\\n' \"$@\"";
+        let fake = "#!/bin/sh\ntest $2 = b:1 && cat \"${4#@}\" && shift 4 && printf '%s\\n' \"$@\" $WINDLASS_UP_EXIT_WHEN_ALONE";
         std::fs::write(&program, fake).unwrap();
         std::fs::set_permissions(&program, PermissionsExt::from_mode(0o700)).unwrap();
         let counted = vec![proto::job::Counted { name: "gpu_milli".into(), amount: 2_000 }];
@@ -82,7 +87,7 @@ mod tests {
     #[test]
     fn the_script_tries_the_next_address_and_keeps_text_as_text() {
         let expected = "set\nup\nwlj_x\n--roles=worker\n--name=p-1-0\n--cpus=1.5\n--memory=1GiB\n\
-            --label=pool=p\n--label=k=it's $(echo) \"\n--resource=gpu=2\n--more\n";
+            --label=pool=p\n--label=k=it's $(echo) \"\n--resource=gpu=2\n--more\n86400000ms\n";
         assert_eq!(run("echo 'set'\necho up"), expected);
     }
 

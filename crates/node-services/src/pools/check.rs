@@ -37,6 +37,10 @@ pub(super) fn complete(mut pool: Pool) -> Result<Pool, &'static str> {
         Err("a pool's minimum is at most its maximum, which is at most 1,000")
     } else if !TIMES_MS.contains(&pool.idle_ms) || !TIMES_MS.contains(&pool.start_timeout_ms) {
         Err("the idle time and the start timeout are from 1s to 1d")
+    } else if pool.exit_when_alone_ms > 0
+        && !(1_000..=365 * 86_400_000).contains(&pool.exit_when_alone_ms)
+    {
+        Err("a machine waits for its cluster from 1s to 365d")
     } else if !(1..=1_000_000_000).contains(&given.cpu_milli)
         || !(1..=1 << 60).contains(&given.memory_bytes)
     {

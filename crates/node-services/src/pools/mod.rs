@@ -2,7 +2,7 @@
 
 mod check;
 
-use machine::{LEVEL_POOLS, State};
+use machine::{LEVEL_CLOUD_OPTIONS, LEVEL_POOLS, State};
 use model::{Cause, Missing, Refused, SecretRef};
 use proto::api::PoolStatus;
 use proto::job::{Pool, pool};
@@ -51,7 +51,8 @@ impl Pools<'_> {
                 Refused::Invalid(format!("the provider does not work: {why}\nhint: {hint}"))
             })?;
         }
-        self.committer.require_level(LEVEL_POOLS).await?;
+        let level = if pool.exit_when_alone_ms > 0 { LEVEL_CLOUD_OPTIONS } else { LEVEL_POOLS };
+        self.committer.require_level(level).await?;
         let (name, because, from) =
             (pool.name.clone(), Some(because.into()), self.committer.source());
         let set = SetPool { pool: Some(pool), replace, because, from };

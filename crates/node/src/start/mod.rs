@@ -3,6 +3,7 @@
 //! A control node has the journal, the state and history. A worker-only node has none of these and
 //! asks control nodes. Both run tasks in the same way.
 
+mod alone;
 mod background;
 mod control;
 mod gossip;
@@ -83,6 +84,9 @@ async fn start_parts(mut config: Config) -> Result<Node, StartError> {
     let this_node = Arc::new(this_node.await?);
     if config.on_leader.is_some() && !this_node.roles.control {
         tracing::warn!("`--on-leader` has no effect: a node that is only a worker never leads");
+    }
+    if config.exit_when_alone.is_some() && this_node.roles.control {
+        tracing::warn!("`--exit-when-alone` has no effect: it is for a node that is only a worker");
     }
     open_journal::remember(&config, &data_dir, &this_node)?;
     recovery::rejoin(&data_dir.path, this_node.incarnation()).await?;

@@ -184,6 +184,7 @@ fn config(setup: &Setup) -> Config {
         storage: StorageConfig { checkpoint_bytes, ..StorageConfig::default() },
         #[cfg(feature = "noop-workers")]
         noop: Default::default(),
+        exit_when_alone: None,
         forward: Vec::new(),
         etcd: None,
         cluster_config: ClusterConfig {

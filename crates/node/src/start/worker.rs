@@ -102,7 +102,7 @@ pub(super) async fn start(
     let WorkerPart { supervisor_pid, registered, session: session_client, forwarder, .. } =
         worker_part::start(&config, data_dir, &info, life, links);
     spawn_shutdown(down_rx, None, closed, None);
-    let tasks = vec![
+    let mut tasks = vec![
         removal_watch,
         session_client,
         gossip::spawn(this_node.clone(), &data_dir.path, &peer_listener, session, stopped.clone()),
@@ -111,6 +111,11 @@ pub(super) async fn start(
         tokio::spawn(refresh_contacts(this_node.clone(), config.name.clone(), address)),
         tokio::spawn(sweep(output, this_node.clone(), config.storage.output_bytes)),
     ];
+    if let Some(limit) = config.exit_when_alone {
+        let ending =
+            super::alone::end_after(limit, registered.clone(), running.clone(), down.clone());
+        tasks.push(tokio::spawn(ending));
+    }
     let handle = WorkerHandle {
         info: Arc::new(info),
         running,

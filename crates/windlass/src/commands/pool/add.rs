@@ -48,6 +48,9 @@ pub(super) struct Args {
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = time)]
     #[arg(hide_short_help = true)]
     start_timeout: u64,
+    /// End an idle machine after TIME without contact with the cluster (default: 24h)
+    #[arg(long, value_name = "TIME", value_parser = time, hide_short_help = true)]
+    exit_when_alone: Option<u64>,
     /// Each machine offers N CPUs
     #[arg(long, value_name = "N", value_parser = text::parse_cpus)]
     cpus: u64,
@@ -138,6 +141,7 @@ fn request(args: Args) -> Result<AddPoolRequest, Failure> {
         max: args.max,
         idle_ms: args.idle,
         start_timeout_ms: args.start_timeout,
+        exit_when_alone_ms: args.exit_when_alone,
         cpu_milli: args.cpus,
         memory_bytes: args.memory,
         counted: distinct("--resource", args.resources)?,

@@ -151,6 +151,9 @@ pub(crate) struct Args {
     /// `otlp+https://HOST`. Give it to every node: control nodes read output back from a directory or a bucket.
     #[arg(long, value_name = "URL", hide_short_help = true)]
     forward: Vec<String>,
+    /// End a worker after TIME without contact with its cluster, once no task runs
+    #[arg(long, value_name = "TIME", value_parser = text::parse_duration_ms, hide_short_help = true)]
+    exit_when_alone: Option<u64>,
     /// Disk space for uploaded files and artifacts (default: 10GiB)
     ///
     /// Beyond that, what has been unused for longest is deleted, unless a job still needs it.
@@ -246,6 +249,7 @@ impl Args {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             storage: self.storage_config(),
             // clap would repeat a URL that it refuses, with any password in it.
+            exit_when_alone: self.exit_when_alone.filter(|ms| *ms > 0).map(Duration::from_millis),
             forward: node::Destination::parse_all(&self.forward)
                 .map_err(|error| Failure::usage(format!("`--forward`: {error}")))?,
             cluster_config,
