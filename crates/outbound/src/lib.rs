@@ -7,10 +7,10 @@ mod tls;
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use http::{HeaderValue, Request, Response, Uri, header};
+use http::{HeaderMap, HeaderValue, Request, Response, Uri, header};
 use http_body_util::{BodyExt, Full};
 use hyper_util::rt::TokioIo;
 pub use tls::Authorities;
@@ -131,19 +131,33 @@ impl Client {
 fn for_origin(request: Request<Vec<u8>>) -> Option<Request<Full<Bytes>>> {
     let (mut head, body) = request.into_parts();
     let url = std::mem::take(&mut head.uri);
+    let is_own = |host: &HeaderValue| url.authority().is_some_and(|own| host == own.as_str());
+    let signed_host = head.headers.remove(header::HOST).filter(is_own);
     let query = url.query().map(|query| format!("?{query}")).unwrap_or_default();
     head.uri = format!("{}{query}", url.path()).parse().ok()?;
+    // Envoy and others take `name:443` for another host than `name`.
+    let authority = url.authority()?.as_str();
+    let usual = if url.scheme_str() == Some("https") { ":443" } else { ":80" };
+    let host = authority.strip_suffix(usual).unwrap_or(authority);
     let own = [
-        (header::HOST, url.authority()?.as_str().parse().ok()?),
+        (header::HOST, signed_host.map_or_else(|| host.parse().ok(), Some)?),
         (header::CONNECTION, HeaderValue::from_static("close")),
         (header::CONTENT_LENGTH, body.len().into()),
         (header::USER_AGENT, concat!("windlass/", env!("CARGO_PKG_VERSION")).parse().ok()?),
     ];
-    // A signed request has its host already, and servers refuse one that names it twice.
     for (name, value) in own {
         head.headers.insert(name, value);
     }
     Some(Request::from_parts(head, Full::from(body)))
+}
+
+/// How long a response asks its client to wait, in seconds or until a date.
+pub fn retry_after(headers: &HeaderMap) -> Option<Duration> {
+    let text = headers.get(header::RETRY_AFTER)?.to_str().ok()?.trim();
+    match text.parse() {
+        Ok(seconds) => Duration::try_from_secs_f64(seconds).ok(),
+        Err(_) => httpdate::parse_http_date(text).ok()?.duration_since(SystemTime::now()).ok(),
+    }
 }
 
 fn host(url: &Uri) -> &str {

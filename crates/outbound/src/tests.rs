@@ -101,3 +101,25 @@ async fn the_certificate_of_the_server_is_verified() {
     }
     assert!(Authorities::from_pem("no certificate").is_none());
 }
+
+#[test]
+fn the_usual_port_is_not_named_unless_it_is_signed() {
+    let host = |request: http::request::Builder| {
+        for_origin(request.body(Vec::new()).unwrap()).unwrap().headers()[header::HOST].clone()
+    };
+    assert_eq!(host(Request::post("https://a.example:443/")), "a.example");
+    assert_eq!(host(Request::post("http://a.example:443/")), "a.example:443");
+    assert_eq!(host(Request::post("https://a:443/").header("host", "a:443")), "a:443");
+    assert_eq!(host(Request::post("https://a/").header("host", "other")), "a");
+}
+
+#[test]
+fn a_pause_is_asked_for_in_seconds_or_until_a_date() {
+    let pause = |text: &str| {
+        retry_after(&[(header::RETRY_AFTER, text.parse().unwrap())].into_iter().collect())
+    };
+    assert_eq!(pause("1.5"), Some(Duration::from_millis(1500)));
+    let in_an_hour = httpdate::fmt_http_date(SystemTime::now() + Duration::from_secs(3600));
+    assert!(pause(&in_an_hour).unwrap() > Duration::from_secs(3000));
+    assert_eq!([pause("-1"), pause("NaN"), pause("soon")], [None; 3]);
+}

@@ -138,7 +138,9 @@ impl Otlp {
         };
         let data = format!("[windlass: output may be missing from here on: {why}]").into_bytes();
         let mark = |first: &Entry| {
-            let chunk = Chunk { stream: Stream::Mark, data: data.clone(), ..first.chunk };
+            // The receiver may have objected to the time.
+            let (stream, time_us) = (Stream::Mark, system::now_us());
+            let chunk = Chunk { stream, time_us, data: data.clone(), ..first.chunk };
             Entry { chunk, ..*first }
         };
         for marks in encode(&parcel.firsts.iter().map(mark).collect::<Vec<_>>(), origin, names) {
@@ -165,14 +167,20 @@ impl Otlp {
                 None => Answer::Taken,
             });
         }
-        let detail = self.detail(&Status::decode(&body[..]).unwrap_or_default().message);
+        let is_text = head
+            .headers
+            .get(header::CONTENT_TYPE)
+            .is_some_and(|is| is.as_bytes().starts_with(b"text/plain"));
+        let detail = match is_text {
+            true => self.detail(String::from_utf8_lossy(&body).trim()),
+            false => self.detail(&Status::decode(&body[..]).unwrap_or_default().message),
+        };
         let why = format!("the receiver answers {}{detail}", head.status);
         if matches!(head.status, StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE) {
             return Ok(Answer::Refused(why));
         }
-        let seconds = head.headers.get(header::RETRY_AFTER);
-        let seconds = seconds.and_then(|value| value.to_str().ok()?.parse().ok());
-        Err(Failure { why, pause: Duration::from_secs(seconds.unwrap_or(0)).min(PAUSE_MAX) })
+        let pause = outbound::retry_after(&head.headers).unwrap_or_default().min(PAUSE_MAX);
+        Err(Failure { why, pause })
     }
 
     /// What the receiver has said, unless that repeats a header, which may be a key.

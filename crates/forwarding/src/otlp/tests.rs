@@ -7,8 +7,8 @@ use super::messages::ExportLogsPartialSuccess;
 use super::*;
 use crate::parcel::examples::{entry, origin};
 
-/// Answers one request; returns the body of its first record.
-async fn answer(listener: &TcpListener, status: &str, body: &[u8]) -> String {
+/// Answers one request; returns its first record.
+async fn answer(listener: &TcpListener, status: &str, body: &[u8]) -> LogRecord {
     let mut stream = BufReader::new(listener.accept().await.unwrap().0);
     let mut head = String::new();
     while !head.ends_with("\r\n\r\n") {
@@ -20,7 +20,7 @@ async fn answer(listener: &TcpListener, status: &str, body: &[u8]) -> String {
     let head = format!("HTTP/1.1 {status}\r\ncontent-length: {}\r\n\r\n", body.len());
     stream.write_all(&[head.as_bytes(), body].concat()).await.unwrap();
     let request = ExportLogsServiceRequest::decode(&request[..]).unwrap();
-    request.resource_logs[0].scope_logs[0].log_records[0].body.string_value.clone().unwrap()
+    request.resource_logs[0].scope_logs[0].log_records[0].clone()
 }
 
 /// Sends a line to a collector with these answers; returns the result and what it has received.
@@ -34,9 +34,12 @@ async fn send(answers: &[(&str, &[u8])]) -> (Result<Option<String>, Failure>, Ve
     let (origin, names) = (origin(), Names::default());
     let parcels = encode(&[entry(Stream::Stdout, 0, b"line")], &origin, &names);
     let collect = async {
-        let mut received = Vec::new();
+        let (mut received, begun_us) = (Vec::new(), system::now_us());
         for (status, body) in answers {
-            received.push(answer(&listener, status, body).await);
+            let record = answer(&listener, status, body).await;
+            let is_fresh = (begun_us..=system::now_us()).contains(&(record.time_unix_nano / 1000));
+            assert_eq!(is_fresh, !received.is_empty(), "a mark has the time at which it is sent");
+            received.push(record.body.string_value.unwrap());
         }
         received
     };
