@@ -14,7 +14,7 @@ use percent_encoding::percent_decode_str;
 
 use crate::archive::{Archive, Bucket};
 use crate::otlp::Otlp;
-use crate::syslog::Syslog;
+use crate::syslog::{Framing, Syslog};
 
 const DESTINATIONS_MAX: usize = 8;
 const URL_BYTES_MAX: usize = 1000;
@@ -118,8 +118,8 @@ impl Destination {
         let (options, receiver): (_, fn(&str, &str, &Options) -> _) = match scheme {
             "file" => (options("`every`")?, directory),
             "s3" => (options("`region`, `endpoint`, `keys`, `role`, `ca` and `every`")?, bucket),
-            "syslog" => (options("`every`")?, syslog),
-            "syslog+tls" => (options("`ca` and `every`")?, syslog),
+            "syslog" => (options("`framing` and `every`")?, syslog),
+            "syslog+tls" => (options("`framing`, `ca` and `every`")?, syslog),
             "otlp+http" => (options("`headers` and `every`")?, otlp),
             "otlp+https" => (options("`headers`, `ca` and `every`")?, otlp),
             _ => {
@@ -183,10 +183,15 @@ fn bucket(_: &str, place: &str, options: &Options) -> Result<Receiver, Error> {
 
 fn syslog(scheme: &str, rest: &str, options: &Options) -> Result<Receiver, Error> {
     let tls = (scheme == "syslog+tls").then(|| options.authorities()).transpose()?;
+    let framing = match options.get("framing") {
+        None | Some("length") => Framing::Length,
+        Some("newline") => Framing::Newline,
+        Some(_) => return Err(Error::Url("`framing` is `length` or `newline`")),
+    };
     match server(rest, if tls.is_some() { 6514 } else { 514 })? {
         (host, port, path) if path == "/" => {
             let host = host.trim_matches(['[', ']']).to_owned();
-            Ok(Receiver::Syslog(Syslog { host, port, tls }))
+            Ok(Receiver::Syslog(Syslog { host, port, tls, framing }))
         }
         _ => Err(Error::Url("syslog has no paths: write `syslog://HOST:PORT`")),
     }

@@ -139,9 +139,9 @@ impl Pump {
             store.read_all(&mut state.cursor, limit);
         state.gaps += entries.iter().filter(|entry| entry.is_gap()).count() as u64;
         let mut lines = |entries, bytes_max| state.lines.split(entries, &ended, bytes_max);
-        let parcels = match self.destination.receiver {
-            Receiver::Syslog(_) => {
-                syslog::encode(&lines(entries, syslog::LINE_BYTES_MAX), origin, names)
+        let parcels = match &self.destination.receiver {
+            Receiver::Syslog(to) => {
+                syslog::encode(&lines(entries, syslog::LINE_BYTES_MAX), to.framing, origin, names)
             }
             Receiver::Otlp(_) => otlp::encode(&lines(entries, otlp::LINE_BYTES_MAX), origin, names),
             Receiver::Archive(_) if entries.is_empty() => Vec::new(),
