@@ -111,9 +111,11 @@ impl Service {
         action: &str,
         method: Method,
         path_and_query: &str,
+        headers: &[(&str, String)],
         body: Vec<u8>,
     ) -> Result<Response<Vec<u8>>, Error> {
         let head = Request::builder().method(method).uri(format!("{}{path_and_query}", self.url));
+        let head = headers.iter().fold(head, |head, (name, value)| head.header(*name, value));
         self.send(action, head, body).await
     }
 

@@ -117,7 +117,12 @@ impl Destination {
         let options = |known| Options::parse(query, known);
         let (options, receiver): (_, fn(&str, &str, &Options) -> _) = match scheme {
             "file" => (options("`every`")?, directory),
-            "s3" => (options("`region`, `endpoint`, `keys`, `role`, `ca` and `every`")?, bucket),
+            "s3" => (
+                options(
+                    "`region`, `endpoint`, `keys`, `role`, `encryption`, `kms-key`, `ca` and `every`",
+                )?,
+                bucket,
+            ),
             "syslog" => (options("`framing` and `every`")?, syslog),
             "syslog+tls" => (options("`framing`, `ca` and `every`")?, syslog),
             "otlp+http" => (options("`headers` and `every`")?, otlp),
@@ -178,7 +183,21 @@ fn bucket(_: &str, place: &str, options: &Options) -> Result<Receiver, Error> {
         aws::Access { region: region.to_owned(), endpoint: endpoint.map(Into::into), credentials };
     let mut service = aws::Service::new("s3", &access);
     service.client.authorities = options.authorities()?;
-    Ok(Receiver::Archive(Archive::bucket(Bucket::new(service, place))))
+    Ok(Receiver::Archive(Archive::bucket(Bucket::new(service, place, encryption(options)?))))
+}
+
+fn encryption(options: &Options) -> Result<Vec<(&'static str, String)>, Error> {
+    const HOW: &str = "x-amz-server-side-encryption";
+    const KEY: &str = "x-amz-server-side-encryption-aws-kms-key-id";
+    let is_key = |key: &str| !key.is_empty() && key.bytes().all(|byte| byte.is_ascii_graphic());
+    match (options.get("encryption"), options.get("kms-key")) {
+        (None, None) => Ok(Vec::new()),
+        (Some(how @ ("AES256" | "aws:kms")), None) => Ok(vec![(HOW, how.to_owned())]),
+        (None | Some("aws:kms"), Some(key)) if is_key(key) => {
+            Ok(vec![(HOW, "aws:kms".to_owned()), (KEY, key.to_owned())])
+        }
+        _ => Err(Error::Url("write `encryption=AES256`, `encryption=aws:kms` or `kms-key=ID`")),
+    }
 }
 
 fn syslog(scheme: &str, rest: &str, options: &Options) -> Result<Receiver, Error> {
@@ -327,7 +346,7 @@ mod tests {
             ("s3://b?region=x&role=hidden", "`role=true`"),
             ("syslog://hidden:70000", "HOST:PORT"),
             ("syslog://localhost/hidden", "no paths"),
-            ("syslog://localhost?ca=/hidden", "takes `every`"),
+            ("syslog://localhost?ca=/hidden", "takes `framing` and `every`"),
             ("syslog+tls://localhost?ca=/dev/null", "certificates in PEM"),
             ("otlp+http://?headers=/hidden", "HOST:PORT"),
             ("otlp+http://localhost?headers=/dev/null", "Authorization"),
@@ -335,5 +354,31 @@ mod tests {
             let message = parse(url).unwrap_err();
             assert!(message.contains(advice) && !message.contains("hid"), "{url}: {message}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_bucket_is_asked_to_encrypt_with_signed_headers() {
+        use tokio::io::AsyncReadExt as _;
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let keys = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&keys, "ID:SECRET").unwrap();
+        let (address, keys) = (listener.local_addr().unwrap(), keys.path().display());
+        let url = format!("s3://b?endpoint=http://{address}&keys={keys}&kms-key=alias/logs");
+        let archive = Destination::parse(&url).unwrap().archive().unwrap();
+        let parcel = crate::parcel::Parcel { name: "object".into(), ..Default::default() };
+        let receive = async {
+            let (mut stream, mut head) = (listener.accept().await.unwrap().0, String::new());
+            while !head.ends_with("\r\n\r\n") {
+                head.push(stream.read_u8().await.unwrap().into());
+            }
+            head
+        };
+        let (_, head) = tokio::join!(archive.send(&parcel), receive);
+        for part in
+            ["encryption: aws:kms\r\n", "key-id: alias/logs\r\n", ";x-amz-server-side-encryption;"]
+        {
+            assert!(head.contains(part), "{part} in {head}");
+        }
+        assert!(Destination::parse(&format!("{url}&encryption=AES256")).is_err());
     }
 }

@@ -18,6 +18,8 @@ pub(crate) struct Bucket {
     name: String,
     /// Empty, or with a slash at its end.
     prefix: String,
+    /// The headers that ask for the encryption of new objects.
+    encryption: Vec<(&'static str, String)>,
 }
 
 /// An answer to `ListObjectsV2`.
@@ -38,14 +40,19 @@ struct Object {
 
 impl Bucket {
     /// `place` is `BUCKET` or `BUCKET/PREFIX`.
-    pub(crate) fn new(service: aws::Service, place: &str) -> Bucket {
+    pub(crate) fn new(
+        service: aws::Service,
+        place: &str,
+        encryption: Vec<(&'static str, String)>,
+    ) -> Bucket {
         let (name, prefix) = place.split_once('/').unwrap_or((place, ""));
         let prefix = if prefix.is_empty() { String::new() } else { format!("{prefix}/") };
-        Bucket { service, name: name.to_owned(), prefix }
+        Bucket { service, name: name.to_owned(), prefix, encryption }
     }
 
     pub(super) async fn put(&self, name: &str, body: Vec<u8>) -> Result<(), String> {
-        let sent = self.service.rest("PutObject", Method::PUT, &self.path(name), body).await;
+        let (path, headers) = (self.path(name), &self.encryption);
+        let sent = self.service.rest("PutObject", Method::PUT, &path, headers, body).await;
         sent.map(drop).map_err(|error| error.to_string())
     }
 
@@ -81,7 +88,10 @@ impl Bucket {
     async fn read(&self, action: &str, path: &str) -> Result<Vec<u8>, String> {
         let mut pauses = PAUSES.into_iter();
         loop {
-            match (self.service.rest(action, Method::GET, path, Vec::new()).await, pauses.next()) {
+            match (
+                self.service.rest(action, Method::GET, path, &[], Vec::new()).await,
+                pauses.next(),
+            ) {
                 (Ok(answer), _) => return Ok(answer.into_body()),
                 (Err(aws::Error::NoAnswer(_) | aws::Error::Throttled { .. }), Some(pause)) => {
                     tokio::time::sleep(pause).await;
