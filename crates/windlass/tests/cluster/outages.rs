@@ -44,3 +44,15 @@ fn a_result_waits_for_its_copy_on_a_full_node_which_why_names() {
         assert!(waited.status.success(), "{}", text(&waited.stderr));
     }
 }
+
+#[test]
+fn a_drain_and_down_name_the_output_that_was_not_forwarded() {
+    let harness = Harness::new();
+    let missing = format!("file://{}", harness.path("not-mounted").display());
+    let a = harness.start("a", &["up", "--forward", &missing]);
+    assert!(harness.ask(&a, &["run", "--", "seq", "1000"]).status.success());
+    for words in [&["node", "drain", "a"][..], &["down"]] {
+        let said = text(&harness.ask(&a, words).stderr);
+        assert!(said.contains(&format!("is not forwarded to {missing}")), "{words:?}: {said}");
+    }
+}

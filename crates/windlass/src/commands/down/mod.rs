@@ -6,9 +6,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use client::{Client, Target, is_disconnected};
-use proto::api::{DownRequest, GetNodeRequest, GetServerRequest};
+use proto::api::{DownRequest, GetNodeRequest, GetServerRequest, NodeStatus};
 
 use crate::commands::node::remaining::RemainingTasks;
+use crate::commands::node::unforwarded;
 use crate::daemon::ready;
 use crate::failure::Failure;
 use crate::show::out;
@@ -20,6 +21,8 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Short, because a node that is cut off from the others must go down as well.
 const LIST_TIMEOUT: Duration = Duration::from_secs(1);
+/// A node forwards for some seconds before it exits, in which even a slow receiver takes this much.
+const SENT_AT_EXIT_BYTES: u64 = 16 << 10;
 /// What usually happens to the stopped tasks.
 const RESTART_NOTE: &str = "the next `windlass up` starts what may run again";
 
@@ -46,7 +49,7 @@ pub(crate) struct Args {
 
 pub(crate) async fn execute(args: Args, mut target: Target) -> Result<u8, Failure> {
     if let Some(dir) = args.data_dir {
-        target.node = ready::address(&dir)?;
+        target.node = ready::address(&crate::daemon::dirs::data_dir(Some(dir))?)?;
         target.token_file.get_or_insert_with(|| dir.join("token"));
     }
     let mut client = Client::connect(&target).await?;
@@ -55,7 +58,7 @@ pub(crate) async fn execute(args: Args, mut target: Target) -> Result<u8, Failur
     let server = server.map_err(|status| fail(&client, status))?.into_inner();
     let process = listener::listener(&client.addr, server.pid).await;
 
-    list_remaining(&mut client, &server.node_name).await;
+    let node = list_remaining(&mut client, &server.node_name).await;
     let request = DownRequest { reason: args.reason, actor: user::actor() };
     let events = client.rpc.down(request).await;
     let mut events = events.map_err(|status| fail(&client, status))?.into_inner();
@@ -85,13 +88,14 @@ pub(crate) async fn execute(args: Args, mut target: Target) -> Result<u8, Failur
         n => format!("{n} tasks were stopped; {RESTART_NOTE}"),
     };
     out::note(format!("node {} is down; {tasks}", server.node_name));
+    node.iter().for_each(|node| unforwarded::warn(node, SENT_AT_EXIT_BYTES));
     Ok(0)
 }
 
 /// Lists the tasks that are being stopped, since they may use their whole grace period.
-async fn list_remaining(client: &mut Client, node: &str) {
+async fn list_remaining(client: &mut Client, node: &str) -> Option<NodeStatus> {
     let request = client.rpc.get_node(GetNodeRequest { id: node.to_owned() });
-    if let Ok(Ok(node)) = tokio::time::timeout(LIST_TIMEOUT, request).await {
-        RemainingTasks::default().print_new(node.get_ref());
-    }
+    let node = tokio::time::timeout(LIST_TIMEOUT, request).await.ok()?.ok()?.into_inner();
+    RemainingTasks::default().print_new(&node);
+    Some(node)
 }

@@ -9,6 +9,7 @@ use model::text;
 use proto::api::{DrainNodeRequest, GetNodeRequest, NodeStatus};
 
 use super::remaining::RemainingTasks;
+use super::unforwarded;
 use crate::failure::Failure;
 use crate::show::out;
 use crate::show::progress::Progress;
@@ -19,6 +20,8 @@ use crate::user;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long to wait for another control node to take over the vote or leadership.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long to wait for output that is being forwarded.
+const FORWARDING_TIMEOUT: Duration = Duration::from_secs(30);
 
 const EXAMPLES: &str = "\
 Examples:
@@ -77,6 +80,7 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     out::note(started_message(&node, system::now_ms()));
     if !args.detach {
         node = wait(&mut client, &node.id).await?;
+        unforwarded::warn(&node, 1);
     }
     if let Some(drain) = node.drain.as_ref().filter(|drain| !drain.keeps_data.is_empty()) {
         let (name, why) = (printable(&node.name), printable(&drain.keeps_data));
@@ -97,7 +101,7 @@ async fn wait(client: &mut Client, id: &str) -> Result<NodeStatus, Failure> {
     let (mut backoff, mut progress) = (Backoff::new(), Progress::new());
     let (mut named, mut most, mut stops) = (RemainingTasks::default(), 0, false);
     let mut gives_data = false;
-    let mut handover_since: Option<Instant> = None;
+    let (mut handover_since, mut empty_since) = (None::<Instant>, None::<Instant>);
     loop {
         let node = match client.rpc.get_node(GetNodeRequest { id: id.to_owned() }).await {
             Ok(answer) => answer.into_inner(),
@@ -122,7 +126,10 @@ async fn wait(client: &mut Client, id: &str) -> Result<NodeStatus, Failure> {
             progress.clear();
             out::note("left: its files, history and output, until another control node has copies");
         }
-        if remaining == 0 && !drain.gives_data && (late || !drain.gives_vote) {
+        let forwards = remaining == 0
+            && unforwarded::is_under_way(&node)
+            && empty_since.get_or_insert_with(Instant::now).elapsed() < FORWARDING_TIMEOUT;
+        if remaining == 0 && !forwards && !drain.gives_data && (late || !drain.gives_vote) {
             progress.clear();
             if late {
                 let (name, seconds) = (printable(&node.name), HANDOVER_TIMEOUT.as_secs());

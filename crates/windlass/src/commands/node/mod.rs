@@ -7,6 +7,7 @@ pub(crate) mod remaining;
 mod resume;
 pub(super) mod rm;
 mod status;
+pub(crate) mod unforwarded;
 
 use client::{Client, Target};
 use model::counted::{shown_amount, shown_name};
