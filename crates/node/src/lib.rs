@@ -34,6 +34,7 @@ pub use node_base::stopping::StopReason;
 pub use node_cluster::leader_hook::HookConfig;
 pub use node_cluster::{ClusterConfig, Join, reachable_address, snapshot as cluster_snapshot};
 pub use node_services::{Handle, View, WorkerHandle, events};
+pub use outbound::Proxy;
 pub use peer::JoinToken;
 pub use peer::ca::LIFE as CERTIFICATE_LIFE;
 pub use peer::token::LIFE as JOIN_TOKEN_LIFE;

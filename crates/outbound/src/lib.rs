@@ -3,6 +3,7 @@
 //! Each request has a connection of its own, so a failure says whether anything was sent. This crate
 //! must never retry, follow a redirect, or wait or read without a limit.
 
+mod proxy;
 mod tls;
 
 use std::io;
@@ -13,6 +14,7 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Request, Response, Uri, header};
 use http_body_util::{BodyExt, Full};
 use hyper_util::rt::TokioIo;
+pub use proxy::Proxy;
 pub use tls::Authorities;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{Instant, timeout_at};
@@ -32,6 +34,10 @@ pub struct Client {
     pub authorities: Authorities,
     /// Says what an address is, if no request may go there.
     pub forbids: fn(IpAddr) -> Option<&'static str>,
+    /// Whether names are looked up and checked here also with a proxy, which is then given the address.
+    pub resolves_here: bool,
+    /// By default that of the process.
+    pub proxy: Option<Proxy>,
 }
 
 /// Why a request has no response.
@@ -67,7 +73,14 @@ pub enum Error {
 impl Client {
     /// A client that may call any address, and trusts the authorities of the system.
     pub fn new(timeout: Duration, body_bytes_max: usize) -> Client {
-        Client { timeout, body_bytes_max, authorities: Authorities::default(), forbids: |_| None }
+        Client {
+            timeout,
+            body_bytes_max,
+            authorities: Authorities::default(),
+            forbids: |_| None,
+            resolves_here: false,
+            proxy: Proxy::of_process().cloned(),
+        }
     }
 
     /// Sends a request to its URL. A response with any status is a success.
@@ -81,7 +94,6 @@ impl Client {
         response.map_err(|_| Error::Late(self.timeout))?.map_err(Error::Broken)
     }
 
-    /// Connects to the addresses that were checked, so that a second lookup cannot give another.
     async fn connect(&self, url: &Uri) -> Result<Stream, Error> {
         let (is_tls, usual_port) = match url.scheme_str() {
             Some("https") => (true, 443),
@@ -89,17 +101,39 @@ impl Client {
             _ => return Err(Error::InvalidUrl),
         };
         let failed = |cause| unreachable(url, cause);
-        let found = lookup_host((host(url), url.port_u16().unwrap_or(usual_port))).await;
-        let addresses: Vec<SocketAddr> = found.map_err(failed)?.collect();
-        if let Some(what) = addresses.iter().find_map(|address| (self.forbids)(address.ip())) {
-            return Err(Error::Forbidden { host: host(url).to_owned(), what });
-        }
-        let stream = TcpStream::connect(&addresses[..]).await.map_err(failed)?;
+        let stream = self.open(url, url.port_u16().unwrap_or(usual_port)).await?;
         stream.set_nodelay(true).map_err(failed)?;
         if !is_tls {
             return Ok(Either::Right(stream));
         }
         self.authorities.secure(host(url), stream).await.map(Either::Left).map_err(failed)
+    }
+
+    /// Connects to the addresses that were checked, so that a second lookup cannot give another.
+    async fn open(&self, url: &Uri, port: u16) -> Result<TcpStream, Error> {
+        let (host, failed) = (host(url), |cause| unreachable(url, cause));
+        let proxy = self.proxy.as_ref().filter(|proxy| proxy.is_for(host));
+        if let Some(proxy) =
+            proxy.filter(|_| !self.resolves_here && host.parse::<IpAddr>().is_err())
+        {
+            return proxy.tunnel(&format!("{host}:{port}")).await.map_err(failed);
+        }
+        let addresses: Vec<SocketAddr> = lookup_host((host, port)).await.map_err(failed)?.collect();
+        if let Some(what) = addresses.iter().find_map(|address| (self.forbids)(address.ip())) {
+            return Err(Error::Forbidden { host: host.to_owned(), what });
+        }
+        let mut failure = io::Error::other("it has no address");
+        for address in addresses {
+            let connected = match proxy.filter(|proxy| proxy.is_for(&address.ip().to_string())) {
+                Some(proxy) => proxy.tunnel(&address.to_string()).await,
+                None => TcpStream::connect(address).await,
+            };
+            match connected {
+                Ok(stream) => return Ok(stream),
+                Err(error) => failure = error,
+            }
+        }
+        Err(failed(failure))
     }
 
     async fn exchange(

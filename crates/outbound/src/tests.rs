@@ -123,3 +123,42 @@ fn a_pause_is_asked_for_in_seconds_or_until_a_date() {
     assert!(pause(&in_an_hour).unwrap() > Duration::from_secs(3000));
     assert_eq!([pause("-1"), pause("NaN"), pause("soon")], [None; 3]);
 }
+
+/// A proxy that answers with this status, and then itself in place of the target. Returns what it was asked.
+fn behind_proxy(status: &'static str) -> (Client, JoinHandle<String>) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let server = std::thread::spawn(move || {
+        let (mut stream, mut asked, mut byte) = (listener.accept().unwrap().0, Vec::new(), [0]);
+        for (end, answer) in [("\r\n\r\n", format!("HTTP/1.1 {status}\r\n\r\n")), (BODY, OK.into())]
+        {
+            while !asked.ends_with(end.as_bytes()) && stream.read_exact(&mut byte).is_ok() {
+                asked.push(byte[0]);
+            }
+            let _ = stream.write_all(answer.as_bytes());
+        }
+        String::from_utf8(asked).unwrap()
+    });
+    (Client { proxy: Some(Proxy::new(&url, Some("u:p"), &[]).unwrap()), ..client() }, server)
+}
+
+#[tokio::test]
+async fn a_proxy_is_given_the_name_or_the_address_that_was_checked() {
+    for (url, target) in
+        [("http://out.invalid/a", "out.invalid:80"), ("http://192.0.2.1:81/a", "192.0.2.1:81")]
+    {
+        let (client, proxy) = behind_proxy("200 OK");
+        assert_eq!(post(client, url.into()).await.unwrap().body(), b"abcd");
+        let asked = proxy.join().unwrap();
+        assert!(asked.starts_with(&format!("CONNECT {target} HTTP/1.1\r\n")), "{asked}");
+        assert!(asked.contains("Basic dTpw\r\n\r\nPOST /a HTTP/1.1"), "{asked}");
+    }
+    let (client, _) = behind_proxy("407 Who");
+    let checking = Client { forbids: |_| Some("forbidden"), resolves_here: true, ..client.clone() };
+    assert!(matches!(
+        post(checking, "http://192.0.2.1/".into()).await,
+        Err(Error::Forbidden { .. })
+    ));
+    let refused = post(client, "https://out.invalid/".into()).await.unwrap_err();
+    assert!(matches!(refused, Error::Unreachable { .. }) && refused.to_string().contains("407"));
+}

@@ -70,6 +70,7 @@ pub enum Error {
 /// Posts the message. It counts as delivered if the response has a status from 200 to 299.
 pub async fn post(request: Request) -> Result<(), Error> {
     let mut client = outbound::Client::new(TIMEOUT, 0);
+    client.resolves_here = true;
     client.forbids = match request.allow_loopback {
         true => |address| address::refusal(address, true),
         false => |address| address::refusal(address, false),

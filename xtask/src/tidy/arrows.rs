@@ -156,6 +156,7 @@ const CRATES: &[CrateRule] = &[
     CrateRule {
         name: "node",
         may_use: &[
+            "outbound",
             "driver",
             "files",
             "forwarding",

@@ -11,6 +11,7 @@ use node::{ClusterConfig, Config, HookConfig, StorageConfig};
 
 use super::keyspace_args::KeyspaceArgs;
 use super::peer_args::PeerArgs;
+use super::proxy_args::ProxyArgs;
 use super::runtime_args::RuntimeArgs;
 use super::tls_args::TlsArgs;
 use crate::commands::journal_args::JournalArgs;
@@ -154,6 +155,8 @@ pub(crate) struct Args {
     /// End a worker after TIME without contact with its cluster, once no task runs
     #[arg(long, value_name = "TIME", value_parser = text::parse_duration_ms, hide_short_help = true)]
     exit_when_alone: Option<u64>,
+    #[command(flatten)]
+    proxy: ProxyArgs,
     /// Disk space for uploaded files and artifacts (default: 10GiB)
     ///
     /// Beyond that, what has been unused for longest is deleted, unless a job still needs it.
@@ -232,6 +235,7 @@ impl Args {
                 labels.push((key.to_owned(), value));
             }
         }
+        self.proxy.apply()?;
         Ok(Config {
             container_engine: runtimes.engine,
             criu: runtimes.criu,

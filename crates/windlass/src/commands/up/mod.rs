@@ -6,6 +6,7 @@ mod args;
 mod keyspace_args;
 mod messages;
 pub(in crate::commands) mod peer_args;
+mod proxy_args;
 mod runtime_args;
 mod tls_args;
 
