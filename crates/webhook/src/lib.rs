@@ -20,6 +20,8 @@ pub use signature::is_standard_secret;
 
 /// How long a request may take, from looking up the host to the status of the response.
 const TIMEOUT: Duration = Duration::from_secs(15);
+/// The longest pause that a receiver can ask for.
+const WAIT_MAX: Duration = Duration::from_secs(3600);
 
 /// One attempt to deliver a message.
 pub struct Request {
@@ -65,6 +67,9 @@ pub enum Error {
     /// A later attempt may succeed.
     #[error("{0}")]
     Retry(String),
+    /// The same, but the receiver has asked to be left alone for this long.
+    #[error("{0}")]
+    Wait(String, Duration),
 }
 
 /// Posts the message. It counts as delivered if the response has a status from 200 to 299.
@@ -77,14 +82,18 @@ pub async fn post(request: Request) -> Result<(), Error> {
     };
     let is_for_chat = request.body.is_for_chat;
     let invalid = || Error::Permanent("its URL or one of its headers is not valid".to_owned());
-    let status = client.send(message(request).ok_or_else(invalid)?).await?.status();
+    let response = client.send(message(request).ok_or_else(invalid)?).await?;
+    let status = response.status();
     let is_passing = [StatusCode::REQUEST_TIMEOUT, StatusCode::TOO_MANY_REQUESTS].contains(&status);
     let is_refused = is_for_chat && status.is_client_error() && !is_passing;
     let error = format!("the response was {status}");
     match status {
         _ if status.is_success() => Ok(()),
         _ if is_refused || status == StatusCode::GONE => Err(Error::Permanent(error)),
-        _ => Err(Error::Retry(error)),
+        _ => Err(match outbound::retry_after(response.headers()) {
+            Some(pause) => Error::Wait(error, pause.min(WAIT_MAX)),
+            None => Error::Retry(error),
+        }),
     }
 }
 

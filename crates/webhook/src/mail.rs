@@ -6,6 +6,7 @@ use lettre::message::Mailbox;
 use lettre::message::header::{ContentType, HeaderName, HeaderValue};
 use lettre::transport::smtp::authentication::Credentials;
 use lettre::transport::smtp::client::{Certificate, CertificateStore, Tls, TlsParameters};
+use lettre::transport::smtp::extension::ClientId;
 use lettre::{Address, AsyncSmtpTransport, AsyncTransport, Tokio1Executor};
 
 use crate::{Error, Message};
@@ -103,9 +104,22 @@ fn transport(
         Security::None => Tls::None,
     };
     let builder = AsyncSmtpTransport::<Tokio1Executor>::builder_dangerous(server.host);
-    let builder = builder.port(server.port).tls(tls);
+    let builder = builder.port(server.port).tls(tls).hello_name(own_name(&server.from));
     Ok(match server.login {
         Some((user, password)) => builder.credentials(Credentials::new(user, password)).build(),
         None => builder.build(),
+    })
+}
+
+/// Relays refuse a client that greets as `[127.0.0.1]`, `localhost` or a name without a domain. That of the
+/// sender stands in for what the machine lacks.
+fn own_name(from: &str) -> ClientId {
+    let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
+    let is_name = host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-.".contains(&byte));
+    let domain = from.rsplit('@').next().unwrap_or(from);
+    ClientId::Domain(match is_name && !host.is_empty() && !host.starts_with("localhost") {
+        true if host.contains('.') => host,
+        true => format!("{host}.{domain}"),
+        false => domain.to_owned(),
     })
 }

@@ -61,3 +61,44 @@ async fn loopback_is_not_called_without_the_right() {
     let refused = post(Request { allow_loopback: false, ..request(url) }).await;
     assert!(matches!(refused, Err(Error::Permanent(_))) && listener.accept().is_err());
 }
+
+#[tokio::test]
+async fn a_receiver_gets_the_pause_that_it_asks_for_up_to_an_hour() {
+    for (status, seconds) in
+        [("429 No\r\nretry-after: 30", 30), ("503 No\r\nretry-after: 9999", 3600)]
+    {
+        let failed = post(request(format!("http://127.0.0.1:{}/", serve(status).0))).await;
+        assert!(matches!(failed, Err(Error::Wait(_, pause)) if pause.as_secs() == seconds));
+    }
+}
+
+#[tokio::test]
+async fn a_mail_server_is_greeted_with_a_name() {
+    use std::io::BufRead as _;
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let greeting = std::thread::spawn(move || {
+        let mut stream = listener.accept().unwrap().0;
+        stream.write_all(b"220 here\r\n").unwrap();
+        std::io::BufReader::new(stream).lines().next().unwrap().unwrap()
+    });
+    let (host, from) = ("127.0.0.1".to_owned(), "jobs@example.org".to_owned());
+    let server = mail::Server {
+        host,
+        port,
+        security: mail::Security::None,
+        ca: String::new(),
+        login: None,
+        from,
+    };
+    let message = Message::new("title", &[], "", "");
+    assert!(mail::send(server, "ops@example.org", "1", &message).await.is_err());
+    let greeting = greeting.join().unwrap();
+    assert!(
+        greeting.starts_with("EHLO ")
+            && greeting.contains('.')
+            && !greeting.contains('[')
+            && !greeting.contains("localhost"),
+        "{greeting}"
+    );
+}

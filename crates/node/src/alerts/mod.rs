@@ -8,7 +8,7 @@ mod cause;
 mod send;
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use journal::{Leadership, while_leading};
@@ -18,6 +18,7 @@ use query::View;
 use system::now_ms;
 use tokio::sync::{OnceCell, Semaphore, watch};
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use cause::Cause;
 use node_base::secrets::Secrets;
@@ -46,13 +47,23 @@ pub(crate) struct Alerts {
     /// Where people reach the API.
     url: String,
     requests: Semaphore,
+    /// Until when receivers have asked to be left alone, by all alerts.
+    quiet_until: Mutex<HashMap<String, Instant>>,
 }
 
 impl Alerts {
     pub(crate) fn new(parts: &Parts, handle: Handle, url: String) -> Arc<Alerts> {
         let (committer, secrets) = (parts.peers.committer.clone(), parts.stores.secrets.clone());
         let (views, requests) = (parts.views.clone(), Semaphore::new(REQUESTS_MAX));
-        Arc::new(Alerts { views, committer, secrets, handle, url, requests })
+        Arc::new(Alerts {
+            views,
+            committer,
+            secrets,
+            handle,
+            url,
+            requests,
+            quiet_until: Mutex::default(),
+        })
     }
 
     /// Runs until the journal ends. Deliveries are dropped when this node stops to lead.
@@ -116,7 +127,7 @@ impl Alerts {
             self.handle.metrics().schedules.count_request(posted.is_ok());
             match posted {
                 Ok(()) => break String::new(),
-                Err(webhook::Error::Retry(error)) if !is_last => {
+                Err(webhook::Error::Retry(error) | webhook::Error::Wait(error, _)) if !is_last => {
                     tracing::warn!(
                         job = webhook.job,
                         error,
@@ -149,12 +160,31 @@ impl Alerts {
     }
 
     async fn send(&self, alert: &Webhook, cause: &OnceCell<Cause>) -> Result<(), webhook::Error> {
+        // Somebody waits for a test.
+        while let Some(until) = self.quiet(&alert.url).filter(|_| alert.test == 0) {
+            tokio::time::sleep_until(until).await;
+        }
         let _permit = self.requests.acquire().await;
         let view = self.views.borrow().clone();
         let cause = cause.get_or_init(|| cause::find(&self.handle, alert)).await;
-        Sender { state: &view.state, secrets: &self.secrets, url: &self.url, alert, cause }
-            .send()
-            .await
+        let sender =
+            Sender { state: &view.state, secrets: &self.secrets, url: &self.url, alert, cause };
+        let sent = sender.send().await;
+        if let Err(webhook::Error::Wait(_, pause)) = &sent {
+            self.quiet_until().insert(alert.url.clone(), Instant::now() + *pause);
+        }
+        sent
+    }
+
+    /// Until when this receiver is left alone, if it is.
+    fn quiet(&self, url: &str) -> Option<Instant> {
+        let mut all = self.quiet_until();
+        all.retain(|_, until| *until > Instant::now());
+        all.get(url).copied()
+    }
+
+    fn quiet_until(&self) -> MutexGuard<'_, HashMap<String, Instant>> {
+        self.quiet_until.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
