@@ -55,8 +55,9 @@ use note;
 
 const MS: u64 = 1_000;
 const SECOND: u64 = 1_000 * MS;
-/// How long it may take until everything has ended after the disruptions have stopped.
-const HEALING_US_MAX: u64 = 3600 * SECOND;
+/// How long it may take until everything has ended after the disruptions have stopped. A node with one
+/// CPU may be left with more than an hour of work.
+const HEALING_US_MAX: u64 = 4 * 3600 * SECOND;
 /// Limits the number of events in that phase, to detect loops in which time stands still.
 const HEALING_STEPS_MAX: u64 = 2_000_000;
 
