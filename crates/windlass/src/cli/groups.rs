@@ -33,7 +33,7 @@ const RUN_FLAGS: [(&str, &str); 12] = [
     ),
     (
         "Many at once",
-        "array matrix each-line each-row each-item fields null replace parallel max-failed",
+        "array matrix each-line each-row separator each-item fields null replace parallel max-failed",
     ),
     (
         "Variables and files",

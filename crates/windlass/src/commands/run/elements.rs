@@ -7,7 +7,7 @@ use model::job::{ArraySpec, Indices};
 use model::{Items, ItemsKind, TaskSpec};
 
 use super::items::Source;
-use super::rows::Rows;
+use super::rows::{Rows, separator};
 use crate::failure::Failure;
 
 #[derive(clap::Args, Debug)]
@@ -31,6 +31,12 @@ pub(super) struct ElementArgs {
     /// The first row names the columns. Commas, semicolons or tabs separate them.
     #[arg(long, value_name = "FILE", group = "list", hide_short_help = true)]
     each_row: Option<PathBuf>,
+    /// What separates the values of `--each-row`: a character, or `tab`
+    ///
+    /// It is only needed if the first rows leave that open, or for another character than a comma, a semicolon or a tab.
+    #[arg(long, value_name = "CHARACTER", value_parser = separator::parse)]
+    #[arg(requires = "each_row", conflicts_with_all = ["each_line", "each_item"], hide_short_help = true)]
+    separator: Option<u8>,
     /// Run one element per item of the JSON array in FILE (`-`: stdin)
     #[arg(long, value_name = "FILE", group = "list", hide_short_help = true)]
     each_item: Option<PathBuf>,
@@ -74,7 +80,7 @@ impl ElementArgs {
 
     pub(super) fn fill(&self, task: &mut TaskSpec) -> Result<(), Failure> {
         if let (Some(path), None) = (&self.each_row, self.rows.get()) {
-            let rows = Rows::read(path)?;
+            let rows = Rows::read(path, self.separator)?;
             self.rows.get_or_init(|| rows);
         }
         let columns = self.rows.get().map(|rows| &rows.fields).filter(|_| self.fields.is_empty());

@@ -1,0 +1,172 @@
+//! Reads the table of `--each-row` as a list of items.
+
+pub(super) mod separator;
+
+use std::path::Path;
+
+use csv::StringRecord;
+use model::job::sweep;
+
+use crate::failure::Failure;
+use crate::job_file::read_text;
+
+/// The maximum size of a table, and of the list that it becomes.
+const TABLE_BYTES_MAX: usize = 64 << 20;
+const LIST_BYTES_MAX: usize = 512 << 20;
+
+/// A table with a heading.
+#[derive(Debug, PartialEq)]
+pub(super) struct Rows {
+    /// The names of its columns.
+    pub(super) fields: Vec<String>,
+    /// A JSON array with an object for each row.
+    pub(super) json: String,
+}
+
+impl Rows {
+    pub(super) fn read(path: &Path, separator: Option<u8>) -> Result<Rows, Failure> {
+        let (name, text) = read_text(path, TABLE_BYTES_MAX)?;
+        let rows = Rows::parse(&text, separator);
+        rows.map_err(|problem| Failure::usage(format!("`{name}` {problem}")))
+    }
+
+    /// The error continues the name of the file.
+    fn parse(text: &str, chosen: Option<u8>) -> Result<Rows, String> {
+        if text.contains('\0') {
+            return Err("is not text; save the table as CSV".to_owned());
+        }
+        let declared = separator::declared(text);
+        let (written, lines_before) = declared.map_or((text, 0), |(_, rest)| (rest, 1));
+        let known = chosen.or(declared.map(|(separator, _)| separator));
+        let separator = known.map_or_else(|| separator::choose(written), Ok)?;
+        let text = &*separator::tight_quotes(written, separator);
+        let line =
+            |row: &StringRecord| row.position().map_or(0, |at| line_at(text, at)) + lines_before;
+        let mut records = separator::records(text, separator).peekable();
+        let heading = records.next().ok_or("is empty; its first row must name the columns")?;
+        let heading = heading.map_err(|error| error.to_string())?;
+        let is_tightened = written.trim_start().lines().next() != text.trim_start().lines().next();
+        let columns = Columns::of(&heading, is_tightened);
+        let mut json = String::from("[");
+        while let Some(row) = records.next() {
+            let row = row.map_err(|error| error.to_string())?;
+            // The library lets a quote that is never closed take all remaining rows.
+            let rest = &text[row.position().map_or(0, |at| at.byte() as usize)..];
+            let is_open =
+                || rest.trim().contains(['\n', '\r']) && rest.matches('"').count() % 2 == 1;
+            if records.peek().is_none() && is_open() {
+                return Err(format!("has a quote in line {} that is never closed", line(&row)));
+            }
+            json += &columns.object(&row, || line(&row))?;
+            json.push(',');
+            if json.len() > LIST_BYTES_MAX {
+                return Err("has more than 512 MiB with the names in each row".to_owned());
+            }
+        }
+        if json.pop() == Some('[') {
+            return Err("has no rows below the names of its columns".to_owned());
+        }
+        let fields = columns.names.into_iter().filter(|name| !name.is_empty());
+        Ok(Rows { fields: fields.collect(), json: json + "]" })
+    }
+}
+
+/// What the first row says.
+struct Columns {
+    /// Empty for a column without a name, which must have no values.
+    names: Vec<String>,
+    /// How many values each row must have.
+    needed: usize,
+    /// Spaces belong to a value, unless the heading shows that they are only for the eye.
+    is_padded: bool,
+}
+
+impl Columns {
+    fn of(heading: &StringRecord, has_spaced_quotes: bool) -> Columns {
+        let names = Vec::from_iter(heading.iter().map(|name| name.trim().to_owned()));
+        let is_padded = has_spaced_quotes || heading.iter().any(|name| name != name.trim());
+        Columns { names, needed: separator::filled(heading), is_padded }
+    }
+
+    /// A row as JSON.
+    fn object(&self, row: &StringRecord, line: impl Fn() -> usize) -> Result<String, String> {
+        let Columns { names, needed, is_padded } = self;
+        if row.len() < *needed || separator::filled(row) > names.len() {
+            let (found, line) = (row.len(), line());
+            return Err(format!(
+                "has {found} values in line {line}, but {needed} in its first row, which must name the columns"
+            ));
+        }
+        let cells = row.iter().map(|cell| if *is_padded { cell.trim() } else { cell });
+        let cells = names.iter().map(String::as_str).zip(cells);
+        if let Some(at) = cells.clone().position(|cell| cell.0.is_empty() && !cell.1.is_empty()) {
+            return Err(format!(
+                "has no name for column {} in its first row; add one, or remove a title above the names",
+                at + 1
+            ));
+        }
+        Ok(sweep::object(cells.filter(|(name, _)| !name.is_empty())))
+    }
+}
+
+/// The line in which a row begins. Its position is before any empty lines.
+fn line_at(text: &str, position: &csv::Position) -> usize {
+    let rest = text[position.byte() as usize..].trim_start_matches(['\r', '\n']);
+    text[..text.len() - rest.len()].matches('\n').count() + 1
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tables_are_read_as_spreadsheets_write_them() {
+        let json = r#"[{"a":"1","b":"x y"},{"a":"2","b":""}]"#.to_owned();
+        let expected = Ok(Rows { fields: vec!["a".into(), "b".into()], json });
+        for text in [
+            "a,b\n1,x y\n2,",
+            "\r\na;b;\r\n1;\"x y\";\r\n;;\r\n2;;\r\n",
+            "a\tb\r1\tx y\r2\t\r",
+            "sep=|\r\na|b\r\n1|x y\r\n2|\r\n",
+            "a, b\n1, x y\n2, \n\n",
+            "\"a\", \"b\"\n1, \"x y\" \n2, \n",
+        ] {
+            assert_eq!(Rows::parse(text, None), expected, "{text:?}");
+        }
+        let quoted = Rows::parse("\"a,b\";c\n\" 1\n\"\"\";2,5\n", None).unwrap();
+        assert_eq!(quoted.json, r#"[{"a,b":" 1\n\"","c":"2,5"}]"#);
+    }
+
+    #[test]
+    fn all_of_the_first_rows_choose_the_separator() {
+        for (text, chosen, json) in [
+            ("n;a, b, c\n1;2\n", None, r#"[{"n":"1","a, b, c":"2"}]"#),
+            ("n;m, g\nA;1,5\nB;2\n", None, r#"[{"n":"A","m, g":"1,5"},{"n":"B","m, g":"2"}]"#),
+            ("n;m, g\nA;1,5\n", Some(b';'), r#"[{"n":"A","m, g":"1,5"}]"#),
+            ("c\na;b\n", Some(b','), r#"[{"c":"a;b"}]"#),
+            ("n,tags\n1,a;b\n2,c;d\n", None, r#"[{"n":"1","tags":"a;b"},{"n":"2","tags":"c;d"}]"#),
+            ("a,b\n1, \"x, \"\"y\"\"\"\n", None, r#"[{"a":"1","b":"x, \"y\""}]"#),
+            ("a,b\n\"1, \"\"\", \"x\" y\n", None, r#"[{"a":"1, \"","b":" \"x\" y"}]"#),
+        ] {
+            assert_eq!(Rows::parse(text, chosen).map(|rows| rows.json).as_deref(), Ok(json));
+        }
+    }
+
+    #[test]
+    fn no_value_is_lost_without_a_word() {
+        for (text, expected) in [
+            ("", "is empty"),
+            ("a,b\n", "has no rows"),
+            ("a,b\n1,2\n\n3\n", "has 1 values in line 4, but 2"),
+            ("sep=,\r\na,b\r\n1,2,3\r\n", "has 3 values in line 3, but 2"),
+            (",b\n0,2\n", "has no name for column 1"),
+            ("sample;mass, g\nA;1,5\n", "can be split at its semicolons or at its commas"),
+            ("Report\n\na;b\n1;2\n", "has semicolons in its rows, but none in the first"),
+            ("Report\nof May\na\tb\n1\t2\n", "has tabs in its rows"),
+            ("a,b\n1,\"x\n2,y\n", "has a quote in line 2"),
+        ] {
+            let problem = Rows::parse(text, None).unwrap_err();
+            assert!(problem.starts_with(expected), "{text:?}: {problem}");
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! Finds what stands between the values of a table.
+
+use std::borrow::Cow;
+
+use csv::StringRecord;
+
+/// What is tried, with its word and its value of `--separator`.
+const USUAL: [(u8, &str, &str); 3] =
+    [(b'\t', "tabs", "tab"), (b';', "semicolons", "';'"), (b',', "commas", ",")];
+/// How many rows decide.
+const ROWS_MAX: usize = 100;
+
+/// The value of `--separator`.
+pub(in super::super) fn parse(text: &str) -> Result<u8, String> {
+    match text.as_bytes() {
+        b"tab" | br"\t" => Ok(b'\t'),
+        &[one] if !b"\"\r\n".contains(&one) => Ok(one),
+        _ => Err("it is one ASCII character other than a quote, or `tab`".to_owned()),
+    }
+}
+
+/// The separator that Excel names in a first line such as `sep=;`, and the rest.
+pub(super) fn declared(text: &str) -> Option<(u8, &str)> {
+    let (first, rest) = text.split_once('\n')?;
+    match first.trim_end_matches('\r').strip_prefix("sep=")?.as_bytes() {
+        &[separator] => Some((separator, rest)),
+        _ => None,
+    }
+}
+
+/// The rows that are not empty.
+pub(super) fn records(
+    text: &str,
+    separator: u8,
+) -> impl Iterator<Item = csv::Result<StringRecord>> {
+    let mut reader = csv::ReaderBuilder::new();
+    reader.delimiter(separator).has_headers(false).flexible(true);
+    let has_value = |row: &StringRecord| row.iter().any(|cell| !cell.trim().is_empty());
+    reader
+        .from_reader(text.as_bytes())
+        .into_records()
+        .filter(move |row| row.as_ref().map_or(true, has_value))
+}
+
+/// The number of cells up to the last that has a value.
+pub(super) fn filled(row: &StringRecord) -> usize {
+    (0..row.len()).rfind(|at| !row[*at].trim().is_empty()).map_or(0, |last| last + 1)
+}
+
+/// How the first rows look with one separator.
+struct Reading {
+    usual: (u8, &'static str, &'static str),
+    columns: usize,
+    /// There are several columns, and each row has a value for each.
+    fits: bool,
+    /// Most of the rows below the first have several values.
+    splits_rows: bool,
+}
+
+impl Reading {
+    fn of(text: &str, usual: (u8, &'static str, &'static str)) -> Reading {
+        let text = tight_quotes(text, usual.0);
+        let rows = Vec::from_iter(records(&text, usual.0).map_while(Result::ok).take(ROWS_MAX));
+        let (columns, needed) = rows.first().map_or((0, 0), |first| (first.len(), filled(first)));
+        let below = || rows.iter().skip(1);
+        Reading {
+            usual,
+            columns,
+            fits: columns > 1 && below().all(|row| row.len() >= needed && filled(row) <= columns),
+            splits_rows: 2 * below().filter(|row| row.len() > 1).count() > below().count(),
+        }
+    }
+}
+
+/// The one separator with which the first rows are a table. The error continues the name of the file.
+pub(super) fn choose(text: &str) -> Result<u8, String> {
+    let readings = USUAL.map(|usual| Reading::of(text, usual));
+    let mut fitting = readings.iter().filter(|one| one.fits).map(|one| one.usual);
+    match (fitting.next(), fitting.next()) {
+        (Some((separator, ..)), None) => return Ok(separator),
+        (Some((_, one, one_flag)), Some((_, other, other_flag))) => {
+            return Err(format!(
+                "can be split at its {one} or at its {other}; choose with `--separator {one_flag}` or `--separator {other_flag}`"
+            ));
+        }
+        _ => {}
+    }
+    let widest = readings.iter().max_by_key(|one| one.columns).filter(|one| one.columns > 1);
+    match (widest, readings.iter().find(|one| one.splits_rows)) {
+        // Reading it shows which row is wrong.
+        (Some(widest), _) => Ok(widest.usual.0),
+        (None, Some(Reading { usual: (separator, word, _), .. })) => {
+            let other = if *separator == b',' { "tab" } else { "," };
+            Err(format!(
+                "has {word} in its rows, but none in the first, which must name the columns; remove a title above the names, or add `--separator {other}` if there is one column"
+            ))
+        }
+        (None, None) => Ok(b','),
+    }
+}
+
+/// The text without the spaces around quoted values, as in `1, "a, b"`. The library would take such quotes
+/// for part of the value.
+pub(super) fn tight_quotes(text: &str, separator: u8) -> Cow<'_, str> {
+    if separator == b' ' || !text.contains(" \"") {
+        return text.into();
+    }
+    let ends = [char::from(separator), '\r', '\n'];
+    let (mut tight, mut rest) = (String::with_capacity(text.len()), text);
+    while !rest.is_empty() {
+        let bare = rest.trim_start_matches(' ');
+        if let Some((value, after)) = quoted(bare) {
+            let next = after.trim_start_matches(' ');
+            if bare.len() < rest.len() && (next.is_empty() || next.starts_with(ends)) {
+                tight += value;
+                rest = next;
+            } else if bare.len() == rest.len() {
+                tight += value;
+                rest = after;
+            }
+        }
+        let (value, after) = rest.split_at(rest.find(ends).map_or(rest.len(), |end| end + 1));
+        tight += value;
+        rest = after;
+    }
+    tight.into()
+}
+
+/// The quoted value at the start of a text, with its quotes, and what follows it.
+fn quoted(text: &str) -> Option<(&str, &str)> {
+    let mut rest = text.strip_prefix('"')?;
+    loop {
+        rest = rest.split_once('"')?.1;
+        match rest.strip_prefix('"') {
+            Some(after_doubled) => rest = after_doubled,
+            None => return Some(text.split_at(text.len() - rest.len())),
+        }
+    }
+}
