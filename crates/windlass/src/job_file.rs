@@ -41,6 +41,10 @@ pub(crate) fn read_text(path: &Path, bytes_max: usize) -> Result<(String, String
         return Err(failed(format!("it is larger than {}", model::text::size(bytes_max as u64))));
     }
     let text = String::from_utf8(bytes).map_err(|error| {
+        if error.as_bytes().contains(&0) {
+            return failed("it is not text".to_owned())
+                .hint("save a workbook as `CSV UTF-8`, and unpack what is compressed");
+        }
         let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
         let line = valid.iter().filter(|byte| **byte == b'\n').count() + 1;
         failed(format!("line {line} is not UTF-8"))

@@ -18,8 +18,13 @@ impl Faults {
             _ if !sweep.list.is_empty() => "each",
             _ => "fields",
         };
-        if sweep.values() > Sweep::VALUES_MAX || sweep.names().count() > Sweep::NAMES_MAX {
-            let problem = "has more than 10,000 values or 200 names; `--each-item` and `--each-row` take longer lists";
+        if sweep.names().count() > Sweep::NAMES_MAX {
+            let problem = "has more than 200 names; list only those that the command needs, as with `--fields a,b`";
+            return self.check(false, field, problem);
+        }
+        if sweep.values() > Sweep::VALUES_MAX {
+            let problem =
+                "has more than 10,000 values; `--each-item` and `--each-row` take longer lists";
             return self.check(false, field, problem);
         }
         self.sweep_names(field, sweep);

@@ -5,6 +5,7 @@ pub(super) mod separator;
 use std::path::Path;
 
 use csv::StringRecord;
+use model::job::limits::ELEMENTS_MAX;
 use model::job::sweep;
 
 use crate::failure::Failure;
@@ -13,6 +14,9 @@ use crate::job_file::read_text;
 /// The maximum size of a table, and of the list that it becomes.
 const TABLE_BYTES_MAX: usize = 64 << 20;
 const LIST_BYTES_MAX: usize = 512 << 20;
+
+/// What a first column without a name is called.
+const INDEX: &str = "index";
 
 /// A table with a heading.
 #[derive(Debug, PartialEq)]
@@ -40,6 +44,9 @@ impl Rows {
         let known = chosen.or(declared.map(|(separator, _)| separator));
         let separator = known.map_or_else(|| separator::choose(written), Ok)?;
         let text = &*separator::tight_quotes(written, separator);
+        if has_too_many_rows(text, separator) {
+            return Err("has more than 10,000,000 rows; split it into several runs".to_owned());
+        }
         let line =
             |row: &StringRecord| row.position().map_or(0, |at| line_at(text, at)) + lines_before;
         let mut records = separator::records(text, separator).peekable();
@@ -83,7 +90,15 @@ struct Columns {
 
 impl Columns {
     fn of(heading: &StringRecord, has_spaced_quotes: bool) -> Columns {
-        let names = Vec::from_iter(heading.iter().map(|name| name.trim().to_owned()));
+        let mut names = Vec::from_iter(heading.iter().map(|name| name.trim().to_owned()));
+        // pandas and R write the labels of the rows first.
+        if names.len() > 1 && names[0].is_empty() && !names[1].is_empty() {
+            let mut name = INDEX.to_owned();
+            while names.iter().any(|other| other.eq_ignore_ascii_case(&name)) {
+                name.push('_');
+            }
+            names[0] = name;
+        }
         let is_padded = has_spaced_quotes || heading.iter().any(|name| name != name.trim());
         Columns { names, needed: separator::filled(heading), is_padded }
     }
@@ -107,6 +122,13 @@ impl Columns {
         }
         Ok(sweep::object(cells.filter(|(name, _)| !name.is_empty())))
     }
+}
+
+/// Lines are quicker to count than rows, of which there are never more.
+fn has_too_many_rows(text: &str, separator: u8) -> bool {
+    let most = ELEMENTS_MAX as usize + 1;
+    text.split(['\r', '\n']).filter(|line| !line.is_empty()).nth(most).is_some()
+        && separator::records(text, separator).nth(most).is_some()
 }
 
 /// The line in which a row begins. Its position is before any empty lines.
@@ -153,13 +175,20 @@ mod tests {
     }
 
     #[test]
+    fn a_first_column_without_a_name_is_the_index() {
+        let json = |text| Rows::parse(text, None).unwrap().json;
+        assert_eq!(json(",b\n0,2\n"), r#"[{"index":"0","b":"2"}]"#);
+        assert_eq!(json("\"\",\"Index\"\n\"1\",2\n"), r#"[{"index_":"1","Index":"2"}]"#);
+    }
+
+    #[test]
     fn no_value_is_lost_without_a_word() {
         for (text, expected) in [
             ("", "is empty"),
             ("a,b\n", "has no rows"),
             ("a,b\n1,2\n\n3\n", "has 1 values in line 4, but 2"),
             ("sep=,\r\na,b\r\n1,2,3\r\n", "has 3 values in line 3, but 2"),
-            (",b\n0,2\n", "has no name for column 1"),
+            ("Report,,\na,b,c\n", "has no name for column 2"),
             ("sample;mass, g\nA;1,5\n", "can be split at its semicolons or at its commas"),
             ("Report\n\na;b\n1;2\n", "has semicolons in its rows, but none in the first"),
             ("Report\nof May\na\tb\n1\t2\n", "has tabs in its rows"),
