@@ -248,6 +248,9 @@ impl JobSpec {
     /// The level that every control node has to support to accept it.
     pub fn level(&self) -> u32 {
         let of_tasks = self.tasks.iter().map(TaskSpec::level).max().unwrap_or(level::FIRST);
+        if self.tasks.iter().any(|task| task.sweep.get().is_some_and(Sweep::has_alike_names)) {
+            return of_tasks.max(Sweep::LEVEL_OF_ANY_NAMES);
+        }
         if !self.alerts.is_empty() {
             return of_tasks.max(alerts::LEVEL);
         }

@@ -3,6 +3,8 @@
 //! A matrix is stored as its values, and an item is computed from its ordinal. So a million
 //! combinations cost what an array does.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use super::array::ArraySpec;
@@ -33,6 +35,8 @@ pub(super) const WHOLE: &str = "item";
 impl Sweep {
     /// The level that all control nodes need. Workers get commands that are complete.
     pub const LEVEL: u32 = 11;
+    /// The same for names that differ only beyond ASCII.
+    pub const LEVEL_OF_ANY_NAMES: u32 = 12;
     /// The maximum number of values of a matrix, and of items of a list.
     pub const VALUES_MAX: usize = 10_000;
     /// The maximum number of names.
@@ -74,6 +78,12 @@ impl Sweep {
         blanks(text).map(|(_, name)| name).find(|name| self.names().any(|own| own == *name))
     }
 
+    /// Whether a control node of level 11 would give two of its names one variable.
+    pub(super) fn has_alike_names(&self) -> bool {
+        let variables = BTreeSet::from_iter(self.field_names().map(spelled_variable));
+        variables.len() < self.field_names().count()
+    }
+
     /// The number of its values.
     pub fn values(&self) -> usize {
         self.list.len() + self.matrix.iter().map(|(_, values)| values.len()).sum::<usize>()
@@ -88,17 +98,34 @@ pub fn object<'a>(fields: impl Iterator<Item = (&'a str, &'a str)>) -> String {
 
 /// The variable that has the value of a name.
 pub fn variable(name: &str, sweep: &Sweep) -> String {
-    if sweep.field_names().next().is_none() {
-        "WINDLASS_ITEM".to_owned()
-    } else {
-        field_variable(name)
+    match sweep.field_names().position(|own| own == name) {
+        None => "WINDLASS_ITEM".to_owned(),
+        Some(_) if name.is_ascii() => spelled_variable(name),
+        Some(at) => numbered_variable(at),
     }
 }
 
-/// The variable that has the value of a field.
-pub fn field_variable(name: &str) -> String {
+/// The variables for these fields, each with the position of its field. Shells allow only ASCII in a variable,
+/// so a name with other letters has one with its number, and the usual one only if no other name has that too.
+pub fn field_variables<'a>(names: impl Iterator<Item = &'a str>) -> Vec<(usize, String)> {
+    let spelled = Vec::from_iter(names.map(|name| (name.is_ascii(), spelled_variable(name))));
+    let uses = |variable: &String| spelled.iter().filter(|(_, other)| other == variable).count();
+    let mut variables = Vec::new();
+    for (at, (is_ascii, variable)) in spelled.iter().enumerate() {
+        variables.extend((*is_ascii || uses(variable) == 1).then(|| (at, variable.clone())));
+        let numbered = (!is_ascii).then(|| numbered_variable(at)).filter(|own| uses(own) == 0);
+        variables.extend(numbered.map(|own| (at, own)));
+    }
+    variables
+}
+
+pub(super) fn spelled_variable(name: &str) -> String {
     let letter = |c: char| if c.is_ascii_alphanumeric() { c.to_ascii_uppercase() } else { '_' };
     format!("WINDLASS_ITEM_{}", String::from_iter(name.chars().map(letter)))
+}
+
+fn numbered_variable(at: usize) -> String {
+    format!("WINDLASS_ITEM_FIELD_{}", at + 1)
 }
 
 /// The values of one item, by name.

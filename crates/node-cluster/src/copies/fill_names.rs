@@ -3,7 +3,7 @@
 //! This is done before an assignment leaves the control node, so every kind of worker runs sweeps.
 
 use model::job::limits::COMMAND_BYTES_MAX;
-use model::job::sweep::{Values, field_variable};
+use model::job::sweep::{Values, field_variables};
 use model::{Items, ItemsKind};
 use proto::job::{Sweep, Task, Variable};
 use proto::session::Assignment;
@@ -44,8 +44,8 @@ fn fill(task: &mut Task, sweep: &Sweep, item: &[u8]) -> Option<()> {
         .variables
         .iter()
         .try_for_each(|at| replace(&mut task.env.get_mut(*at as usize)?.value))?;
-    let of_fields = values.0.into_iter().take(sweep.fields.len());
-    task.env.extend(of_fields.map(|(name, value)| Variable { name: field_variable(name), value }));
+    let variables = field_variables(sweep.fields.iter().map(String::as_str)).into_iter();
+    task.env.extend(variables.map(|(at, name)| Variable { name, value: values.0[at].1.clone() }));
     Some(())
 }
 

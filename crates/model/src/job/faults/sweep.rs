@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{Faults, limits, script_position};
 use crate::job::graph::reference;
-use crate::job::sweep::{Sweep, Values, WHOLE, blanks, field_variable, variable};
+use crate::job::sweep::{Sweep, Values, WHOLE, blanks, spelled_variable, variable};
 use crate::job::{ItemsKind, TaskSpec};
 
 /// Linux allows 128 KiB for the variable with an item.
@@ -47,7 +47,8 @@ impl Faults {
                 && !name.contains(|c: char| c.is_control() || "{}".contains(c));
             let problem = format!("`{name}` is not a name of 1 to 200 bytes without braces");
             self.check(is_name, field, &problem);
-            let variable = field_variable(name);
+            // Any other name has a variable with its number.
+            let variable = if name.is_ascii() { spelled_variable(name) } else { name.to_owned() };
             if let Some(other) = variables.insert(variable.clone(), name) {
                 let problem = match other == name {
                     true => format!("has `{name}` twice"),

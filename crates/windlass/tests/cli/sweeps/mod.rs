@@ -2,6 +2,7 @@
 
 mod corrections;
 mod results;
+mod text;
 
 use std::fs::File;
 use std::time::{Duration, SystemTime};

@@ -1,0 +1,22 @@
+//! Tables as people save them, and that a value stays text.
+
+use super::lines;
+use crate::jobs::{line, refused, write};
+use crate::node::Home;
+
+#[test]
+fn tables_with_any_names_are_ordinary() {
+    let node = Home::new().up();
+    write(&node, "t.csv", ",имя,год,größe\n0,a,b,c\n");
+    let shown = line(&node, "run --raw --each-row t.csv -- echo {index}{имя}{год}");
+    assert_eq!(lines(shown), "0ab");
+    let variables = "WINDLASS_ITEM_FIELD_2 WINDLASS_ITEM_FIELD_3 WINDLASS_ITEM_GR__E";
+    let shown = line(&node, &format!("run --raw --each-row t.csv -- printenv {variables}"));
+    assert_eq!(lines(shown), "a|b|c");
+    refused(line(&node, "run --each-row t.csv -- sh -c {год}"), "$WINDLASS_ITEM_FIELD_3");
+    write(&node, "t.csv", "n;m,g\nA;1,5\n");
+    refused(line(&node, "run --each-row t.csv -- echo {n}"), "--separator ';'");
+    assert_eq!(lines(line(&node, "run --raw --each-row t.csv --separator ; -- echo {m,g}")), "1,5");
+    std::fs::write(node.home().path().join("t.xlsx"), b"PK\x03\x04\0\xff").unwrap();
+    refused(line(&node, "run --each-row t.xlsx -- true"), "save a workbook as");
+}
