@@ -17,6 +17,11 @@ const SAMPLE: Moment = Moment { at_ms: 1_800_000_000_000, offset_s: 0 };
 const YEAR_10000_MS: u64 = 253_402_300_800_000;
 
 impl JobDefinition {
+    /// The faults for which it is refused unless it is registered with them already.
+    pub fn faults_if_new(&self) -> Vec<Fault> {
+        self.job.faults_if_new_with(!self.params.is_empty())
+    }
+
     /// All faults of the definition, but for those of cron expressions and zones.
     pub fn faults(&self) -> Vec<Fault> {
         let mut faults = Faults::default();

@@ -134,6 +134,7 @@ impl Jobs<'_> {
             if faults.is_empty() {
                 faults = self.submissions.cluster_faults(TasksToRun::all(&definition.job)).await?;
                 faults.extend(past_times(view, definition));
+                faults.extend(faults_if_new(view, definition));
             }
             all.extend(
                 faults
@@ -229,6 +230,18 @@ fn alerting_job(view: &View, found: &FoundJob) -> Option<JobId> {
         job.current().definition().alerts().any(|(_, alert)| alert.target == target)
     });
     alerting.map(|(id, _)| id.clone())
+}
+
+/// None for a job that is registered with such faults, so that the file which has it can still be applied.
+fn faults_if_new(view: &View, definition: &JobDefinition) -> Vec<Fault> {
+    let mut faults = definition.faults_if_new();
+    if !faults.is_empty()
+        && let Ok(found) = FoundJob::find(view, &definition.id(), None)
+    {
+        let known = found.definition.faults_if_new();
+        faults.retain(|fault| !known.contains(fault));
+    }
+    faults
 }
 
 /// A fault for each single tick that has passed. One that is registered already may stay, so that

@@ -145,6 +145,9 @@ impl Submissions<'_> {
             if has_many_tasks { system::blocking::in_place(check) } else { check() };
         let rerun = if let Origin::Rerun(rerun) = &origin { Some(rerun) } else { None };
         let tasks = TasksToRun { spec: &spec, rerun };
+        if matches!(origin, Origin::Job) {
+            faults.extend(spec.faults_if_new());
+        }
         if faults.is_empty() {
             faults = self.cluster_faults(tasks).await?;
         }

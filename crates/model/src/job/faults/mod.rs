@@ -5,6 +5,7 @@ mod checkpoint;
 mod container;
 mod files;
 mod graph;
+mod if_new;
 mod process;
 mod prologue;
 mod sharing;

@@ -22,6 +22,7 @@ pub(crate) fn job(
     let mut file = JobFile::read_to_submit(path, secrets)?;
     let definition = file.take_definition();
     let has_schedules = !definition.schedules.is_empty();
+    let if_new = if old.is_none() { definition.faults_if_new() } else { Vec::new() };
     let moment = timetable::moment(&definition, system::now_ms());
     let mut all = old.map(|old| definition.params_in(old)).unwrap_or_default();
     all.retain(|(name, _)| params.iter().all(|(given, _)| given != name));
@@ -31,7 +32,7 @@ pub(crate) fn job(
         .map_err(|faults| job_file::failure(faults.iter().map(super::by_param)))?;
     add_flags(&mut job)?;
     (job.owner, job.actor, job.origin) = (user::name(), user::actor(), "cli".to_owned());
-    let faults = job.faults();
+    let faults = [job.faults(), if_new].concat();
     if !faults.is_empty() {
         return Err(job_file::failure(file.show(&faults).into_iter()));
     }

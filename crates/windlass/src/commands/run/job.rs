@@ -253,7 +253,7 @@ impl JobArgs {
     }
 
     fn checked(&self, spec: JobSpec) -> Result<JobSpec, Failure> {
-        let faults = spec.faults();
+        let faults = [spec.faults(), spec.faults_if_new()].concat();
         if faults.is_empty() {
             return Ok(spec);
         }

@@ -1,8 +1,11 @@
 //! Tables as people save them, and that a value stays text.
 
+use serde_json::json;
+
 use super::lines;
 use crate::jobs::{line, refused, write};
 use crate::node::Home;
+use crate::rest::client::Call;
 
 #[test]
 fn tables_with_any_names_are_ordinary() {
@@ -19,4 +22,19 @@ fn tables_with_any_names_are_ordinary() {
     assert_eq!(lines(line(&node, "run --raw --each-row t.csv --separator ; -- echo {m,g}")), "1,5");
     std::fs::write(node.home().path().join("t.xlsx"), b"PK\x03\x04\0\xff").unwrap();
     refused(line(&node, "run --each-row t.xlsx -- true"), "save a workbook as");
+}
+
+#[test]
+fn a_new_job_cannot_hand_a_value_to_a_shell_or_to_the_name_of_its_output() {
+    let node = Home::new().up();
+    refused(line(&node, "run --matrix v=a -- flock l -c {v}"), "script of `flock -c`");
+    refused(line(&node, "run --matrix v=a --output log-{v} -- true"), "`%a` gives each");
+    let task = json!({ "command": ["su", "-c", "{item}"], "each": ["a"] });
+    let answer = Call::post(&node, "/v1/runs", &json!({ "tasks": [task] })).answer();
+    assert!(String::from_utf8_lossy(&answer.body).contains("script of `su -c`"));
+    let job =
+        "name: j\nparams: {p: {default: a}}\ntasks: [{command: [flock, l, -c, '${params.p}']}]";
+    write(&node, "job.yaml", job);
+    refused(line(&node, "run --file job.yaml"), "script of `flock -c`");
+    refused(line(&node, "apply job.yaml"), "script of `flock -c`");
 }

@@ -1,0 +1,114 @@
+//! Faults that earlier versions let pass. A job that is registered or has run goes on in spite of them.
+
+use super::{Fault, Faults};
+use crate::job::graph::reference;
+use crate::job::sweep::variable;
+use crate::job::{JobSpec, TaskSpec};
+
+/// Programs that hand the value of `-c` to a shell.
+const CALL_A_SHELL: [&str; 5] = ["flock", "runuser", "script", "sg", "su"];
+
+impl JobSpec {
+    /// The faults for which only a new job is refused.
+    pub fn faults_if_new(&self) -> Vec<Fault> {
+        self.faults_if_new_with(false)
+    }
+
+    pub(crate) fn faults_if_new_with(&self, has_params: bool) -> Vec<Fault> {
+        let mut faults = Faults::default();
+        for (at, task) in self.tasks.iter().enumerate() {
+            for (field, problem) in problems(task, has_params) {
+                faults.check(false, &format!("{}.{field}", self.task_field(at)), &problem);
+            }
+        }
+        faults.into()
+    }
+}
+
+fn problems(task: &TaskSpec, has_params: bool) -> impl Iterator<Item = (&'static str, String)> {
+    let output = &task.process.output;
+    let files = [("process.output", &output.stdout), ("process.error", &output.stderr)];
+    let of_files = files.into_iter().filter_map(|(field, file)| {
+        let name = task.sweep.name_in(file)?;
+        Some((field, format!("`{{{name}}}` is only replaced in arguments and variables; `%a` gives each element a file of its own")))
+    });
+    of_files.chain(value_in_script(task, has_params).map(|problem| ("command", problem)))
+}
+
+fn value_in_script(task: &TaskSpec, has_params: bool) -> Option<String> {
+    let (program, script) = script_of_another(&task.command)?;
+    let replace = task.process.replace.as_str();
+    let (what, advice) = match task.sweep.name_in(script) {
+        Some(name) => {
+            (format!("{{{name}}}"), format!("write \"${}\" there", variable(name, &task.sweep)))
+        }
+        None if !replace.is_empty() && script.contains(replace) => {
+            (replace.to_owned(), "write \"$WINDLASS_ITEM\" there".to_owned())
+        }
+        None if has_params && script.contains("${params.") => {
+            ("${params.…}".to_owned(), "write \"$PARAM_NAME\" there".to_owned())
+        }
+        None if task.graph.reads_results() && script.contains(reference::OPENING) => {
+            ("${tasks.…}".to_owned(), "put it into a variable, and use that".to_owned())
+        }
+        None => return None,
+    };
+    Some(format!(
+        "`{what}` would become part of the shell script of `{program} -c`, which could then run what a value says; {advice}"
+    ))
+}
+
+/// A program that is no shell but calls one, and the word with the script.
+fn script_of_another(command: &[String]) -> Option<(&str, &str)> {
+    let programs = command.iter().map(|word| word.rsplit('/').next().unwrap_or(word));
+    let (at, program) = programs.enumerate().find(|(_, name)| CALL_A_SHELL.contains(name))?;
+    let mut operands = 0;
+    let mut words = command[at + 1..].iter().map(String::as_str);
+    while let Some(word) = words.next() {
+        let (flag, value) =
+            word.split_once('=').map_or((word, None), |(flag, _)| (flag, Some(word)));
+        let is_short = !flag.starts_with("--") && flag.starts_with('-') && flag.ends_with('c');
+        if is_short || ["--command", "--session-command"].contains(&flag) {
+            return Some((program, value.or_else(|| words.next())?));
+        }
+        // After its file or user and another word, a `-c` belongs to the command that it runs.
+        let is_value = word.parse::<f64>().is_ok() || word.starts_with('-');
+        operands += usize::from(!is_value);
+        if word == "--" || (operands > 1 && program == "flock") {
+            return None;
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn task(command: &str) -> TaskSpec {
+        let mut task = TaskSpec::new(command.split(' ').map(str::to_owned).collect());
+        task.sweep.fields = vec!["v".into()];
+        task
+    }
+
+    #[test]
+    fn no_value_becomes_the_script_of_a_program_that_calls_a_shell() {
+        for (command, is_refused) in [
+            ("flock lock -c {v}", true),
+            ("nice /bin/flock -w 1.5 lock --command {v}", true),
+            ("su - ann -s /bin/rbash -c {v}", true),
+            ("runuser -l ann --command={v}", true),
+            ("script -qc ${params.p}", true),
+            ("flock {v} -c true", false),
+            ("flock lock grep -c {v}", false),
+            ("runuser -u ann -- wc -c {v}", false),
+            ("grep -c {v}", false),
+        ] {
+            assert_eq!(
+                problems(&task(command), true).count(),
+                usize::from(is_refused),
+                "{command}"
+            );
+        }
+    }
+}
