@@ -47,7 +47,7 @@ pub use cgroup::{IoLimit, Limits, OnOom};
 pub use checkpoint::Checkpoint;
 pub use container::{Container, Pull, Rootfs, Volume};
 pub(crate) use faults::Faults;
-pub use faults::{Fault, is_name, is_simple_name, script_position};
+pub use faults::{Fault, is_name, is_simple_name, other_language_position, script_position};
 pub use files::{TaskFiles, Upload, normal_path};
 pub use gang::Gang;
 use graph::{JobGraph, TaskGraph};
@@ -248,7 +248,14 @@ impl JobSpec {
     /// The level that every control node has to support to accept it.
     pub fn level(&self) -> u32 {
         let of_tasks = self.tasks.iter().map(TaskSpec::level).max().unwrap_or(level::FIRST);
-        if self.tasks.iter().any(|task| task.sweep.get().is_some_and(Sweep::has_alike_names)) {
+        let has_any_names = |task: &TaskSpec| {
+            let script = || other_language_position(&task.command).map(|at| &task.command[at]);
+            task.sweep.get().is_some_and(|sweep| {
+                sweep.has_alike_names()
+                    || script().is_some_and(|text| sweep.name_in(text).is_some())
+            })
+        };
+        if self.tasks.iter().any(has_any_names) {
             return of_tasks.max(Sweep::LEVEL_OF_ANY_NAMES);
         }
         if !self.alerts.is_empty() {

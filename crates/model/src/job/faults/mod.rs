@@ -14,7 +14,7 @@ mod sweep;
 use super::limits;
 use std::collections::BTreeSet;
 
-pub use process::script_position;
+pub use process::{other_language_position, script_position};
 
 use super::graph::reference;
 use super::{By, JobSpec, MaxFailed, Placement, Policy, Runner, TaskSpec};

@@ -110,6 +110,13 @@ pub fn script_position(command: &[String]) -> Option<usize> {
     (flag + 1..command.len()).find(|at| !is_option(&command[*at]) && !has_value(&command[at - 1]))
 }
 
+/// The position of a script that only passes a text on to another program, as for a `#!` line. Braces in it
+/// belong to that program's language.
+pub fn other_language_position(command: &[String]) -> Option<usize> {
+    let passes_on = |first: &str| first.starts_with("exec ") && first.contains(" /dev/fd/3 3<<'");
+    script_position(command).filter(|at| command[*at].lines().next().is_some_and(passes_on))
+}
+
 #[cfg(test)]
 mod tests {
     use crate::job::faults::tests::check;

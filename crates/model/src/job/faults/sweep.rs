@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Faults, limits, script_position};
+use super::{Faults, limits, other_language_position, script_position};
 use crate::job::graph::reference;
 use crate::job::sweep::{Sweep, Values, WHOLE, blanks, spelled_variable, variable};
 use crate::job::{ItemsKind, TaskSpec};
@@ -107,6 +107,7 @@ impl Faults {
                         .to_owned()
                 }
                 0 => "cannot be the program, which must be written out".to_owned(),
+                _ if Some(at) == other_language_position(&task.command) => continue,
                 _ if Some(at) == script => format!(
                     "would become part of a shell script, which could then run what a value says; write \"${}\" there",
                     variable(name, sweep)
@@ -157,6 +158,15 @@ impl TaskSpec {
                     "the value of `{name}` is not filled in like that; write `{right}`"
                 ));
             }
+            if let Some(name) = sweep.name_in(word) {
+                let variable = variable(name, sweep);
+                if Some(at) == script && !word.contains("WINDLASS_ITEM") {
+                    return Some(format!("`{{{name}}}` is not filled in within a script; read the variable `{variable}`"));
+                }
+                if is_code(&self.command[..at]) {
+                    return Some(format!("`{{{name}}}` becomes part of a program, which could then run what a value says; read the variable `{variable}` instead"));
+                }
+            }
             let stray =
                 blanks(word).map(|(_, name)| name).find(is_stray).filter(|_| Some(at) != script)?;
             let advice = match () {
@@ -170,6 +180,17 @@ impl TaskSpec {
             };
             Some(format!("`{{{stray}}}` stays as it is; {advice}"))
         })
+    }
+}
+
+/// Whether the word after these is the text of a program, as after `python -c`.
+fn is_code(before: &[String]) -> bool {
+    let [.., program, flag] = before else { return false };
+    let name = program.rsplit('/').next().unwrap_or(program);
+    match name.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.') {
+        "python" => flag == "-c",
+        "perl" | "ruby" | "node" | "Rscript" | "julia" => flag == "-e",
+        _ => false,
     }
 }
 

@@ -156,9 +156,11 @@ fn task_for_node(state: &State, run: &Run, position: TaskPosition, ordinal: u32)
 /// Where the task itself has the names of its items. The result of another task may only look like one.
 fn names_to_fill(spec: &model::TaskSpec) -> job::Sweep {
     let has_name = |(at, text): (u32, &String)| spec.sweep.name_in(text).map(|_| at);
+    let script = model::job::other_language_position(&spec.command);
+    let words = (0..).zip(&spec.command).filter(|(at, _)| Some(*at as usize) != script);
     job::Sweep {
         fields: spec.sweep.field_names().map(str::to_owned).collect(),
-        words: (0..).zip(&spec.command).filter_map(has_name).collect(),
+        words: words.filter_map(has_name).collect(),
         variables: (0..)
             .zip(spec.env.iter().map(|(_, value)| value))
             .filter_map(has_name)

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::lines;
+use super::{lines, run_file};
 use crate::jobs::{line, refused, write};
 use crate::node::Home;
 use crate::rest::client::Call;
@@ -37,4 +37,13 @@ fn a_new_job_cannot_hand_a_value_to_a_shell_or_to_the_name_of_its_output() {
     write(&node, "job.yaml", job);
     refused(line(&node, "run --file job.yaml"), "script of `flock -c`");
     refused(line(&node, "apply job.yaml"), "script of `flock -c`");
+}
+
+#[test]
+fn braces_in_a_script_of_another_language_are_its_own() {
+    let node = Home::new().up();
+    let job = "tasks:\n- matrix: {lr: [0.1]}\n  script: |\n    #!/bin/cat\n    print(f'{lr}')\n";
+    let shown = run_file(&node, job);
+    assert!(shown.to_string().contains("read the variable `WINDLASS_ITEM_LR`"), "{shown}");
+    assert_eq!(lines(shown), "#!/bin/cat|print(f'{lr}')");
 }
