@@ -1,11 +1,13 @@
 //! Prints results as a table, as CSV or as JSON, a few rows at a time.
 
+use std::io::IsTerminal;
+
 use json::ResultRow;
 use serde_json::Value;
 
 use super::sheet::{Row, STATE, Sheet, TOOK};
 use crate::failure::Failure;
-use crate::show::table::{truncate, width};
+use crate::show::table::{printable, truncate, width};
 use crate::show::{color, out};
 
 /// How many rows are written at once.
@@ -48,9 +50,13 @@ pub(super) fn table(sheet: &Sheet) -> Result<(), Failure> {
 }
 
 pub(super) fn csv(sheet: &Sheet) -> Result<(), Failure> {
+    let is_shown = std::io::stdout().is_terminal();
+    let cell = |value: Option<String>| {
+        let value = value.unwrap_or_default();
+        inert(&if is_shown { printable(&value) } else { value })
+    };
     let write = |records: &mut dyn Iterator<Item = Vec<Option<String>>>| {
-        let (mut text, cell) =
-            (Vec::new(), |value: Option<String>| inert(&value.unwrap_or_default()));
+        let mut text = Vec::new();
         let mut writer = csv::Writer::from_writer(&mut text);
         for record in records {
             let written = writer.write_record(record.into_iter().map(cell));

@@ -47,3 +47,13 @@ fn braces_in_a_script_of_another_language_are_its_own() {
     assert!(shown.to_string().contains("read the variable `WINDLASS_ITEM_LR`"), "{shown}");
     assert_eq!(lines(shown), "#!/bin/cat|print(f'{lr}')");
 }
+
+#[test]
+fn results_as_csv_pass_no_escape_codes_to_a_terminal() {
+    let node = Home::new().up();
+    lines(run_file(&node, r#"tasks: [{each: ["a\e[2Jb"], command: ["true"]}]"#));
+    let command = node.command(&["results", "1", "--csv"]);
+    let (_, shown) = crate::terminal::Terminal::start(&command).ended();
+    assert!(shown.contains("a [2Jb"), "{shown:?}");
+    assert!(lines(line(&node, "results 1 --csv")).contains("a\x1b[2Jb"));
+}
