@@ -216,6 +216,11 @@ pub fn write_durably(dir: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
     File::open(dir)?.sync_all()
 }
 
+/// Whether a node has been initialized in this directory.
+pub fn holds_node(dir: &Path) -> bool {
+    dir.join(IDENTITY).exists()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -27,6 +27,7 @@ pub use etcd::EtcdSettings;
 /// The record format level that this version writes.
 pub use forwarding::Destination;
 pub use machine::LEVEL;
+pub use node_base::data_dir::holds_node;
 pub use node_base::error::StartError;
 pub use node_base::info::Info;
 pub use node_base::lock::lock_holder;

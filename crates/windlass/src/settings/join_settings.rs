@@ -95,7 +95,8 @@ fn data_dir(layers: &Layers, tree: &Tree, line: Option<&ArgMatches>) -> Option<P
     let given = line.and_then(|line| line.get_one::<PathBuf>("data_dir").cloned());
     let at = tree.find(&[tree::UP.to_owned()], "data-dir")?;
     let set = layers.values[at].as_ref().and_then(|(values, _)| values.first());
-    given.or_else(|| set.map(PathBuf::from)).or_else(paths::data_dir)
+    let named = given.or_else(|| set.map(PathBuf::from));
+    named.map(|named| super::tilde::data_dir(named).0).or_else(paths::data_dir)
 }
 
 /// Adds the saved settings wherever neither these layers nor the command line of `up` set a value.

@@ -10,7 +10,7 @@ use document::{Fault, Position};
 use super::paths::{self, File};
 use super::reading::{self, Checker};
 use super::tree::{self, Setting, Tree, ValueKind};
-use super::variables;
+use super::{tilde, variables};
 use crate::failure::Failure;
 use crate::input;
 
@@ -81,7 +81,7 @@ impl Layers {
         self.faults.extend(reading.faults.iter().map(|fault| fault.show(&name, &text)));
         for given in reading.given {
             let source = Source::File { name: name.clone(), line: given.position.line };
-            self.values[given.setting] = Some((given.values, source));
+            self.set(tree, given.setting, given.values, source);
         }
         self.files.push(name);
     }
@@ -103,9 +103,20 @@ impl Layers {
             };
             match checker.problem(tree, setting, &values) {
                 Some(problem) => self.faults.push(format!("${variable}: {problem}")),
-                None => self.values[at] = Some((values, Source::Variable(variable.clone()))),
+                None => self.set(tree, at, values, Source::Variable(variable.clone())),
             }
         }
+    }
+
+    fn set(&mut self, tree: &Tree, at: usize, mut values: Vec<String>, source: Source) {
+        let Setting { key, value_name, .. } = &tree.settings[at];
+        // A data directory is expanded where it is used, also if it is from the command line.
+        if ["DIR", "FILE", "PATH", "PROGRAM", "SOCKET"].contains(&&**value_name)
+            && key != "data-dir"
+        {
+            values = values.into_iter().map(tilde::text).collect();
+        }
+        self.values[at] = Some((values, source));
     }
 
     /// Returns all faults as one failure.

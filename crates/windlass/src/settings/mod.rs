@@ -9,6 +9,7 @@ mod join_settings;
 pub(crate) mod layers;
 pub(crate) mod paths;
 pub(crate) mod reading;
+pub(crate) mod tilde;
 pub(crate) mod tree;
 mod variables;
 

@@ -242,3 +242,18 @@ fn changed_settings_are_shown_and_defaults_with_all() {
     windlass: nothing is set; `--all` shows every setting with its default
     ");
 }
+
+#[test]
+fn a_tilde_is_the_home_unless_a_directory_of_that_name_holds_a_node() {
+    let home = Configured::new("token-file: ~/t\ndown:\n  data-dir: ~/wl\n");
+    let path = |name| home.0.path().join(name).display().to_string();
+    assert_eq!(home.holds("token-file", &[], &[]).0, path("t"));
+    fs::write(path("other.yaml"), "node: localhost:2\n").unwrap();
+    assert_eq!(home.holds("node", &[], &[("WINDLASS_CONFIG", "~/other.yaml")]).0, "localhost:2");
+    let shown = home.windlass(&["down"]).to_string();
+    assert!(shown.contains(&path("wl")), "{shown}");
+    fs::create_dir_all(path("~/wl")).unwrap();
+    fs::write(path("~/wl/node.json"), "{}").unwrap();
+    let shown = home.windlass(&["down"]).to_string();
+    assert!(shown.contains("warning: `./~/wl` holds a node"), "{shown}");
+}

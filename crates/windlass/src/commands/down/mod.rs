@@ -49,7 +49,8 @@ pub(crate) struct Args {
 
 pub(crate) async fn execute(args: Args, mut target: Target) -> Result<u8, Failure> {
     if let Some(dir) = args.data_dir {
-        target.node = ready::address(&crate::daemon::dirs::data_dir(Some(dir))?)?;
+        let dir = crate::daemon::dirs::data_dir(Some(dir))?;
+        target.node = ready::address(&dir)?;
         target.token_file.get_or_insert_with(|| dir.join("token"));
     }
     let mut client = Client::connect(&target).await?;

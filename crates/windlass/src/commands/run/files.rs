@@ -51,7 +51,10 @@ fn get(text: &str) -> Result<Get, String> {
         .filter(|_| !path.is_empty())
         .ok_or("PATH must be within the task's directory, such as `out`")?;
     files::pattern(&normal).map_err(|error| error.to_string())?;
-    Ok(Get { path: normal, here: here.filter(|here| !here.is_empty()).map(PathBuf::from) })
+    Ok(Get {
+        path: normal,
+        here: here.filter(|here| !here.is_empty()).map(crate::settings::tilde::path),
+    })
 }
 
 impl FileArgs {

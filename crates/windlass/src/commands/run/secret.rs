@@ -37,7 +37,7 @@ impl SecretArgs {
         let here = self.secret_env.iter().map(|text| match text.split_once('=') {
             None => variable(text),
             Some((name, file)) => match file.strip_prefix('@') {
-                Some(file) => read(name, file),
+                Some(file) => read(name, &crate::settings::tilde::text(file.to_owned())),
                 None => Err(Failure::usage(format!("`--secret-env {name}=…`: others could see a value on the command line"))
                     .hint(format!("set the variable and give its name, `--secret-env {name}`, or a file, `--secret-env {name}=@FILE`"))),
             },

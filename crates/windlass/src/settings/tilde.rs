@@ -1,0 +1,36 @@
+//! Expands a `~` in a path that no shell has seen.
+
+use std::path::{Path, PathBuf};
+
+/// The path with the home directory for its leading `~`; `None` if it has none, or there is no home.
+fn expanded(path: &Path) -> Option<PathBuf> {
+    let rest = path.strip_prefix("~").ok()?;
+    let home = std::env::home_dir().filter(|home| home.is_absolute())?;
+    Some(if rest.as_os_str().is_empty() { home } else { home.join(rest) })
+}
+
+/// The path that is meant. A file that exists below a directory called `~` still is.
+pub(crate) fn path(path: impl Into<PathBuf>) -> PathBuf {
+    let path = path.into();
+    expanded(&path).filter(|_| !path.exists()).unwrap_or(path)
+}
+
+/// The same for the value of a setting.
+pub(crate) fn text(value: String) -> String {
+    path(&value).into_os_string().into_string().unwrap_or(value)
+}
+
+/// A data directory, and a warning if it is below a directory called `~`, which earlier versions made.
+pub(crate) fn data_dir(named: PathBuf) -> (PathBuf, Option<String>) {
+    match expanded(&named) {
+        Some(meant) if node::holds_node(&named) => {
+            let (literal, meant) = (named.display(), meant.display());
+            let warning = format!(
+                "`./{literal}` holds a node, and is used instead of `{meant}`; stop the node and move it there"
+            );
+            (named, Some(warning))
+        }
+        Some(meant) => (meant, None),
+        None => (named, None),
+    }
+}
