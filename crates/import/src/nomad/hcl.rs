@@ -3,7 +3,7 @@
 //! Variables, locals and `file("…")` are replaced. Nothing else is computed: such a value is unknown,
 //! and is refused where it matters.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hcl_edit::expr::{Expression, FuncCall, ObjectKey};
 use hcl_edit::structure::{Body, Structure};
@@ -126,12 +126,13 @@ impl Reader<'_> {
     }
 
     fn template<'a>(&mut self, elements: impl Iterator<Item = &'a Element>) -> Value {
-        let mut text = String::new();
+        let (mut text, mut missing) = (String::new(), BTreeSet::new());
         for element in elements {
             match element {
                 Element::Literal(literal) => text += literal.value(),
                 Element::Interpolation(interpolation) => match self.value(&interpolation.expr) {
                     Value::Text(part) => text += &part,
+                    Value::Unknown(Unknown::Variables(names)) => missing.extend(names),
                     unknown @ Value::Unknown(_) => return unknown,
                     Value::List(_) | Value::Block(_) => return computed(&interpolation.expr),
                 },
@@ -140,7 +141,11 @@ impl Reader<'_> {
                 }
             }
         }
-        Value::Text(text)
+        if missing.is_empty() {
+            Value::Text(text)
+        } else {
+            Value::Unknown(Unknown::Variables(missing))
+        }
     }
 
     fn reference(&mut self, name: &str) -> Value {
@@ -154,7 +159,8 @@ impl Reader<'_> {
         }
         let chosen = self.context.choices.get(Flag::Set, name).map(|it| Value::Text(it.to_owned()));
         let value = chosen.or_else(|| self.known.get(name).cloned());
-        let value = value.unwrap_or_else(|| Value::Unknown(Unknown::Variable(name.to_owned())));
+        let value =
+            value.unwrap_or_else(|| Value::Unknown(Unknown::Variables([name.to_owned()].into())));
         self.inserted_bytes += size(&value);
         value
     }
@@ -176,9 +182,8 @@ fn computed(expression: &Expression) -> Value {
 
 fn size(value: &Value) -> usize {
     64 + match value {
-        Value::Text(text) | Value::Unknown(Unknown::Variable(text) | Unknown::Because(text)) => {
-            text.len()
-        }
+        Value::Text(text) | Value::Unknown(Unknown::Because(text)) => text.len(),
+        Value::Unknown(Unknown::Variables(names)) => names.iter().map(|name| 64 + name.len()).sum(),
         Value::List(values) => values.iter().map(size).sum(),
         Value::Block(nodes) => nodes.iter().map(|node| node.name.len() + size(&node.value)).sum(),
     }

@@ -1,8 +1,10 @@
 //! A job of Nomad as a tree with the names of HCL, whichever format it was read from.
 
+use std::collections::BTreeSet;
+
 use crate::choices::Flag;
 use crate::go_cron::go_duration_ms;
-use crate::outcome::{Objection, Outcome, decision, refusal};
+use crate::outcome::{Objection, Outcome, all, decision, refusal};
 
 /// An attribute or a block.
 #[derive(Clone)]
@@ -27,16 +29,19 @@ pub(super) enum Value {
 /// Why a value is not known.
 #[derive(Clone)]
 pub(super) enum Unknown {
-    /// It needs this variable, which has no default.
-    Variable(String),
+    /// It needs these variables, which have no default.
+    Variables(BTreeSet<String>),
     Because(String),
 }
 
 impl Unknown {
     fn objection(&self) -> Objection {
         match self {
-            Unknown::Variable(name) => {
-                decision(format!("`{name}` has no known value"), Flag::Set.with(name))
+            Unknown::Variables(names) => {
+                let one = |name: &String| {
+                    decision(format!("`{name}` has no known value"), Flag::Set.with(name))
+                };
+                Objection::Several(names.iter().map(one).collect())
             }
             Unknown::Because(why) => refusal(why),
         }
@@ -54,7 +59,10 @@ impl Value {
 
     pub(super) fn texts(&self) -> Outcome<Vec<&str>> {
         match self {
-            Value::List(values) => values.iter().map(Value::text).collect(),
+            Value::List(values) => {
+                all(values.iter().map(|value| value.text().map(drop)))?;
+                values.iter().map(Value::text).collect()
+            }
             Value::Unknown(why) => Err(why.objection()),
             Value::Text(_) | Value::Block(_) => Err(refusal("must be a list")),
         }

@@ -99,6 +99,8 @@ fn known_values_are_inserted() {
     args(r#""${HOME}/b""#, "Warning config.args: `${HOME}` becomes `/home/ada`");
     args(r#""${PROXY}""#, "Warning config.args: `${PROXY}` stays as it is");
     args("var.w", "Refused config.args: `var.w` has no known value");
+    args(r#""${var.w}${var.y}""#, "Refused config.args: `var.y` has no known value");
+    args("var.w, var.y", "Refused config.args: `var.y` has no known value");
     args(r#"upper("a")"#, "Refused config.args: `upper(\"a\")` is not computed");
 }
 
