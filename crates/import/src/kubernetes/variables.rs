@@ -86,8 +86,12 @@ impl Variables {
                 }
             };
         };
-        if let Some(key) = source.get("secretKeyRef") {
-            return self.set_secret(name, key.text_of("name")?, key.text_of("key")?, pod);
+        if let Some(reference) = source.get("secretKeyRef") {
+            let (object, key) = (reference.text_of("name")?, reference.text_of("key")?);
+            return match reference.is_true("optional")? {
+                true => self.set_optional_secret(name, object, key, pod),
+                false => self.set_secret(name, object, key, pod),
+            };
         }
         let path = source.get("fieldRef").map(|field| field.text_of("fieldPath")).transpose()?;
         let (why, reference) = match (source.get("configMapKeyRef"), path) {
@@ -128,6 +132,26 @@ impl Variables {
         self.new_secrets.push(secret.clone());
         self.values.insert(name, Variable::Secret(secret));
         Ok(())
+    }
+
+    /// A task cannot start without its secrets, so the import decides once whether it has this one.
+    fn set_optional_secret(
+        &mut self,
+        name: String,
+        object: &str,
+        key: &str,
+        pod: &Pod<'_>,
+    ) -> Outcome {
+        let secret = name_part(&format!("{object}.{key}"));
+        let exists = pod.context.secrets.iter().flatten().any(|stored| *stored == secret)
+            || pod.find("Secret", object).is_some_and(|data| data.contains_key(key));
+        if !exists {
+            return warn(format!(
+                "`{name}` is optional, and is left out unless the secret `{secret}` is set before the import"
+            ));
+        }
+        let differs = format!("`{name}` is no longer optional: a run needs the secret `{secret}`");
+        self.set_secret(name, object, key, pod).and(warn(differs))
     }
 
     /// A word of the command, or a path, with its variables replaced.

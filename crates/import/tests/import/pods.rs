@@ -75,6 +75,15 @@ fn a_secret_that_is_not_in_the_input_has_the_keys_that_are_set() {
 }
 
 #[test]
+fn an_optional_secret_is_not_required_without_a_word() {
+    let fields = "env: [{name: V, valueFrom: {secretKeyRef: {name: t, key: K, optional: true}}}]";
+    let read = |secrets| show(&import_with("", fields, &Context { secrets, ..context() }));
+    let (without, with) = (read(Some(Vec::new())), read(Some(vec!["t.K".into()])));
+    assert!(without.contains("is left out") && !without.contains("V from t.K"), "{without}");
+    assert!(with.contains("no longer optional") && with.contains("V from t.K"), "{with}");
+}
+
+#[test]
 fn each_open_question_names_the_flag_that_settles_it() {
     let pod = "hostPID: true\nvolumes: [{name: v, nfs: {server: a}}, {name: w, secret: {}}]";
     let fields = "envFrom: [{secretRef: {name: t}}]\n\
