@@ -57,6 +57,8 @@ pub(crate) const LEVEL_IN_PLACE: u32 = 12;
 pub(crate) const LEVEL_MEMORY_OF_POOLS: u32 = 12;
 /// From this level on, attempts keep since when they have their room, and since when they share CPUs.
 pub(crate) const LEVEL_OCCUPANCY: u32 = 12;
+/// From this level on, the order of any value and an empty text is false.
+pub(crate) const LEVEL_EMPTY_ORDER: u32 = 12;
 /// From this level on, run times are remembered, and several tasks can have a reservation.
 pub const LEVEL_GUESSES: u32 = 12;
 /// The capacity provider, the disk and the endpoint for logs of a node on ECS, and how long the machines of

@@ -4,10 +4,11 @@
 
 use std::collections::BTreeMap;
 
+use model::job::graph::condition::EmptyOrder;
 use model::job::graph::{Decision, Edge, Tally};
 use model::{Cause, ParentEnd, RangeSet, Rule, TaskPosition, TaskState};
 
-use crate::record::LEVEL_STRICT_ORDER;
+use crate::record::{LEVEL_EMPTY_ORDER, LEVEL_STRICT_ORDER};
 use crate::run::{GraphRun, NoValue, Run};
 
 /// The actor of what rules and conditions decide.
@@ -156,13 +157,15 @@ pub(super) fn give_up(decision: Decision, rule: Rule, parent: &str, end: ParentE
 /// `None` while the element refers to a task that has not ended, as it may with `any_success`.
 fn once_rule_holds(run: &Run, task: TaskPosition, ordinal: u32, level: u32) -> Option<Outcome> {
     let spec = &run.spec.tasks[task as usize];
-    let condition = run.condition(task, ordinal)?;
+    let empty = if level >= LEVEL_EMPTY_ORDER { EmptyOrder::False } else { EmptyOrder::AsText };
+    let condition = run.condition(task, ordinal, empty)?;
     if let Some(doubt) = condition.doubt.filter(|_| level >= LEVEL_STRICT_ORDER) {
         let why = format!("its condition cannot be decided: {doubt}");
         return Some(Outcome::end(TaskState::Dead, why));
     }
     if !condition.holds {
-        return Some(Outcome::end(TaskState::Skipped, "its condition is false"));
+        let lack = condition.lack.map_or_else(String::new, |lack| format!(": {lack}"));
+        return Some(Outcome::end(TaskState::Skipped, format!("its condition is false{lack}")));
     }
     if let (Some(source), None) = (run.source_of(task), spec.array) {
         run.end_of(source)?;

@@ -51,19 +51,24 @@ impl Run {
 
     /// Whether the condition of a task holds for one element; `None` while it refers to something
     /// that has not ended. What is missing counts as an empty text.
-    pub(crate) fn condition(&self, task: TaskPosition, ordinal: u32) -> Option<Truth> {
+    pub(crate) fn condition(
+        &self,
+        task: TaskPosition,
+        ordinal: u32,
+        empty: condition::EmptyOrder,
+    ) -> Option<Truth> {
         let text = &self.spec.tasks[task as usize].graph.condition;
         if text.is_empty() {
-            return Some(Truth { holds: true, doubt: None });
+            return Some(Truth::plain(true));
         }
         let mut is_pending = false;
-        let truth = condition::evaluate(text, |reference| {
+        let truth = condition::evaluate(text, empty, |reference| {
             let value =
                 self.value(task, ordinal, reference.strip_prefix("tasks.").unwrap_or(reference));
             is_pending |= value == Err(NoValue::Pending);
             Ok(value.unwrap_or_default())
         });
-        (!is_pending).then(|| truth.unwrap_or(Truth { holds: false, doubt: None }))
+        (!is_pending).then(|| truth.unwrap_or(Truth::plain(false)))
     }
 
     /// Whether the references of a task differ between its elements.

@@ -116,3 +116,16 @@ fn an_order_of_a_number_and_a_text_is_only_decided_in_older_batches() {
     let why = r#"its condition cannot be decided: in `"n/a" < 0`, "n/a" is not a number"#;
     assert_eq!(Cluster::submit(machine::LEVEL, task).1, [(TaskState::Dead, why.to_owned())]);
 }
+
+#[test]
+fn an_order_with_a_missing_value_is_false_from_level_12() {
+    for condition in ["'' < 5", "'' > 0", "0 >= ''", "'' > 2026-12-24"] {
+        let mut task = TaskSpec::new(vec!["true".into()]);
+        task.graph.condition = condition.into();
+        let was_dead = Cluster::submit(11, task.clone()).1[0].0 == TaskState::Dead;
+        assert_eq!(was_dead, !condition.contains('-'));
+        let (state, why) = Cluster::submit(12, task).1.remove(0);
+        assert_eq!(state, TaskState::Skipped);
+        assert!(why.starts_with("its condition is false") && why.ends_with("or missing"), "{why}");
+    }
+}

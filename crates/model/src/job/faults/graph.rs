@@ -195,7 +195,11 @@ impl Node<'_> {
             Some(("params", name)) => Err(format!("`{name}` is not a parameter of this job")),
             _ => Err(format!("`{reference}` is neither a parameter nor a part of a task")),
         };
-        if text.is_empty() { Ok(()) } else { condition::evaluate(text, value).map(drop) }
+        if text.is_empty() {
+            Ok(())
+        } else {
+            condition::evaluate(text, condition::EmptyOrder::False, value).map(drop)
+        }
     }
 
     fn check_reference(&self, reference: &str) -> Result<(), String> {

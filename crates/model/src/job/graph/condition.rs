@@ -17,6 +17,7 @@ use std::ops::Range;
 const DEPTH_MAX: usize = 32;
 /// How many characters of a value a message shows.
 const SHOWN_CHARS_MAX: usize = 100;
+const EMPTY: &str = "the value is empty or missing";
 /// Longer operators come before their prefixes.
 const OPERATORS: [&str; 11] = ["==", "!=", "<=", ">=", "&&", "||", "<", ">", "!", "(", ")"];
 
@@ -38,16 +39,33 @@ pub struct Truth {
     pub holds: bool,
     /// Describes an order between a number and a text on which the result depends.
     pub doubt: Option<String>,
+    /// Describes an order that is false because a value is empty.
+    pub lack: Option<String>,
+}
+
+/// What comes of ordering a value and an empty text, which a missing result is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EmptyOrder {
+    /// The same as with any other text.
+    AsText,
+    /// It is false.
+    False,
 }
 
 impl Truth {
+    /// One without doubt.
+    pub fn plain(holds: bool) -> Truth {
+        Truth { holds, doubt: None, lack: None }
+    }
+
     /// Joins two sides, of which either decides alone if it certainly is `decisive`: true for `||`,
     /// and false for `&&`. So one side can guard the other.
     fn join(self, other: Truth, decisive: bool) -> Truth {
         let sides = [&self, &other];
         let is_decided = sides.iter().any(|side| side.holds == decisive && side.doubt.is_none());
         let holds = if decisive { self.holds || other.holds } else { self.holds && other.holds };
-        Truth { holds, doubt: self.doubt.or(other.doubt).filter(|_| !is_decided) }
+        let doubt = self.doubt.or(other.doubt).filter(|_| !is_decided);
+        Truth { holds, doubt, lack: self.lack.or(other.lack) }
     }
 }
 
@@ -55,6 +73,7 @@ impl Truth {
 /// of them, whatever the result.
 pub fn evaluate(
     text: &str,
+    empty: EmptyOrder,
     mut value: impl FnMut(&str) -> Result<String, String>,
 ) -> Result<Truth, String> {
     let mut tokens = Vec::new();
@@ -64,7 +83,7 @@ pub fn evaluate(
             other => other,
         });
     }
-    let mut parser = Parser { tokens: &tokens };
+    let mut parser = Parser { tokens: &tokens, empty };
     let truth = parser.or(0)?;
     match parser.tokens.first() {
         None => Ok(truth),
@@ -157,6 +176,7 @@ fn quoted(text: &str) -> Result<(usize, Token<'_>), String> {
 
 struct Parser<'a> {
     tokens: &'a [Token<'a>],
+    empty: EmptyOrder,
 }
 
 impl<'a> Parser<'a> {
@@ -205,10 +225,19 @@ impl<'a> Parser<'a> {
         let found = comparisons.into_iter().find(|(operator, _)| self.take(operator));
         let Some((operator, holds)) = found else {
             let holds = !["", "false", "null", "0"].contains(&left.trim());
-            return Ok(Truth { holds, doubt: None });
+            return Ok(Truth::plain(holds));
         };
         let right = self.value()?;
-        Ok(Truth { holds: holds(compare(left, right)), doubt: doubt(left, operator, right) })
+        let is_order = !matches!(operator, "==" | "!=");
+        if self.empty == EmptyOrder::False && is_order && [left, right].contains(&"") {
+            let lack = format!("in `{} {operator} {}`, {EMPTY}", shown(left), shown(right));
+            return Ok(Truth { holds: false, doubt: None, lack: Some(lack) });
+        }
+        Ok(Truth {
+            holds: holds(compare(left, right)),
+            doubt: doubt(left, operator, right),
+            lack: None,
+        })
     }
 
     fn value(&mut self) -> Result<&'a str, String> {
@@ -242,7 +271,7 @@ fn doubt(left: &str, operator: &str, right: &str) -> Option<String> {
         _ => return None,
     };
     let what = match text {
-        "" => "the value is empty or missing".to_owned(),
+        "" => EMPTY.to_owned(),
         text => format!("{} is not a number", shown(text)),
     };
     Some(format!("in `{} {operator} {}`, {what}", shown(left), shown(right)))
@@ -265,7 +294,7 @@ mod tests {
     use super::*;
 
     fn with(value: &str, text: &str) -> Result<bool, String> {
-        let truth = evaluate(text, |_| Ok(value.to_owned()))?;
+        let truth = evaluate(text, EmptyOrder::AsText, |_| Ok(value.to_owned()))?;
         truth.doubt.map_or(Ok(truth.holds), Err)
     }
 
