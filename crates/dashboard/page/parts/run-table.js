@@ -5,7 +5,8 @@ import { link } from "../lib/route.js";
 import { html } from "../vendor/preact.js";
 import { Ago, Counts, State, Table, Took } from "./basics.js";
 
-export const titleOf = (run) => printable(run.labels.title ?? run.name ?? "");
+export const titleOf = ({ name, labels: { title } }) =>
+  printable(name && title && name !== title ? `${name} (${title})` : title || name || "");
 
 export const RunState = ({ run }) => html`<${State} state=${stateOfRun(run)} />`;
 

@@ -189,7 +189,7 @@ fn table(runs: &[RunSummary], sums: &[Option<Sum>], now_ms: u64) -> String {
         let started_ms = run.started_us / 1000;
         table.row(vec![
             run.run.to_string(),
-            match crate::show::title::of(run) {
+            match crate::show::title::of(run).as_str() {
                 "" => "-".to_owned(),
                 name => truncate(name, names),
             },

@@ -119,7 +119,7 @@ fn table(runs: &[RunSummary], now_ms: u64) -> String {
     for run in runs {
         let mut cells = vec![
             run.run.to_string(),
-            match crate::show::title::of(run) {
+            match crate::show::title::of(run).as_str() {
                 "" => "-".to_owned(),
                 name => truncate(name, names),
             },

@@ -132,7 +132,7 @@ fn facts(
     expected: element::Facts,
     now_ms: u64,
 ) -> element::Facts {
-    let name = match crate::show::title::of(run) {
+    let name = match crate::show::title::of(run).as_str() {
         "" => String::new(),
         name => format!(" ({name})"),
     };

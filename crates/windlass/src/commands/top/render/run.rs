@@ -58,7 +58,7 @@ pub(super) fn render(state: &State, open_run: &RunView, area: Rect, buffer: &mut
 fn facts(run: &RunSummary, now_ms: u64) -> Vec<Line<'static>> {
     let counts: Vec<_> =
         run.counts.iter().map(|count| format!("{} {}", count.count, count.state)).collect();
-    let name = match crate::show::title::of(run) {
+    let name = match crate::show::title::of(run).as_str() {
         "" => String::new(),
         name => format!(" ({name})"),
     };

@@ -125,7 +125,7 @@ fn row(run: &RunSummary, names: usize, now_ms: u64, some_failed: bool) -> Row<'_
 }
 
 fn name(run: &RunSummary, most: usize) -> String {
-    match crate::show::title::of(run) {
+    match crate::show::title::of(run).as_str() {
         "" => "-".to_owned(),
         name => truncate(name, most),
     }
