@@ -1,7 +1,6 @@
 //! Uploads the files of a job, and downloads artifacts.
 
 use std::collections::BTreeMap;
-use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
@@ -151,12 +150,9 @@ pub(crate) async fn upload(
     Ok(())
 }
 
-/// Scripts are told what stays behind only if that is hardly what was meant.
+/// Says what stays behind.
 fn note_ignored(path: &str, scan: &Scan) {
-    let is_empty = scan.stored.tree.size().0 == 0;
-    if (std::io::stderr().is_terminal() || is_empty)
-        && let Some(summary) = scan.ignored.summary()
-    {
+    if let Some(summary) = scan.ignored.summary() {
         out::note(format!(
             "the upload of `{path}` leaves out {summary}; see `windlass help files`"
         ));

@@ -293,14 +293,12 @@ fn a_link_that_cannot_be_kept_is_named_and_costs_nothing_else() {
 }
 
 #[test]
-fn what_an_upload_leaves_out_is_said_at_a_terminal_and_if_it_is_everything() {
+fn what_an_upload_leaves_out_is_said() {
     let node = Home::new().up();
     project(&node);
     let run = words("run --upload project -- true");
-    let (code, shown) = crate::terminal::Terminal::start(&node.command(&run)).ended();
-    let note = "windlass: the upload of `project` leaves out 1 file, 0 B: `big.log`";
-    assert!(code == Some(0) && shown.contains(note), "{shown}");
-    assert!(!node.windlass(&run).to_string().contains("leaves out"));
+    let shown = node.windlass(&run).to_string();
+    assert!(shown.contains("the upload of `project` leaves out 1 file, 0 B: `big.log`"), "{shown}");
     write(&node, "project/.windlassignore", "*\n");
     assert!(node.windlass(&run).to_string().contains("leaves out 6 files"));
 }
