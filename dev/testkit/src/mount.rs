@@ -1,9 +1,13 @@
-//! File systems for tests: small enough to be filled, or read-only.
+//! File systems for tests: small enough to be filled, read-only, or able to lose power.
 
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+use rustix::ioctl::{Opcode, Setter, ioctl, opcode};
+
+use crate::polling::until;
 
 /// A mount point that is unmounted on drop.
 pub struct Mount(PathBuf);
@@ -31,6 +35,22 @@ impl Mount {
         let made = Command::new("mkfs.ext4").args(["-q", "-m", "0"]).arg(&image).status();
         assert!(made.expect("`mkfs.ext4` is missing: install e2fsprogs").success());
         mount(&["-o", "loop", image.to_str().unwrap()], at)
+    }
+
+    /// Makes an [`ext4`](Mount::ext4) drop all that was not synced, as a loss of power does. Nothing more reaches
+    /// the disk while `end_processes` ends those that use it.
+    pub fn lose_power(&self, end_processes: impl FnOnce()) {
+        const EXT4_IOC_SHUTDOWN: Opcode = opcode::read::<u32>(b'X', 125);
+        const NO_LOG_FLUSH: u32 = 2;
+        let top = File::open(&self.0).unwrap();
+        // SAFETY: this request reads one `u32`, and writes nothing.
+        unsafe { ioctl(top, Setter::<EXT4_IOC_SHUTDOWN, u32>::new(NO_LOG_FLUSH)) }.unwrap();
+        end_processes();
+        until("nothing uses the disk", || {
+            Command::new("umount").arg(&self.0).output().unwrap().status.success()
+        });
+        let image = self.0.with_extension("ext4");
+        std::mem::forget(mount(&["-o", "loop", image.to_str().unwrap()], &self.0));
     }
 
     /// Remounts an existing directory read-only, even for root.

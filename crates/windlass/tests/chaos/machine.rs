@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 use testkit::processes::signal;
-use testkit::{Daemon, PATIENCE, Signal, find, text};
+use testkit::{Daemon, Mount, PATIENCE, Signal, find, text};
 
 use crate::network::Host;
 
@@ -28,7 +28,11 @@ pub(crate) struct Machine {
     /// Whether other nodes can call its node, as they can every control node.
     pub(crate) listens: bool,
     dir: PathBuf,
+    /// Where its journal is, unless that is the built-in one.
+    pub(crate) journal: Option<String>,
     daemon: Mutex<Daemon>,
+    /// The data directory, if it is a disk of its own.
+    disk: Option<Mount>,
 }
 
 impl Machine {
@@ -37,7 +41,14 @@ impl Machine {
         let dir = dir.join(name);
         std::fs::create_dir(&dir).unwrap();
         let daemon = Mutex::new(Daemon::new(dir.join("data")));
-        Machine { name, host, roles, listens: roles.contains("control"), dir, daemon }
+        let listens = roles.contains("control");
+        Machine { name, host, roles, listens, dir, journal: None, daemon, disk: None }
+    }
+
+    /// Gives it a disk that drops what was not synced when the power is lost.
+    pub(crate) fn with_own_disk(mut self) -> Machine {
+        self.disk = Some(Mount::ext4(&self.data_dir(), 2_048));
+        self
     }
 
     /// The address for other nodes.
@@ -77,6 +88,7 @@ impl Machine {
         if self.listens {
             command.args(["--peer", &self.peer()]);
         }
+        command.args(self.journal.iter().flat_map(|journal| ["--journal", journal]));
         self.host.within(|| self.daemon().spawn(&mut command)).unwrap();
     }
 
@@ -139,10 +151,13 @@ impl Machine {
         assert_eq!(status.code(), Some(0), "the exit status of the daemon of {}", self.name);
     }
 
-    /// Kills all processes on the machine, as a power failure would. The disk is kept.
+    /// Kills all processes on the machine, as a power failure would. Only a disk of its own loses anything.
     pub(crate) fn power_off(&self) {
         self.assert_alive();
-        self.daemon().power_off().unwrap();
+        let kill_all = || self.daemon().power_off().unwrap();
+        let Some(disk) = &self.disk else { return kill_all() };
+        self.freeze();
+        disk.lose_power(kill_all);
     }
 
     /// Replaces the machine by an empty one of the same name, which joins the cluster of another. Only the token
@@ -218,10 +233,11 @@ impl Machine {
     }
 
     pub(crate) fn token(&self) -> String {
-        std::fs::read_to_string(self.data_dir().join("token")).unwrap().trim().to_owned()
+        // The disk may be away for a moment.
+        find(|| std::fs::read_to_string(self.data_dir().join("token")).ok()).trim().to_owned()
     }
 
-    fn data_dir(&self) -> PathBuf {
+    pub(crate) fn data_dir(&self) -> PathBuf {
         self.dir.join("data")
     }
 }

@@ -22,5 +22,6 @@ mod work;
 
 mod gossip;
 mod nat;
+mod power;
 mod storm;
 mod wires;
