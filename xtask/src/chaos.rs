@@ -10,8 +10,8 @@ use anyhow::{Context as _, Result, bail};
 use crate::test::debian;
 use crate::workspace;
 
-/// The name of the test.
-const TEST: &str = "storm::acknowledged_runs_survive_and_attempts_never_overlap";
+/// The module with the tests, each of which takes the minutes.
+const TESTS: &str = "storm::";
 
 #[derive(Debug, PartialEq)]
 struct Options {
@@ -47,7 +47,7 @@ pub(crate) fn run(args: &[String]) -> Result<ExitCode> {
     }
     let mut test = workspace::cargo();
     test.args(["test", "--package", "windlass", "--test", "chaos", "--"]);
-    test.args([TEST, "--exact", "--nocapture"]);
+    test.args([TESTS, "--test-threads=1", "--nocapture"]);
     test.env("WINDLASS_CHAOS_MINUTES", options.minutes.to_string());
     if let Some(seed) = options.seed {
         test.env("WINDLASS_TEST_SEED", seed.to_string());
@@ -75,9 +75,8 @@ mod tests {
     }
 
     #[test]
-    fn the_test_exists() {
-        let path = workspace::root().join("crates/windlass/tests/chaos/storm.rs");
-        let name = TEST.strip_prefix("storm::").unwrap();
-        assert!(std::fs::read_to_string(path).unwrap().contains(&format!("fn {name}()")));
+    fn the_tests_exist() {
+        let module = TESTS.trim_end_matches(':');
+        assert!(workspace::root().join("crates/windlass/tests/chaos").join(module).is_dir());
     }
 }

@@ -1,7 +1,7 @@
 //! Real members of etcd on loopback, which tests kill, freeze, fill and restore.
 
 use std::fs::{self, File};
-use std::net::{SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
@@ -46,16 +46,26 @@ impl Etcd {
 
     /// The same with more flags for each member.
     pub fn start_with(members: usize, flags: &[&str]) -> Etcd {
-        Etcd::launch(members, "http", flags, &[])
+        Etcd::launch(unique_addr(), members, "http", flags, &[])
     }
 
     /// Starts one member that serves TLS. The flags name the certificates, for it and for `etcdctl`.
     pub fn start_tls(flags: &[&str], ctl_flags: &[&str]) -> Etcd {
-        Etcd::launch(1, "https", flags, ctl_flags)
+        Etcd::launch(unique_addr(), 1, "https", flags, ctl_flags)
     }
 
-    fn launch(members: usize, scheme: &'static str, flags: &[&str], ctl_flags: &[&str]) -> Etcd {
-        let host = unique_addr();
+    /// Starts one member at an address of the caller's network namespace.
+    pub fn start_at(address: Ipv4Addr) -> Etcd {
+        Etcd::launch(SocketAddr::from((address, 0)), 1, "http", &[], &[])
+    }
+
+    fn launch(
+        host: SocketAddr,
+        members: usize,
+        scheme: &'static str,
+        flags: &[&str],
+        ctl_flags: &[&str],
+    ) -> Etcd {
         let ports: Vec<_> = (0..2 * members).map(|_| TcpListener::bind(host).unwrap()).collect();
         let member = |pair: &[TcpListener]| Member {
             client: pair[0].local_addr().unwrap(),

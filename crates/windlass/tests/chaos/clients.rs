@@ -39,8 +39,13 @@ pub(crate) struct Clients<'a> {
 
 impl<'a> Clients<'a> {
     pub(crate) fn new(machines: &'a [Machine], log_dir: &'a Path) -> Clients<'a> {
+        Clients::of(machines.iter().filter(|machine| machine.is_control()).collect(), log_dir)
+    }
+
+    /// Clients that call only these nodes.
+    pub(crate) fn of(controls: Vec<&'a Machine>, log_dir: &'a Path) -> Clients<'a> {
         Clients {
-            controls: machines.iter().filter(|machine| machine.is_control()).collect(),
+            controls,
             log_dir,
             accepted: Mutex::default(),
             keys: AtomicU64::new(0),
@@ -101,7 +106,7 @@ impl<'a> Clients<'a> {
         self.check_one(rng);
     }
 
-    fn submit_until_acknowledged(&self, job: &Value, key: &str, rng: &mut Rng) -> u64 {
+    pub(crate) fn submit_until_acknowledged(&self, job: &Value, key: &str, rng: &mut Rng) -> u64 {
         let submit = Call::post("/v1/runs".to_owned(), job).key(key);
         // Created now, or by an earlier attempt whose response got lost.
         self.answer(&submit, &[200, 201], rng).json()["run"].as_u64().unwrap()
@@ -141,7 +146,8 @@ pub(crate) fn any<'a, T>(all: &'a [T], rng: &mut Rng) -> &'a T {
     &all[rng.from(0, all.len() as u64) as usize]
 }
 
-struct StopOnDrop<'a>(&'a AtomicBool);
+/// Sets a flag, also if a panic ends the scope.
+pub(crate) struct StopOnDrop<'a>(pub(crate) &'a AtomicBool);
 
 impl Drop for StopOnDrop<'_> {
     fn drop(&mut self) {

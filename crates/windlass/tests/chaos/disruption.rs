@@ -35,10 +35,12 @@ pub(crate) enum Disruption {
     CutOneWay,
     /// The leader and a worker can reach only each other.
     CutTogether,
+    /// Nobody can call the leader, whose own calls are answered.
+    Uncallable,
 }
 
 /// The weight of each disruption.
-const LIKELY: [(Disruption, usize); 12] = [
+const LIKELY: [(Disruption, usize); 13] = [
     (Disruption::Kill, 4),
     (Disruption::Restart, 2),
     (Disruption::Pause, 2),
@@ -51,9 +53,14 @@ const LIKELY: [(Disruption, usize); 12] = [
     (Disruption::CutPair, 1),
     (Disruption::CutOneWay, 1),
     (Disruption::CutTogether, 2),
+    (Disruption::Uncallable, 1),
 ];
 
 impl Disruption {
+    pub(crate) fn all() -> impl Iterator<Item = Disruption> {
+        LIKELY.into_iter().map(|(disruption, _)| disruption)
+    }
+
     pub(crate) fn any(rng: &mut Rng) -> Disruption {
         let all = LIKELY
             .iter()

@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::time::{Duration, Instant};
 
-use testkit::{Rng, Signal, pause};
+use testkit::{Rng, Signal, find, pause};
 
 use crate::clients::any;
 use crate::disruption::Disruption;
-use crate::machine::{LEASE, Machine};
+use crate::machine::{LEASE, Machine, PEER_PORT};
 use crate::network::{Network, Wire};
 use crate::task_log::{Freeze, boot_s};
 
@@ -34,6 +34,8 @@ struct Active {
 pub(crate) struct Disruptions<'a> {
     network: &'a Network,
     machines: &'a [Machine],
+    /// The address of etcd, from which machines are cut off as from each other.
+    pub(crate) etcd: Option<Ipv4Addr>,
     active: Vec<Active>,
     begun: Instant,
     counts: BTreeMap<Disruption, usize>,
@@ -49,6 +51,7 @@ impl<'a> Disruptions<'a> {
         Disruptions {
             network,
             machines,
+            etcd: None,
             active: Vec::new(),
             begun: Instant::now(),
             counts: BTreeMap::new(),
@@ -73,6 +76,60 @@ impl<'a> Disruptions<'a> {
                 replaced_at = Instant::now();
             }
         }
+        self.end_all();
+    }
+
+    /// Injects each kind in turn, at least once, mostly into the leader. Each lasts until `goes_on` returns, which
+    /// gets the control nodes that are not affected: always a majority. No machine is frozen, so no overlap is excused.
+    pub(crate) fn hold_each(
+        &mut self,
+        length: Duration,
+        rng: &mut Rng,
+        goes_on: impl Fn(Vec<&Machine>, &mut Rng),
+    ) {
+        let kinds = Vec::from_iter(Disruption::all().filter(|kind| *kind != Disruption::Freeze));
+        loop {
+            let mut left = Vec::from_iter(0..kinds.len());
+            while let Some(kind) = take_random(&mut left, rng).map(|at| kinds[at]) {
+                let leader = find(|| self.leader(&BTreeSet::new()));
+                let mut on = find(|| self.targets(kind, true, rng));
+                let needs_worker = kind == Disruption::SupervisorKill;
+                if !needs_worker && !on.contains(&leader) && rng.from(0, 4) > 0 {
+                    on[0] = leader;
+                }
+                self.begin(kind, on, Duration::ZERO);
+                if rng.from(0, 3) == 0 {
+                    let busy = self.busy();
+                    let is_free = |at: &usize| self.machines[*at].is_worker() && !busy.contains(at);
+                    let mut workers = Vec::from_iter((0..self.machines.len()).filter(is_free));
+                    let spared = workers.len() < 3;
+                    if let Some(worker) = take_random(&mut workers, rng).filter(|_| !spared) {
+                        self.begin(Disruption::PowerOff, vec![worker], Duration::ZERO);
+                    }
+                }
+                goes_on(self.spared_controls(), rng);
+                pause(rng.ms(0, 3_000));
+                self.end_all();
+            }
+            (0..self.machines.len())
+                .for_each(|at| self.begin(Disruption::PowerOff, vec![at], Duration::ZERO));
+            self.end_all();
+            goes_on(self.spared_controls(), rng);
+            if self.begun.elapsed() >= length {
+                return;
+            }
+        }
+    }
+
+    fn spared_controls(&self) -> Vec<&'a Machine> {
+        // Of two machines that cannot reach each other, one belongs to the majority.
+        let hit = BTreeSet::from_iter(self.active.iter().map(|active| active.on[0]));
+        let spared = self.machines.iter().enumerate().filter(|(at, _)| !hit.contains(at));
+        spared.map(|(_, machine)| machine).filter(|machine| machine.is_control()).collect()
+    }
+
+    /// Ends all disruptions, and waits until every daemon serves.
+    fn end_all(&mut self) {
         if let Some(last) = self.active.iter().map(|active| active.until).max() {
             self.end_expired(last);
         }
@@ -121,9 +178,14 @@ impl<'a> Disruptions<'a> {
             false => rng.ms(100, 5_000),
         };
         let Some(on) = self.targets(disruption, is_long, rng) else { return };
+        self.begin(disruption, on, lasts);
+    }
+
+    fn begin(&mut self, disruption: Disruption, on: Vec<usize>, lasts: Duration) {
         let names: Vec<&str> = on.iter().map(|place| self.machines[*place].name).collect();
         let at_s = self.begun.elapsed().as_secs_f64();
-        println!("{at_s:7.2} {disruption:?} {} for {:.1} s", names.join(" "), lasts.as_secs_f64());
+        let length = if lasts.is_zero() { String::new() } else { format!(" for {lasts:.1?}") };
+        println!("{at_s:7.2} {disruption:?} {}{length}", names.join(" "));
         *self.counts.entry(disruption).or_default() += 1;
         let from_s = boot_s();
         let first = &self.machines[on[0]];
@@ -143,10 +205,12 @@ impl<'a> Disruptions<'a> {
             Disruption::Freeze => first.freeze(),
             Disruption::PowerOff => first.power_off(),
             Disruption::SupervisorKill => first.daemon().kill_supervisor(),
+            Disruption::Uncallable => first.host.block_port(PEER_PORT, true),
             _ => {}
         }
         let addr = |place: &usize| self.machines[*place].host.addr;
-        let all: Vec<Ipv4Addr> = self.machines.iter().map(|machine| machine.host.addr).collect();
+        let all =
+            Vec::from_iter(self.machines.iter().map(|machine| machine.host.addr).chain(self.etcd));
         let wires = disruption.wires(&on.iter().map(addr).collect::<Vec<_>>(), &all);
         self.active.push(Active { disruption, on, until, wires, from_s });
         self.apply_cuts();
@@ -164,6 +228,7 @@ impl<'a> Disruptions<'a> {
                     self.restarts += 1;
                 }
                 Disruption::Pause => first.daemon().signal(Signal::CONT),
+                Disruption::Uncallable => first.host.block_port(PEER_PORT, false),
                 Disruption::Freeze => {
                     first.thaw();
                     let (from_s, to_s) = (ended.from_s, boot_s());
@@ -193,6 +258,9 @@ impl<'a> Disruptions<'a> {
             Disruption::CutTogether => {
                 let leader = self.leader(&busy).filter(|leader| free.contains(leader))?;
                 vec![leader, take_random(&mut workers, rng)?]
+            }
+            Disruption::Uncallable => {
+                vec![self.leader(&busy).filter(|leader| free.contains(leader))?]
             }
             Disruption::CutPair | Disruption::CutOneWay => {
                 vec![take_random(&mut free, rng)?, take_random(&mut free, rng)?]

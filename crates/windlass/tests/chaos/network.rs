@@ -133,6 +133,16 @@ impl Host {
     pub(crate) fn within<T: Send>(&self, work: impl FnOnce() -> T + Send) -> T {
         self.inside.within(work)
     }
+
+    /// Drops all that is sent to a port, or stops that. The machine's own connections to others still work.
+    pub(crate) fn block_port(&self, port: u16, is_blocked: bool) {
+        let chain =
+            format!("chain input {{ type filter hook input priority 0; tcp dport {port} drop; }};");
+        self.inside.nft(&match is_blocked {
+            true => format!("table ip firewall {{ {chain} }}\n"),
+            false => "delete table ip firewall\n".to_owned(),
+        });
+    }
 }
 
 /// From the address range for documentation.

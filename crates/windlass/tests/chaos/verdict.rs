@@ -269,7 +269,7 @@ fn epoch(node: &Value) -> (String, u64) {
 }
 
 /// Retries until there is a response, since all disruptions are over.
-fn answer(machine: &Machine, call: &Call<'_>) -> Answer {
+pub(crate) fn answer(machine: &Machine, call: &Call<'_>) -> Answer {
     find(|| match call.at(machine)? {
         answer if answer.status == 200 => Ok(answer),
         answer => Err(format!("{} to {call:?}: {}", answer.status, answer.text())),

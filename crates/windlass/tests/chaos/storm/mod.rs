@@ -5,6 +5,11 @@
 //! The seed determines which disruptions occur where, when and for how long. The timing of the processes still varies, so a
 //! seed does not reproduce a run exactly.
 
+mod features;
+mod jobs;
+mod ticks;
+mod witness;
+
 use std::time::{Duration, Instant};
 
 use testkit::Rng;
@@ -25,14 +30,13 @@ const RUNS_A_MINUTE: f64 = 15.0;
 #[test]
 fn acknowledged_runs_survive_and_attempts_never_overlap() {
     let mut rng = Rng::new();
-    let named = std::env::var("WINDLASS_CHAOS_MINUTES").ok();
-    let minutes = named.map_or(MINUTES, |minutes| minutes.parse().unwrap());
+    let minutes = minutes().unwrap_or(MINUTES);
     let mut task_log = TaskLog::new();
     println!("files in {}", task_log.path().display());
     let kept = KeepOnFailure(&mut task_log);
     let task_log = &*kept.0;
     let network = Network::new();
-    let machines = cluster(&network, task_log);
+    let machines = cluster(&network, task_log, |machine| machine);
     let clients = Clients::new(&machines, task_log.path());
     let mut disruptions = Disruptions::new(&network, &machines);
     let begun = Instant::now();
@@ -53,7 +57,16 @@ fn acknowledged_runs_survive_and_attempts_never_overlap() {
     assert!(accepted.len() as f64 > minutes * RUNS_A_MINUTE, "too few runs to prove anything");
 }
 
-fn cluster(network: &Network, task_log: &TaskLog) -> Vec<Machine> {
+fn minutes() -> Option<f64> {
+    std::env::var("WINDLASS_CHAOS_MINUTES").ok().map(|minutes| minutes.parse().unwrap())
+}
+
+/// `prepare` gets each machine before its node starts.
+fn cluster(
+    network: &Network,
+    task_log: &TaskLog,
+    prepare: impl Fn(Machine) -> Machine,
+) -> Vec<Machine> {
     let machine =
         |name, number, roles| Machine::new(name, network.host(number), roles, task_log.path());
     let mut machines = vec![
@@ -65,6 +78,7 @@ fn cluster(network: &Network, task_log: &TaskLog) -> Vec<Machine> {
     ];
     let host = network.host_behind_nat(13);
     machines.push(Machine::new("w3", host, "worker", task_log.path()));
+    let machines = Vec::from_iter(machines.into_iter().map(prepare));
     let (first, others) = machines.split_first().unwrap();
     first.start_first();
     others.iter().for_each(|machine| machine.join(first));

@@ -1,0 +1,116 @@
+//! Schedules, graphs, locks and gangs under each kind of disruption, on either journal, with disks that drop what was
+//! not synced. A disruption lasts until work has gone on in spite of it.
+
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use testkit::etcd::Etcd;
+use testkit::{Rng, find_within, pause};
+
+use super::jobs::Kind;
+use super::ticks::{Schedules, now_ms};
+use super::{KeepOnFailure, cluster, minutes, witness};
+use crate::client::Call;
+use crate::clients::{Clients, StopOnDrop, any};
+use crate::disruptions::Disruptions;
+use crate::machine::{LEASE, Machine};
+use crate::network::Network;
+use crate::task_log::TaskLog;
+use crate::verdict::{Verdict, answer};
+
+/// A leader is replaced, and then waits for the lease of a node that has just been given the task.
+const GOES_ON_WITHIN: Duration = LEASE.saturating_mul(6);
+
+#[test]
+fn work_goes_on_and_keeps_its_rules_with_the_built_in_journal() {
+    check(false);
+}
+
+#[test]
+fn work_goes_on_and_keeps_its_rules_with_the_journal_in_etcd() {
+    check(true);
+}
+
+fn check(is_on_etcd: bool) {
+    let (mut rng, mut task_log, network) = (Rng::new(), TaskLog::new(), Network::new());
+    let kept = KeepOnFailure(&mut task_log);
+    let (task_log, etcd_host) = (&*kept.0, network.host(21));
+    let etcd = is_on_etcd.then(|| etcd_host.within(|| Etcd::start_at(etcd_host.addr)));
+    let machines = cluster(&network, task_log, |mut machine| {
+        machine.journal =
+            etcd.as_ref().filter(|_| machine.is_control()).map(|etcd| etcd.address("w"));
+        machine.with_own_disk()
+    });
+    let schedules = Schedules::apply(&machines[0], task_log.path());
+    let mut disruptions = Disruptions::new(&network, &machines);
+    disruptions.etcd = Some(etcd_host.addr);
+    let (runs, is_over) = (Mutex::new(Vec::new()), AtomicBool::new(false));
+    let submit = |clients: &Clients<'_>, kind: Kind, rng: &mut Rng| {
+        let key = format!("key-{}", rng.from(0, u64::MAX));
+        let run = clients.submit_until_acknowledged(&kind.job(task_log.path()), &key, rng);
+        runs.lock().unwrap().push((run, kind));
+        run
+    };
+    let mut luck = rng.fork();
+    std::thread::scope(|scope| {
+        let _over = StopOnDrop(&is_over);
+        scope.spawn(|| {
+            let clients = Clients::new(&machines, task_log.path());
+            while !is_over.load(Ordering::Relaxed) {
+                submit(
+                    &clients,
+                    *any(&[Kind::Graph, Kind::Locked, Kind::Gang], &mut luck),
+                    &mut luck,
+                );
+                pause(luck.ms(1_000, 3_000));
+            }
+        });
+        let length = Duration::from_secs_f64(minutes().unwrap_or(0.0) * 60.0);
+        disruptions.hold_each(length, &mut rng, |controls, rng| {
+            let (begun, begun_ms) = (Instant::now(), now_ms());
+            let run = submit(&Clients::of(controls, task_log.path()), Kind::Plain, rng);
+            find_within(GOES_ON_WITHIN.saturating_sub(begun.elapsed()), || {
+                let seen = witness::read(task_log.path());
+                let has_ticked = seen.iter().any(|line| line.tick_ms > Some(begun_ms));
+                let has_run = seen.iter().any(|line| line.run == run);
+                (has_ticked && has_run)
+                    .then_some(())
+                    .ok_or(format!("a new tick has run: {has_ticked}; run {run}: {has_run}"))
+            });
+            println!("        work goes on after {:.1} s", begun.elapsed().as_secs_f64());
+        });
+    });
+    println!("{}", disruptions.summary());
+    let ledger = schedules.end(&machines[0]);
+    Verdict::once_all_ended(&machines, task_log, &disruptions).assert_no_node_lost();
+    let (seen, runs) = (witness::read(task_log.path()), runs.into_inner().unwrap());
+    println!("{}", ledger.check(&seen));
+    check_runs(&runs, &seen, &machines);
+}
+
+fn check_runs(runs: &[(u64, Kind)], seen: &[witness::Line], machines: &[Machine]) {
+    let beside = Vec::from_iter(seen.iter().filter(|line| !line.is_alone));
+    assert!(beside.is_empty(), "these ran beside what they must not: {beside:#?}");
+    let is_known = |line: &&witness::Line| {
+        line.tick_ms.is_some() || runs.iter().any(|(run, _)| *run == line.run)
+    };
+    assert_eq!(seen.iter().find(|line| !is_known(line)), None, "nobody has submitted it");
+    for (run, kind) in runs {
+        for control in machines.iter().filter(|machine| machine.is_control()) {
+            let shown = answer(control, &Call::get(format!("/v1/runs/{run}"))).json();
+            assert_eq!(
+                shown["run"]["state"], "succeeded",
+                "{kind:?} on {}: {shown:#}",
+                control.name
+            );
+        }
+        let lines = Vec::from_iter(seen.iter().filter(|line| line.run == *run));
+        kind.check(&lines).unwrap_or_else(|fault| panic!("run {run}: {fault}: {lines:#?}"));
+    }
+    for kind in [Kind::Graph, Kind::Locked, Kind::Gang] {
+        let count = runs.iter().filter(|(_, own)| *own == kind).count();
+        println!("{count} runs of the kind {kind:?}");
+        assert!(count > 0, "too few runs to prove anything");
+    }
+}
