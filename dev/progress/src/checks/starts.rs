@@ -77,10 +77,12 @@ impl Starts {
         ];
         for (waits, bound_ms) in waits.iter().zip(bounds_ms) {
             if let Some(((run, _), ms)) = waits.iter().find(|(_, ms)| *ms > bound_ms) {
+                let all = BTreeMap::from_iter(
+                    waiting.iter().map(|need| (need.run, told(cluster, need.run))),
+                );
                 return Err(format!(
-                    "run {run} has waited for {} s beside room that it could use: {:?}",
+                    "run {run} has waited for {} s beside room that it could use: {all:?}",
                     ms / SECOND,
-                    told(cluster, *run)
                 ));
             }
         }

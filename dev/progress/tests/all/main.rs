@@ -3,7 +3,8 @@
 #[test]
 fn all_work_that_can_run_does() {
     let mut seen = progress::Seen::new();
-    for seed in 1..=100 {
+    // In 11312, a child has its quota only on the node of its parent, which is full.
+    for seed in (1..=100).chain([11_312]) {
         let one = progress::run(seed, false).unwrap_or_else(|fault| {
             panic!("{fault}\nreplay: cargo run -p progress -- --seed {seed} --trace")
         });

@@ -167,7 +167,8 @@ impl<'a> Waiting<'a> {
             return;
         }
         let limited = claims::wait(picks, &waiter);
-        let gate = if limited.is_none() && is_served(picks, &request) {
+        let needs_loan = waiter.needs_loan(picks);
+        let gate = if limited.is_none() && !needs_loan && is_served(picks, &request) {
             Some(Rc::new(Gate::closed(now_ms)))
         } else {
             // No node is kept idle for a quota or a lock, unless they were free when the reservation was made.
@@ -178,7 +179,9 @@ impl<'a> Waiting<'a> {
                 .then(|| self.reservations.make(picks, &waiter, limited.as_ref()))
                 .flatten();
             reserved.or_else(|| {
+                // Room elsewhere is of no use to it, so it would keep the quota for ever.
                 held.as_ref()
+                    .filter(|_| !needs_loan || limited.is_some())
                     .and_then(|_| claims::gate_without_reservation(picks, &waiter, limited))
             })
         };

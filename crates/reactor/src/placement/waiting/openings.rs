@@ -62,6 +62,11 @@ impl<'a> Waiter<'a> {
         self.request.borrowing(self.loan.map_or(0, |(_, cpu_milli)| cpu_milli))
     }
 
+    /// Whether its quota allows it only with the CPUs of its parent, and so only on that one's node.
+    pub(super) fn needs_loan(&self, picks: &mut Picks<'a>) -> bool {
+        self.least().demand != self.request.demand && picks.allowed(&self.request) == 0
+    }
+
     pub(super) fn demand_on(&self, node: NodeId) -> Demand<'a> {
         let borrows = self.loan.is_some_and(|(lender, _)| lender == node);
         if borrows { self.least().demand } else { self.request.demand }

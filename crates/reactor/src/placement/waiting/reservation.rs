@@ -78,8 +78,7 @@ impl<'a> Reservations<'a> {
         let has_budget = self.expected.len() < RESERVATIONS_MAX && self.examined < EXAMINED_MAX;
         (has_budget && self.rivals.may_be_enough(&picks.candidates, waiter, stored.is_some()))
             .then_some(())?;
-        // Its quota may allow it only with the CPUs of its parent.
-        let only_parent = waiter.least().demand != request.demand && picks.allowed(request) == 0;
+        let only_parent = waiter.needs_loan(picks);
         let candidates = &picks.candidates;
         let mut openings = Openings::of(candidates, waiter, only_parent);
         self.examined +=
