@@ -81,6 +81,7 @@ impl ElementArgs {
     pub(super) fn fill(&self, task: &mut TaskSpec) -> Result<(), Failure> {
         if let (Some(path), None) = (&self.each_row, self.rows.get()) {
             let rows = Rows::read(path, self.separator)?;
+            rows.check_fields(&self.fields)?;
             self.rows.get_or_init(|| rows);
         }
         let columns = self.rows.get().map(|rows| &rows.fields).filter(|_| self.fields.is_empty());
@@ -115,6 +116,9 @@ impl ElementArgs {
             return Some(
                 "each line is one item, also the first; `--each-row` reads a table".to_owned(),
             );
+        }
+        if let Some(rows) = self.rows.get() {
+            return rows.doubt.clone();
         }
         self.matrix.iter().find_map(|(name, values)| suspicious(name, values))
     }

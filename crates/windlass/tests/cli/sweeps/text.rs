@@ -20,6 +20,10 @@ fn tables_with_any_names_are_ordinary() {
     write(&node, "t.csv", "n;m,g\nA;1,5\n");
     refused(line(&node, "run --each-row t.csv -- echo {n}"), "--separator ';'");
     assert_eq!(lines(line(&node, "run --raw --each-row t.csv --separator ; -- echo {m,g}")), "1,5");
+    write(&node, "t.csv", "a,a,b\n1,2,3\n");
+    refused(line(&node, "run --each-row t.csv --fields a -- true"), "2 columns called `a`");
+    write(&node, "t.csv", "1,2\n3,4\n");
+    assert!(line(&node, "run --each-row t.csv -- true").to_string().contains("looks like values"));
     std::fs::write(node.home().path().join("t.xlsx"), b"PK\x03\x04\0\xff").unwrap();
     refused(line(&node, "run --each-row t.xlsx -- true"), "save a workbook as");
 }

@@ -1,5 +1,6 @@
 //! Reads the table of `--each-row` as a list of items.
 
+mod quotes;
 pub(super) mod separator;
 
 use std::path::Path;
@@ -25,6 +26,8 @@ pub(super) struct Rows {
     pub(super) fields: Vec<String>,
     /// A JSON array with an object for each row.
     pub(super) json: String,
+    /// A warning that it may have been meant otherwise.
+    pub(super) doubt: Option<String>,
 }
 
 impl Rows {
@@ -32,6 +35,22 @@ impl Rows {
         let (name, text) = read_text(path, TABLE_BYTES_MAX)?;
         let rows = Rows::parse(&text, separator);
         rows.map_err(|problem| Failure::usage(format!("`{name}` {problem}")))
+    }
+
+    /// Fails unless each of these names exactly one column.
+    pub(super) fn check_fields(&self, chosen: &[String]) -> Result<(), Failure> {
+        chosen.iter().try_for_each(|name| {
+            match self.fields.iter().filter(|own| *own == name).count() {
+                1 => Ok(()),
+                count => {
+                    let names = model::text::abridged(&self.fields.join(", "));
+                    let failure = Failure::usage(format!(
+                        "--fields: the table has {count} columns called `{name}`"
+                    ));
+                    Err(failure.hint(format!("its columns are {names}")))
+                }
+            }
+        })
     }
 
     /// The error continues the name of the file.
@@ -43,26 +62,30 @@ impl Rows {
         let (written, lines_before) = declared.map_or((text, 0), |(_, rest)| (rest, 1));
         let known = chosen.or(declared.map(|(separator, _)| separator));
         let separator = known.map_or_else(|| separator::choose(written), Ok)?;
-        let text = &*separator::tight_quotes(written, separator);
+        // Spaces belong to a value, unless the heading shows that they are only for the eye.
+        let first = separator::records(written, separator).map_while(Result::ok).next();
+        let is_padded = first.is_some_and(|names| names.iter().any(|name| name != name.trim()));
+        let text = &*quotes::tidy(written, separator, is_padded).map_err(|(at, what)| {
+            let line = written[..at].matches('\n').count() + 1 + lines_before;
+            format!("has a quote in line {line} {what}; put the whole value in quotes, and write each quote within it twice")
+        })?;
         if has_too_many_rows(text, separator) {
             return Err("has more than 10,000,000 rows; split it into several runs".to_owned());
         }
         let line =
             |row: &StringRecord| row.position().map_or(0, |at| line_at(text, at)) + lines_before;
-        let mut records = separator::records(text, separator).peekable();
+        let mut records = separator::records(text, separator);
         let heading = records.next().ok_or("is empty; its first row must name the columns")?;
         let heading = heading.map_err(|error| error.to_string())?;
-        let is_tightened = written.trim_start().lines().next() != text.trim_start().lines().next();
-        let columns = Columns::of(&heading, is_tightened);
-        let mut json = String::from("[");
-        while let Some(row) = records.next() {
+        let columns = Columns::of(&heading);
+        let (mut json, mut doubt) = (String::from("["), doubt(&heading, text));
+        for row in records {
             let row = row.map_err(|error| error.to_string())?;
-            // The library lets a quote that is never closed take all remaining rows.
-            let rest = &text[row.position().map_or(0, |at| at.byte() as usize)..];
-            let is_open =
-                || rest.trim().contains(['\n', '\r']) && rest.matches('"').count() % 2 == 1;
-            if records.peek().is_none() && is_open() {
-                return Err(format!("has a quote in line {} that is never closed", line(&row)));
+            if doubt.is_none() && row.len() > 1 && row == heading {
+                doubt = Some(format!(
+                    "line {} repeats the names of the columns, and runs as a row",
+                    line(&row)
+                ));
             }
             json += &columns.object(&row, || line(&row))?;
             json.push(',');
@@ -74,7 +97,7 @@ impl Rows {
             return Err("has no rows below the names of its columns".to_owned());
         }
         let fields = columns.names.into_iter().filter(|name| !name.is_empty());
-        Ok(Rows { fields: fields.collect(), json: json + "]" })
+        Ok(Rows { fields: fields.collect(), json: json + "]", doubt })
     }
 }
 
@@ -84,12 +107,10 @@ struct Columns {
     names: Vec<String>,
     /// How many values each row must have.
     needed: usize,
-    /// Spaces belong to a value, unless the heading shows that they are only for the eye.
-    is_padded: bool,
 }
 
 impl Columns {
-    fn of(heading: &StringRecord, has_spaced_quotes: bool) -> Columns {
+    fn of(heading: &StringRecord) -> Columns {
         let mut names = Vec::from_iter(heading.iter().map(|name| name.trim().to_owned()));
         // pandas and R write the labels of the rows first.
         if names.len() > 1 && names[0].is_empty() && !names[1].is_empty() {
@@ -99,21 +120,22 @@ impl Columns {
             }
             names[0] = name;
         }
-        let is_padded = has_spaced_quotes || heading.iter().any(|name| name != name.trim());
-        Columns { names, needed: separator::filled(heading), is_padded }
+        Columns { names, needed: separator::filled(heading) }
     }
 
     /// A row as JSON.
     fn object(&self, row: &StringRecord, line: impl Fn() -> usize) -> Result<String, String> {
-        let Columns { names, needed, is_padded } = self;
+        let Columns { names, needed } = self;
         if row.len() < *needed || separator::filled(row) > names.len() {
             let (found, line) = (row.len(), line());
+            let is_of_r = line == 2 && found == needed + 1;
+            let advice =
+                if is_of_r { "; R's `write.table` does that with `col.names = NA`" } else { "" };
             return Err(format!(
-                "has {found} values in line {line}, but {needed} in its first row, which must name the columns"
+                "has {found} values in line {line}, but {needed} in its first row, which must name the columns{advice}"
             ));
         }
-        let cells = row.iter().map(|cell| if *is_padded { cell.trim() } else { cell });
-        let cells = names.iter().map(String::as_str).zip(cells);
+        let cells = names.iter().map(String::as_str).zip(row);
         if let Some(at) = cells.clone().position(|cell| cell.0.is_empty() && !cell.1.is_empty()) {
             return Err(format!(
                 "has no name for column {} in its first row; add one, or remove a title above the names",
@@ -122,6 +144,28 @@ impl Columns {
         }
         Ok(sweep::object(cells.filter(|(name, _)| !name.is_empty())))
     }
+}
+
+/// A warning about a first row that hardly names the columns.
+fn doubt(heading: &StringRecord, text: &str) -> Option<String> {
+    let mut lines = text.trim_start().lines().map(str::trim);
+    let first = lines.next()?;
+    let stands_apart =
+        lines.next() == Some("") && lines.take(2).filter(|line| !line.is_empty()).count() == 2;
+    let looks_like = match () {
+        () if heading.len() == 1 && heading[0].contains([',', ';', '\t', '|']) => {
+            return Some(
+                "the table has one column; `--separator` names what splits it into more".to_owned(),
+            );
+        }
+        () if heading.iter().all(|name| name.parse().is_ok_and(f64::is_finite)) => "values",
+        () if first.starts_with("# ") => "a comment",
+        () if stands_apart => "a title",
+        () => return None,
+    };
+    Some(format!(
+        "the first row is taken for the names of the columns, but looks like {looks_like}"
+    ))
 }
 
 /// Lines are quicker to count than rows, of which there are never more.
@@ -144,7 +188,7 @@ mod tests {
     #[test]
     fn tables_are_read_as_spreadsheets_write_them() {
         let json = r#"[{"a":"1","b":"x y"},{"a":"2","b":""}]"#.to_owned();
-        let expected = Ok(Rows { fields: vec!["a".into(), "b".into()], json });
+        let expected = Ok(Rows { fields: vec!["a".into(), "b".into()], json, doubt: None });
         for text in [
             "a,b\n1,x y\n2,",
             "\r\na;b;\r\n1;\"x y\";\r\n;;\r\n2;;\r\n",
@@ -165,6 +209,7 @@ mod tests {
             ("n;a, b, c\n1;2\n", None, r#"[{"n":"1","a, b, c":"2"}]"#),
             ("n;m, g\nA;1,5\nB;2\n", None, r#"[{"n":"A","m, g":"1,5"},{"n":"B","m, g":"2"}]"#),
             ("n;m, g\nA;1,5\n", Some(b';'), r#"[{"n":"A","m, g":"1,5"}]"#),
+            ("a, b\n 1, \" \"\n", None, r#"[{"a":"1","b":" "}]"#),
             ("c\na;b\n", Some(b','), r#"[{"c":"a;b"}]"#),
             ("n,tags\n1,a;b\n2,c;d\n", None, r#"[{"n":"1","tags":"a;b"},{"n":"2","tags":"c;d"}]"#),
             ("a,b\n1, \"x, \"\"y\"\"\"\n", None, r#"[{"a":"1","b":"x, \"y\""}]"#),
@@ -182,6 +227,14 @@ mod tests {
     }
 
     #[test]
+    fn a_first_row_that_hardly_names_the_columns_gets_a_warning() {
+        let warns = |text| Rows::parse(text, None).unwrap().doubt.is_some();
+        let odd = ["1,2\n3,4", "# x, y\na,b", "On:,May\n\na,b\n1,2", "a|b\n1|2", "a,b\n1,2\na,b"];
+        assert_eq!(odd.map(warns), [true; 5]);
+        assert_eq!(["id,2025\n1,2", "#id,b\n1,2", "a,b\n\n1,2\n\n3,4"].map(warns), [false; 3]);
+    }
+
+    #[test]
     fn no_value_is_lost_without_a_word() {
         for (text, expected) in [
             ("", "is empty"),
@@ -190,6 +243,8 @@ mod tests {
             ("sep=,\r\na,b\r\n1,2,3\r\n", "has 3 values in line 3, but 2"),
             ("Report,,\na,b,c\n", "has no name for column 2"),
             ("sample;mass, g\nA;1,5\n", "can be split at its semicolons or at its commas"),
+            ("a,b\n1,\"x\n2,y\n3,\"z z\"\n", "has a quote in line 2 whose value goes on"),
+            ("a\tb\n1\t\"x\" or y\n", "has a quote in line 2 whose value goes on"),
             ("Report\n\na;b\n1;2\n", "has semicolons in its rows, but none in the first"),
             ("Report\nof May\na\tb\n1\t2\n", "has tabs in its rows"),
             ("a,b\n1,\"x\n2,y\n", "has a quote in line 2"),

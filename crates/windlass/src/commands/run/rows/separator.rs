@@ -1,8 +1,8 @@
 //! Finds what stands between the values of a table.
 
-use std::borrow::Cow;
-
 use csv::StringRecord;
+
+use super::quotes;
 
 /// What is tried, with its word and its value of `--separator`.
 const USUAL: [(u8, &str, &str); 3] =
@@ -59,7 +59,7 @@ struct Reading {
 
 impl Reading {
     fn of(text: &str, usual: (u8, &'static str, &'static str)) -> Reading {
-        let text = tight_quotes(text, usual.0);
+        let text = quotes::tidy(text, usual.0, false).unwrap_or(text.into());
         let rows = Vec::from_iter(records(&text, usual.0).map_while(Result::ok).take(ROWS_MAX));
         let (columns, needed) = rows.first().map_or((0, 0), |first| (first.len(), filled(first)));
         let below = || rows.iter().skip(1);
@@ -96,44 +96,5 @@ pub(super) fn choose(text: &str) -> Result<u8, String> {
             ))
         }
         (None, None) => Ok(b','),
-    }
-}
-
-/// The text without the spaces around quoted values, as in `1, "a, b"`. The library would take such quotes
-/// for part of the value.
-pub(super) fn tight_quotes(text: &str, separator: u8) -> Cow<'_, str> {
-    if separator == b' ' || !text.contains(" \"") {
-        return text.into();
-    }
-    let ends = [char::from(separator), '\r', '\n'];
-    let (mut tight, mut rest) = (String::with_capacity(text.len()), text);
-    while !rest.is_empty() {
-        let bare = rest.trim_start_matches(' ');
-        if let Some((value, after)) = quoted(bare) {
-            let next = after.trim_start_matches(' ');
-            if bare.len() < rest.len() && (next.is_empty() || next.starts_with(ends)) {
-                tight += value;
-                rest = next;
-            } else if bare.len() == rest.len() {
-                tight += value;
-                rest = after;
-            }
-        }
-        let (value, after) = rest.split_at(rest.find(ends).map_or(rest.len(), |end| end + 1));
-        tight += value;
-        rest = after;
-    }
-    tight.into()
-}
-
-/// The quoted value at the start of a text, with its quotes, and what follows it.
-fn quoted(text: &str) -> Option<(&str, &str)> {
-    let mut rest = text.strip_prefix('"')?;
-    loop {
-        rest = rest.split_once('"')?.1;
-        match rest.strip_prefix('"') {
-            Some(after_doubled) => rest = after_doubled,
-            None => return Some(text.split_at(text.len() - rest.len())),
-        }
     }
 }
