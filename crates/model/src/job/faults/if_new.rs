@@ -29,8 +29,9 @@ fn problems(task: &TaskSpec, has_params: bool) -> impl Iterator<Item = (&'static
     let output = &task.process.output;
     let files = [("process.output", &output.stdout), ("process.error", &output.stderr)];
     let of_files = files.into_iter().filter_map(|(field, file)| {
-        let name = task.sweep.name_in(file)?;
-        Some((field, format!("`{{{name}}}` is only replaced in arguments and variables; `%a` gives each element a file of its own")))
+        let replace = Some(&task.process.replace).filter(|text| !text.is_empty() && file.contains(*text));
+        let blank = task.sweep.name_in(file).map(|name| format!("{{{name}}}")).or(replace.cloned())?;
+        Some((field, format!("`{blank}` is only replaced in arguments and variables; `%a` gives each element a file of its own")))
     });
     of_files.chain(value_in_script(task, has_params).map(|problem| ("command", problem)))
 }
@@ -62,9 +63,15 @@ fn value_in_script(task: &TaskSpec, has_params: bool) -> Option<String> {
 fn script_of_another(command: &[String]) -> Option<(&str, &str)> {
     let programs = command.iter().map(|word| word.rsplit('/').next().unwrap_or(word));
     let (at, program) = programs.enumerate().find(|(_, name)| CALL_A_SHELL.contains(name))?;
+    if let ("sg", [_group, script]) = (program, &command[at + 1..]) {
+        return Some((program, script.as_str())).filter(|_| script.contains(' '));
+    }
     let mut operands = 0;
     let mut words = command[at + 1..].iter().map(String::as_str);
     while let Some(word) = words.next() {
+        if word.starts_with("-c") && word.len() > 2 {
+            return Some((program, word));
+        }
         let (flag, value) =
             word.split_once('=').map_or((word, None), |(flag, _)| (flag, Some(word)));
         let is_short = !flag.starts_with("--") && flag.starts_with('-') && flag.ends_with('c');
@@ -74,7 +81,8 @@ fn script_of_another(command: &[String]) -> Option<(&str, &str)> {
         // After its file or user and another word, a `-c` belongs to the command that it runs.
         let is_value = word.parse::<f64>().is_ok() || word.starts_with('-');
         operands += usize::from(!is_value);
-        if word == "--" || (operands > 1 && program == "flock") {
+        // `su` passes what follows `--` to the shell.
+        if (word == "--" && program != "su") || (operands > 1 && program == "flock") {
             return None;
         }
     }
@@ -99,6 +107,8 @@ mod tests {
             ("su - ann -s /bin/rbash -c {v}", true),
             ("runuser -l ann --command={v}", true),
             ("script -qc ${params.p}", true),
+            ("su ann -- -c {v}", true),
+            ("su -c{v}", true),
             ("flock {v} -c true", false),
             ("flock lock grep -c {v}", false),
             ("runuser -u ann -- wc -c {v}", false),

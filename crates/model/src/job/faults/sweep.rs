@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use super::{Faults, limits, other_language_position, script_position};
 use crate::job::graph::reference;
-use crate::job::sweep::{Sweep, Values, WHOLE, blanks, spelled_variable, variable};
+use crate::job::sweep::{
+    Sweep, Values, WHOLE, blanks, field_variables, spelled_variable, variable,
+};
 use crate::job::{ItemsKind, TaskSpec};
 
 /// Linux allows 128 KiB for the variable with an item.
@@ -158,6 +160,10 @@ impl TaskSpec {
                     "the value of `{name}` is not filled in like that; write `{right}`"
                 ));
             }
+            if let Some(unknown) = unknown_variable(word, sweep).filter(|_| !names.is_empty()) {
+                let known = Vec::from_iter(sweep.names().take(10).map(|name| variable(name, sweep)));
+                return Some(format!("`{unknown}` is not set; the values are in {}", known.join(", ")));
+            }
             if let Some(name) = sweep.name_in(word) {
                 let variable = variable(name, sweep);
                 if Some(at) == script && !word.contains("WINDLASS_ITEM") {
@@ -185,13 +191,26 @@ impl TaskSpec {
 
 /// Whether the word after these is the text of a program, as after `python -c`.
 fn is_code(before: &[String]) -> bool {
-    let [.., program, flag] = before else { return false };
+    let is_option = |word: &&String| word.starts_with('-');
+    let Some(program) = before.iter().rfind(|word| !is_option(word)) else { return false };
+    let last = before.last().filter(is_option).filter(|flag| !flag.starts_with("--"));
+    let has = |letter: char| last.is_some_and(|flag| flag.ends_with(letter));
     let name = program.rsplit('/').next().unwrap_or(program);
     match name.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.') {
-        "python" => flag == "-c",
-        "perl" | "ruby" | "node" | "Rscript" | "julia" => flag == "-e",
+        "python" => has('c'),
+        "perl" | "ruby" | "node" | "Rscript" | "julia" => has('e'),
+        "awk" | "gawk" => !has('v') && !has('f') && !has('F'),
         _ => false,
     }
+}
+
+/// The first variable in a word that is named like that of a field, and is none.
+fn unknown_variable<'a>(word: &'a str, sweep: &Sweep) -> Option<&'a str> {
+    let mut used = word.match_indices("WINDLASS_ITEM_").filter_map(|(at, _)| {
+        word[at..].split(|c: char| !c.is_ascii_alphanumeric() && c != '_').next()
+    });
+    let known = field_variables(sweep.field_names());
+    used.find(|name| !name.ends_with("ITEM_") && known.iter().all(|(_, own)| own != name))
 }
 
 /// Whether a word refers to a name as shells or templates do, without setting it.
@@ -256,5 +275,18 @@ mod tests {
         one(|task| task.sweep.matrix[0].1.push("2".into()), "array");
         one(|task| task.cwd = "/{a-b}".into(), "cwd");
         check(|task| task.sweep.fields = vec!["a".into()], &["tasks[0].fields"]);
+    }
+
+    #[test]
+    fn a_value_as_code_and_a_variable_that_is_not_set_get_a_warning() {
+        let warns = |command: &str| {
+            let mut task = TaskSpec::new(command.split(' ').map(str::to_owned).collect());
+            task.sweep.fields = vec!["v".into()];
+            task.stray_name().is_some()
+        };
+        let odd = ["python3 -u -c {v}", "perl -ne {v}", "awk {v}", "sh -c $WINDLASS_ITEM_v"];
+        assert_eq!(odd.map(warns), [true; 4]);
+        let good = ["python3 a.py -c {v}", "awk -v a={v} 1", "awk 1 {v}", "sh -c $WINDLASS_ITEM_V"];
+        assert_eq!(good.map(warns), [false; 4]);
     }
 }
