@@ -5,6 +5,7 @@
 //! until it is acknowledged as committed; only then may the supervisor forget it.
 
 mod config;
+mod due;
 mod lease;
 mod offer;
 mod report;
@@ -18,8 +19,8 @@ use model::{Attempt, Element, Load, Resources, RunId};
 use offer::OfferTimer;
 use proto::job::{Crowding, Enforcement, EngineEnforcement, ImagePull, Label, Unstored};
 use proto::session::{
-    Assignment, Condition, Heartbeat, Hello, Offer, SupervisorLost, ToControl, ToWorker, Welcome,
-    to_control, to_worker,
+    Assignment, Condition, Hello, SupervisorLost, ToControl, ToWorker, Welcome, to_control,
+    to_worker,
 };
 use proto::supervisor::{
     self, Forget, FromSupervisor, Shutdown, ToSupervisor, from_supervisor, to_supervisor,
@@ -446,51 +447,6 @@ impl Worker {
         self.recovered.extend(self.outbox.drain_ends());
         if self.session_open {
             effects.push(to_control(to_control::Kind::SupervisorLost(SupervisorLost {})));
-        }
-    }
-
-    fn report(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        if self.epoch.is_some()
-            && self.session_open
-            && let Some(report) = self.outbox.report(now.steady_ms, self.held.len())
-        {
-            effects.push(to_control(to_control::Kind::Report(report)));
-        }
-    }
-
-    /// Sends a heartbeat if one is due, or leaves a session without answers.
-    fn heartbeat(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        if !self.session_open || self.supervisor.is_none() {
-            return;
-        }
-        if self.lease.is_silent(now.steady_ms) {
-            self.session_open = false;
-            self.lease.session_closed();
-            self.leave_session();
-            return effects.push(Effect::LeaveSession);
-        }
-        if let Some(number) = self.lease.heartbeat(now.steady_ms) {
-            effects.push(to_control(to_control::Kind::Heartbeat(Heartbeat { number })));
-        }
-    }
-
-    /// Makes an offer if one is due.
-    fn offer(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        if self.epoch.is_some() && self.session_open && self.offers.take_due(now.steady_ms) {
-            effects.push(to_control(to_control::Kind::Offer(Offer {})));
-        }
-    }
-
-    fn set_timer(&mut self, effects: &mut Vec<Effect>) {
-        let supervised = self.session_open && self.supervisor.is_some();
-        let lease_ms = self.lease.due_ms().filter(|_| supervised);
-        let report_ms = self.outbox.due_ms().filter(|_| self.session_open && self.epoch.is_some());
-        let offer_ms = self.offers.due_ms().filter(|_| self.session_open && self.epoch.is_some());
-        let due_ms = lease_ms.into_iter().chain(report_ms).chain(offer_ms).min();
-        let Some(due_ms) = due_ms else { return };
-        if self.timer_at_ms.is_none_or(|at_ms| due_ms < at_ms) {
-            self.timer_at_ms = Some(due_ms);
-            effects.push(Effect::Timer(due_ms));
         }
     }
 }

@@ -1,0 +1,52 @@
+//! What a worker sends when its time has come, and the timer for that.
+
+use proto::session::{Heartbeat, Offer};
+
+use super::{Effect, Now, Worker, to_control};
+
+impl Worker {
+    pub(super) fn report(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        if self.epoch.is_some()
+            && self.session_open
+            && let Some(report) = self.outbox.report(now.steady_ms, self.held.len())
+        {
+            effects.push(to_control(to_control::Kind::Report(report)));
+        }
+    }
+
+    /// Sends a heartbeat if one is due, or leaves a session without answers.
+    pub(super) fn heartbeat(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        if !self.session_open || self.supervisor.is_none() {
+            return;
+        }
+        if self.lease.is_silent(now.steady_ms) {
+            self.session_open = false;
+            self.lease.session_closed();
+            self.leave_session();
+            return effects.push(Effect::LeaveSession);
+        }
+        if let Some(number) = self.lease.heartbeat(now.steady_ms) {
+            effects.push(to_control(to_control::Kind::Heartbeat(Heartbeat { number })));
+        }
+    }
+
+    /// Makes an offer if one is due.
+    pub(super) fn offer(&mut self, now: Now, effects: &mut Vec<Effect>) {
+        if self.epoch.is_some() && self.session_open && self.offers.take_due(now.steady_ms) {
+            effects.push(to_control(to_control::Kind::Offer(Offer {})));
+        }
+    }
+
+    pub(super) fn set_timer(&mut self, effects: &mut Vec<Effect>) {
+        let supervised = self.session_open && self.supervisor.is_some();
+        let lease_ms = self.lease.due_ms().filter(|_| supervised);
+        let report_ms = self.outbox.due_ms().filter(|_| self.session_open && self.epoch.is_some());
+        let offer_ms = self.offers.due_ms().filter(|_| self.session_open && self.epoch.is_some());
+        let due_ms = lease_ms.into_iter().chain(report_ms).chain(offer_ms).min();
+        let Some(due_ms) = due_ms else { return };
+        if self.timer_at_ms.is_none_or(|at_ms| due_ms < at_ms) {
+            self.timer_at_ms = Some(due_ms);
+            effects.push(Effect::Timer(due_ms));
+        }
+    }
+}
