@@ -24,6 +24,8 @@ pub struct Found {
     pub index: Index,
     /// Somebody holds its lock.
     pub is_led: bool,
+    /// Nothing is appended any more, because it has lost entries or was retired.
+    pub has_ended: bool,
 }
 
 /// The journal that a restore makes.
@@ -46,11 +48,12 @@ pub async fn find(connection: &Connection) -> Result<Option<Found>, Error> {
     let client = Client::new(connection)?;
     let Look { head, lock, .. } = Look::take(&client, &Head::new(0, 1)).await?;
     let head = head.filter(|head| head.condition != Condition::Creating);
-    Ok(head.map(|Head { cluster, incarnation, index, .. }| Found {
+    Ok(head.map(|Head { cluster, incarnation, index, condition, .. }| Found {
         cluster,
         incarnation,
         index,
         is_led: lock.is_some(),
+        has_ended: condition == Condition::LostEntries,
     }))
 }
 

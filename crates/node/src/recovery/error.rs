@@ -39,6 +39,11 @@ pub enum Error {
         "`{0}` has no journal to recover\nhint: check the prefix. If etcd has lost its data, recover a control node that has saved `rescued.snap`, or run `windlass cluster snapshot save --stale FILE` at one that still runs; `windlass cluster snapshot restore FILE --replace --journal {0}` goes on from any snapshot"
     )]
     NotInEtcd(String),
+    /// The cluster has left this journal.
+    #[error(
+        "the journal at `{0}` is closed: its cluster has gone on elsewhere, in incarnation {1}\nhint: `windlass join` that cluster with an empty directory; if it is lost, restore its latest snapshot"
+    )]
+    ClosedInEtcd(String, u64),
     /// A node holds the lock in etcd.
     #[error(
         "a control node still leads the cluster at `{0}`\nhint: `windlass join` that node instead, or stop all control nodes first"

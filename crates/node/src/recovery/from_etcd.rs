@@ -52,6 +52,10 @@ pub(super) async fn recover(
     journal.shutdown().await;
     let state = state?;
     let former = state.cluster().ok_or_else(|| Error::NotInEtcd(settings.address.clone()))?;
+    // A higher incarnation from this old state would stop the cluster that lives.
+    if found.has_ended && found.incarnation > u64::from(former.incarnation) {
+        return Err(Error::ClosedInEtcd(settings.address, found.incarnation));
+    }
     let known = former.incarnation.max(found.incarnation.try_into().unwrap_or(u16::MAX));
     let incarnation = Incarnations::begin(dir, known, None)?;
     Pending::Recover { incarnation: None, others: None }.write(dir)?;

@@ -39,6 +39,8 @@ fn a_move_out_of_etcd_closes_the_former_journal() {
     let said = text(&said.stdout);
     assert!(said.contains("journal      built in\n") && said.contains("\nclosed "), "{said}");
     assert!(former.fails_to_start(&harness).contains("replaced by incarnation 2"));
+    let recovered = offline(&harness, former.name, &["cluster", "recover", "--yes"]);
+    assert!(text(&recovered.stderr).contains("is closed"), "{recovered:?}");
     moved.restart(&harness);
     run_job(&harness, &moved);
 }
