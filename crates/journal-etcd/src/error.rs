@@ -130,8 +130,9 @@ impl Error {
             cause: format!(
                 "the journal at `{address}` has lost entries, as when etcd is restored from a backup, so nothing is changed any more"
             ),
-            cure: "go on in a new incarnation: stop all control nodes, run `windlass cluster recover` on one that \
-                   has saved `rescued.snap`, or else on any, and join the others again with empty directories"
+            cure: "if etcd has only started without its data, give that back and restart the control nodes; otherwise \
+                   go on in a new incarnation: stop all control nodes, run `windlass cluster recover` on one that \
+                   has saved `rescued.snap`, or else on any, `windlass node rm` the others, and join them again with empty directories"
                 .to_owned(),
         })
     }

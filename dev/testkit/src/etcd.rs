@@ -210,6 +210,23 @@ impl Etcd {
         self.wait_healthy();
     }
 
+    /// Starts a member again as if its disk were not mounted.
+    pub fn start_without_data(&mut self, member: usize) {
+        self.kill(member);
+        fs::rename(self.data(member), self.data(member).with_extension("away")).unwrap();
+        self.restart(member);
+        self.wait_healthy();
+    }
+
+    /// Starts it with the data that it had before that.
+    pub fn give_data_back(&mut self, member: usize) {
+        self.kill(member);
+        fs::remove_dir_all(self.data(member)).unwrap();
+        fs::rename(self.data(member).with_extension("away"), self.data(member)).unwrap();
+        self.restart(member);
+        self.wait_healthy();
+    }
+
     /// Replaces all members by ones that start from a backup, under the same addresses.
     pub fn restore(&mut self, backup: &Path) {
         let all = 0..self.members.len();

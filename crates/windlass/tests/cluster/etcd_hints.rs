@@ -117,3 +117,16 @@ fn a_node_saves_what_an_etcd_has_lost_that_came_back_empty() {
 fn a_node_saves_what_the_backup_of_etcd_lacks() {
     nothing_is_lost_by_following_the_hints(Etcd::restore);
 }
+
+#[test]
+fn a_restart_is_enough_when_etcd_gets_its_data_back() {
+    let harness = Harness::on_etcd(Etcd::start(1)).leasing(SHORT_LEASE);
+    let mut node = harness.start_first("a");
+    register_job(&harness, &node);
+    harness.etcd().start_without_data(0);
+    status_with(&harness, &node, "give that back and restart the control nodes");
+    harness.etcd().give_data_back(0);
+    node.end();
+    node.restart(&harness);
+    run_job(&harness, &node);
+}
