@@ -56,3 +56,13 @@ fn a_drain_and_down_name_the_output_that_was_not_forwarded() {
         assert!(said.contains(&format!("is not forwarded to {missing}")), "{words:?}: {said}");
     }
 }
+
+#[test]
+fn down_names_the_last_words_that_no_receiver_has_taken() {
+    let harness = Harness::new();
+    let missing = format!("file://{}", harness.path("not-mounted").display());
+    let a = harness.start("a", &["up", "--forward", &missing]);
+    assert!(harness.ask(&a, &["run", "--", "echo", "last"]).status.success());
+    let said = text(&harness.ask(&a, &["down"]).stderr);
+    assert!(said.contains("is not forwarded to"), "{said}");
+}

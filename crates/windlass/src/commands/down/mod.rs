@@ -3,7 +3,7 @@
 mod listener;
 
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use client::{Client, Target, is_disconnected};
 use proto::api::{DownRequest, GetNodeRequest, GetServerRequest, NodeStatus};
@@ -21,7 +21,11 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Short, because a node that is cut off from the others must go down as well.
 const LIST_TIMEOUT: Duration = Duration::from_secs(1);
-/// A node forwards for some seconds before it exits, in which even a slow receiver takes this much.
+/// How long an idle node may take to forward what is left, and how often it is asked.
+const FORWARDING_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// A node with tasks is always a little behind. It forwards for some seconds before it exits, in which most
+/// receivers take this much.
 const SENT_AT_EXIT_BYTES: u64 = 16 << 10;
 /// What usually happens to the stopped tasks.
 const RESTART_NOTE: &str = "the next `windlass up` starts what may run again";
@@ -89,14 +93,23 @@ pub(crate) async fn execute(args: Args, mut target: Target) -> Result<u8, Failur
         n => format!("{n} tasks were stopped; {RESTART_NOTE}"),
     };
     out::note(format!("node {} is down; {tasks}", server.node_name));
-    node.iter().for_each(|node| unforwarded::warn(node, SENT_AT_EXIT_BYTES));
+    let bytes_min = if most == 0 { 1 } else { SENT_AT_EXIT_BYTES };
+    node.iter().for_each(|node| unforwarded::warn(node, bytes_min));
     Ok(0)
 }
 
-/// Lists the tasks that are being stopped, since they may use their whole grace period.
-async fn list_remaining(client: &mut Client, node: &str) -> Option<NodeStatus> {
-    let request = client.rpc.get_node(GetNodeRequest { id: node.to_owned() });
-    let node = tokio::time::timeout(LIST_TIMEOUT, request).await.ok()?.ok()?.into_inner();
-    RemainingTasks::default().print_new(&node);
-    Some(node)
+/// Lists the tasks that are being stopped, since they may use their whole grace period. Without any, it gives
+/// the node a moment to forward its output.
+async fn list_remaining(client: &mut Client, name: &str) -> Option<NodeStatus> {
+    let begun = Instant::now();
+    loop {
+        let request = client.rpc.get_node(GetNodeRequest { id: name.to_owned() });
+        let node = tokio::time::timeout(LIST_TIMEOUT, request).await.ok()?.ok()?.into_inner();
+        let is_idle = node.elements.is_empty();
+        if !is_idle || !unforwarded::is_under_way(&node) || begun.elapsed() >= FORWARDING_TIMEOUT {
+            RemainingTasks::default().print_new(&node);
+            return Some(node);
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
 }
