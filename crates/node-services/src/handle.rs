@@ -215,6 +215,7 @@ impl Handle {
             outputs: &self.parts.stores.outputs,
             hearsay: self.hearsay(),
             awaited: Awaited { lists: &self.parts.stores.lists, files: &self.parts.stores.files },
+            journal: &*self.parts.journal,
             disk: &self.parts.stores.disk,
             down: &self.parts.down,
             stopped: &self.parts.stopped,

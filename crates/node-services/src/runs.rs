@@ -29,6 +29,7 @@ pub struct Runs<'a> {
     pub(crate) hearsay: Hearsay<'a>,
     pub(crate) awaited: Awaited<'a>,
     pub(crate) disk: &'a Disk,
+    pub(crate) journal: &'a dyn journal::Group,
     pub(crate) down: &'a watch::Sender<bool>,
     pub(crate) stopped: &'a watch::Sender<Option<StopReason>>,
 }
@@ -256,6 +257,7 @@ impl Runs<'_> {
         let conditions = NodeConditions {
             full_disk: disk.is_critical().then(|| disk.path().to_string()),
             closing: *self.down.borrow(),
+            journal_outage: self.journal.outage().map(|outage| outage.cause),
             now_ms: system::now_ms(),
         };
         let resolved = self.history.resolve(&view, id).await?;

@@ -20,6 +20,8 @@ pub struct NodeConditions {
     pub full_disk: Option<String>,
     /// The node is shutting down.
     pub closing: bool,
+    /// Why the journal takes no changes, if it is in a service that has failed.
+    pub journal_outage: Option<String>,
     /// The current time, Unix milliseconds.
     pub now_ms: u64,
 }

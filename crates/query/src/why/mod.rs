@@ -80,5 +80,13 @@ pub fn why(
         }
     }
     answers.truncate(GROUPS_MAX);
+    // Without a journal no node can report, so none is to blame.
+    if let Some(outage) = &conditions.journal_outage {
+        let codes = [ReasonCode::NodeNotReady, ReasonCode::NodeSilent];
+        let reasons = answers.iter_mut().flat_map(|group| &mut group.reasons);
+        for reason in reasons.filter(|reason| codes.contains(&reason.code)) {
+            reason.change = format!("the journal works again: {outage}");
+        }
+    }
     answers
 }

@@ -171,6 +171,16 @@ fn exited(code: i32) -> Option<Outcome> {
 }
 
 #[test]
+fn no_node_is_blamed_while_the_journal_is_away() {
+    let mut world = World::new(&[1]);
+    world.submit(task(1000));
+    world.ready(0, false);
+    assert!(world.why("1")[0].reasons[0].change.starts_with("start `windlass up`"));
+    world.conditions.journal_outage = Some("etcd does not answer".into());
+    assert!(world.why("1")[0].reasons[0].change.ends_with("etcd does not answer"));
+}
+
+#[test]
 fn a_drained_node_is_reported_with_the_actor() {
     let mut world = World::new(&[2]);
     world.submit(task(1000));
