@@ -224,3 +224,28 @@ fn find_tasks(
     })?;
     Ok(position..position + 1)
 }
+
+#[cfg(test)]
+mod tests {
+    use proto::record::command::Kind;
+
+    use super::*;
+    use crate::tests::World;
+
+    #[test]
+    fn a_node_that_lacks_history_does_not_deny_a_run() {
+        let mut world = World::new();
+        let (how, last_run) = ("restore".to_owned(), 9);
+        world.apply(Kind::Recover(proto::record::Recover {
+            incarnation: 2,
+            last_run,
+            how,
+            ..Default::default()
+        }));
+        let said = |id| resolve(&world.view(), &world.history, id).err().unwrap().to_string();
+        assert!(said("9").starts_with("there is no run"));
+        world.history.set_incomplete(true).unwrap();
+        assert!(said("9").contains("lacks older history"));
+        assert!(said("10").starts_with("there is no run"));
+    }
+}

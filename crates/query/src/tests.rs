@@ -13,9 +13,9 @@ use super::*;
 use crate::view::View;
 
 /// A cluster of one node.
-struct World {
+pub(crate) struct World {
     state: State,
-    history: History,
+    pub(crate) history: History,
     _dir: tempfile::TempDir,
     index: u64,
 }
@@ -27,7 +27,7 @@ fn spec(count: u32) -> JobSpec {
 }
 
 impl World {
-    fn new() -> World {
+    pub(crate) fn new() -> World {
         let dir = tempfile::tempdir().unwrap();
         let history = History::open(dir.path(), Settings::default()).unwrap();
         let mut world = World { state: State::new(), history, _dir: dir, index: 0 };
@@ -44,7 +44,7 @@ impl World {
         world
     }
 
-    fn apply(&mut self, kind: Kind) {
+    pub(crate) fn apply(&mut self, kind: Kind) {
         let incarnation = u32::from(self.state.cluster().is_some());
         let header = Some(Header { level: machine::LEVEL, incarnation, ..Default::default() });
         let batch = Batch { header, commands: vec![Command { kind: Some(kind) }] };
@@ -133,7 +133,7 @@ impl World {
         World { state, history, _dir: dir, index: 0 }
     }
 
-    fn view(&self) -> View {
+    pub(crate) fn view(&self) -> View {
         View { state: self.state.clone(), ..View::default() }
     }
 
