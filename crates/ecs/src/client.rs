@@ -95,6 +95,9 @@ impl Client {
                 Some("ResourceNotFoundException") => format!(
                     "`aws logs create-log-group --region {region} --log-group-name '{group}'` creates it"
                 ),
+                _ if matches!(why, aws::Error::NotSent(_) | aws::Error::NoAnswer(_)) => {
+                    "check the way to CloudWatch Logs, or `--aws-logs-endpoint`".to_owned()
+                }
                 _ => "`windlass help cloud` lists the permissions".to_owned(),
             };
             format!("cannot use the log group `{group}`: {why}\nhint: {hint}")

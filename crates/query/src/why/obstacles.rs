@@ -252,7 +252,7 @@ fn tasks_max(name: &str, node: &Node, crowding: &str) -> Reason {
         why => Reason::new(
             ReasonCode::NoRoom,
             format!("{runs}, and takes no more for now: {why}"),
-            "one of those that run there ends; more are tried again after 30 s",
+            "the service has room again; more are tried after 30 s, or when one of its tasks ends",
         ),
     }
 }
