@@ -136,12 +136,18 @@ pub fn ended_run(history: &History, run: RunId) -> Result<Option<RunHead>, Refus
 
 /// A node that knows of a gap in its history cannot say that a run has never existed.
 fn no_run(view: &View, history: &History, run: RunId) -> Refused {
-    match history.is_incomplete() && run <= view.state.last_run() {
-        true => Refused::Unavailable(format!(
+    let may_have_existed = run <= view.state.last_run();
+    if may_have_existed && history.is_incomplete() {
+        return Refused::Unavailable(format!(
             "run {run} has ended, and this node lacks older history\nhint: start or ask a control node that has it; `windlass cluster status` shows which do"
-        )),
-        false => Refused::NotFound(Missing::Run, format!("there is no run {run}")),
+        ));
     }
+    let is_restored = view.state.cluster().is_some_and(|cluster| cluster.incarnation > 1);
+    let gap = match may_have_existed && is_restored {
+        true => ", or its history was left behind when the cluster was restored or recovered",
+        false => "",
+    };
+    Refused::NotFound(Missing::Run, format!("there is no run {run}{gap}"))
 }
 
 /// The run may be in files that are still being copied from another node.
@@ -243,9 +249,9 @@ mod tests {
             ..Default::default()
         }));
         let said = |id| resolve(&world.view(), &world.history, id).err().unwrap().to_string();
-        assert!(said("9").starts_with("there is no run"));
+        assert!(said("9").ends_with("restored or recovered"));
         world.history.set_incomplete(true).unwrap();
         assert!(said("9").contains("lacks older history"));
-        assert!(said("10").starts_with("there is no run"));
+        assert_eq!(said("10"), "there is no run 10");
     }
 }
