@@ -33,6 +33,8 @@ pub(crate) struct Cluster {
     planner: Planner,
     needs_plan: bool,
     plan_again_ms: Option<u64>,
+    /// When the leader has changed last.
+    pub(crate) led_since_ms: u64,
     trace: bool,
     _directory: tempfile::TempDir,
 }
@@ -61,6 +63,7 @@ impl Cluster {
             planner: Planner::default(),
             needs_plan: false,
             plan_again_ms: None,
+            led_since_ms: 0,
             trace,
             _directory: directory,
         };
@@ -133,6 +136,8 @@ impl Cluster {
 
     /// The next leader has only what a snapshot has.
     pub(crate) fn change_leader(&mut self) {
+        self.trace(|| "a new leader".to_owned());
+        self.led_since_ms = self.now_ms;
         let mut reader = snapshot::Reader::new();
         snapshot::encode(self.state()).for_each(|chunk| reader.push(&chunk).expect("it is whole"));
         let state = reader.finish().expect("a snapshot can be read");

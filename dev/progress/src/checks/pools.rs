@@ -41,7 +41,11 @@ impl Pools {
         let idle = ready(cluster).filter(|node| is_machine(node) && node.assigned.is_empty());
         let idle =
             room::durations(&mut self.idle, idle.map(|node| (node.id, node.last_seq)), now_ms);
-        if let Some(((node, _), ms)) = idle.iter().find(|(_, ms)| *ms > IDLE_MS + SLACK_MS) {
+        // Leaders may follow each other so quickly that none sees a machine idle for long.
+        let has_seen = now_ms - cluster.led_since_ms > IDLE_MS + BOOT_MS;
+        if let Some(((node, _), ms)) =
+            idle.iter().find(|(_, ms)| has_seen && *ms > IDLE_MS + SLACK_MS)
+        {
             return Err(format!(
                 "{} has been idle for {} s",
                 cluster.view.node_name(*node),
