@@ -77,7 +77,8 @@ impl Rows {
         let mut records = separator::records(text, separator);
         let heading = records.next().ok_or("is empty; its first row must name the columns")?;
         let heading = heading.map_err(|error| error.to_string())?;
-        let columns = Columns::of(&heading);
+        let mut rows = separator::records(text, separator).map_while(Result::ok).skip(1);
+        let columns = Columns::of(&heading, || rows.any(|row| !row[0].is_empty()));
         let (mut json, mut doubt) = (String::from("["), doubt(&heading, text));
         for row in records {
             let row = row.map_err(|error| error.to_string())?;
@@ -110,10 +111,10 @@ struct Columns {
 }
 
 impl Columns {
-    fn of(heading: &StringRecord) -> Columns {
+    fn of(heading: &StringRecord, first_has_values: impl FnOnce() -> bool) -> Columns {
         let mut names = Vec::from_iter(heading.iter().map(|name| name.trim().to_owned()));
         // pandas and R write the labels of the rows first.
-        if names.len() > 1 && names[0].is_empty() && !names[1].is_empty() {
+        if names.len() > 1 && names[0].is_empty() && !names[1].is_empty() && first_has_values() {
             let mut name = INDEX.to_owned();
             while names.iter().any(|other| other.eq_ignore_ascii_case(&name)) {
                 name.push('_');
@@ -222,6 +223,7 @@ mod tests {
     #[test]
     fn a_first_column_without_a_name_is_the_index() {
         let json = |text| Rows::parse(text, None).unwrap().json;
+        assert_eq!(json(",b\n,2\n"), r#"[{"b":"2"}]"#, "an empty column is none");
         assert_eq!(json(",b\n0,2\n"), r#"[{"index":"0","b":"2"}]"#);
         assert_eq!(json("\"\",\"Index\"\n\"1\",2\n"), r#"[{"index_":"1","Index":"2"}]"#);
     }
