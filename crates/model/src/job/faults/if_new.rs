@@ -7,6 +7,11 @@ use crate::job::{JobSpec, TaskSpec};
 
 /// Programs that hand the value of `-c` to a shell.
 const CALL_A_SHELL: [&str; 5] = ["flock", "runuser", "script", "sg", "su"];
+/// Those of them that are ordinary arguments too, as in `deploy --region sg -c FILE`.
+const ALSO_WORDS: [&str; 2] = ["script", "sg"];
+/// Programs that start the command which follows their options.
+const WRAPPERS: [&str; 10] =
+    ["chrt", "doas", "env", "ionice", "nice", "nohup", "setsid", "sudo", "taskset", "timeout"];
 
 impl JobSpec {
     /// The faults for which only a new job is refused.
@@ -62,7 +67,10 @@ fn value_in_script(task: &TaskSpec, has_params: bool) -> Option<String> {
 /// A program that is no shell but calls one, and the word with the script.
 fn script_of_another(command: &[String]) -> Option<(&str, &str)> {
     let programs = command.iter().map(|word| word.rsplit('/').next().unwrap_or(word));
-    let (at, program) = programs.enumerate().find(|(_, name)| CALL_A_SHELL.contains(name))?;
+    let is_wrapped = programs.clone().next().is_some_and(|first| WRAPPERS.contains(&first));
+    let (at, program) = programs.enumerate().find(|(at, name)| {
+        CALL_A_SHELL.contains(name) && (*at == 0 || is_wrapped || !ALSO_WORDS.contains(name))
+    })?;
     if let ("sg", [_group, script]) = (program, &command[at + 1..]) {
         return Some((program, script.as_str())).filter(|_| script.contains(' '));
     }
@@ -109,6 +117,8 @@ mod tests {
             ("script -qc ${params.p}", true),
             ("su ann -- -c {v}", true),
             ("su -c{v}", true),
+            ("sudo sg staff -c {v}", true),
+            ("deploy --region sg -c {v}", false),
             ("flock {v} -c true", false),
             ("flock lock grep -c {v}", false),
             ("runuser -u ann -- wc -c {v}", false),
