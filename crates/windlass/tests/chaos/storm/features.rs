@@ -78,7 +78,10 @@ fn check(is_on_etcd: bool) {
                     .then_some(())
                     .ok_or(format!("a new tick has run: {has_ticked}; run {run}: {has_run}"))
             });
-            println!("        work goes on after {:.1} s", begun.elapsed().as_secs_f64());
+            let took = begun.elapsed();
+            println!("        work goes on after {took:.1?}");
+            // The submission has a longer limit of its own.
+            assert!(took <= GOES_ON_WITHIN, "work has stood still for too long");
         });
     });
     println!("{}", disruptions.summary());
