@@ -77,6 +77,6 @@ mod tests {
     #[test]
     fn the_tests_exist() {
         let module = TESTS.trim_end_matches(':');
-        assert!(workspace::root().join("crates/windlass/tests/chaos").join(module).is_dir());
+        assert!(workspace::root().join("crates/front/windlass/tests/chaos").join(module).is_dir());
     }
 }

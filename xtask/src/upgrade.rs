@@ -55,7 +55,7 @@ mod tests {
 
     #[test]
     fn the_test_exists() {
-        let path = workspace::root().join("crates/windlass/tests/cluster/rolling_restart.rs");
+        let path = workspace::root().join("crates/front/windlass/tests/cluster/rolling_restart.rs");
         let name = TEST.strip_prefix("rolling_restart::").unwrap();
         assert!(std::fs::read_to_string(path).unwrap().contains(&format!("fn {name}()")));
     }

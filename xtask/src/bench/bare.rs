@@ -40,7 +40,7 @@ pub(super) fn contained(program: &std::path::Path, count: u32) -> Command {
 
 /// Builds the loop with pipes and containment, if the runner contains it.
 pub(super) fn build_contained() -> Result<Option<PathBuf>> {
-    if !workspace::root().join("crates/runner/examples/bare_loop.rs").exists() {
+    if !workspace::root().join("crates/exec/runner/examples/bare_loop.rs").exists() {
         eprintln!("warning: the runner brings no bare loop, so its row is left out");
         return Ok(None);
     }

@@ -5,25 +5,25 @@ use super::rules::Rule;
 pub(super) const RULES: &[Rule] = &[
     Rule {
         name: "removed node reuses its epoch",
-        file: "crates/machine/src/command/register_node.rs",
+        file: "crates/core/machine/src/command/register_node.rs",
         from: "None => 1 + state.epoch_floor.max(state.cluster.map_or(0, Cluster::epoch_min)),",
         to: "None => 1 + state.cluster.map_or(0, Cluster::epoch_min),",
     },
     Rule {
         name: "closed session still accepted",
-        file: "crates/reactor/src/control/sessions/mod.rs",
+        file: "crates/core/reactor/src/control/sessions/mod.rs",
         from: "session.hello.number == hello && !session.needs_hello",
         to: "session.hello.number == hello || session.needs_hello",
     },
     Rule {
         name: "lease starts at the response",
-        file: "crates/reactor/src/worker/lease.rs",
+        file: "crates/core/reactor/src/worker/lease.rs",
         from: "let deadline_ms = sent_ms + self.lease_ms;",
         to: "let deadline_ms = sent_ms.max(self.last_contact_ms) + self.lease_ms;",
     },
     Rule {
         name: "assignment of another epoch started",
-        file: "crates/reactor/src/worker/mod.rs",
+        file: "crates/core/reactor/src/worker/mod.rs",
         from: "Some(to_worker::Kind::Assign(assign)) if self.epoch == Some(assign.epoch) => {",
         to: "Some(to_worker::Kind::Assign(assign)) if self.epoch.is_some() => {",
     },

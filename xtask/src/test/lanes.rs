@@ -234,7 +234,7 @@ mod tests {
     #[test]
     fn long_tests_exist_and_are_left_out_by_name() {
         for (source, _) in LONG {
-            let places = ["crates/windlass", "dev/sim", "xtask"]
+            let places = ["crates/front/windlass", "dev/sim", "xtask"]
                 .map(|dir| workspace::root().join(dir).join(source));
             assert!(places.iter().any(|path| path.exists()), "{source}");
         }

@@ -12,8 +12,10 @@ const LOCK: &str = "package-lock.json";
 
 /// Installs them, unless those of the same lock file are there.
 pub(super) fn install() -> Result<()> {
-    let (from, to) =
-        (workspace::root().join("crates/dashboard"), workspace::target_directory()?.join("npm"));
+    let (from, to) = (
+        workspace::root().join("crates/front/dashboard"),
+        workspace::target_directory()?.join("npm"),
+    );
     let (wanted, installed) = (fs::read(from.join(LOCK))?, to.join("installed.json"));
     if fs::read(&installed).is_ok_and(|lock| lock == wanted) {
         return Ok(());

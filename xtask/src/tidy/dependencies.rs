@@ -80,8 +80,10 @@ fn is_used(tree: &Tree, name: &str) -> bool {
 mod tests {
     use super::*;
 
-    const CRATE: (&str, &str) =
-        ("crates/a/Cargo.toml", "[dependencies]\nbytes.workspace = true\nhttp.workspace = true\n");
+    const CRATE: (&str, &str) = (
+        "crates/base/a/Cargo.toml",
+        "[dependencies]\nbytes.workspace = true\nhttp.workspace = true\n",
+    );
 
     fn faults(manifest: &str, page: &str) -> Vec<String> {
         let tree = Tree::of(&[(MANIFEST, manifest), (PAGE, page), CRATE]);

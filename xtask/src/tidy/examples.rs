@@ -39,7 +39,7 @@ mod tests {
     #[test]
     fn a_doc_test_is_a_fault() {
         let text = "//! ```text\n//! a picture\n//! ```\n/// ```\n/// assert!(true);\n/// ```\nfn a() {}\n/// ```rust\n/// ```\n";
-        let faults = check(&Tree::of(&[("crates/a/src/b.rs", text)]));
+        let faults = check(&Tree::of(&[("crates/base/a/src/b.rs", text)]));
         let lines: Vec<_> = faults.iter().map(|fault| fault.line).collect();
         assert_eq!(lines, [4, 8]);
     }

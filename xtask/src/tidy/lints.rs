@@ -2,17 +2,18 @@
 //!
 //! A crate that forgets to inherit a lint looks just like one that passes it.
 
-use super::arrows::PURE;
 use super::code;
 use super::fault::Fault;
+use super::rooms::is_pure;
 use super::tree::{File, Tree, numbered};
 
-const PURE_LINTS: &str = "../../pure.clippy.toml";
+const PURE_LINTS: &str = "../../../pure.clippy.toml";
 
 /// Checks the manifests, the links to the purity lints, and that these are not disabled in code.
 pub(super) fn check(tree: &Tree) -> Vec<Fault> {
     let mut faults: Vec<Fault> = tree.files.iter().filter_map(check_manifest).collect();
-    faults.extend(PURE.iter().filter_map(|name| check_link(tree, name)));
+    let crates = tree.files.iter().filter_map(|file| file.path.strip_suffix("/Cargo.toml"));
+    faults.extend(crates.filter(|it| is_pure(it)).filter_map(|it| check_link(tree, it)));
     faults.extend(tree.rust().flat_map(check_allowances));
     faults
 }
@@ -30,24 +31,18 @@ fn tree_of_crates(path: &str) -> bool {
     ["crates/", "dev/", "fuzz/", "xtask/"].iter().any(|directory| path.starts_with(directory))
 }
 
-fn check_link(tree: &Tree, name: &str) -> Option<Fault> {
-    let path = format!("crates/{name}/clippy.toml");
+fn check_link(tree: &Tree, directory: &str) -> Option<Fault> {
+    let path = format!("{directory}/clippy.toml");
     let linked = tree.get(&path).and_then(|file| file.link.as_deref());
     if linked == Some(PURE_LINTS) {
         return None;
     }
     let hint = format!("run `ln -sf {PURE_LINTS} {path}`");
-    Some(Fault::new(
-        &path,
-        1,
-        format!("the pure crate `{name}` does not link the lints of purity"),
-        hint,
-    ))
+    Some(Fault::new(&path, 1, "a pure crate does not link the lints of purity", hint))
 }
 
 fn check_allowances(file: &File) -> Vec<Fault> {
-    let pure = file.source_of().and_then(|(package, _)| package.strip_prefix("crates/"));
-    if !pure.is_some_and(|name| PURE.contains(&name)) || file.is_test() {
+    if !file.source_of().is_some_and(|(directory, _)| is_pure(directory)) || file.is_test() {
         return Vec::new();
     }
     let (shipped, _) = code::split_tests(&code::blanked(&file.text));
@@ -70,29 +65,32 @@ mod tests {
     #[test]
     fn a_manifest_without_the_lints_is_a_fault() {
         let tree = Tree::of(&[
-            ("crates/a/Cargo.toml", "[package]\n"),
+            ("crates/base/a/Cargo.toml", "[package]\n"),
             ("xtask/Cargo.toml", "[lints]\nworkspace = true\n"),
         ]);
         let faults: Vec<Fault> = tree.files.iter().filter_map(check_manifest).collect();
         assert_eq!(faults.len(), 1);
-        assert_eq!(faults[0].path, "crates/a/Cargo.toml");
+        assert_eq!(faults[0].path, "crates/base/a/Cargo.toml");
     }
 
     #[test]
     fn pure_crates_link_the_purity_lints() {
-        let mut tree = Tree::of(&[("crates/model/clippy.toml", "disallowed-methods = []")]);
-        assert!(check_link(&tree, "model").is_some(), "a copy is not a link");
-        assert!(check_link(&tree, "machine").is_some(), "a missing file is not a link");
+        let mut tree = Tree::of(&[("crates/core/model/clippy.toml", "disallowed-methods = []")]);
+        assert!(check_link(&tree, "crates/core/model").is_some(), "a copy is not a link");
+        assert!(check_link(&tree, "crates/core/machine").is_some(), "a missing file is not a link");
         tree.files[0].link = Some(PURE_LINTS.to_owned());
-        assert!(check_link(&tree, "model").is_none());
+        assert!(check_link(&tree, "crates/core/model").is_none());
     }
 
     #[test]
     fn pure_crates_must_not_disable_purity_lints() {
         let allow = "//! Words.\n#[allow(clippy::disallowed_methods)]\nfn now() {}\n";
-        let tree = Tree::of(&[("crates/model/src/a.rs", allow), ("crates/node/src/a.rs", allow)]);
+        let tree = Tree::of(&[
+            ("crates/core/model/src/a.rs", allow),
+            ("crates/node/node/src/a.rs", allow),
+        ]);
         let faults: Vec<Fault> = tree.rust().flat_map(check_allowances).collect();
         assert_eq!(faults.len(), 1);
-        assert_eq!((faults[0].path.as_str(), faults[0].line), ("crates/model/src/a.rs", 2));
+        assert_eq!((faults[0].path.as_str(), faults[0].line), ("crates/core/model/src/a.rs", 2));
     }
 }

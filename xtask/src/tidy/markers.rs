@@ -46,7 +46,10 @@ mod tests {
     use super::*;
 
     fn faults(source: &str) -> Vec<String> {
-        check(&Tree::of(&[("crates/a/src/b.rs", source)])).iter().map(Fault::to_string).collect()
+        check(&Tree::of(&[("crates/base/a/src/b.rs", source)]))
+            .iter()
+            .map(Fault::to_string)
+            .collect()
     }
 
     #[test]

@@ -3,7 +3,6 @@
 //! Each rule is a function from the tree of files to a list of faults, in its own file. Rules do not read the disk: the
 //! tree is read once, so tests can use an artificial one.
 
-mod arrows;
 mod circles;
 mod code;
 mod dependencies;
@@ -13,6 +12,7 @@ mod links;
 mod lints;
 mod markers;
 mod opening;
+mod rooms;
 mod size;
 mod sleeps;
 mod tree;
@@ -29,7 +29,7 @@ use tree::Tree;
 pub(crate) fn run() -> Result<ExitCode> {
     let tree = Tree::read(&workspace::root())?;
     let metadata = workspace::metadata(&["--no-deps"])?;
-    let mut faults = arrows::check(&metadata);
+    let mut faults = rooms::check(&metadata);
     faults.extend(RULES.iter().flat_map(|rule| rule(&tree)));
     faults.sort();
 

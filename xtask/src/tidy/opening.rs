@@ -25,7 +25,7 @@ mod tests {
     use super::*;
 
     fn faults(first: &str) -> usize {
-        check(&Tree::of(&[("crates/a/src/lib.rs", first)])).len()
+        check(&Tree::of(&[("crates/base/a/src/lib.rs", first)])).len()
     }
 
     #[test]
@@ -43,6 +43,6 @@ mod tests {
 
     #[test]
     fn separate_test_files_need_no_description() {
-        assert!(check(&Tree::of(&[("crates/a/tests/b.rs", "fn main() {}")])).is_empty());
+        assert!(check(&Tree::of(&[("crates/base/a/tests/b.rs", "fn main() {}")])).is_empty());
     }
 }

@@ -9,18 +9,18 @@ use super::tree::{File, Tree, numbered};
 
 /// Files whose test code may sleep, and why.
 const MAY_SLEEP: &[(&str, &str)] = &[
-    ("crates/journal/src/log/tests/disruptions.rs", "is a slow disk"),
-    ("crates/journal/src/raft/tests/group/chaos.rs", "strikes at random moments"),
-    ("crates/journal/src/raft/tests/group/mod.rs", "looks again until a deadline"),
-    ("crates/journal/src/raft/tests/group/net.rs", "is a network with delays"),
-    ("crates/node/src/start/alone.rs", "moves a simulated clock"),
-    ("crates/peer/tests/peers/support.rs", "looks again until a deadline"),
-    ("crates/runner/tests/supervisor/support.rs", "looks again until a deadline"),
+    ("crates/storage/journal/src/log/tests/disruptions.rs", "is a slow disk"),
+    ("crates/storage/journal/src/raft/tests/group/chaos.rs", "strikes at random moments"),
+    ("crates/storage/journal/src/raft/tests/group/mod.rs", "looks again until a deadline"),
+    ("crates/storage/journal/src/raft/tests/group/net.rs", "is a network with delays"),
+    ("crates/node/node/src/start/alone.rs", "moves a simulated clock"),
+    ("crates/node/peer/tests/peers/support.rs", "looks again until a deadline"),
+    ("crates/exec/runner/tests/supervisor/support.rs", "looks again until a deadline"),
     (
-        "crates/windlass/tests/cli/containers/engine.rs",
+        "crates/front/windlass/tests/cli/containers/engine.rs",
         "looks again until the engine serves or has failed",
     ),
-    ("crates/windlass/tests/cli/jobs/schedules.rs", "is an outage of some seconds"),
+    ("crates/front/windlass/tests/cli/jobs/schedules.rs", "is an outage of some seconds"),
 ];
 
 /// Searches all test code for calls of `sleep`.
@@ -72,19 +72,26 @@ mod tests {
     fn a_sleep_in_a_test_file_or_a_test_module_is_a_fault() {
         let module =
             format!("fn ships() {{ thread::sleep(y) }}\n#[cfg(test)]\nmod tests {{\n{SLEEPY}}}\n");
-        let tree = Tree::of(&[("crates/a/src/b.rs", &module), ("crates/a/tests/c.rs", SLEEPY)]);
+        let tree =
+            Tree::of(&[("crates/base/a/src/b.rs", &module), ("crates/base/a/tests/c.rs", SLEEPY)]);
         let faults = check_with(&tree, &[]);
         let places: Vec<_> = faults.iter().map(|fault| (fault.path.as_str(), fault.line)).collect();
-        assert_eq!(places, [("crates/a/src/b.rs", 5), ("crates/a/tests/c.rs", 2)]);
+        assert_eq!(places, [("crates/base/a/src/b.rs", 5), ("crates/base/a/tests/c.rs", 2)]);
     }
 
     #[test]
     fn a_listed_file_may_sleep_and_a_stale_entry_is_a_fault() {
-        let tree =
-            Tree::of(&[("crates/a/tests/c.rs", SLEEPY), ("crates/a/tests/d.rs", "fn a() {}")]);
+        let tree = Tree::of(&[
+            ("crates/base/a/tests/c.rs", SLEEPY),
+            ("crates/base/a/tests/d.rs", "fn a() {}"),
+        ]);
         let faults = check_with(
             &tree,
-            &[("crates/a/tests/c.rs", "polls"), ("crates/a/tests/d.rs", "?"), ("gone.rs", "?")],
+            &[
+                ("crates/base/a/tests/c.rs", "polls"),
+                ("crates/base/a/tests/d.rs", "?"),
+                ("gone.rs", "?"),
+            ],
         );
         assert_eq!(faults.len(), 2);
         assert!(faults[0].what.contains("does not") && faults[1].what.contains("no such file"));

@@ -91,11 +91,11 @@ impl Tree {
 }
 
 impl File {
-    /// The directory of the crate (`crates/model`, `xtask`) and the remaining path, if this is source code of a crate.
+    /// The directory of the crate (`crates/core/model`, `xtask`) and the remaining path, if this is source code of a crate.
     pub(crate) fn source_of(&self) -> Option<(&str, &str)> {
         let (package, rest) = self.path.split_once("/src/")?;
-        let name = package.strip_prefix("crates/").or_else(|| package.strip_prefix("dev/"));
-        let is_crate = package == "xtask" || name.is_some_and(|name| !name.contains('/'));
+        let parts: Vec<&str> = package.split('/').collect();
+        let is_crate = matches!(parts[..], ["xtask"] | ["dev", _] | ["crates", _, _]);
         is_crate.then_some((package, rest))
     }
 
@@ -127,11 +127,11 @@ mod tests {
     #[test]
     fn source_files_are_recognized() {
         let tree = Tree::of(&[
-            ("crates/a/src/b/c.rs", ""),
-            ("crates/a/tests/d.rs", ""),
+            ("crates/base/a/src/b/c.rs", ""),
+            ("crates/base/a/tests/d.rs", ""),
             ("docs/src/e.rs", ""),
         ]);
-        assert_eq!(tree.files[0].source_of(), Some(("crates/a", "b/c.rs")));
+        assert_eq!(tree.files[0].source_of(), Some(("crates/base/a", "b/c.rs")));
         assert_eq!(tree.files[1].source_of(), None);
         assert_eq!(tree.files[2].source_of(), None);
         assert!(tree.files[1].is_test() && !tree.files[0].is_test());

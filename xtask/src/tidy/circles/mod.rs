@@ -90,16 +90,14 @@ mod tests {
     #[test]
     fn mutual_use_is_a_cycle() {
         let found = faults(&[
-            ("crates/x/src/a.rs", "//! A.\nuse crate::b::B;\n"),
-            ("crates/x/src/b/deep.rs", "fn f() { crate::a::g() }\n"),
-            ("crates/x/src/b.rs", "mod deep;\n"),
+            ("crates/base/x/src/a.rs", "//! A.\nuse crate::b::B;\n"),
+            ("crates/base/x/src/b/deep.rs", "fn f() { crate::a::g() }\n"),
+            ("crates/base/x/src/b.rs", "mod deep;\n"),
         ]);
         assert_eq!(found.len(), 1);
-        assert!(
-            found[0].starts_with(
-                "crates/x/src/a.rs:2: modules use each other in a circle: a → b → a; "
-            )
-        );
+        assert!(found[0].starts_with(
+            "crates/base/x/src/a.rs:2: modules use each other in a circle: a → b → a; "
+        ));
     }
 
     #[test]
@@ -117,14 +115,14 @@ mod tests {
     #[test]
     fn the_root_tests_and_comments_are_ignored() {
         let found = faults(&[
-            ("crates/x/src/lib.rs", "use crate::a::A;\n"),
-            ("crates/x/src/a.rs", "use crate::b::B;\nuse crate::Error;\n"),
+            ("crates/base/x/src/lib.rs", "use crate::a::A;\n"),
+            ("crates/base/x/src/a.rs", "use crate::b::B;\nuse crate::Error;\n"),
             (
-                "crates/x/src/b.rs",
+                "crates/base/x/src/b.rs",
                 "// crate::a\n#[cfg(test)]\nmod tests {\n  use crate::a::A;\n}\n",
             ),
-            ("crates/y/src/b.rs", "use crate::a::A;\n"),
-            ("crates/y/src/a.rs", "$crate::b\n"),
+            ("crates/base/y/src/b.rs", "use crate::a::A;\n"),
+            ("crates/base/y/src/a.rs", "$crate::b\n"),
         ]);
         assert_eq!(found, Vec::<String>::new());
     }
@@ -132,24 +130,24 @@ mod tests {
     #[test]
     fn siblings_below_the_top_level_are_checked() {
         let found = faults(&[
-            ("crates/x/src/a/mod.rs", "mod b;\nmod c;\nmod d;\n"),
-            ("crates/x/src/a/b.rs", "\nuse super::{D, c::C};\n"),
-            ("crates/x/src/a/c.rs", "mod deep;\n"),
-            ("crates/x/src/a/c/deep.rs", "fn f() { super::super::d::g() }\n"),
-            ("crates/x/src/a/d.rs", "use crate::{a::b::B, e::E};\n"),
-            ("crates/x/src/e.rs", ""),
+            ("crates/base/x/src/a/mod.rs", "mod b;\nmod c;\nmod d;\n"),
+            ("crates/base/x/src/a/b.rs", "\nuse super::{D, c::C};\n"),
+            ("crates/base/x/src/a/c.rs", "mod deep;\n"),
+            ("crates/base/x/src/a/c/deep.rs", "fn f() { super::super::d::g() }\n"),
+            ("crates/base/x/src/a/d.rs", "use crate::{a::b::B, e::E};\n"),
+            ("crates/base/x/src/e.rs", ""),
         ]);
         assert_eq!(found.len(), 1);
-        assert!(found[0].starts_with("crates/x/src/a/b.rs:2: "), "{}", found[0]);
+        assert!(found[0].starts_with("crates/base/x/src/a/b.rs:2: "), "{}", found[0]);
         assert!(found[0].contains(": a::b → a::c → a::d → a::b; "), "{}", found[0]);
     }
 
     #[test]
     fn parents_and_children_may_use_each_other() {
         let found = faults(&[
-            ("crates/x/src/a/mod.rs", "use b::B;\nuse self::c::C;\npub(crate) struct A;\n"),
-            ("crates/x/src/a/b.rs", "use super::{A, c};\n"),
-            ("crates/x/src/a/c.rs", "use crate::a::A;\n"),
+            ("crates/base/x/src/a/mod.rs", "use b::B;\nuse self::c::C;\npub(crate) struct A;\n"),
+            ("crates/base/x/src/a/b.rs", "use super::{A, c};\n"),
+            ("crates/base/x/src/a/c.rs", "use crate::a::A;\n"),
         ]);
         assert_eq!(found, Vec::<String>::new());
     }
@@ -157,9 +155,9 @@ mod tests {
     #[test]
     fn an_import_does_not_hide_a_circle() {
         let found = faults(&[
-            ("crates/x/src/a/mod.rs", "pub(crate) use b::{B, make as make_b};\n"),
-            ("crates/x/src/a/b.rs", "use super::c::C;\n"),
-            ("crates/x/src/a/c.rs", "fn f() { super::make_b() }\n"),
+            ("crates/base/x/src/a/mod.rs", "pub(crate) use b::{B, make as make_b};\n"),
+            ("crates/base/x/src/a/b.rs", "use super::c::C;\n"),
+            ("crates/base/x/src/a/c.rs", "fn f() { super::make_b() }\n"),
         ]);
         assert_eq!(found.len(), 1);
         assert!(found[0].contains(": a::b → a::c → a::b; "), "{}", found[0]);

@@ -1,0 +1,258 @@
+//! What job files have beyond `json::Job`: parameters and schedules.
+
+use std::fmt::Display;
+
+use model::definition::{CatchUp, CatchUpPolicy, DstGap, DstOverlap, Overlap, ParamType};
+use serde_json::{Value, json};
+
+use crate::spelling::{Form, Spelling, TIMEOUTS};
+
+/// Keys at the top of a file that begin like this are ignored. They are a place for anchors.
+pub(crate) const EXTENSION: &str = "x-";
+
+/// Adds to the types of `json::Job`, which are given by name.
+pub(super) fn add(types: &mut Value) {
+    job(types);
+    task(&mut types["Task"]["properties"]);
+    defaults(types);
+    schedule(types);
+    catch_up(types);
+    alerts(types);
+    param(types);
+    let amount = json!({ "title": "amount", "type": ["string", "number"] });
+    types["Resources"]["properties"]["counted"]["additionalProperties"] = amount;
+    types[TIMEOUTS] = object("The time limits of a task, in one place.", json!({}));
+    // OpenAPI has no type for a byte.
+    for (name, list) in
+        [("Task", "success_codes"), ("Conditions", "codes"), ("Conditions", "signals")]
+    {
+        types[name]["properties"][list]["items"]["maximum"] = u8::MAX.into();
+    }
+}
+
+/// The description of a short spelling, given the schema of the long one.
+pub(super) fn short_description(spelling: &Spelling, of_long: &Value) -> String {
+    let description = match spelling.form {
+        Form::Script => {
+            "A script, instead of `command`. The program in its `#!` line runs it, or else its `shell`."
+        }
+        Form::Secrets => {
+            "Environment variables that only the task may see. A list refers to named secrets of the \
+             cluster, as `NAME` or `VARIABLE=NAME`. A map gives the values themselves."
+        }
+        Form::Cpus => "The number of CPUs, with at most three decimals.",
+        Form::Factor => "The factor by which the limit grows each time: `x1.5`.",
+        Form::Signal => "The signal, by name or number.",
+        Form::Attempts => {
+            "How often and when failed attempts are retried. A number is short for `attempts`."
+        }
+        _ => description_of(of_long),
+    };
+    let mut description = description.split_whitespace().collect::<Vec<_>>().join(" ");
+    if spelling.short != spelling.long {
+        for unit in [", in milliseconds", ", in bytes", ", in percent", "; `null` for no limit"] {
+            description = description.replace(unit, "");
+        }
+    }
+    description
+}
+
+/// For an optional object, the description is next to the reference.
+fn description_of(property: &Value) -> &str {
+    let inner = || property["oneOf"].as_array()?.iter().find_map(|one| one["description"].as_str());
+    property["description"].as_str().or_else(inner).unwrap_or_default()
+}
+
+pub(super) fn reference(name: &str) -> Value {
+    json!({ "$ref": format!("#/$defs/{name}") })
+}
+
+fn described(mut schema: Value, description: &str) -> Value {
+    schema["description"] = description.into();
+    schema
+}
+
+fn with_default(mut schema: Value, default: impl Into<Value>) -> Value {
+    schema["default"] = default.into();
+    schema
+}
+
+fn object(description: &str, properties: Value) -> Value {
+    json!({ "type": "object", "description": description, "properties": properties, "additionalProperties": false })
+}
+
+fn text(description: &str) -> Value {
+    json!({ "type": "string", "description": description })
+}
+
+fn texts(description: &str) -> Value {
+    json!({ "type": "array", "items": { "type": "string" }, "description": description, "default": [] })
+}
+
+fn flag(description: &str) -> Value {
+    json!({ "type": "boolean", "description": description, "default": false })
+}
+
+fn count(description: &str) -> Value {
+    json!({ "type": "integer", "format": "int32", "minimum": 0, "description": description })
+}
+
+fn milliseconds(description: &str) -> Value {
+    json!({ "type": "integer", "format": "int64", "minimum": 0, "description": description })
+}
+
+fn one_of(names: &[impl Display], description: &str) -> Value {
+    let names: Vec<String> = names.iter().map(ToString::to_string).collect();
+    json!({ "type": "string", "enum": names, "description": description })
+}
+
+fn one_or_list(one: Value, description: &str) -> Value {
+    json!({ "anyOf": [one, { "type": "array", "items": one }], "description": description })
+}
+
+fn deadline(description: &str) -> Value {
+    json!({ "title": "time of day or duration", "type": "string", "description": description, "examples": ["06:00", "2h"] })
+}
+
+fn job(types: &mut Value) {
+    types["Job"]["description"] = "A job with its parameters and schedules.".into();
+    types["Job"]["patternProperties"] = json!({ format!("^{EXTENSION}"): {} });
+    let locks = types["Task"]["properties"]["locks"].clone();
+    let files = &mut types["Task"]["properties"]["files"];
+    files["items"] =
+        json!({ "anyOf": [{ "title": "path", "type": "string" }, reference("Upload")] });
+    let files =
+        described(files.clone(), "Files and directories that every task gets, before its own.");
+    let job = &mut types["Job"]["properties"];
+    job["$schema"] = text("The schema for editors; ignored.");
+    for key in ["actor", "origin"] {
+        job[key]["description"] =
+            "Ignored, so that the `job` of `status --json` is a valid file.".into();
+    }
+    job["name"]["description"] = "Its name. A job needs one to be registered.".into();
+    let param = json!({ "anyOf": [{ "type": ["string", "null"] }, reference("Param")] });
+    job["params"] = json!({
+        "type": "object",
+        "additionalProperties": param,
+        "default": {},
+        "description": "Its parameters by name. A text is short for a string with this default.",
+    });
+    let cron = json!({ "title": "cron expression", "type": "string" });
+    let schedule = json!({ "anyOf": [cron, reference("Schedule")] });
+    job["schedule"] = one_or_list(schedule, "When it runs by itself.");
+    job["deadline"] = deadline("The `deadline` of each schedule that has none of its own.");
+    job["on"] = described(
+        reference("Alerts"),
+        "Who is told about its runs. With schedules, that is about their ticks, unless it has `runs: all` or a schedule names its own receivers.",
+    );
+    job["locks"] = described(locks, "Locks that every task holds, in addition to its own.");
+    job["files"] = files;
+}
+
+fn task(task: &mut Value) {
+    task["cwd"] = json!({
+        "type": ["string", "null"],
+        "description": "The working directory, absolute or relative to the default one; `null` for `/`. In a job with `files` or `artifacts`, the default and `null` are the directory of the attempt.",
+    });
+}
+
+fn defaults(types: &mut Value) {
+    let shell = |description| {
+        let mut shell = text(description);
+        shell["examples"] = json!(["bash -euo pipefail"]);
+        shell
+    };
+    types["Task"]["properties"]["shell"] =
+        shell("The program that runs its `script`, with its options; `/bin/sh` if omitted.");
+    let env = types["Task"]["properties"]["env"].clone();
+    let job = &mut types["Job"]["properties"];
+    job["defaults"] = described(reference("Task"), "Fields for each task that lacks its own.");
+    job["env"] = described(env, "Environment variables for every task.");
+    job["env_file"] = one_or_list(
+        json!({ "title": "path", "type": "string" }),
+        "Files with lines of `NAME=VALUE`, which the command line adds to `env`.",
+    );
+    job["shell"] = shell("The `shell` of each script that has none of its own, and no `#!` line.");
+}
+
+fn schedule(types: &mut Value) {
+    let overlaps =
+        [Overlap::Allow, Overlap::Skip, Overlap::QueueOne, Overlap::Replace, Overlap::Terminate];
+    let mut overlaps = overlaps.map(|overlap| overlap.to_string()).to_vec();
+    overlaps.extend(["queue_all", "queue_all(10)"].map(str::to_owned));
+    let mut overlap = text(
+        "What happens to a tick while the run of an earlier one has not ended: `allow`, `skip`, \
+         `queue_one`, `queue_all`, `queue_all(10)` with a limit, `replace` or `terminate`.",
+    );
+    overlap["examples"] = overlaps.into();
+    let properties = json!({
+        "name": text("Its name, unique within the job; its position, counted from 1, if omitted."),
+        "cron": text("A cron expression with five fields, or a name such as `@daily`."),
+        "seconds": flag("Whether `cron` has six fields, of which the first is for seconds."),
+        "every_ms": milliseconds("An interval, counted from `from`, or else from when the schedule was first applied, in milliseconds."),
+        "at": text("A single time such as `2026-12-24T18:00`, in `zone` unless it ends with `Z` or an offset."),
+        "from": text("Its first day such as `2026-12-01`, or the time before which it has no tick; in `zone`."),
+        "until": text("Its last day, or the time after which it has no tick; in `zone`."),
+        "zone": with_default(text("The IANA time zone, such as `Europe/Berlin`."), "UTC"),
+        "dst_gap": one_of(&DstGap::ALL, "What happens to a local time that the clock skips; if omitted, the expression decides."),
+        "dst_overlap": one_of(&DstOverlap::ALL, "What happens to a local time that the clock shows twice; if omitted, the expression decides."),
+        "exclude": texts("Dates such as `2026-12-24` and cron expressions at which it does not run."),
+        "params": {
+            "type": "object",
+            "additionalProperties": { "type": "string" },
+            "default": {},
+            "description": "Values for the parameters of the job. They may contain `${schedule.tick}`.",
+        },
+        "overlap": with_default(overlap, Overlap::default().to_string()),
+        "catch_up": described(reference("CatchUp"), "What happens to ticks that fell into an outage."),
+        "pause_after_failures": with_default(count("It pauses after this many failed runs in a row; 0 for never."), 0),
+        "deadline": deadline("When a run of each tick must have succeeded: a time of day in `zone`, or a duration after the tick."),
+        "on": with_default(described(reference("Alerts"), "Who is told if something goes wrong."), json!({})),
+    });
+    types["Schedule"] =
+        object("A schedule. It has exactly one of `cron`, `every` and `at`.", properties);
+}
+
+fn catch_up(types: &mut Value) {
+    let CatchUp { policy, window_ms, max } = CatchUp::default();
+    let default = json!({ "policy": policy.name(), "window_ms": window_ms, "max": max });
+    types["Schedule"]["properties"]["catch_up"]["default"] = default;
+    let which =
+        "Which ticks of an outage run afterwards: none, the latest, or all, one after another.";
+    types["CatchUpPolicy"] = one_of(&CatchUpPolicy::ALL, which);
+    let window = "How old a tick may be to run, in milliseconds; if omitted, the policy decides.";
+    let properties = json!({
+        "policy": with_default(described(reference("CatchUpPolicy"), which), policy.name()),
+        "window_ms": with_default(milliseconds(window), window_ms),
+        "max": with_default(count("With `all`, only this many of the latest ticks run."), max),
+    });
+    types["CatchUp"] = object("What happens to ticks that fell into an outage.", properties);
+}
+
+fn alerts(types: &mut Value) {
+    let word = json!({ "title": "name, address or URL", "type": "string" });
+    let receivers =
+        |description| one_or_list(json!({ "anyOf": [word, reference("Receiver")] }), description);
+    let properties = json!({
+        "missed": receivers("A tick did not run."),
+        "late": receivers("No run of a tick has succeeded by the `deadline`."),
+        "failed": receivers("A run has failed."),
+        "recovered": receivers("A run has succeeded, for the first time after `missed`, `late` or `failed`."),
+        "succeeded": receivers("A run has succeeded."),
+        "runs": one_of(&["ticks", "all"], "Whether `failed` and `succeeded` are about the runs of ticks, or about all. If omitted, `ticks` in a job with a schedule."),
+    });
+    types["Alerts"] = object("The receivers for each kind of alert.", properties);
+    types.as_object_mut().into_iter().for_each(|types| _ = types.remove("RunAlerts"));
+}
+
+fn param(types: &mut Value) {
+    let kind =
+        "The values that it takes. A date is `2026-12-24`, `today`, `yesterday` or `tomorrow`.";
+    let properties = json!({
+        "type": with_default(one_of(&ParamType::ALL, kind), ParamType::String.name()),
+        "default": { "type": ["string", "null"], "description": "Its value unless another is given. Without a default, each run needs a value." },
+        "choices": texts("If there are any, the only values that it takes."),
+        "description": with_default(text("What it is for."), ""),
+    });
+    types["Param"] = object("A parameter of a job.", properties);
+}

@@ -1,0 +1,81 @@
+//! Installs the package in `clients/python` from a wheel, and runs its tests against real nodes.
+
+use std::path::Path;
+use std::process::Command;
+
+use crate::containers::engine::Engine;
+use crate::jobs::{done, refused};
+use crate::node::{CommandOutput, Home, Node};
+use crate::python::python;
+
+const PACKAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../clients/python");
+
+/// Python as the user of `home`, who has installed the package.
+fn with_package(home: &Home) -> Command {
+    let (dir, program) = (home.path(), python("package"));
+    let pip = |args: &[&str]| {
+        let mut pip = testkit::command(&program, &dir);
+        done(CommandOutput(
+            pip.args(["-m", "pip"]).args(args).args(["--no-index", "--no-deps"]).output().unwrap(),
+        ));
+    };
+    if !dir.join("site").exists() {
+        pip(&["wheel", "--no-build-isolation", "--wheel-dir", "wheels", PACKAGE]);
+        pip(&["install", "--find-links", "wheels", "--target", "site", "windlass"]);
+    }
+    let mut command = testkit::command(&program, &dir);
+    command.env("PYTHONPATH", dir.join("site")).env("PYTHONDONTWRITEBYTECODE", "1");
+    command
+}
+
+fn pytest(file: &str) {
+    let node = Home::new().up();
+    let mut command = with_package(node.home());
+    command.env("WINDLASS_NODE", node.api()).env("BINARY", testkit::binary());
+    command.args(["-m", "pytest", "-p", "no:cacheprovider", "--tb=short", "--basetemp", "tests"]);
+    done(CommandOutput(command.arg(Path::new(PACKAGE).join("tests").join(file)).output().unwrap()));
+}
+
+#[test]
+fn the_client_submits_and_follows_runs() {
+    pytest("test_client.py");
+}
+
+#[test]
+fn the_executor_runs_functions() {
+    pytest("test_executor.py");
+}
+
+#[test]
+fn the_examples_of_the_guide_run() {
+    pytest("test_guide.py");
+}
+
+#[test]
+fn the_executor_runs_the_python_of_an_image() {
+    let engine = Engine::start(&[]);
+    let node = engine.node(Home::new(), &[]);
+    let script = Path::new(PACKAGE).join("tests/in_image.py");
+    done(CommandOutput(with_package(node.home()).arg(script).arg(node.api()).output().unwrap()));
+}
+
+#[test]
+fn the_token_is_sent_only_to_a_node_that_proves_who_it_is() {
+    let node: Node = Home::new().up_listening_at("0.0.0.0:0", &[]);
+    let (address, elsewhere) = (node.api().replace("0.0.0.0", "127.0.0.1"), Home::new());
+    let call = |home: &Home, arguments: &str| {
+        let script = format!(
+            "import windlass; print(windlass.Client({arguments}).submit(['true']).wait().state)"
+        );
+        CommandOutput(with_package(home).args(["-c", &script]).output().unwrap())
+    };
+    assert_eq!(done(call(node.home(), &format!("'{address}'"))), "succeeded\n");
+    let remote = format!("'https://{address}', token='{}'", node.token().trim());
+    refused(call(&elsewhere, &remote), "cannot trust the node");
+    let authority = node.windlass(&["cluster", "ca"]).0.stdout;
+    std::fs::write(elsewhere.path().join("ca.crt"), &authority).unwrap();
+    assert_eq!(done(call(&elsewhere, &format!("{remote}, ca='ca.crt'"))), "succeeded\n");
+    let published = format!("state/windlass/nodes/{}.crt", address.replace(':', "_"));
+    std::fs::write(node.home().path().join(published), authority).unwrap();
+    refused(call(node.home(), &format!("'{address}'")), "not the one that the node has published");
+}

@@ -1,0 +1,46 @@
+//! The package in `clients/python` while its node fails.
+
+use std::io::{BufRead, BufReader, Read};
+use std::process::Stdio;
+
+use testkit::until;
+
+use crate::harness::Harness;
+
+const PACKAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../clients/python");
+const PYTHON: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/../python/package/bin/python");
+
+#[test]
+fn output_and_futures_go_on_at_another_node_when_the_leader_is_killed() {
+    let harness = Harness::with_lease(2 * testkit::PATIENCE);
+    // Only nodes that serve other machines tell clients their addresses.
+    let listens = ["--peer", "127.0.0.1:0", "--api", "0.0.0.0:0", "--api-name", "127.0.0.1"];
+    let a = harness.start("a", &[&["up"], &listens[..]].concat());
+    let [b, c] = ["b", "c"].map(|name| {
+        let (peer, token) = (a.ready["peer"].as_str().unwrap(), harness.token(&a, &[]));
+        harness.start(name, &[&["join", peer, "--token", &token], &listens[..]].concat())
+    });
+    let (leader, mut nodes) = (harness.leader(&a, 3), [a, b, c]);
+    nodes.sort_by_key(|node| node.name != leader);
+    until("all addresses are known", || {
+        let cluster = harness.json(&nodes[0], &["cluster", "status"])?;
+        cluster["members"]
+            .as_array()?
+            .iter()
+            .all(|one| one["api_address"].is_string())
+            .then_some(())
+    });
+
+    let mut python = testkit::command(PYTHON.as_ref(), &harness.path(""));
+    python.env("PYTHONPATH", format!("{PACKAGE}/src")).env("PYTHONDONTWRITEBYTECODE", "1");
+    python.env("WINDLASS_NODE", nodes[0].api().replace("0.0.0.0", "127.0.0.1"));
+    python.arg(format!("{PACKAGE}/tests/through_failure.py")).arg(nodes[1].name);
+    let mut python = python.stdout(Stdio::piped()).spawn().unwrap();
+    let (mut stdout, mut shown) = (BufReader::new(python.stdout.take().unwrap()), String::new());
+    stdout.read_line(&mut shown).unwrap();
+    nodes[0].kill();
+    std::fs::write(harness.path("go"), "").unwrap();
+    stdout.read_to_string(&mut shown).unwrap();
+    assert!(python.wait().unwrap().success());
+    assert_eq!(shown, "before\nafter\n[0, 1, 4, 9] 25\n");
+}
