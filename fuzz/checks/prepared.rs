@@ -4,12 +4,12 @@
 
 use std::sync::LazyLock;
 
-use machine::State;
 use model::job::{ArraySpec, MaxFailed, Retries};
 use model::{JobSpec, NodeId, TaskSpec};
 use proto::job::outcome::Ending;
 use proto::record::command::Kind;
 use proto::record::{self, Batch, Command, Header};
+use state_machine::State;
 use uuid::Uuid;
 
 /// Who wrote the batches: term and node.
@@ -53,7 +53,7 @@ pub(crate) fn batches() -> Vec<Batch> {
         header: Some(Header {
             leader_term: LEADER.0,
             leader_node: LEADER.1,
-            level: machine::LEVEL,
+            level: state_machine::LEVEL,
             // The first founds it, and the last is of the second.
             incarnation: [0, 1, 2][usize::from(number > 0) + usize::from(number > BEFORE)],
             // The last ones find deadlines and waits that have passed.

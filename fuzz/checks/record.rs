@@ -6,8 +6,8 @@ use super::prepared;
 /// Decodes the bytes and, when they are a batch, applies it twice to a state with something in it.
 pub(crate) fn check(bytes: &[u8]) {
     let (mut state, mut index) = prepared::state();
-    let Ok(mut batch) = machine::decode(index + 1, bytes) else { return };
-    let again = machine::decode(index + 1, &machine::encode(&batch));
+    let Ok(mut batch) = state_machine::decode(index + 1, bytes) else { return };
+    let again = state_machine::decode(index + 1, &state_machine::encode(&batch));
     assert_eq!(again.as_ref(), Ok(&batch), "a batch is the same once it is written and read");
     // Refused whole it would prove nothing.
     let header = batch.header.get_or_insert_default();

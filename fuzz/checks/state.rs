@@ -1,8 +1,8 @@
 //! A snapshot of the state, as it may come from a damaged disk: it is refused, or it is a sound state that is the same
 //! once it is written and read again, and that goes on.
 
-use machine::State;
-use machine::snapshot::{Reader, encode};
+use state_machine::State;
+use state_machine::snapshot::{Reader, encode};
 
 use super::prepared;
 

@@ -15,13 +15,13 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use machine::State;
-use machine::snapshot::encode;
+use state_machine::State;
+use state_machine::snapshot::encode;
 
 fn main() -> io::Result<()> {
     let mut state = State::new();
     for (number, batch) in prepared::batches().iter().enumerate() {
-        write("record", &format!("seed-{number}"), &machine::encode(batch))?;
+        write("record", &format!("seed-{number}"), &state_machine::encode(batch))?;
         state.apply(number as u64 + 1, prepared::LEADER, batch);
         let snapshot: Vec<u8> = encode(&state).flatten().collect();
         write("state", &format!("seed-{number}"), &snapshot)?;

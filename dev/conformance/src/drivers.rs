@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-use driver::{Adopted, Driver, Job, Remote, Status, job_id};
 use model::{Ending, NodeId, StopCause, TaskSpec};
+use task_driver::{Adopted, Driver, Job, Remote, Status, job_id};
 use tokio::runtime::Runtime;
 
 use crate::daemon::{Daemon, PATIENCE};

@@ -22,10 +22,10 @@ use std::os::unix::net::UnixStream;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use driver::Driver;
 use drivers::Service;
 use model::TaskSpec;
 use relay::Relay;
+use task_driver::Driver;
 
 /// An executor under test.
 pub trait Executor {

@@ -1,12 +1,12 @@
-//! Offers an executor of the crate `driver` on streams, as the checks expect it.
+//! Offers an executor of the crate `task-driver` on streams, as the checks expect it.
 
 use std::io;
 use std::os::unix::net::UnixStream as BlockingStream;
 
-use driver::Remote;
 use model::{Resources, TaskSpec};
 use proto::frame::{self, Decoder};
 use proto::supervisor::{ToSupervisor, to_supervisor};
+use task_driver::Remote;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 use tokio::runtime::Runtime;
@@ -23,12 +23,12 @@ pub(crate) struct Relay {
 
 impl Relay {
     pub(crate) fn remote(remote: Remote) -> Relay {
-        let executor = driver::Executor::remote(remote, Resources::default());
+        let executor = task_driver::Executor::remote(remote, Resources::default());
         Relay::start(executor, Some(TaskSpec::new(sh(ENDLESS))))
     }
 
     fn start(
-        executor: impl Future<Output = driver::Executor> + Send + 'static,
+        executor: impl Future<Output = task_driver::Executor> + Send + 'static,
         endless_task: Option<TaskSpec>,
     ) -> Relay {
         let runtime = Runtime::new().unwrap();
@@ -56,7 +56,7 @@ impl Executor for Relay {
 }
 
 /// Offers one executor on the streams that the checks open, of which the newest counts.
-async fn run(mut executor: driver::Executor, mut streams: mpsc::Receiver<UnixStream>) {
+async fn run(mut executor: task_driver::Executor, mut streams: mpsc::Receiver<UnixStream>) {
     let mut next = streams.recv().await;
     while let Some(stream) = next {
         next = tokio::select! {
@@ -67,7 +67,7 @@ async fn run(mut executor: driver::Executor, mut streams: mpsc::Receiver<UnixStr
 }
 
 /// Passes messages on in both directions, from the greeting until one side is gone.
-async fn relay(mut stream: UnixStream, executor: &mut driver::Executor) -> io::Result<()> {
+async fn relay(mut stream: UnixStream, executor: &mut task_driver::Executor) -> io::Result<()> {
     let (mut decoder, mut buffer, mut greeted) = (Decoder::<ToSupervisor>::new(), [0; 4096], false);
     loop {
         tokio::select! {
@@ -94,6 +94,6 @@ async fn relay(mut stream: UnixStream, executor: &mut driver::Executor) -> io::R
 fn the_no_op_executor_is_an_executor() {
     let id = model::SupervisorId(uuid::Uuid::new_v4());
     crate::check(|| {
-        Relay::start(async move { driver::Executor::noop(id, Resources::default()) }, None)
+        Relay::start(async move { task_driver::Executor::noop(id, Resources::default()) }, None)
     });
 }

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use machine::{Answer, Node};
 use model::{Counted, JobSpec, NodeId, Parent, Quota, Resources, RunId, TaskSpec};
 use proto::job::{self, pool::Provider};
 use proto::record::{self, command::Kind};
+use state_machine::{Answer, Node};
 
 use crate::cluster::{Cluster, SECOND};
 use crate::random::Random;

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use history::History;
-use machine::{Answer, Event, Node, State, snapshot};
 use model::{Attempt, Element, NodeId};
 use proto::job::Label;
 use proto::record::{self, Batch, Command, Header, command::Kind};
 use query::View;
 use reactor::control::Connection;
 use reactor::placement::{NodeAvailability, PlacementInput, Planner};
+use state_machine::{Answer, Event, Node, State, snapshot};
 
 use crate::{Fault, Seen};
 
@@ -40,9 +40,10 @@ pub(crate) struct Cluster {
 }
 
 /// Applies a batch with one command.
-pub(crate) fn apply(state: &mut State, time_ms: u64, kind: Kind) -> machine::Applied {
+pub(crate) fn apply(state: &mut State, time_ms: u64, kind: Kind) -> state_machine::Applied {
     let incarnation = u32::from(state.cluster().is_some());
-    let header = Some(Header { level: machine::LEVEL, incarnation, time_ms, ..Header::default() });
+    let header =
+        Some(Header { level: state_machine::LEVEL, incarnation, time_ms, ..Header::default() });
     let batch = Batch { header, commands: vec![Command { kind: Some(kind) }] };
     state.apply(state.applied() + 1, (0, 0), &batch)
 }
@@ -104,7 +105,7 @@ impl Cluster {
             self.trace(|| format!("{kind:?}").chars().take(300).collect());
         }
         let mut applied = apply(&mut self.view.state, self.now_ms, kind);
-        let facts = query::facts::facts(&applied.events, self.now_ms, machine::LEVEL);
+        let facts = query::facts::facts(&applied.events, self.now_ms, state_machine::LEVEL);
         self.history.add([(self.state().applied(), facts)]);
         for event in &applied.events {
             if let Event::Withdraw { attempts, .. } = event {
@@ -207,7 +208,12 @@ impl Cluster {
 pub(crate) fn find(
     cluster: &Cluster,
     (node, seq): (NodeId, u64),
-) -> Option<(machine::Assigned, std::sync::Arc<machine::Run>, Attempt, machine::ActiveAttempt)> {
+) -> Option<(
+    state_machine::Assigned,
+    std::sync::Arc<state_machine::Run>,
+    Attempt,
+    state_machine::ActiveAttempt,
+)> {
     let at = cluster.state().node(node)?.assigned.get(&seq)?.clone();
     let run = cluster.state().run(at.run)?;
     let live = run.tasks[0].live.get(&at.ordinal)?.clone();

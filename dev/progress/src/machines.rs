@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use machine::Answer;
 use model::NodeId;
 use model::pool::{Listed, ListedState, machine_id};
 use proto::record::{self, command::Kind};
 use reactor::Now;
 use reactor::pools::{Call, Reply, Scaler, Step};
+use state_machine::Answer;
 
 use crate::cluster::{Cluster, SECOND};
 

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use machine::{ActiveAttempt, Assigned, Event, Run};
 use model::{Attempt, Element, Ending, NodeId, NotStarted, Outcome, StopCause, TaskState};
 use proto::job::{AttemptEnd, AttemptStart};
 use proto::record::{Report, command::Kind};
+use state_machine::{ActiveAttempt, Assigned, Event, Run};
 
 use crate::Fault;
 use crate::clients::Clients;

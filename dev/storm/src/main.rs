@@ -7,7 +7,7 @@
 //! replies must be linearizable, and nothing acknowledged may be lost. The seed determines the
 //! whole run, and each process runs a single seed; see `rng`.
 //!
-//! The `sim` crate tests the workers' side on a modelled journal. What only the real node has (its
+//! The `safety` crate tests the workers' side on a modelled journal. What only the real node has (its
 //! transport, disk and processes) is tested with the real binary.
 
 mod client;

@@ -11,7 +11,7 @@ use std::task::Context;
 use std::time::Duration;
 
 use journal::raft::Raft;
-use machine::State;
+use state_machine::State;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::watch;
 
@@ -257,6 +257,6 @@ impl Shared {
 
 fn hash_of_state(state: &State) -> u64 {
     let mut all = Vec::new();
-    machine::snapshot::encode(state).for_each(|piece| all.extend_from_slice(&piece));
+    state_machine::snapshot::encode(state).for_each(|piece| all.extend_from_slice(&piece));
     hash_of(&all)
 }

@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Result, anyhow, bail, ensure};
-use machine::State;
 use model::RunId;
+use state_machine::State;
 use turmoil::{Builder, Sim};
 
 use crate::client::{Client, client_machine, run_clients};
@@ -215,7 +215,7 @@ fn check(shared: &Shared, hosts: u64) -> Result<()> {
 /// Jobs that were submitted once but have two runs.
 fn doubles(state: &State) -> Vec<String> {
     let mut runs: BTreeMap<String, RunId> = BTreeMap::new();
-    let double = |(run, of): (RunId, Arc<machine::Run>)| {
+    let double = |(run, of): (RunId, Arc<state_machine::Run>)| {
         let other = runs.insert(of.spec.name.clone(), run)?;
         Some(format!("{} was submitted once, but has the runs {other} and {run}", of.spec.name))
     };

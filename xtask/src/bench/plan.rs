@@ -1,4 +1,4 @@
-//! The time of one plan in a large cluster that many share (`dev/sim/src/bin/plan.rs`).
+//! The time of one plan in a large cluster that many share (`dev/safety/src/bin/plan.rs`).
 
 use std::process::Command;
 
@@ -12,7 +12,7 @@ use crate::programs;
 const PLAN_MS_MAX: f64 = 50.0;
 
 pub(super) fn rows(_harness: &Harness) -> Result<Vec<Row>> {
-    let binary = programs::build(&["--package", "sim", "--bin", "plan"], "plan")?;
+    let binary = programs::build(&["--package", "safety", "--bin", "plan"], "plan")?;
     let output = Command::new(&binary).output().context("starting `plan`")?;
     let found: Value = serde_json::from_slice(&output.stdout)
         .with_context(|| format!("`plan` failed: {}", String::from_utf8_lossy(&output.stderr)))?;

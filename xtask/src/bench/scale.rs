@@ -1,5 +1,5 @@
 //! The CPU time of a leader with 10 to 10,000 nodes. Only the deterministic part runs, with workers that respond
-//! immediately, in virtual time (`dev/sim/src/bin/scale.rs`).
+//! immediately, in virtual time (`dev/safety/src/bin/scale.rs`).
 
 use std::process::Command;
 
@@ -20,7 +20,7 @@ struct Measured {
 
 /// Runs the simulation and compares the growth of the total cost with n log n.
 pub(super) fn rows(_ground: &Harness) -> Result<Vec<Row>> {
-    let binary = programs::build(&["--package", "sim", "--bin", "scale"], "scale")?;
+    let binary = programs::build(&["--package", "safety", "--bin", "scale"], "scale")?;
     let output = Command::new(&binary).output().context("starting `scale`")?;
     if !output.status.success() {
         bail!("`scale` failed: {}", String::from_utf8_lossy(&output.stderr).trim());

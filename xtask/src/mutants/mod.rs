@@ -47,7 +47,7 @@ enum Method {
 
 const CHECKERS: &[Checker] = &[
     Checker {
-        package: "sim",
+        package: "safety",
         rules: RULES,
         method: Method::Worlds { seeds: 2_000, chunk: 25, more: &["--once"] },
     },

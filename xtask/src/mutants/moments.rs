@@ -5,7 +5,7 @@ use super::rules::Rule;
 pub(super) const RULES: &[Rule] = &[
     Rule {
         name: "removed node reuses its epoch",
-        file: "crates/core/machine/src/command/register_node.rs",
+        file: "crates/core/state-machine/src/command/register_node.rs",
         from: "None => 1 + state.epoch_floor.max(state.cluster.map_or(0, Cluster::epoch_min)),",
         to: "None => 1 + state.cluster.map_or(0, Cluster::epoch_min),",
     },

@@ -23,13 +23,13 @@ pub(super) const RULES: &[Rule] = &[
     },
     Rule {
         name: "snapshot omits idempotency keys",
-        file: "crates/core/machine/src/snapshot/encode.rs",
+        file: "crates/core/state-machine/src/snapshot/encode.rs",
         from: "state.keys.iter().map(",
         to: "state.keys.iter().take(0).map(",
     },
     Rule {
         name: "idempotency key ignored",
-        file: "crates/core/machine/src/command/submit_job.rs",
+        file: "crates/core/state-machine/src/command/submit_job.rs",
         from: "if let Some(answer) = state.keys.get(key) {",
         to: "if let Some(answer) = state.keys.get(key).filter(|_| false) {",
     },

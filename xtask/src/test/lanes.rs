@@ -24,13 +24,13 @@ const PURE_PACKAGES: [&str; 16] = [
     "import",
     "jobfile",
     "json",
-    "machine",
+    "state-machine",
     "model",
     "progress",
     "proto",
     "query",
     "reactor",
-    "sim",
+    "safety",
     "storm",
     "timetable",
 ];
@@ -221,20 +221,20 @@ mod tests {
 
     #[test]
     fn test_binaries_are_found_in_cargo_messages() {
-        let found = binary(&message("sim", true)).unwrap();
+        let found = binary(&message("safety", true)).unwrap();
         assert_eq!(found.title(), "     Running tests/all/main.rs (/t/debug/deps/all-0a1b)");
-        assert_eq!(found.directory, PathBuf::from("/w/dev/sim"));
+        assert_eq!(found.directory, PathBuf::from("/w/dev/safety"));
         assert!(
             found.only_computes() && !binary(&message("runner", true)).unwrap().only_computes()
         );
-        assert_eq!(binary(&message("sim", false)), None);
+        assert_eq!(binary(&message("safety", false)), None);
         assert_eq!(binary(&json!({ "reason": "build-finished", "success": true })), None);
     }
 
     #[test]
     fn long_tests_exist_and_are_left_out_by_name() {
         for (source, _) in LONG {
-            let places = ["crates/front/windlass", "dev/sim", "xtask"]
+            let places = ["crates/front/windlass", "dev/safety", "xtask"]
                 .map(|dir| workspace::root().join(dir).join(source));
             assert!(places.iter().any(|path| path.exists()), "{source}");
         }
@@ -261,7 +261,7 @@ mod tests {
             Binary { package: package.into(), source: "src/lib.rs".into(), executable, directory }
         };
         let good = "echo \"test result: ok. 2 passed; 0 failed; 0 ignored; $1\"";
-        let all = [of("sim", good), of("node", good), of("api", "kill -9 $$")];
+        let all = [of("safety", good), of("node", good), of("api", "kill -9 $$")];
         let summary = run(&all, &["name".to_owned()], Long::Run).unwrap();
         assert!(!summary.is_good());
         assert!(summary.to_string().contains("4 passed, 1 failed"), "{summary}");

@@ -77,7 +77,10 @@ mod tests {
     fn pure_crates_link_the_purity_lints() {
         let mut tree = Tree::of(&[("crates/core/model/clippy.toml", "disallowed-methods = []")]);
         assert!(check_link(&tree, "crates/core/model").is_some(), "a copy is not a link");
-        assert!(check_link(&tree, "crates/core/machine").is_some(), "a missing file is not a link");
+        assert!(
+            check_link(&tree, "crates/core/state-machine").is_some(),
+            "a missing file is not a link"
+        );
         tree.files[0].link = Some(PURE_LINTS.to_owned());
         assert!(check_link(&tree, "crates/core/model").is_none());
     }

@@ -23,7 +23,7 @@ struct Wall {
 
 /// The crates that make decisions, and those that hold what they have decided.
 const DECISIONS: &[&str] = &[
-    "crates/core/machine",
+    "crates/core/state-machine",
     "crates/core/reactor",
     "crates/storage/history",
     "crates/storage/journal",
@@ -31,7 +31,7 @@ const DECISIONS: &[&str] = &[
 
 const WALLS: &[Wall] = &[
     Wall {
-        from: &["crates/core/machine"],
+        from: &["crates/core/state-machine"],
         to: &["crates/core/timetable", "crates/base/calendar"],
         why: "the data about time zones differs between versions, and the state must not",
     },

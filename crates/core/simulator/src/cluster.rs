@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use machine::{Answer, Event, State};
 use model::{Attempt, Element, Ending, JobSpec, NodeId, Outcome, Parent, RunId, StopCause};
 use proto::job::{AttemptEnd, AttemptStart, Label};
 use proto::record::{self, Batch, Command, Header, command::Kind};
 use reactor::placement::{PlacementInput, Planner};
+use state_machine::{Answer, Event, State};
 
 use crate::children::Families;
 use crate::gone::Visits;
@@ -228,7 +228,7 @@ impl<'a> Cluster<'a> {
     }
 
     fn commit(&mut self, commands: Vec<Kind>) -> Vec<Answer> {
-        let (level, time_ms) = (machine::LEVEL, self.now_ms + AHEAD_MS);
+        let (level, time_ms) = (state_machine::LEVEL, self.now_ms + AHEAD_MS);
         let header = Some(Header { level, incarnation: 1, time_ms, ..Header::default() });
         let commands = commands.into_iter().map(|kind| Command { kind: Some(kind) }).collect();
         let applied =

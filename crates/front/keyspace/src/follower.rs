@@ -8,9 +8,9 @@ use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use machine::{Event, Run, State};
 use model::{Element, NodeId, RangeSet, RunId, TaskPosition, TaskState};
 use node_services::feed::Entry;
+use state_machine::{Event, Run, State};
 
 use crate::keys::{Edit, Keys};
 use crate::revisions::Revisions;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use etcd_api::mvccpb::KeyValue;
-use machine::keyspace::Key;
 use model::NodeId;
+use state_machine::keyspace::Key;
 
 use crate::value::Elements;
 

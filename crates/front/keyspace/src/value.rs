@@ -1,13 +1,13 @@
 //! The values of keys, and their JSON. They have only what is replicated.
 
 use bytes::Bytes;
-use machine::keyspace::{self, Key};
-use machine::{ActiveAttempt, AttemptEnded, State};
 use model::{
     Cause, Element, Fence, Indices, NodeId, Outcome, RunId, TaskPosition, TaskSpec, TaskState,
 };
 use proto::api;
 use serde::Serialize;
+use state_machine::keyspace::{self, Key};
+use state_machine::{ActiveAttempt, AttemptEnded, State};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -164,7 +164,7 @@ impl Attempt {
 }
 
 /// The value of a node. It leaves out what changes with every task, so that a watch stays quiet.
-pub(crate) fn node(node: &machine::Node) -> Bytes {
+pub(crate) fn node(node: &state_machine::Node) -> Bytes {
     to_bytes(&NodeJson {
         id: node.id.to_string(),
         name: &node.name,

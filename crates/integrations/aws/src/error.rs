@@ -71,9 +71,9 @@ struct Faults {
     error: Vec<Fault>,
 }
 
-impl From<outbound::Error> for Error {
-    fn from(error: outbound::Error) -> Error {
-        use outbound::Error::{Broken, Forbidden, InvalidUrl, Late, Unreachable};
+impl From<http_client::Error> for Error {
+    fn from(error: http_client::Error) -> Error {
+        use http_client::Error::{Broken, Forbidden, InvalidUrl, Late, Unreachable};
         match error {
             InvalidUrl | Forbidden { .. } | Unreachable { .. } => Error::NotSent(error.to_string()),
             Late(_) | Broken(_) => Error::NoAnswer(error.to_string()),

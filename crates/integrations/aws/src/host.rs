@@ -54,7 +54,7 @@ impl FileRead for Host {
 
 impl HttpSend for Host {
     async fn http_send(&self, request: http::Request<Bytes>) -> Result<http::Response<Bytes>> {
-        let mut client = outbound::Client::new(TIMEOUT, ANSWER_BYTES_MAX);
+        let mut client = http_client::Client::new(TIMEOUT, ANSWER_BYTES_MAX);
         if !self.uses_role {
             client.forbids = metadata_service;
         }

@@ -45,7 +45,7 @@ pub struct Service {
     context: Context,
     signer: Arc<Mutex<Signer<Credential>>>,
     /// Sends the requests. Its limits and authorities may be changed.
-    pub client: outbound::Client,
+    pub client: http_client::Client,
 }
 
 impl Service {
@@ -66,7 +66,7 @@ impl Service {
                 credentials.signer(context.clone(), RequestSigner::new(name, region)).into(),
             ),
             context,
-            client: outbound::Client::new(TIMEOUT, ANSWER_BYTES_MAX),
+            client: http_client::Client::new(TIMEOUT, ANSWER_BYTES_MAX),
         }
     }
 

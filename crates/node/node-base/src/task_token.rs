@@ -3,11 +3,11 @@
 //! It is stored nowhere. It says which attempt it belongs to, under a MAC with the cluster's key, and
 //! is valid as long as that attempt is the current one.
 
-use machine::State;
 use model::{Fence, Gang, Parent};
 use prost::Message;
 use proto::job::Secret;
 use proto::session::{TaskToken, ToWorker, to_worker};
+use state_machine::State;
 
 use crate::secrets::Secrets;
 

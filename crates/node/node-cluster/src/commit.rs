@@ -8,7 +8,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use machine::{Answer, Refusal};
 use model::job::limits::{NAME_BYTES_MAX, REASON_BYTES_MAX};
 use model::{Cause, Missing, Refused};
 use proto::peer::{request, response};
@@ -16,6 +15,7 @@ use proto::record::command::Kind;
 use proto::record::{self, Command};
 use query::View;
 use reactor::control::Unavailable;
+use state_machine::{Answer, Refusal};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 

@@ -3,10 +3,10 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use machine::NodeLimits;
 use model::{Load, NodeId};
 use proto::peer::Confirmed;
 use reactor::control::{Connection, Connections};
+use state_machine::NodeLimits;
 
 /// The connected workers and their version, as the leader last reported them.
 #[derive(Debug, Default)]
@@ -34,7 +34,7 @@ impl LeaderConnections {
                 let load = one.load.map(Load::from);
                 let limits = NodeLimits {
                     tasks_max: one.tasks_max.unwrap_or(u64::MAX),
-                    task_level: one.task_level.max(machine::FIRST_LEVEL),
+                    task_level: one.task_level.max(state_machine::FIRST_LEVEL),
                     enforced,
                     enforced_by_engine,
                     foreign: one.foreign.map(Into::into).unwrap_or_default(),

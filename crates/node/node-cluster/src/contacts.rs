@@ -7,10 +7,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use machine::Members;
 use model::NodeId;
 use peer::Dialer;
 use proto::peer::ContactList;
+use state_machine::Members;
 use tokio::sync::watch;
 
 use node_base::data_dir::write_durably;

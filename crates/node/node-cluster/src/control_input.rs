@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use machine::Answer;
 use model::{Items, NodeId};
 use proto::record::command::Kind;
 use proto::session::{ToControl, ToWorker};
 use reactor::control::{SessionId, Unavailable};
+use state_machine::Answer;
 use tokio::sync::oneshot;
 
 use node_base::traces;

@@ -240,11 +240,13 @@ impl HealthMonitor {
             }
         }
         let mut answers = Answers::default();
-        answers.levels.insert(journal_number(self.node), machine::LEVEL);
+        answers.levels.insert(journal_number(self.node), state_machine::LEVEL);
         answers.add(self.node, 0, self.disk.is_low());
         while let Some(answer) = calls.join_next().await {
             if let Ok(Some((node, votes, ahead_ms, theirs))) = answer {
-                answers.levels.insert(journal_number(node), theirs.level.max(machine::FIRST_LEVEL));
+                answers
+                    .levels
+                    .insert(journal_number(node), theirs.level.max(state_machine::FIRST_LEVEL));
                 if votes {
                     answers.add(node, ahead_ms, theirs.disk_is_low);
                     answers.unheard.insert(node, theirs.unheard);

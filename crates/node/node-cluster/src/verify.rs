@@ -8,12 +8,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use machine::State;
 use model::{NodeId, Refused};
 use proto::api::{VerifiedNode, VerifyClusterResponse};
 use proto::peer::{StateHash, request, response};
 use proto::record::{AdvanceTime, command::Kind};
 use sha2::{Digest, Sha256};
+use state_machine::State;
 use tokio::sync::watch;
 
 use crate::commit::Committer;
@@ -60,7 +60,7 @@ impl Marks {
         };
         let state = state.ok_or_else(behind)?;
         let (index, sha256) = (state.applied(), system::blocking::in_place(|| hash(&state)));
-        let version = format!("{} (level {})", env!("CARGO_PKG_VERSION"), machine::LEVEL);
+        let version = format!("{} (level {})", env!("CARGO_PKG_VERSION"), state_machine::LEVEL);
         Ok(StateHash { index, sha256, version })
     }
 }
@@ -68,7 +68,7 @@ impl Marks {
 /// Hashes the snapshot, and the sums that a snapshot leaves out and placement relies on.
 fn hash(state: &State) -> Vec<u8> {
     let mut hash = Sha256::new();
-    machine::snapshot::encode(state).for_each(|chunk| hash.update(chunk));
+    state_machine::snapshot::encode(state).for_each(|chunk| hash.update(chunk));
     let nodes = state.nodes().values().map(|node| node.allocated);
     let owners = state.owners().map(|owner| state.sharing().held(owner).resources);
     let sums = nodes.chain(owners).flat_map(|sum| [sum.cpu_milli, sum.memory_bytes]);
@@ -175,7 +175,7 @@ mod tests {
     fn told(version: &str, size: u64) -> Told {
         let found = Kind::CreateCluster(CreateCluster { cluster_id: vec![1; 16], incarnation: 1 });
         let set = Kind::SetLock(SetLock { name: "db".into(), size, ..SetLock::default() });
-        let header = Some(Header { level: machine::LEVEL, ..Header::default() });
+        let header = Some(Header { level: state_machine::LEVEL, ..Header::default() });
         let mut state = State::new();
         state.apply(
             1,

@@ -6,13 +6,13 @@
 use std::time::Duration;
 
 use journal::Progress;
-use machine::{Answer, AppliedJob};
 use model::{Missing, Refused, RunId};
 use proto::peer::committed::Simple;
 use proto::peer::refusal::Code;
 use proto::peer::{
     Canceled, Committed, Held, JobsApplied, Refusal, Submitted, committed, jobs_applied,
 };
+use state_machine::{Answer, AppliedJob};
 
 /// Encodes an answer; `None` for answers that no caller waits for.
 pub(crate) fn committed(answer: &Answer) -> Option<Committed> {

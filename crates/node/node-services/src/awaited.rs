@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use files::{Error, Hash};
-use machine::Run;
 use model::{TaskPosition, TaskState};
 use node_cluster::files::{Files, ItemLists, on_thread};
 use query::{Reason, ReasonCode, Why};
+use state_machine::Run;
 
 /// How long other control nodes may take to answer.
 const PATIENCE: Duration = Duration::from_secs(3);

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use machine::{Action, LEVEL_EXEC};
 use model::{Attempt, Capabilities, Cause, Element, Parent, Refused, TaskState};
 use proto::job::ExecCommand;
 use proto::peer::{OpenExecAt, request};
 use proto::session::OpenExec;
+use state_machine::{Action, LEVEL_EXEC};
 
 use super::runs::Runs;
 use node_cluster::commit::Committer;
@@ -55,7 +55,8 @@ impl Execs<'_> {
             return Err(Refused::Forbidden(format!("`{id}` is not a member of the same gang")));
         }
         let name = view.node_name(node);
-        let lacks_exec = |node: &machine::Node| !node.capabilities().contains(Capabilities::EXEC);
+        let lacks_exec =
+            |node: &state_machine::Node| !node.capabilities().contains(Capabilities::EXEC);
         if view.state.node(node).is_some_and(lacks_exec) {
             return Err(Refused::Conflict(format!(
                 "it runs on the processor {name}, whose protocol has no such request"

@@ -6,7 +6,7 @@
 use std::fmt;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
-use machine::{Event, State};
+use state_machine::{Event, State};
 
 /// How much may be unread, counted in events.
 const UNREAD_MAX: usize = 1 << 18;

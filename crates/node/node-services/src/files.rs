@@ -109,7 +109,7 @@ impl FileService {
                 wanted.entry(hashes).or_insert_with(|| upload.path.clone());
             }
         }
-        if wanted.is_empty() || level < machine::LEVEL_ATTRIBUTES {
+        if wanted.is_empty() || level < state_machine::LEVEL_ATTRIBUTES {
             return Ok(wanted.into_keys().map(|(_, id)| id).collect());
         }
         self.with(move |files| {

@@ -1,11 +1,11 @@
 //! Locks: their sizes, and who holds them.
 
-use machine::LEVEL_JOBS;
 use model::job::is_simple_name;
 use model::job::limits::LOCK_SIZE_MAX;
 use model::{Cause, Refused};
 use proto::api::LockStatus;
 use proto::record::{SetLock, command::Kind};
+use state_machine::LEVEL_JOBS;
 use system::blocking::in_place;
 
 use node_cluster::commit::Committer;

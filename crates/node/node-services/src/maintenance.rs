@@ -7,11 +7,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use machine::Answer;
 use model::{Cause, LEASE_MARGIN_MS, Missing, NodeId, Refused};
 use proto::record::command::Kind;
 use proto::record::{DrainNode, RemoveNode, ResumeNode};
 use query::{NodeStatus, View};
+use state_machine::Answer;
 use tokio::time::Instant;
 
 use super::nodes::{Nodes, find};
@@ -312,7 +312,7 @@ mod tests {
 
     fn apply(view: &mut View, kind: Kind) {
         let incarnation = u32::from(view.state.cluster().is_some());
-        let header = Some(Header { level: machine::LEVEL, incarnation, ..Header::default() });
+        let header = Some(Header { level: state_machine::LEVEL, incarnation, ..Header::default() });
         let batch = Batch { header, commands: vec![Command { kind: Some(kind) }] };
         let applied = view.state.apply(view.state.applied() + 1, (0, 0), &batch);
         assert!(!matches!(applied.answers[..], [Answer::Refused(_)]), "{:?}", applied.answers);

@@ -2,12 +2,12 @@
 //!
 //! A move that would stop a task for nothing is refused before the task is asked.
 
-use machine::{Answer, Demand, Misfit, Room, Run};
 use model::job::level;
 use model::{Cause, NodeId, RangeSet, Refused, RunId, TaskPosition};
 use node_cluster::commit::{check_lengths, unexpected};
 use proto::record::{MoveElements, command::Kind};
 use query::View;
+use state_machine::{Answer, Demand, Misfit, Room, Run};
 
 use crate::run_control::RunControl;
 

@@ -1,10 +1,10 @@
 //! Named secrets: they are sealed here, and no request returns a value.
 
-use machine::LEVEL_JOBS;
 use model::job::limits::{MASKED_SECRET_BYTES, NAMED_SECRET_BYTES_MAX};
 use model::job::{is_simple_name, level};
 use model::{Cause, Refused};
 use proto::record::{self, NamedSecret, command::Kind};
+use state_machine::LEVEL_JOBS;
 use system::blocking::in_place;
 
 use node_base::secrets::Secrets;
@@ -51,7 +51,7 @@ impl NamedSecrets<'_> {
                 "to be masked, the value of `{name}` must have from 4 bytes to 8 KiB\nhint: `--no-mask` sets it without masking"
             ));
         }
-        let is_older = |node: &&std::sync::Arc<machine::Node>| {
+        let is_older = |node: &&std::sync::Arc<state_machine::Node>| {
             view.is_ready(node.id) && view.limits(node.id).task_level < level::MASKS
         };
         if is_masked
@@ -84,7 +84,7 @@ impl NamedSecrets<'_> {
     /// A warning if this new value of a secret signs webhooks that their receivers cannot verify.
     pub async fn warning(&self, name: &str, value: &[u8]) -> Result<Option<String>, Refused> {
         let view = self.state.view().await?;
-        let signs = |job: &machine::RegisteredJob| {
+        let signs = |job: &state_machine::RegisteredJob| {
             job.current().definition().signing_secrets().any(|secret| secret.name == name)
         };
         // No job uses a secret that is new.
@@ -99,7 +99,7 @@ impl NamedSecrets<'_> {
     /// Removes a secret of this owner, unless the current version of a job uses it.
     pub async fn remove(&self, name: &str, owner: &str, because: Cause) -> Result<(), Refused> {
         let view = self.state.view().await?;
-        let uses = |job: &machine::RegisteredJob| {
+        let uses = |job: &state_machine::RegisteredJob| {
             job.current().definition().named_secrets().iter().any(|(_, secret)| secret.name == name)
         };
         if let Some((id, _)) = in_place(|| view.state.jobs().iter().find(|(_, job)| uses(job))) {
@@ -138,7 +138,7 @@ impl NamedSecrets<'_> {
 
 /// A warning about a secret that signs webhooks, unless their receivers can verify them as usual.
 pub(crate) fn secret_warning(name: &str, value: &str) -> Option<String> {
-    (!webhook::is_standard_secret(value)).then(|| format!(
+    (!alert_sender::is_standard_secret(value)).then(|| format!(
         "the secret `{name}` is not `whsec_` with padded base64, so the libraries of Standard Webhooks cannot verify what it signs; `echo whsec_$(openssl rand -base64 32)` makes one"
     ))
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use journal::Group;
-use output::OutputSources;
+use output_reader::OutputSources;
 use query::events::Ring;
 use query::{HistoryReader, View, Watchers};
 use tokio::sync::{mpsc, watch};

@@ -3,18 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use machine::{LEVEL_CLOUD_OPTIONS, LEVEL_ECS, LEVEL_PROCESSORS};
 use model::job::limits::{LABELS_MAX, NAME_BYTES_MAX};
 use model::{Cause, Container, NodeId, Refused};
 use proto::job::{Label, Processor};
 use proto::record::{AddProcessor, command::Kind};
+use state_machine::{LEVEL_CLOUD_OPTIONS, LEVEL_ECS, LEVEL_PROCESSORS};
 
-use driver::Driver;
 use model::SecretRef;
 use node_base::secrets::Secrets;
 use node_cluster::commit::Committer;
 use node_cluster::read::StateReader;
 use query::View;
+use task_driver::Driver;
 use tokio::sync::watch;
 
 const SLOTS_MAX: u32 = 10_000;
@@ -40,8 +40,8 @@ impl Processors<'_> {
         mut labels: Vec<Label>,
         because: Cause,
     ) -> Result<NodeId, Refused> {
-        if processor.url.starts_with(ecs::SCHEME) || processor.ecs.is_some() {
-            ecs::complete(&mut processor).map_err(Refused::Invalid)?;
+        if processor.url.starts_with(driver_ecs::SCHEME) || processor.ecs.is_some() {
+            driver_ecs::complete(&mut processor).map_err(Refused::Invalid)?;
             if labels.iter().all(|label| label.key != Container::ENGINE_LABEL) {
                 labels.push(Label { key: Container::ENGINE_LABEL.into(), value: "ecs".into() });
             }
@@ -136,7 +136,7 @@ pub fn driver(
     if processor.ecs.is_some() {
         return Ok(Arc::new(ecs_client(processor, views, secrets)?));
     }
-    let client = processor::Client::new(&processor.url, &processor.ca)?;
+    let client = driver_http::Client::new(&processor.url, &processor.ca)?;
     Ok(Arc::new(match secret(processor, views, secrets) {
         Some(token) => client.with_token(token),
         None => client,
@@ -147,10 +147,13 @@ fn ecs_client(
     processor: &Processor,
     views: watch::Receiver<Arc<View>>,
     secrets: Arc<Secrets>,
-) -> Result<ecs::Client, String> {
+) -> Result<driver_ecs::Client, String> {
     let cluster = views.borrow().state.cluster().ok_or("the cluster is not founded yet")?;
-    let settings = ecs::Settings::new(processor, cluster.id, cluster.incarnation);
-    Ok(ecs::Client::new(settings.ok_or("it is not on ECS")?, secret(processor, views, secrets)))
+    let settings = driver_ecs::Settings::new(processor, cluster.id, cluster.incarnation);
+    Ok(driver_ecs::Client::new(
+        settings.ok_or("it is not on ECS")?,
+        secret(processor, views, secrets),
+    ))
 }
 
 /// What gives the current value of a node's secret, if it has one.
@@ -158,7 +161,7 @@ fn secret(
     processor: &Processor,
     views: watch::Receiver<Arc<View>>,
     secrets: Arc<Secrets>,
-) -> Option<ecs::SecretKeys> {
+) -> Option<driver_ecs::SecretKeys> {
     let secret = SecretRef::from(processor.secret.clone()?);
     Some(Box::new(move || {
         let sealed = views.borrow().state.secrets().sealed(&secret.name, &secret);

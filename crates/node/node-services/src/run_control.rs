@@ -3,11 +3,11 @@
 //! Holds and priorities apply to whole runs, because the machine keeps them once for each run. They
 //! do not affect elements that have started.
 
-use machine::{Answer, LEVEL_GRAPHS, LEVEL_HOLD};
 use model::{Cause, Refused, RunId};
 use proto::record::command::Kind;
 use proto::record::{self, HoldRun, ReleaseRun, SetPriority};
 use query::HistoryReader;
+use state_machine::{Answer, LEVEL_GRAPHS, LEVEL_HOLD};
 
 use node_cluster::commit::{Committer, check_lengths, unexpected};
 use node_cluster::read::StateReader;

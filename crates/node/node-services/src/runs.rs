@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use model::{JobSpec, Refused, RunId, RunSelector, Selector, TaskState};
-use output::OutputSources;
-use output::logs::{self, Logs, LogsRequest, ReaderContext};
+use output_reader::OutputSources;
+use output_reader::logs::{self, Logs, LogsRequest, ReaderContext};
 use query::{
     ElementPage, ElementPosition, HistoryReader, NodeConditions, Progress, RunDetail, RunEnd,
     RunFilter, RunPage, Watchers, Why,

@@ -1,12 +1,12 @@
 //! Shares and quotas, and what the cluster was used for.
 
-use machine::LEVEL_SHARING;
 use model::job::limits::NAME_BYTES_MAX;
 use model::{Cause, Quota, Refused, RunId, counted, gpus};
 use proto::api::{GetUsageRequest, Quotas, Shares, UsageReport, Workload};
 use proto::record::{SetQuota, SetShares, command::Kind};
 use query::HistoryReader;
 use query::sharing::GroupBy;
+use state_machine::LEVEL_SHARING;
 use system::blocking::in_place;
 
 use node_cluster::commit::Committer;
@@ -44,7 +44,8 @@ impl Sharing<'_> {
             )?;
             check((1..=WEIGHT_MAX).contains(weight), "weights: each must be 1 to 1,000,000")?;
         }
-        let level = if set.guesses.is_some() { machine::LEVEL_GUESSES } else { LEVEL_SHARING };
+        let level =
+            if set.guesses.is_some() { state_machine::LEVEL_GUESSES } else { LEVEL_SHARING };
         self.committer.require_level(level).await?;
         let set = SetShares { because: Some(because.into()), from: self.committer.source(), ..set };
         self.committer.commit_done(Kind::SetShares(set)).await?;

@@ -1,11 +1,11 @@
 //! Signals to running elements, and requeueing them.
 
-use machine::{Answer, Run};
 use model::job::level;
 use model::{Capabilities, Cause, RangeSet, Refused, RunId, SignalTarget, TaskPosition};
 use node_cluster::commit::{check_lengths, unexpected};
 use proto::record::{RequeueElements, SignalElements, command::Kind};
 use query::{Resolved, View};
+use state_machine::{Answer, Run};
 
 use crate::run_control::RunControl;
 

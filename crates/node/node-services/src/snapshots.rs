@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use files::{Hash, Source};
-use machine::LEVEL_SNAPSHOT_FILES;
 use model::Refused;
 use proto::record::SnapshotHistory;
 use query::HistoryReader;
+use state_machine::LEVEL_SNAPSHOT_FILES;
 use tokio::sync::{Semaphore, mpsc};
 
 use node_cluster::files::{Files, ItemLists};

@@ -12,7 +12,7 @@ impl TokenUses {
     pub(crate) fn record(&self, id: &Arc<str>, now_ms: u64) {
         let mut uses = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         // Only valid ids get here, and each listing removes those of revoked tokens.
-        if uses.len() < 2 * machine::Tokens::MAX || uses.contains_key(id) {
+        if uses.len() < 2 * state_machine::Tokens::MAX || uses.contains_key(id) {
             uses.insert(id.clone(), now_ms);
         }
     }

@@ -40,7 +40,7 @@ pub struct Config {
     /// For a node that is only a worker: how long it waits for its cluster before it ends.
     pub exit_when_alone: Option<std::time::Duration>,
     /// Where output is forwarded to, and read back from.
-    pub forward: Vec<forwarding::Destination>,
+    pub forward: Vec<output_forwarding::Destination>,
     /// Additional workers that run nothing, for benchmarks.
     #[cfg(feature = "noop-workers")]
     pub noop: NoopWorkers,
@@ -85,7 +85,7 @@ impl Config {
             cluster: this_node.cluster(),
             incarnation: this_node.incarnation(),
             version: self.version.clone(),
-            level: machine::LEVEL,
+            level: state_machine::LEVEL,
             data_dir: data_dir.to_owned(),
             capacity: usable_capacity(self.capacity),
             counted,

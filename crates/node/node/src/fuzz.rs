@@ -2,7 +2,7 @@
 //! allocate without bound. Also produces valid snapshots as seeds.
 
 use files::lists::Fault;
-use machine::State;
+use state_machine::State;
 
 use node_cluster::snapshot::{Head, Sources, check, write};
 
@@ -21,7 +21,7 @@ pub fn cluster_snapshot_of(state: &State) -> Vec<u8> {
         index: state.applied(),
         taken_ms: state.time_ms(),
         version: "0.1.0".to_owned(),
-        level: machine::LEVEL,
+        level: state_machine::LEVEL,
         journal: None,
     };
     let mut bytes = Vec::new();

@@ -3,7 +3,7 @@
 use std::io::Read;
 
 use journal::SnapshotReader;
-use machine::{State, snapshot};
+use state_machine::{State, snapshot};
 
 /// Bytes that are read at once.
 const PIECE_BYTES: usize = 256 << 10;

@@ -24,9 +24,7 @@ mod upkeep;
 pub use config::NoopWorkers;
 pub use config::{ApiCertificate, Config, LocalApi, StorageConfig};
 pub use etcd::EtcdSettings;
-/// The record format level that this version writes.
-pub use forwarding::Destination;
-pub use machine::LEVEL;
+pub use http_client::Proxy;
 pub use node_base::data_dir::holds_node;
 pub use node_base::error::StartError;
 pub use node_base::info::Info;
@@ -35,7 +33,8 @@ pub use node_base::stopping::StopReason;
 pub use node_cluster::leader_hook::HookConfig;
 pub use node_cluster::{ClusterConfig, Join, reachable_address, snapshot as cluster_snapshot};
 pub use node_services::{Handle, View, WorkerHandle, events};
-pub use outbound::Proxy;
+/// The record format level that this version writes.
+pub use output_forwarding::Destination;
 pub use peer::JoinToken;
 pub use peer::ca::LIFE as CERTIFICATE_LIFE;
 pub use peer::token::LIFE as JOIN_TOKEN_LIFE;
@@ -46,3 +45,4 @@ pub use reactor::voters::REPLACE_VOTER_AFTER_MS as VOTER_AWAY_MS;
 #[doc(hidden)]
 pub use start::simulated;
 pub use start::{Node, NodeHandle, start};
+pub use state_machine::LEVEL;

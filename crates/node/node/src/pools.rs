@@ -9,13 +9,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use journal::while_leading;
-use machine::State;
 use model::pool::{CallError, machine_id};
 use model::{Refused, Roles};
+use pool_provider::Provider;
 use proto::job::{Pool, Secret, pool};
 use proto::record::{Boot, NewMachine, StartMachines, command::Kind};
-use provider::Provider;
 use reactor::pools::{Call, Reply, Scaler, Step};
+use state_machine::State;
 use tokio::task::JoinSet;
 
 use node_base::secrets::Secrets;
@@ -172,7 +172,7 @@ async fn ask(
             };
             let token =
                 secrets.unseal(&sealed).map_err(|why| CallError::Refused(why.to_string()))?;
-            let script = provider::boot::script(pool, id, &token.value, &addresses);
+            let script = pool_provider::boot::script(pool, id, &token.value, &addresses);
             provider.start(id, &script).await.map(Reply::Started)
         }
         Call::Stop(id) if machine(id).is_some_and(|machine| machine.ending.is_none()) => {

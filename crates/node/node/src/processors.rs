@@ -4,12 +4,12 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use driver::{Adopted, Driver, Remote, Sweep};
 use futures::future::BoxFuture;
 use journal::{Leadership, while_leading};
-use machine::{Node, State};
 use model::{Attempt, Element, NodeId, RunId};
 use query::View;
+use state_machine::{Node, State};
+use task_driver::{Adopted, Driver, Remote, Sweep};
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
@@ -164,11 +164,12 @@ impl Sweeper {
             let wanted = Box::pin(async {
                 // Only a confirmed state has all attempts that any leader has asked for.
                 let view = self.state.view().await;
-                let view = view.map_err(|error| driver::Error::Unknown(error.to_string()))?;
+                let view = view.map_err(|error| task_driver::Error::Unknown(error.to_string()))?;
                 // Several nodes may share a service.
                 let nodes = view.state.nodes().values().filter(|node| node.has_driver());
                 let ids = nodes.flat_map(|node| {
-                    attempts(&view.state, node).map(|(attempt, _)| driver::job_id(node.id, attempt))
+                    attempts(&view.state, node)
+                        .map(|(attempt, _)| task_driver::job_id(node.id, attempt))
                 });
                 Ok(ids.collect())
             });
@@ -222,7 +223,7 @@ impl Logs {
     }
 }
 
-impl output::ProcessorLogs for Logs {
+impl output_reader::ProcessorLogs for Logs {
     fn has(&self, node: NodeId) -> bool {
         self.views.borrow().state.node(node).is_some_and(|node| node.has_driver())
     }
@@ -242,7 +243,7 @@ impl output::ProcessorLogs for Logs {
         remote_id: Option<&str>,
         offset: u64,
     ) -> BoxFuture<'static, Result<Vec<u8>, String>> {
-        let (driver, id) = (self.driver(node), driver::job_id(node, attempt));
+        let (driver, id) = (self.driver(node), task_driver::job_id(node, attempt));
         let remote_id = remote_id.map(str::to_owned);
         Box::pin(async move {
             driver?.log(&id, remote_id.as_deref(), offset).await.map_err(|error| error.to_string())

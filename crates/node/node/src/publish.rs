@@ -9,14 +9,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use history::{Fact, History};
-use machine::{Event, State};
 use model::{Attempt, RunId};
-use output::LiveOutput;
+use output_reader::LiveOutput;
 use proto::record::RunFilter;
 use query::events::{self, Ring};
 use query::facts::facts;
 use query::{View, Watchers};
 use reactor::control::Connections;
+use state_machine::{Event, State};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 

@@ -11,11 +11,11 @@ use std::time::{Duration, Instant};
 
 use history::{History, Lookup};
 use journal::{Journal, JournalError};
-use machine::{State, snapshot};
 use model::{Attempt, NodeId};
-use output::Tails;
+use output_reader::Tails;
 use query::{View, assigned};
 use segments::{Limits, Store};
+use state_machine::{State, snapshot};
 use system::blocking::blocking;
 use tokio::sync::{mpsc, watch};
 

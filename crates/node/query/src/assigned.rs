@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use machine::State;
 use model::{Attempt, NodeId, SupervisorId};
+use state_machine::State;
 
 /// The attempts that are assigned to a node.
 pub fn assigned(state: &State, node: NodeId) -> impl Iterator<Item = Attempt> + '_ {

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use history::{AttemptFact, ElementRecord, ElementsEnd, History, StateSet};
-use machine::{ActiveAttempt, TaskRun};
 use model::{
     Cause, Element, ItemList, RangeSet, RunId, StopCause, TaskPosition, TaskSpec, TaskState,
 };
+use state_machine::{ActiveAttempt, TaskRun};
 
 use crate::item::Item;
 use crate::live::{ended_of, shown_state};

@@ -4,10 +4,10 @@
 use std::sync::Arc;
 
 use history::{AttemptFact, ElementsEnd, Fact, Profile, RunFact, RunHead};
-use machine::{AttemptEnded, Event, LEVEL_RERUN_RESULTS, Run, TaskRun, Verdict};
 use model::{JobSpec, RunId, StopCause, TaskState};
 use prost::Message;
 use proto::record::{EndedChildren, EndedResults};
+use state_machine::{AttemptEnded, Event, LEVEL_RERUN_RESULTS, Run, TaskRun, Verdict};
 
 /// The actor shown for elements that finished before a restore when the snapshot has no details
 /// about them.
@@ -46,8 +46,8 @@ fn results(run: &Run) -> EndedResults {
     EndedResults { tasks: run.tasks.iter().zip(0..).filter_map(kept).collect(), is_kept: true }
 }
 
-fn change(change: &machine::Change, time_ms: u64) -> history::Change {
-    let machine::Change { action, on, actor, reason, token, address } = change.clone();
+fn change(change: &state_machine::Change, time_ms: u64) -> history::Change {
+    let state_machine::Change { action, on, actor, reason, token, address } = change.clone();
     let action = action.to_string();
     history::Change { time_ms, action, on, actor, reason, token, address }
 }

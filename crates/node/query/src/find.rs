@@ -5,8 +5,8 @@ use std::fmt;
 use std::str::FromStr;
 
 use history::{History, RunFilter};
-use machine::node::Assigned;
 use model::{NodeId, RangeSet, Refused, RunId, TaskState};
+use state_machine::node::Assigned;
 
 use crate::element::statuses;
 use crate::live::shown_state;

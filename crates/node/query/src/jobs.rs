@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use history::{History, Lookup};
-use machine::{Demand, JobVersion, RegisteredJob, Room};
 use model::{
     Cause, JobDefinition, JobId, Missing, Refused, ScheduleId, TaskSpec, TickOutcome, TickRecord,
 };
 use proto::api;
+use state_machine::{Demand, JobVersion, RegisteredJob, Room};
 use timetable::{Timetable, Zones};
 
 use crate::facts;
@@ -200,8 +200,9 @@ fn nodes_of(view: &View, job: &model::JobSpec, task: &TaskSpec) -> api::TaskNode
     let demand = Demand::new(job, task, requirements.as_deref());
     let nodes = view.state.nodes().values();
     let suitable = nodes.filter(|node| {
-        let machine::NodeLimits { enforced, enforced_by_engine, .. } = view.limits(node.id);
-        let limits = machine::NodeLimits { enforced, enforced_by_engine, ..Default::default() };
+        let state_machine::NodeLimits { enforced, enforced_by_engine, .. } = view.limits(node.id);
+        let limits =
+            state_machine::NodeLimits { enforced, enforced_by_engine, ..Default::default() };
         node.takes_work() && Room { limits, ..Room::empty(node) }.fit(&demand, 1).is_ok()
     });
     let (free, busy): (Vec<_>, Vec<_>) = suitable.partition(|node| {

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use machine::{Demand, Room};
 use model::{Controllers, JobSpec, NodeId, TaskSpec};
+use state_machine::{Demand, Room};
 
 use crate::view::View;
 

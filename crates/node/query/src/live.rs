@@ -3,8 +3,8 @@
 
 use std::ops::RangeInclusive;
 
-use machine::TaskRun;
 use model::{NodeId, RangeSet, TaskState};
+use state_machine::TaskRun;
 
 use crate::view::View;
 

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use machine::State;
 use proto::api::LockStatus;
+use state_machine::State;
 
 /// The maximum number of runs that are named as holders of a lock.
 const HOLDERS_MAX: usize = 10;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use machine::node::Assigned;
-use machine::{Drain, Member, Node};
 use model::{Cause, Counted, NodeId, Resources};
 use reactor::control::Connection;
+use state_machine::node::Assigned;
+use state_machine::{Drain, Member, Node};
 
 use crate::element::{current_attempt, queued_status};
 use crate::status::{Draining, ElementStatus, NodeStatus};

@@ -1,7 +1,7 @@
 //! Pools and their machines, as users see them.
 
-use machine::{Demand, Machine, Pool, Room, State};
 use proto::api::{MachineStatus, PoolStatus};
+use state_machine::{Demand, Machine, Pool, Room, State};
 
 /// A pool with its machines.
 pub fn status(state: &State, pool: &Pool) -> PoolStatus {

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use history::{History, Lookup, RunHead};
-use machine::TaskRun;
 use model::{Outcome, RangeSet, RunId, TaskPosition, TaskState};
 use prost::Message;
 use proto::record::EndedChildren;
+use state_machine::TaskRun;
 
 use crate::element::older_runs;
 use crate::facts::{command, elements};
@@ -170,7 +170,7 @@ pub(crate) fn live_counts(view: &View, task: &TaskRun) -> Counts {
 }
 
 /// The summary of an active run.
-pub(crate) fn live_summary(view: &View, id: RunId, run: &machine::Run) -> RunSummary {
+pub(crate) fn live_summary(view: &View, id: RunId, run: &state_machine::Run) -> RunSummary {
     let mut counts = Counts::new();
     for (state, count) in run.tasks.iter().flat_map(|task| live_counts(view, task)) {
         *counts.entry(state).or_default() += count;

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use history::{ElementRecord, History, StateSet};
-use machine::{ActiveAttempt, TaskRun};
 use model::{RangeSet, RunId, TaskPosition, TaskState};
+use state_machine::{ActiveAttempt, TaskRun};
 
 use crate::element::{older_runs, statuses};
 use crate::live::{ended_of, first_in, shown_state};

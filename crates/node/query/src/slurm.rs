@@ -5,9 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::{History, RunFilter};
-use machine::Run;
 use model::{Ending, JobSpec, RangeSet, Refused, RunId, RunSelector, Selector, TaskState};
 use proto::api::{ListSlurmJobsRequest, SlurmElement, SlurmJob};
+use state_machine::Run;
 
 use crate::element::statuses;
 use crate::live::ended_of;

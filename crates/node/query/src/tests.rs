@@ -1,13 +1,13 @@
 //! Tests of queries on a state and a history created for them.
 
 use history::{AttemptFact, Fact, History, RunFilter, Settings, StateSet};
-use machine::State;
 use model::{
     ArraySpec, Cause, Ending, Fence, JobSpec, NodeId, Outcome, RangeSet, Refused, RunId, TaskSpec,
     TaskState,
 };
 use proto::record::command::Kind;
 use proto::record::{self, Batch, Command, Header};
+use state_machine::State;
 
 use super::*;
 use crate::view::View;
@@ -46,15 +46,16 @@ impl World {
 
     pub(crate) fn apply(&mut self, kind: Kind) {
         let incarnation = u32::from(self.state.cluster().is_some());
-        let header = Some(Header { level: machine::LEVEL, incarnation, ..Default::default() });
+        let header =
+            Some(Header { level: state_machine::LEVEL, incarnation, ..Default::default() });
         let batch = Batch { header, commands: vec![Command { kind: Some(kind) }] };
         let applied = self.state.apply(self.state.applied() + 1, (0, 0), &batch);
         assert!(
-            !matches!(applied.answers[..], [machine::Answer::Refused(_)]),
+            !matches!(applied.answers[..], [state_machine::Answer::Refused(_)]),
             "{:?}",
             applied.answers
         );
-        let facts = crate::facts::facts(&applied.events, 1_000, machine::LEVEL);
+        let facts = crate::facts::facts(&applied.events, 1_000, state_machine::LEVEL);
         self.history.add([(self.state.applied(), facts)]);
     }
 
@@ -118,8 +119,8 @@ impl World {
         let ended = |run, task| {
             tells.then(|| snapshot::unsuccessful(&self.history, &self.state, run, task))?
         };
-        let mut reader = machine::snapshot::Reader::new();
-        machine::snapshot::encode_with_unsuccessful(&self.state, &ended)
+        let mut reader = state_machine::snapshot::Reader::new();
+        state_machine::snapshot::encode_with_unsuccessful(&self.state, &ended)
             .for_each(|piece| reader.push(&piece).unwrap());
         let (state, ended) = reader.finish_with_unsuccessful().unwrap();
         let dir = tempfile::tempdir().unwrap();

@@ -1,8 +1,8 @@
 //! The state that readers see. All facts up to it are in history.
 
-use machine::{NodeLimits, State};
 use model::NodeId;
 use reactor::control::Connections;
+use state_machine::{NodeLimits, State};
 
 /// An immutable snapshot of the state. Cloning it is cheap.
 #[derive(Clone, Debug, Default)]

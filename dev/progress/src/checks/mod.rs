@@ -5,7 +5,7 @@ mod room;
 mod starts;
 mod why;
 
-use machine::{Assigned, Run};
+use state_machine::{Assigned, Run};
 
 use crate::Fault;
 use crate::clients::Clients;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use machine::{Event, Node};
 use model::{NodeId, RunId};
+use state_machine::{Event, Node};
 
 use super::room::{self, Held, Need};
 use super::starts::{keeps_room, ready};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use machine::{Assigned, Node, Run, State};
 use model::{NodeId, RunId, TaskSpec, gpus};
+use state_machine::{Assigned, Node, Run, State};
 
 use crate::work::LOCK;
 

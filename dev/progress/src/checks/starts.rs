@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use machine::{Event, Node, State};
 use model::RunId;
+use state_machine::{Event, Node, State};
 
 use super::room::{self, Held, Need};
 use crate::Fault;
@@ -40,7 +40,7 @@ pub(super) fn ready(cluster: &Cluster) -> std::vec::IntoIter<&Node> {
 
 /// Whether a node keeps room for a task: by a reservation, or while attempts are stopped for it.
 pub(super) fn keeps_room(state: &State, node: &Node) -> bool {
-    let is_stopping = |at: &machine::Assigned| {
+    let is_stopping = |at: &state_machine::Assigned| {
         state.run(at.run).is_some_and(|run| run.tasks[0].live[&at.ordinal].stop.is_some())
     };
     state.sharing().reservations().iter().any(|one| one.nodes.contains(&node.id))

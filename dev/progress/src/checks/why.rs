@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use machine::{Event, State};
 use model::{Quota, RunId};
 use proto::record::{self, command::Kind};
 use query::{Reason, ReasonCode};
+use state_machine::{Event, State};
 
 use super::room::{Held, Need};
 use super::starts::ready;

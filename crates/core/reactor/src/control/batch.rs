@@ -149,7 +149,7 @@ impl Batcher {
             origins.push(Origin::Plan);
             self.plan_commands += 1;
         }
-        let record = Bytes::from(machine::encode(&batch));
+        let record = Bytes::from(state_machine::encode(&batch));
         self.in_flight = Some(InFlight { number, record, origins });
         Some(number)
     }

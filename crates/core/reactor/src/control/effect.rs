@@ -1,10 +1,10 @@
 //! The events and effects of the control part.
 
 use bytes::Bytes;
-use machine::{Answer, DecodeError, NodeLimits, State};
 use model::NodeId;
 use proto::record::command::Kind;
 use proto::session::{ToControl, ToWorker};
+use state_machine::{Answer, DecodeError, NodeLimits, State};
 
 use crate::placement::{PlacementInput, Plan};
 
@@ -118,7 +118,7 @@ pub enum Effect {
         /// The entry's index.
         index: u64,
         /// What the entry has changed.
-        events: Vec<machine::Event>,
+        events: Vec<state_machine::Event>,
         /// The state after the entry.
         state: State,
     },

@@ -10,10 +10,10 @@
 //! This runs while a batch is sealed, so it must be cheap: few elements, few nodes, and no
 //! competing tasks. Everything else is left to the planner.
 
-use machine::State;
 use model::RunId;
 use proto::job::AttemptEnd;
 use proto::record::{Batch, command::Kind};
+use state_machine::State;
 
 use super::effect::LeaderId;
 use crate::placement::{self, PlacementInput, Plan};

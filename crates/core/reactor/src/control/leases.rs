@@ -12,9 +12,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use machine::State;
 use model::{LEASE_MARGIN_MS, NodeId};
 use proto::record::{self, command::Kind};
+use state_machine::State;
 
 use super::batch::{Batcher, Origin};
 use super::effect::SessionId;

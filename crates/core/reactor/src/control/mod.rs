@@ -15,10 +15,10 @@ mod planning;
 mod sessions;
 mod ticker;
 
-use machine::{Answer, Refusal, State};
 use model::{ClusterId, NodeId};
 use proto::record::{self, Batch, Header, command::Kind};
 use proto::session::to_control::Kind as ToControlKind;
+use state_machine::{Answer, Refusal, State};
 
 use crate::Now;
 use crate::placement::PlacementInput;
@@ -266,7 +266,7 @@ impl Control {
         if bytes.is_empty() {
             self.state.skip_entry(index);
         } else {
-            let batch = match machine::decode_up_to(self.config.level, index, bytes) {
+            let batch = match state_machine::decode_up_to(self.config.level, index, bytes) {
                 Ok(batch) => batch,
                 Err(error) => return effects.push(Effect::Stop(error)),
             };
@@ -287,7 +287,7 @@ impl Control {
                 }
             }
             for event in &applied.events {
-                if let machine::Event::NodeRegistered { node, .. } = event {
+                if let state_machine::Event::NodeRegistered { node, .. } = event {
                     self.leases.registered(*node);
                 }
             }

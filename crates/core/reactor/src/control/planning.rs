@@ -1,6 +1,6 @@
 //! When the control part asks for a plan, and what it does with one.
 
-use machine::Node;
+use state_machine::Node;
 
 use super::batch::Origin;
 use super::{Control, Effect};
@@ -44,8 +44,8 @@ impl Control {
     }
 
     /// The same without a look at all nodes, after these events.
-    pub(super) fn watch_prefetched(&mut self, now: Now, events: &[machine::Event]) {
-        let waits = |event: &machine::Event| matches!(event, machine::Event::Assigned { node, .. } if self.state.node(*node).is_some_and(|node| node.prefetched > 0));
+    pub(super) fn watch_prefetched(&mut self, now: Now, events: &[state_machine::Event]) {
+        let waits = |event: &state_machine::Event| matches!(event, state_machine::Event::Assigned { node, .. } if self.state.node(*node).is_some_and(|node| node.prefetched > 0));
         if self.parked_look_ms.is_none() && events.iter().any(waits) {
             self.parked_look_ms = Some(now.steady_ms + PARKED_LOOK_MS);
         }
@@ -57,8 +57,9 @@ impl Control {
             return;
         }
         let parked = placement::parked(&self.state, time_ms).into_iter();
-        let events: Vec<_> =
-            parked.map(|(node, attempts)| machine::Event::Withdraw { node, attempts }).collect();
+        let events: Vec<_> = parked
+            .map(|(node, attempts)| state_machine::Event::Withdraw { node, attempts })
+            .collect();
         self.sessions.events(now, &self.state, &events, effects);
         self.look_for_parked(now);
     }

@@ -4,9 +4,9 @@
 //! clock that was corrected. Everything that matters is in the state: a new leader goes on from
 //! there, and the machine ignores ticks that it has seen before.
 
-use machine::{LEVEL_ALERTS, RegisteredJob, State};
 use model::JobId;
 use proto::record::{self, RecordTicks, ScheduleTicks, command::Kind};
+use state_machine::{LEVEL_ALERTS, RegisteredJob, State};
 use timetable::{Due, DueTick, Leadership, Progress, Timetable, Zones};
 
 use super::batch::Batcher;
@@ -75,8 +75,9 @@ impl Ticker {
         now_ms: u64,
     ) -> ScheduleTicks {
         let (version, schedule) = (job.current(), &job.schedules[position]);
-        let machine::Schedule { until_ms, local_s, unknown_until_ms, first_applied_ms, .. } =
-            **schedule;
+        let state_machine::Schedule {
+            until_ms, local_s, unknown_until_ms, first_applied_ms, ..
+        } = **schedule;
         let progress =
             Progress { until_ms, local_s, unknown_until_ms, is_paused: schedule.paused.is_some() };
         let spec = &version.definition().schedules[position];

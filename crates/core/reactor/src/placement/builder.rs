@@ -4,9 +4,9 @@
 //! Room that another task waits for goes to the shortest, in a second round. All other room goes by the
 //! order of the queue.
 
-use machine::queue::QueuedTasks;
-use machine::{Shape, State};
 use model::WhenFull;
+use state_machine::queue::QueuedTasks;
+use state_machine::{Shape, State};
 
 use super::guess;
 use super::input::{Backfill, Plan};
@@ -236,7 +236,7 @@ impl<'a> PlanBuilder<'a> {
 
 /// The tasks with a stored reservation, the oldest first.
 fn reserved(state: &State) -> Vec<Queued<'_>> {
-    let queued = |task: machine::queue::QueuedTask| {
+    let queued = |task: state_machine::queue::QueuedTask| {
         let (shape, tasks) = state.queue().get(&state.shape(&*state.run(task.0)?, task))?;
         Some(Queued { task, timeout_ms: *tasks.by_age().get(&task)?, shape })
     };

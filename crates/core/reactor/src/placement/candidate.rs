@@ -4,9 +4,9 @@ use std::cell::Cell;
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-use machine::{Assigned, Node, NodeLimits, Room, State, Taken};
 use model::{NodeId, Resources};
 use proto::record::Pick;
+use state_machine::{Assigned, Node, NodeLimits, Room, State, Taken};
 
 use super::input::NodeAvailability;
 use super::ranked::RankKey;

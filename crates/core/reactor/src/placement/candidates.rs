@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::rc::Rc;
 
-use machine::{Demand, Node, Shape, State};
 use model::{Amounts, GpuSet, NodeId, TimeBasis};
 use proto::record::{Pick, Place};
+use state_machine::{Demand, Node, Shape, State};
 
 use super::candidate::{Candidate, Free, allocated};
 use super::guess::Guess;

@@ -1,9 +1,9 @@
 //! Splits the queued elements of a task into chunks that may be placed on one node. An element that
 //! has been tried before is a chunk of its own, because it prefers another node than its last.
 
-use machine::TaskRun;
 use model::NodeId;
 use proto::record::Range;
+use state_machine::TaskRun;
 
 pub(super) struct Chunks<'a> {
     task: &'a TaskRun,

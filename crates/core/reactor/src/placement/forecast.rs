@@ -1,6 +1,6 @@
 //! When a node has room for a task, by the expected ends of what runs there.
 
-use machine::{Demand, Taken};
+use state_machine::{Demand, Taken};
 
 use super::candidate::Candidate;
 use super::candidates::Candidates;

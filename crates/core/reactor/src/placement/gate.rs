@@ -1,7 +1,7 @@
 //! Which tasks may use what is kept for one that waits.
 
-use machine::State;
 use model::RunId;
+use state_machine::State;
 
 use super::guess::Lasts;
 use super::leaving::Leaving;

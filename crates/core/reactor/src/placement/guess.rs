@@ -2,10 +2,10 @@
 //!
 //! A guess only decides who may use room that is kept for another task. It never stops anything.
 
-use machine::queue::{NO_TIMEOUT, QueuedTask};
-use machine::sharing::UNKNOWN_RUN_TIME_MS;
-use machine::{ActiveAttempt, Run, Shape, State, TaskRun};
 use model::{RunId, TimeBasis};
+use state_machine::queue::{NO_TIMEOUT, QueuedTask};
+use state_machine::sharing::UNKNOWN_RUN_TIME_MS;
+use state_machine::{ActiveAttempt, Run, Shape, State, TaskRun};
 
 /// A time, and what it rests on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,7 +94,7 @@ impl Lasts {
 
 /// How long the next attempt of a queued task is expected to run; `None` without guesses and a timeout.
 pub fn run_time(state: &State, now_ms: u64, run: &Run, task: QueuedTask) -> Option<Guess> {
-    let timeout_ms = machine::queue::timeout_ms(&run.spec.tasks[task.1 as usize]);
+    let timeout_ms = state_machine::queue::timeout_ms(&run.spec.tasks[task.1 as usize]);
     let own_ms = state.sharing().times_of_task(task).longest_ms();
     let guess = from_history(state, &run.spec.owner, own_ms);
     let least_ms =

@@ -6,9 +6,9 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use machine::Taken;
-use machine::queue::QueuedTask;
 use model::Resources;
+use state_machine::Taken;
+use state_machine::queue::QueuedTask;
 
 use super::candidate::Candidate;
 use super::gate::Gate;

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use imbl::{OrdMap, OrdSet};
-use machine::queue::QueuedTask;
-use machine::{NodeLimits, Shape};
 use model::quota::Shortage;
 use model::{Items, NodeId, RunId, TaskSpec, TimeBasis};
 use proto::record::{Place, PlaceGang, Preempt, RejectUnplaceable, Reserve, command::Kind};
+use state_machine::queue::QueuedTask;
+use state_machine::{NodeLimits, Shape};
 
 /// What the planner needs beside the state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! What each attempt gives back when it ends, and when that is expected.
 
-use machine::{Assigned, Node, State};
 use model::{Amounts, Attempt, Counted, GpuSet, Resources, RunId, TimeBasis};
+use state_machine::{Assigned, Node, State};
 
 use super::candidate::allocated;
 use super::guess::{self, Guess};
@@ -47,7 +47,7 @@ pub(super) fn on_node<'a>(state: &'a State, now_ms: u64, node: &Node) -> Vec<Lea
         // Borrowed CPUs go back to their lender, and are free only once that has ended too.
         let lender = |at: &Assigned| node.assigned.get(&at.loan?.lender);
         for lender in std::iter::successors(lender(at), |at| lender(at))
-            .take(machine::Children::DEPTH_MAX as usize)
+            .take(state_machine::Children::DEPTH_MAX as usize)
         {
             let lender = Leaving::of(state, now_ms, node, lender)?;
             (own.limit_ms, own.is_stopping) =

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use machine::queue::QueuedTask;
-use machine::{Locks, State};
 use model::quota::Shortage;
 use model::{Amounts, Quota};
+use state_machine::queue::QueuedTask;
+use state_machine::{Locks, State};
 
 use super::gate::Gate;
 use super::holds::Holds;

@@ -6,10 +6,10 @@
 
 use std::collections::BTreeSet;
 
-use machine::queue::{QueuedTask, timeout_ms};
-use machine::{Run, State};
 use model::{NodeId, RunId, TaskPosition};
 use proto::record::{Pick, Range};
+use state_machine::queue::{QueuedTask, timeout_ms};
+use state_machine::{Run, State};
 
 use super::picks::{Picks, Queued};
 use super::request::Request;

@@ -52,7 +52,7 @@ mod turns;
 mod waiting;
 mod when_full;
 
-use machine::State;
+use state_machine::State;
 
 use builder::PlanBuilder;
 use candidates::Candidates;

@@ -9,10 +9,10 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
-use machine::sharing::Dominant;
-use machine::{Node, State};
 use model::NodeId;
 use proto::record::Place;
+use state_machine::sharing::Dominant;
+use state_machine::{Node, State};
 
 use super::candidate::{Candidate, Free, RankKeys};
 use super::input::{NodeAvailability, PlacementInput};
@@ -218,7 +218,7 @@ mod tests {
 
     fn apply(state: &mut State, kind: Kind) {
         let incarnation = state.cluster().map_or(0, |cluster| cluster.incarnation.into());
-        let header = Some(Header { level: machine::LEVEL, incarnation, ..Header::default() });
+        let header = Some(Header { level: state_machine::LEVEL, incarnation, ..Header::default() });
         let batch = Batch { header, commands: vec![Command { kind: Some(kind) }] };
         state.apply(state.applied() + 1, (0, 0), &batch);
     }

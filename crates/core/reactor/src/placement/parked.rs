@@ -3,8 +3,8 @@
 //! Nobody knows beforehand that a task is long. On its node, an element can neither go to another one nor
 //! get a reservation, preempt or have a machine started, and it is ahead of whatever is queued later.
 
-use machine::{Node, State};
 use model::{Attempt, NodeId};
+use state_machine::{Node, State};
 
 /// An element that has waited this long on its node is taken back, in milliseconds.
 const PARKED_MS: u64 = 5_000;

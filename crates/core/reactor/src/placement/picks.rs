@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use machine::queue::QueuedTask;
-use machine::{Run, Shape, State};
 use model::RunId;
 use proto::record::{Pick, PlaceGang, RejectUnplaceable};
+use state_machine::queue::QueuedTask;
+use state_machine::{Run, Shape, State};
 
 use super::candidates::Candidates;
 use super::chunks::Chunks;

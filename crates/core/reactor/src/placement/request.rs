@@ -1,8 +1,8 @@
 //! What a plan asks the nodes for.
 
-use machine::queue::QueuedTask;
-use machine::{Demand, Shape};
 use model::{Counted, NodeId, Policy, RunId, TaskPosition};
+use state_machine::queue::QueuedTask;
+use state_machine::{Demand, Shape};
 
 use super::candidate::{Candidate, NodeKind};
 use super::guess::Lasts;

@@ -1,7 +1,7 @@
 //! The resources that a task lacks on a node. Only for these does it compete with others there.
 
-use machine::{Demand, Misfit, Room};
 use model::Amounts;
+use state_machine::{Demand, Misfit, Room};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Scarce<'a> {

@@ -4,8 +4,8 @@
 //! that, divided by the owner's weight. Placed elements count as if they had already run for as long as
 //! the owner's attempts usually do. Otherwise one plan would give all room to one owner.
 
-use machine::sharing::{Dominant, dominant};
-use machine::{Node, State};
+use state_machine::sharing::{Dominant, dominant};
+use state_machine::{Node, State};
 
 /// How long the attempts of an owner are taken to run until one has ended, in milliseconds.
 const UNKNOWN_MS: u64 = 10_000;

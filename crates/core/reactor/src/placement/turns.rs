@@ -7,9 +7,9 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
 
-use machine::queue::{QueuedTask, QueuedTasks};
-use machine::sharing::{Dominant, dominant};
-use machine::{Demand, Shape};
+use state_machine::queue::{QueuedTask, QueuedTasks};
+use state_machine::sharing::{Dominant, dominant};
+use state_machine::{Demand, Shape};
 
 use super::picks::Queued;
 use super::standing::Standing;

@@ -1,9 +1,9 @@
 //! `when_full: fail`: finds the elements that end, instead of waiting, because no node has room for
 //! them.
 
-use machine::TaskRun;
 use model::RangeSet;
 use proto::record::Range;
+use state_machine::TaskRun;
 
 /// The most ranges of one task that a plan rejects. The next plan goes on from there.
 const RANGES_MAX: usize = 1024;

@@ -1,11 +1,11 @@
 //! What to do next about one machine.
 
-use machine::{Machine, Node, Pool};
 use model::pool::{CallError, Listed, ListedState, incarnation_of};
 use model::text::exact_duration_ms;
 use proto::job::pool::Provider;
 use proto::record::command::Kind;
 use proto::record::{ConfirmMachine, EndMachine, RemoveMachine};
+use state_machine::{Machine, Node, Pool};
 
 use super::calls::Calls;
 use super::{Call, Facts, Reply, Step};

@@ -12,9 +12,9 @@ mod watch;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use machine::{Node, Pool, State};
 use model::pool::{CallError, Listed};
 use proto::record::command::Kind;
+use state_machine::{Node, Pool, State};
 
 use crate::Now;
 use crate::control::Connections;
@@ -99,7 +99,7 @@ pub fn starting(state: &State, pool: &Pool) -> u64 {
     machines.filter(|machine| machine.node.and_then(|id| state.node(id)).is_none()).count() as u64
 }
 
-fn limits(connections: &Connections, node: &Node) -> machine::NodeLimits {
+fn limits(connections: &Connections, node: &Node) -> state_machine::NodeLimits {
     connections.get(&node.id).map(|connection| connection.limits).unwrap_or_default()
 }
 

@@ -6,12 +6,12 @@
 
 use std::collections::BTreeMap;
 
-use machine::{Machine, Pool};
 use model::pool::{CallError, Listed, ListedState, incarnation_of};
 use model::text::exact_duration_ms;
 use proto::job::pool::Provider;
 use proto::record::command::Kind;
 use proto::record::{EndMachine, ReportPool};
+use state_machine::{Machine, Pool};
 
 use super::calls::Calls;
 use super::lifecycle::{Subject, Tracked};

@@ -1,13 +1,13 @@
 //! Tests of a drained node, one event at a time: what is planned, withdrawn and stopped.
 
 use bytes::Bytes;
-use machine::{Answer, State};
 use model::{Attempt, ClusterId, Element, JobSpec, NodeId, RunId, TaskSpec};
 use proto::job::StopCause;
 use proto::record::{self, command::Kind};
 use proto::session::{Hello, ToControl, to_control, to_worker};
 use reactor::control::{Config, Control, Effect, Event, LeaderId, SessionId};
 use reactor::{Now, placement};
+use state_machine::{Answer, State};
 
 const LEADER: LeaderId = (1, 1);
 const NODE: [u8; 16] = [1; 16];
@@ -30,7 +30,7 @@ impl World {
             create_cluster: ClusterId::from_bytes(&[7; 16]),
             lease_ms: 10_000,
             sole_voter: NodeId::from_bytes(&NODE),
-            level: machine::LEVEL,
+            level: state_machine::LEVEL,
         });
         let (answers, sent) = (vec![], vec![]);
         let mut world = World { control, index: 0, now_ms: 1_000, answers, sent, plans: 0 };
@@ -191,7 +191,7 @@ fn attempts_on_a_removed_node_are_stopped_when_it_returns() {
     assert_eq!(world.request(Kind::RemoveNode(remove)), Answer::NodeRemoved { returned: 1 });
     world.received();
     let drain = record::DrainNode { node_id: NODE.to_vec(), ..Default::default() };
-    let unknown = machine::Refusal::UnknownNode { node: node() };
+    let unknown = state_machine::Refusal::UnknownNode { node: node() };
     assert_eq!(world.request(Kind::DrainNode(drain)), Answer::Refused(unknown));
     // Messages of the old session are ignored until the node sends another hello.
     assert_eq!(world.waiting(), 1);

@@ -1,7 +1,6 @@
 //! Tests of leases, one event at a time, from the leader's side and the worker's.
 
 use bytes::Bytes;
-use machine::State;
 use model::{ClusterId, Counted, LEASE_MARGIN_MS, NodeId};
 use proto::record;
 use proto::session::{
@@ -11,6 +10,7 @@ use proto::supervisor::{self, FromSupervisor, Lease, from_supervisor, to_supervi
 use reactor::Now;
 use reactor::control::{self, Control};
 use reactor::worker::{self, Worker};
+use state_machine::State;
 
 const LEASE_MS: u64 = 10_000;
 const NODE: [u8; 16] = [1; 16];
@@ -35,7 +35,7 @@ impl Leader {
             create_cluster: ClusterId::from_bytes(&[7; 16]),
             lease_ms: LEASE_MS,
             sole_voter,
-            level: machine::LEVEL,
+            level: state_machine::LEVEL,
         };
         let (control, leader) = (Control::new(config), (1, 1));
         let (sent, confirmations) = (Vec::new(), Vec::new());

@@ -4,11 +4,11 @@
 #![allow(clippy::unwrap_used)]
 
 use bytes::Bytes;
-use machine::LEVEL;
 use model::{Cause, ClusterId};
 use proto::record::{AuditEntry, command::Kind};
 use reactor::Now;
 use reactor::control::{Config, Control, Effect, Event, LeaderId};
+use state_machine::LEVEL;
 
 const OLDER: u32 = LEVEL - 1;
 
@@ -67,7 +67,7 @@ fn cluster(older: u32, newer: u32) -> (Node, Node, LeaderId) {
 }
 
 fn level(record: &Bytes) -> u32 {
-    machine::decode(1, record).unwrap().header.unwrap().level
+    state_machine::decode(1, record).unwrap().header.unwrap().level
 }
 
 fn stops(effects: &[Effect]) -> bool {
@@ -118,7 +118,7 @@ fn a_snapshot_has_the_level_of_its_batches() {
     let (_, newer, _) = cluster(OLDER, LEVEL);
     let state = newer.control.state();
     assert_eq!(state.level(), OLDER);
-    let mut reader = machine::snapshot::Reader::new();
-    machine::snapshot::encode(state).for_each(|piece| reader.push(&piece).unwrap());
+    let mut reader = state_machine::snapshot::Reader::new();
+    state_machine::snapshot::encode(state).for_each(|piece| reader.push(&piece).unwrap());
     assert_eq!(reader.finish().unwrap().level(), OLDER);
 }

@@ -1,4 +1,4 @@
-//! A node on ECS, against a mock that runs its tasks. The tests of the crate `ecs` have the lost requests.
+//! A node on ECS, against a mock that runs its tasks. The tests of the crate `driver-ecs` have the lost requests.
 
 use serde_json::{Value, json};
 use testkit::ecs::{Ecs, FLAGS, Fault, KEYS};

@@ -2,10 +2,10 @@
 
 use std::fmt;
 
-use machine::{Pool, State};
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::gauge::ConstGauge;
+use state_machine::{Pool, State};
 
 type Gauge = (&'static str, &'static str, fn(&Pool) -> usize);
 

@@ -1,11 +1,11 @@
 //! Counts what becomes of ticks, and the alerts of schedules.
 
-use machine::Event;
 use model::definition::AlertKind;
 use model::{TickOutcome, Trigger};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::Histogram;
+use state_machine::Event;
 
 use super::buckets::SECONDS;
 use super::registrar::Registrar;

@@ -2,12 +2,12 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use machine::{AttemptEnded, Event, PickRefusal};
 use model::{Ending, TaskState};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::Histogram;
+use state_machine::{AttemptEnded, Event, PickRefusal};
 
 use super::buckets::{LONG_SECONDS, SECONDS};
 use super::registrar::Registrar;

@@ -4,9 +4,9 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use machine::Answer;
 use model::RunId;
 use reactor::control::{Event, RequestId};
+use state_machine::Answer;
 use system::now_us;
 
 use super::record::{Commit, Record, Submitted, TimeRange};

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use machine::{AttemptEnded, Event, Run, State};
 use model::{JobSpec, RunId, TaskPosition};
+use state_machine::{AttemptEnded, Event, Run, State};
 
 use super::record::{Commit, EndedAttempt, Placed, PlacedPart, Record, RunEnded};
 use super::sender::Traces;
@@ -112,7 +112,7 @@ fn has_spans(task: TaskPosition, ordinal: u32, number: u32) -> bool {
 
 fn run_ended(run: RunId, last: &Run, commit: Commit) -> RunEnded {
     let counts = last.counts();
-    let machine::Verdict { state, exit_code, summary } = last.verdict();
+    let state_machine::Verdict { state, exit_code, summary } = last.verdict();
     RunEnded {
         run,
         spec: last.spec.clone(),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ::history::History;
 use model::{Items, NodeId};
-use output::Tails;
+use output_reader::Tails;
 use peer::service::Refused as ServiceRefusal;
 use proto::peer::Piece;
 use proto::peer::copy_request::Wanted;
@@ -41,7 +41,9 @@ impl CopyServer {
                 let list = list.map_err(|error| ServiceRefusal::Unavailable(error.to_string()))?;
                 self.lists.send(list, pieces).await
             }
-            Wanted::Tails(wanted) => output::send_tails(self.tails.clone(), wanted, pieces).await,
+            Wanted::Tails(wanted) => {
+                output_reader::send_tails(self.tails.clone(), wanted, pieces).await
+            }
             Wanted::Inventory(wanted) => self.repair.send_inventory(wanted, pieces).await,
             Wanted::Content(wanted) => self.repair.send_content(wanted, pieces).await,
             Wanted::History(wanted) => {

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant, SystemTime};
 
 use files::{Error, Hash, Store};
 use history::{History, Lookup, RunFilter};
-use machine::State;
 use model::{Items, RunId};
+use state_machine::State;
 
 use super::{Files, ItemLists, Nowhere, on_thread};
 use crate::read::StateReader;

@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use gossip::Table;
-use machine::Members;
 use model::NodeId;
 use peer::{Credentials, journal_number};
 use proto::peer::{Gossip as Message, response};
 use query::Heard;
+use state_machine::Members;
 use tokio::sync::Notify;
 
 use node_base::clock::since_boot;

@@ -5,7 +5,6 @@
 
 use std::time::Duration;
 
-use machine::Answer;
 use model::{Cause, NodeId, Refused, Roles};
 use peer::service::{JoiningNode, Refused as ServiceRefusal};
 use peer::token::{Admission, AdmissionRequest, StoredToken, TokenId};
@@ -15,6 +14,7 @@ use proto::record::command::Kind;
 use proto::record::{self};
 use query::View;
 use sha2::{Digest, Sha256};
+use state_machine::Answer;
 
 use crate::commit::{Committer, unexpected};
 use crate::identity::{NodeIdentity, TEMPORARILY_UNAVAILABLE};
@@ -201,7 +201,7 @@ fn check(view: &View, newcomer: &JoiningNode, now_s: u64) -> Result<(), ServiceR
     let admission = stored.admit(&asked, members.get(node).is_some(), now_s);
     let admission = admission.map_err(|refused| ServiceRefusal::Forbidden(refused.to_string()))?;
     let number = journal_number(node);
-    let alike = |(other, _): &(NodeId, &std::sync::Arc<machine::Member>)| {
+    let alike = |(other, _): &(NodeId, &std::sync::Arc<state_machine::Member>)| {
         *other != node && journal_number(*other) == number
     };
     if admission == Admission::First && members.iter().any(|member| alike(&member)) {
@@ -225,7 +225,7 @@ fn as_record(stored: &StoredToken) -> record::JoinToken {
     }
 }
 
-fn as_stored(id: TokenId, token: &machine::JoinToken) -> StoredToken {
+fn as_stored(id: TokenId, token: &state_machine::JoinToken) -> StoredToken {
     StoredToken {
         id,
         secret_hash: token.secret_hash,

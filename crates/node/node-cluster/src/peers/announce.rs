@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use journal::Leadership;
-use machine::Members;
 use model::{NodeId, Roles};
 use proto::peer::{Contacts, request, response};
 use proto::record::command::Kind;
 use proto::record::{self};
 use query::View;
+use state_machine::Members;
 use tokio::sync::watch;
 
 use crate::commit::Committer;
@@ -35,8 +35,8 @@ pub struct Announcement {
 }
 
 impl Announcement {
-    fn member(&self) -> machine::Member {
-        machine::Member {
+    fn member(&self) -> state_machine::Member {
+        state_machine::Member {
             name: self.name.clone(),
             roles: self.roles,
             address: self.address.borrow().clone(),
@@ -111,7 +111,8 @@ impl Announcement {
             let known = views.borrow_and_update().state.members().get(self.node).cloned();
             let same = known.is_some_and(|known| {
                 // These fields are set by the cluster.
-                let announced = machine::Member { joined_ms: 0, drain: None, ..(*known).clone() };
+                let announced =
+                    state_machine::Member { joined_ms: 0, drain: None, ..(*known).clone() };
                 announced == self.member()
             });
             if !same {

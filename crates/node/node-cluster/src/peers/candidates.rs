@@ -8,10 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use journal::{Group, Leadership, Member};
-use machine::{Members, State};
 use model::{Capabilities, NodeId};
 use peer::journal_number;
 use query::View;
+use state_machine::{Members, State};
 use tokio::sync::{mpsc, watch};
 
 use super::voters::has_successor;

@@ -4,8 +4,8 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use machine::Members;
 use query::View;
+use state_machine::Members;
 use tokio::sync::watch;
 
 use crate::identity::NodeIdentity;

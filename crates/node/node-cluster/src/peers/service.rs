@@ -174,7 +174,7 @@ impl PeerService {
             unheard: self.callers.unheard().filter(|_| !is_drained),
             unix_ms: self.clock.now().unix_ms,
             disk_is_low: self.disk.is_low(),
-            level: machine::LEVEL,
+            level: state_machine::LEVEL,
             hook_failure: self.hook_failure.borrow().clone(),
         }
     }

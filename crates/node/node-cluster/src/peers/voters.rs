@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use journal::{ChangeError, Consensus, Leadership, Member, Membership, Progress};
-use machine::State;
 use model::NodeId;
 use peer::journal_number;
 use query::View;
@@ -16,6 +15,7 @@ use reactor::voters::{
     ControlNode, Group, REACHABLE_MS, REPLACE_VOTER_AFTER_MS, Step, hands_over_vote, is_only_voter,
     next_step,
 };
+use state_machine::State;
 use tokio::sync::{mpsc, watch};
 
 use crate::control_input::Input;

@@ -4,7 +4,7 @@ use std::io::{self, Read};
 use std::time::{Duration, SystemTime};
 
 use files::{Error, Held, Store};
-use output::Tails;
+use output_reader::Tails;
 use proto::peer::{Collection as Kind, Entry};
 
 use super::stream::{EntryReader, EntryWriter};

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use files::Error;
 use history::Lookup;
-use machine::State;
+use state_machine::State;
 
 use super::coverage::Answer;
 use super::{INTERVAL, Repair};

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures::{Stream, StreamExt};
 use model::NodeId;
-use output::LocalOutput;
+use output_reader::LocalOutput;
 use peer::{Dialer, Lane};
 use proto::session::{ToControl, ToWorker};
 use tokio::sync::{mpsc, watch};

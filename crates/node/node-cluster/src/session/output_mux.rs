@@ -1,7 +1,7 @@
 //! Adds output to a worker's session: output that was requested, and the tails
 //! that precede the reports of their attempts.
 
-use output::{LocalOutput, Outbound, OutputServer};
+use output_reader::{LocalOutput, Outbound, OutputServer};
 use proto::session::{ToControl, ToWorker};
 use tokio::sync::mpsc;
 

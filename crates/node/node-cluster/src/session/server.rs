@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use journal::Leadership;
 use model::{NodeId, Refused};
-use output::{Inbound, TailReplicator};
+use output_reader::{Inbound, TailReplicator};
 use peer::service::Refused as ServiceRefusal;
 use proto::session::{OpenExec, ToControl, ToWorker, to_worker};
 use tokio::sync::{mpsc, oneshot};
@@ -40,7 +40,7 @@ pub struct SessionServer {
     /// Opens the secrets in messages to workers, which have no keys.
     pub secrets: Arc<Secrets>,
     pub lists: Arc<ItemLists>,
-    pub outputs: Arc<output::OutputSources>,
+    pub outputs: Arc<output_reader::OutputSources>,
     pub tails: Arc<TailReplicator>,
     /// Ids of sessions are increasing.
     pub last_session: AtomicU64,
@@ -189,7 +189,7 @@ impl SessionServer {
     }
 
     /// This node's output, if the session is that of its own worker.
-    fn own_output(&self, node: NodeId) -> Option<output::LocalOutput> {
+    fn own_output(&self, node: NodeId) -> Option<output_reader::LocalOutput> {
         (node == self.leader.node).then(|| self.outputs.local.clone())
     }
 

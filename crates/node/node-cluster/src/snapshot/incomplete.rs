@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use files::Hash;
-use machine::State;
 use model::{JobSpec, RunId};
 use proto::record::SnapshotHistory;
+use state_machine::State;
 
 /// How many jobs and runs a warning names.
 const NAMED_MAX: usize = 20;

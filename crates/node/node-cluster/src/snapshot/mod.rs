@@ -5,7 +5,7 @@
 //! part     crc, length, number, kind, bytes       head, state, history, lists, trees, end
 //! ```
 //!
-//! The head is JSON and describes the snapshot. The state has the format of [`machine::snapshot`],
+//! The head is JSON and describes the snapshot. The state has the format of [`state_machine::snapshot`],
 //! with the failures in live runs from history. It is followed by what else those runs need from
 //! history, by the item lists, each with its hash, and on request by the trees of uploads and
 //! artifacts. The reader finds out by itself which files are missing, so it also does for a snapshot
@@ -32,7 +32,7 @@ mod tests;
 pub use fault::Fault;
 pub use format::Head;
 pub use incomplete::Incomplete;
-pub use machine::LEVEL_SNAPSHOT_FILES as FILES_LEVEL;
 pub use read::{ContentSink, SnapshotContents, read};
 pub use read::{SnapshotSummary, check};
+pub use state_machine::LEVEL_SNAPSHOT_FILES as FILES_LEVEL;
 pub use write::{Aborted, Sources, write};

@@ -5,12 +5,12 @@ use std::io::{self, Read};
 
 use bytes::Bytes;
 use files::{Hash, StoredTree};
-use machine::State;
-use machine::snapshot::UnsuccessfulByTask;
 use model::ItemsKind;
 use prost::Message;
 use proto::record::SnapshotHistory;
 use sha2::{Digest, Sha256};
+use state_machine::State;
+use state_machine::snapshot::UnsuccessfulByTask;
 
 use super::fault::Fault;
 use super::format::{End, Head, Kind};
@@ -88,7 +88,7 @@ pub struct SnapshotContents {
 pub fn read(source: impl Read, sink: &mut dyn ContentSink) -> Result<SnapshotContents, Fault> {
     let mut parts = Parts::open(source)?;
     let head = parts.head()?;
-    if head.level > machine::LEVEL {
+    if head.level > state_machine::LEVEL {
         // A client can still save what it cannot read, once it knows that it is whole.
         while parts.next()?.0 != Kind::End {}
         parts.expect_end()?;
@@ -147,7 +147,7 @@ impl<R: Read> Reader<'_, R> {
     }
 
     fn state(&mut self, head: &Head) -> Result<(State, UnsuccessfulByTask), Fault> {
-        let mut reader = machine::snapshot::Reader::new();
+        let mut reader = state_machine::snapshot::Reader::new();
         while let Some(body) = self.take(Kind::State)? {
             reader.push(&body).map_err(|error| self.parts.fault(head, error))?;
         }

@@ -5,11 +5,11 @@ use std::io::Read;
 
 use files::lists::Fault;
 use files::{ChunkReader, Hash, Source, StoredTree};
-use machine::snapshot::UnsuccessfulLookup;
-use machine::{LEVEL_SNAPSHOT_FILES, State};
 use model::{Items, ItemsKind};
 use prost::Message;
 use proto::record::SnapshotHistory;
+use state_machine::snapshot::UnsuccessfulLookup;
+use state_machine::{LEVEL_SNAPSHOT_FILES, State};
 
 use super::format::{self, End, Head, Kind, MAGIC, PART_MAX};
 use super::incomplete::trees_of_attempts;
@@ -46,7 +46,7 @@ pub fn write(
     let mut parts = Parts { sink, number: 0, seed: 0 };
     parts.seed =
         parts.put(Kind::Head, &serde_json::to_vec(head).expect("a head can be serialized"))?;
-    for piece in machine::snapshot::encode_with_unsuccessful(state, unsuccessful) {
+    for piece in state_machine::snapshot::encode_with_unsuccessful(state, unsuccessful) {
         for piece in piece.chunks(PART_MAX) {
             parts.put(Kind::State, piece)?;
         }

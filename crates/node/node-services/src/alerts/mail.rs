@@ -1,10 +1,10 @@
 //! The mail server of the cluster: its settings, and whom it may write to.
 
-use machine::State;
+use alert_sender::mail::{Security, Server};
 use model::job::Fault;
 use model::job::alerts::{is_mail_address, is_mail_domain};
 use proto::job::MailServer;
-use webhook::mail::{Security, Server};
+use state_machine::State;
 
 const DOMAINS_MAX: usize = 100;
 const CA_BYTES_MAX: usize = 64 << 10;
@@ -54,7 +54,7 @@ pub(super) fn completed(mut server: MailServer) -> Result<MailServer, Vec<Fault>
     let is_host = is_mail_domain(host) || host.parse::<std::net::IpAddr>().is_ok();
     let are_domains = (1..=DOMAINS_MAX).contains(&domains.len())
         && domains.iter().all(|domain| domain == "*" || is_mail_domain(domain));
-    let is_ca = ca.is_empty() || ca.len() <= CA_BYTES_MAX && webhook::mail::is_ca(ca);
+    let is_ca = ca.is_empty() || ca.len() <= CA_BYTES_MAX && alert_sender::mail::is_ca(ca);
     let checks = [
         (is_host, "host", "must be a name or an address, such as `mail.example.org`"),
         (*port <= 65_535, "port", "must be at most 65535"),

@@ -4,7 +4,6 @@ pub mod mail;
 
 use std::time::Duration;
 
-use machine::{LEVEL_ALERTS, State, receiver_of};
 use model::job::alerts::AlertTarget;
 use model::job::is_simple_name;
 use model::{Cause, Missing, Refused};
@@ -14,6 +13,7 @@ use node_cluster::read::StateReader;
 use proto::api::AlertStatus;
 use proto::job::MailServer;
 use proto::record::{self, EndedAlert, Webhook, command::Kind};
+use state_machine::{LEVEL_ALERTS, State, receiver_of};
 use system::blocking::in_place;
 
 /// Longer than one try can take.
@@ -105,7 +105,7 @@ impl Alerts<'_> {
 fn check_removal(state: &State, name: &str) -> Result<(), Refused> {
     state.alerts().receiver(name).ok_or_else(|| Refused::no_such(Missing::Receiver, name))?;
     let target = AlertTarget::Receiver(name.to_owned());
-    let names_it = |job: &machine::RegisteredJob| {
+    let names_it = |job: &state_machine::RegisteredJob| {
         job.current().definition().alerts().any(|(_, alert)| alert.target == target)
     };
     match in_place(|| state.jobs().iter().find(|(_, job)| names_it(job))) {

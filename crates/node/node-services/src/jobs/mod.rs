@@ -5,7 +5,6 @@ mod schedules;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use machine::{Answer, LEVEL_JOBS};
 use model::definition::{AlertTarget, Timing, limits};
 use model::job::Fault;
 use model::job::limits::FAULTS_MAX;
@@ -15,6 +14,7 @@ use proto::record::{self, command::Kind};
 use query::View;
 use query::jobs::{self, FoundJob};
 use sha2::{Digest, Sha256};
+use state_machine::{Answer, LEVEL_JOBS};
 use system::blocking::in_place;
 use system::now_ms;
 use timetable::Zones;
@@ -101,7 +101,7 @@ impl Jobs<'_> {
                 }
             }
         };
-        let answer = |(job, version): (&JobToApply, machine::AppliedJob)| {
+        let answer = |(job, version): (&JobToApply, state_machine::AppliedJob)| {
             let mut applied = api::AppliedJob {
                 job: job.definition.id().to_string(),
                 version: version.version,

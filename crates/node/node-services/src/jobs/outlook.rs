@@ -1,10 +1,10 @@
 //! What becomes of the schedules of a job when a definition is applied.
 
-use machine::{Schedule, Succession};
 use model::{JobDefinition, ScheduleSpec};
 use proto::api;
 use query::View;
 use query::jobs::FoundJob;
+use state_machine::{Schedule, Succession};
 use timetable::{Timetable, Zones};
 
 /// The next tick, the pauses that go on, and a warning for each that ends. `view` is from before the

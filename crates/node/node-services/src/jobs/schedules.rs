@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use history::{History, Position, TickFilter};
-use machine::{Answer, Schedule};
 use model::{Cause, JobId, Refused, TickOutcome, TickRecord, Trigger};
 use proto::api;
 use proto::record::{self, DueTick, command::Kind};
 use query::HistoryReader;
 use query::jobs::{FoundJob, tick_status};
 use query::ledger::ledger_page;
+use state_machine::{Answer, Schedule};
 use system::{now_ms, now_s};
 use timetable::Zones;
 
@@ -220,7 +220,7 @@ impl Schedules<'_> {
         because: Cause,
     ) -> Result<u64, Refused> {
         if parallel > 1 {
-            self.committer.require_level(machine::LEVEL_ALERTS).await?;
+            self.committer.require_level(state_machine::LEVEL_ALERTS).await?;
         }
         let backfill = record::BackfillSchedule {
             parallel,

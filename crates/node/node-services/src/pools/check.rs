@@ -61,8 +61,8 @@ pub(super) fn complete(mut pool: Pool) -> Result<Pool, &'static str> {
         Err("a label is given twice")
     } else if pool.setup.len() > SETUP_BYTES_MAX || pool.setup.contains('\0') {
         Err("the setup has at most 8 KiB, and no NUL")
-    } else if provider::boot::script(&pool, "", "", &[]).len() + BOOT_BYTES
-        > provider::boot::BYTES_MAX
+    } else if pool_provider::boot::script(&pool, "", "", &[]).len() + BOOT_BYTES
+        > pool_provider::boot::BYTES_MAX
     {
         Err("the setup and the labels together are too long for the user data of a machine")
     } else {

@@ -2,12 +2,12 @@
 
 mod check;
 
-use machine::{LEVEL_CLOUD_OPTIONS, LEVEL_POOLS, State};
 use model::{Cause, Missing, Refused, SecretRef};
+use pool_provider::Provider;
 use proto::api::PoolStatus;
 use proto::job::{Pool, pool};
 use proto::record::{RemovePool, SetPool, command::Kind};
-use provider::Provider;
+use state_machine::{LEVEL_CLOUD_OPTIONS, LEVEL_POOLS, State};
 
 use node_base::secrets::Secrets;
 use node_cluster::commit::Committer;

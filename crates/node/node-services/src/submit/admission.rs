@@ -4,13 +4,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use machine::Runs;
 use model::job::Fault;
 use model::job::limits::JOB_BYTES_MAX;
 use model::{JobSpec, NodeId, Refused};
 use prost::Message;
 use proto::record::SubmitJob;
 use query::View;
+use state_machine::Runs;
 use tokio::sync::watch;
 
 use node_base::disk::Disk;

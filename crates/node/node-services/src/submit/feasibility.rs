@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use machine::{Demand, Locks, Misfit, Node, Room};
 use model::job::Fault;
 use model::job::limits::FAULTS_MAX;
 use model::{JobSpec, Resources, TaskSpec, counted};
+use state_machine::{Demand, Locks, Misfit, Node, Room};
 
 use crate::tasks_to_run::TasksToRun;
 

@@ -7,7 +7,7 @@ mod payload;
 
 pub(crate) use admission::Admission;
 use bytes::Bytes;
-use machine::{Answer, LEVEL_GRAPHS};
+use state_machine::{Answer, LEVEL_GRAPHS};
 use std::sync::Arc;
 
 use model::job::Fault;
@@ -104,7 +104,7 @@ impl Submissions<'_> {
         tasks: TasksToRun<'_>,
     ) -> Result<Vec<Fault>, Refused> {
         let view = self.state.applied_view();
-        let unfit = |state: &machine::State| {
+        let unfit = |state: &state_machine::State| {
             let machines = state.pools().open().map(|pool| &pool.template);
             feasibility::faults(
                 state.nodes().values().chain(machines),

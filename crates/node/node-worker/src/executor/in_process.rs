@@ -1,10 +1,10 @@
-//! The executors of the crate `driver`. Each is a part of its connection, and ends with it.
+//! The executors of the crate `task-driver`. Each is a part of its connection, and ends with it.
 
 use std::io;
 
-use driver::{Executor, Remote};
 use model::Resources;
 use proto::supervisor::{FromSupervisor, Hello, ToSupervisor};
+use task_driver::{Executor, Remote};
 
 use super::{Connection, Connector};
 

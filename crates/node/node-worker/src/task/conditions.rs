@@ -20,7 +20,7 @@ impl Conditions {
     /// Begins with the present pulls and forwarding.
     pub(super) fn of(local: &LocalTasks) -> Conditions {
         let mut pulls = local.staging.images.progress();
-        let mut forwarding = local.forwarder.as_ref().map(forwarding::Forwarder::status);
+        let mut forwarding = local.forwarder.as_ref().map(output_forwarding::Forwarder::status);
         let mut unstored = local.staging.waiting.watch();
         pulls.mark_changed();
         unstored.mark_changed();

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use model::{Attempt, Ending, NotStarted, Outcome, SupervisorId};
-use output::LiveOutput;
+use output_reader::LiveOutput;
 use proto::job::AttemptEnd;
 use proto::supervisor::{FromSupervisor, ToSupervisor, from_supervisor, to_supervisor};
 use segments::Store;
@@ -27,7 +27,7 @@ pub struct LocalTasks {
     pub assignments: AssignmentSource,
     pub output: Arc<Store>,
     pub live: Arc<LiveOutput>,
-    pub forwarder: Option<forwarding::Forwarder>,
+    pub forwarder: Option<output_forwarding::Forwarder>,
     pub staging: Staging,
     pub execs: LocalExecs,
     pub host_change: HostChangeGuard,
@@ -60,7 +60,7 @@ impl LocalTasks {
                 None
             }
             Some(from_supervisor::Kind::Ended(ended)) => {
-                self.forwarder.iter().for_each(forwarding::Forwarder::has_ended);
+                self.forwarder.iter().for_each(output_forwarding::Forwarder::has_ended);
                 let ended = self.staging.ended(ended)?;
                 Some(FromSupervisor { kind: Some(from_supervisor::Kind::Ended(ended)) })
             }

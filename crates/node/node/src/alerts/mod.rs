@@ -12,9 +12,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use journal::{Leadership, while_leading};
-use machine::LEVEL_ALERTS;
 use proto::record::{EndWebhook, FailWebhook, Webhook, command::Kind};
 use query::View;
+use state_machine::LEVEL_ALERTS;
 use system::now_ms;
 use tokio::sync::{OnceCell, Semaphore, watch};
 use tokio::task::JoinSet;
@@ -127,7 +127,9 @@ impl Alerts {
             self.handle.metrics().schedules.count_request(posted.is_ok());
             match posted {
                 Ok(()) => break String::new(),
-                Err(webhook::Error::Retry(error) | webhook::Error::Wait(error, _)) if !is_last => {
+                Err(alert_sender::Error::Retry(error) | alert_sender::Error::Wait(error, _))
+                    if !is_last =>
+                {
                     tracing::warn!(
                         job = webhook.job,
                         error,
@@ -159,7 +161,11 @@ impl Alerts {
         level >= LEVEL_ALERTS && self.committer.commit(fail).await.is_ok()
     }
 
-    async fn send(&self, alert: &Webhook, cause: &OnceCell<Cause>) -> Result<(), webhook::Error> {
+    async fn send(
+        &self,
+        alert: &Webhook,
+        cause: &OnceCell<Cause>,
+    ) -> Result<(), alert_sender::Error> {
         // Somebody waits for a test.
         while let Some(until) = self.quiet(&alert.url).filter(|_| alert.test == 0) {
             tokio::time::sleep_until(until).await;
@@ -170,7 +176,7 @@ impl Alerts {
         let sender =
             Sender { state: &view.state, secrets: &self.secrets, url: &self.url, alert, cause };
         let sent = sender.send().await;
-        if let Err(webhook::Error::Wait(_, pause)) = &sent {
+        if let Err(alert_sender::Error::Wait(_, pause)) = &sent {
             self.quiet_until().insert(alert.url.clone(), Instant::now() + *pause);
         }
         sent

@@ -1,6 +1,6 @@
 //! One try to send an alert, with the receivers, secrets and mail server that the cluster has now.
 
-use machine::{State, receiver_of};
+use alert_sender::{Body, Error, Message, chat};
 use model::SecretRef;
 use model::instant::{rfc3339_ms, rfc3339_seconds};
 use model::job::alerts::{self, AlertTarget, Format, TextOrSecret};
@@ -8,7 +8,7 @@ use node_base::secrets::Secrets;
 use node_services::alerts::mail;
 use proto::record::Webhook;
 use serde_json::{Value, json};
-use webhook::{Body, Error, Message, chat};
+use state_machine::{State, receiver_of};
 
 use super::cause::Cause;
 
@@ -33,13 +33,13 @@ impl Sender<'_> {
         };
         match target {
             AlertTarget::Webhook(webhook) => {
-                webhook::post(self.request(&webhook, is_of_operator)?).await
+                alert_sender::post(self.request(&webhook, is_of_operator)?).await
             }
             AlertTarget::Mail { address, output } => {
                 let server = mail::server_for(self.state, &address).map_err(Error::Permanent)?;
                 let password = server.password.clone().map(|secret| self.open(&secret.into()));
                 let server = mail::connection(server, password.transpose()?);
-                webhook::mail::send(server, &address, &self.id(), &self.message(output)).await
+                alert_sender::mail::send(server, &address, &self.id(), &self.message(output)).await
             }
             AlertTarget::Receiver(_) | AlertTarget::Job(_) => {
                 Err(Error::Permanent(format!("no message can be sent to `{target}`")))
@@ -63,7 +63,7 @@ impl Sender<'_> {
         &self,
         to: &alerts::Webhook,
         allow_loopback: bool,
-    ) -> Result<webhook::Request, Error> {
+    ) -> Result<alert_sender::Request, Error> {
         let text = |text: &TextOrSecret| match text {
             TextOrSecret::Text(text) => Ok(text.clone()),
             TextOrSecret::Secret(secret) => self.open(secret).map(|text| text.trim().to_owned()),
@@ -77,7 +77,7 @@ impl Sender<'_> {
         }
         let header = |(name, value): &(String, TextOrSecret)| Ok((name.clone(), text(value)?));
         let message = self.message(to.output);
-        Ok(webhook::Request {
+        Ok(alert_sender::Request {
             url,
             id: self.id(),
             timestamp_s: system::now_s(),

@@ -14,10 +14,10 @@ use std::time::Duration;
 use journal::{
     Delivery, Journal, LeaderId, Leadership, ProposeError, SnapshotReader, Subscription,
 };
-use machine::Answer;
 use proto::session::to_worker;
 use reactor::control::{Config, Control, Effect, Event, RequestId, SessionId, Unavailable};
 use reactor::placement::{PlacementInput, Planner};
+use state_machine::Answer;
 use system::blocking::in_place;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
@@ -83,7 +83,7 @@ pub(crate) struct Channels {
 
 /// What the planner needs to make a plan.
 pub(crate) struct PlanRequest {
-    state: machine::State,
+    state: state_machine::State,
     placement_input: PlacementInput,
 }
 

@@ -97,8 +97,12 @@ fn task(unconfirmed: u32) -> (Task, Harness) {
     let channels =
         Channels { inputs: inbox, local_sessions, own_inputs, publish, planner, health: seen };
     let create_cluster = ClusterId::from_bytes(&[7; 16]);
-    let config =
-        Config { create_cluster, lease_ms: LEASE_MS, sole_voter: None, level: machine::LEVEL };
+    let config = Config {
+        create_cluster,
+        lease_ms: LEASE_MS,
+        sole_voter: None,
+        level: state_machine::LEVEL,
+    };
     let follow = journal.follow(0);
     let metrics = Arc::new(Metrics::new());
     let journal = Arc::new(journal);

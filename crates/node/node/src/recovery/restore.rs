@@ -15,8 +15,8 @@ use std::{fs, io};
 
 use history::{Fact, History, Settings};
 use journal::raft;
-use machine::State;
 use model::{ClusterId, NodeId};
+use state_machine::State;
 
 use super::error::{Error, failed};
 use super::former_journal::{self, FormerJournal};
@@ -229,7 +229,7 @@ async fn make_journal(new: NewJournal<'_>, state: State) -> Result<(u64, u64), E
     // The term has to be higher than any that another node may remember.
     let term = u64::from(incarnation) << 32;
     let content: journal::Snapshot = Box::new(move |out| {
-        machine::snapshot::encode(&state).try_for_each(|piece| out.write_all(&piece))
+        state_machine::snapshot::encode(&state).try_for_each(|piece| out.write_all(&piece))
     });
     let mut journal = if let Some((settings, replace)) = etcd {
         let config = etcd::config(settings, &restoring, identity, journal_etcd::Start::Join)?;

@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use journal::raft::{self, Raft};
 use journal::{Delivery, Journal, LeaderId, Leadership, Subscription};
-use machine::{Answer, State};
 use proto::record::command::Kind;
 use proto::record::{Batch, Command, Header};
+use state_machine::{Answer, State};
 
 use super::error::Error;
 use crate::journal_snapshot::read_state;
@@ -60,7 +60,7 @@ impl SingleVoterJournal {
         };
         let commands = vec![Command { kind: Some(command) }];
         let batch = Batch { header: Some(header), commands };
-        let record = Bytes::from(machine::encode(&batch));
+        let record = Bytes::from(state_machine::encode(&batch));
         let index = self.journal.propose(self.leader, record).await;
         let index = index.map_err(|error| unusable(&error))?;
         let answers = self.apply_to(index).await?;
@@ -97,7 +97,7 @@ async fn apply_to(
                 state.skip_entry(entry.index);
             }
             Some(Delivery::Entry(entry)) => {
-                let batch = machine::decode(entry.index, &entry.record);
+                let batch = state_machine::decode(entry.index, &entry.record);
                 let batch = batch.map_err(|error| unusable(&error))?;
                 let leader = (entry.leader.term, entry.leader.node);
                 answers = state.apply(entry.index, leader, &batch).answers;

@@ -37,7 +37,7 @@ pub(super) async fn commit_recovery(
         because: Some(because),
     };
     match journal.commit(Kind::Recover(recover)).await? {
-        machine::Answer::Recovering { .. } => Ok(()),
+        state_machine::Answer::Recovering { .. } => Ok(()),
         other => Err(Error::Unusable(format!("it answers {other:?}"))),
     }
 }

@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use journal::raft;
-use machine::{Answer, State};
 use model::{ArraySpec, JobSpec, RunId, TaskSpec};
 use proto::record::command::Kind;
 use proto::record::{self};
+use state_machine::{Answer, State};
 use tempfile::TempDir;
 
 use super::notes::{Incarnations, Pending};

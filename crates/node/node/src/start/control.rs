@@ -60,7 +60,7 @@ pub(super) struct Control {
     pub(super) handle: Handle,
     pub(super) parts: Arc<Parts>,
     pub(super) traced: Option<mpsc::Receiver<traces::Record>>,
-    forwarder: Option<forwarding::Forwarder>,
+    forwarder: Option<output_forwarding::Forwarder>,
     publisher: std::thread::JoinHandle<()>,
     /// Stops the node if it is removed from the cluster.
     removal_watch: tokio::task::JoinHandle<()>,

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use model::{Counted, NodeId, Resources};
-use output::RemoteOutput;
+use output_reader::RemoteOutput;
 use reactor::worker::Config;
 use uuid::Uuid;
 

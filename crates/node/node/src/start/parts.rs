@@ -181,7 +181,10 @@ fn session_server(
         local_sessions,
         secrets: stores.secrets.clone(),
         lists: stores.lists.clone(),
-        tails: output::TailReplicator::new(outputs.tails.clone(), outputs.control_peers.clone()),
+        tails: output_reader::TailReplicator::new(
+            outputs.tails.clone(),
+            outputs.control_peers.clone(),
+        ),
         outputs,
         last_session: Default::default(),
         workers: Default::default(),
@@ -271,16 +274,21 @@ fn outputs(
     data_dir: &Path,
     this_node: &Arc<NodeIdentity>,
     leader: &LeaderClient,
-) -> Arc<output::OutputSources> {
+) -> Arc<output_reader::OutputSources> {
     let store = Arc::new(Store::open(data_dir.join("output")));
     let others = Others { leader: leader.clone(), contacts: this_node.contacts.clone() };
-    let peers = output::PeerClient { dialer: this_node.dialer.clone(), contacts: Arc::new(others) };
-    Arc::new(output::OutputSources {
+    let peers =
+        output_reader::PeerClient { dialer: this_node.dialer.clone(), contacts: Arc::new(others) };
+    Arc::new(output_reader::OutputSources {
         own: this_node.node(),
-        local: output::LocalOutput { store, live: Arc::default() },
-        remote: output::RemoteOutput::new(),
-        tails: Arc::new(output::Tails::open(data_dir.join("tails"))),
-        archives: config.forward.iter().filter_map(forwarding::Destination::archive).collect(),
+        local: output_reader::LocalOutput { store, live: Arc::default() },
+        remote: output_reader::RemoteOutput::new(),
+        tails: Arc::new(output_reader::Tails::open(data_dir.join("tails"))),
+        archives: config
+            .forward
+            .iter()
+            .filter_map(output_forwarding::Destination::archive)
+            .collect(),
         control_peers: Some(Arc::new(peers)),
         processors: Default::default(),
     })
@@ -292,7 +300,7 @@ struct Others {
     contacts: Arc<Contacts>,
 }
 
-impl output::Contacts for Others {
+impl output_reader::Contacts for Others {
     fn leader(&self) -> Option<NodeId> {
         match self.leader.now() {
             Some(LeaderLocation::Remote(leader)) => Some(leader),
@@ -315,7 +323,7 @@ fn spawn_control(config: &Config, parts: &Parts, channels: control::Channels, cl
         sole_voter: (!this_node.identity.joined)
             .then(|| this_node.node())
             .filter(|_| is_alone(&*parts.journal)),
-        level: machine::LEVEL,
+        level: state_machine::LEVEL,
     };
     let control = control::Task::new(
         reactor_config,

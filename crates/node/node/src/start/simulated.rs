@@ -154,7 +154,7 @@ impl Running {
             cluster: self.setup.cluster,
             incarnation: view.state.cluster().map_or(1, |cluster| cluster.incarnation),
             version: config.version.clone(),
-            level: machine::LEVEL,
+            level: state_machine::LEVEL,
             data_dir: config.data_dir.clone(),
             capacity: config.capacity,
             counted: Counted::default(),

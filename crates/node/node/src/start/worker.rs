@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use model::NodeId;
-use output::{LiveOutput, LocalOutput};
+use output_reader::{LiveOutput, LocalOutput};
 use peer::renew;
 use proto::peer::{Contacts as Asked, request, response};
 use proto::record;
@@ -44,7 +44,7 @@ const SWEEP_EVERY: Duration = Duration::from_secs(10);
 pub(super) struct Worker {
     pub(super) handle: WorkerHandle,
     pub(super) peer_listener: PeerListener,
-    forwarder: Option<forwarding::Forwarder>,
+    forwarder: Option<output_forwarding::Forwarder>,
     tasks: Vec<tokio::task::JoinHandle<()>>,
 }
 

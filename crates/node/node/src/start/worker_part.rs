@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use forwarding::{Forwarder, Origin};
-use output::LiveOutput;
+use output_forwarding::{Forwarder, Origin};
+use output_reader::LiveOutput;
 use segments::Store;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;

@@ -1,8 +1,8 @@
 //! Events for nodes that become ready, or are no longer.
 
 use imbl::ordmap::DiffItem;
-use machine::State;
 use reactor::control::{Connection, Connections};
+use state_machine::State;
 
 use super::event::{Event, EventKind, node_name};
 

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use machine::{Run, State, Verdict};
 use model::{Attempt, Cause, Element, NodeId, RangeSet, RunId, TaskPosition, TaskState};
+use state_machine::{Run, State, Verdict};
 
 use super::draft::{AttemptChange, Draft, Job};
 use super::event::{Event, EventKind, node_name};
@@ -16,10 +16,10 @@ use crate::facts::describe_stop;
 const MERGE_WINDOW: usize = 8;
 
 /// The client events of one journal entry. `state` is the state after the entry.
-pub fn describe(events: &[machine::Event], state: &State) -> Vec<Event> {
+pub fn describe(events: &[state_machine::Event], state: &State) -> Vec<Event> {
     let mut describer = Describer { state, jobs: BTreeMap::new(), drafts: Vec::new() };
     for event in events {
-        if let machine::Event::RunEnded { run, last, .. } = event {
+        if let state_machine::Event::RunEnded { run, last, .. } = event {
             describer.jobs.insert(*run, Some(Job::new(last.spec.clone())));
         }
     }
@@ -34,16 +34,16 @@ struct Describer<'a> {
 }
 
 impl Describer<'_> {
-    fn take(&mut self, event: &machine::Event) {
+    fn take(&mut self, event: &state_machine::Event) {
         match event {
-            machine::Event::NodeRegistered { .. }
-            | machine::Event::NodeLost { .. }
-            | machine::Event::NodeDraining { .. }
-            | machine::Event::NodeDrained { .. }
-            | machine::Event::NodeResumed { .. }
-            | machine::Event::NodeRemoved { .. } => self.take_node_event(event),
-            machine::Event::RunCreated { run } => self.run_created(*run),
-            machine::Event::Assigned { node, run, task, items, .. } => {
+            state_machine::Event::NodeRegistered { .. }
+            | state_machine::Event::NodeLost { .. }
+            | state_machine::Event::NodeDraining { .. }
+            | state_machine::Event::NodeDrained { .. }
+            | state_machine::Event::NodeResumed { .. }
+            | state_machine::Event::NodeRemoved { .. } => self.take_node_event(event),
+            state_machine::Event::RunCreated { run } => self.run_created(*run),
+            state_machine::Event::Assigned { node, run, task, items, .. } => {
                 for (index, number) in items {
                     let element = Element { run: *run, task: *task, index: *index };
                     let attempt = Attempt { element, number: *number };
@@ -54,12 +54,12 @@ impl Describer<'_> {
                     });
                 }
             }
-            machine::Event::Started { attempt } => self.add(&AttemptChange {
+            state_machine::Event::Started { attempt } => self.add(&AttemptChange {
                 node: self.live(*attempt).map(|(node, _)| node),
                 state: Some(TaskState::Running),
                 ..AttemptChange::new(EventKind::Started, *attempt)
             }),
-            machine::Event::Stop { node, attempts, cause } => {
+            state_machine::Event::Stop { node, attempts, cause } => {
                 for attempt in attempts {
                     let because = self.live(*attempt).and_then(|(_, because)| because);
                     self.add(&AttemptChange {
@@ -71,61 +71,61 @@ impl Describer<'_> {
                     });
                 }
             }
-            machine::Event::AttemptEnded(ended) => self.add(&AttemptChange {
+            state_machine::Event::AttemptEnded(ended) => self.add(&AttemptChange {
                 node: Some(ended.node),
                 state: Some(ended.state.unwrap_or(TaskState::Queued)),
                 because: ended.because.as_ref(),
                 outcome: Some(&ended.outcome),
                 ..AttemptChange::new(EventKind::AttemptEnded, ended.attempt)
             }),
-            machine::Event::ElementsEnded { run, task, ordinals, state, because } => {
+            state_machine::Event::ElementsEnded { run, task, ordinals, state, because } => {
                 self.elements_ended(*run, *task, ordinals, *state, because);
             }
-            machine::Event::RunEnded { run, last, ended_ms } => {
+            state_machine::Event::RunEnded { run, last, ended_ms } => {
                 self.run_ended(*run, last, *ended_ms);
             }
-            machine::Event::Job(event) => {
+            state_machine::Event::Job(event) => {
                 self.push(jobs::job(event, self.state.time_ms()), 0, None)
             }
-            machine::Event::Alert(alert) => {
+            state_machine::Event::Alert(alert) => {
                 self.push(jobs::alert(alert, self.state.time_ms()), 0, None)
             }
             // Audit changes have a stream of their own, and ticks show as runs or alerts. The others
             // change nothing that clients see, or are reported when the node is lost.
-            machine::Event::Changed(_)
-            | machine::Event::Tick(_)
-            | machine::Event::PausedTick(_)
-            | machine::Event::PausedRange(_)
-            | machine::Event::Purge(_)
-            | machine::Event::Marked(_)
-            | machine::Event::PickRefused { .. }
-            | machine::Event::NodeVoided { .. }
-            | machine::Event::Withdraw { .. }
-            | machine::Event::Signal { .. } => {}
+            state_machine::Event::Changed(_)
+            | state_machine::Event::Tick(_)
+            | state_machine::Event::PausedTick(_)
+            | state_machine::Event::PausedRange(_)
+            | state_machine::Event::Purge(_)
+            | state_machine::Event::Marked(_)
+            | state_machine::Event::PickRefused { .. }
+            | state_machine::Event::NodeVoided { .. }
+            | state_machine::Event::Withdraw { .. }
+            | state_machine::Event::Signal { .. } => {}
         }
     }
 
-    fn take_node_event(&mut self, event: &machine::Event) {
+    fn take_node_event(&mut self, event: &state_machine::Event) {
         match event {
-            machine::Event::NodeRegistered { node, epoch } => {
+            state_machine::Event::NodeRegistered { node, epoch } => {
                 self.add_node_event(EventKind::NodeRegistered, *node, format!("in epoch {epoch}"));
             }
-            machine::Event::NodeLost { node, epoch } => {
+            state_machine::Event::NodeLost { node, epoch } => {
                 let summary = format!("not heard of for longer than its lease; epoch {epoch}");
                 self.add_node_event(EventKind::NodeLost, *node, summary);
             }
-            machine::Event::NodeDraining { node } => {
+            state_machine::Event::NodeDraining { node } => {
                 let because = self.state.drain(*node).map(|drain| Arc::new(drain.because.clone()));
                 let summary = "nothing more is placed there".into();
                 self.add_node_event(EventKind::NodeDraining, *node, summary).because = because;
             }
-            machine::Event::NodeDrained { node } => {
+            state_machine::Event::NodeDrained { node } => {
                 self.add_node_event(EventKind::NodeDrained, *node, "nothing is left there".into());
             }
-            machine::Event::NodeResumed { node } => {
+            state_machine::Event::NodeResumed { node } => {
                 self.add_node_event(EventKind::NodeResumed, *node, "it may take work again".into());
             }
-            machine::Event::NodeRemoved { node, name } => {
+            state_machine::Event::NodeRemoved { node, name } => {
                 self.add_node_event(EventKind::NodeRemoved, *node, "it is forgotten".into())
                     .node_name = name.as_str().into();
             }

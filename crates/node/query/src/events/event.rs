@@ -4,8 +4,8 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use machine::State;
 use model::{Cause, NodeId, RunId, TaskState};
+use state_machine::State;
 
 /// Maximum number of element ranges in an event.
 pub const RANGES_MAX: usize = 256;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use machine::{JobChange, JobEvent, RaisedAlert};
 use model::definition::AlertKind;
+use state_machine::{JobChange, JobEvent, RaisedAlert};
 
 use super::event::{Event, EventKind};
 

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use machine::{Event as MachineEvent, State};
 use model::{
     ArraySpec, Attempt, Cause, Element, Ending, JobSpec, Outcome, RangeSet, Refused, RunId,
     TaskSpec, TaskState,
 };
 use proto::record::command::Kind;
 use proto::record::{self, Batch, Command, Header};
+use state_machine::{Event as MachineEvent, State};
 
 use super::*;
 
@@ -203,7 +203,7 @@ fn world(commands: Vec<Kind>) -> (State, Vec<MachineEvent>) {
     let mut changes = Vec::new();
     for (index, kind) in commands.into_iter().enumerate() {
         let header = Some(Header {
-            level: machine::LEVEL,
+            level: state_machine::LEVEL,
             incarnation: u32::from(state.cluster().is_some()),
             time_ms: 1_000,
             ..Header::default()

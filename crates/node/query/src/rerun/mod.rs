@@ -6,10 +6,10 @@ mod past;
 use std::sync::Arc;
 
 use history::History;
-use machine::TaskResults;
 use model::{ItemList, JobGraph, JobSpec, RangeSet, Refused, TaskPosition, TaskState, Topology};
 use past::{FinalStates, Past};
 use proto::record;
+use state_machine::TaskResults;
 
 use crate::Resolved;
 

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use history::{AttemptFact, ElementRecord, History, Lookup, StateSet};
-use machine::TaskResults;
 use model::{Missing, Outcome, RangeSet, Refused, RunId, TaskPosition, TaskState};
 use prost::Message;
 use proto::record;
+use state_machine::TaskResults;
 
 use crate::Resolved;
 

@@ -1,10 +1,10 @@
 //! When elements are expected to start and to end, and what that rests on.
 
-use machine::queue::QueuedTask;
-use machine::{ActiveAttempt, Run, State};
 use model::{TimeBasis, text};
 use proto::api;
 use reactor::placement::{Expected, guess};
+use state_machine::queue::QueuedTask;
+use state_machine::{ActiveAttempt, Run, State};
 
 /// `in about 5m 0s, when run 3 ends (guessed from the last tasks of its owner)`.
 pub(crate) fn start_text(expected: &Expected, now_ms: u64) -> String {

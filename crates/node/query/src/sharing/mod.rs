@@ -7,13 +7,13 @@ mod workload;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use machine::State;
-use machine::sharing::Dominant;
 use model::NodeId;
 use proto::api;
 use reactor::placement::standing::{Standing, capacity};
 use reactor::placement::{Expected, Needs, NodeAvailability, PlacementInput, Plan};
 use reactor::pools;
+use state_machine::State;
+use state_machine::sharing::Dominant;
 
 pub use usage::{GroupBy, series, usage};
 pub use workload::workload;
@@ -53,7 +53,7 @@ pub fn shares(state: &State, now_ms: u64) -> api::Shares {
             runs: state.owner_run_count(owner),
         }
     };
-    let machine::sharing::Settings { fair_share, half_life_ms, min_run_time_ms, .. } =
+    let state_machine::sharing::Settings { fair_share, half_life_ms, min_run_time_ms, .. } =
         state.sharing().settings();
     api::Shares {
         fair_share,
@@ -119,7 +119,7 @@ pub(crate) fn plan(view: &View, now_ms: u64) -> Plan {
 
 /// What the pools are about to do.
 pub(crate) fn needs(view: &View, now_ms: u64) -> Needs {
-    let allowed = |pool: &machine::Pool| {
+    let allowed = |pool: &state_machine::Pool| {
         let may_grow =
             !pool.is_removed && pool.problem.is_empty() && pools::retry_ms(pool) <= now_ms;
         u64::from(may_grow) * u64::from(pool.spec.max).saturating_sub(pool.machines.len() as u64)

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use history::{AttemptFact, History};
-use machine::{Assigned, Run};
 use model::{JobId, JobSpec, Outcome, TaskSpec, gpus};
 use proto::api::{UsageReport, UsageRow};
+use state_machine::{Assigned, Run};
 
 use super::{HOUR_MS, past};
 use crate::view::View;

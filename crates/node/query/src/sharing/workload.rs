@@ -41,13 +41,13 @@ pub fn workload(view: &View, history: &History, since_ms: u64, from: RunId) -> W
 }
 
 /// Whether a node is simulated for the whole time.
-fn stays(node: &machine::Node) -> bool {
+fn stays(node: &state_machine::Node) -> bool {
     node.takes_work() && node.ecs().is_none()
 }
 
 fn cluster(view: &View) -> Workload {
     let nodes = view.state.nodes().values().filter(|node| stays(node));
-    let node = |node: &std::sync::Arc<machine::Node>| WorkloadNode {
+    let node = |node: &std::sync::Arc<state_machine::Node>| WorkloadNode {
         name: node.name.clone(),
         capacity: Some(proto::resources(node.capacity, &node.counted)),
         labels: node.labels.clone().into_iter().map(|(key, value)| Label { key, value }).collect(),

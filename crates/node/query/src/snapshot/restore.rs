@@ -4,8 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use history::{AttemptFact, ElementsEnd, Fact, RunFact, RunHead};
-use machine::snapshot::UnsuccessfulByTask;
-use machine::{State, TaskResults, TaskRun, Verdict};
 use model::{
     Artifacts, Cause, Ending, Fence, NodeId, Outcome, RangeSet, Results, RunId, TaskPosition,
     TaskState,
@@ -13,6 +11,8 @@ use model::{
 use proto::record::{
     EndedAttempt, LastAttempt, SnapshotHistory, StateCount, SucceededChild, UnsuccessfulElements,
 };
+use state_machine::snapshot::UnsuccessfulByTask;
+use state_machine::{State, TaskResults, TaskRun, Verdict};
 
 use super::messages::{attempt_fact, elements, elements_end, restored};
 use crate::facts::{RESTORED, profile};

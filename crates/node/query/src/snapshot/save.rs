@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use history::{AttemptFact, ElementRecord, ElementsEnd, History, Lookup, StateSet};
-use machine::{Run, State};
 use model::{RangeSet, RunId, TaskPosition, TaskState};
 use proto::record::{
     EndedTask, LastAttempt, SnapshotHistory, StateCount, SucceededChild, UnsuccessfulElements,
 };
+use state_machine::{Run, State};
 
 use super::messages::{attempt, elements, restored};
 use crate::live::ended_of;

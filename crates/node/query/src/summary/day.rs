@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use history::History;
-use machine::Schedule;
 use model::{ScheduleId, TaskState, TickOutcome};
 use proto::api;
+use state_machine::Schedule;
 use timetable::Zones;
 
 use super::attention::{Approval, FailingJob, Failures, approvals};

@@ -1,7 +1,7 @@
 //! Explains what graphs wait for: parents, other runs, a person, or children.
 
-use machine::{GraphRun, Run};
 use model::{RangeSet, TaskPosition, TaskState};
+use state_machine::{GraphRun, Run};
 
 use super::answer::{Reason, ReasonCode, Why};
 use super::context::Context;

@@ -3,9 +3,9 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use machine::node::Assigned;
-use machine::{Node, State};
 use model::{Amounts, RunId, TaskPosition};
+use state_machine::node::Assigned;
+use state_machine::{Node, State};
 
 use super::answer::Holder;
 

@@ -1,7 +1,7 @@
 //! Explains elements that wait for a lock.
 
-use machine::State;
 use model::{Amounts, RunId, TaskSpec};
+use state_machine::State;
 
 use super::answer::{Holder, Reason, ReasonCode};
 use crate::locks;

@@ -1,10 +1,10 @@
 //! Explains for each node why it cannot take one more element, which runs hold its resources, and
 //! which get them first.
 
-use machine::node::Assigned;
-use machine::{Demand, Misfit, Node, Room};
 use model::counted::{shown_amount, shown_name};
 use model::{Capabilities, NodeId, Resources, TaskSpec, text};
+use state_machine::node::Assigned;
+use state_machine::{Demand, Misfit, Node, Room};
 
 use super::super::nodes::describe_drain;
 use super::answer::{Reason, ReasonCode, count_of, some_of};

@@ -3,8 +3,8 @@
 //! Resources do not include open files and processes. A node that runs out of those starts nothing
 //! until another task ends, and waiting elements must not be counted as running.
 
-use machine::ActiveAttempt;
 use model::{NodeId, text};
+use state_machine::ActiveAttempt;
 
 use super::answer::{Reason, ReasonCode};
 use super::context::Context;

@@ -1,7 +1,7 @@
 //! Points out that a child waits for what its own parent holds, which may be for ever.
 
-use machine::{Run, State};
 use model::RunId;
+use state_machine::{Run, State};
 
 use super::answer::{Reason, ReasonCode};
 

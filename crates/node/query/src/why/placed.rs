@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use machine::{ActiveAttempt, Progress, Run};
 use model::outcome::signal_name;
 use model::{Attempt, Cause, NodeId, RangeSet, StopCause, TaskPosition, TaskState, text};
+use state_machine::{ActiveAttempt, Progress, Run};
 
 use super::super::live::shown_state;
 use super::super::nodes::describe_drain;

@@ -1,8 +1,8 @@
 //! Explains what the pools do for an element that no node has room for.
 
-use machine::{Demand, Pool};
 use model::{TaskSpec, text};
 use reactor::placement::Needs;
+use state_machine::{Demand, Pool};
 
 use super::answer::{Reason, ReasonCode, count_of};
 use super::context::Context;

@@ -2,8 +2,8 @@
 
 use std::cmp::Reverse;
 
-use machine::{Demand, Room};
 use model::{JobSpec, RunId, TaskPosition, TaskSpec};
+use state_machine::{Demand, Room};
 
 use super::answer::{Reason, ReasonCode, count_of};
 use super::context::Context;

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::{ElementRecord, StateSet};
-use machine::Run;
 use model::{RangeSet, RunId, StopCause, TaskPosition, TaskSpec, text};
 use proto::api::OwnerShare;
+use state_machine::Run;
 
 use super::answer::{Reason, ReasonCode, count_of};
 use super::context::Context;

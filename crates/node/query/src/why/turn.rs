@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use machine::queue::QueuedTask;
-use machine::{Demand, Run};
 use model::quota::Shortage;
 use model::{NodeId, RunId, TaskSpec, TimeBasis, text};
 use reactor::placement::{Expected, Obstacle, Plan, limits_in_the_way};
+use state_machine::queue::QueuedTask;
+use state_machine::{Demand, Run};
 
 use super::answer::{Reason, ReasonCode, some_of};
 use crate::view::View;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use machine::{Answer, Shape};
 use model::{JobSpec, TaskSpec};
 use proto::record::{Batch, Command, Header, SubmitJob, command::Kind};
+use state_machine::{Answer, Shape};
 
 use super::answer::ReasonCode;
 use super::turn::Turn;
@@ -32,7 +32,7 @@ pub(crate) fn obstacles(view: &View, now_ms: u64, job: &JobSpec) -> Vec<Vec<Stri
     }
     let mut tried: BTreeMap<(Shape, u64), Vec<String>> = BTreeMap::new();
     let of_task = |task: &TaskSpec| {
-        let key = (Shape::of(job, task, None), machine::queue::timeout_ms(task));
+        let key = (Shape::of(job, task, None), state_machine::queue::timeout_ms(task));
         if task.is_gate() || tried.len() == PLANS_MAX && !tried.contains_key(&key) {
             return Vec::new();
         }

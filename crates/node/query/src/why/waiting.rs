@@ -4,9 +4,9 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use machine::{RetryState, Run, TaskRun};
 use model::{RangeSet, RunId, TaskPosition, TaskState, text};
 use reactor::placement::Needs;
+use state_machine::{RetryState, Run, TaskRun};
 
 use super::answer::ReasonCode::{Behind, Gang, Held, KeptFree, Locked, Next, NoRoom, Quota};
 use super::answer::{Reason, ReasonCode, Why, count_of};

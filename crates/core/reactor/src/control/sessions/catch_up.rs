@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use machine::{Node, State};
 use model::{Attempt, Ending, Outcome, StopCause};
 use proto::job::AttemptEnd;
+use state_machine::{Node, State};
 
 use super::messages::{assign, assignments, stop, withdraw};
 use crate::control::effect::{Effect, SessionId};

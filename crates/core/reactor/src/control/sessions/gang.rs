@@ -1,9 +1,9 @@
 //! What a member of a gang is told about the others.
 
-use machine::{Run, State};
 use model::job::slurm;
 use model::{Attempt, Gang, NodeId};
 use proto::job::{SignalTarget, Task, Variable};
+use state_machine::{Run, State};
 
 /// The ports that gangs meet at. The kernel gives none of them to outgoing connections by default.
 const PORTS: std::ops::Range<u64> = 20_000..32_000;

@@ -1,12 +1,12 @@
 //! Builds the messages to workers, and the commands for what workers report.
 
-use machine::{Assigned, Progress, Run, State};
 use model::job::graph::reference;
 use model::{Attempt, Container, Element, Fence, NodeId, RunId, StopCause, TaskPosition, instant};
 use prost::Message;
 use proto::job::{self, AssignedElement, AttemptEnd, AttemptStart, StopAttempts, WithdrawAttempts};
 use proto::record::{self, command::Kind};
 use proto::session::{Assign, Assignment, RequestHello, TaskToken, ToWorker, to_worker};
+use state_machine::{Assigned, Progress, Run, State};
 
 use super::gang;
 use crate::control::effect::{Effect, SessionId};

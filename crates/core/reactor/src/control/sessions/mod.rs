@@ -15,10 +15,10 @@ mod renewal;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use machine::{Answer, State};
 use model::{Attempt, Capabilities, Counted, Ending, NodeId, NotStarted, Outcome};
 use proto::record::{self, command::Kind};
 use proto::session::{Hello, LeaseAck, ReportAck, ToControl, Welcome, to_control, to_worker};
+use state_machine::{Answer, State};
 
 use super::batch::{Batcher, Origin};
 use super::effect::{Connections, Effect, SessionId};
@@ -84,7 +84,7 @@ impl Session {
     /// The resources that the node offers. Older control nodes do not know counted resources.
     fn capacity(&self, level: u32) -> proto::job::Resources {
         let mut capacity = self.hello.capacity.clone().unwrap_or_default();
-        if level < machine::LEVEL_HOLD {
+        if level < state_machine::LEVEL_HOLD {
             capacity.counted.clear();
         }
         capacity
@@ -140,7 +140,7 @@ impl Sessions {
     }
 
     /// The lease that a node should have. 0 for none, as for one that could not keep to it.
-    fn lease_ms(&self, state: &machine::State, node: NodeId) -> u64 {
+    fn lease_ms(&self, state: &state_machine::State, node: NodeId) -> u64 {
         let can_keep =
             state.node(node).is_none_or(|node| node.capabilities().contains(Capabilities::LEASE));
         if !can_keep || self.sole_voter == Some(node) { 0 } else { self.lease_ms }
@@ -271,8 +271,9 @@ impl Sessions {
             let node = context.state.node(session.node);
             let held_ms = node.map(|node| node.lease_ms);
             let capacity = session.capacity(context.state.level());
-            let has_host = |node: &machine::Node| {
-                node.host == session.hello.host || context.state.level() < machine::LEVEL_SHARING
+            let has_host = |node: &state_machine::Node| {
+                node.host == session.hello.host
+                    || context.state.level() < state_machine::LEVEL_SHARING
             };
             let is_complete =
                 node.is_none_or(|node| node.counted == Counted::from(&capacity) && has_host(node));
@@ -365,12 +366,20 @@ impl Sessions {
         &mut self,
         now: Now,
         state: &State,
-        events: &[machine::Event],
+        events: &[state_machine::Event],
         effects: &mut Vec<Effect>,
     ) {
         for event in events {
             match event {
-                machine::Event::Assigned { node, epoch, first_seq, run, task, items, fence } => {
+                state_machine::Event::Assigned {
+                    node,
+                    epoch,
+                    first_seq,
+                    run,
+                    task,
+                    items,
+                    fence,
+                } => {
                     let Some((id, session)) = self.session_of(*node) else { continue };
                     let last = first_seq + items.len() as u64 - 1;
                     if session.epoch != Some(*epoch) || last <= session.sent_seq {
@@ -383,20 +392,20 @@ impl Sessions {
                     let all = assignments(state, of_run, first, *task, *fence, items);
                     assign(id, *epoch, all, effects);
                 }
-                machine::Event::Stop { node, attempts, cause } => {
+                state_machine::Event::Stop { node, attempts, cause } => {
                     effects.extend(self.welcomed(*node).map(|id| stop(id, attempts, *cause)));
                 }
-                machine::Event::Withdraw { node, attempts } => {
+                state_machine::Event::Withdraw { node, attempts } => {
                     effects.extend(self.welcomed(*node).map(|id| withdraw(id, attempts)));
                 }
-                machine::Event::Signal { node, attempts, signal, to } => {
+                state_machine::Event::Signal { node, attempts, signal, to } => {
                     let send = |id| messages::signal(id, attempts, *signal, *to);
                     effects.extend(self.welcomed(*node).map(send));
                 }
                 // A node that is still running will register again, as a new one.
-                machine::Event::NodeRemoved { node, .. } => self.lose_node(*node, effects),
+                state_machine::Event::NodeRemoved { node, .. } => self.lose_node(*node, effects),
                 // One that was taken back is no sign of short tasks.
-                machine::Event::AttemptEnded(ended)
+                state_machine::Event::AttemptEnded(ended)
                     if ended.outcome.ending != Ending::NotStarted(NotStarted::Withdrawn) =>
                 {
                     if let Some((_, session)) = self.session_of(ended.node) {

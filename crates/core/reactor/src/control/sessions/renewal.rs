@@ -3,7 +3,7 @@
 //! That needs a moment without tasks. So while a task waits only for it, the node takes no new work
 //! for a short time. If its tasks outlast that, the pause is not repeated until they have ended.
 
-use machine::{Demand, Room, State};
+use state_machine::{Demand, Room, State};
 
 use super::{Session, Sessions};
 use crate::Now;
@@ -43,7 +43,7 @@ impl Session {
     fn could_run(&self, state: &State, demand: &Demand<'_>, task_level: u32) -> bool {
         let node = state.node(self.node).filter(|node| node.takes_work() && self.epoch.is_some());
         node.is_some_and(|node| {
-            let limits = machine::NodeLimits { task_level, ..self.limits() };
+            let limits = state_machine::NodeLimits { task_level, ..self.limits() };
             Room { limits, ..Room::empty(node) }.fit(demand, 1).is_ok()
         })
     }

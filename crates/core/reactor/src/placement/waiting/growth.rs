@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use machine::queue::QueuedTask;
-use machine::{Node, NodeLimits, Room};
 use model::{NodeId, WhenFull};
+use state_machine::queue::QueuedTask;
+use state_machine::{Node, NodeLimits, Room};
 
 use super::super::gang;
 use super::super::gate::Gate;

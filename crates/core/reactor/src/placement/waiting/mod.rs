@@ -14,9 +14,9 @@ mod victims;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use machine::queue::QueuedTask;
-use machine::{Demand, Shape};
 use model::Gang;
+use state_machine::queue::QueuedTask;
+use state_machine::{Demand, Shape};
 
 use super::gate::Gate;
 use super::input::{Backfill, Obstacle, Plan};

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use machine::queue::QueuedTask;
-use machine::{Shape, State};
 use model::NodeId;
+use state_machine::queue::QueuedTask;
+use state_machine::{Shape, State};
 
 use super::super::gang;
 use super::super::input::Obstacle;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use machine::sharing::Reservation;
-use machine::{Demand, Room, State};
 use model::NodeId;
+use state_machine::sharing::Reservation;
+use state_machine::{Demand, Room, State};
 
 use super::super::candidate::Candidate;
 use super::super::candidates::Candidates;
@@ -100,7 +100,7 @@ impl<'a> Waiter<'a> {
 
     /// How many of its elements would fit at once on the nodes if they ran nothing.
     pub(super) fn room_on_nodes(&self, candidates: &Candidates<'_>, enough: u64) -> u64 {
-        let (none, mut count) = (machine::Taken::default(), 0);
+        let (none, mut count) = (state_machine::Taken::default(), 0);
         for (_, node) in candidates.all() {
             count +=
                 node.room_with(&none).fit(&self.request.demand, self.per_node_max()).unwrap_or(0);
@@ -118,7 +118,7 @@ impl<'a> Waiter<'a> {
             .pools()
             .open()
             .filter(|pool| !is_soon || pool.problem.is_empty() && pool.failures.count == 0);
-        let room = |pool: &machine::Pool| {
+        let room = |pool: &state_machine::Pool| {
             let each =
                 Room::empty(&pool.template).fit(&self.request.demand, self.per_node_max()).ok()?;
             let nodes = pool.machines.values().filter_map(|machine| state.node(machine.node?));

@@ -6,10 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use machine::queue::QueuedTask;
-use machine::{Demand, Shape, State, Taken};
 use model::Counted;
 use proto::record::Preempt;
+use state_machine::queue::QueuedTask;
+use state_machine::{Demand, Shape, State, Taken};
 
 use super::super::candidate::Candidate;
 use super::super::candidates::Candidates;

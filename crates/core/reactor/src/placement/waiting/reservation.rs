@@ -7,11 +7,11 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use machine::queue::QueuedTask;
-use machine::sharing::Reservation;
-use machine::{LEVEL_GUESSES, LEVEL_SHARING, State};
 use model::{NodeId, RunId, TimeBasis};
 use proto::record::Reserve;
+use state_machine::queue::QueuedTask;
+use state_machine::sharing::Reservation;
+use state_machine::{LEVEL_GUESSES, LEVEL_SHARING, State};
 
 use super::super::candidates::Candidates;
 use super::super::forecast::{Forecast, Then};

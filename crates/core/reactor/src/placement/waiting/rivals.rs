@@ -6,7 +6,7 @@
 
 use std::rc::Rc;
 
-use machine::Demand;
+use state_machine::Demand;
 
 use super::super::candidate::Candidate;
 use super::super::candidates::Candidates;

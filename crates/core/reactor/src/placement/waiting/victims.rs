@@ -2,8 +2,8 @@
 
 use std::cmp::Reverse;
 
-use machine::Demand;
 use model::Counted;
+use state_machine::Demand;
 
 use super::super::leaving::{Leaving, Preemptible};
 

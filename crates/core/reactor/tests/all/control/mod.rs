@@ -2,7 +2,6 @@
 //! unfortunate order.
 
 use bytes::Bytes;
-use machine::{Answer, State};
 use model::{ClusterId, JobSpec, NodeId, RunId, TaskSpec};
 use proto::job::AttemptEnd;
 use proto::record::{self, command::Kind};
@@ -10,6 +9,7 @@ use proto::session::{Hello, ToControl, ToWorker, to_control, to_worker};
 use reactor::Now;
 use reactor::control::{Config, Control, Effect, Event, LeaderId, SessionId, Unavailable};
 use reactor::placement::Plan;
+use state_machine::{Answer, State};
 
 mod graphs;
 mod renewal;
@@ -40,7 +40,7 @@ impl World {
             create_cluster: ClusterId::from_bytes(&[7; 16]),
             lease_ms: LEASE_MS,
             sole_voter: NodeId::from_bytes(&[1; 16]),
-            level: machine::LEVEL,
+            level: state_machine::LEVEL,
         });
         World {
             control,
@@ -77,7 +77,7 @@ impl World {
         for effect in self.control.handle(self.now, event) {
             match effect {
                 Effect::Propose { number, record, commands, .. } => {
-                    let batch = machine::decode(1, &record).expect("a batch is a record");
+                    let batch = state_machine::decode(1, &record).expect("a batch is a record");
                     self.commands.push((commands, batch.commands.len()));
                     self.proposed.push((number, record));
                 }
@@ -297,7 +297,7 @@ fn a_snapshot_that_includes_the_batch_in_flight_does_not_block_the_leader() {
     let (_, record) = world.proposed.pop().expect("it is in flight");
     let index = world.index + 1;
     let mut state = world.state().clone();
-    let batch = machine::decode(index, &record).expect("a batch is a record");
+    let batch = state_machine::decode(index, &record).expect("a batch is a record");
     state.apply(index, LEADER, &batch);
     world.index = index;
     world.handle(Event::Restored { index, leader: LEADER, state });
@@ -412,7 +412,7 @@ fn a_new_leader_stamps_by_its_clock_at_the_election() {
     world.deliver((3, 1), Bytes::new());
     world.submit(1);
     let (_, record) = world.proposed.pop().unwrap();
-    let header = machine::decode(0, &record).unwrap().header.unwrap();
+    let header = state_machine::decode(0, &record).unwrap().header.unwrap();
     assert_eq!(header.time_ms, 3_600_000);
 }
 
@@ -425,7 +425,7 @@ fn a_clock_set_before_the_election_counts_while_the_journal_is_still_read() {
     world.deliver((2, 1), Bytes::new());
     world.deliver((3, 1), Bytes::new());
     let (_, record) = world.proposed.pop().expect("it founds the cluster");
-    let header = machine::decode(0, &record).unwrap().header.unwrap();
+    let header = state_machine::decode(0, &record).unwrap().header.unwrap();
     assert_eq!(header.time_ms, 3_600_000);
 }
 

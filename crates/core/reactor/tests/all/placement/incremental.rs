@@ -1,11 +1,11 @@
 //! Compares a planner that has made plans before with a new one: whatever happens to nodes, tasks
 //! and time between two plans, both make the same plan.
 
-use machine::{NodeLimits, State};
 use model::{Ending, NodeId, Outcome, Policy, Resources};
 use proptest::prelude::*;
 use proto::record::{self, command::Kind};
 use reactor::placement::{NodeAvailability, PlacementInput, Planner, plan};
+use state_machine::{NodeLimits, State};
 
 use super::naive::task;
 use super::support::{NOW_MS, Task, apply, cluster, node_id, submit};

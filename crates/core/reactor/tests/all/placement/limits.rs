@@ -2,13 +2,13 @@
 
 #![allow(clippy::unwrap_used)]
 
-use machine::{NodeLimits, State};
 use model::{
     Attempt, Controllers, Counted, Ending, JobSpec, OnOom, Oom, Outcome, Placement, Resources,
     RunId, TaskSpec, Usage,
 };
 use proto::record::{self, command::Kind};
 use reactor::placement::{PlacementInput, plan};
+use state_machine::{NodeLimits, State};
 
 use super::support::{NOW_MS, apply, by_node, cluster, commit, input, node_id};
 
@@ -23,7 +23,7 @@ fn submit(state: &mut State, elements: u32, change: impl FnOnce(&mut TaskSpec)) 
 }
 
 /// Places what fits on the first node, and returns what each of its attempts has, by ordinal.
-fn place<T>(state: &mut State, what: impl Fn(&machine::Assigned) -> T) -> Vec<(u32, T)> {
+fn place<T>(state: &mut State, what: impl Fn(&state_machine::Assigned) -> T) -> Vec<(u32, T)> {
     let planned = plan(state, &input(1, 0));
     commit(state, NOW_MS, planned);
     state.node(node_id(0)).unwrap().assigned.values().map(|at| (at.ordinal, what(at))).collect()
@@ -56,7 +56,7 @@ fn an_element_that_ran_out_of_memory_reserves_more_and_keeps_its_turn() {
         (task.resources.memory_bytes, task.limits.memory_bytes) = (100 * MIB, 200 * MIB);
         task.limits.on_oom = OnOom::parse("x2,max=4GiB").ok();
     });
-    let mib = |at: &machine::Assigned| at.wants.memory_bytes / MIB;
+    let mib = |at: &state_machine::Assigned| at.wants.memory_bytes / MIB;
     assert_eq!(place(&mut state, mib), [(0, 100), (1, 100)]);
     end(&mut state, 0, Some(Oom::Limit));
     assert_eq!(place(&mut state, mib), [(1, 100)]);
@@ -130,14 +130,15 @@ fn the_limits_of_an_image_are_required_of_the_engine_alone() {
     (task.limits.pids, task.limits.is_required) = (10, true);
     let labels = [(model::Container::ENGINE_LABEL.to_owned(), "podman".to_owned())].into();
     let capacity = Resources { cpu_milli: 2_000, memory_bytes: 1 << 30 };
-    let node = machine::Node { labels, capacity, ..Default::default() };
+    let node = state_machine::Node { labels, capacity, ..Default::default() };
     for (image, expected) in [("", [true, false]), ("tool", [false, true])] {
         task.container.image = image.to_owned();
         let requirements = task.requirements();
         let fits = [(all, none), (none, all)].map(|(enforced, enforced_by_engine)| {
             let limits = NodeLimits { enforced, enforced_by_engine, ..NodeLimits::default() };
-            let demand = machine::Demand::new(&JobSpec::default(), &task, requirements.as_deref());
-            machine::Room::now(&node, limits).fit(&demand, 1).is_ok()
+            let demand =
+                state_machine::Demand::new(&JobSpec::default(), &task, requirements.as_deref());
+            state_machine::Room::now(&node, limits).fit(&demand, 1).is_ok()
         });
         assert_eq!(fits, expected, "{image}");
     }

@@ -2,10 +2,10 @@
 
 #![allow(clippy::unwrap_used)]
 
-use machine::State;
 use model::{ArraySpec, Ending, JobSpec, Outcome, RunId, TaskSpec};
 use proto::record::{self, command::Kind};
 use reactor::placement::plan;
+use state_machine::State;
 
 use super::support::{NOW_MS, apply, cluster, commit, input, node_id, placed};
 

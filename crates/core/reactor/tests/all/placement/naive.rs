@@ -5,10 +5,10 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use machine::State;
 use model::{NodeId, Placement, Policy, Resources, RunId, WhenFull};
 use proptest::prelude::*;
 use reactor::placement::{PlacementInput, Plan, plan};
+use state_machine::State;
 
 use super::support::{Allocations, NOW_MS, Task, cluster, commit, input, placed, submit};
 
@@ -67,7 +67,7 @@ impl NaiveNode {
 
 /// The nodes as they are in the state.
 fn allocated(state: &State) -> BTreeMap<NodeId, NaiveNode> {
-    let allocated = |node: &machine::Node| NaiveNode {
+    let allocated = |node: &state_machine::Node| NaiveNode {
         capacity: node.capacity,
         used: node.allocated,
         count: node.running(),

@@ -1,8 +1,8 @@
 //! Tests of each policy, with nodes that have and have not made an offer.
 
-use machine::State;
 use model::Policy;
 use reactor::placement::{Plan, plan};
+use state_machine::State;
 
 use super::support::{NOW_MS, Task, apply, by_node, cluster, commit, input, node_id, submit};
 

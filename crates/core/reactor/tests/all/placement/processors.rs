@@ -1,9 +1,9 @@
 //! A processor gets only what it supports, from the planner and from the machine.
 
-use machine::{Event, State};
 use model::{Constraint, JobSpec, TaskSpec};
 use proto::record::{self, Batch, Command, Header, command::Kind};
 use reactor::placement::{PlacementInput, plan};
+use state_machine::{Event, State};
 
 use super::support::{NOW_MS, apply, by_node, cluster, input, node_id};
 

@@ -1,10 +1,10 @@
 //! Tests that a big task gets its turn among an endless stream of small ones, and that no node is
 //! reserved in vain.
 
-use machine::State;
 use model::{Attempt, Ending, NodeId, NotStarted, Outcome, RunId, StopCause};
 use proto::record::{self, command::Kind};
 use reactor::placement::{parked, plan};
+use state_machine::State;
 
 use super::support::{NOW_MS, Task, apply, cluster, commit, input, submit};
 

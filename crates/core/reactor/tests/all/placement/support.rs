@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use machine::{Event, State};
 use model::{ArraySpec, JobSpec, NodeId, Placement, Resources, RunId, TaskSpec};
 use proto::record::{self, Batch, Command, Header, command::Kind};
 use reactor::placement::{PlacementInput, Plan};
+use state_machine::{Event, State};
 
 pub(crate) const NOW_MS: u64 = 1_000;
 
@@ -37,7 +37,8 @@ pub(crate) fn node_id(node: usize) -> NodeId {
 
 pub(crate) fn apply(state: &mut State, time_ms: u64, kind: Kind) -> Vec<Event> {
     let incarnation = state.cluster().map_or(0, |cluster| cluster.incarnation.into());
-    let header = Some(Header { level: machine::LEVEL, incarnation, time_ms, ..Default::default() });
+    let header =
+        Some(Header { level: state_machine::LEVEL, incarnation, time_ms, ..Default::default() });
     let batch = Batch { header, commands: vec![Command { kind: Some(kind) }] };
     state.apply(state.applied() + 1, (0, 0), &batch).events
 }

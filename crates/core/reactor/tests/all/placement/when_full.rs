@@ -1,8 +1,8 @@
 //! Tests of `when_full: fail`: elements that no node has room for end instead of waiting.
 
-use machine::State;
 use model::{TaskState, WhenFull};
 use reactor::placement::{Plan, plan};
+use state_machine::State;
 
 use super::support::{NOW_MS, Task, cluster, commit, input, node_id, submit};
 

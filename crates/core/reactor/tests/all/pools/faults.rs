@@ -1,11 +1,11 @@
 //! Pools while providers, machines and leaders fail.
 
-use machine::Answer;
 use model::OnLost;
 use model::pool::{CallError, ListedState, machine_id};
 use proptest::prelude::*;
 use proto::record::{self, command::Kind};
 use reactor::pools::Call;
+use state_machine::Answer;
 
 use super::world::{IDLE_S, Instance, START_TIMEOUT_S, World, pool};
 

@@ -1,8 +1,8 @@
 //! How many machines are started, and when they end.
 
-use machine::{Answer, Refusal};
 use model::{Constraint, Counted, NodeId, Resources, TaskSpec, WhenFull};
 use proto::record::{self, command::Kind};
+use state_machine::{Answer, Refusal};
 
 use super::world::{IDLE_S, World, admit, pool};
 

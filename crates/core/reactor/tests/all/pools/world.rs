@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use machine::{Answer, Pool, State, snapshot};
 use model::pool::{CallError, Listed, ListedState, machine_id};
 use model::{ArraySpec, JobSpec, NodeId, Resources, TaskSpec};
 use proto::job::{self, pool::Provider};
@@ -12,6 +11,7 @@ use reactor::Now;
 use reactor::control::{Connection, Connections};
 use reactor::placement::{NodeAvailability, PlacementInput, plan};
 use reactor::pools::{Call, Reply, Scaler, Step};
+use state_machine::{Answer, Pool, State, snapshot};
 
 pub(super) const IDLE_S: u64 = 60;
 pub(super) const START_TIMEOUT_S: u64 = 300;
@@ -78,7 +78,7 @@ impl World {
     pub(super) fn apply(&mut self, kind: Kind) -> Answer {
         let incarnation = self.state.cluster().map_or(0, |cluster| cluster.incarnation.into());
         let header = Header {
-            level: machine::LEVEL,
+            level: state_machine::LEVEL,
             incarnation,
             time_ms: self.now_ms,
             ..Default::default()
@@ -109,7 +109,7 @@ impl World {
 
     pub(super) fn end_all(&mut self, outcome: &model::Outcome) {
         for node in self.state.nodes().clone().values() {
-            let end = |at: &machine::Assigned| {
+            let end = |at: &state_machine::Assigned| {
                 let run = self.state.run(at.run).unwrap();
                 let number = run.tasks[0].live[&at.ordinal].number;
                 let element = model::Element { run: at.run, task: 0, index: at.ordinal + 1 };
@@ -142,7 +142,7 @@ impl World {
         self.state.pools().iter().map(|pool| pool.machines.len()).collect()
     }
 
-    pub(super) fn first_node(&self) -> Arc<machine::Node> {
+    pub(super) fn first_node(&self) -> Arc<state_machine::Node> {
         self.state.nodes().values().next().unwrap().clone()
     }
 
@@ -260,11 +260,11 @@ impl World {
     pub(super) fn add_own_node(&mut self, cpus: u64) -> NodeId {
         let capacity = Resources { cpu_milli: cpus * 1000, memory_bytes: 64 << 20 };
         let id = NodeId::from_bytes(&[7; 16]).unwrap();
-        self.register(id, "own", &machine::Node { capacity, ..Default::default() });
+        self.register(id, "own", &state_machine::Node { capacity, ..Default::default() });
         id
     }
 
-    fn register(&mut self, node: NodeId, name: &str, like: &machine::Node) {
+    fn register(&mut self, node: NodeId, name: &str, like: &state_machine::Node) {
         let label = |(key, value)| job::Label { key, value };
         self.commit(Kind::RegisterNode(record::RegisterNode {
             node_id: node.to_bytes(),

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use machine::State;
 use model::slots::Slots;
 use model::{ArraySpec, Attempt, ClusterId, Element, Ending, JobSpec, NodeId, Outcome, Resources};
 use model::{Counted, Placement, RunId, TaskSpec};
@@ -15,6 +14,7 @@ use reactor::Now;
 use reactor::control::{self, Config, Control};
 use reactor::placement::{Plan, plan};
 use reactor::worker::{self, Worker};
+use state_machine::State;
 
 /// The duration of a message between nodes, of a commit, and of a plan.
 const LATENCY_US: u64 = 200;
@@ -59,7 +59,7 @@ impl World {
             create_cluster,
             lease_ms: 30_000,
             sole_voter: None,
-            level: machine::LEVEL,
+            level: state_machine::LEVEL,
         });
         let mut world = World {
             now_us: 1_000_000,

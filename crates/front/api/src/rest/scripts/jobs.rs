@@ -3,11 +3,11 @@
 use axum::Json;
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
+use driver_http::Verdict;
 use http::Uri;
 use http::header::CONTENT_TYPE;
 use model::Missing;
 use node_services::{LogsRequest, Refused};
-use processor::Verdict;
 use proto::api::{CancelRequest, ListRunsRequest, SetPriorityRequest};
 use serde::{Deserialize, Serialize};
 
@@ -47,8 +47,8 @@ pub(super) async fn kill(
     Id(id): Id,
 ) -> Result<Json<JobStatus>, Problem> {
     let may_come_late = uri.path().starts_with("/processor")
-        && processor::is_request_id(&id)
-        && id != processor::PROBE_ID;
+        && driver_http::is_request_id(&id)
+        && id != driver_http::PROBE_ID;
     let run = match find(&rest, &caller, &uri, &id).await {
         Err(Refused::NotFound(..)) if may_come_late => {
             status::forbid(&rest.service, &caller, &id).await?

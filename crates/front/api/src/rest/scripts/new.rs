@@ -2,10 +2,10 @@
 
 use axum::Json;
 use axum::extract::{FromRequest, Multipart, Request, State};
+use driver_http::{Command, Job};
 use http::header::CONTENT_TYPE;
 use model::{OnLost, TaskSpec, Upload};
 use node_services::Refused;
-use processor::{Command, Job};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -63,7 +63,7 @@ async fn start(
 ) -> Result<Json<JobStatus>, Problem> {
     let Job { commands, mut environment, request_id, grace_seconds } = job;
     if !request_id.is_empty()
-        && (!processor::is_request_id(&request_id) || request_id == processor::PROBE_ID)
+        && (!driver_http::is_request_id(&request_id) || request_id == driver_http::PROBE_ID)
     {
         let problem =
             "request_id: has at most 100 letters, digits, `-` and `_`, and is not `probe`";

@@ -1,8 +1,8 @@
 //! A run as a job of the protocol: how it is found by its id, and its status.
 
+use driver_http::{State, Status, Verdict};
 use model::{Ending, JobSpec, Keep, Outcome, Retention, Role, Runner, TaskSpec, TaskState};
 use node_services::Refused;
-use processor::{State, Status, Verdict};
 use serde::Serialize;
 
 use crate::caller::Caller;
@@ -69,7 +69,7 @@ pub(super) async fn find(
     caller.require_role(Role::Viewer, "look at a job")?;
     let (owner, name) = (caller.resolve_owner(""), format!("{PREFIX}{id}"));
     let by_key = service.handle.state().view().await?.state.run_by_idempotency_key(&owner, &name);
-    if by_key.is_some() || !processor::is_request_id(id) || id == processor::PROBE_ID {
+    if by_key.is_some() || !driver_http::is_request_id(id) || id == driver_http::PROBE_ID {
         return Ok(by_key.map(|run| run.0));
     }
     // Keys are forgotten after a day.

@@ -14,7 +14,7 @@ use super::*;
 mod files;
 
 /// A cluster with two runs, one of which has an item list.
-fn state(items: Items) -> machine::State {
+fn state(items: Items) -> state_machine::State {
     let task = |items| {
         let array = Some(ArraySpec { first: 1, last: 3, step: 1, parallel_max: 0 });
         TaskSpec { array, items, ..TaskSpec::new(vec!["true".into()]) }
@@ -23,12 +23,16 @@ fn state(items: Items) -> machine::State {
 }
 
 /// A cluster with a run for each task.
-fn state_with(tasks: impl IntoIterator<Item = TaskSpec>) -> machine::State {
-    let mut state = machine::State::new();
+fn state_with(tasks: impl IntoIterator<Item = TaskSpec>) -> state_machine::State {
+    let mut state = state_machine::State::new();
     let mut apply = |kind| {
         let incarnation = state.cluster().map_or(0, |cluster| cluster.incarnation.into());
-        let header =
-            Some(Header { level: machine::LEVEL, incarnation, time_ms: 5, ..Default::default() });
+        let header = Some(Header {
+            level: state_machine::LEVEL,
+            incarnation,
+            time_ms: 5,
+            ..Default::default()
+        });
         let batch = Batch { header, commands: vec![Command { kind: Some(kind) }] };
         state.apply(state.applied() + 1, (0, 0), &batch);
     };
@@ -40,7 +44,7 @@ fn state_with(tasks: impl IntoIterator<Item = TaskSpec>) -> machine::State {
     state
 }
 
-fn head(state: &machine::State) -> Head {
+fn head(state: &state_machine::State) -> Head {
     let cluster = state.cluster().unwrap();
     Head {
         cluster_id: cluster.id.0,
@@ -48,7 +52,7 @@ fn head(state: &machine::State) -> Head {
         index: state.applied(),
         taken_ms: 7,
         version: "0.1.0".to_owned(),
-        level: machine::LEVEL,
+        level: state_machine::LEVEL,
         journal: None,
     }
 }
@@ -62,7 +66,7 @@ fn stored_lists() -> (tempfile::TempDir, Arc<Lists>, Items) {
     (dir, stored_lists, items)
 }
 
-fn bytes(head: &Head, state: &machine::State, stored_lists: &Lists) -> Vec<u8> {
+fn bytes(head: &Head, state: &state_machine::State, stored_lists: &Lists) -> Vec<u8> {
     let sources = Sources {
         unsuccessful: &|_, _| None,
         history: &mut std::iter::empty(),
@@ -72,7 +76,7 @@ fn bytes(head: &Head, state: &machine::State, stored_lists: &Lists) -> Vec<u8> {
     written(head, state, sources)
 }
 
-fn written(head: &Head, state: &machine::State, sources: Sources<'_>) -> Vec<u8> {
+fn written(head: &Head, state: &state_machine::State, sources: Sources<'_>) -> Vec<u8> {
     let mut bytes = Vec::new();
     write(head, state, sources, &mut |piece| {
         bytes.extend(piece);
@@ -188,7 +192,7 @@ fn the_error_names_a_newer_version() {
     let (_dir, stored_lists, items) = stored_lists();
     let state = state(items);
     let version = "9.8.7".to_owned();
-    let head = Head { level: machine::LEVEL + 1, version, ..head(&state) };
+    let head = Head { level: state_machine::LEVEL + 1, version, ..head(&state) };
     let error = check(&bytes(&head, &state, &stored_lists)[..]).unwrap_err().to_string();
     assert!(error.contains("9.8.7") && error.contains("hint: use that version"), "{error}");
 }
@@ -197,7 +201,7 @@ fn the_error_names_a_newer_version() {
 fn the_checksums_of_a_newer_version_are_verified_whatever_its_parts_are() {
     use super::format::{Kind, MAGIC, part};
     let (_dir, _, items) = stored_lists();
-    let head = Head { level: machine::LEVEL + 1, ..head(&state(items)) };
+    let head = Head { level: state_machine::LEVEL + 1, ..head(&state(items)) };
     let (first, seed) = part(Kind::Head, 0, &serde_json::to_vec(&head).unwrap(), 0);
     let (new, end) = (part(Kind::Unknown, 1, b"new", seed).0, part(Kind::End, 2, b"?", seed).0);
     let mut whole = [&MAGIC[..], &first, &new, &end].concat();

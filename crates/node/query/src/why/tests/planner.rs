@@ -49,7 +49,7 @@ fn explanations_agree_with_the_planner() {
             let elsewhere = has(Behind) || has(KeptFree) || has(Next) || has(ArrayLimit);
             assert!(!free || elsewhere, "run {run}: {waits:#?}");
             // For each full node exactly its prefetched elements are listed.
-            let full = |(id, node): &(&NodeId, &Arc<machine::Node>)| {
+            let full = |(id, node): &(&NodeId, &Arc<state_machine::Node>)| {
                 let ever = node.capacity.has_room(Resources::default(), spec.resources);
                 world.view.is_ready(**id) && ever && node.prefetched > 0 && !free
             };

@@ -54,7 +54,7 @@ fn a_cluster_that_is_older_than_fair_share_keeps_its_order() {
         world.restart();
         world.state.sharing().settings().fair_share
     };
-    assert_eq!([10, machine::LEVEL].map(is_on), [false, true]);
+    assert_eq!([10, state_machine::LEVEL].map(is_on), [false, true]);
 }
 
 #[test]

@@ -12,11 +12,11 @@ mod quotas;
 mod reservations;
 mod together;
 
-use machine::{Event, State};
 use model::{ArraySpec, Attempt, Ending, JobSpec, Outcome, Quota, RunId, StopCause, TaskSpec};
 use proto::job::{AttemptEnd, AttemptStart};
 use proto::record::{self, command::Kind};
 use reactor::placement::{Expected, PlacementInput, Plan, plan};
+use state_machine::{Event, State};
 
 use super::support::{NOW_MS, apply, cluster, commit, input};
 
@@ -139,7 +139,7 @@ impl World {
     /// The attempts that have room, with their nodes, in the order of runs and elements.
     fn attempts(
         &self,
-        wanted: impl Fn(u64, &machine::ActiveAttempt) -> bool,
+        wanted: impl Fn(u64, &state_machine::ActiveAttempt) -> bool,
     ) -> Vec<(model::NodeId, Attempt)> {
         let mut found = Vec::new();
         for (id, run) in self.state.runs().iter() {
@@ -207,7 +207,7 @@ impl World {
         }
     }
 
-    fn run(&self, run: u64) -> std::sync::Arc<machine::Run> {
+    fn run(&self, run: u64) -> std::sync::Arc<state_machine::Run> {
         self.state.run(RunId(run)).unwrap()
     }
 
@@ -244,8 +244,8 @@ impl World {
 
     /// Goes on with what a snapshot has of the state.
     fn restart(&mut self) {
-        let mut reader = machine::snapshot::Reader::new();
-        machine::snapshot::encode(&self.state).for_each(|chunk| reader.push(&chunk).unwrap());
+        let mut reader = state_machine::snapshot::Reader::new();
+        state_machine::snapshot::encode(&self.state).for_each(|chunk| reader.push(&chunk).unwrap());
         self.state = reader.finish().unwrap();
     }
 }

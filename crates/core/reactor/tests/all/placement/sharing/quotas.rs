@@ -1,6 +1,6 @@
 //! No owner gets more than its quota, and the rest goes to others.
 
-use machine::PickRefusal;
+use state_machine::PickRefusal;
 
 use super::super::support::node_id;
 use super::*;

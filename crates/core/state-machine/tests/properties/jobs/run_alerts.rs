@@ -1,0 +1,129 @@
+//! Alerts of any run, chains of jobs, and what the cluster keeps about alerts.
+
+use model::definition::AlertKind::{self, Failed, Succeeded};
+use model::definition::{Alert, AlertTarget};
+use model::{JobDefinition, RunId};
+use proto::record::{self, EndWebhook, command::Kind};
+use state_machine::{Answer, LEVEL_ALERTS};
+
+use super::support::*;
+use crate::world::{World, rendered, restored};
+
+fn alert(on: AlertKind, receiver: &str) -> Alert {
+    let mut alert = Alert::new(on, AlertTarget::parse(receiver).unwrap());
+    alert.author.owner = "ann".into();
+    alert
+}
+
+fn with_alerts(mut definition: JobDefinition, alerts: &[(AlertKind, &str)]) -> JobDefinition {
+    definition.job.alerts = alerts.iter().map(|(on, receiver)| alert(*on, receiver)).collect();
+    definition
+}
+
+fn submit(world: &mut World, definition: &JobDefinition) -> u64 {
+    let job = proto::encode_job(&definition.job);
+    match world.accept(Kind::SubmitJob(record::SubmitJob { job, ..Default::default() })) {
+        Answer::Submitted { run, .. } => run.0,
+        other => panic!("{other:?}"),
+    }
+}
+
+/// The messages that wait, each as its run, its kind, its receiver and its schedule.
+fn waiting(world: &World) -> Vec<String> {
+    let all = world.state.webhooks().after(0);
+    all.map(|one| format!("{} {} {} {}", one.run, one.kind, one.url, one.schedule)).collect()
+}
+
+#[test]
+fn a_run_tells_of_its_failure_or_success_but_not_of_a_cancel() {
+    let mut world = World::with_node();
+    let definition = with_alerts(job(""), &[(Failed, "ops"), (Succeeded, "a@example.org")]);
+    let [failed, succeeded, canceled] = [(); 3].map(|()| submit(&mut world, &definition));
+    world.end(failed, FAILURE);
+    world.end(succeeded, SUCCESS);
+    world.accept(cancel(canceled));
+    assert_eq!(waiting(&world), ["1 failed receiver:ops ", "2 succeeded mail:a@example.org "]);
+}
+
+#[test]
+fn a_schedule_covers_its_ticks_and_the_job_all_runs_but_none_twice() {
+    let of_ticks = nightly(|schedule| schedule.alerts = vec![alert(Failed, "ticks")]);
+    let of_all = with_alerts(of_ticks.clone(), &[(Failed, "all"), (Succeeded, "all")]);
+    for (definition, expected) in [
+        (of_ticks, &["1 failed receiver:ticks 1"][..]),
+        (
+            of_all,
+            &["1 failed receiver:ticks 1", "2 succeeded receiver:all 1", "3 failed receiver:all "],
+        ),
+    ] {
+        let mut world = World::with_job(&definition);
+        for (second, how) in [(1, FAILURE), (2, SUCCESS)] {
+            world.tick([second]);
+            world.end(second, how);
+        }
+        world.accept(backfill([1]));
+        world.end(3, FAILURE);
+        assert_eq!(waiting(&world), expected);
+    }
+}
+
+#[test]
+fn a_chain_of_jobs_ends_where_it_would_become_a_circle() {
+    let mut world = World::with_node();
+    for (name, next) in [("a", "job:b"), ("b", "job:c"), ("c", "job:a")] {
+        world.accept(apply(&with_alerts(job(name), &[(Succeeded, next)])));
+    }
+    let first = submit(&mut world, &with_alerts(job(""), &[(Succeeded, "job:a")]));
+    world.end(first, SUCCESS);
+    for (run, name) in [(2, "a"), (3, "b"), (4, "c")] {
+        assert_eq!(world.state.run(RunId(run)).unwrap().spec.name, name);
+        world.end(run, SUCCESS);
+    }
+    assert!(world.live_runs().is_empty() && world.has_lost_an_alert());
+    let last = world.state.alerts().ended().next_back().unwrap();
+    assert!(last.alert.as_ref().unwrap().error.contains("circle"), "{last:?}");
+}
+
+#[test]
+fn a_run_starts_no_job_of_another_owner() {
+    let mut world = World::with_job(&job("next"));
+    let mut of_bob = with_alerts(job("mine"), &[(Succeeded, "job:next")]);
+    of_bob.job.alerts[0].author.owner = "bob".into();
+    let run = submit(&mut world, &of_bob);
+    world.end(run, SUCCESS);
+    assert!(world.live_runs().is_empty() && world.has_lost_an_alert());
+}
+
+#[test]
+fn settings_and_outcomes_survive_a_snapshot_and_outcomes_have_no_url() {
+    let mut world = World::with_job(&nightly(|schedule| schedule.alerts = vec![webhook(Failed)]));
+    let receiver = Some((&AlertTarget::mail("a@example.org")).into());
+    let set = record::SetReceiver { name: "ops".into(), receiver, ..Default::default() };
+    world.accept(Kind::SetReceiver(Box::new(set)));
+    let server = Some(proto::job::MailServer { host: "mail".into(), ..Default::default() });
+    let set = record::SetMailServer { server, ..Default::default() };
+    world.accept(Kind::SetMailServer(Box::new(set)));
+    for second in [1, 2] {
+        world.tick([second]);
+        world.end(second, FAILURE);
+    }
+    let end = |id| Kind::EndWebhook(EndWebhook { id, error: "410".into() });
+    world.accept(end(1));
+    world.apply_at(LEVEL_ALERTS - 1, end(2), (1, 1));
+    let ended: Vec<_> = world.state.alerts().ended().collect();
+    assert_eq!(ended.len(), 1, "older batches replay as they were");
+    assert!(!format!("{ended:?}").contains("alerts.invalid"), "{ended:?}");
+    let read = restored(&world.state, 100);
+    assert!(read.alerts().receiver("ops").is_some() && read.alerts().mail_server().is_some());
+    assert_eq!(rendered(&read), rendered(&world.state));
+}
+
+#[test]
+fn a_backfill_runs_as_many_ticks_at_once_as_it_asks_for() {
+    let mut world = World::with_job(&nightly(|_| {}));
+    let Kind::BackfillSchedule(five) = backfill(1..=5) else { unreachable!() };
+    world.accept(Kind::BackfillSchedule(record::BackfillSchedule { parallel: 3, ..five }));
+    assert_eq!(world.live_runs(), [1, 2, 3]);
+    world.end(2, FAILURE);
+    assert_eq!(world.live_runs(), [1, 3, 4]);
+}

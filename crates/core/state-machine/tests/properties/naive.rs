@@ -1,0 +1,106 @@
+//! A naive model of the queue and the timers, computed from all runs. What the machine maintains
+//! incrementally must be equal to it.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use model::{Capabilities, Placement, Requirements, Resources, RunId, TaskPosition};
+use state_machine::timers::TaskTimer;
+use state_machine::{Shape, State, Timer};
+
+/// A queued task: priority, resources, placement, requirements, run and position.
+pub(crate) type QueuedTask =
+    (u32, Resources, Placement, Option<Arc<Requirements>>, RunId, TaskPosition);
+
+/// All queued tasks by priority, owner, run time, resources and placement, then by age.
+pub(crate) fn queue(state: &State) -> Vec<QueuedTask> {
+    let mut queue = Vec::new();
+    for (id, run) in state.runs().iter() {
+        for ((task, spec), position) in run.tasks.iter().zip(&run.spec.tasks).zip(0..) {
+            let most = spec.indices().parallel_max() as usize;
+            let is_free = most == 0 || task.live.len() < most;
+            if !task.queued.is_empty() && is_free && run.held.is_none() {
+                let requirements = spec.requirements();
+                let (wants, placement) = (spec.resources, spec.placement);
+                queue.push((spec.priority, wants, placement, requirements, id, position));
+            }
+        }
+    }
+    queue.sort_by_key(|(priority, wants, how, requirements, run, task)| {
+        let job = state.run(*run).unwrap().spec.clone();
+        let spec = &job.tasks[*task as usize];
+        let needs = Capabilities::needed_by(&job, spec);
+        let ran_ms = state.shape(&state.run(*run).unwrap(), (*run, *task)).ran_ms;
+        (
+            Reverse(*priority),
+            job.owner.clone(),
+            ran_ms,
+            *wants,
+            *how,
+            requirements.clone(),
+            needs,
+            *run,
+            *task,
+        )
+    });
+    queue
+}
+
+/// All timers of tasks, with the ordinals of their elements.
+pub(crate) type Timers = BTreeMap<Timer, BTreeSet<u32>>;
+
+/// Derives retry timers from delayed elements, and timeouts from the time of submission, unless
+/// they have passed.
+pub(crate) fn timers(state: &State) -> Timers {
+    let mut timers = Timers::new();
+    for (id, run) in state.runs().iter() {
+        for ((task, spec), position) in run.tasks.iter().zip(&run.spec.tasks).zip(0..) {
+            let timer = |at_ms, purpose| Timer::Task { at_ms, run: id, task: position, purpose };
+            for (ordinal, retry_state) in
+                task.retry_state.iter().filter(|(_, retry_state)| retry_state.due_ms > 0)
+            {
+                let timer = timer(retry_state.due_ms, TaskTimer::Retry);
+                timers.entry(timer).or_default().insert(*ordinal);
+            }
+            for (after_ms, kind) in [
+                (spec.pending_timeout_ms, TaskTimer::Pending),
+                (spec.total_timeout_ms, TaskTimer::Total),
+            ] {
+                let at_ms = run.submitted_ms + after_ms;
+                if after_ms > 0 && at_ms > state.time_ms() {
+                    timers.entry(timer(at_ms, kind)).or_default();
+                }
+            }
+        }
+    }
+    timers
+}
+
+/// No resources are free that the next prefetched attempt could use.
+pub(crate) fn check_allocation(state: &State) {
+    for node in state.nodes().values() {
+        let next = node.assigned.values().find(|assigned| {
+            assigned.prefetched && node.capacity.has_room(Resources::default(), assigned.wants)
+        });
+        let is_stuck = next.is_some_and(|next| node.capacity.has_room(node.allocated, next.wants));
+        assert!(!is_stuck, "there is room for a prefetched attempt on {node:?}");
+    }
+}
+
+/// Compares the machine's queue and timers with the model.
+pub(crate) fn check(state: &State) {
+    let kept: Vec<QueuedTask> = (state.queue().iter())
+        .map(|(shape, run, task)| {
+            let Shape { priority, wants, placement, requirements, .. } = shape;
+            (priority.0, wants, placement, requirements, run, task)
+        })
+        .collect();
+    assert_eq!(kept, queue(state), "the queue");
+    let all = state.timers().iter();
+    let next_timer_ms = all.map(|(timer, _)| timer.at_ms()).min();
+    assert_eq!(state.timers().next_timer_ms(), next_timer_ms);
+    let of_tasks = state.timers().iter().filter(|(timer, _)| matches!(timer, Timer::Task { .. }));
+    let kept: Timers = of_tasks.map(|(timer, of)| (timer.clone(), of.iter().collect())).collect();
+    assert_eq!(kept, timers(state), "the timers");
+}
