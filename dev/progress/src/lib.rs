@@ -1,6 +1,6 @@
 //! Checks that work gets done, in random worlds that mix everything which decides who goes next.
 //!
-//! `safety` shows that nothing bad happens whatever fails. Here the machine, the planner, the pools and
+//! `safety` shows that nothing bad happens whatever fails. Here the state machine, the planner, the pools and
 //! the answers to users run second by second on a journal that never fails, and the checks ask whether
 //! anything waits that need not. They must never use the planner's code to judge the planner.
 

@@ -1,7 +1,7 @@
 //! Simulates whole control nodes with real journals, on a network and disks that fail as determined
 //! by a seed.
 //!
-//! The journal (`journal::raft`), the control reactor and the machine are the real ones. Three or
+//! The journal (`journal::raft`), the control reactor and the state machine are the real ones. Three or
 //! five nodes run in one thread, on simulated time and a simulated network. Hosts are cut off,
 //! paused, or crash and lose unsynced writes, while clients submit, cancel and query jobs. The
 //! replies must be linearizable, and nothing acknowledged may be lost. The seed determines the

@@ -91,7 +91,7 @@ fn specs(seed: u64, shared: &Arc<Shared>) -> Result<Vec<HostSpec>> {
     let mut rng = Rng::new(seed, 0x40e5);
     let count = rng.pick(&[3, 3, 3, 5]).unwrap_or(3);
     let voters: BTreeSet<u64> = (1..=rng.pick(&[3, count]).unwrap_or(3)).collect();
-    let checkpoint_bytes = rng.pick(&[2 << 10, 8 << 10, 1 << 30]).unwrap_or(8 << 10);
+    let compaction_bytes = rng.pick(&[2 << 10, 8 << 10, 1 << 30]).unwrap_or(8 << 10);
     let spec = |host: u64| {
         let storage = Storage::new(&name(host), seed ^ (host << 32))?;
         Ok(HostSpec {
@@ -102,7 +102,7 @@ fn specs(seed: u64, shared: &Arc<Shared>) -> Result<Vec<HostSpec>> {
             voters: voters.clone(),
             count,
             clock_off_ms: rng.below(2 * CLOCK_OFF_MS) as i64 - CLOCK_OFF_MS as i64,
-            checkpoint_bytes,
+            compaction_bytes,
         })
     };
     (1..=count).map(spec).collect()

@@ -48,7 +48,7 @@ async fn live(directory: &Path) {
         }
         if round < 2 {
             let snapshot = move |to: &mut dyn io::Write| to.write_all(&[round; 40]);
-            journal.checkpoint(last, Box::new(snapshot)).await.expect("a snapshot is written");
+            journal.compact(last, Box::new(snapshot)).await.expect("a snapshot is written");
         }
     }
     journal.shutdown().await;

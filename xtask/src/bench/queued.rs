@@ -16,8 +16,8 @@ const RESTARTS: usize = 3;
 
 /// Submits the jobs to a node that cannot start them.
 pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
-    let checkpoint = harness.scaled(CHECKPOINT_BYTES).to_string();
-    let mut node = harness.held_node("queued", &["--checkpoint-size", &checkpoint])?;
+    let compaction = harness.scaled(CHECKPOINT_BYTES).to_string();
+    let mut node = harness.held_node("queued", &["--checkpoint-size", &compaction])?;
     let idle = harness::stable_memory_mib(&node)?;
     let jobs = harness.scaled(JOBS);
     let found = node.load(&["submit", "--clients", "64", "--jobs", &jobs.to_string()])?;

@@ -1,7 +1,7 @@
 //! Mutation testing: breaks one rule at a time and checks that the simulations notice.
 //!
 //! A simulation that finds no errors proves little unless it finds those that exist. Each mutant is a single change in
-//! the reactors or the machine. It is applied to a copy of the sources, and simulated worlds are run by increasing seed
+//! the reactors or the state machine. It is applied to a copy of the sources, and simulated worlds are run by increasing seed
 //! until one fails. A mutant that is not found is an error, and so is one whose original text no longer exists. Rules
 //! that only matter in very rare moments are checked by dedicated tests.
 

@@ -13,7 +13,7 @@ use crate::gone::Visits;
 use crate::report::Times;
 use crate::{Job, Policies, Report, Workload};
 
-/// The machine takes a time of 0 for "not yet", so its clock is this far ahead, in milliseconds.
+/// The state machine takes a time of 0 for "not yet", so its clock is this far ahead, in milliseconds.
 const AHEAD_MS: u64 = 1_000;
 
 /// An attempt on a node.

@@ -1,4 +1,4 @@
-//! Answers "what if": runs a workload through the real planner and the real machine, in virtual time.
+//! Answers "what if": runs a workload through the real planner and the real state machine, in virtual time.
 //!
 //! Nodes start what is placed at once, never fail, and each element runs for the time that the workload
 //! gives it. The same input always gives the same report.

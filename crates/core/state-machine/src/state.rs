@@ -117,7 +117,7 @@ impl State {
 
     /// The nodes on ECS that may still run tasks of a former incarnation. Those have no lease, so a
     /// recovery lasts until each such node has stopped them and is registered, or is removed.
-    pub fn unswept_nodes(&self) -> impl Iterator<Item = &Node> {
+    pub fn unpruned_nodes(&self) -> impl Iterator<Item = &Node> {
         self.nodes.values().map(|node| &**node).filter(|node| node.is_lost && node.ecs().is_some())
     }
 

@@ -12,7 +12,7 @@ use crate::state::{self, AttemptDir, StateDir};
 /// How long an engine may take to remove a container before its processes are looked for again.
 const REMOVAL_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
-/// After so many errors of the engine, a container without processes is left to the sweep.
+/// After so many errors of the engine, a container without processes is left to be pruned.
 const ERRORS_MAX: u32 = 100;
 
 /// The container and the files of an attempt whose shim is gone.

@@ -207,7 +207,7 @@ impl Follower {
     }
 
     /// Nothing can prove any more that the job is gone. A cancel vouches for it, since nothing replaces
-    /// what is canceled, and a sweep ends the job if it appears after all.
+    /// what is canceled, and a pruning ends the job if it appears after all.
     fn forgotten(&mut self, said: String) -> Result<Outcome, Error> {
         if *self.stop.borrow() != Some(StopCause::Cancel) {
             return Err(Error::Unknown(said));

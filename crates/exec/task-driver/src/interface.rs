@@ -34,7 +34,7 @@ pub trait Driver: Send + Sync {
 
     /// Begins to end the jobs of this cluster that have no attempt, and returns how many of them may
     /// still run. A service that cannot list its jobs has none.
-    fn sweep<'a>(&'a self, _sweep: Sweep<'a>) -> Call<'a, usize> {
+    fn prune<'a>(&'a self, _prune: Pruning<'a>) -> Call<'a, usize> {
         Box::pin(async { Ok(0) })
     }
 
@@ -45,7 +45,7 @@ pub trait Driver: Send + Sync {
 }
 
 /// What a search for jobs without an attempt needs to know.
-pub struct Sweep<'a> {
+pub struct Pruning<'a> {
     /// The ids of the jobs that have an attempt. It must be awaited after the jobs were listed, so
     /// that it is never older than one of them.
     pub wanted: Call<'a, BTreeSet<String>>,

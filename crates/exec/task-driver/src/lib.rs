@@ -13,5 +13,5 @@ mod job;
 
 pub use attempts::Adopted;
 pub use executor::{Executor, Remote};
-pub use interface::{Call, Driver, End, Error, Status, Sweep, Traits};
+pub use interface::{Call, Driver, End, Error, Pruning, Status, Traits};
 pub use job::{Job, job_id};

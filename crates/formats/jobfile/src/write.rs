@@ -63,7 +63,7 @@ fn write_tasks(tasks: Vec<json::Task>) -> Vec<Value> {
             simplify(&mut rest, schema);
             // Without `cwd`, a task would run wherever the file is read.
             rest["cwd"] = rest["cwd"].take();
-            keep_reservations(&mut rest, &task);
+            keep_resource_requests(&mut rest, &task);
             (task, rest)
         });
         simplify(&mut own, schema);
@@ -74,7 +74,7 @@ fn write_tasks(tasks: Vec<json::Task>) -> Vec<Value> {
 }
 
 /// A task with a limit reserves as much unless it says otherwise, even if that is the usual default.
-fn keep_reservations(written: &mut Value, task: &json::Task) {
+fn keep_resource_requests(written: &mut Value, task: &json::Task) {
     let Some(limits) = &task.limits else { return };
     let json::Resources { cpu_milli, memory_bytes, .. } = task.resources;
     if limits.cpu_milli.is_some_and(|limit| limit != 1000) && u64::from(cpu_milli) == 1000 {

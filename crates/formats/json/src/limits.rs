@@ -50,7 +50,7 @@ pub enum Enforce {
     Required,
 }
 
-/// Retries an element that has exceeded its limit of memory with a higher one. Its reservation
+/// Retries an element that has exceeded its limit of memory with a higher one. Its resource request
 /// grows in proportion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

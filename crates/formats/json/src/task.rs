@@ -112,7 +112,7 @@ pub struct Task {
     pub placement: Placement,
     /// How long an element may wait for its first node, in milliseconds; `null` for no limit.
     pub pending_timeout_ms: Option<u64>,
-    /// How long an attempt may take from the reservation of its resources on the node to the start
+    /// How long an attempt may take from getting its resources on the node to the start
     /// of its program, in milliseconds; `null` for no limit.
     pub start_timeout_ms: Option<u64>,
     /// How long an attempt may run, in milliseconds; `null` for no limit.

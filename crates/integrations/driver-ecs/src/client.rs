@@ -1,4 +1,4 @@
-//! The driver: starts, stops and sweeps tasks.
+//! The driver: starts, stops and prunes tasks.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -7,7 +7,7 @@ use model::{Controllers, NotStarted};
 use proto::job::Enforcement;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use task_driver::{Call, Driver, Error, Job, Status, Sweep, Traits};
+use task_driver::{Call, Driver, Error, Job, Pruning, Status, Traits};
 use tokio::time::Instant;
 
 use crate::api::{Api, SecretKeys, failure};
@@ -261,10 +261,10 @@ impl Driver for Client {
         Box::pin(self.inventory.probe())
     }
 
-    fn sweep<'a>(&'a self, sweep: Sweep<'a>) -> Call<'a, usize> {
+    fn prune<'a>(&'a self, prune: Pruning<'a>) -> Call<'a, usize> {
         Box::pin(async move {
             let undescribed = self.inventory.list(List::Running).await?;
-            if sweep.is_thorough {
+            if prune.is_thorough {
                 self.inventory.list(List::Stopped).await?;
             }
             // A person may run one of the definitions by hand.
@@ -272,7 +272,7 @@ impl Driver for Client {
             if listed.is_empty() {
                 return Ok(undescribed);
             }
-            let wanted = sweep.wanted.await?;
+            let wanted = prune.wanted.await?;
             let wanted: BTreeSet<_> = wanted.iter().map(|id| self.api.settings.name(id)).collect();
             let is_stray =
                 |task: &Task| listed.contains(&task.task_arn) && !wanted.contains(&task.started_by);

@@ -41,7 +41,7 @@ fn remove_old_output(data_dir: &Path) -> Result<(), Box<dyn std::error::Error>> 
     let may_live =
         |attempt: Attempt| !matches!(history.head(attempt.element.run), Lookup::Found(_));
     let no_limit = Limits { bytes_max: u64::MAX, oldest_us: 0 };
-    Store::open(data_dir.join("output")).sweep(&no_limit, &may_live)?;
+    Store::open(data_dir.join("output")).prune(&no_limit, &may_live)?;
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! Commits commands through the leader, on this node or another one, and returns the machine's
+//! Commits commands through the leader, on this node or another one, and returns the state machine's
 //! answer.
 //!
 //! All callers get the same errors this way. A command that was certainly not executed is retried

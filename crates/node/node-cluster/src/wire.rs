@@ -1,6 +1,6 @@
 //! Conversions between the leader's answers and messages.
 //!
-//! This covers only the answers that a caller of a node's `Handle` can get. The machine's other
+//! This covers only the answers that a caller of a node's `Handle` can get. The state machine's other
 //! answers never leave their node.
 
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! Node maintenance: drain, resume and remove.
 //!
 //! This module resolves names; the state machine decides what is allowed. The one exception is a
-//! fact that the machine cannot know: a connected node is alive, so an operator cannot declare it
+//! fact that the state machine cannot know: a connected node is alive, so an operator cannot declare it
 //! dead. A live worker can only be cut off, which waits for its lease to expire.
 
 use std::sync::Arc;
@@ -65,7 +65,7 @@ impl Maintenance<'_> {
         let handover_ms = HANDOVER_TIMEOUT.as_millis() as u64;
         match wait_ms.filter(|wait_ms| *wait_ms < handover_ms) {
             Some(wait_ms) if self.nodes().handing_over(&view, &progress).contains(&node) => {
-                // With this deadline committed, the machine stops the tasks even if this node fails
+                // With this deadline committed, the state machine stops the tasks even if this node fails
                 // during the handover.
                 self.commit_drain(DrainNode { wait_ms: Some(handover_ms), ..drain.clone() })
                     .await?;

@@ -1,6 +1,6 @@
 //! Canceling runs, approving their tasks, holding and releasing them, and changing their priority.
 //!
-//! Holds and priorities apply to whole runs, because the machine keeps them once for each run. They
+//! Holds and priorities apply to whole runs, because the state machine keeps them once for each run. They
 //! do not affect elements that have started.
 
 use model::{Cause, Refused, RunId};

@@ -101,7 +101,7 @@ impl Config {
 pub struct StorageConfig {
     /// Journal size after which a snapshot is made. If the last snapshot was larger, its size is
     /// used instead.
-    pub checkpoint_bytes: u64,
+    pub compaction_bytes: u64,
     /// The most bytes of output; the oldest is removed first.
     pub output_bytes: u64,
     /// The most bytes of history; the oldest is removed first.
@@ -126,7 +126,7 @@ impl StorageConfig {
 impl Default for StorageConfig {
     fn default() -> StorageConfig {
         StorageConfig {
-            checkpoint_bytes: 16 << 20,
+            compaction_bytes: 16 << 20,
             output_bytes: 10 << 30,
             history_bytes: 10 << 30,
             files_bytes: 10 << 30,

@@ -9,7 +9,7 @@ use journal::{Leadership, while_leading};
 use model::{Attempt, Element, NodeId, RunId};
 use query::View;
 use state_machine::{Node, State};
-use task_driver::{Adopted, Driver, Remote, Sweep};
+use task_driver::{Adopted, Driver, Pruning, Remote};
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
@@ -23,9 +23,9 @@ use node_worker::task::{Signals, Task};
 /// Keeps the search for new processors from waking for every commit.
 const PAUSE: Duration = Duration::from_millis(100);
 /// The pause between two searches for jobs without an attempt: usually, and while there are some.
-const SWEEP_PAUSE: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(1));
+const PRUNE_PAUSE: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(1));
 /// For how long the jobs of a node that was removed are stopped.
-const LAST_SWEEP: Duration = Duration::from_secs(600);
+const LAST_PRUNE: Duration = Duration::from_secs(600);
 
 /// The worker parts of processors.
 pub(crate) struct Processors {
@@ -46,14 +46,14 @@ type Drivers = HashMap<NodeId, (u16, Arc<dyn Driver>)>;
 
 /// Ends the jobs of one node's service that have no attempt.
 #[derive(Clone)]
-struct Sweeper {
+struct Pruner {
     name: String,
     driver: Arc<dyn Driver>,
     state: StateReader,
 }
 
 /// The task of a worker part, and what cleans up after it.
-type Hosted = (AbortHandle, Option<Sweeper>);
+type Hosted = (AbortHandle, Option<Pruner>);
 
 impl Processors {
     /// Runs until the journal ends. The worker parts end when this node stops to lead, and their jobs go on.
@@ -66,12 +66,12 @@ impl Processors {
         let (mut tasks, mut hosted) = (JoinSet::new(), HashMap::<NodeId, Hosted>::new());
         loop {
             let view = views.borrow_and_update().clone();
-            for (_, (task, sweeper)) in hosted.extract_if(|id, _| view.state.node(*id).is_none()) {
+            for (_, (task, pruner)) in hosted.extract_if(|id, _| view.state.node(*id).is_none()) {
                 task.abort();
                 // Whoever has removed it by force may have been wrong.
                 tasks.spawn(async move {
-                    let Some(sweeper) = sweeper else { return };
-                    let _ = tokio::time::timeout(LAST_SWEEP, sweeper.until_clean(false)).await;
+                    let Some(pruner) = pruner else { return };
+                    let _ = tokio::time::timeout(LAST_PRUNE, pruner.until_clean(false)).await;
                 });
             }
             while tasks.try_join_next().is_some() {}
@@ -86,13 +86,13 @@ impl Processors {
                 };
                 let new: Vec<_> = view.state.nodes().values().filter(is_new).collect();
                 for node in new {
-                    let sweeper = self.logs.driver(node.id).map(|driver| Sweeper {
+                    let pruner = self.logs.driver(node.id).map(|driver| Pruner {
                         name: node.name.clone(),
                         driver,
                         state: self.state.clone(),
                     });
-                    let task = tasks.spawn(self.worker_part(&view.state, node, sweeper.clone()));
-                    hosted.insert(node.id, (task, sweeper.ok()));
+                    let task = tasks.spawn(self.worker_part(&view.state, node, pruner.clone()));
+                    hosted.insert(node.id, (task, pruner.ok()));
                 }
             }
             tokio::time::sleep(PAUSE).await;
@@ -106,7 +106,7 @@ impl Processors {
         &self,
         state: &State,
         node: &Node,
-        sweeper: Result<Sweeper, String>,
+        pruner: Result<Pruner, String>,
     ) -> impl Future<Output = ()> + use<> {
         let config = reactor::worker::Config {
             node: node.id,
@@ -126,18 +126,18 @@ impl Processors {
         async move {
             let (node, name) = (config.node, config.name.clone());
             let served = async {
-                let sweeper = sweeper?;
+                let pruner = pruner?;
                 if is_recovered {
                     // Its registration ends the attempts of the former incarnation.
-                    sweeper.until_clean(true).await;
+                    pruner.until_clean(true).await;
                 }
-                let driver = sweeper.driver.clone();
+                let driver = pruner.driver.clone();
                 let connector = RemoteConnector(Remote { node, driver, adopted }, capacity);
                 let (session, _) = SessionClient::start(node, ControlEndpoints::Local(sessions));
                 let task = Task::new(config, connector, session, Signals::unused(), None);
                 tokio::select! {
                     ended = task.run() => ended,
-                    () = sweeper.run() => Ok(()),
+                    () = pruner.run() => Ok(()),
                 }
             };
             if let Err(error) = served.await {
@@ -147,12 +147,12 @@ impl Processors {
     }
 }
 
-impl Sweeper {
+impl Pruner {
     /// Runs for ever. A request of a deposed leader may start a job at any time, or show it late.
     async fn run(&self) {
         loop {
             let is_recovering = self.state.applied_view().state.is_recovering();
-            tokio::time::sleep(if is_recovering { SWEEP_PAUSE.1 } else { SWEEP_PAUSE.0 }).await;
+            tokio::time::sleep(if is_recovering { PRUNE_PAUSE.1 } else { PRUNE_PAUSE.0 }).await;
             self.until_clean(false).await;
         }
     }
@@ -173,14 +173,14 @@ impl Sweeper {
                 });
                 Ok(ids.collect())
             });
-            match self.driver.sweep(Sweep { wanted, is_thorough }).await {
+            match self.driver.prune(Pruning { wanted, is_thorough }).await {
                 Ok(0) => return,
                 Err(error) if !std::mem::replace(&mut has_warned, true) => {
                     tracing::warn!(node = self.name, %error, "cannot stop tasks that have no attempt");
                 }
                 Ok(_) | Err(_) => {}
             }
-            tokio::time::sleep(SWEEP_PAUSE.1).await;
+            tokio::time::sleep(PRUNE_PAUSE.1).await;
         }
     }
 }

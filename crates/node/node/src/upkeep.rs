@@ -28,17 +28,17 @@ use node_cluster::control_input::Input;
 const FREE_BYTES_MIN: u64 = 16 << 20;
 /// How often maintenance runs.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// Output is swept once in this many ticks.
-const TICKS_PER_SWEEP: u32 = 10;
+/// Output is pruned once in this many ticks.
+const TICKS_PER_PRUNE: u32 = 10;
 /// How long output is kept unless the size limit removes it earlier.
 const OUTPUT_AGE_MAX: Duration = Duration::from_secs(30 * 86_400);
 /// Tails of other nodes' output may take this fraction of the output limit.
 const TAILS_FRACTION: u64 = 10;
-/// Batches of 64 files that one sweep removes at most.
-const SWEEPS_MAX: usize = 16;
+/// Batches of 64 files that one pruning removes at most.
+const PRUNES_MAX: usize = 16;
 
-/// The result of a checkpoint.
-enum CheckpointResult {
+/// The result of a compaction.
+enum CompactionResult {
     /// A snapshot of this many bytes was stored.
     Made(u64),
     /// No snapshot was stored. The reason has been logged.
@@ -49,7 +49,7 @@ enum CheckpointResult {
 /// Decides when the next snapshot is due: when the journal has grown as much as a start should read
 /// at most, and earlier while the node is idle.
 #[derive(Debug)]
-struct CheckpointSchedule {
+struct CompactionSchedule {
     busy_bytes: u64,
     /// Size of the last snapshot.
     made_bytes: u64,
@@ -59,14 +59,14 @@ struct CheckpointSchedule {
     last_look: (u64, u32),
 }
 
-impl CheckpointSchedule {
+impl CompactionSchedule {
     /// After this many checks without a write the node counts as idle.
     const QUIET_LOOKS: u32 = 3;
     /// Checks to skip after a failure, since each failed attempt uses up disk space.
     const FAILURE_PAUSE_LOOKS: u32 = 60;
 
-    fn new(busy_bytes: u64) -> CheckpointSchedule {
-        CheckpointSchedule { busy_bytes, made_bytes: 0, pause_looks: 0, last_look: (0, 0) }
+    fn new(busy_bytes: u64) -> CompactionSchedule {
+        CompactionSchedule { busy_bytes, made_bytes: 0, pause_looks: 0, last_look: (0, 0) }
     }
 
     fn is_due(&mut self, bytes: u64) -> bool {
@@ -76,7 +76,7 @@ impl CheckpointSchedule {
         }
         let same = if bytes == self.last_look.0 { self.last_look.1 + 1 } else { 0 };
         self.last_look = (bytes, same);
-        let quiet = same >= CheckpointSchedule::QUIET_LOOKS;
+        let quiet = same >= CompactionSchedule::QUIET_LOOKS;
         bytes >= self.busy_bytes.max(self.made_bytes)
             || quiet && bytes >= (self.busy_bytes / 64).max(self.made_bytes / 4)
     }
@@ -86,7 +86,7 @@ impl CheckpointSchedule {
     }
 
     fn failed(&mut self) {
-        self.pause_looks = CheckpointSchedule::FAILURE_PAUSE_LOOKS;
+        self.pause_looks = CompactionSchedule::FAILURE_PAUSE_LOOKS;
     }
 }
 
@@ -108,7 +108,7 @@ impl Task {
     /// Runs until the node stops.
     pub(crate) async fn run(self) {
         let mut held = false;
-        let mut due = CheckpointSchedule::new(self.storage.checkpoint_bytes);
+        let mut due = CompactionSchedule::new(self.storage.compaction_bytes);
         let mut ticks = tokio::time::interval(INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         for count in 1u32.. {
@@ -122,33 +122,33 @@ impl Task {
             }
             if due.is_due(self.journal.log_bytes()) {
                 let begun = Instant::now();
-                match self.checkpoint(due.made_bytes).await {
-                    CheckpointResult::Made(bytes) => {
+                match self.compact(due.made_bytes).await {
+                    CompactionResult::Made(bytes) => {
                         due.made(bytes);
                         self.metrics.storage.snapshots.inc();
                         self.metrics.storage.snapshot.observe(begun.elapsed().as_secs_f64());
                     }
-                    CheckpointResult::Failed => {
+                    CompactionResult::Failed => {
                         due.failed();
                         self.metrics.storage.snapshot_failures.inc();
                     }
-                    CheckpointResult::NodeStops => return,
+                    CompactionResult::NodeStops => return,
                 }
             }
-            if count.is_multiple_of(TICKS_PER_SWEEP) || self.disk.needs_output_cleanup() {
-                self.sweep().await;
-                self.sweep_tails().await;
+            if count.is_multiple_of(TICKS_PER_PRUNE) || self.disk.needs_output_cleanup() {
+                self.prune().await;
+                self.prune_tails().await;
             }
         }
     }
 
     /// Stores a snapshot of the published state. `expected` is the size of the last one.
-    async fn checkpoint(&self, expected: u64) -> CheckpointResult {
+    async fn compact(&self, expected: u64) -> CompactionResult {
         if self.journal.free_bytes() < expected.saturating_add(FREE_BYTES_MIN) {
             tracing::warn!(
                 "no snapshot is made while the disk has so little space; the journal grows"
             );
-            return CheckpointResult::Failed;
+            return CompactionResult::Failed;
         }
         let state = self.views.borrow().state.clone();
         // The journal drops its entries afterwards, so their facts must be on disk first.
@@ -157,41 +157,41 @@ impl Task {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
                 tracing::warn!(%error, "no snapshot is made while history cannot be written");
-                return CheckpointResult::Failed;
+                return CompactionResult::Failed;
             }
             Err(error) => {
                 tracing::warn!(%error, "no snapshot is made: history could not be written");
-                return CheckpointResult::Failed;
+                return CompactionResult::Failed;
             }
         }
         let index = state.applied();
         let bytes = Arc::new(AtomicU64::new(0));
         let counted = bytes.clone();
         let write = move |to: &mut dyn std::io::Write| write(&state, to, &counted);
-        match self.journal.checkpoint(index, Box::new(write)).await {
+        match self.journal.compact(index, Box::new(write)).await {
             Ok(()) => {
                 tracing::debug!(index, "a snapshot is kept");
-                CheckpointResult::Made(bytes.load(Ordering::Relaxed))
+                CompactionResult::Made(bytes.load(Ordering::Relaxed))
             }
-            Err(JournalError::Dead { .. }) => CheckpointResult::NodeStops,
+            Err(JournalError::Dead { .. }) => CompactionResult::NodeStops,
             Err(error) => {
                 tracing::warn!(index, %error, "no snapshot could be kept; the journal grows until one can");
-                CheckpointResult::Failed
+                CompactionResult::Failed
             }
         }
     }
 
     /// Removes tails of other nodes' output that exceed the limits.
-    async fn sweep_tails(&self) {
+    async fn prune_tails(&self) {
         let (tails, bytes_max) = (self.tails.clone(), self.storage.output_bytes / TAILS_FRACTION);
-        let swept = blocking(move || tails.sweep(bytes_max, OUTPUT_AGE_MAX));
-        if let Ok(Err(error)) = swept.await {
+        let pruned = blocking(move || tails.prune(bytes_max, OUTPUT_AGE_MAX));
+        if let Ok(Err(error)) = pruned.await {
             tracing::warn!(%error, "old tails of output could not be removed");
         }
     }
 
     /// Removes output that exceeds the limits, and that of runs which history no longer has.
-    async fn sweep(&self) {
+    async fn prune(&self) {
         let view = self.views.borrow().clone();
         if view.state.node(self.node).is_none() {
             return; // The node is not registered, so the supervisor may hold attempts that are unknown here.
@@ -199,21 +199,21 @@ impl Task {
         let live: BTreeSet<Attempt> = assigned(&view.state, self.node).collect();
         let bytes_max = self.storage.output_bytes;
         let (output, history) = (self.output.clone(), self.history.clone());
-        let swept = blocking(move || {
-            sweep_output(&output, bytes_max, &|attempt| live.contains(&attempt))?;
+        let pruned = blocking(move || {
+            prune_output(&output, bytes_max, &|attempt| live.contains(&attempt))?;
             let is_gone = |attempt: Attempt| {
                 let run = attempt.element.run;
                 let has_ended = run <= view.state.last_run() && !view.state.runs().contains(run);
                 has_ended && matches!(history.head(run), Lookup::NotFound)
             };
-            for _ in 0..SWEEPS_MAX {
+            for _ in 0..PRUNES_MAX {
                 if !output.purge(&is_gone)?.more {
                     break;
                 }
             }
             Ok::<(), io::Error>(())
         });
-        if let Ok(Err(error)) = swept.await {
+        if let Ok(Err(error)) = pruned.await {
             tracing::warn!(%error, "old output could not be removed");
         }
     }
@@ -233,14 +233,14 @@ fn write(state: &State, to: &mut dyn std::io::Write, bytes: &AtomicU64) -> std::
 }
 
 /// Removes output that exceeds the limits, except that of live attempts. Blocks.
-pub(crate) fn sweep_output(
+pub(crate) fn prune_output(
     output: &Store,
     bytes_max: u64,
     is_live: &dyn Fn(Attempt) -> bool,
 ) -> io::Result<()> {
     let limits = Limits { bytes_max, oldest_us: oldest_us() };
-    for _ in 0..SWEEPS_MAX {
-        if !output.sweep(&limits, is_live)?.more {
+    for _ in 0..PRUNES_MAX {
+        if !output.prune(&limits, is_live)?.more {
             break;
         }
     }
@@ -253,7 +253,7 @@ mod tests {
 
     #[test]
     fn a_snapshot_is_due_after_enough_journal_or_when_idle() {
-        let mut due = CheckpointSchedule::new(64 << 20);
+        let mut due = CompactionSchedule::new(64 << 20);
         assert!(!due.is_due(2 << 20));
         assert!(!due.is_due(3 << 20) && !due.is_due(3 << 20) && !due.is_due(3 << 20));
         assert!(due.is_due(3 << 20), "the node is idle");

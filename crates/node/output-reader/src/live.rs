@@ -22,7 +22,7 @@ struct Inner {
     attempts: BTreeMap<Attempt, Vec<Extent>>,
     followers: BTreeMap<RunId, Vec<Weak<Follower>>>,
     /// Number of subscriptions until followers that have gone are removed again.
-    sweep_in: usize,
+    prune_in: usize,
     /// For each run that has a [`KeepGuard`], their number and the attempts to drop after the last one.
     kept: BTreeMap<RunId, (usize, Vec<Attempt>)>,
 }
@@ -47,8 +47,8 @@ impl Drop for KeepGuard {
     }
 }
 
-/// Minimum number of subscriptions between two sweeps.
-const SWEEP_MIN: usize = 64;
+/// Minimum number of subscriptions between two prunings.
+const PRUNE_MIN: usize = 64;
 
 /// A subscription to the output of one run.
 #[derive(Debug, Default)]
@@ -145,7 +145,7 @@ impl LiveOutput {
     /// All extents of a run's running attempts so far, and a follower for those that come later.
     pub(crate) fn follow(&self, run: RunId) -> (BTreeMap<Attempt, Vec<Extent>>, Arc<Follower>) {
         let mut inner = lock(&self.inner);
-        inner.sweep();
+        inner.prune();
         let follower = Arc::new(Follower::default());
         inner.followers.entry(run).or_default().push(Arc::downgrade(&follower));
         let live = inner.attempts.iter().filter(|(attempt, _)| attempt.element.run == run);
@@ -156,16 +156,16 @@ impl LiveOutput {
 impl Inner {
     /// Removes followers that have gone. A run that has ended produces no more output that would
     /// reveal them.
-    fn sweep(&mut self) {
-        if self.sweep_in > 0 {
-            self.sweep_in -= 1;
+    fn prune(&mut self) {
+        if self.prune_in > 0 {
+            self.prune_in -= 1;
             return;
         }
         self.followers.retain(|_, followers| {
             followers.retain(|follower| follower.strong_count() > 0);
             !followers.is_empty()
         });
-        self.sweep_in = self.followers.values().map(Vec::len).sum::<usize>().max(SWEEP_MIN);
+        self.prune_in = self.followers.values().map(Vec::len).sum::<usize>().max(PRUNE_MIN);
     }
 }
 
@@ -259,7 +259,7 @@ mod tests {
         let live = LiveOutput::default();
         let (_, stays) = live.follow(RunId(1));
         (2..10_000).for_each(|run| drop(live.follow(RunId(run))));
-        assert!(lock(&live.inner).followers.len() <= 2 * SWEEP_MIN + 2);
+        assert!(lock(&live.inner).followers.len() <= 2 * PRUNE_MIN + 2);
         reported(&live, vec![extent(0, 10)], false);
         assert_eq!(stays.take().len(), 1);
     }

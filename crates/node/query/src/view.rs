@@ -7,7 +7,7 @@ use state_machine::{NodeLimits, State};
 /// An immutable snapshot of the state. Cloning it is cheap.
 #[derive(Clone, Debug, Default)]
 pub struct View {
-    /// The machine's state.
+    /// The replicated state.
     pub state: State,
     /// The worker connections as seen by this node.
     pub connections: Connections,

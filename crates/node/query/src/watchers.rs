@@ -16,21 +16,21 @@ pub struct Watchers {
 struct Inner {
     runs: BTreeMap<RunId, watch::Sender<()>>,
     /// The number of runs at which unused ones are removed.
-    sweep_at: usize,
+    prune_at: usize,
 }
 
 /// Below this number nothing is removed.
-const SWEEP_MIN: usize = 64;
+const PRUNE_MIN: usize = 64;
 
 impl Watchers {
     /// Subscribes to changes of `run`.
     pub fn subscribe(&self, run: RunId) -> watch::Receiver<()> {
         let mut inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
-        if inner.runs.len() >= inner.sweep_at.max(SWEEP_MIN) {
+        if inner.runs.len() >= inner.prune_at.max(PRUNE_MIN) {
             // A run that has ended may never send another notification that would reveal unused
             // entries.
             inner.runs.retain(|_, sender| sender.receiver_count() > 0);
-            inner.sweep_at = 2 * inner.runs.len();
+            inner.prune_at = 2 * inner.runs.len();
         }
         inner.runs.entry(run).or_insert_with(|| watch::Sender::new(())).subscribe()
     }
@@ -53,7 +53,7 @@ mod tests {
         let watchers = Watchers::default();
         let mut waits = watchers.subscribe(RunId(1));
         (2..10_000).for_each(|run| drop(watchers.subscribe(RunId(run))));
-        assert!(watchers.inner.lock().unwrap().runs.len() <= SWEEP_MIN);
+        assert!(watchers.inner.lock().unwrap().runs.len() <= PRUNE_MIN);
         watchers.notify(RunId(1));
         assert!(waits.has_changed().unwrap());
         waits.mark_unchanged();

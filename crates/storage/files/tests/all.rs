@@ -247,12 +247,12 @@ fn the_oldest_chunks_make_room_but_never_those_in_use() {
     }
     assert!(matches!(put("d"), Err(Error::NoSpace(_))), "it is not known yet what is needed");
     store.touch(&files::hash(b"a"));
-    store.sweep(SystemTime::now()).unwrap();
+    store.prune(SystemTime::now()).unwrap();
     put("d").unwrap();
     assert_eq!([has("a"), has("b"), has("d")], [true, false, true]);
     put("e").unwrap();
     assert!(put("f").unwrap_err().to_string().contains("--files-disk"));
-    store.sweep(SystemTime::now() + 8 * DAY).unwrap();
+    store.prune(SystemTime::now() + 8 * DAY).unwrap();
     assert_eq!((store.bytes(), has("a")), (0, false));
 }
 
@@ -309,12 +309,12 @@ fn a_copy_expires_with_its_original_and_what_had_to_go_is_not_wanted_back() {
         written.needed = Some(now - DAY * days);
         store.commit(vec![written]).unwrap();
     };
-    store.sweep(now).unwrap();
+    store.prune(now).unwrap();
     assert!(store.wants(&held("a", 5), now) && !store.wants(&held("a", 8), now));
     copy("a", 5);
     copy("b", 3);
     assert!(!store.wants(&held("a", 5), now), "it is there");
-    store.sweep(now + 3 * DAY).unwrap();
+    store.prune(now + 3 * DAY).unwrap();
     assert!(!store.has(&held("a", 5).hash) && store.has(&held("b", 3).hash));
     copy("c", 2);
     copy("d", 0);

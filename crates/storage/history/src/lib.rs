@@ -1,6 +1,6 @@
 //! The history of a node: facts about ended attempts, elements and runs, indexed by run.
 //!
-//! The machine's state keeps only what decisions need; when something ends, it leaves the state and
+//! The replicated state keeps only what decisions need; when something ends, it leaves the state and
 //! is stored here. Facts are derived from the journal in its order. At first they are in memory,
 //! where readers see them immediately, and after [`History::flush`] on disk. Facts lost in a crash
 //! are restored from the journal.

@@ -36,8 +36,8 @@ pub struct Etcd {
     proposals: mpsc::Sender<Proposal>,
     /// `None` if the journal is only inspected.
     file: Option<SeenFile>,
-    /// Held while a checkpoint is running.
-    checkpoint: Arc<Mutex<()>>,
+    /// Held while a compaction is running.
+    compaction: Arc<Mutex<()>>,
 }
 
 impl Etcd {
@@ -72,7 +72,7 @@ impl Etcd {
             tokio::spawn(run(shared.clone(), proposed, file.clone()));
         }
         driver::note(&shared, &look);
-        Ok(Etcd { shared, proposals, file, checkpoint: Arc::default() })
+        Ok(Etcd { shared, proposals, file, compaction: Arc::default() })
     }
 
     /// Says who the control nodes are as of the entry `applied`, and which of them may lead: the voters.
@@ -226,20 +226,16 @@ impl Journal for Etcd {
     }
 
     /// Only the leader stores snapshots: all nodes share them.
-    fn checkpoint(
-        &self,
-        upto: Index,
-        content: Snapshot,
-    ) -> BoxFuture<'_, Result<(), JournalError>> {
+    fn compact(&self, upto: Index, content: Snapshot) -> BoxFuture<'_, Result<(), JournalError>> {
         Box::pin(async move {
             let leader = self.leader()?;
-            let in_progress = self.checkpoint.clone().try_lock_owned();
-            let in_progress = in_progress.map_err(|_| JournalError::CheckpointUnderWay)?;
+            let in_progress = self.compaction.clone().try_lock_owned();
+            let in_progress = in_progress.map_err(|_| JournalError::CompactionUnderWay)?;
             let (newest, committed) = (self.newest_snapshot_index(), self.committed());
             if upto <= newest || upto > committed {
-                return Err(JournalError::CheckpointOutside { requested: upto, newest, committed });
+                return Err(JournalError::CompactionOutside { requested: upto, newest, committed });
             }
-            let failed = move |reason: String| JournalError::Checkpoint {
+            let failed = move |reason: String| JournalError::Compaction {
                 requested: upto,
                 reason: reason.into(),
             };
@@ -248,7 +244,7 @@ impl Journal for Etcd {
                 let _in_progress = in_progress;
                 tokio::select! {
                     reason = shared.dead() => Err(JournalError::Dead { reason }),
-                    made = snapshot::checkpoint(&shared, leader, upto, content) => {
+                    made = snapshot::compact(&shared, leader, upto, content) => {
                         made.map_err(|error| failed(error.to_string()))
                     }
                 }
@@ -257,7 +253,7 @@ impl Journal for Etcd {
         })
     }
 
-    /// 0 unless this node leads, since no checkpoint is due elsewhere.
+    /// 0 unless this node leads, since no compaction is due elsewhere.
     fn log_bytes(&self) -> u64 {
         let known = self.shared.known();
         let covered = known.snapshot.map_or(0, |snapshot| snapshot.log_bytes);

@@ -18,7 +18,7 @@ use crate::keys::{self, PART_BYTES, delete_all, get, put};
 use crate::shared::Shared;
 
 /// Stores a snapshot as `leader`, and deletes what the one before it covers.
-pub(crate) async fn checkpoint(
+pub(crate) async fn compact(
     shared: &Shared,
     leader: LeaderId,
     upto: Index,

@@ -56,7 +56,7 @@ async fn load(
     loop {
         match attempt(shared, from, to, prefer_snapshot).await {
             Ok(Attempt::Loaded(loaded)) => return Ok(loaded),
-            // Only a checkpoint deletes, and it changes the snapshots.
+            // Only a compaction deletes, and it changes the snapshots.
             Ok(Attempt::Missing(snapshots)) if missing_with == Some(snapshots) => {
                 return Err(Error::damaged(format!(
                     "entry {from}, or the snapshot that covers it, is missing or damaged"

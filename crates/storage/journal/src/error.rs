@@ -48,29 +48,29 @@ pub enum JournalError {
     /// Too few voters answered. This may be temporary: try again.
     #[error("a majority did not confirm the leader")]
     NoMajority,
-    /// Only one checkpoint can run at a time: try again after it.
-    #[error("a checkpoint is under way")]
-    CheckpointUnderWay,
+    /// Only one compaction can run at a time: try again after it.
+    #[error("a compaction is under way")]
+    CompactionUnderWay,
     /// The entry is already covered by a snapshot, or is not committed.
     #[error(
-        "a checkpoint at entry {requested} is not possible: the newest snapshot is of entry {newest}, \
+        "a compaction at entry {requested} is not possible: the newest snapshot is of entry {newest}, \
          and entries are committed up to {committed}"
     )]
-    CheckpointOutside {
-        /// The entry that the checkpoint was requested for.
+    CompactionOutside {
+        /// The entry that the compaction was requested for.
         requested: Index,
         /// The entry of the newest snapshot; 0 where there is none.
         newest: Index,
         /// The last committed entry.
         committed: Index,
     },
-    /// The snapshot could not be written. The journal continues with its full log, and the checkpoint can be
+    /// The snapshot could not be written. The journal continues with its full log, and the compaction can be
     /// tried again.
     #[error(
         "the snapshot at entry {requested} was not written: {reason}; the journal goes on with its log"
     )]
-    Checkpoint {
-        /// The entry that the checkpoint was requested for.
+    Compaction {
+        /// The entry that the compaction was requested for.
         requested: Index,
         /// Why, for the operator.
         reason: Arc<str>,

@@ -30,7 +30,7 @@ pub enum Delivery {
     /// The state after all entries up to `index`. It replaces everything delivered before.
     ///
     /// Delivered first if the log does not reach back far enough. Later it is delivered only to a reader that
-    /// fell behind the trimmed log: because two more checkpoints were made meanwhile, or because the leader
+    /// fell behind the trimmed log: because two more compactions were made meanwhile, or because the leader
     /// sent this node a snapshot.
     Snapshot {
         /// The last entry it covers; the next delivery is the entry after it.

@@ -104,15 +104,11 @@ pub trait Journal: Send + Sync + 'static {
     /// Stores a snapshot of the state after entry `upto`, and trims the log.
     ///
     /// Returns once the snapshot is on disk. The two newest snapshots are kept, and the log from the older of
-    /// them on. So the first checkpoint trims nothing, and later ones trim up to the previous snapshot.
+    /// them on. So the first compaction trims nothing, and later ones trim up to the previous snapshot.
     ///
     /// Every error except `Dead` leaves the journal as it was. Dropping the future does not cancel the
-    /// checkpoint.
-    fn checkpoint(
-        &self,
-        upto: Index,
-        snapshot: Snapshot,
-    ) -> BoxFuture<'_, Result<(), JournalError>>;
+    /// compaction.
+    fn compact(&self, upto: Index, snapshot: Snapshot) -> BoxFuture<'_, Result<(), JournalError>>;
 
     /// The size of the log after the newest snapshot, in bytes: what a restart has to read.
     fn log_bytes(&self) -> u64;

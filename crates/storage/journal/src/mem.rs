@@ -26,8 +26,8 @@ struct Shared {
     log: Mutex<Log>,
     leadership: watch::Sender<Leadership>,
     commit_state: watch::Sender<CommitState>,
-    /// Held while a checkpoint is running.
-    checkpoint: Arc<tokio::sync::Mutex<()>>,
+    /// Held while a compaction is running.
+    compaction: Arc<tokio::sync::Mutex<()>>,
 }
 
 #[derive(Default)]
@@ -47,7 +47,7 @@ impl MemoryJournal {
             log: Mutex::default(),
             leadership: watch::Sender::new(Leadership::Candidate),
             commit_state: watch::Sender::new(CommitState { committed: 0, open: true }),
-            checkpoint: Arc::default(),
+            compaction: Arc::default(),
         };
         let mem = Self { shared: Arc::new(shared) };
         mem.elect();
@@ -141,7 +141,7 @@ impl Shared {
         let (newest, committed) = (log.newest(), log.last());
         match newest < requested && requested <= committed {
             true => Ok(()),
-            false => Err(JournalError::CheckpointOutside { requested, newest, committed }),
+            false => Err(JournalError::CompactionOutside { requested, newest, committed }),
         }
     }
 }
@@ -209,15 +209,11 @@ impl Journal for MemoryJournal {
         })
     }
 
-    fn checkpoint(
-        &self,
-        upto: Index,
-        snapshot: Snapshot,
-    ) -> BoxFuture<'_, Result<(), JournalError>> {
+    fn compact(&self, upto: Index, snapshot: Snapshot) -> BoxFuture<'_, Result<(), JournalError>> {
         Box::pin(async move {
             self.shared.alive()?;
-            let in_progress = self.shared.checkpoint.clone().try_lock_owned();
-            let in_progress = in_progress.map_err(|_| JournalError::CheckpointUnderWay)?;
+            let in_progress = self.shared.compaction.clone().try_lock_owned();
+            let in_progress = in_progress.map_err(|_| JournalError::CompactionUnderWay)?;
             self.shared.admit(upto)?;
             let shared = self.shared.clone();
             let write = move || {
@@ -229,7 +225,7 @@ impl Journal for MemoryJournal {
             };
             let written = tokio::task::spawn_blocking(write).await;
             self.shared.alive()?;
-            let failed = |reason: String| JournalError::Checkpoint {
+            let failed = |reason: String| JournalError::Compaction {
                 requested: upto,
                 reason: reason.into(),
             };

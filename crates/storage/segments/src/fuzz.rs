@@ -68,8 +68,8 @@ fn check(bytes: &[u8]) {
     let first = attempts.first().copied();
     let limits = Limits { bytes_max: 0, oldest_us: 0 };
     let kept = |store: &Store| {
-        let swept = store.sweep(&limits, &|attempt| Some(attempt) == first);
-        swept.expect("a temporary file can be removed").files == 0
+        let pruned = store.prune(&limits, &|attempt| Some(attempt) == first);
+        pruned.expect("a temporary file can be removed").files == 0
     };
     assert_eq!(kept(&store), first.is_some(), "a segment is kept by the attempts in it");
     assert!(kept(&store), "nothing is removed twice");

@@ -21,7 +21,7 @@ mod write;
 pub use mark::was_stored;
 pub use read::{
     AttemptReader, Chunk, Cursor, Entry, FileGroup, FileGroupKind, FoundEnd, Limits, Merge,
-    Portion, PortionLimit, ReadError, ReadPosition, Recovered, SaveError, Store, SweepResult, Tail,
+    Portion, PortionLimit, PruneResult, ReadError, ReadPosition, Recovered, SaveError, Store, Tail,
 };
 pub use space::{DiskSpace, SpaceShortage};
 pub use stream::Stream;

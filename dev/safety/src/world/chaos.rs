@@ -187,7 +187,7 @@ impl World {
         if self.profile.reopen {
             self.open_links().into_iter().for_each(|link| self.break_link(link, 100 * MS));
         }
-        self.after(0, Event::Client(ClientEvent::Sweep));
+        self.after(0, Event::Client(ClientEvent::WindDown));
     }
 
     /// Whether everything has ended and no message is outstanding.

@@ -35,7 +35,7 @@ impl World {
             ClientEvent::Arrives(id) => self.deliver_request(id),
             ClientEvent::Answered { id, answer } => self.answered(id, answer),
             ClientEvent::Lost(id) => self.answered(id, Err(Unavailable::OutcomeUnknown)),
-            ClientEvent::Sweep => self.sweep(),
+            ClientEvent::WindDown => self.wind_down(),
         }
     }
 
@@ -228,9 +228,9 @@ impl World {
 
     /// Cancels the runs that would not end by themselves, and resumes drained nodes, until nothing
     /// is left.
-    fn sweep(&mut self) {
+    fn wind_down(&mut self) {
         self.check_timers();
-        self.sweep_jobs();
+        self.wind_down_jobs();
         let nodes = self.nodes.iter().filter(|node| !node.is_processor);
         let nodes: Vec<_> = nodes.map(|node| node.capacity).collect();
         for run in self.oracle.need_cancel(&nodes) {
@@ -245,7 +245,7 @@ impl World {
                 self.request(ClientRequest::Resume { node });
             }
         }
-        self.after(SECOND, Event::Client(ClientEvent::Sweep));
+        self.after(SECOND, Event::Client(ClientEvent::WindDown));
     }
 
     /// Stops using the keys so far, because they may expire.

@@ -38,7 +38,7 @@ pub(super) struct Clock {
     /// The sum of all jumps of the stamps.
     leaps_ms: u64,
     sealed: BTreeMap<(LeaderId, u64), Moment>,
-    /// Since when a timer of the machine has been overdue.
+    /// Since when a timer of the state machine has been overdue.
     overdue_us: Option<u64>,
 }
 

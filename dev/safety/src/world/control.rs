@@ -154,7 +154,7 @@ impl World {
         plan
     }
 
-    /// Makes a plan without regard to any limits, because the machine must check every pick again.
+    /// Makes a plan without regard to any limits, because the state machine must check every pick again.
     fn bad_plan(&mut self, state: &State, placement_input: &PlacementInput) -> Plan {
         let nodes: Vec<_> =
             placement_input.nodes.keys().filter_map(|id| Some((*id, state.node(*id)?))).collect();

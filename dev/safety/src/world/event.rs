@@ -187,7 +187,7 @@ pub(super) enum ClientEvent {
     /// The connection was closed before an answer arrived.
     Lost(RequestId),
     /// Cancels endless tasks after the disruptions have ended.
-    Sweep,
+    WindDown,
 }
 
 #[derive(Debug)]

@@ -7,7 +7,7 @@ use state_machine::State;
 use super::World;
 use super::request::ClientRequest;
 
-/// Whether a processor may run the tasks of a job. It shares no code with the machine.
+/// Whether a processor may run the tasks of a job. It shares no code with the state machine.
 pub(super) fn may_run(job: &JobSpec) -> bool {
     job.run_as.is_empty() && job.tasks.len() == 1
 }

@@ -1,7 +1,7 @@
 //! Invariants of retries and deadlines: an element is not tried too often, too early, or after its
 //! task was given up or its time was over.
 //!
-//! This counts from the committed events and shares no code with the machine.
+//! This counts from the committed events and shares no code with the state machine.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,6 @@
 //! How often an element was tried, and whether and when it may be tried again.
 //!
-//! This repeats the rules of the machine and shares no code with it.
+//! This repeats the rules of the state machine and shares no code with it.
 
 use model::{Ending, OnLost, Outcome, StopCause, TaskSpec, TaskState};
 

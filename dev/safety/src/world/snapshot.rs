@@ -1,4 +1,4 @@
-//! Snapshots of the machine, as a journal keeps them: the last two, and no entries covered by the
+//! Snapshots of the state machine, as a journal keeps them: the last two, and no entries covered by the
 //! older one. A control part starts from one of them, because the newer one may be damaged.
 
 use std::collections::VecDeque;

@@ -45,7 +45,7 @@ pub(crate) struct HostSpec {
     /// The number of hosts.
     pub(crate) count: u64,
     pub(crate) clock_off_ms: i64,
-    pub(crate) checkpoint_bytes: u64,
+    pub(crate) compaction_bytes: u64,
 }
 
 impl HostSpec {
@@ -121,7 +121,7 @@ impl HostSpec {
             others: others.map(|other| (id_of(other), network::address(other))).collect(),
             network: Arc::new(SimulatedNetwork { host: self.host, shared: self.shared.clone() }),
             clock: Arc::new(move || now(clock_off_ms)),
-            checkpoint_bytes: self.checkpoint_bytes,
+            compaction_bytes: self.compaction_bytes,
         })?;
         let config = Config {
             dir,

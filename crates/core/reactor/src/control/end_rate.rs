@@ -10,7 +10,7 @@
 const WINDOW_MS: u64 = 100;
 /// Tasks that take at least this long are not counted, in microseconds.
 const LONG_TASK_US: u64 = 1_000_000;
-/// The most elements to prefetch, well below what the machine allows.
+/// The most elements to prefetch, well below what the state machine allows.
 const PREFETCH_MAX: u64 = 1024;
 
 /// The recent ends on one node.

@@ -2,9 +2,9 @@
 //! This saves a short task the wait for a second commit. The same goes for a task of a graph, in the
 //! batch that ends its parents.
 //!
-//! The machine is deterministic, so the effect of a batch on the state is known before it is
+//! The state machine is deterministic, so the effect of a batch on the state is known before it is
 //! written. The batch is applied to a copy of the state, and the plan for that copy is appended to
-//! the batch. If another entry comes first after all, the machine refuses picks that no longer
+//! the batch. If another entry comes first after all, the state machine refuses picks that no longer
 //! hold, as for any plan.
 //!
 //! This runs while a batch is sealed, so it must be cheap: few elements, few nodes, and no

@@ -183,7 +183,7 @@ impl Leases {
             self.recovery_ms = Some(expires_ms);
             return;
         }
-        if state.unswept_nodes().next().is_none() {
+        if state.unpruned_nodes().next().is_none() {
             let end = record::EndRecovery { incarnation: cluster.incarnation.into() };
             let _ = batcher.push(Origin::Internal, Kind::EndRecovery(end));
         }

@@ -2,7 +2,7 @@
 //!
 //! Ticks follow the wall clock, and not the cluster's time, which takes hours to catch up with a
 //! clock that was corrected. Everything that matters is in the state: a new leader goes on from
-//! there, and the machine ignores ticks that it has seen before.
+//! there, and the state machine ignores ticks that it has seen before.
 
 use model::JobId;
 use proto::record::{self, RecordTicks, ScheduleTicks, command::Kind};

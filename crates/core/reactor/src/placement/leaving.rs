@@ -82,7 +82,7 @@ impl<'a> Leaving<'a> {
         let preemptible =
             (spec.preemptible && !live.is_being_ended() && !has_children()).then(|| Preemptible {
                 attempt: run.attempt(at.run, at.task, at.ordinal, live.number),
-                // The machine takes none that is not known to have started.
+                // The state machine takes none that is not known to have started.
                 from_ms: state
                     .preemptible_from_ms(spec, live)
                     .unwrap_or(now_ms + state.sharing().settings().min_run_time_ms + 1),

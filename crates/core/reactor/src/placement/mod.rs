@@ -17,7 +17,7 @@
 //!
 //! This is the only answer to "may it start, and if not, why": pools, `why` and `plan` ask it too.
 //!
-//! A plan is only a proposal: the machine checks every pick again when it is committed. Planning
+//! A plan is only a proposal: the state machine checks every pick again when it is committed. Planning
 //! runs outside the control task, on a view of the state, and looks at a bounded number of tasks.
 
 mod input;

@@ -1,6 +1,6 @@
 //! What owners hold and have used, their weights and quotas, run times, and the reservations.
 //!
-//! The machine counts, and enforces quotas. Who goes next is up to the planner.
+//! The state machine counts, and enforces quotas. Who goes next is up to the planner.
 
 mod account;
 pub(crate) mod admission;
@@ -23,7 +23,7 @@ use crate::queue::QueuedTask;
 /// How long an attempt is taken to run if nothing is known about it or its owner, in milliseconds.
 pub const UNKNOWN_RUN_TIME_MS: u64 = 10_000;
 /// Whenever there are this many more accounts, those that no longer count are dropped.
-const ACCOUNTS_SWEPT_AT: usize = 1024;
+const ACCOUNTS_PRUNED_AT: usize = 1024;
 
 /// The settings that hold for all owners.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -157,8 +157,8 @@ impl Sharing {
     pub(crate) fn open_account(&mut self, owner: &str, now_ms: u64) -> &mut Account {
         let (running, half_life_ms) = (self.running(owner), self.settings.half_life_ms);
         if !self.accounts.contains_key(owner) {
-            if self.accounts.len().is_multiple_of(ACCOUNTS_SWEPT_AT) {
-                self.sweep_accounts(now_ms);
+            if self.accounts.len().is_multiple_of(ACCOUNTS_PRUNED_AT) {
+                self.prune_accounts(now_ms);
             }
             self.accounts.insert(owner.into(), Account { at_ms: now_ms, ..Account::default() });
         }
@@ -180,7 +180,7 @@ impl Sharing {
         self.holdings.by_owner.get(owner).map(|holding| holding.running).unwrap_or_default()
     }
 
-    fn sweep_accounts(&mut self, now_ms: u64) {
+    fn prune_accounts(&mut self, now_ms: u64) {
         let kept_ms = self.settings.half_life_ms.saturating_mul(account::HALF_LIVES_MAX);
         let counts = |(owner, account): &(Arc<str>, Account)| {
             account.at_ms.saturating_add(kept_ms) > now_ms

@@ -1,4 +1,4 @@
-//! The machine enforces headroom, and ends elements that do not want to wait for room.
+//! The state machine enforces headroom, and ends elements that do not want to wait for room.
 
 use model::{RunId, TaskState};
 use proto::record::{self, Range, command::Kind};

@@ -1,4 +1,4 @@
-//! A naive model of the queue and the timers, computed from all runs. What the machine maintains
+//! A naive model of the queue and the timers, computed from all runs. What the state machine maintains
 //! incrementally must be equal to it.
 
 use std::cmp::Reverse;
@@ -88,7 +88,7 @@ pub(crate) fn check_allocation(state: &State) {
     }
 }
 
-/// Compares the machine's queue and timers with the model.
+/// Compares the state machine's queue and timers with the model.
 pub(crate) fn check(state: &State) {
     let kept: Vec<QueuedTask> = (state.queue().iter())
         .map(|(shape, run, task)| {

@@ -1,4 +1,4 @@
-//! Checks the reference pages against the machine.
+//! Checks the reference pages against the state machine.
 
 use state_machine::Action;
 

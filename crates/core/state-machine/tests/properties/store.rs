@@ -2,8 +2,8 @@
 //! scheduling. Each one compares keys, deletes some and puts others, and fails if a comparison
 //! fails.
 //!
-//! The store uses the machine's decisions, such as where an element is placed or whether it is
-//! retried, but keeps its own data as text. The machine's view of itself must always be equal to
+//! The store uses the state machine's decisions, such as where an element is placed or whether it is
+//! retried, but keeps its own data as text. The state machine's view of itself must always be equal to
 //! it.
 
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ use state_machine::{AttemptEnded, Event, Run, State, keyspace};
 #[derive(Default)]
 pub(crate) struct Store {
     keys: BTreeMap<String, String>,
-    /// The keys of ended elements, as built by the machine.
+    /// The keys of ended elements, as built by the state machine.
     ended: BTreeMap<String, String>,
     /// The last epoch of every node, including removed ones.
     epochs: BTreeMap<NodeId, u64>,
@@ -79,7 +79,7 @@ impl Store {
         }
     }
 
-    /// Compares the store with the machine's view of itself.
+    /// Compares the store with the state machine's view of itself.
     pub(crate) fn check(&self, state: &State) {
         let mut view = self.ended.clone();
         keyspace::walk(state, |key, value| {
@@ -90,7 +90,11 @@ impl Store {
             here.map(|(key, value)| format!("{key} = {value}")).collect::<Vec<_>>()
         };
         let differ = (only(&view, &self.keys), only(&self.keys, &view));
-        assert_eq!(differ, Default::default(), "only in the machine's view, only in the store");
+        assert_eq!(
+            differ,
+            Default::default(),
+            "only in the state machine's view, only in the store"
+        );
     }
 
     /// `put /task/ID, put /task/status/queued/ID` for each element, unless it exists.

@@ -1,4 +1,4 @@
-//! `srun` inside of a job: starts the tasks of a step within its reservation, and passes their streams on.
+//! `srun` inside of a job: starts the tasks of a step within its resource request, and passes their streams on.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use super::allocation::Allocation;
 use super::flags::Flags;
 use super::link::Link;
-use super::{ledger, order};
+use super::{order, step_file};
 use crate::command::{GetContext, failed};
 use crate::step;
 
@@ -42,7 +42,7 @@ pub(super) async fn execute(
         .step(&flags.job)
         .map_err(|why| Failure::new(format!("Unable to create step for job {id}: {why}")))?;
     let (number, shares) =
-        ledger::enter(&job, &step, flags.overlap).await.map_err(failed("note the step"))?;
+        step_file::enter(&job, &step, flags.overlap).await.map_err(failed("note the step"))?;
     let orders = order::all(&job, &step, (number, &shares), &flags)?;
     let variable = |name| std::env::var(name).unwrap_or_default();
     let own: usize = variable("WINDLASS_GANG_RANK").parse().unwrap_or(0);

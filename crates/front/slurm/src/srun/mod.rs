@@ -3,10 +3,10 @@
 mod allocation;
 mod flags;
 mod inside;
-mod ledger;
 mod link;
 mod order;
 mod outside;
+mod step_file;
 
 use std::ffi::OsString;
 

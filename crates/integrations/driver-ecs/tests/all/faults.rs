@@ -5,7 +5,7 @@
 use std::time::Instant;
 
 use model::{ClusterId, Ending, NotStarted, StopCause};
-use task_driver::{Driver, Job, Sweep, job_id};
+use task_driver::{Driver, Job, Pruning, job_id};
 use testkit::ecs::Fault::{
     Delay, Deny, LoseAnswer, LoseRequest, NoRoom, OverQuota, Throttle, ThrottledByEc2,
 };
@@ -179,7 +179,7 @@ async fn a_lost_request_at_a_full_quota_waits_for_room_on_a_node_that_answers() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_sweep_stops_only_what_this_cluster_has_started_and_no_longer_wants() {
+async fn pruning_stops_only_what_this_cluster_has_started_and_no_longer_wants() {
     let ecs = Ecs::start();
     let idle = |ecs: &mut proto::job::Ecs| ecs.default_image = IDLE_IMAGE.into();
     let (old, new) = (client(&ecs.url, 1, idle), client(&ecs.url, 2, idle));
@@ -190,11 +190,13 @@ async fn a_sweep_stops_only_what_this_cluster_has_started_and_no_longer_wants() 
     for (driver, id) in strays.chain(others.map(|(driver, id)| (driver, id.to_owned()))) {
         driver.start(&Job::new(id, Vec::new())).await.unwrap();
     }
-    let sweeper = client(&ecs.url, 2, idle);
-    let sweep =
-        || Sweep { wanted: Box::pin(async { Ok(["kept".to_owned()].into()) }), is_thorough: true };
-    assert_eq!(sweeper.sweep(sweep()).await.unwrap(), 101);
-    while sweeper.sweep(sweep()).await.unwrap() > 0 {}
+    let pruner = client(&ecs.url, 2, idle);
+    let prune = || Pruning {
+        wanted: Box::pin(async { Ok(["kept".to_owned()].into()) }),
+        is_thorough: true,
+    };
+    assert_eq!(pruner.prune(prune()).await.unwrap(), 101);
+    while pruner.prune(prune()).await.unwrap() > 0 {}
     let running = ecs.tasks().into_iter().filter(|task| task["lastStatus"] == "RUNNING");
     let running: Vec<_> = running.map(|task| task["startedBy"].clone()).collect();
     assert_eq!(running, ["windlass-2-kept", "windlass-1-a"]);

@@ -2,7 +2,7 @@
 
 use model::Ending;
 use proto::job::{Container, Ecs, Limits};
-use task_driver::{Driver, Job, Status, Sweep};
+use task_driver::{Driver, Job, Pruning, Status};
 use testkit::moto::Moto;
 
 use crate::support::client;
@@ -69,9 +69,9 @@ async fn moto_understands_each_request_and_is_understood() {
 
     // Another driver has to find them. moto ends a task when it has described it four times.
     let driver = with("", "");
-    let sweep =
-        Sweep { wanted: Box::pin(async { Ok(["a".to_owned()].into()) }), is_thorough: true };
-    driver.sweep(sweep).await.unwrap();
+    let prune =
+        Pruning { wanted: Box::pin(async { Ok(["a".to_owned()].into()) }), is_thorough: true };
+    driver.prune(prune).await.unwrap();
     for (id, was_killed) in [("a", false), ("b", true)] {
         let end = loop {
             match driver.status(&job(id)).await.unwrap() {

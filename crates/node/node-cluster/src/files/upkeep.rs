@@ -34,8 +34,8 @@ impl Files {
         let mut next_ended = Instant::now();
         loop {
             let files = self.clone();
-            let swept = match &needs {
-                None => on_thread(move || files.store.sweep(SystemTime::now())).await,
+            let pruned = match &needs {
+                None => on_thread(move || files.store.prune(SystemTime::now())).await,
                 // Only a state that the leader has confirmed names everything that is needed.
                 Some(needs) => match needs.state.view().await {
                     Ok(view) if !needs.history.is_copy_pending() => {
@@ -51,7 +51,7 @@ impl Files {
                     }
                 },
             };
-            if let Err(error) = swept {
+            if let Err(error) = pruned {
                 tracing::warn!(%error, "old files could not be removed");
             }
             tokio::time::sleep(INTERVAL).await;
@@ -73,8 +73,8 @@ impl Needs {
                     _ = lists.store.touch(&list.blob_sha256)
                 });
             }
-            files.store.sweep(SystemTime::now())?;
-            lists.store.sweep(SystemTime::now())?;
+            files.store.prune(SystemTime::now())?;
+            lists.store.prune(SystemTime::now())?;
             let fetch = |failure, id| files.fetch(id).err().or(failure);
             if let Some(error) = trees.into_iter().fold(None, fetch) {
                 tracing::warn!(%error, "files that jobs need could not be fetched");

@@ -190,7 +190,7 @@ impl Joins<'_> {
     }
 }
 
-/// Checks early what the machine checks again when the command is committed.
+/// Checks early what the state machine checks again when the command is committed.
 fn check(view: &View, newcomer: &JoiningNode, now_s: u64) -> Result<(), ServiceRefusal> {
     let members = view.state.members();
     let stored = members.join_token(newcomer.token.0).map(|token| as_stored(newcomer.token, token));

@@ -54,12 +54,8 @@ impl Journal for UnconfirmedJournal {
         self.journal.leadership()
     }
 
-    fn checkpoint(
-        &self,
-        upto: Index,
-        snapshot: Snapshot,
-    ) -> BoxFuture<'_, Result<(), JournalError>> {
-        Box::pin(self.journal.checkpoint(upto, snapshot))
+    fn compact(&self, upto: Index, snapshot: Snapshot) -> BoxFuture<'_, Result<(), JournalError>> {
+        Box::pin(self.journal.compact(upto, snapshot))
     }
 
     fn log_bytes(&self) -> u64 {

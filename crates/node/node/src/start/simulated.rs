@@ -58,7 +58,7 @@ pub struct Setup {
     /// The node's clocks.
     pub clock: Arc<dyn Fn() -> reactor::Now + Send + Sync>,
     /// Journal size after which a snapshot is made.
-    pub checkpoint_bytes: u64,
+    pub compaction_bytes: u64,
 }
 
 /// A node with an identity, whose journal is not open yet.
@@ -168,7 +168,7 @@ impl Running {
 }
 
 fn config(setup: &Setup) -> Config {
-    let checkpoint_bytes = setup.checkpoint_bytes;
+    let compaction_bytes = setup.compaction_bytes;
     Config {
         data_dir: setup.data_dir.clone(),
         local_api: Default::default(),
@@ -181,7 +181,7 @@ fn config(setup: &Setup) -> Config {
         criu: None,
         exe: PathBuf::new(),
         version: String::new(),
-        storage: StorageConfig { checkpoint_bytes, ..StorageConfig::default() },
+        storage: StorageConfig { compaction_bytes, ..StorageConfig::default() },
         #[cfg(feature = "noop-workers")]
         noop: Default::default(),
         exit_when_alone: None,

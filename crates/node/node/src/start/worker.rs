@@ -21,7 +21,7 @@ use super::shutdown::{spawn_removal_watch, spawn_shutdown};
 use super::worker_part::{self, Links, WorkerPart, wait_registered};
 use crate::config::Config;
 use crate::recovery;
-use crate::upkeep::sweep_output;
+use crate::upkeep::prune_output;
 use node_base::data_dir::DataDir;
 use node_base::error::StartError;
 use node_cluster::api_proxy::ApiProxy;
@@ -38,7 +38,7 @@ use node_worker::task::AssignmentSource;
 /// How often the addresses of the control nodes are refreshed.
 const CONTACTS_EVERY: Duration = Duration::from_secs(30);
 /// How often old output is removed.
-const SWEEP_EVERY: Duration = Duration::from_secs(10);
+const PRUNE_EVERY: Duration = Duration::from_secs(10);
 
 /// A running worker-only node.
 pub(super) struct Worker {
@@ -109,7 +109,7 @@ pub(super) async fn start(
         tokio::spawn(renewer(&this_node).run()),
         tokio::spawn(files.upkeep(None)),
         tokio::spawn(refresh_contacts(this_node.clone(), config.name.clone(), address)),
-        tokio::spawn(sweep(output, this_node.clone(), config.storage.output_bytes)),
+        tokio::spawn(prune(output, this_node.clone(), config.storage.output_bytes)),
     ];
     if let Some(limit) = config.exit_when_alone {
         let ending =
@@ -196,18 +196,18 @@ async fn refresh_contacts(this_node: Arc<NodeIdentity>, name: String, address: S
 }
 
 /// Removes output that exceeds the limits, while a control node can tell what still runs here.
-async fn sweep(output: Arc<Store>, this_node: Arc<NodeIdentity>, bytes_max: u64) {
+async fn prune(output: Arc<Store>, this_node: Arc<NodeIdentity>, bytes_max: u64) {
     loop {
-        tokio::time::sleep(SWEEP_EVERY).await;
+        tokio::time::sleep(PRUNE_EVERY).await;
         // No supervisor has this id, so the answer includes all assigned attempts.
         let nobody = vec![0; 16];
         let live = ask_placed_attempts(&this_node.dialer, &this_node.contacts, nobody).await;
         let Some(live) = live else { continue };
         let output = output.clone();
-        let swept = tokio::task::spawn_blocking(move || {
-            sweep_output(&output, bytes_max, &|attempt| live.contains(&attempt))
+        let pruned = tokio::task::spawn_blocking(move || {
+            prune_output(&output, bytes_max, &|attempt| live.contains(&attempt))
         });
-        if let Ok(Err(error)) = swept.await {
+        if let Ok(Err(error)) = pruned.await {
             tracing::warn!(%error, "old output could not be removed");
         }
     }

@@ -92,7 +92,7 @@ fn tails_that_were_removed_for_room_do_not_come_back() {
         copy(&open("theirs"), 0, &open("ours"));
     }
     let (theirs, ours) = (open("theirs"), open("ours"));
-    ours.sweep(200, DAY).unwrap();
+    ours.prune(200, DAY).unwrap();
     assert_eq!(list(&ours, 0).len(), 1);
     run(&mut worker, 7..8);
     collect(&theirs, &worker);

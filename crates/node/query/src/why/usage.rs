@@ -1,11 +1,11 @@
-//! Explains limits that a node does not enforce, and reservations that are far from what was used.
+//! Explains limits that a node does not enforce, and resource requests that are far from what was used.
 
 use model::{NodeId, Outcome, TaskSpec, Usage, text};
 
 use super::answer::{Reason, ReasonCode};
 use super::context::Context;
 
-/// By which factor a use has to differ from its reservation to be mentioned.
+/// By which factor a use has to differ from its request to be mentioned.
 const FAR: u64 = 4;
 /// Smaller differences in memory are not worth changing a job for, in bytes.
 const MEMORY_BYTES_MIN: u64 = 128 << 20;
@@ -29,7 +29,7 @@ impl Context<'_> {
     }
 }
 
-/// What an ended attempt tells about the limits and the reservations of its task.
+/// What an ended attempt tells about the limits and the resource request of its task.
 pub(super) fn reasons(task: &TaskSpec, outcome: &Outcome) -> Vec<Reason> {
     let unenforced = outcome.usage.unenforced;
     let unenforced = (!unenforced.is_empty()).then(|| {
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_reservations_that_are_far_off_are_mentioned() {
+    fn only_requests_that_are_far_off_are_mentioned() {
         let check = |(cpu_milli, mib): (u64, u64),
                      (cpu_s, largest, peak): (u64, u64, u64),
                      expected: &[&str]| {

@@ -270,7 +270,7 @@ impl Context<'_> {
                 ),
             ));
         }
-        if let Some(node) = self.view.state.unswept_nodes().next() {
+        if let Some(node) = self.view.state.unpruned_nodes().next() {
             let name = &node.name;
             reasons.push(Reason::new(
                 ReasonCode::Recovering,

@@ -13,15 +13,15 @@ use crate::error::Error;
 #[derive(Debug, Default)]
 pub(super) struct Removal {
     /// Nothing is removed before the node has touched what it needs.
-    was_swept: AtomicBool,
+    was_pruned: AtomicBool,
     /// When the newest content that had to go was last needed. Locked while content is removed.
     newest: Mutex<Option<SystemTime>>,
 }
 
 impl Store {
     /// Removes what was not needed for too long, and more if the store is too large.
-    pub fn sweep(&self, now: SystemTime) -> Result<(), Error> {
-        self.removal.was_swept.store(true, Relaxed);
+    pub fn prune(&self, now: SystemTime) -> Result<(), Error> {
+        self.removal.was_pruned.store(true, Relaxed);
         self.remove_oldest(now, self.bytes().saturating_sub(self.limits.bytes_max))
     }
 
@@ -47,7 +47,7 @@ impl Store {
         if of_limit + of_disk == 0 {
             return Ok(());
         }
-        if self.removal.was_swept.load(Relaxed) {
+        if self.removal.was_pruned.load(Relaxed) {
             // More than is needed now, because each time all files are listed.
             self.remove_oldest(SystemTime::now(), of_limit.max(of_disk) + bytes_max / 20)?;
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use journal::conformance::checkpoints::{bytes, read};
+use journal::conformance::compactions::{bytes, read};
 use journal::conformance::{self, next_entry};
 use journal::{Delivery, Group, Journal, JournalError, Leadership, ProposeError};
 use journal_etcd::{Config, Error, Start};

@@ -1,7 +1,7 @@
 //! What a journal does when etcd fails, is full, asks for a password, or is restored.
 
 use journal::Journal;
-use journal::conformance::checkpoints::content;
+use journal::conformance::compactions::content;
 use journal_etcd::{Error, Restore, User, restore};
 use testkit::etcd::Etcd;
 use testkit::until;

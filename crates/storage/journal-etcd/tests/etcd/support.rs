@@ -6,7 +6,7 @@ use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use journal::conformance::checkpoints::content;
+use journal::conformance::compactions::content;
 use journal::{Delivery, Index, Journal, LeaderId, Leadership, Member};
 use journal_etcd::{Config, Connection, Error, Etcd};
 use tempfile::TempDir;
@@ -131,8 +131,7 @@ impl Node {
     pub(crate) fn snapshot(&self) -> Index {
         let upto = self.committed();
         until("the snapshot is stored", || {
-            let made =
-                wait(self.checkpoint(upto, content(upto))).map_err(|error| error.to_string());
+            let made = wait(self.compact(upto, content(upto))).map_err(|error| error.to_string());
             if self.newest_snapshot_index() == upto { Ok(upto) } else { made.map(|()| upto) }
         })
     }

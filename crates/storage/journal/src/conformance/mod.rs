@@ -3,7 +3,7 @@
 // A panic is how a test fails.
 #![allow(clippy::unwrap_used)]
 
-pub mod checkpoints;
+pub mod compactions;
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ pub async fn check(journal: impl Journal) {
     follow_waits(&journal, leader).await;
     concurrent_proposals_all_arrive(&journal, leader).await;
     rejected_proposals_write_nothing(&journal, leader).await;
-    checkpoints::check(&journal, leader).await;
+    compactions::check(&journal, leader).await;
     shutdown_ends_everything(&journal, leader).await;
 }
 

@@ -1,7 +1,7 @@
 //! The journal kept by a Raft group of 1, 3 or 5 voters, and any number of learners.
 //!
 //! ```text
-//!              Journal: propose, follow, barrier, checkpoint
+//!              Journal: propose, follow, barrier, compact
 //!                 │
 //!   barrier ── Raft ── change            receive ◄── Peers (the node's): bytes of other members
 //!                 │                         │
@@ -13,7 +13,7 @@
 //! Openraft makes the decisions, `crate::log` stores the data, and this module connects the two behind the
 //! [`Journal`], [`crate::Group`] and [`crate::Consensus`] traits.
 //!
-//! Snapshots are made by the caller, through checkpoints; openraft is informed of them and then allows the
+//! Snapshots are made by the caller, through compactions; openraft is informed of them and then allows the
 //! log to be trimmed. The module knows no addresses, certificates or protocols: see [`Transport`].
 //!
 //! It never hangs on a dead Raft core, and never answers in its place: any failure, be it of the disk or a
@@ -21,7 +21,7 @@
 
 mod barrier;
 mod change;
-mod checkpoint;
+mod compaction;
 mod config;
 mod election;
 mod group;
@@ -51,7 +51,7 @@ use std::time::Duration;
 use barrier::{Barriers, Unconfirmed};
 use bytes::Bytes;
 use change::Members;
-use checkpoint::Checkpoints;
+use compaction::Compactions;
 pub use config::{Cluster, Config, Start, Timing};
 use election::{Elections, LeaderContact};
 pub use offline::{Recovered, recover_as_only_voter, restore, set_aside};
@@ -78,7 +78,7 @@ use crate::{
 pub struct Raft {
     core: Core,
     files: Arc<JournalFiles>,
-    checkpoints: Checkpoints,
+    compactions: Compactions,
     barriers: Barriers,
     members: Members,
     elections: Elections,
@@ -151,7 +151,7 @@ impl Raft {
         let in_flight_max = (config.in_flight_bytes.max(RECORD_BYTES_MAX) >> 10) as u32 + 1;
         let journal = Self {
             files: Arc::new(JournalFiles { log, snapshots }),
-            checkpoints: Checkpoints { core: core.clone(), in_progress: Arc::default() },
+            compactions: Compactions { core: core.clone(), in_progress: Arc::default() },
             barriers: Barriers::default(),
             members: Members { core: core.clone() },
             elections: Elections { core: core.clone(), contact: contact.clone(), age: age.clone() },
@@ -292,12 +292,8 @@ impl Journal for Raft {
         })
     }
 
-    fn checkpoint(
-        &self,
-        upto: Index,
-        snapshot: Snapshot,
-    ) -> BoxFuture<'_, Result<(), JournalError>> {
-        Box::pin(self.checkpoints.make(upto, snapshot))
+    fn compact(&self, upto: Index, snapshot: Snapshot) -> BoxFuture<'_, Result<(), JournalError>> {
+        Box::pin(self.compactions.make(upto, snapshot))
     }
 
     fn log_bytes(&self) -> u64 {
@@ -312,7 +308,7 @@ impl Journal for Raft {
         Box::pin(async move {
             self.core.shared.publish(Leadership::Dead("the journal was shut down".into()));
             self.ended.store(true, Ordering::Relaxed);
-            end(self.checkpoints.clone()).await;
+            end(self.compactions.clone()).await;
         })
     }
 }
@@ -324,16 +320,16 @@ impl Drop for Raft {
         if !self.ended.load(Ordering::Relaxed)
             && let Ok(runtime) = tokio::runtime::Handle::try_current()
         {
-            runtime.spawn(end(self.checkpoints.clone()));
+            runtime.spawn(end(self.compactions.clone()));
         }
     }
 }
 
-/// How long a checkpoint may take to abort.
+/// How long a compaction may take to abort.
 const BREAKS_OFF_WITHIN: Duration = Duration::from_secs(5);
 
-/// Ends a running checkpoint, then the Raft core, and finally closes the files.
-async fn end(Checkpoints { core, in_progress }: Checkpoints) {
+/// Ends a running compaction, then the Raft core, and finally closes the files.
+async fn end(Compactions { core, in_progress }: Compactions) {
     let Core { raft, log, snapshots, .. } = core;
     snapshots.cancel();
     if tokio::time::timeout(BREAKS_OFF_WITHIN, in_progress.lock()).await.is_err() {

@@ -82,7 +82,7 @@ pub(crate) fn settings(timing: &Timing) -> openraft::Config {
         enable_elect: false,
         // The size of a message is limited in bytes instead.
         max_payload_entries: 4096,
-        // Checkpoints decide when snapshots are made, and how much of the log is trimmed.
+        // Compactions decide when snapshots are made, and how much of the log is trimmed.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         ..openraft::Config::default()

@@ -24,7 +24,7 @@ pub(crate) struct Shared {
     group_status: watch::Sender<GroupStatus>,
     /// When this member last became the leader.
     leads_since: Mutex<Option<Instant>>,
-    /// The memberships back to the newest snapshot, oldest first. They are needed because a checkpoint may be
+    /// The memberships back to the newest snapshot, oldest first. They are needed because a compaction may be
     /// made of an entry before the last one.
     memberships: Mutex<Vec<StoredMembership>>,
     /// Makes openraft's worker panic.

@@ -1,7 +1,7 @@
 //! Openraft's state machine. It tracks only how far the log is committed, the memberships and the snapshots.
 //!
 //! The cluster's real state is built by the code that follows the journal, and so are its snapshots: a
-//! checkpoint writes one and then informs openraft. When openraft asks for a snapshot to be built, it gets
+//! compaction writes one and then informs openraft. When openraft asks for a snapshot to be built, it gets
 //! the newest existing one, and it never asks before there is one.
 
 use std::fs::File;

@@ -15,7 +15,7 @@ use crate::log::{Disk, DiskError};
 
 /// A function that writes a snapshot's content. It runs where it may block.
 ///
-/// It must write the state exactly as of the entry that the checkpoint names.
+/// It must write the state exactly as of the entry that the compaction names.
 pub type Snapshot = Box<dyn FnOnce(&mut dyn io::Write) -> io::Result<()> + Send>;
 
 /// The pause after a sync, as a multiple of the sync's duration.

@@ -14,8 +14,8 @@ use super::ends::{self, FoundEnd};
 use super::error::{ReadError, SaveError};
 use super::feed::{self, Portion, PortionLimit};
 use super::file_groups::{self, FileGroup};
+use super::prune::{self, Limits, PruneResult, PruneState};
 use super::reader::AttemptReader;
-use super::sweep::{self, Limits, SweepResult, SweepState};
 use super::tail::{self, Tail};
 use super::{lost, missing_end, recover};
 use crate::space::{DiskSpace, SpaceShortage};
@@ -36,13 +36,13 @@ pub struct Recovered {
 pub struct Store {
     blocks: Arc<BlockCache>,
     /// Locked while files are removed.
-    sweep_state: Arc<Mutex<SweepState>>,
+    prune_state: Arc<Mutex<PruneState>>,
 }
 
 impl Store {
     /// The store in this directory, which need not exist yet.
     pub fn open(dir: impl Into<PathBuf>) -> Store {
-        Store { blocks: Arc::new(BlockCache::new(dir.into())), sweep_state: Arc::default() }
+        Store { blocks: Arc::new(BlockCache::new(dir.into())), prune_state: Arc::default() }
     }
 
     /// The extents of an ended attempt, from its end frame. If that frame could not be written, the
@@ -136,31 +136,31 @@ impl Store {
     /// `live` must return true for every attempt that a supervisor may hold, or whose end is not
     /// stored elsewhere: files with their output or end are kept. Do not call this before a
     /// supervisor has reported which attempts it holds.
-    pub fn sweep(
+    pub fn prune(
         &self,
         limits: &Limits,
         live: &dyn Fn(Attempt) -> bool,
-    ) -> io::Result<SweepResult> {
+    ) -> io::Result<PruneResult> {
         let shortage =
             DiskSpace::of(self.blocks.dir()).map(|space| space.shortage()).unwrap_or_default();
-        self.sweep_for(limits, shortage, live)
+        self.prune_for(limits, shortage, live)
     }
 
-    /// As [`Store::sweep`], for a given shortage of disk space.
-    pub(crate) fn sweep_for(
+    /// As [`Store::prune`], for a given shortage of disk space.
+    pub(crate) fn prune_for(
         &self,
         limits: &Limits,
         shortage: SpaceShortage,
         live: &dyn Fn(Attempt) -> bool,
-    ) -> io::Result<SweepResult> {
-        let mut state = self.sweep_state.lock().unwrap_or_else(PoisonError::into_inner);
-        sweep::sweep(self.blocks.dir(), &mut state, limits, shortage, live)
+    ) -> io::Result<PruneResult> {
+        let mut state = self.prune_state.lock().unwrap_or_else(PoisonError::into_inner);
+        prune::prune(self.blocks.dir(), &mut state, limits, shortage, live)
     }
 
     /// Removes the files that belong only to purged attempts, at most 64 per call. A segment goes
     /// when all attempts in it are purged.
-    pub fn purge(&self, purged: &dyn Fn(Attempt) -> bool) -> io::Result<SweepResult> {
-        let mut state = self.sweep_state.lock().unwrap_or_else(PoisonError::into_inner);
-        sweep::purge(self.blocks.dir(), &mut state, purged)
+    pub fn purge(&self, purged: &dyn Fn(Attempt) -> bool) -> io::Result<PruneResult> {
+        let mut state = self.prune_state.lock().unwrap_or_else(PoisonError::into_inner);
+        prune::purge(self.blocks.dir(), &mut state, purged)
     }
 }

@@ -110,7 +110,7 @@ fn segments_that_were_deleted_unread_leave_a_mark_unless_nothing_was_read_before
             early.catch_up(&store);
         }
     }
-    store.sweep(&Limits { bytes_max: 0, oldest_us: 0 }, &|_| false).unwrap();
+    store.prune(&Limits { bytes_max: 0, oldest_us: 0 }, &|_| false).unwrap();
     early.catch_up(&store);
     late.catch_up(&store);
     let unknown = |of: &Follower| of.chunks.keys().copied().find(|one| one.element.run.0 == 0);

@@ -161,8 +161,8 @@ fn with_little_space_old_output_is_removed_for_new_output() {
     let mut harness = Harness::new(small_config(&dir));
     let store = Store::open(dir.path());
     let no_limit = Limits { bytes_max: u64::MAX, oldest_us: 0 };
-    let sweep =
-        |shortage| store.sweep_for(&no_limit, shortage, &|id| id == attempt(1)).unwrap().files;
+    let prune =
+        |shortage| store.prune_for(&no_limit, shortage, &|id| id == attempt(1)).unwrap().files;
     let mut write = |index: u32| {
         (0..4).for_each(|_| harness.write_words(attempt(index), Stream::Stdout, 1, 500));
         harness.end(attempt(index));
@@ -176,16 +176,16 @@ fn with_little_space_old_output_is_removed_for_new_output() {
     (0..4).for_each(&mut write);
     // Something else takes the space: existing output stays.
     let little = SpaceShortage::Low(u64::MAX);
-    assert_eq!([sweep(SpaceShortage::None), sweep(little), sweep(little)], [0, 0, 0]);
+    assert_eq!([prune(SpaceShortage::None), prune(little), prune(little)], [0, 0, 0]);
     write(4);
-    assert_eq!(sweep(SpaceShortage::Low(0)), 0, "there is enough");
-    assert!(sweep(little) > 0);
+    assert_eq!(prune(SpaceShortage::Low(0)), 0, "there is enough");
+    assert!(prune(little) > 0);
     let left = own(all);
     assert!(!left.contains(&0) && left.ends_with(&[3, 4]), "{left:?}");
-    assert_eq!(sweep(little), 0);
+    assert_eq!(prune(little), 0);
     // The node can no longer write: only live attempts and the most recent output stay.
     write(5);
-    assert!(sweep(SpaceShortage::Critical(1)) > 0);
-    sweep(SpaceShortage::Critical(u64::MAX));
+    assert!(prune(SpaceShortage::Critical(1)) > 0);
+    prune(SpaceShortage::Critical(u64::MAX));
     assert_eq!(own(all), [1, 5]);
 }

@@ -10,15 +10,15 @@ use crate::{FileGroupKind, Limits, Merge};
 const NOBODY: &dyn Fn(Attempt) -> bool = &|_| false;
 const ALL_GOES: Limits = Limits { bytes_max: 0, oldest_us: 0 };
 
-/// Sweeps until there is nothing more to remove.
-fn sweep(store: &Store, limits: &Limits, live: &dyn Fn(Attempt) -> bool) -> u64 {
+/// Prunes until there is nothing more to remove.
+fn prune(store: &Store, limits: &Limits, live: &dyn Fn(Attempt) -> bool) -> u64 {
     let mut bytes = 0;
     loop {
-        let swept = store.sweep(limits, live).unwrap();
-        assert!(swept.files <= 64, "{swept:?}");
-        bytes += swept.bytes;
-        if !swept.more {
-            assert_eq!(swept.left_bytes, total(store));
+        let pruned = store.prune(limits, live).unwrap();
+        assert!(pruned.files <= 64, "{pruned:?}");
+        bytes += pruned.bytes;
+        if !pruned.more {
+            assert_eq!(pruned.left_bytes, total(store));
             return bytes;
         }
     }
@@ -69,11 +69,11 @@ fn the_oldest_segments_are_removed_down_to_the_limit() {
     let before = segments(&store);
     assert!(before.len() > 15);
     let limits = Limits { bytes_max: 100_000, oldest_us: 0 };
-    assert!(sweep(&store, &limits, NOBODY) > 0);
+    assert!(prune(&store, &limits, NOBODY) > 0);
     assert!(total(&store) <= 100_000 && total(&store) > 70_000, "{}", total(&store));
     let after = segments(&store);
     assert!(before.ends_with(&after), "the newest stay: {after:?}");
-    assert_eq!(sweep(&store, &limits, NOBODY), 0, "once is enough");
+    assert_eq!(prune(&store, &limits, NOBODY), 0, "once is enough");
     for (id, outcome) in &harness.ended {
         let chunks = shown(&store, *id, outcome);
         if outcome.output.unwrap().segment > after[0] {
@@ -94,7 +94,7 @@ fn the_newest_segment_stays_and_numbers_are_not_reused() {
     many(&mut harness, 0..100, &BTreeSet::new());
     let store = Store::open(dir.path());
     let newest = *segments(&store).last().unwrap();
-    sweep(&store, &ALL_GOES, NOBODY);
+    prune(&store, &ALL_GOES, NOBODY);
     assert_eq!(segments(&store), [newest]);
     // It is still being written, and everything in it is found.
     many(&mut harness, 100..105, &BTreeSet::new());
@@ -104,9 +104,9 @@ fn the_newest_segment_stays_and_numbers_are_not_reused() {
     }
     // The next supervisor starts a new segment, even if the last one wrote nothing.
     drop(harness);
-    sweep(&store, &ALL_GOES, NOBODY);
+    prune(&store, &ALL_GOES, NOBODY);
     let mut harness = Harness::new(small_config(&dir));
-    sweep(&store, &ALL_GOES, NOBODY);
+    prune(&store, &ALL_GOES, NOBODY);
     many(&mut harness, 200..201, &BTreeSet::new());
     let numbers = segments(&store);
     assert!(numbers.iter().all(|number| *number >= newest), "{numbers:?}");
@@ -123,7 +123,7 @@ fn segments_with_output_or_ends_of_live_attempts_stay() {
     let before = segments(&store);
     // Two attempts still run, and the end of a third is not stored elsewhere yet.
     let live = |id: Attempt| open.contains(&id.element.index) || id == attempt(200);
-    sweep(&store, &ALL_GOES, &live);
+    prune(&store, &ALL_GOES, &live);
     let kept = segments(&store);
     assert_eq!(kept.len(), 4, "of {} segments, three and the newest: {kept:?}", before.len());
     let outcome = &harness.ended[&attempt(200)];
@@ -133,13 +133,13 @@ fn segments_with_output_or_ends_of_live_attempts_stay() {
     let first = open.iter().map(|index| attempt(*index)).collect::<Vec<_>>();
     harness.end(first[0]);
     let outcome = harness.wait_ended(first[0]);
-    sweep(&store, &ALL_GOES, &|id| live(id) && id != first[0]);
+    prune(&store, &ALL_GOES, &|id| live(id) && id != first[0]);
     assert_eq!(segments(&store).len(), 3);
     // Its end is in the newest segment. Only the beginning is missing, and has a mark.
     let chunks = shown(&store, first[0], &outcome);
     let words = String::from_utf8_lossy(&chunks[0].data).into_owned();
     assert_eq!(words, "[windlass: output was removed here (retention)]");
-    sweep(&store, &ALL_GOES, NOBODY);
+    prune(&store, &ALL_GOES, NOBODY);
     assert_eq!(segments(&store).len(), 1);
 }
 
@@ -153,7 +153,7 @@ fn removed_output_is_replaced_by_a_mark() {
     harness.end(attempt(0));
     let outcome = harness.wait_ended(attempt(0));
     let store = Store::open(dir.path());
-    sweep(&store, &ALL_GOES, NOBODY);
+    prune(&store, &ALL_GOES, NOBODY);
     let chunks = shown(&store, attempt(0), &outcome);
     let words = String::from_utf8_lossy(&chunks[0].data).into_owned();
     assert_eq!(words, "[windlass: 80 bytes of output missing here: it was removed (retention)]");
@@ -175,10 +175,10 @@ fn output_beyond_the_maximum_age_is_removed() {
     let file_groups = store.file_groups().unwrap();
     assert!(file_groups.is_sorted_by_key(|group| group.written_us));
     let middle = file_groups[file_groups.len() / 2].written_us;
-    sweep(&store, &Limits { bytes_max: u64::MAX, oldest_us: middle }, NOBODY);
+    prune(&store, &Limits { bytes_max: u64::MAX, oldest_us: middle }, NOBODY);
     let left = store.file_groups().unwrap();
     assert!(left.len() < file_groups.len() && left.iter().all(|group| group.written_us >= middle));
-    sweep(&store, &Limits { bytes_max: u64::MAX, oldest_us: u64::MAX }, NOBODY);
+    prune(&store, &Limits { bytes_max: u64::MAX, oldest_us: u64::MAX }, NOBODY);
     assert_eq!(segments(&store).len(), 1);
 }
 
@@ -192,7 +192,7 @@ fn own_files_are_removed_together_and_never_while_in_use() {
     harness.end(attempt(0));
     let outcome = harness.wait_ended(attempt(0));
     let store = Store::open(dir.path());
-    sweep(&store, &ALL_GOES, &|id| id != attempt(0));
+    prune(&store, &ALL_GOES, &|id| id != attempt(0));
     assert!(!attempt_dir(dir.path(), attempt(0)).exists());
     assert!(
         attempt_dir(dir.path(), attempt(1)).exists()
@@ -232,8 +232,8 @@ fn a_purge_removes_only_files_of_purged_attempts() {
     fs::create_dir(dir.path().join("own/1-2-3-4-5")).unwrap();
     let before = segments(&store);
     let purged: BTreeSet<Attempt> = [0, 1, 9].map(attempt).into();
-    let swept = store.purge(&|id| purged.contains(&id)).unwrap();
-    assert!(!swept.more && swept.files == 2 * 3 + 2, "{swept:?}");
+    let pruned = store.purge(&|id| purged.contains(&id)).unwrap();
+    assert!(!pruned.more && pruned.files == 2 * 3 + 2, "{pruned:?}");
     assert_eq!(segments(&store), before);
     for index in [0, 1, 9] {
         assert!(!attempt_dir(dir.path(), attempt(index)).exists());
@@ -273,7 +273,7 @@ fn many_files_are_removed_in_several_calls() {
     many(&mut harness, 0..300, &BTreeSet::new());
     let store = Store::open(dir.path());
     let mut steps = 1;
-    while store.sweep(&ALL_GOES, NOBODY).unwrap().more {
+    while store.prune(&ALL_GOES, NOBODY).unwrap().more {
         steps += 1;
     }
     assert!((4..10).contains(&steps), "{steps}");
@@ -296,7 +296,7 @@ fn damaged_segments_are_removed_and_missing_ones_are_reported() {
     fs::write(file(numbers[2]), [0; 5000]).unwrap();
     fs::remove_file(file(numbers[0])).unwrap();
     let gone = harness.ended.iter().find(|(_, o)| o.output.unwrap().segment == numbers[0]).unwrap();
-    sweep(&store, &ALL_GOES, NOBODY);
+    prune(&store, &ALL_GOES, NOBODY);
     assert_eq!(segments(&store).len(), 1);
     let words = String::from_utf8_lossy(&shown(&store, *gone.0, gone.1)[0].data).into_owned();
     assert!(words.contains("cannot open") && !words.contains("retention"), "{words}");

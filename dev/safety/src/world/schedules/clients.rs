@@ -197,7 +197,7 @@ impl World {
 
     /// Removes the jobs once all ticks up to the end of the disruptions have become due, and makes the
     /// locks large enough for every task.
-    pub(in crate::world) fn sweep_jobs(&mut self) {
+    pub(in crate::world) fn wind_down_jobs(&mut self) {
         if !self.has_jobs() {
             return;
         }

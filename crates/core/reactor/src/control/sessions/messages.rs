@@ -117,7 +117,7 @@ pub(super) fn assignments(
 fn task_for_node(state: &State, run: &Run, position: TaskPosition, ordinal: u32) -> job::Task {
     let spec = &run.spec.tasks[position as usize];
     let has_references = spec.texts().any(|text| text.contains(reference::OPENING));
-    // The machine has queued the element, so its references have values.
+    // The state machine has queued the element, so its references have values.
     let filled = has_references.then(|| run.filled_task(position, ordinal).ok()).flatten();
     let mut task = job::Task::from(filled.as_ref().unwrap_or(spec));
     let writes_items =

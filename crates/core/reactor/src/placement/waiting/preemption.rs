@@ -222,7 +222,7 @@ impl<'a> Preemption<'a> {
 
 fn victim<'a>(candidates: &Candidates<'_>, one: &Leaving<'a>) -> Option<Victim<'a>> {
     let own = one.preemptible?;
-    // The machine checks it by the time of the state.
+    // The state machine checks it by the time of the state.
     if own.from_ms > candidates.state.time_ms() {
         candidates.holds.plan_again(own.from_ms);
         return None;

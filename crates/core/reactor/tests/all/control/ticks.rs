@@ -103,7 +103,7 @@ fn a_job_is_removed_only_after_its_ticks_are_recorded() {
     world.now.unix_ms += 10_000;
     let remove = record::RemoveJob { job: "nightly".into(), ..Default::default() };
     world.handle(Event::Request { id: 2, command: Kind::RemoveJob(remove) });
-    // The leader proposes both ticks, which the machine ignores since it has seen the first.
+    // The leader proposes both ticks, which the state machine ignores since it has seen the first.
     world.fail();
     world.deliver(LEADER, first_tick);
     while !world.proposed.is_empty() {

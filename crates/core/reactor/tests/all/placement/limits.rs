@@ -70,7 +70,7 @@ fn an_element_that_ran_out_of_memory_reserves_more_and_keeps_its_turn() {
         NOW_MS,
         Kind::Place(record::Place { node_id: node_id(0).to_bytes(), epoch: 1, picks }),
     );
-    assert_eq!(place(&mut state, mib), [(1, 100)], "the machine refuses it too");
+    assert_eq!(place(&mut state, mib), [(1, 100)], "the state machine refuses it too");
     end(&mut state, 1, Some(Oom::Machine));
     assert_eq!(place(&mut state, mib), [(0, 200)], "only its own limit makes an element return");
     end(&mut state, 0, Some(Oom::Limit));

@@ -1,4 +1,4 @@
-//! A processor gets only what it supports, from the planner and from the machine.
+//! A processor gets only what it supports, from the planner and from the state machine.
 
 use model::{Constraint, JobSpec, TaskSpec};
 use proto::record::{self, Batch, Command, Header, command::Kind};

@@ -1,6 +1,6 @@
 //! A naive model of a graph, which applies the documented rules from scratch after every step.
 //!
-//! It shares no code with the machine. It learns only how attempts have ended, and what was asked for.
+//! It shares no code with the state machine. It learns only how attempts have ended, and what was asked for.
 
 use model::{Rule, TaskState};
 

@@ -1,4 +1,4 @@
-//! Runs a graph in the machine and in the reference, and compares them after each command.
+//! Runs a graph in the state machine and in the reference, and compares them after each command.
 
 use model::{ArraySpec, JobSpec, RangeSet, RunId, TaskSpec, TaskState};
 use proto::record::{self, Batch, Command, Header, command::Kind};

@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn weights_follow_the_reservation_and_the_nice_value() {
+    fn weights_follow_the_resource_request_and_the_nice_value() {
         let written = |cpu_milli, nice, is_v2| {
             let writes = Settings::new(Limits::default(), cpu_milli, nice)
                 .unwrap()

@@ -67,7 +67,7 @@ impl LimitArgs {
         task.limits = limits.into();
     }
 
-    /// A warning about a memory reservation whose unit was probably forgotten.
+    /// A warning about a memory request whose unit was probably forgotten.
     pub(super) fn warning(&self) -> Option<String> {
         self.memory.filter(|bytes| (1..SMALL_BYTES).contains(bytes)).map(|bytes| {
             format!(

@@ -278,7 +278,7 @@ impl Args {
     fn storage_config(&self) -> StorageConfig {
         let defaults = StorageConfig::default();
         StorageConfig {
-            checkpoint_bytes: self.checkpoint_size.unwrap_or(defaults.checkpoint_bytes),
+            compaction_bytes: self.checkpoint_size.unwrap_or(defaults.compaction_bytes),
             output_bytes: self.output_disk.unwrap_or(defaults.output_bytes),
             files_bytes: self.files_disk.unwrap_or(defaults.files_bytes),
             files_keep: self.files_keep.map_or(defaults.files_keep, Duration::from_millis),

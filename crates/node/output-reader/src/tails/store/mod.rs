@@ -119,15 +119,15 @@ impl Tails {
     /// Removes the oldest files until the total size is at most `bytes_max`, and all files last
     /// written more than `kept_for` ago. Removes more if the disk is so full that nothing can be
     /// written.
-    pub fn sweep(&self, bytes_max: u64, kept_for: Duration) -> io::Result<()> {
+    pub fn prune(&self, bytes_max: u64, kept_for: Duration) -> io::Result<()> {
         let needed = match DiskSpace::of(&self.dir).map(|space| space.shortage()) {
             Some(SpaceShortage::Critical(needed)) => needed,
             _ => 0,
         };
-        self.sweep_for(bytes_max, kept_for, needed)
+        self.prune_for(bytes_max, kept_for, needed)
     }
 
-    fn sweep_for(&self, bytes_max: u64, kept_for: Duration, needed: u64) -> io::Result<()> {
+    fn prune_for(&self, bytes_max: u64, kept_for: Duration, needed: u64) -> io::Result<()> {
         let oldest = SystemTime::now().checked_sub(kept_for).unwrap_or(SystemTime::UNIX_EPOCH);
         // The lock prevents files from being created or sealed meanwhile.
         let mut writer = self.writer();

@@ -106,11 +106,11 @@ fn the_oldest_files_are_removed_first() {
     let dir = TempDir::new().unwrap();
     let tails = Tails::open(dir.path());
     let month = Duration::from_secs(30 * 86_400);
-    tails.sweep(0, month).unwrap();
+    tails.prune(0, month).unwrap();
     for index in 0..100 {
         tails.keep(node(2), &[tail(attempt(index, 0), &vec![b'x'; 400_000])]).unwrap();
     }
-    tails.sweep(20 << 20, month).unwrap();
+    tails.prune(20 << 20, month).unwrap();
     let bytes: u64 = files(&dir)
         .iter()
         .map(|name| std::fs::metadata(dir.path().join(name)).unwrap().len())
@@ -122,9 +122,9 @@ fn the_oldest_files_are_removed_first() {
     );
     // On a full disk, only as much as necessary is removed.
     let before = files(&dir);
-    tails.sweep_for(u64::MAX, month, 1).unwrap();
+    tails.prune_for(u64::MAX, month, 1).unwrap();
     assert_eq!(files(&dir), before[1..]);
-    tails.sweep(20 << 20, Duration::ZERO).unwrap();
+    tails.prune(20 << 20, Duration::ZERO).unwrap();
     assert_eq!(files(&dir), [""; 0], "all were written before now");
     tails.keep(node(2), &[tail(attempt(1, 0), b"and on")]).unwrap();
     assert_eq!(found(&tails, node(2), attempt(1, 0)).unwrap(), b"and on");

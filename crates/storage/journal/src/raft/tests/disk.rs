@@ -4,7 +4,7 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use super::*;
-use crate::conformance::checkpoints::{bytes, content, read};
+use crate::conformance::compactions::{bytes, content, read};
 use crate::snapshot::{LogBounds, Pace, SnapshotHeader, Snapshots};
 use crate::{Delivery, Index};
 
@@ -67,15 +67,15 @@ async fn stalled_disk_is_waited_for() {
     assert_eq!(found.iter().filter(|entry| entry.record.starts_with(b"record")).count(), 10);
 }
 
-/// After a failed checkpoint, the journal must continue and accept the next one.
+/// After a failed compaction, the journal must continue and accept the next one.
 async fn goes_on(journal: &Raft, leader: LeaderId, upto: Index) {
     journal.propose(leader, "and on".into()).await.unwrap();
     assert_eq!(wait_for_leader(journal).await, leader);
-    with_timeout(journal.checkpoint(upto, content(upto))).await.unwrap();
+    with_timeout(journal.compact(upto, content(upto))).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn single_failure_only_fails_the_checkpoint() {
+async fn single_failure_only_fails_the_compaction() {
     let dir = TempDir::new().unwrap();
     let disk = Disk::default();
     let journal = open_on(&disk, config(dir.path())).await;
@@ -83,9 +83,8 @@ async fn single_failure_only_fails_the_checkpoint() {
     let upto = journal.propose(leader, record(1)).await.unwrap();
     for operation in 0.. {
         disk.disruptions.once.store(operation, SeqCst);
-        let (requested, reason) = match with_timeout(journal.checkpoint(upto, content(upto))).await
-        {
-            Err(JournalError::Checkpoint { requested, reason }) => (requested, reason),
+        let (requested, reason) = match with_timeout(journal.compact(upto, content(upto))).await {
+            Err(JournalError::Compaction { requested, reason }) => (requested, reason),
             Err(error) => panic!("operation {operation} failed: {error}"),
             Ok(()) => {
                 disk.disruptions.once.store(i64::MAX, SeqCst);
@@ -103,15 +102,14 @@ async fn single_failure_only_fails_the_checkpoint() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn checkpoint_on_a_full_disk_fails_with_a_remedy() {
+async fn compaction_on_a_full_disk_fails_with_a_remedy() {
     let dir = TempDir::new().unwrap();
     let disk = Disk::default();
     let journal = open_on(&disk, config(dir.path())).await;
     let leader = wait_for_leader(&journal).await;
     let upto = journal.propose(leader, record(1)).await.unwrap();
     disk.disruptions.full.store(true, SeqCst);
-    let refused =
-        with_timeout(journal.checkpoint(upto, content(upto))).await.unwrap_err().to_string();
+    let refused = with_timeout(journal.compact(upto, content(upto))).await.unwrap_err().to_string();
     for part in ["the disk is full", "free space on", "goes on with its log"] {
         assert!(refused.contains(part), "`{part}` in: {refused}");
     }

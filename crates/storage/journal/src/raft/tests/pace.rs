@@ -1,4 +1,4 @@
-//! Prints how much a checkpoint delays concurrent proposals. Nothing is asserted, because machines differ.
+//! Prints how much a compaction delays concurrent proposals. Nothing is asserted, because machines differ.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ async fn measures_commit_latency_during_a_snapshot() {
     let leader = wait_for_leader(&*journal).await;
     let alone = times_of(&journal, leader, |count| count >= 1000).await;
     println!("commits alone: {}", figures(alone));
-    // The third checkpoint trims the log and deletes the first snapshot.
+    // The third compaction trims the log and deletes the first snapshot.
     for round in 1..=3 {
         let upto = journal.barrier().await.unwrap();
         let content: Snapshot = Box::new(|out| {
@@ -22,14 +22,14 @@ async fn measures_commit_latency_during_a_snapshot() {
             (0..SNAPSHOT_BYTES >> 16).try_for_each(|_| out.write_all(&part))
         });
         let start = Instant::now();
-        let checkpoint = tokio::spawn({
+        let compaction = tokio::spawn({
             let journal = journal.clone();
-            async move { journal.checkpoint(upto, content).await }
+            async move { journal.compact(upto, content).await }
         });
-        let during = times_of(&journal, leader, |_| checkpoint.is_finished()).await;
+        let during = times_of(&journal, leader, |_| compaction.is_finished()).await;
         let took = start.elapsed();
-        checkpoint.await.unwrap().unwrap();
-        println!("commits during checkpoint {round}, which took {took:?}: {}", figures(during));
+        compaction.await.unwrap().unwrap();
+        println!("commits during compaction {round}, which took {took:?}: {}", figures(during));
     }
     journal.shutdown().await;
 }

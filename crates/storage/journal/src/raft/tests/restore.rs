@@ -1,7 +1,7 @@
 //! A journal created from a snapshot begins there and otherwise works like any other.
 
 use super::*;
-use crate::conformance::checkpoints::{bytes, content, read};
+use crate::conformance::compactions::{bytes, content, read};
 use crate::{Delivery, Index};
 
 const UPTO: Index = 2_000_000_000;
@@ -49,7 +49,7 @@ async fn continues_after_the_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn takes_checkpoints_and_trims() {
+async fn takes_compactions_and_trims() {
     let (_dir, config) = begins();
     restore(&config, UPTO, TERM, content(UPTO)).unwrap();
     let journal = Raft::open(config.clone()).await.unwrap();
@@ -57,7 +57,7 @@ async fn takes_checkpoints_and_trims() {
     let mut last = 0;
     for number in 0..5 {
         last = journal.propose(leader, record(number)).await.unwrap();
-        journal.checkpoint(last, content(last)).await.unwrap();
+        journal.compact(last, content(last)).await.unwrap();
     }
     journal.shutdown().await;
     let journal = Raft::open(config).await.unwrap();

@@ -4,7 +4,7 @@ use std::fs;
 use std::io::Read;
 
 use super::*;
-use crate::conformance::checkpoints::{bytes, content, read};
+use crate::conformance::compactions::{bytes, content, read};
 use crate::conformance::next_entry;
 use crate::snapshot::format;
 use crate::{Delivery, Index};
@@ -28,7 +28,7 @@ impl Trimmed {
             indices.push(journal.propose(leader, body).await.unwrap());
             if number == 24 || number == 44 {
                 let upto = indices[number - 5];
-                journal.checkpoint(upto, content(upto)).await.unwrap();
+                journal.compact(upto, content(upto)).await.unwrap();
             }
         }
         journal.shutdown().await;
@@ -77,12 +77,12 @@ async fn starts_from_the_newest_snapshot_and_the_log_after_it() {
         assert_eq!(first.index, trimmed.older + 1, "the log reaches back to the older snapshot");
         journal.shutdown().await;
     }
-    // It accepts more entries and checkpoints.
+    // It accepts more entries and compactions.
     let journal = open(trimmed.dir.path()).await;
     let leader = wait_for_leader(&journal).await;
     for number in 0..5 {
         let upto = journal.propose(leader, record(number)).await.unwrap();
-        journal.checkpoint(upto, content(upto)).await.unwrap();
+        journal.compact(upto, content(upto)).await.unwrap();
     }
     assert!(!trimmed.snapshot(trimmed.newest).exists(), "only two snapshots are kept");
     assert_eq!(
@@ -98,8 +98,8 @@ async fn falls_back_to_the_older_snapshot() {
     trimmed.begins_with(trimmed.older).await.shutdown().await;
     fs::remove_file(trimmed.snapshot(trimmed.newest)).unwrap();
     let journal = trimmed.begins_with(trimmed.older).await;
-    // The next checkpoint restores the number of snapshots to two, and keeps the log from the older one on.
-    journal.checkpoint(trimmed.last, content(trimmed.last)).await.unwrap();
+    // The next compaction restores the number of snapshots to two, and keeps the log from the older one on.
+    journal.compact(trimmed.last, content(trimmed.last)).await.unwrap();
     journal.shutdown().await;
     trimmed.flip(trimmed.last, 5000);
     trimmed.begins_with(trimmed.older).await.shutdown().await;
@@ -160,7 +160,7 @@ async fn log_older_than_its_snapshot_is_refused() {
     let old = TempDir::new().unwrap();
     crate::log::tests::copy_dir(dir.path(), old.path());
     let upto = journal.propose(leader, record(2)).await.unwrap();
-    journal.checkpoint(upto, content(upto)).await.unwrap();
+    journal.compact(upto, content(upto)).await.unwrap();
     journal.shutdown().await;
     fs::copy(dir.path().join(format::name(upto)), old.path().join(format::name(upto))).unwrap();
     let refused = Raft::open(config(old.path())).await.map(drop).unwrap_err().to_string();
@@ -189,7 +189,7 @@ async fn damage_found_while_reading_names_the_file() {
     trimmed.begins_with(trimmed.older).await.shutdown().await;
 }
 
-/// The state after a crash during a checkpoint.
+/// The state after a crash during a compaction.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unfinished_snapshots_are_removed() {
     let trimmed = Trimmed::new().await;
@@ -199,9 +199,9 @@ async fn unfinished_snapshots_are_removed() {
     assert!(!left.exists());
 }
 
-/// Shutting down aborts a running checkpoint, waits for that, and leaves no files behind.
+/// Shutting down aborts a running compaction, waits for that, and leaves no files behind.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn shutdown_interrupts_a_checkpoint() {
+async fn shutdown_interrupts_a_compaction() {
     let dir = TempDir::new().unwrap();
     let journal = Arc::new(open(dir.path()).await);
     let leader = wait_for_leader(&*journal).await;
@@ -213,13 +213,13 @@ async fn shutdown_interrupts_a_checkpoint() {
             out.write_all(&[1; 100_000])?;
         }
     });
-    let checkpoint = tokio::spawn({
+    let compaction = tokio::spawn({
         let journal = journal.clone();
-        async move { journal.checkpoint(upto, endless).await }
+        async move { journal.compact(upto, endless).await }
     });
     with_timeout(begun).await.unwrap();
     with_timeout(journal.shutdown()).await;
-    let broken = with_timeout(checkpoint).await.unwrap();
+    let broken = with_timeout(compaction).await.unwrap();
     assert!(matches!(broken, Err(JournalError::Dead { .. })), "{broken:?}");
     let names = crate::log::tests::read_files(dir.path());
     assert!(names.keys().all(|name| !name.contains("snapshot")), "{:?}", names.keys());

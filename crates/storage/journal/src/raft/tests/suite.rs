@@ -2,7 +2,7 @@
 //!
 //! Some of its tests append with gaps, or before the purge point. The contract they test forbids that, and
 //! our log rejects it. So [`Bridged`] fills the gaps, and it also trims without a snapshot. [`Machine`] makes
-//! snapshots without a checkpoint.
+//! snapshots without a compaction.
 
 use std::fmt::Debug;
 use std::ops::RangeBounds;
@@ -125,7 +125,7 @@ impl RaftLogStorage<Types> for Bridged {
     }
 }
 
-/// The state machine under test. The real one gets its snapshots from checkpoints; this one writes them on
+/// The state machine under test. The real one gets its snapshots from compactions; this one writes them on
 /// demand.
 struct Machine {
     applied: StateMachine,

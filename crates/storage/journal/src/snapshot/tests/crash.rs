@@ -1,4 +1,4 @@
-//! Crash tests: a script of appends and checkpoints is interrupted at each disk operation in turn. When the
+//! Crash tests: a script of appends and compactions is interrupted at each disk operation in turn. When the
 //! journal is opened again, everything acknowledged must be there, in a snapshot and the log after it. The
 //! same must hold with the newest snapshot damaged.
 
@@ -13,18 +13,18 @@ use crate::log::tests::{append, copy_dir, entry, purge};
 #[derive(Debug, Clone, Copy)]
 enum Step {
     Append(Index, Index),
-    Checkpoint(Index),
+    Compaction(Index),
 }
 
 const SCRIPT: [Step; 8] = [
     Step::Append(0, 8),
-    Step::Checkpoint(5),
+    Step::Compaction(5),
     Step::Append(8, 14),
-    Step::Checkpoint(11),
+    Step::Compaction(11),
     Step::Append(14, 17),
-    Step::Checkpoint(15),
+    Step::Compaction(15),
     Step::Append(17, 27),
-    Step::Checkpoint(25),
+    Step::Compaction(25),
 ];
 
 /// Why a step failed.
@@ -36,8 +36,8 @@ enum Fails {
     Snapshot,
 }
 
-/// Performs the same steps as a checkpoint of the journal.
-fn checkpoint(log: &Log, snapshots: &Snapshots, upto: Index) -> Result<(), Fails> {
+/// Performs the same steps as a compaction of the journal.
+fn compact(log: &Log, snapshots: &Snapshots, upto: Index) -> Result<(), Fails> {
     let written = snapshots.write(head(id(upto)), writes(state(upto)));
     written.map_err(|_| Fails::Snapshot)?;
     if let Some(trim_index) = snapshots.trim_index() {
@@ -61,7 +61,7 @@ fn run(env: &Env) -> (Index, Index, bool) {
                 let appended = append(&log, (from..to).map(entry));
                 (to, appended.map_err(|_| Fails::Log))
             }
-            Step::Checkpoint(upto) => (acknowledged, checkpoint(&log, &snapshots, upto)),
+            Step::Compaction(upto) => (acknowledged, compact(&log, &snapshots, upto)),
         };
         match done {
             Ok(()) => acknowledged = to,
@@ -95,10 +95,10 @@ fn check(env: &Env, acknowledged: Index, possible: Index, what: &str) -> Option<
     let unfinished = std::fs::read_dir(env.path()).unwrap().map(|file| file.unwrap().file_name());
     let mut unfinished = unfinished.map(|name| name.into_string().unwrap());
     assert!(!unfinished.any(|name| format::is_unfinished(&name)), "{what}");
-    // Check that it accepts more entries and another checkpoint.
+    // Check that it accepts more entries and another compaction.
     if end > 0 {
         append(&log, (end..end + 3).map(entry)).unwrap();
-        checkpoint(&log, &snapshots, end + 1).unwrap();
+        compact(&log, &snapshots, end + 1).unwrap();
         assert_eq!(read_newest(&snapshots), Some((end + 1, state(end + 1))), "{what}");
     }
     log.close();

@@ -137,7 +137,7 @@ fn damaged_snapshot_is_harmless_while_the_log_is_complete() {
     fs::write(&path, &fs::read(&path).unwrap()[..200]).unwrap();
     let snapshots = open(&env, &log, SMALL).unwrap();
     assert_eq!(read_newest(&snapshots), None);
-    // The next checkpoint replaces it.
+    // The next compaction replaces it.
     snapshots.write(head(id(4)), writes(vec![4; 300])).unwrap();
     snapshots.write(head(id(6)), writes(vec![6; 300])).unwrap();
     assert_eq!(snapshots.trim_index(), Some(4));

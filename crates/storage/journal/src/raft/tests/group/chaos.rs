@@ -175,7 +175,7 @@ impl World {
                 let upto = journal.core.shared.commit_state.borrow().committed;
                 let content: Snapshot = Box::new(move |out| write!(out, "up to {upto}"));
                 // It may fail if it comes too early. If it damages anything, the other checks detect it.
-                let _ = journal.checkpoint(upto, content).await;
+                let _ = journal.compact(upto, content).await;
             }
             _ => self.group.journal(node).resign().await,
         }

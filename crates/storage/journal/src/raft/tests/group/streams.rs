@@ -2,9 +2,9 @@
 
 use super::*;
 use crate::Delivery;
-use crate::conformance::checkpoints::{bytes, content, read};
+use crate::conformance::compactions::{bytes, content, read};
 
-/// Commits many entries, and trims the log with two checkpoints. Returns the last entry.
+/// Commits many entries, and trims the log with two compactions. Returns the last entry.
 async fn trim(group: &Group) -> Index {
     let (leader_node, _) = group.leader().await;
     let mut last = 0;
@@ -12,7 +12,7 @@ async fn trim(group: &Group) -> Index {
         for number in 0..20 {
             last = group.commit(record(number).repeat(2000).into()).await;
         }
-        with_timeout(group.journal(leader_node).checkpoint(last, content(last))).await.unwrap();
+        with_timeout(group.journal(leader_node).compact(last, content(last))).await.unwrap();
     }
     for number in 0..5 {
         last = group.commit(record(number)).await;
@@ -93,7 +93,7 @@ async fn new_member_receives_a_snapshot_despite_an_interruption() {
     }
 }
 
-/// If every member makes its own checkpoints, no snapshots are sent.
+/// If every member makes its own compactions, no snapshots are sent.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_snapshot_is_sent_if_members_make_their_own() {
     let group = Group::of(3).await;
@@ -105,7 +105,7 @@ async fn no_snapshot_is_sent_if_members_make_their_own() {
         }
         for (node, journal) in group.running() {
             read_until(&mut journal.follow(newest - 1), newest).await;
-            let made = with_timeout(journal.checkpoint(newest, content(newest))).await;
+            let made = with_timeout(journal.compact(newest, content(newest))).await;
             assert_eq!(made, Ok(()), "on node {node}");
         }
     }

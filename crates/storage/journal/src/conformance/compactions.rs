@@ -1,4 +1,4 @@
-//! Tests of checkpoints that every implementation of [`Journal`] must pass.
+//! Tests of compactions that every implementation of [`Journal`] must pass.
 
 use std::io::{self, Read};
 use std::sync::mpsc;
@@ -6,7 +6,7 @@ use std::sync::mpsc;
 use super::*;
 use crate::{Delivery, Snapshot};
 
-/// Checks the contract of [`Journal::checkpoint`] on a journal without snapshots.
+/// Checks the contract of [`Journal::compact`] on a journal without snapshots.
 pub(super) async fn check(journal: &impl Journal, leader: LeaderId) {
     let mut slow = journal.follow(0);
     read_until(&mut slow, with_timeout(journal.barrier()).await.unwrap()).await;
@@ -23,7 +23,7 @@ pub(super) async fn check(journal: &impl Journal, leader: LeaderId) {
     assert_eq!(
         with_timeout(next_entry(&mut journal.follow(0))).await.index,
         1,
-        "the first checkpoint trims nothing"
+        "the first compaction trims nothing"
     );
     assert_eq!(journal.newest_snapshot_index(), first);
     let mut shortest = journal.follow_from_snapshot();
@@ -35,13 +35,13 @@ pub(super) async fn check(journal: &impl Journal, leader: LeaderId) {
     assert_eq!(with_timeout(next_entry(&mut shortest)).await.index, first + 1);
     one_that_fails_changes_nothing(journal, second).await;
     let before = journal.log_bytes();
-    with_timeout(journal.checkpoint(second, content(second))).await.unwrap();
+    with_timeout(journal.compact(second, content(second))).await.unwrap();
     assert!(journal.log_bytes() < before && journal.log_bytes() > 0);
     stands_for_what_is_gone(journal, leader, first, second).await;
-    let same = with_timeout(journal.checkpoint(second, content(second))).await;
-    assert!(matches!(same, Err(JournalError::CheckpointOutside { .. })), "{same:?}");
+    let same = with_timeout(journal.compact(second, content(second))).await;
+    assert!(matches!(same, Err(JournalError::CompactionOutside { .. })), "{same:?}");
 
-    with_timeout(journal.checkpoint(third, content(third))).await.unwrap();
+    with_timeout(journal.compact(third, content(third))).await.unwrap();
     stands_for_what_is_gone(journal, leader, second, third).await;
     let Delivery::Snapshot { index, reader, .. } = with_timeout(slow.next()).await.unwrap() else {
         panic!("the follower lags behind the trimmed log")
@@ -55,8 +55,8 @@ pub(super) async fn check(journal: &impl Journal, leader: LeaderId) {
 async fn what_is_not_possible_is_refused(journal: &impl Journal) {
     let committed = with_timeout(journal.barrier()).await.unwrap();
     for requested in [0, committed + 1, Index::MAX] {
-        let refused = with_timeout(journal.checkpoint(requested, content(requested))).await;
-        let expected = JournalError::CheckpointOutside { requested, newest: 0, committed };
+        let refused = with_timeout(journal.compact(requested, content(requested))).await;
+        let expected = JournalError::CompactionOutside { requested, newest: 0, committed };
         assert_eq!(refused, Err(expected));
     }
 }
@@ -71,13 +71,13 @@ async fn one_at_a_time(journal: &impl Journal, upto: Index) {
     });
     let second = async {
         begun.await.unwrap();
-        let refused = journal.checkpoint(upto, content(upto)).await;
+        let refused = journal.compact(upto, content(upto)).await;
         go.send(()).unwrap();
         refused
     };
     let (first, second) =
-        with_timeout(async { tokio::join!(journal.checkpoint(upto, slow), second) }).await;
-    assert_eq!((first, second), (Ok(()), Err(JournalError::CheckpointUnderWay)));
+        with_timeout(async { tokio::join!(journal.compact(upto, slow), second) }).await;
+    assert_eq!((first, second), (Ok(()), Err(JournalError::CompactionUnderWay)));
 }
 
 async fn one_that_fails_changes_nothing(journal: &impl Journal, upto: Index) {
@@ -85,16 +85,15 @@ async fn one_that_fails_changes_nothing(journal: &impl Journal, upto: Index) {
         out.write_all(&[1; 3000])?;
         Err(io::Error::other("cannot be encoded"))
     });
-    let failed = with_timeout(journal.checkpoint(upto, broken)).await;
+    let failed = with_timeout(journal.compact(upto, broken)).await;
     match failed {
-        Err(JournalError::Checkpoint { requested, reason }) if requested == upto => {
+        Err(JournalError::Compaction { requested, reason }) if requested == upto => {
             assert!(reason.contains("cannot be encoded"), "{reason}");
         }
         other => panic!("{other:?}"),
     }
-    let failed =
-        with_timeout(journal.checkpoint(upto, Box::new(|_| panic!("injected panic")))).await;
-    assert!(matches!(failed, Err(JournalError::Checkpoint { .. })), "{failed:?}");
+    let failed = with_timeout(journal.compact(upto, Box::new(|_| panic!("injected panic")))).await;
+    assert!(matches!(failed, Err(JournalError::Compaction { .. })), "{failed:?}");
     assert_eq!(with_timeout(next_entry(&mut journal.follow(0))).await.index, 1);
 }
 

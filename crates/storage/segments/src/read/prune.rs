@@ -36,7 +36,7 @@ pub struct Limits {
 
 /// What a call has removed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct SweepResult {
+pub struct PruneResult {
     /// The number of files.
     pub files: usize,
     /// Their disk space.
@@ -54,7 +54,7 @@ pub(super) struct RetainedSegments(BTreeMap<u32, (u64, Option<Attempt>)>);
 
 /// The state that is kept between calls.
 #[derive(Debug, Default)]
-pub(super) struct SweepState {
+pub(super) struct PruneState {
     /// Segments retained by live attempts.
     live: RetainedSegments,
     /// Segments retained by attempts whose runs were not purged.
@@ -65,7 +65,7 @@ pub(super) struct SweepState {
     pending_free_bytes: u64,
 }
 
-impl SweepState {
+impl PruneState {
     /// How many bytes to remove because of the shortage.
     fn bytes_to_free(&mut self, shortage: SpaceShortage, bytes: u64) -> u64 {
         let wanted = match shortage {
@@ -82,20 +82,20 @@ impl SweepState {
         self.pending_free_bytes.min(wanted)
     }
 
-    fn swept(&mut self, swept: &SweepResult) {
-        self.left_bytes = Some(swept.left_bytes);
-        self.pending_free_bytes = self.pending_free_bytes.saturating_sub(swept.bytes);
+    fn pruned(&mut self, pruned: &PruneResult) {
+        self.left_bytes = Some(pruned.left_bytes);
+        self.pending_free_bytes = self.pending_free_bytes.saturating_sub(pruned.bytes);
     }
 }
 
 /// One step towards the limits, and towards ending a shortage of space.
-pub(super) fn sweep(
+pub(super) fn prune(
     dir: &Path,
-    state: &mut SweepState,
+    state: &mut PruneState,
     limits: &Limits,
     shortage: SpaceShortage,
     live: &dyn Fn(Attempt) -> bool,
-) -> io::Result<SweepResult> {
+) -> io::Result<PruneResult> {
     let file_groups = file_groups(dir)?;
     let is_list = |group: &&FileGroup| matches!(group.kind, FileGroupKind::Lost(_));
     let mut lists = file_groups.iter().filter(is_list).count();
@@ -111,14 +111,14 @@ pub(super) fn sweep(
             false => {
                 step.left() > limits.bytes_max
                     || group.written_us < limits.oldest_us
-                    || step.swept.bytes < bytes_to_free && Some(group.kind) != latest
+                    || step.pruned.bytes < bytes_to_free && Some(group.kind) != latest
             }
         };
         if !beyond {
             continue;
         }
         if !step.has_room(group) || read_bytes > READ_BYTES_MAX {
-            step.swept.more = true;
+            step.pruned.more = true;
             break;
         }
         let kept = match group.kind {
@@ -133,7 +133,7 @@ pub(super) fn sweep(
             step.take(group);
         }
     }
-    state.swept(&step.swept);
+    state.pruned(&step.pruned);
     step.remove(dir)
 }
 
@@ -144,15 +144,15 @@ fn is_removable(group: &FileGroup) -> bool {
 /// One step of removing files that belong only to attempts of purged runs.
 pub(super) fn purge(
     dir: &Path,
-    state: &mut SweepState,
+    state: &mut PruneState,
     purged: &dyn Fn(Attempt) -> bool,
-) -> io::Result<SweepResult> {
+) -> io::Result<PruneResult> {
     let file_groups = file_groups(dir)?;
     let mut step = RemovalStep::new(&file_groups);
     let mut read_bytes = 0;
     for group in &file_groups {
         if !step.has_room(group) || read_bytes > READ_BYTES_MAX {
-            step.swept.more = true;
+            step.pruned.more = true;
             break;
         }
         let is_purged = match group.kind {
@@ -171,7 +171,7 @@ pub(super) fn purge(
 
 /// What a call is about to remove.
 struct RemovalStep {
-    swept: SweepResult,
+    pruned: PruneResult,
     gone: Vec<FileGroupKind>,
 }
 
@@ -179,29 +179,29 @@ impl RemovalStep {
     fn new(file_groups: &[FileGroup]) -> RemovalStep {
         let left_bytes = file_groups.iter().map(|group| group.bytes).sum();
         RemovalStep {
-            swept: SweepResult { left_bytes, ..SweepResult::default() },
+            pruned: PruneResult { left_bytes, ..PruneResult::default() },
             gone: Vec::new(),
         }
     }
 
     fn left(&self) -> u64 {
-        self.swept.left_bytes
+        self.pruned.left_bytes
     }
 
     fn has_room(&self, group: &FileGroup) -> bool {
         self.gone.is_empty()
-            || self.gone.len() < FILES_MAX && self.swept.files + group.files <= FILES_MAX
+            || self.gone.len() < FILES_MAX && self.pruned.files + group.files <= FILES_MAX
     }
 
     fn take(&mut self, group: &FileGroup) {
-        self.swept.files += group.files;
-        self.swept.bytes += group.bytes;
-        self.swept.left_bytes -= group.bytes;
+        self.pruned.files += group.files;
+        self.pruned.bytes += group.bytes;
+        self.pruned.left_bytes -= group.bytes;
         self.gone.push(group.kind);
     }
 
     /// Records the segments as removed before deleting them: otherwise readers would report a loss.
-    fn remove(self, dir: &Path) -> io::Result<SweepResult> {
+    fn remove(self, dir: &Path) -> io::Result<PruneResult> {
         let segments = self.gone.iter().filter_map(|kind| match kind {
             FileGroupKind::Segment { number, .. } => Some(*number),
             FileGroupKind::Own(_) | FileGroupKind::Lost(_) => None,
@@ -216,7 +216,7 @@ impl RemovalStep {
         for kind in self.gone {
             remove(dir, kind)?;
         }
-        Ok(self.swept)
+        Ok(self.pruned)
     }
 }
 

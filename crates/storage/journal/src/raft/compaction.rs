@@ -1,6 +1,6 @@
-//! Checkpoints: write a snapshot, inform openraft, and trim the log.
+//! Compactions: write a snapshot, inform openraft, and trim the log.
 //!
-//! A checkpoint runs as a separate task, so it is completed even if its caller is dropped. If it fails before
+//! A compaction runs as a separate task, so it is completed even if its caller is dropped. If it fails before
 //! the snapshot is on disk, nothing has changed; after that, only the space is not freed yet. Shutting down
 //! the journal aborts the writing and waits for that.
 
@@ -18,29 +18,32 @@ use crate::{Index, JournalError, Snapshot};
 /// entries.
 const TRIMS_WITHIN: Duration = Duration::from_secs(10);
 
-/// Makes checkpoints.
+/// The module for `--log`. The log keeps the word of released versions, since people search for it.
+const LOG_TARGET: &str = "journal::raft::checkpoint";
+
+/// Makes compactions.
 #[derive(Clone)]
-pub(crate) struct Checkpoints {
+pub(crate) struct Compactions {
     pub(crate) core: Core,
-    /// Held while a checkpoint is running.
+    /// Held while a compaction is running.
     pub(crate) in_progress: Arc<Mutex<()>>,
 }
 
-impl Checkpoints {
+impl Compactions {
     pub(crate) async fn make(&self, upto: Index, snapshot: Snapshot) -> Result<(), JournalError> {
         self.alive()?;
         let in_progress = self.in_progress.clone().try_lock_owned();
-        let in_progress = in_progress.map_err(|_| JournalError::CheckpointUnderWay)?;
+        let in_progress = in_progress.map_err(|_| JournalError::CompactionUnderWay)?;
         let newest = self.core.snapshots.newest_index();
         let committed = self.core.shared.commit_state.borrow().committed;
         if upto <= newest || upto > committed {
-            return Err(JournalError::CheckpointOutside { requested: upto, newest, committed });
+            return Err(JournalError::CompactionOutside { requested: upto, newest, committed });
         }
         let made = tokio::spawn(self.clone().run(upto, snapshot, in_progress)).await;
         let made = made.map_err(|error| failed(upto, error.to_string()))?;
-        if let Err(error @ JournalError::Checkpoint { .. }) = &made {
+        if let Err(error @ JournalError::Compaction { .. }) = &made {
             self.alive()?;
-            tracing::warn!(%error, "a checkpoint has failed");
+            tracing::warn!(target: LOG_TARGET, %error, "a checkpoint has failed");
         }
         made
     }
@@ -60,7 +63,7 @@ impl Checkpoints {
             biased;
             reason = self.core.shared.dead() => return Err(JournalError::Dead { reason }),
             trimmed = tokio::time::timeout(TRIMS_WITHIN, self.trim(upto)) => if trimmed.is_err() {
-                tracing::info!("the journal's log is still in use and will be trimmed later");
+                tracing::info!(target: LOG_TARGET, "the journal's log is still in use and will be trimmed later");
             },
         }
         let Core { snapshots, log, shared, .. } = self.core;
@@ -110,5 +113,5 @@ impl Checkpoints {
 }
 
 fn failed(requested: Index, reason: String) -> JournalError {
-    JournalError::Checkpoint { requested, reason: reason.into() }
+    JournalError::Compaction { requested, reason: reason.into() }
 }

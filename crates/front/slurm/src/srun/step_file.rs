@@ -14,7 +14,7 @@ use super::allocation::{Allocation, Share, Step};
 const PAUSES: [Duration; 2] = [Duration::from_millis(5), Duration::from_millis(200)];
 
 /// The number of the next step, and the pid and the shares of each one that may be running.
-type Ledger = (u32, Vec<(u32, Vec<Share>)>);
+type Content = (u32, Vec<(u32, Vec<Share>)>);
 
 /// Waits until the step has room, and returns its number and its shares.
 pub(super) async fn enter(
@@ -43,7 +43,7 @@ fn try_to_enter(
     };
     let mut file = File::options().read(true).write(true).open(path)?;
     file.lock()?;
-    let (number, mut steps): Ledger =
+    let (number, mut steps): Content =
         serde_json::from_str(&io::read_to_string(&file)?).unwrap_or_default();
     steps.retain(|(pid, _)| is_running(*pid));
     let taken: Vec<Share> =
