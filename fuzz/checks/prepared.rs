@@ -5,7 +5,7 @@
 use std::sync::LazyLock;
 
 use model::job::{ArraySpec, MaxFailed, Retries};
-use model::{JobSpec, NodeId, TaskSpec};
+use model::{JobSpec, NodeId, TaskSpec, level};
 use proto::job::outcome::Ending;
 use proto::record::command::Kind;
 use proto::record::{self, Batch, Command, Header};
@@ -53,7 +53,7 @@ pub(crate) fn batches() -> Vec<Batch> {
         header: Some(Header {
             leader_term: LEADER.0,
             leader_node: LEADER.1,
-            level: state_machine::LEVEL,
+            level: level::HIGHEST,
             // The first founds it, and the last is of the second.
             incarnation: [0, 1, 2][usize::from(number > 0) + usize::from(number > BEFORE)],
             // The last ones find deadlines and waits that have passed.

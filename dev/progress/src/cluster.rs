@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use history::History;
-use model::{Attempt, Element, NodeId};
+use model::{Attempt, Element, NodeId, level};
 use proto::job::Label;
 use proto::record::{self, Batch, Command, Header, command::Kind};
 use query::View;
@@ -42,8 +42,7 @@ pub(crate) struct Cluster {
 /// Applies a batch with one command.
 pub(crate) fn apply(state: &mut State, time_ms: u64, kind: Kind) -> state_machine::Applied {
     let incarnation = u32::from(state.cluster().is_some());
-    let header =
-        Some(Header { level: state_machine::LEVEL, incarnation, time_ms, ..Header::default() });
+    let header = Some(Header { level: level::HIGHEST, incarnation, time_ms, ..Header::default() });
     let batch = Batch { header, commands: vec![Command { kind: Some(kind) }] };
     state.apply(state.applied() + 1, (0, 0), &batch)
 }
@@ -105,7 +104,7 @@ impl Cluster {
             self.trace(|| format!("{kind:?}").chars().take(300).collect());
         }
         let mut applied = apply(&mut self.view.state, self.now_ms, kind);
-        let facts = query::facts::facts(&applied.events, self.now_ms, state_machine::LEVEL);
+        let facts = query::facts::facts(&applied.events, self.now_ms, level::HIGHEST);
         self.history.add([(self.state().applied(), facts)]);
         for event in &applied.events {
             if let Event::Withdraw { attempts, .. } = event {

@@ -15,6 +15,7 @@ mod gpu_use;
 pub mod gpus;
 pub mod ids;
 pub mod job;
+pub mod level;
 pub mod pool;
 pub mod quota;
 pub mod ranges;

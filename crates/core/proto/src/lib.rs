@@ -12,6 +12,8 @@ mod count;
 pub mod frame;
 mod redacted;
 
+use model::level;
+
 pub use convert::resources::message as resources;
 pub use convert::{
     InvalidField, count_tasks, decode_definition, decode_job, decode_task, element_ranges,
@@ -87,7 +89,7 @@ pub const SUPERVISOR_VERSION: u32 = 2;
 /// The capabilities of a supervisor of this version, raised with every addition that affects tasks.
 ///
 /// 1: processes that a task leaves behind get time to finish.
-/// 2: tasks of level 7, [`model::job::level::PROCESS_OPTIONS`].
+/// 2: tasks of level 7, [`model::level::PROCESS_OPTIONS`].
 /// 3: results and lists of items.
 /// 4: limits and files.
 /// 5: volumes that are parts of the attempt's directory; the times and modes of files; the traits of an engine;
@@ -97,10 +99,10 @@ pub const SUPERVISOR_LEVEL: u32 = 5;
 /// The highest level of tasks that a supervisor of this level can run.
 pub fn task_level(supervisor_level: u32) -> u32 {
     match supervisor_level {
-        0 | 1 => model::job::level::FIRST,
-        2 | 3 => model::job::level::PROCESS_OPTIONS,
-        4 => model::job::level::LIMITS_AND_FILES,
-        _ => model::job::level::MOUNTED_PARTS,
+        0 | 1 => level::FIRST,
+        2 | 3 => level::PROCESS_OPTIONS,
+        4 => level::LIMITS_AND_FILES,
+        _ => level::MOUNTED_PARTS,
     }
 }
 

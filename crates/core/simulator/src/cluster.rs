@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{Attempt, Element, Ending, JobSpec, NodeId, Outcome, Parent, RunId, StopCause};
+use model::{Attempt, Element, Ending, JobSpec, NodeId, Outcome, Parent, RunId, StopCause, level};
 use proto::job::{AttemptEnd, AttemptStart, Label};
 use proto::record::{self, Batch, Command, Header, command::Kind};
 use reactor::placement::{PlacementInput, Planner};
@@ -228,7 +228,7 @@ impl<'a> Cluster<'a> {
     }
 
     fn commit(&mut self, commands: Vec<Kind>) -> Vec<Answer> {
-        let (level, time_ms) = (state_machine::LEVEL, self.now_ms + AHEAD_MS);
+        let (level, time_ms) = (level::HIGHEST, self.now_ms + AHEAD_MS);
         let header = Some(Header { level, incarnation: 1, time_ms, ..Header::default() });
         let commands = commands.into_iter().map(|kind| Command { kind: Some(kind) }).collect();
         let applied =

@@ -1,5 +1,6 @@
 //! Applies one batch: first the checks that cover the whole batch, then each command in order.
 
+use model::level;
 use proto::record::{Batch, command::Kind};
 
 use crate::answer::{Answer, Refusal};
@@ -9,10 +10,6 @@ use crate::drain::Ask;
 use crate::event::Event;
 use crate::fire;
 use crate::graph;
-use crate::record::{
-    LEVEL_ALERTS, LEVEL_APPROVAL_LIMITS, LEVEL_GRAPHS, LEVEL_JOBS, LEVEL_POOLS, LEVEL_PROCESSORS,
-    LEVEL_SHARING,
-};
 use crate::scheduling;
 use crate::state::State;
 use crate::timers;
@@ -79,7 +76,7 @@ impl State {
 
     /// Tasks that already wait for an approval get their time limit with the level that has one.
     fn raise_level(&mut self, level: u32) {
-        if self.level < LEVEL_APPROVAL_LIMITS && level >= LEVEL_APPROVAL_LIMITS {
+        if self.level < level::APPROVAL_LIMITS && level >= level::APPROVAL_LIMITS {
             for (id, run) in self.runs.graphs() {
                 timers::approvals(level, id, run).for_each(|timer| self.timers.set(timer));
             }
@@ -182,21 +179,22 @@ fn mark(context: &mut Context, mark: u64) -> Answer {
     Answer::Done
 }
 
-/// The level that a batch needs for a command to count.
+/// The level that a batch needs for a command to count. Each is named, so that a new one does not compile without it.
+#[deny(clippy::wildcard_enum_match_arm)]
 fn level_of(kind: &Kind) -> u32 {
     match kind {
-        Kind::PlaceGang(_) | Kind::Reserve(_) | Kind::Preempt(_) => LEVEL_SHARING,
-        Kind::SetShares(set) if set.guesses.is_some() => crate::record::LEVEL_GUESSES,
-        Kind::SetShares(_) | Kind::SetQuota(_) => LEVEL_SHARING,
-        Kind::FailWebhook(_) => LEVEL_ALERTS,
-        Kind::SetReceiver(_) | Kind::SetMailServer(_) | Kind::TestAlert(_) => LEVEL_ALERTS,
-        Kind::MoveElements(_) => model::job::level::CHECKPOINTS,
-        Kind::SignalElements(_) | Kind::RequeueElements(_) => model::job::level::SIGNALS,
+        Kind::PlaceGang(_) | Kind::Reserve(_) | Kind::Preempt(_) => level::SHARING,
+        Kind::SetShares(set) if set.guesses.is_some() => level::GUESSES,
+        Kind::SetShares(_) | Kind::SetQuota(_) => level::SHARING,
+        Kind::FailWebhook(_) => level::ALERTS,
+        Kind::SetReceiver(_) | Kind::SetMailServer(_) | Kind::TestAlert(_) => level::ALERTS,
+        Kind::MoveElements(_) => level::CHECKPOINTS,
+        Kind::SignalElements(_) | Kind::RequeueElements(_) => level::SIGNALS,
         Kind::AddProcessor(add) if add.processor.as_ref().is_some_and(|it| it.ecs.is_some()) => {
-            crate::record::LEVEL_ECS
+            level::CLOUD
         }
         Kind::SetSecret(set) if set.secret.as_ref().is_some_and(|secret| secret.is_masked) => {
-            model::job::level::MASKS
+            level::MASKS
         }
         Kind::SetPool(_)
         | Kind::RemovePool(_)
@@ -204,9 +202,9 @@ fn level_of(kind: &Kind) -> u32 {
         | Kind::ConfirmMachine(_)
         | Kind::EndMachine(_)
         | Kind::RemoveMachine(_)
-        | Kind::ReportPool(_) => LEVEL_POOLS,
-        Kind::AddProcessor(_) => LEVEL_PROCESSORS,
-        Kind::Approve(_) | Kind::StageTasks(_) => LEVEL_GRAPHS,
+        | Kind::ReportPool(_) => level::POOLS,
+        Kind::AddProcessor(_) => level::PROCESSORS,
+        Kind::Approve(_) | Kind::StageTasks(_) => level::GRAPHS,
         Kind::ApplyJobs(_)
         | Kind::RemoveJob(_)
         | Kind::RecordTicks(_)
@@ -216,7 +214,28 @@ fn level_of(kind: &Kind) -> u32 {
         | Kind::EndWebhook(_)
         | Kind::SetSecret(_)
         | Kind::RemoveSecret(_)
-        | Kind::SetLock(_) => LEVEL_JOBS,
-        _ => 0,
+        | Kind::SetLock(_) => level::REGISTERED_JOBS,
+        // They came with `level::HOLD`, but released versions have applied them in any batch.
+        Kind::HoldRun(_) | Kind::ReleaseRun(_) | Kind::SetPriority(_) => level::ANY,
+        Kind::CreateCluster(_)
+        | Kind::RegisterNode(_)
+        | Kind::LoseNode(_)
+        | Kind::Recover(_)
+        | Kind::EndRecovery(_)
+        | Kind::DrainNode(_)
+        | Kind::ResumeNode(_)
+        | Kind::RemoveNode(_)
+        | Kind::SubmitJob(_)
+        | Kind::Place(_)
+        | Kind::RejectUnplaceable(_)
+        | Kind::Report(_)
+        | Kind::Cancel(_)
+        | Kind::AdvanceTime(_)
+        | Kind::CreateToken(_)
+        | Kind::RevokeToken(_)
+        | Kind::CreateJoinToken(_)
+        | Kind::AdmitNode(_)
+        | Kind::SetMember(_)
+        | Kind::AuditEntry(_) => level::ANY,
     }
 }

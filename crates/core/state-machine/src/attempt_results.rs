@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::job::sweep::Values;
-use model::{ItemList, Outcome, Rare, Results, Runner, Sweep, TaskPosition, TaskSpec, TaskState};
+use model::{ItemList, Outcome, Rare, Results, Runner, TaskPosition, TaskSpec, TaskState, level};
 
-use crate::record::{LEVEL_ATTRIBUTES, LEVEL_GRAPHS};
 use crate::run::Run;
 
 /// Artifacts that another task needs count towards the results of their run with three times their size
@@ -21,7 +20,7 @@ pub(crate) fn accept(
     level: u32,
     outcome: &mut Outcome,
 ) -> Option<ItemList> {
-    if level < LEVEL_GRAPHS {
+    if level < level::GRAPHS {
         outcome.results = Rare::default();
         return None;
     }
@@ -31,7 +30,7 @@ pub(crate) fn accept(
         outcome.results = Results { checkpoint, ..Results::default() }.into();
         return None;
     }
-    if level < LEVEL_ATTRIBUTES && outcome.results.artifacts.is_some() {
+    if level < level::ATTRIBUTES && outcome.results.artifacts.is_some() {
         outcome.results.artifacts.iter_mut().for_each(|artifacts| artifacts.attributes = None);
         outcome.results.left_out.clear();
     }
@@ -46,7 +45,7 @@ pub(crate) fn accept(
     let kept_bytes = usize::from(is_kept) * 3 * (ARTIFACTS_BYTES + spec.name.len());
     // Only history gets a result that no task refers to.
     let unread =
-        outcome.results.result.as_ref().filter(|_| level >= Sweep::LEVEL && !is_read(run, task));
+        outcome.results.result.as_ref().filter(|_| level >= level::SWEEPS && !is_read(run, task));
     let counted = outcome.results.bytes() - unread.map_or(0, |result| result.len());
     let bytes = run.results_bytes + (counted + kept_bytes) as u64;
     if bytes > Results::RUN_BYTES_MAX {

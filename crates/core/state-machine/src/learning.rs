@@ -1,6 +1,6 @@
 //! Notes how long attempts have run, and keeps the shapes of queued tasks in step with that.
 
-use model::JobSpec;
+use model::{JobSpec, level};
 
 use crate::queue::{QueuedTask, Shape, timeout_ms};
 use crate::sharing::run_times::name;
@@ -53,6 +53,6 @@ impl State {
 
     /// Whether the planner may go by guesses.
     pub fn has_guesses(&self) -> bool {
-        self.level >= crate::record::LEVEL_GUESSES && self.sharing.settings().guesses
+        self.level >= level::GUESSES && self.sharing.settings().guesses
     }
 }

@@ -60,12 +60,7 @@ pub use members::{JoinToken, Member, Members};
 pub use node::{Assigned, Drain, Loan, Node};
 pub use pools::{Machine, Pool, Pools};
 pub use queue::{Queue, Shape};
-pub use record::{
-    DecodeError, FIRST_LEVEL, LEVEL, LEVEL_ALERTS, LEVEL_ATTRIBUTES, LEVEL_CLOUD_OPTIONS,
-    LEVEL_ECS, LEVEL_EXEC, LEVEL_GRAPHS, LEVEL_GUESSES, LEVEL_HOLD, LEVEL_JOBS, LEVEL_LIMITS,
-    LEVEL_POOLS, LEVEL_PROCESSORS, LEVEL_RERUN_RESULTS, LEVEL_SHARING, LEVEL_SNAPSHOT_FILES,
-    decode, decode_up_to, encode,
-};
+pub use record::{DecodeError, decode, decode_up_to, encode};
 pub use run::{
     ActiveAttempt, Children, GraphRun, Progress, RetryState, Run, TaskResults, TaskRun, Verdict,
 };

@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
-use model::{JobSpec, RunId};
+use model::{JobSpec, RunId, level};
 
 use crate::context::Context;
 use crate::event::Event;
-use crate::record::LEVEL_GUESSES;
 use crate::run::Run;
 use crate::runs::StoredRun;
 use crate::state::{RunIndexEntry, State};
@@ -26,7 +25,7 @@ pub(crate) fn insert(state: &mut State, context: &mut Context, run: Run, encoded
     timers::of_run(state.level, id, &run).for_each(|timer| state.timers.set(timer));
     context.events.push(Event::RunCreated { run: id });
     context.unsettled.extend(run.graph.as_ref().map(|_| id));
-    if context.level >= LEVEL_GUESSES {
+    if context.level >= level::GUESSES {
         state.sharing.run_times.begin_run(id, &run.spec);
     }
     let index_entry = RunIndexEntry::new(&run);

@@ -10,11 +10,10 @@ use std::collections::BTreeMap;
 use imbl::{OrdMap, OrdSet};
 use model::{
     Capabilities, Cause, Counted, GpuSet, GpuUse, NodeId, Resources, RunId, SupervisorId,
-    TaskPosition,
+    TaskPosition, level,
 };
 
 use crate::context::Context;
-use crate::record::LEVEL_OCCUPANCY;
 
 /// A node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -106,7 +105,10 @@ pub struct Loan {
 impl Loan {
     /// The same loan, from the current batch on.
     pub(crate) fn since(self, context: &Context) -> Loan {
-        Loan { since_ms: if context.level >= LEVEL_OCCUPANCY { context.now_ms } else { 0 }, ..self }
+        Loan {
+            since_ms: if context.level >= level::OCCUPANCY { context.now_ms } else { 0 },
+            ..self
+        }
     }
 
     /// Its CPUs in thousandths, times the milliseconds for which it is known to have lasted by then.

@@ -8,10 +8,9 @@
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use model::{NodeId, RangeSet, RunId, TaskPosition, TaskSpec};
+use model::{NodeId, RangeSet, RunId, TaskPosition, TaskSpec, level};
 
 use crate::members::JoinTokenId;
-use crate::record::LEVEL_APPROVAL_LIMITS;
 use crate::run::{Run, TaskRun};
 
 /// A timer. Of those that are due, all timers of an earlier kind fire first, in the order of their
@@ -180,7 +179,7 @@ pub(crate) fn approval(
     of: &TaskRun,
     spec: &TaskSpec,
 ) -> Option<Timer> {
-    let (after_ms, _) = spec.approval_limit().filter(|_| level >= LEVEL_APPROVAL_LIMITS)?;
+    let (after_ms, _) = spec.approval_limit().filter(|_| level >= level::APPROVAL_LIMITS)?;
     let at_ms = of.ready_ms.filter(|_| of.approved.is_none())?.saturating_add(after_ms);
     Some(Timer::Task { at_ms, run, task, purpose: TaskTimer::Approval })
 }

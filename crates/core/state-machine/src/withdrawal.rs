@@ -6,11 +6,10 @@
 
 use std::collections::BTreeMap;
 
-use model::{Attempt, NodeId, RunId};
+use model::{Attempt, NodeId, RunId, level};
 
 use crate::context::Context;
 use crate::event::Event;
-use crate::record::LEVEL_IN_PLACE;
 use crate::run::ActiveAttempt;
 use crate::state::State;
 
@@ -28,7 +27,7 @@ pub(crate) fn of_run(state: &State, context: &mut Context, id: RunId) {
     for (task, position) in tasks.filter(|(_, at)| run.spec.tasks[*at as usize].gang.is_none()) {
         // Between two attempts with a checkpoint in between, an element counts as running.
         let has_begun = |ordinal| {
-            context.level >= LEVEL_IN_PLACE && task.progress.get(ordinal).checkpoint.is_some()
+            context.level >= level::IN_PLACE && task.progress.get(ordinal).checkpoint.is_some()
         };
         for (ordinal, live) in
             task.live.iter().filter(|(at, live)| may_withdraw(live) && !has_begun(**at))

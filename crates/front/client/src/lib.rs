@@ -20,7 +20,7 @@ use std::time::Duration;
 use http::HeaderValue;
 use model::job::Fault;
 use model::selector::{RunSelector, Selector};
-use model::{Missing, RunId};
+use model::{Missing, RunId, level};
 use proto::api::GetRunRequest;
 use proto::api::exec_client::ExecClient;
 use proto::api::files_client::FilesClient;
@@ -188,7 +188,7 @@ impl Client {
     /// Fails if the node is too old for what needs this level. It would ignore the fields that it does not know.
     pub async fn require_level(&self, level: u32) -> Result<(), Failure> {
         // What older nodes know is not worth a call.
-        if level <= model::job::level::LIMITS_AND_FILES {
+        if level <= level::LIMITS_AND_FILES {
             return Ok(());
         }
         // If it does not answer, the next call says so, or waits for it.

@@ -3,7 +3,7 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use model::{Load, NodeId};
+use model::{Load, NodeId, level};
 use proto::peer::Confirmed;
 use reactor::control::{Connection, Connections};
 use state_machine::NodeLimits;
@@ -34,7 +34,7 @@ impl LeaderConnections {
                 let load = one.load.map(Load::from);
                 let limits = NodeLimits {
                     tasks_max: one.tasks_max.unwrap_or(u64::MAX),
-                    task_level: one.task_level.max(state_machine::FIRST_LEVEL),
+                    task_level: one.task_level.max(level::FIRST),
                     enforced,
                     enforced_by_engine,
                     foreign: one.foreign.map(Into::into).unwrap_or_default(),

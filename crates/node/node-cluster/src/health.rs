@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use journal::Group;
 use journal::{Leadership, Membership};
-use model::NodeId;
+use model::{NodeId, level};
 use peer::journal_number;
 use proto::peer::{HealthRequest, request, response};
 use reactor::Now;
@@ -240,13 +240,11 @@ impl HealthMonitor {
             }
         }
         let mut answers = Answers::default();
-        answers.levels.insert(journal_number(self.node), state_machine::LEVEL);
+        answers.levels.insert(journal_number(self.node), level::HIGHEST);
         answers.add(self.node, 0, self.disk.is_low());
         while let Some(answer) = calls.join_next().await {
             if let Ok(Some((node, votes, ahead_ms, theirs))) = answer {
-                answers
-                    .levels
-                    .insert(journal_number(node), theirs.level.max(state_machine::FIRST_LEVEL));
+                answers.levels.insert(journal_number(node), theirs.level.max(level::FIRST));
                 if votes {
                     answers.add(node, ahead_ms, theirs.disk_is_low);
                     answers.unheard.insert(node, theirs.unheard);

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{NodeId, Refused};
+use model::{NodeId, Refused, level};
 use proto::peer::{HealthRequest, request, response};
 use query::View;
 use tokio::sync::watch;
@@ -69,7 +69,7 @@ async fn older_control_nodes(leader: &LeaderClient, view: &View, level: u32) -> 
         let answer = ask_node(&leader.dialer, node, request);
         let answer = tokio::time::timeout(ANSWER_TIMEOUT, answer).await;
         let known = match answer {
-            Ok(Ok(response::Kind::Health(theirs))) => theirs.level.max(state_machine::FIRST_LEVEL),
+            Ok(Ok(response::Kind::Health(theirs))) => theirs.level.max(level::FIRST),
             _ => 0,
         };
         if known < level {

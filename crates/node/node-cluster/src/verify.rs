@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use model::{NodeId, Refused};
+use model::{NodeId, Refused, level};
 use proto::api::{VerifiedNode, VerifyClusterResponse};
 use proto::peer::{StateHash, request, response};
 use proto::record::{AdvanceTime, command::Kind};
@@ -60,7 +60,7 @@ impl Marks {
         };
         let state = state.ok_or_else(behind)?;
         let (index, sha256) = (state.applied(), system::blocking::in_place(|| hash(&state)));
-        let version = format!("{} (level {})", env!("CARGO_PKG_VERSION"), state_machine::LEVEL);
+        let version = format!("{} (level {})", env!("CARGO_PKG_VERSION"), level::HIGHEST);
         Ok(StateHash { index, sha256, version })
     }
 }
@@ -175,7 +175,7 @@ mod tests {
     fn told(version: &str, size: u64) -> Told {
         let found = Kind::CreateCluster(CreateCluster { cluster_id: vec![1; 16], incarnation: 1 });
         let set = Kind::SetLock(SetLock { name: "db".into(), size, ..SetLock::default() });
-        let header = Some(Header { level: state_machine::LEVEL, ..Header::default() });
+        let header = Some(Header { level: level::HIGHEST, ..Header::default() });
         let mut state = State::new();
         state.apply(
             1,

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use model::{Attempt, Capabilities, Cause, Element, Parent, Refused, TaskState};
+use model::{Attempt, Capabilities, Cause, Element, Parent, Refused, TaskState, level};
 use proto::job::ExecCommand;
 use proto::peer::{OpenExecAt, request};
 use proto::session::OpenExec;
-use state_machine::{Action, LEVEL_EXEC};
+use state_machine::Action;
 
 use super::runs::Runs;
 use node_cluster::commit::Committer;
@@ -62,12 +62,12 @@ impl Execs<'_> {
                 "it runs on the processor {name}, whose protocol has no such request"
             )));
         }
-        if view.limits(node).task_level < LEVEL_EXEC {
+        if view.limits(node).task_level < level::EXEC {
             return Err(Refused::Conflict(format!(
                 "node {name}, or the supervisor of its tasks, has a version without `exec`"
             )));
         }
-        self.committer.require_level(LEVEL_EXEC).await?;
+        self.committer.require_level(level::EXEC).await?;
         let words: Vec<_> =
             command.words.iter().map(|word| String::from_utf8_lossy(word)).collect();
         because.reason = model::words::shell_line(words.iter().map(|word| &**word))

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use files::{Error, Hash, Sink, Source, StoredTree, Tree};
 use model::job::Fault;
 use model::job::limits::FAULTS_MAX;
-use model::{Artifacts, Missing, Refused, TaskFiles};
+use model::{Artifacts, Missing, Refused, TaskFiles, level};
 
 use super::tasks_to_run::TasksToRun;
 use node_cluster::files::{Files, on_thread, to_hashes};
@@ -109,7 +109,7 @@ impl FileService {
                 wanted.entry(hashes).or_insert_with(|| upload.path.clone());
             }
         }
-        if wanted.is_empty() || level < state_machine::LEVEL_ATTRIBUTES {
+        if wanted.is_empty() || level < level::ATTRIBUTES {
             return Ok(wanted.into_keys().map(|(_, id)| id).collect());
         }
         self.with(move |files| {

@@ -2,10 +2,9 @@
 
 use model::job::is_simple_name;
 use model::job::limits::LOCK_SIZE_MAX;
-use model::{Cause, Refused};
+use model::{Cause, Refused, level};
 use proto::api::LockStatus;
 use proto::record::{SetLock, command::Kind};
-use state_machine::LEVEL_JOBS;
 use system::blocking::in_place;
 
 use node_cluster::commit::Committer;
@@ -25,7 +24,7 @@ impl Locks<'_> {
             let why = "a lock has a name of the letters a to z and A to Z, digits, `.`, `_` and `-`, and a size of 1 to 1,000,000";
             return Err(Refused::Invalid(why.to_owned()));
         }
-        self.committer.require_level(LEVEL_JOBS).await?;
+        self.committer.require_level(level::REGISTERED_JOBS).await?;
         let set = SetLock {
             name: name.to_owned(),
             size,

@@ -305,6 +305,7 @@ fn removal_conflict(view: &View, node: &NodeStatus, force: bool) -> Option<Refus
 #[cfg(test)]
 mod tests {
 
+    use model::level;
     use proto::record::{self, Batch, Command, Header};
     use reactor::control::Connection;
 
@@ -312,7 +313,7 @@ mod tests {
 
     fn apply(view: &mut View, kind: Kind) {
         let incarnation = u32::from(view.state.cluster().is_some());
-        let header = Some(Header { level: state_machine::LEVEL, incarnation, ..Header::default() });
+        let header = Some(Header { level: level::HIGHEST, incarnation, ..Header::default() });
         let batch = Batch { header, commands: vec![Command { kind: Some(kind) }] };
         let applied = view.state.apply(view.state.applied() + 1, (0, 0), &batch);
         assert!(!matches!(applied.answers[..], [Answer::Refused(_)]), "{:?}", applied.answers);

@@ -2,8 +2,7 @@
 //!
 //! A move that would stop a task for nothing is refused before the task is asked.
 
-use model::job::level;
-use model::{Cause, NodeId, RangeSet, Refused, RunId, TaskPosition};
+use model::{Cause, NodeId, RangeSet, Refused, RunId, TaskPosition, level};
 use node_cluster::commit::{check_lengths, unexpected};
 use proto::record::{MoveElements, command::Kind};
 use query::View;

@@ -1,10 +1,9 @@
 //! Named secrets: they are sealed here, and no request returns a value.
 
+use model::job::is_simple_name;
 use model::job::limits::{MASKED_SECRET_BYTES, NAMED_SECRET_BYTES_MAX};
-use model::job::{is_simple_name, level};
-use model::{Cause, Refused};
+use model::{Cause, Refused, level};
 use proto::record::{self, NamedSecret, command::Kind};
-use state_machine::LEVEL_JOBS;
 use system::blocking::in_place;
 
 use node_base::secrets::Secrets;
@@ -63,7 +62,9 @@ impl NamedSecrets<'_> {
                 node.name
             )));
         }
-        self.committer.require_level(if is_masked { level::MASKS } else { LEVEL_JOBS }).await?;
+        self.committer
+            .require_level(if is_masked { level::MASKS } else { level::REGISTERED_JOBS })
+            .await?;
         let (key, value) = self.secrets.seal_named(name, value)?;
         let secret = NamedSecret {
             name: name.to_owned(),

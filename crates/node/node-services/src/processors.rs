@@ -4,10 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::job::limits::{LABELS_MAX, NAME_BYTES_MAX};
-use model::{Cause, Container, NodeId, Refused};
+use model::{Cause, Container, NodeId, Refused, level};
 use proto::job::{Label, Processor};
 use proto::record::{AddProcessor, command::Kind};
-use state_machine::{LEVEL_CLOUD_OPTIONS, LEVEL_ECS, LEVEL_PROCESSORS};
 
 use model::SecretRef;
 use node_base::secrets::Secrets;
@@ -69,9 +68,9 @@ impl Processors<'_> {
             ecs.disk_bytes > 0 || !ecs.logs_endpoint.is_empty() || !ecs.capacity_provider.is_empty()
         };
         let level = match processor.ecs.as_deref() {
-            Some(ecs) if is_recent(ecs) => LEVEL_CLOUD_OPTIONS,
-            Some(_) => LEVEL_ECS,
-            None => LEVEL_PROCESSORS,
+            Some(ecs) if is_recent(ecs) => level::CLOUD_OPTIONS,
+            Some(_) => level::CLOUD,
+            None => level::PROCESSORS,
         };
         self.committer.require_level(level).await?;
         let (because, from) = (Some(because.into()), self.committer.source());

@@ -3,11 +3,11 @@
 //! Holds and priorities apply to whole runs, because the state machine keeps them once for each run. They
 //! do not affect elements that have started.
 
-use model::{Cause, Refused, RunId};
+use model::{Cause, Refused, RunId, level};
 use proto::record::command::Kind;
 use proto::record::{self, HoldRun, ReleaseRun, SetPriority};
 use query::HistoryReader;
-use state_machine::{Answer, LEVEL_GRAPHS, LEVEL_HOLD};
+use state_machine::Answer;
 
 use node_cluster::commit::{Committer, check_lengths, unexpected};
 use node_cluster::read::StateReader;
@@ -138,7 +138,7 @@ impl RunControl<'_> {
             ));
         };
         let (from, because) = (self.committer.source(), Some(because.into()));
-        self.committer.require_level(LEVEL_GRAPHS).await?;
+        self.committer.require_level(level::GRAPHS).await?;
         self.commit_for_run(
             run,
             what,
@@ -205,7 +205,7 @@ impl RunControl<'_> {
         what: &str,
         command: Kind,
     ) -> Result<Answer, Refused> {
-        self.committer.require_level(LEVEL_HOLD).await?;
+        self.committer.require_level(level::HOLD).await?;
         match self.committer.commit(command).await {
             Err(Refused::NotFound(..)) => Err(Refused::has_ended(run, what)),
             answer => answer,

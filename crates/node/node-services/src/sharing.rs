@@ -1,12 +1,11 @@
 //! Shares and quotas, and what the cluster was used for.
 
 use model::job::limits::NAME_BYTES_MAX;
-use model::{Cause, Quota, Refused, RunId, counted, gpus};
+use model::{Cause, Quota, Refused, RunId, counted, gpus, level};
 use proto::api::{GetUsageRequest, Quotas, Shares, UsageReport, Workload};
 use proto::record::{SetQuota, SetShares, command::Kind};
 use query::HistoryReader;
 use query::sharing::GroupBy;
-use state_machine::LEVEL_SHARING;
 use system::blocking::in_place;
 
 use node_cluster::commit::Committer;
@@ -44,8 +43,7 @@ impl Sharing<'_> {
             )?;
             check((1..=WEIGHT_MAX).contains(weight), "weights: each must be 1 to 1,000,000")?;
         }
-        let level =
-            if set.guesses.is_some() { state_machine::LEVEL_GUESSES } else { LEVEL_SHARING };
+        let level = if set.guesses.is_some() { level::GUESSES } else { level::SHARING };
         self.committer.require_level(level).await?;
         let set = SetShares { because: Some(because.into()), from: self.committer.source(), ..set };
         self.committer.commit_done(Kind::SetShares(set)).await?;
@@ -78,7 +76,7 @@ impl Sharing<'_> {
         }
         let are_names = quota.counted.keys().all(|name| counted::is_name(name));
         check(are_names, "counted: a name is not that of a counted resource")?;
-        self.committer.require_level(LEVEL_SHARING).await?;
+        self.committer.require_level(level::SHARING).await?;
         let (quota, because, from) =
             (Some(quota.into()), Some(because.into()), self.committer.source());
         let set = SetQuota { owner, quota, reset, because, from };

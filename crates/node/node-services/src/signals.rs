@@ -1,7 +1,6 @@
 //! Signals to running elements, and requeueing them.
 
-use model::job::level;
-use model::{Capabilities, Cause, RangeSet, Refused, RunId, SignalTarget, TaskPosition};
+use model::{Capabilities, Cause, RangeSet, Refused, RunId, SignalTarget, TaskPosition, level};
 use node_cluster::commit::{check_lengths, unexpected};
 use proto::record::{RequeueElements, SignalElements, command::Kind};
 use query::{Resolved, View};

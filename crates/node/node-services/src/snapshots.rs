@@ -9,10 +9,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use files::{Hash, Source};
-use model::Refused;
+use model::{Refused, level};
 use proto::record::SnapshotHistory;
 use query::HistoryReader;
-use state_machine::LEVEL_SNAPSHOT_FILES;
 use tokio::sync::{Semaphore, mpsc};
 
 use node_cluster::files::{Files, ItemLists};
@@ -81,7 +80,7 @@ impl Snapshots<'_> {
             level: view.state.level(),
             journal: self.store.map(JournalStore::address),
         };
-        let with_files = with_files && head.level >= LEVEL_SNAPSHOT_FILES;
+        let with_files = with_files && head.level >= level::SNAPSHOT_FILES;
         let left_out =
             || Incomplete::new(&view.state, &SnapshotHistory::default(), &view.state.trees());
         let incomplete = (!with_files).then(|| system::blocking::in_place(left_out));

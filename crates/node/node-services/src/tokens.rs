@@ -6,7 +6,7 @@
 use std::hint::black_box;
 
 use model::job::limits::NAME_BYTES_MAX;
-use model::{Cause, Missing, Refused, Role};
+use model::{Cause, Missing, Refused, Role, level};
 use proto::record::command::Kind;
 use proto::record::{self};
 use sha2::{Digest, Sha256};
@@ -107,7 +107,7 @@ impl Tokens<'_> {
         check(&new, &because)?;
         let NewToken { name, role, owner, run_as, allow_exec, lasts_ms } = new;
         if allow_exec {
-            self.committer.require_level(state_machine::LEVEL_EXEC).await?;
+            self.committer.require_level(level::EXEC).await?;
         }
         let owner = if owner.is_empty() { name.clone() } else { owner };
         let id = hex::encode(random_bytes::<ID_BYTES>()?);

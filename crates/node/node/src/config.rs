@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use model::{Counted, Resources, Retention};
+use model::{Counted, Resources, Retention, level};
 use node_base::info::Info;
 use node_worker::hardware::{gpus, tasks_max, usable_capacity};
 
@@ -85,7 +85,7 @@ impl Config {
             cluster: this_node.cluster(),
             incarnation: this_node.incarnation(),
             version: self.version.clone(),
-            level: state_machine::LEVEL,
+            level: level::HIGHEST,
             data_dir: data_dir.to_owned(),
             capacity: usable_capacity(self.capacity),
             counted,

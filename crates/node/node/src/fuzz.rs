@@ -2,6 +2,7 @@
 //! allocate without bound. Also produces valid snapshots as seeds.
 
 use files::lists::Fault;
+use model::level;
 use state_machine::State;
 
 use node_cluster::snapshot::{Head, Sources, check, write};
@@ -21,7 +22,7 @@ pub fn cluster_snapshot_of(state: &State) -> Vec<u8> {
         index: state.applied(),
         taken_ms: state.time_ms(),
         version: "0.1.0".to_owned(),
-        level: state_machine::LEVEL,
+        level: level::HIGHEST,
         journal: None,
     };
     let mut bytes = Vec::new();

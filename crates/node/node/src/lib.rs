@@ -45,4 +45,3 @@ pub use reactor::voters::REPLACE_VOTER_AFTER_MS as VOTER_AWAY_MS;
 #[doc(hidden)]
 pub use start::simulated;
 pub use start::{Node, NodeHandle, start};
-pub use state_machine::LEVEL;

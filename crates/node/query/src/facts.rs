@@ -4,10 +4,10 @@
 use std::sync::Arc;
 
 use history::{AttemptFact, ElementsEnd, Fact, Profile, RunFact, RunHead};
-use model::{JobSpec, RunId, StopCause, TaskState};
+use model::{JobSpec, RunId, StopCause, TaskState, level};
 use prost::Message;
 use proto::record::{EndedChildren, EndedResults};
-use state_machine::{AttemptEnded, Event, LEVEL_RERUN_RESULTS, Run, TaskRun, Verdict};
+use state_machine::{AttemptEnded, Event, Run, TaskRun, Verdict};
 
 /// The actor shown for elements that finished before a restore when the snapshot has no details
 /// about them.
@@ -28,7 +28,7 @@ pub fn facts(events: &[Event], time_ms: u64, level: u32) -> Vec<Fact> {
             let mut job: Vec<u8> = proto::encode_job(&last.spec).into();
             let children = last.graph.as_ref().map(|graph| graph.children.to_messages());
             job.extend(EndedChildren { children: children.unwrap_or_default() }.encode_to_vec());
-            if last.rerun_of.is_some() && level >= LEVEL_RERUN_RESULTS {
+            if last.rerun_of.is_some() && level >= level::RERUN_RESULTS {
                 job.extend(results(last).encode_to_vec());
             }
             let head = head(*run, last, *ended_ms);

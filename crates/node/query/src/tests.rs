@@ -3,7 +3,7 @@
 use history::{AttemptFact, Fact, History, RunFilter, Settings, StateSet};
 use model::{
     ArraySpec, Cause, Ending, Fence, JobSpec, NodeId, Outcome, RangeSet, Refused, RunId, TaskSpec,
-    TaskState,
+    TaskState, level,
 };
 use proto::record::command::Kind;
 use proto::record::{self, Batch, Command, Header};
@@ -46,8 +46,7 @@ impl World {
 
     pub(crate) fn apply(&mut self, kind: Kind) {
         let incarnation = u32::from(self.state.cluster().is_some());
-        let header =
-            Some(Header { level: state_machine::LEVEL, incarnation, ..Default::default() });
+        let header = Some(Header { level: level::HIGHEST, incarnation, ..Default::default() });
         let batch = Batch { header, commands: vec![Command { kind: Some(kind) }] };
         let applied = self.state.apply(self.state.applied() + 1, (0, 0), &batch);
         assert!(
@@ -55,7 +54,7 @@ impl World {
             "{:?}",
             applied.answers
         );
-        let facts = crate::facts::facts(&applied.events, 1_000, state_machine::LEVEL);
+        let facts = crate::facts::facts(&applied.events, 1_000, level::HIGHEST);
         self.history.add([(self.state.applied(), facts)]);
     }
 

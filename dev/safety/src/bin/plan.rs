@@ -9,7 +9,7 @@
 
 use std::time::Instant;
 
-use model::{ArraySpec, JobSpec, Resources, TaskSpec};
+use model::{ArraySpec, JobSpec, Resources, TaskSpec, level};
 use proto::record::{self, Batch, Command, Header, command::Kind};
 use reactor::placement::{PlacementInput, Planner};
 use state_machine::State;
@@ -58,12 +58,8 @@ fn submit(owner: u64, at: u64) -> Kind {
 }
 
 fn commit(state: &mut State, commands: impl Iterator<Item = Kind>) {
-    let header = Some(Header {
-        level: state_machine::LEVEL,
-        incarnation: 1,
-        time_ms: 1_000,
-        ..Header::default()
-    });
+    let header =
+        Some(Header { level: level::HIGHEST, incarnation: 1, time_ms: 1_000, ..Header::default() });
     let commands = commands.map(|kind| Command { kind: Some(kind) }).collect();
     state.apply(state.applied() + 1, (0, 0), &Batch { header, commands });
 }

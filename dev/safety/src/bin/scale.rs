@@ -15,7 +15,9 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use model::{ArraySpec, Attempt, ClusterId, Element, Ending, JobSpec, Outcome, RunId, TaskSpec};
+use model::{
+    ArraySpec, Attempt, ClusterId, Element, Ending, JobSpec, Outcome, RunId, TaskSpec, level,
+};
 use proto::job::AttemptEnd;
 use proto::record::{SubmitJob, command::Kind};
 use proto::session::{
@@ -98,7 +100,7 @@ impl Leader {
             create_cluster,
             lease_ms: LEASE_MS,
             sole_voter: None,
-            level: state_machine::LEVEL,
+            level: level::HIGHEST,
         });
         let now = Now { unix_ms: 1_790_000_000_000, steady_ms: 1_000 };
         let mut leader = Leader {

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::slots::{LastAssignment, Slots};
-use model::{Attempt, Element, Ending, Fence, NotStarted, Outcome, Resources, RunId, StopCause};
+use model::{
+    Attempt, Element, Ending, Fence, NotStarted, Outcome, Resources, RunId, StopCause, level,
+};
 use model::{OnLost, SupervisorId, TaskSpec, lease_kill_ms, lease_term_ms};
 use proto::supervisor::{
     Ended, FromSupervisor, Hello, Lease, Start, Started, ToSupervisor, from_supervisor,
@@ -102,7 +104,7 @@ impl Supervisor {
             seen_seq: self.seen.seq,
             held: self.followed().map(|(attempt, _)| (*attempt).into()).collect(),
             lease: Some(self.lease),
-            level: state_machine::LEVEL,
+            level: level::HIGHEST,
             ..Hello::default()
         }
     }

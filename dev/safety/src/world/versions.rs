@@ -4,13 +4,13 @@
 //! The older version is the current code with a lower level of batches, which stops at higher ones
 //! as a real older binary would.
 
+use model::level;
 use reactor::control;
-use state_machine::LEVEL;
 
 use super::{World, note};
 
 /// The level of the older version.
-const OLDER: u32 = LEVEL - 1;
+const OLDER: u32 = level::HIGHEST - 1;
 
 /// The state of an upgrade.
 #[derive(Debug, Default)]
@@ -27,7 +27,7 @@ impl World {
         // that this does not change the other events of existing seeds.
         let is_founded = self.oracle.state.cluster().is_some();
         let is_older = may_be_older && (!is_founded || self.rng.clone().chance(500));
-        if is_older { OLDER } else { LEVEL }
+        if is_older { OLDER } else { level::HIGHEST }
     }
 
     /// Tells the leader which level all control parts support, if all are running.
@@ -40,7 +40,7 @@ impl World {
         else {
             return;
         };
-        self.versions.is_raised |= level == LEVEL;
+        self.versions.is_raised |= level == level::HIGHEST;
         note!(self, "life {life}: every control part knows level {level}");
         self.control(life, control::Event::KnownLevel(level));
     }

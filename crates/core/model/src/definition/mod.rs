@@ -18,6 +18,7 @@ pub use schedule::{
 };
 
 use crate::job::{Fault, JobSpec, SecretRef, TaskSpec, alerts};
+use crate::level;
 use references::Values;
 
 /// A job with its parameters and schedules.
@@ -155,7 +156,7 @@ impl JobDefinition {
         self.schedules.iter_mut().for_each(ScheduleSpec::hide_urls);
     }
 
-    /// Whether its alerts or its schedules need [`alerts::LEVEL`].
+    /// Whether its alerts or its schedules need [`crate::level::ALERTS`].
     pub fn needs_alerts_level(&self) -> bool {
         let needs = |schedule: &ScheduleSpec| {
             schedule.from_ms.or(schedule.until_ms).is_some()
@@ -166,7 +167,7 @@ impl JobDefinition {
 
     /// The level that every control node has to support to register it.
     pub fn level(&self) -> u32 {
-        self.job.level().max(if self.needs_alerts_level() { alerts::LEVEL } else { 0 })
+        self.job.level().max(if self.needs_alerts_level() { level::ALERTS } else { 0 })
     }
 
     /// The schedule with this name.

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use super::level;
 use crate::controllers::Controllers;
+use crate::level;
 use crate::rare::shared_default;
 use crate::resources::Resources;
 use crate::text::{self, InvalidAmount};

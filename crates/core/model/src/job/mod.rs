@@ -17,7 +17,6 @@ pub mod graph;
 pub(crate) mod id;
 mod indices;
 mod items;
-pub mod level;
 pub mod limits;
 mod locks;
 pub mod output;
@@ -37,6 +36,7 @@ use std::sync::Arc;
 
 use crate::controllers::Controllers;
 use crate::counted::Counted;
+use crate::level;
 use crate::rare::{Rare, shared_default};
 use crate::resources::Resources;
 use crate::state::TaskState;
@@ -256,16 +256,16 @@ impl JobSpec {
             })
         };
         if self.tasks.iter().any(has_any_names) {
-            return of_tasks.max(Sweep::LEVEL_OF_ANY_NAMES);
+            return of_tasks.max(level::SWEEPS_WITH_ANY_NAMES);
         }
         if !self.alerts.is_empty() {
-            return of_tasks.max(alerts::LEVEL);
+            return of_tasks.max(level::ALERTS);
         }
         if self.tasks.iter().any(|task| task.placement.count_disk) {
             return of_tasks.max(level::FREE_DISK);
         }
         if self.tasks.iter().any(|task| task.sweep.get().is_some()) {
-            return of_tasks.max(Sweep::LEVEL);
+            return of_tasks.max(level::SWEEPS);
         }
         if self.tasks.iter().any(|task| task.preemptible) {
             return of_tasks.max(level::SHARING);

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use super::level;
 use super::output::OutputFiles;
 use super::slurm::SlurmJob;
+use crate::level;
 use crate::text::InvalidAmount;
 
 /// Options for the process of a task.

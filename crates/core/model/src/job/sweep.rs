@@ -33,10 +33,6 @@ shared_default!(Sweep);
 pub(super) const WHOLE: &str = "item";
 
 impl Sweep {
-    /// The level that all control nodes need. Workers get commands that are complete.
-    pub const LEVEL: u32 = 11;
-    /// The same for names that differ only beyond ASCII, or that stand in a script of another language.
-    pub const LEVEL_OF_ANY_NAMES: u32 = 12;
     /// The maximum number of values of a matrix, and of items of a list.
     pub const VALUES_MAX: usize = 10_000;
     /// The maximum number of names.

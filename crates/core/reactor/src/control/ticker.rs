@@ -4,9 +4,9 @@
 //! clock that was corrected. Everything that matters is in the state: a new leader goes on from
 //! there, and the state machine ignores ticks that it has seen before.
 
-use model::JobId;
+use model::{JobId, level};
 use proto::record::{self, RecordTicks, ScheduleTicks, command::Kind};
-use state_machine::{LEVEL_ALERTS, RegisteredJob, State};
+use state_machine::{RegisteredJob, State};
 use timetable::{Due, DueTick, Leadership, Progress, Timetable, Zones};
 
 use super::batch::Batcher;
@@ -53,7 +53,7 @@ impl Ticker {
         let (mut schedules, mut entries, mut bytes) = (Vec::new(), 0, 0);
         for (id, job, position) in state.jobs().due(now_ms) {
             let mut ticks = self.ticks_of(id, job, position, leadership, now_ms);
-            if state.level() < LEVEL_ALERTS {
+            if state.level() < level::ALERTS {
                 ticks.ticks.iter_mut().for_each(|tick| tick.deadlines.clear());
             }
             entries += 1 + ticks.ticks.iter().map(|tick| 1 + tick.deadlines.len()).sum::<usize>();

@@ -208,6 +208,7 @@ fn diff_parts<'a, V>(item: DiffItem<'a, 'a, NodeId, V>) -> (NodeId, Option<&'a V
 
 #[cfg(test)]
 mod tests {
+    use model::level;
     use proto::record::{Batch, Command, CreateCluster, Header, RegisterNode, command::Kind};
 
     use super::*;
@@ -218,7 +219,7 @@ mod tests {
 
     fn apply(state: &mut State, kind: Kind) {
         let incarnation = state.cluster().map_or(0, |cluster| cluster.incarnation.into());
-        let header = Some(Header { level: state_machine::LEVEL, incarnation, ..Header::default() });
+        let header = Some(Header { level: level::HIGHEST, incarnation, ..Header::default() });
         let batch = Batch { header, commands: vec![Command { kind: Some(kind) }] };
         state.apply(state.applied() + 1, (0, 0), &batch);
     }

@@ -1,7 +1,7 @@
 //! Tests of a drained node, one event at a time: what is planned, withdrawn and stopped.
 
 use bytes::Bytes;
-use model::{Attempt, ClusterId, Element, JobSpec, NodeId, RunId, TaskSpec};
+use model::{Attempt, ClusterId, Element, JobSpec, NodeId, RunId, TaskSpec, level};
 use proto::job::StopCause;
 use proto::record::{self, command::Kind};
 use proto::session::{Hello, ToControl, to_control, to_worker};
@@ -30,7 +30,7 @@ impl World {
             create_cluster: ClusterId::from_bytes(&[7; 16]),
             lease_ms: 10_000,
             sole_voter: NodeId::from_bytes(&NODE),
-            level: state_machine::LEVEL,
+            level: level::HIGHEST,
         });
         let (answers, sent) = (vec![], vec![]);
         let mut world = World { control, index: 0, now_ms: 1_000, answers, sent, plans: 0 };

@@ -1,7 +1,7 @@
 //! Tests of leases, one event at a time, from the leader's side and the worker's.
 
 use bytes::Bytes;
-use model::{ClusterId, Counted, LEASE_MARGIN_MS, NodeId};
+use model::{ClusterId, Counted, LEASE_MARGIN_MS, NodeId, level};
 use proto::record;
 use proto::session::{
     Heartbeat, Hello, LeaseAck, RequestHello, ToControl, ToWorker, Welcome, to_control, to_worker,
@@ -35,7 +35,7 @@ impl Leader {
             create_cluster: ClusterId::from_bytes(&[7; 16]),
             lease_ms: LEASE_MS,
             sole_voter,
-            level: state_machine::LEVEL,
+            level: level::HIGHEST,
         };
         let (control, leader) = (Control::new(config), (1, 1));
         let (sent, confirmations) = (Vec::new(), Vec::new());

@@ -4,13 +4,12 @@
 #![allow(clippy::unwrap_used)]
 
 use bytes::Bytes;
-use model::{Cause, ClusterId};
+use model::{Cause, ClusterId, level};
 use proto::record::{AuditEntry, command::Kind};
 use reactor::Now;
 use reactor::control::{Config, Control, Effect, Event, LeaderId};
-use state_machine::LEVEL;
 
-const OLDER: u32 = LEVEL - 1;
+const OLDER: u32 = level::HIGHEST - 1;
 
 /// A control node and its last applied entry.
 struct Node {
@@ -76,7 +75,7 @@ fn stops(effects: &[Effect]) -> bool {
 
 #[test]
 fn a_newer_leader_makes_batches_that_older_nodes_can_apply() {
-    let (mut older, mut newer, leader) = cluster(OLDER, LEVEL);
+    let (mut older, mut newer, leader) = cluster(OLDER, level::HIGHEST);
     let record = newer.propose_entry();
     assert_eq!(level(&record), OLDER, "the level of the other node is not known yet");
     assert!(!stops(&older.delivered(leader, record.clone())));
@@ -87,9 +86,9 @@ fn a_newer_leader_makes_batches_that_older_nodes_can_apply() {
     assert_eq!(level(&record), OLDER);
     newer.delivered(leader, record);
 
-    let record = Node::proposal(newer.handle(Event::KnownLevel(LEVEL)));
+    let record = Node::proposal(newer.handle(Event::KnownLevel(level::HIGHEST)));
     let record = record.expect("jobs can use the new features without waiting for another batch");
-    assert_eq!(level(&record), LEVEL, "the last one was upgraded");
+    assert_eq!(level(&record), level::HIGHEST, "the last one was upgraded");
     assert!(
         stops(&older.delivered(leader, record.clone())),
         "it does not apply batches of an unknown level"
@@ -99,15 +98,15 @@ fn a_newer_leader_makes_batches_that_older_nodes_can_apply() {
     newer.handle(Event::KnownLevel(OLDER));
     assert_eq!(
         level(&newer.propose_entry()),
-        LEVEL,
+        level::HIGHEST,
         "the level never falls: the state may need it"
     );
 }
 
 #[test]
 fn an_older_leader_works_with_newer_nodes() {
-    let (mut newer, mut older, leader) = cluster(LEVEL - 1, OLDER);
-    older.handle(Event::KnownLevel(LEVEL));
+    let (mut newer, mut older, leader) = cluster(level::HIGHEST - 1, OLDER);
+    older.handle(Event::KnownLevel(level::HIGHEST));
     let record = older.propose_entry();
     assert_eq!(level(&record), OLDER, "it has no higher level");
     assert!(!stops(&newer.delivered(leader, record)));
@@ -115,7 +114,7 @@ fn an_older_leader_works_with_newer_nodes() {
 
 #[test]
 fn a_snapshot_has_the_level_of_its_batches() {
-    let (_, newer, _) = cluster(OLDER, LEVEL);
+    let (_, newer, _) = cluster(OLDER, level::HIGHEST);
     let state = newer.control.state();
     assert_eq!(state.level(), OLDER);
     let mut reader = state_machine::snapshot::Reader::new();

@@ -1,11 +1,10 @@
 //! `CreateCluster`: the first command of a cluster, which gives it its id.
 
-use model::ClusterId;
+use model::{ClusterId, level};
 use proto::record::CreateCluster;
 
 use crate::answer::{Answer, Refusal};
 use crate::context::Context;
-use crate::record::LEVEL_SHARING;
 use crate::state::{Cluster, State};
 
 pub(crate) fn apply(
@@ -21,6 +20,6 @@ pub(crate) fn apply(
     let incarnation = u16::try_from(create_cluster.incarnation)
         .map_err(|_| proto::InvalidField("incarnation"))?;
     state.cluster = Some(Cluster { id, incarnation });
-    state.sharing.settings.fair_share = context.level >= LEVEL_SHARING;
+    state.sharing.settings.fair_share = context.level >= level::SHARING;
     Ok(Answer::Founded)
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use model::{Amounts, Capabilities, Fence, NodeId, Resources, RunId, TaskPosition};
+use model::{Amounts, Capabilities, Fence, NodeId, Resources, RunId, TaskPosition, level};
 use proto::record::{GangNode, Pick, Place, PlaceGang, Range};
 
 use super::node_in_epoch;
@@ -13,7 +13,6 @@ use crate::event::{Event, PickRefusal};
 use crate::fit::{Demand, NodeLimits, Room};
 use crate::node::{Assigned, Loan, Node};
 use crate::queue::QueuedTask;
-use crate::record::{LEVEL_ALLOCATE_AT_ONCE, LEVEL_GUESSES, LEVEL_NEEDS_OF_JOBS, LEVEL_OCCUPANCY};
 use crate::run::{ActiveAttempt, Run, TaskRun};
 use crate::state::State;
 
@@ -48,7 +47,7 @@ pub(crate) fn apply(
         }
     }
     // Attempts may have ended since the plan was made, so there may be room for what it prefetched.
-    if context.level >= LEVEL_ALLOCATE_AT_ONCE
+    if context.level >= level::ALLOCATE_AT_ONCE
         && let Some(node) = state.node_mut(node)
     {
         node.allocate();
@@ -66,7 +65,7 @@ pub(super) fn at_once(
     let ordinals = vec![Range { first: ordinal, last: ordinal }];
     let pick = Pick { run: run.0, task, ordinals, ..Pick::default() };
     let Some(epoch) = state.node(node).map(|node| node.epoch) else { return };
-    let is_kept = context.level >= LEVEL_GUESSES
+    let is_kept = context.level >= level::GUESSES
         && takes_kept_room(state, node, (run, task, ordinal)).is_some();
     if !state.is_recovering && !is_kept && check_alone(state, context, node, &pick).is_ok() {
         assign(state, context, (node, epoch), &pick, None);
@@ -98,7 +97,7 @@ fn leave_queue(state: &mut State, (run, task): (RunId, TaskPosition), count: u64
         let of = &run.tasks[task as usize];
         of.queued.first().is_some_and(|first| of.raised_memory_bytes(first) > 0)
     };
-    if state.level < LEVEL_GUESSES || !state.runs.touched(run).is_some_and(is_raised) {
+    if state.level < level::GUESSES || !state.runs.touched(run).is_some_and(is_raised) {
         state.sharing.end_reservation((run, task));
     }
     state.update_queue(run, task);
@@ -207,7 +206,7 @@ fn check(
     }
     let requirements = spec.requirements();
     let mut demand = Demand::new(&run.spec, spec, requirements.as_deref());
-    if context.level < LEVEL_NEEDS_OF_JOBS {
+    if context.level < level::NEEDS_OF_JOBS {
         demand.capabilities = Capabilities::needed_by_task(spec);
     }
     // What elements reserve beyond the others, because `on_oom` has raised their limit.
@@ -343,7 +342,7 @@ pub(super) fn assign(
                     seq,
                     fence,
                     placed_ms: context.now_ms,
-                    has_room_since_placement: !pick.prefetched && context.level >= LEVEL_OCCUPANCY,
+                    has_room_since_placement: !pick.prefetched && context.level >= level::OCCUPANCY,
                     started_us: 0,
                     failures: retry_state.failures,
                     losses: retry_state.losses,

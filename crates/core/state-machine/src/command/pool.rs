@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use model::{Cause, Roles};
+use model::{Cause, Roles, level};
 use proto::job::Because;
 use proto::record::{
     ConfirmMachine, DrainNode, EndMachine, NewMachine, RemoveMachine, RemoveNode, RemovePool,
@@ -17,7 +17,6 @@ use crate::context::Context;
 use crate::drain::Ask;
 use crate::members::{JoinToken, JoinTokenId, Members};
 use crate::pools::{Failures, Machine, Pool, Pools};
-use crate::record::LEVEL_IN_PLACE;
 use crate::state::State;
 
 const REMOVED: &str = "its pool is removed";
@@ -168,7 +167,7 @@ pub(crate) fn end_machine(
     {
         let (node_id, because) = (node.to_bytes(), Some(because));
         let drain = DrainNode { node_id, wait_ms: end.wait_ms, because, ..DrainNode::default() };
-        let has_time = end.wait_ms.is_none() && context.level >= LEVEL_IN_PLACE;
+        let has_time = end.wait_ms.is_none() && context.level >= level::IN_PLACE;
         drain_node::drain(
             state,
             context,

@@ -6,7 +6,9 @@
 
 use std::sync::Arc;
 
-use model::{Attempt, Cause, Counted, Element, Ending, NodeId, Outcome, SupervisorId, TaskSpec};
+use model::{
+    Attempt, Cause, Counted, Element, Ending, NodeId, Outcome, SupervisorId, TaskSpec, level,
+};
 use proto::record::RegisterNode;
 
 use super::report;
@@ -16,7 +18,6 @@ use crate::context::Context;
 use crate::end;
 use crate::event::Event;
 use crate::node::Node;
-use crate::record::{LEVEL_ALLOCATE_AT_ONCE, LEVEL_SHARING};
 use crate::state::{Cluster, State};
 
 pub(crate) fn apply(
@@ -65,13 +66,13 @@ pub(crate) fn apply(
     entry.is_lost = false;
     entry.capacity = capacity.clone().into();
     entry.counted = Counted::from(capacity);
-    if context.level >= LEVEL_ALLOCATE_AT_ONCE {
+    if context.level >= level::ALLOCATE_AT_ONCE {
         entry.allocate(); // It may have grown.
     }
     entry.name.clone_from(&register.name);
     entry.version.clone_from(&register.version);
     entry.containment.clone_from(&register.containment);
-    if context.level >= LEVEL_SHARING {
+    if context.level >= level::SHARING {
         entry.host.clone_from(&register.host);
     }
     entry.labels =

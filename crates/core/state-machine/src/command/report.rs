@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use model::{Attempt, Cause, Element, NodeId, Outcome, RunId, StopCause};
+use model::{Attempt, Cause, Element, NodeId, Outcome, RunId, StopCause, level};
 use proto::job::AttemptEnd;
 use proto::record::Report;
 
@@ -12,7 +12,6 @@ use crate::answer::{Answer, Refusal};
 use crate::context::Context;
 use crate::end;
 use crate::event::Event;
-use crate::record::{LEVEL_HOLD, LEVEL_IN_PLACE, LEVEL_SHARING};
 use crate::run::{ActiveAttempt, Run};
 use crate::sharing::dominant;
 use crate::state::State;
@@ -88,7 +87,7 @@ fn started(
         // Nodes report their running attempts again to every new leader.
         if live.started_us == 0 {
             context.events.push(Event::Started { attempt });
-            if context.level >= LEVEL_SHARING {
+            if context.level >= level::SHARING {
                 state.sharing.open_account(owner, context.now_ms);
             }
             let wants = spec.resources_at(live.raised_memory_bytes);
@@ -111,7 +110,7 @@ fn withdrawn(state: &State, level: u32, node: NodeId, run: RunId) -> Option<Arc<
     }
     let name = &node_entry.name;
     Some(Arc::new(match level {
-        ..LEVEL_HOLD => Cause::new("drain", format!("node {name} was drained")),
+        ..level::HOLD => Cause::new("drain", format!("node {name} was drained")),
         _ => Cause::new("withdraw", format!("node {name} returned it before it had started")),
     }))
 }
@@ -169,7 +168,7 @@ fn ended(
         None => Some(node),
         Some(_) => state.runs.touched(run)?.tasks[task as usize].progress.get(ordinal).moves_to,
     });
-    let is_periodic = keeps_room && live.stop.is_none() && context.level >= LEVEL_IN_PLACE;
+    let is_periodic = keeps_room && live.stop.is_none() && context.level >= level::IN_PLACE;
     let same =
         (is_periodic && next == Next::AtOnce).then(|| in_place::Place::of(state, node, live.seq));
     end::attempt(state, context, attempt, outcome, because);

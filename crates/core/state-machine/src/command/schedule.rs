@@ -1,6 +1,6 @@
 //! The commands for schedules: the leader's `RecordTicks`, and those of users.
 
-use model::{Cause, JobId, Moment, ScheduleId, TickOutcome, Trigger, instant};
+use model::{Cause, JobId, Moment, ScheduleId, TickOutcome, Trigger, instant, level};
 use proto::record::{
     BackfillSchedule, DueTick, PauseSchedule, RecordTicks, RunSchedule, ScheduleTicks,
 };
@@ -10,7 +10,6 @@ use crate::answer::{Answer, Refusal};
 use crate::change::{Action, Change};
 use crate::context::Context;
 use crate::jobs::{PendingTick, Schedule};
-use crate::record::LEVEL_ALERTS;
 use crate::scheduling::Scheduler;
 use crate::state::State;
 
@@ -125,7 +124,7 @@ pub(crate) fn backfill(
     if waiting + backfill.ticks.len() > Schedule::WAITING_MAX {
         return Err(Refusal::Full { what: "ticks of backfills for this schedule" });
     }
-    let parallel = if context.level >= LEVEL_ALERTS { backfill.parallel } else { 0 };
+    let parallel = if context.level >= level::ALERTS { backfill.parallel } else { 0 };
     Scheduler::with(state, context, &id, position, |scheduler| {
         scheduler.schedule.backfill_parallel = parallel;
         let ticks = backfill.ticks.iter().map(|tick| pending(tick, Trigger::Backfill));

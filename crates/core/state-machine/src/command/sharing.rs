@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
-use model::{Quota, RunId, text};
+use model::{Quota, RunId, level, text};
 use proto::InvalidField;
 use proto::record::{Reserve, SetQuota, SetShares};
 
 use crate::answer::{Answer, Refusal};
 use crate::change::{Action, Change};
 use crate::context::Context;
-use crate::record::LEVEL_GUESSES;
 use crate::sharing::{Reservation, Sharing};
 use crate::state::State;
 
@@ -77,7 +76,7 @@ pub(crate) fn reserve(
     let since_ms = state.sharing.reservation(task).map_or(context.now_ms, |before| before.since_ms);
     let reservation =
         Reservation::new(reserve, since_ms, context.now_ms).ok_or(InvalidField("node_ids"))?;
-    if context.level < LEVEL_GUESSES {
+    if context.level < level::GUESSES {
         state.sharing.reservations = Arc::default();
     }
     state.sharing.reserve(reservation);

@@ -1,12 +1,11 @@
 //! `FailWebhook` and `EndWebhook`: what has become of the leader's requests.
 
-use model::{Cause, JobId};
+use model::{Cause, JobId, level};
 use proto::record::{EndWebhook, FailWebhook, Undelivered, Webhook};
 
 use crate::answer::Answer;
 use crate::context::Context;
 use crate::event::{Event, JobChange};
-use crate::record::LEVEL_ALERTS;
 use crate::scheduling::{ACTOR, Scheduler};
 use crate::state::State;
 
@@ -30,7 +29,7 @@ pub(crate) fn fail(state: &mut State, context: &mut Context, fail: &FailWebhook)
 
 pub(crate) fn end(state: &mut State, context: &mut Context, end: &EndWebhook) -> Answer {
     let Some(webhook) = state.webhooks.remove(end.id) else { return Answer::Done };
-    if context.level >= LEVEL_ALERTS {
+    if context.level >= level::ALERTS {
         state.alerts.note_end(&webhook, &end.error, context.now_ms);
     }
     let Ok(job) = webhook.job.parse() else { return Answer::Done };

@@ -1,10 +1,9 @@
 //! Gives back what an attempt has held, and records for how long it has had that.
 
-use model::{Amounts, Element, Ending, JobSpec, Occupancy, Outcome, StopCause, TaskSpec};
+use model::{Amounts, Element, Ending, JobSpec, Occupancy, Outcome, StopCause, TaskSpec, level};
 
 use crate::context::Context;
 use crate::node::Node;
-use crate::record::{LEVEL_GUESSES, LEVEL_OCCUPANCY, LEVEL_SHARING};
 use crate::run::ActiveAttempt;
 use crate::sharing::{Dominant, dominant};
 use crate::state::State;
@@ -16,7 +15,7 @@ pub(super) fn occupancy(
     live: &ActiveAttempt,
     outcome: &Outcome,
 ) -> Occupancy {
-    if context.level < LEVEL_OCCUPANCY {
+    if context.level < level::OCCUPANCY {
         return Occupancy::default();
     }
     // Nobody has seen the end of a lost attempt, and a member of a gang has waited for the others.
@@ -52,7 +51,7 @@ pub(super) fn release(
     }
     let (counted, uncounted) = if live.started_us > 0 { (had, none) } else { (none, had) };
     let has_run = live.started_us > 0 || !matches!(outcome.ending, Ending::NotStarted(_));
-    if context.level >= LEVEL_SHARING && has_run {
+    if context.level >= level::SHARING && has_run {
         state.sharing.charge(&job.owner, context.now_ms, uncounted, ran_ms(context, live, outcome));
     }
     let amounts = Amounts { resources, counted: spec.counted.clone() };
@@ -67,7 +66,7 @@ pub(super) fn note_run_time(
     (live, saved_ms): (&ActiveAttempt, u64),
     outcome: &Outcome,
 ) {
-    if context.level < LEVEL_GUESSES || outcome.started_us == 0 {
+    if context.level < level::GUESSES || outcome.started_us == 0 {
         return;
     }
     let (task, ran_ms) =

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use model::{
     Attempt, Cause, Element, ItemList, Outcome, ParentEnd, RangeSet, RunId, TaskSpec, TaskState,
+    level,
 };
 
 use super::accounts::{note_run_time, occupancy, release};
@@ -13,7 +14,6 @@ use crate::attempt_results;
 use crate::context::Context;
 use crate::drain;
 use crate::event::{AttemptEnded, Event};
-use crate::record::LEVEL_IN_PLACE;
 use crate::run::{ActiveAttempt, Child, Failure, Progress, RetryState, Run, TaskRun};
 use crate::state::State;
 use crate::termination;
@@ -81,7 +81,7 @@ pub(super) fn end(
     }
     let final_state = if let Verdict::Final(state) = verdict { Some(state) } else { None };
     if let Some(graph) = &mut run.graph {
-        if outcome.is_checkpointed() && context.level >= LEVEL_IN_PLACE {
+        if outcome.is_checkpointed() && context.level >= level::IN_PLACE {
             graph.children.note_checkpoint(element.task, ordinal);
         }
         note_in_graph(run, (element.task, ordinal), live.number, final_state, &outcome, list);

@@ -8,13 +8,12 @@ mod verdict;
 
 use std::sync::Arc;
 
-use model::{Attempt, Cause, Outcome, Rare};
+use model::{Attempt, Cause, Outcome, Rare, level};
 
 pub(crate) use attempt::{record_start, remove_run_if_ended};
 
 use crate::attempt_results;
 use crate::context::Context;
-use crate::record::LEVEL_LIMITS;
 use crate::state::State;
 
 /// Ends a live attempt, which must be the current one of its element.
@@ -30,7 +29,7 @@ pub(crate) fn attempt(
 ) {
     let element = attempt.element;
     let Some(run) = state.runs.get_mut(element.run) else { return };
-    if context.level < LEVEL_LIMITS {
+    if context.level < level::LIMITS_AND_FILES {
         outcome.usage = Rare::default();
     }
     let list = attempt_results::accept(run, element.task, context.level, &mut outcome);

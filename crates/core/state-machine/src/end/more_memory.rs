@@ -1,9 +1,8 @@
 //! Whether an element that has run out of memory gets more.
 
-use model::{Amounts, Attempt, Outcome};
+use model::{Amounts, Attempt, Outcome, level};
 
 use crate::fit::{Demand, Room};
-use crate::record::LEVEL_MEMORY_OF_POOLS;
 use crate::state::State;
 
 /// The next limit of memory for a live attempt that has exceeded its own, if `on_oom` allows one that
@@ -23,7 +22,7 @@ pub(super) fn next_limit(
         spec.limits.raised_memory(live.raised_memory_bytes.max(spec.limits.memory_bytes))?;
     let requirements = spec.requirements();
     let demand = Demand::new(&run.spec, spec, requirements.as_deref()).raised(spec, raised);
-    let knows_more = level >= LEVEL_MEMORY_OF_POOLS;
+    let knows_more = level >= level::MEMORY_OF_POOLS;
     let machines = state.pools.open().filter(|_| knows_more).map(|pool| &pool.template);
     let fits =
         state.nodes.values().chain(machines).any(|node| Room::empty(node).fit(&demand, 1).is_ok());

@@ -6,9 +6,8 @@ use std::collections::BTreeMap;
 
 use model::job::graph::condition::EmptyOrder;
 use model::job::graph::{Decision, Edge, Tally};
-use model::{Cause, ParentEnd, RangeSet, Rule, TaskPosition, TaskState};
+use model::{Cause, ParentEnd, RangeSet, Rule, TaskPosition, TaskState, level};
 
-use crate::record::{LEVEL_EMPTY_ORDER, LEVEL_STRICT_ORDER};
 use crate::run::{GraphRun, NoValue, Run};
 
 /// The actor of what rules and conditions decide.
@@ -157,9 +156,9 @@ pub(super) fn give_up(decision: Decision, rule: Rule, parent: &str, end: ParentE
 /// `None` while the element refers to a task that has not ended, as it may with `any_success`.
 fn once_rule_holds(run: &Run, task: TaskPosition, ordinal: u32, level: u32) -> Option<Outcome> {
     let spec = &run.spec.tasks[task as usize];
-    let empty = if level >= LEVEL_EMPTY_ORDER { EmptyOrder::False } else { EmptyOrder::AsText };
+    let empty = if level >= level::EMPTY_ORDER { EmptyOrder::False } else { EmptyOrder::AsText };
     let condition = run.condition(task, ordinal, empty)?;
-    if let Some(doubt) = condition.doubt.filter(|_| level >= LEVEL_STRICT_ORDER) {
+    if let Some(doubt) = condition.doubt.filter(|_| level >= level::STRICT_ORDER) {
         let why = format!("its condition cannot be decided: {doubt}");
         return Some(Outcome::end(TaskState::Dead, why));
     }

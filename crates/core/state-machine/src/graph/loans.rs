@@ -2,11 +2,10 @@
 //!
 //! Otherwise tasks that wait for their children could fill the cluster, and wait for ever.
 
-use model::{Element, NodeId, Parent, Resources, TaskPosition};
+use model::{Element, NodeId, Parent, Resources, TaskPosition, level};
 
 use crate::fit::{Demand, NodeLimits, Room};
 use crate::node::Loan;
-use crate::record::LEVEL_IN_PLACE;
 use crate::run::{ActiveAttempt, Run};
 use crate::state::State;
 
@@ -37,7 +36,7 @@ impl State {
 
     /// The attempt of its parent that a child belongs to now, which may be a later one.
     pub fn lender(&self, parent: Parent) -> Option<&ActiveAttempt> {
-        if self.level < LEVEL_IN_PLACE {
+        if self.level < level::IN_PLACE {
             return Some(self.current_attempt(parent)?.1);
         }
         let Element { run, task, index } = parent.attempt.element;

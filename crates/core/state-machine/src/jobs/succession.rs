@@ -3,9 +3,7 @@
 //! A schedule without a name is named by its position, which changes when another is put before it.
 //! So names alone would give its pause, its runs and its deadlines to a stranger.
 
-use model::ScheduleSpec;
-
-use crate::record::LEVEL_ALERTS;
+use model::{ScheduleSpec, level};
 
 /// The pairs of an earlier and a later schedule that are the same.
 #[derive(Clone, Debug)]
@@ -24,7 +22,7 @@ impl Succession {
     pub fn new(earlier: &[ScheduleSpec], later: &[ScheduleSpec], level: u32) -> Succession {
         let mut pairs =
             Succession { predecessors: vec![None; later.len()], replaces_only_one: false };
-        if level >= LEVEL_ALERTS {
+        if level >= level::ALERTS {
             let likenesses: [fn(Placed<'_>, Placed<'_>) -> bool; 5] = [
                 |a, b| a.1.name == b.1.name && (has_own_name(a) || has_own_name(b)),
                 |(_, a), (_, b)| {
@@ -126,13 +124,13 @@ mod tests {
             ("a", "b c", "00"),
             ("", "a", "-"),
         ] {
-            assert_eq!(sources(earlier, later, LEVEL_ALERTS), expected, "{earlier} -> {later}");
+            assert_eq!(sources(earlier, later, level::ALERTS), expected, "{earlier} -> {later}");
         }
     }
 
     #[test]
     fn older_batches_go_by_names_alone() {
-        assert_eq!(sources("a", "b a", LEVEL_ALERTS - 1), "0-");
-        assert_eq!(sources("x=a", "y=a", LEVEL_ALERTS - 1), "-");
+        assert_eq!(sources("a", "b a", level::ALERTS - 1), "0-");
+        assert_eq!(sources("x=a", "y=a", level::ALERTS - 1), "-");
     }
 }

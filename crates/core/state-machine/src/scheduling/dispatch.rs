@@ -2,14 +2,13 @@
 
 use model::definition::{AlertKind, AlertTarget};
 use model::job::alerts::{AlertAuthor, CHAIN_MAX};
-use model::{Cause, JobId, JobSpec, Moment, RunId, SecretRef, Source, TaskState, instant};
+use model::{Cause, JobId, JobSpec, Moment, RunId, SecretRef, Source, TaskState, instant, level};
 use proto::record::Webhook;
 
 use super::{ACTOR, with_authors_rights};
 use crate::context::Context;
 use crate::event::{Event, JobChange};
 use crate::new_run;
-use crate::record::LEVEL_ALERTS;
 use crate::run::Run;
 use crate::state::State;
 
@@ -76,7 +75,7 @@ impl Outgoing<'_> {
         context: &mut Context,
         target: &AlertTarget,
     ) -> Result<(), String> {
-        let has_level = context.level >= LEVEL_ALERTS;
+        let has_level = context.level >= level::ALERTS;
         let webhook = Webhook {
             url: target.receiver(),
             secret: match target {
@@ -123,7 +122,7 @@ impl Outgoing<'_> {
         let now = Moment { at_ms: context.now_ms, offset_s: 0 };
         let job = version.definition().instantiate(&[], now);
         let mut job = job.map_err(|_| format!("`{id}` needs values for its parameters"))?;
-        if context.level >= LEVEL_ALERTS {
+        if context.level >= level::ALERTS {
             self.check_rights(state, id, &job)?;
         }
         add_variables(&mut job, self.message);

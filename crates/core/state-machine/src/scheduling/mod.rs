@@ -22,7 +22,7 @@ use std::sync::Arc;
 use model::definition::AlertKind;
 use model::{
     JobDefinition, JobId, JobSpec, RunId, ScheduleId, ScheduleSpec, Source, TickOutcome,
-    TickRecord, Trigger, instant,
+    TickRecord, Trigger, instant, level,
 };
 use proto::record::DueTick;
 
@@ -30,7 +30,6 @@ use crate::context::Context;
 use crate::event::Event;
 use crate::jobs::{JobVersion, PendingTick, Schedule};
 use crate::new_run;
-use crate::record::LEVEL_ALERTS;
 use crate::runs::Runs;
 use crate::state::State;
 
@@ -79,9 +78,9 @@ impl Scheduler<'_> {
         &self.definition.schedules[self.position]
     }
 
-    /// Whether the batch has the rules of [`LEVEL_ALERTS`].
+    /// Whether the batch has the rules of [`model::level::ALERTS`].
     fn has_level_alerts(&self) -> bool {
-        self.context.level >= LEVEL_ALERTS
+        self.context.level >= level::ALERTS
     }
 
     /// Creates the run of a tick, whatever else runs.

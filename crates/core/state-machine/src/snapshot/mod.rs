@@ -11,11 +11,11 @@ mod jobs;
 mod read;
 mod run_builder;
 
+use model::level;
+
 pub use builder::UnsuccessfulByTask;
 pub use encode::{UnsuccessfulLookup, encode, encode_with_unsuccessful};
 pub use read::Reader;
-
-use crate::record::LEVEL;
 
 /// Why a snapshot cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -36,7 +36,8 @@ pub enum SnapshotError {
     },
     /// The snapshot was written by a newer version.
     #[error(
-        "the snapshot needs level {level}, this binary knows {LEVEL}; start the newer version that wrote it"
+        "the snapshot needs level {level}, this binary knows {}; start the newer version that wrote it",
+        level::HIGHEST
     )]
     TooNew {
         /// The level it needs.

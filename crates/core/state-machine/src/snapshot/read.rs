@@ -1,5 +1,6 @@
 //! Splits a snapshot, read in chunks of any size, into items.
 
+use model::level;
 use prost::Message;
 use proto::record::{SnapshotItem, snapshot_item::Kind};
 
@@ -80,7 +81,7 @@ impl Reader {
         }
         let kind = SnapshotItem::decode(bytes).map_err(|error| fault(error.to_string()))?.kind;
         match kind {
-            Some(Kind::Header(header)) if header.level > crate::LEVEL => {
+            Some(Kind::Header(header)) if header.level > level::HIGHEST => {
                 return Err(SnapshotError::TooNew { level: header.level });
             }
             Some(Kind::End(end)) if end.items == self.items => self.ended = true,

@@ -1,6 +1,6 @@
 //! Which attempts have resources allocated on a node, and which are prefetched.
 
-use model::RunId;
+use model::{RunId, level};
 use state_machine::Answer;
 
 use crate::new_cluster;
@@ -35,7 +35,7 @@ fn an_attempt_too_large_for_a_shrunken_node_does_not_block_others() {
 fn prefetched_attempts_are_allocated_resources_freed_since_the_plan() {
     // The plan was made while the node was full, but an attempt ended before the plan was
     // committed.
-    for (level, allocation) in [(5, (0, 1)), (state_machine::LEVEL, (1_000, 0))] {
+    for (level, allocation) in [(5, (0, 1)), (level::HIGHEST, (1_000, 0))] {
         let mut world = new_cluster();
         world.apply(register(0, 0, 1), (1, 1));
         world.apply(submit(1, 1, 0, 0), (1, 1));

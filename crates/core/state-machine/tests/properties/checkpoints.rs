@@ -1,6 +1,6 @@
 //! Checkpoints: what they count as, where the next attempt runs, and what it starts from.
 
-use model::{RunId, StopCause, TaskState};
+use model::{RunId, StopCause, TaskState, level};
 use state_machine::{Answer, Event, Progress, TaskRun};
 
 use crate::new_cluster;
@@ -155,7 +155,7 @@ fn a_drain_asks_at_once_and_still_has_its_deadline() {
 
 #[test]
 fn a_hold_does_not_stop_a_task_at_its_checkpoint() {
-    for (level, (queued, live)) in [(11, (1, 0)), (state_machine::LEVEL, (0, 1))] {
+    for (level, (queued, live)) in [(11, (1, 0)), (level::HIGHEST, (0, 1))] {
         let mut world = running(0);
         world.apply(hold(&world.state, 0), (1, 1));
         world.apply_at(level, report(&world.state, 0, 0, STORED, false).unwrap(), (1, 1));

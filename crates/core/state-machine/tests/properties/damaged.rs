@@ -1,15 +1,16 @@
 //! Reading a truncated or corrupted snapshot yields an error or a consistent state, never a panic.
 
-use model::{JobSpec, TaskSpec};
+use model::{JobSpec, TaskSpec, level};
 use proto::record::{self, Batch, Command, Header, command::Kind};
+use state_machine::State;
 use state_machine::snapshot::{Reader, SnapshotError, encode};
-use state_machine::{LEVEL, State};
 
 fn state() -> State {
     let mut state = State::new();
     let mut apply = |kind| {
         let incarnation = state.cluster().map_or(0, |cluster| cluster.incarnation.into());
-        let header = Some(Header { level: LEVEL, incarnation, time_ms: 5, ..Default::default() });
+        let header =
+            Some(Header { level: level::HIGHEST, incarnation, time_ms: 5, ..Default::default() });
         let batch = Batch { header, commands: vec![Command { kind: Some(kind) }] };
         state.apply(state.applied() + 1, (0, 0), &batch);
     };
@@ -90,8 +91,8 @@ fn a_flipped_bit_yields_an_error_or_a_consistent_state() {
 
 #[test]
 fn a_snapshot_with_a_newer_level_is_refused() {
-    let header = record::SnapshotHeader { level: LEVEL + 1, ..Default::default() };
+    let header = record::SnapshotHeader { level: level::HIGHEST + 1, ..Default::default() };
     let kind = Some(record::snapshot_item::Kind::Header(header));
     let bytes = prost::Message::encode_length_delimited_to_vec(&record::SnapshotItem { kind });
-    assert_eq!(read(&bytes).unwrap_err(), SnapshotError::TooNew { level: LEVEL + 1 });
+    assert_eq!(read(&bytes).unwrap_err(), SnapshotError::TooNew { level: level::HIGHEST + 1 });
 }

@@ -21,7 +21,7 @@ mod steps;
 mod store;
 mod world;
 
-use model::{RunId, TaskSpec, TaskState};
+use model::{RunId, TaskSpec, TaskState, level};
 use proptest::prelude::*;
 use proto::record::{self, Batch, Header, command::Kind};
 use state_machine::{Answer, State};
@@ -230,7 +230,7 @@ fn a_task_that_kills_its_supervisor_stops_after_its_losses() {
 
 #[test]
 fn a_newer_level_is_not_applied() {
-    let header = Header { level: state_machine::LEVEL + 1, ..Header::default() };
+    let header = Header { level: level::HIGHEST + 1, ..Header::default() };
     let bytes = state_machine::encode(&Batch { header: Some(header), commands: vec![] });
     let error = state_machine::decode(5, &bytes).unwrap_err();
     assert!(error.to_string().contains("newer version"), "{error}");

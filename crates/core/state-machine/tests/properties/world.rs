@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{OnLost, RunId, TickRecord};
+use model::{OnLost, RunId, TickRecord, level};
 use proto::record::{self, Batch, Command, Header, command::Kind};
 use state_machine::snapshot::{Reader, encode};
 use state_machine::{Action, Answer, Assigned, Event, RaisedAlert, State, Timer};
@@ -40,7 +40,7 @@ pub(crate) struct World {
 
 impl World {
     pub(crate) fn apply(&mut self, kind: Kind, leader: (u64, u64)) -> Vec<Answer> {
-        let answers = self.apply_at(state_machine::LEVEL, kind, leader);
+        let answers = self.apply_at(level::HIGHEST, kind, leader);
         naive::check_allocation(&self.state);
         answers
     }

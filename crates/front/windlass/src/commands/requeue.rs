@@ -2,7 +2,7 @@
 
 use clap_complete::ArgValueCandidates;
 use client::{Client, Target};
-use model::job::level;
+use model::level;
 use proto::api::RequeueElementsRequest;
 
 use crate::failure::Failure;

@@ -7,7 +7,7 @@ use client::backoff::Backoff;
 use client::{Client, Target};
 use json::Submitted;
 use model::selector::{Selector, TaskSelector};
-use model::{JobSpec, TaskSpec, Upload};
+use model::{JobSpec, TaskSpec, Upload, level};
 use proto::api::{GetRunRequest, RerunRequest};
 use proto::job::Variable;
 use uuid::Uuid;
@@ -90,7 +90,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let id = client.resolve_id(&id).await?;
     let changes = changes(&mut client, &args, &id).await?;
     if changes != RerunRequest::default() {
-        client.require_level(model::job::level::CORRECTIONS).await?;
+        client.require_level(level::CORRECTIONS).await?;
     }
     let key = args.idempotency_key.unwrap_or_else(|| format!("cli-{}", Uuid::new_v4()));
     let request = RerunRequest {

@@ -2,6 +2,7 @@
 
 use client::{Client, Target};
 use json::{ServerVersion, Versions};
+use model::level;
 use proto::api::{GetServerRequest, GetServerResponse};
 
 use crate::failure::Failure;
@@ -44,7 +45,7 @@ async fn server(target: &Target) -> Result<(GetServerResponse, String), Failure>
 }
 
 fn text(server: Option<&(GetServerResponse, String)>) -> String {
-    let client = format!("client  {VERSION}, level {}\n", node::LEVEL);
+    let client = format!("client  {VERSION}, level {}\n", level::HIGHEST);
     match server {
         None => client,
         Some((server, addr)) => {
@@ -61,5 +62,5 @@ fn value(server: Option<&(GetServerResponse, String)>) -> Versions {
         node: server.node_name.clone(),
         address: address.clone(),
     });
-    Versions { version: VERSION.to_owned(), level: node::LEVEL, server }
+    Versions { version: VERSION.to_owned(), level: level::HIGHEST, server }
 }

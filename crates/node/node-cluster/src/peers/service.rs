@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use journal::Consensus;
-use model::{Items, NodeId, Refused, SupervisorId};
+use model::{Items, NodeId, Refused, SupervisorId, level};
 use peer::service::{JoiningNode, Refused as ServiceRefusal, ResponseFuture};
 use peer::{CertificateDer, CertificateInfo, Identity, PublicKey, Service, journal_number};
 use prost::Message;
@@ -174,7 +174,7 @@ impl PeerService {
             unheard: self.callers.unheard().filter(|_| !is_drained),
             unix_ms: self.clock.now().unix_ms,
             disk_is_low: self.disk.is_low(),
-            level: state_machine::LEVEL,
+            level: level::HIGHEST,
             hook_failure: self.hook_failure.borrow().clone(),
         }
     }

@@ -34,5 +34,4 @@ pub use format::Head;
 pub use incomplete::Incomplete;
 pub use read::{ContentSink, SnapshotContents, read};
 pub use read::{SnapshotSummary, check};
-pub use state_machine::LEVEL_SNAPSHOT_FILES as FILES_LEVEL;
 pub use write::{Aborted, Sources, write};

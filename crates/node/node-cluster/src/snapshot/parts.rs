@@ -2,6 +2,7 @@
 
 use std::io::{self, Read};
 
+use model::level;
 use state_machine::snapshot::SnapshotError;
 
 use super::fault::Fault;
@@ -72,7 +73,7 @@ impl<R: Read> Parts<R> {
         let head: Head = serde_json::from_slice(&body).map_err(|error| Fault::Other {
             found: format!("its head does not say what it is: {error}"),
         })?;
-        (self.seed, self.is_newer) = (self.last_crc, head.level > state_machine::LEVEL);
+        (self.seed, self.is_newer) = (self.last_crc, head.level > level::HIGHEST);
         Ok(head)
     }
 

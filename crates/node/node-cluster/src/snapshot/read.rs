@@ -5,7 +5,7 @@ use std::io::{self, Read};
 
 use bytes::Bytes;
 use files::{Hash, StoredTree};
-use model::ItemsKind;
+use model::{ItemsKind, level};
 use prost::Message;
 use proto::record::SnapshotHistory;
 use sha2::{Digest, Sha256};
@@ -88,7 +88,7 @@ pub struct SnapshotContents {
 pub fn read(source: impl Read, sink: &mut dyn ContentSink) -> Result<SnapshotContents, Fault> {
     let mut parts = Parts::open(source)?;
     let head = parts.head()?;
-    if head.level > state_machine::LEVEL {
+    if head.level > level::HIGHEST {
         // A client can still save what it cannot read, once it knows that it is whole.
         while parts.next()?.0 != Kind::End {}
         parts.expect_end()?;

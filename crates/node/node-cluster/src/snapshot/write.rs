@@ -5,11 +5,11 @@ use std::io::Read;
 
 use files::lists::Fault;
 use files::{ChunkReader, Hash, Source, StoredTree};
-use model::{Items, ItemsKind};
+use model::{Items, ItemsKind, level};
 use prost::Message;
 use proto::record::SnapshotHistory;
+use state_machine::State;
 use state_machine::snapshot::UnsuccessfulLookup;
-use state_machine::{LEVEL_SNAPSHOT_FILES, State};
 
 use super::format::{self, End, Head, Kind, MAGIC, PART_MAX};
 use super::incomplete::trees_of_attempts;
@@ -41,7 +41,7 @@ pub fn write(
     sink: Sink<'_>,
 ) -> Result<(), Aborted> {
     let Sources { unsuccessful, history, lists, chunks } = sources;
-    let has_new_parts = head.level >= LEVEL_SNAPSHOT_FILES;
+    let has_new_parts = head.level >= level::SNAPSHOT_FILES;
     sink(MAGIC.to_vec())?;
     let mut parts = Parts { sink, number: 0, seed: 0 };
     parts.seed =

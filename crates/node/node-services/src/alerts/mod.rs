@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use model::job::alerts::AlertTarget;
 use model::job::is_simple_name;
-use model::{Cause, Missing, Refused};
+use model::{Cause, Missing, Refused, level};
 use node_base::random::random_bytes;
 use node_cluster::commit::Committer;
 use node_cluster::read::StateReader;
 use proto::api::AlertStatus;
 use proto::job::MailServer;
 use proto::record::{self, EndedAlert, Webhook, command::Kind};
-use state_machine::{LEVEL_ALERTS, State, receiver_of};
+use state_machine::{State, receiver_of};
 use system::blocking::in_place;
 
 /// Longer than one try can take.
@@ -47,7 +47,7 @@ impl Alerts<'_> {
         (owner, is_operator): (String, bool),
         because: Cause,
     ) -> Result<AlertStatus, Refused> {
-        self.committer.require_level(LEVEL_ALERTS).await?;
+        self.committer.require_level(level::ALERTS).await?;
         let test = u64::from_le_bytes(random_bytes()?) | 1;
         let (receiver, because, from) =
             (Some(target.into()), Some(because.into()), self.committer.source());
@@ -80,7 +80,7 @@ impl Alerts<'_> {
         if target.is_none() {
             check_removal(&self.state.view().await?.state, &name)?;
         }
-        self.committer.require_level(LEVEL_ALERTS).await?;
+        self.committer.require_level(level::ALERTS).await?;
         let (because, from) = (Some(because.into()), self.committer.source());
         let set = record::SetReceiver { name, receiver: target.map(Into::into), because, from };
         self.committer.commit_done(Kind::SetReceiver(Box::new(set))).await
@@ -95,7 +95,7 @@ impl Alerts<'_> {
         let server = server.map(mail::completed).transpose().map_err(|faults| {
             Refused::Invalid(Vec::from_iter(faults.iter().map(ToString::to_string)).join("; "))
         })?;
-        self.committer.require_level(LEVEL_ALERTS).await?;
+        self.committer.require_level(level::ALERTS).await?;
         let (because, from) = (Some(because.into()), self.committer.source());
         let set = record::SetMailServer { server, because, from };
         self.committer.commit_done(Kind::SetMailServer(Box::new(set))).await

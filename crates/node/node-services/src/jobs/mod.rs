@@ -8,13 +8,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::definition::{AlertTarget, Timing, limits};
 use model::job::Fault;
 use model::job::limits::FAULTS_MAX;
-use model::{Cause, JobDefinition, JobId, Refused, SecretRef};
+use model::{Cause, JobDefinition, JobId, Refused, SecretRef, level};
 use proto::api;
 use proto::record::{self, command::Kind};
 use query::View;
 use query::jobs::{self, FoundJob};
 use sha2::{Digest, Sha256};
-use state_machine::{Answer, LEVEL_JOBS};
+use state_machine::Answer;
 use system::blocking::in_place;
 use system::now_ms;
 use timetable::Zones;
@@ -63,7 +63,11 @@ impl Jobs<'_> {
         let mut zones = Zones::default();
         self.check(&view, &jobs, &mut zones).await?;
         committer
-            .require_level(jobs.iter().map(|job| job.definition.level()).fold(LEVEL_JOBS, u32::max))
+            .require_level(
+                jobs.iter()
+                    .map(|job| job.definition.level())
+                    .fold(level::REGISTERED_JOBS, u32::max),
+            )
             .await?;
         if author.is_some() {
             admission.check_space(&view)?;

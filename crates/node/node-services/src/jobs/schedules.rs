@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use history::{History, Position, TickFilter};
-use model::{Cause, JobId, Refused, TickOutcome, TickRecord, Trigger};
+use model::{Cause, JobId, Refused, TickOutcome, TickRecord, Trigger, level};
 use proto::api;
 use proto::record::{self, DueTick, command::Kind};
 use query::HistoryReader;
@@ -220,7 +220,7 @@ impl Schedules<'_> {
         because: Cause,
     ) -> Result<u64, Refused> {
         if parallel > 1 {
-            self.committer.require_level(state_machine::LEVEL_ALERTS).await?;
+            self.committer.require_level(level::ALERTS).await?;
         }
         let backfill = record::BackfillSchedule {
             parallel,

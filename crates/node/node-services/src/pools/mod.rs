@@ -2,12 +2,12 @@
 
 mod check;
 
-use model::{Cause, Missing, Refused, SecretRef};
+use model::{Cause, Missing, Refused, SecretRef, level};
 use pool_provider::Provider;
 use proto::api::PoolStatus;
 use proto::job::{Pool, pool};
 use proto::record::{RemovePool, SetPool, command::Kind};
-use state_machine::{LEVEL_CLOUD_OPTIONS, LEVEL_POOLS, State};
+use state_machine::State;
 
 use node_base::secrets::Secrets;
 use node_cluster::commit::Committer;
@@ -51,7 +51,7 @@ impl Pools<'_> {
                 Refused::Invalid(format!("the provider does not work: {why}\nhint: {hint}"))
             })?;
         }
-        let level = if pool.exit_when_alone_ms > 0 { LEVEL_CLOUD_OPTIONS } else { LEVEL_POOLS };
+        let level = if pool.exit_when_alone_ms > 0 { level::CLOUD_OPTIONS } else { level::POOLS };
         self.committer.require_level(level).await?;
         let (name, because, from) =
             (pool.name.clone(), Some(because.into()), self.committer.source());

@@ -7,11 +7,11 @@ mod payload;
 
 pub(crate) use admission::Admission;
 use bytes::Bytes;
-use state_machine::{Answer, LEVEL_GRAPHS};
+use state_machine::Answer;
 use std::sync::Arc;
 
 use model::job::Fault;
-use model::{JobSpec, Refused, RunId};
+use model::{JobSpec, Refused, RunId, level};
 use prost::Message;
 use proto::record;
 use proto::record::command::Kind;
@@ -236,7 +236,7 @@ impl Submissions<'_> {
 
     /// Commits the tasks of a job in parts.
     async fn stage(&self, tasks: &Bytes) -> Result<record::StagedTasks, Refused> {
-        self.committer.require_level(LEVEL_GRAPHS).await?;
+        self.committer.require_level(level::GRAPHS).await?;
         let mut staged = record::StagedTasks { id: u64::from_le_bytes(random_bytes()?), parts: 0 };
         for part in tasks.chunks(PART_BYTES_MAX).map(|part| tasks.slice_ref(part)) {
             let stage = record::StageTasks { before: Some(staged), part };

@@ -12,9 +12,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use journal::{Leadership, while_leading};
+use model::level;
 use proto::record::{EndWebhook, FailWebhook, Webhook, command::Kind};
 use query::View;
-use state_machine::LEVEL_ALERTS;
 use system::now_ms;
 use tokio::sync::{OnceCell, Semaphore, watch};
 use tokio::task::JoinSet;
@@ -158,7 +158,7 @@ impl Alerts {
     async fn report(&self, webhook: &Webhook, error: &str) -> bool {
         let level = self.views.borrow().state.level();
         let fail = Kind::FailWebhook(FailWebhook { id: webhook.id, error: error.to_owned() });
-        level >= LEVEL_ALERTS && self.committer.commit(fail).await.is_ok()
+        level >= level::ALERTS && self.committer.commit(fail).await.is_ok()
     }
 
     async fn send(

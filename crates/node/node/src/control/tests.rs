@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicU32;
 use bytes::Bytes;
 use journal::mem::MemoryJournal;
 use journal::{BoxFuture, Index, JournalError, Snapshot};
-use model::ClusterId;
+use model::{ClusterId, level};
 use proto::session::{Heartbeat, Hello, ToControl, to_control};
 
 use super::*;
@@ -93,12 +93,8 @@ fn task(unconfirmed: u32) -> (Task, Harness) {
     let channels =
         Channels { inputs: inbox, local_sessions, own_inputs, publish, planner, health: seen };
     let create_cluster = ClusterId::from_bytes(&[7; 16]);
-    let config = Config {
-        create_cluster,
-        lease_ms: LEASE_MS,
-        sole_voter: None,
-        level: state_machine::LEVEL,
-    };
+    let config =
+        Config { create_cluster, lease_ms: LEASE_MS, sole_voter: None, level: level::HIGHEST };
     let follow = journal.follow(0);
     let metrics = Arc::new(Metrics::new());
     let journal = Arc::new(journal);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use files::lists::Lists;
 use history::{History, Settings};
 use journal::{Group, Subscription};
-use model::NodeId;
+use model::{NodeId, level};
 use query::{HistoryReader, View};
 use segments::Store;
 use tokio::sync::{mpsc, watch};
@@ -323,7 +323,7 @@ fn spawn_control(config: &Config, parts: &Parts, channels: control::Channels, cl
         sole_voter: (!this_node.identity.joined)
             .then(|| this_node.node())
             .filter(|_| is_alone(&*parts.journal)),
-        level: state_machine::LEVEL,
+        level: level::HIGHEST,
     };
     let control = control::Task::new(
         reactor_config,

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use journal::raft::{Raft, Transport};
-use model::{ClusterId, Counted, NodeId, Resources, Roles};
+use model::{ClusterId, Counted, NodeId, Resources, Roles, level};
 use peer::files::{IdentityFiles, OwnCertificate};
 use peer::simulated::Network;
 use peer::{
@@ -154,7 +154,7 @@ impl Running {
             cluster: self.setup.cluster,
             incarnation: view.state.cluster().map_or(1, |cluster| cluster.incarnation),
             version: config.version.clone(),
-            level: state_machine::LEVEL,
+            level: level::HIGHEST,
             data_dir: config.data_dir.clone(),
             capacity: config.capacity,
             counted: Counted::default(),

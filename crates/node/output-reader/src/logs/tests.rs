@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use history::{History, Settings};
-use model::{ArraySpec, JobSpec, Outcome, TaskSpec};
+use model::{ArraySpec, JobSpec, Outcome, TaskSpec, level};
 use proto::record::command::Kind;
 use proto::record::{self, Batch, Command, Header};
 use proto::session::{ToControl, to_control};
@@ -65,13 +65,12 @@ impl World {
 
     fn apply(&mut self, kind: Kind) {
         let incarnation = u32::from(self.state.cluster().is_some());
-        let header =
-            Some(Header { level: state_machine::LEVEL, incarnation, ..Default::default() });
+        let header = Some(Header { level: level::HIGHEST, incarnation, ..Default::default() });
         let batch = Batch { header, commands: vec![Command { kind: Some(kind) }] };
         let applied = self.state.apply(self.state.applied() + 1, (0, 0), &batch);
         let refused = matches!(applied.answers[..], [state_machine::Answer::Refused(_)]);
         assert!(!refused, "{:?}", applied.answers);
-        let facts = query::facts::facts(&applied.events, 1_000, state_machine::LEVEL);
+        let facts = query::facts::facts(&applied.events, 1_000, level::HIGHEST);
         self.history.add([(self.state.applied(), facts)]);
         self.views.send_replace(Arc::new(View { state: self.state.clone(), ..View::default() }));
         self.watchers.notify(RUN);

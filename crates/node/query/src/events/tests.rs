@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use model::{
     ArraySpec, Attempt, Cause, Element, Ending, JobSpec, Outcome, RangeSet, Refused, RunId,
-    TaskSpec, TaskState,
+    TaskSpec, TaskState, level,
 };
 use proto::record::command::Kind;
 use proto::record::{self, Batch, Command, Header};
@@ -203,7 +203,7 @@ fn world(commands: Vec<Kind>) -> (State, Vec<MachineEvent>) {
     let mut changes = Vec::new();
     for (index, kind) in commands.into_iter().enumerate() {
         let header = Some(Header {
-            level: state_machine::LEVEL,
+            level: level::HIGHEST,
             incarnation: u32::from(state.cluster().is_some()),
             time_ms: 1_000,
             ..Header::default()

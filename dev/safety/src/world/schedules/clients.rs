@@ -1,9 +1,8 @@
 //! Clients that register jobs and operate their schedules, and outages of the whole cluster.
 
 use model::definition::{CatchUp, CatchUpPolicy, Overlap, Timing};
-use model::{JobDefinition, JobSpec, ScheduleSpec};
+use model::{JobDefinition, JobSpec, ScheduleSpec, level};
 use proto::record::{self, DueTick, command::Kind};
-use state_machine::LEVEL;
 
 use super::grid::EXPRESSIONS;
 use crate::rng::Rng;
@@ -36,7 +35,7 @@ pub(super) struct Clients {
 impl World {
     /// Whether the cluster accepts registered jobs and locks.
     fn has_jobs(&self) -> bool {
-        self.profile.schedules && self.oracle.state.level() == LEVEL
+        self.profile.schedules && self.oracle.state.level() == level::HIGHEST
     }
 
     /// Perhaps does something with a registered job. Returns whether it has.
@@ -240,7 +239,7 @@ fn draw_schedule(rng: &mut Rng, name: &str) -> ScheduleSpec {
         _ => Overlap::Skip,
     };
     let catch_up = CatchUp {
-        policy: *rng.pick(CatchUpPolicy::ALL).expect("there are choices"),
+        policy: *rng.pick(&CatchUpPolicy::ALL).expect("there are choices"),
         window_ms: *rng.pick(&[0, 0, 2_000, 45_000, 3_600_000]).expect("there are choices"),
         max: rng.within(1, 4) as u32,
     };

@@ -11,8 +11,6 @@ use super::id::JobId;
 use super::secret::{self, SecretRef};
 use crate::named::named_enum;
 
-/// The level that all control nodes need for any alert but the plain ones of schedules.
-pub const LEVEL: u32 = 11;
 /// The maximum number of alerts of a job or a schedule.
 pub const ALERTS_MAX: usize = 16;
 /// The maximum number of runs that start one another through alerts.
@@ -69,7 +67,7 @@ impl Alert {
         Alert { on, target, author: AlertAuthor::default() }
     }
 
-    /// Whether it needs [`LEVEL`] even in a schedule.
+    /// Whether it needs [`crate::level::ALERTS`] even in a schedule.
     pub fn needs_level(&self) -> bool {
         self.on == AlertKind::Succeeded
             || match &self.target {

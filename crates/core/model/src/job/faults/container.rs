@@ -88,6 +88,7 @@ fn is_word(text: &str, marks: &str) -> bool {
 mod tests {
     use super::*;
     use crate::job::Volume;
+    use crate::level;
 
     fn faulty(change: impl FnOnce(&mut Container)) -> Vec<String> {
         let mut task = TaskSpec::new(Vec::new());
@@ -121,7 +122,7 @@ mod tests {
             (task.container.image, task.files.has_directory) = ("tool".into(), has_directory);
             let volume = Volume::parse(&format!("$WINDLASS_WORKDIR/{part}:/a")).unwrap();
             task.container.volumes.push(volume);
-            assert_eq!(task.level(), crate::job::level::MOUNTED_PARTS);
+            assert_eq!(task.level(), level::MOUNTED_PARTS);
             let mut faults = Faults::default();
             faults.container(&task);
             faults.is_empty()

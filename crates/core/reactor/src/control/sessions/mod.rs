@@ -15,7 +15,7 @@ mod renewal;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{Attempt, Capabilities, Counted, Ending, NodeId, NotStarted, Outcome};
+use model::{Attempt, Capabilities, Counted, Ending, NodeId, NotStarted, Outcome, level};
 use proto::record::{self, command::Kind};
 use proto::session::{Hello, LeaseAck, ReportAck, ToControl, Welcome, to_control, to_worker};
 use state_machine::{Answer, State};
@@ -84,7 +84,7 @@ impl Session {
     /// The resources that the node offers. Older control nodes do not know counted resources.
     fn capacity(&self, level: u32) -> proto::job::Resources {
         let mut capacity = self.hello.capacity.clone().unwrap_or_default();
-        if level < state_machine::LEVEL_HOLD {
+        if level < level::HOLD {
             capacity.counted.clear();
         }
         capacity
@@ -272,8 +272,7 @@ impl Sessions {
             let held_ms = node.map(|node| node.lease_ms);
             let capacity = session.capacity(context.state.level());
             let has_host = |node: &state_machine::Node| {
-                node.host == session.hello.host
-                    || context.state.level() < state_machine::LEVEL_SHARING
+                node.host == session.hello.host || context.state.level() < level::SHARING
             };
             let is_complete =
                 node.is_none_or(|node| node.counted == Counted::from(&capacity) && has_host(node));

@@ -1,7 +1,7 @@
 //! Collects for the planner what may be placed on each registered node.
 
 use imbl::OrdMap;
-use model::{Load, NodeId, Resources};
+use model::{Load, NodeId, Resources, level};
 use proto::job::Enforcement;
 use proto::session::{ToControl, to_control};
 use state_machine::{NodeLimits, State};
@@ -72,7 +72,7 @@ impl Session {
         let crowded = self.hello.crowding.as_ref().map_or(u64::MAX, |now| now.tasks_max);
         NodeLimits {
             tasks_max: self.hello.tasks_max.unwrap_or(u64::MAX).min(crowded),
-            task_level: self.hello.task_level.max(state_machine::FIRST_LEVEL),
+            task_level: self.hello.task_level.max(level::FIRST),
             enforced,
             enforced_by_engine,
             foreign: self.foreign,

@@ -7,11 +7,11 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use model::{NodeId, RunId, TimeBasis};
+use model::{NodeId, RunId, TimeBasis, level};
 use proto::record::Reserve;
+use state_machine::State;
 use state_machine::queue::QueuedTask;
 use state_machine::sharing::Reservation;
-use state_machine::{LEVEL_GUESSES, LEVEL_SHARING, State};
 
 use super::super::candidates::Candidates;
 use super::super::forecast::{Forecast, Then};
@@ -131,7 +131,7 @@ impl<'a> Reservations<'a> {
         self.rivals.note_reserved(waiter, stored.is_some(), kept.since_ms, &holds);
         holds.into_iter().for_each(|(slot, hold)| picks.candidates.holds.add(slot, hold));
         // Older versions store only one.
-        let level_min = if self.expected.len() == 1 { LEVEL_SHARING } else { LEVEL_GUESSES };
+        let level_min = if self.expected.len() == 1 { level::SHARING } else { level::GUESSES };
         self.commands.extend(
             (stored != Some(&kept) && picks.state.level() >= level_min).then(|| kept.to_message()),
         );

@@ -2,7 +2,7 @@
 //! unfortunate order.
 
 use bytes::Bytes;
-use model::{ClusterId, JobSpec, NodeId, RunId, TaskSpec};
+use model::{ClusterId, JobSpec, NodeId, RunId, TaskSpec, level};
 use proto::job::AttemptEnd;
 use proto::record::{self, command::Kind};
 use proto::session::{Hello, ToControl, ToWorker, to_control, to_worker};
@@ -40,7 +40,7 @@ impl World {
             create_cluster: ClusterId::from_bytes(&[7; 16]),
             lease_ms: LEASE_MS,
             sole_voter: NodeId::from_bytes(&[1; 16]),
-            level: state_machine::LEVEL,
+            level: level::HIGHEST,
         });
         World {
             control,

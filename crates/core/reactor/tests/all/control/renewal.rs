@@ -1,7 +1,6 @@
 //! A busy node with the supervisor of an older version gets a pause only while a task needs a newer one.
 
-use model::job::level;
-use model::{Resources, TaskSpec};
+use model::{Resources, TaskSpec, level};
 use proto::session::{Hello, to_control};
 use reactor::control::Event;
 

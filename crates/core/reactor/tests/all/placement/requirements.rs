@@ -1,6 +1,6 @@
 //! Tasks with requirements on their node: constraints, preferences, names and counted resources.
 
-use model::{Constraint, JobSpec, Resources, TaskSpec};
+use model::{Constraint, JobSpec, Resources, TaskSpec, level};
 use proto::job::Label;
 use proto::record::{self, command::Kind};
 use reactor::placement::plan;
@@ -84,7 +84,7 @@ fn tasks_with_new_options_avoid_nodes_with_an_older_version() {
     let mut input = input(3, 0);
     for at in [0, 1] {
         input.nodes[&node_id(at)].limits =
-            NodeLimits { task_level: state_machine::FIRST_LEVEL, ..NodeLimits::default() };
+            NodeLimits { task_level: level::FIRST, ..NodeLimits::default() };
     }
     let given = plan(&state, &input);
     assert_eq!(by_node(&given, 3, false).iter().sum::<u64>(), 3, "the other task has room");

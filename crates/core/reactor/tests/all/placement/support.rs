@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{ArraySpec, JobSpec, NodeId, Placement, Resources, RunId, TaskSpec};
+use model::{ArraySpec, JobSpec, NodeId, Placement, Resources, RunId, TaskSpec, level};
 use proto::record::{self, Batch, Command, Header, command::Kind};
 use reactor::placement::{PlacementInput, Plan};
 use state_machine::{Event, State};
@@ -37,8 +37,7 @@ pub(crate) fn node_id(node: usize) -> NodeId {
 
 pub(crate) fn apply(state: &mut State, time_ms: u64, kind: Kind) -> Vec<Event> {
     let incarnation = state.cluster().map_or(0, |cluster| cluster.incarnation.into());
-    let header =
-        Some(Header { level: state_machine::LEVEL, incarnation, time_ms, ..Default::default() });
+    let header = Some(Header { level: level::HIGHEST, incarnation, time_ms, ..Default::default() });
     let batch = Batch { header, commands: vec![Command { kind: Some(kind) }] };
     state.apply(state.applied() + 1, (0, 0), &batch).events
 }

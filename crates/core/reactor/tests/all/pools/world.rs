@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::pool::{CallError, Listed, ListedState, machine_id};
-use model::{ArraySpec, JobSpec, NodeId, Resources, TaskSpec};
+use model::{ArraySpec, JobSpec, NodeId, Resources, TaskSpec, level};
 use proto::job::{self, pool::Provider};
 use proto::record::{self, Batch, Command, Header, command::Kind};
 use reactor::Now;
@@ -78,7 +78,7 @@ impl World {
     pub(super) fn apply(&mut self, kind: Kind) -> Answer {
         let incarnation = self.state.cluster().map_or(0, |cluster| cluster.incarnation.into());
         let header = Header {
-            level: state_machine::LEVEL,
+            level: level::HIGHEST,
             incarnation,
             time_ms: self.now_ms,
             ..Default::default()

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use model::slots::Slots;
-use model::{ArraySpec, Attempt, ClusterId, Element, Ending, JobSpec, NodeId, Outcome, Resources};
+use model::{
+    ArraySpec, Attempt, ClusterId, Element, Ending, JobSpec, NodeId, Outcome, Resources, level,
+};
 use model::{Counted, Placement, RunId, TaskSpec};
 use proto::record::{self, command::Kind};
 use proto::session::{ToControl, ToWorker, to_control};
@@ -59,7 +61,7 @@ impl World {
             create_cluster,
             lease_ms: 30_000,
             sole_voter: None,
-            level: state_machine::LEVEL,
+            level: level::HIGHEST,
         });
         let mut world = World {
             now_us: 1_000_000,

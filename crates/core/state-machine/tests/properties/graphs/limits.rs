@@ -1,7 +1,7 @@
 //! What ends a task before it has started: the time limits of an approval, and a condition that
 //! cannot be decided. Both depend on the level of the batch.
 
-use model::{JobSpec, TaskSpec, TaskState};
+use model::{JobSpec, TaskSpec, TaskState, level};
 use proto::record::{self, Batch, Command, Header, command::Kind};
 use state_machine::{Event, State};
 
@@ -79,7 +79,7 @@ fn each_time_limit_ends_the_wait_for_an_approval() {
         ),
         (approval(&["true"], |task| task.total_timeout_ms = 2_000), TaskState::TimedOut),
     ] {
-        let (mut cluster, _) = Cluster::submit(state_machine::LEVEL, task);
+        let (mut cluster, _) = Cluster::submit(level::HIGHEST, task);
         assert_eq!(cluster.at(2_999), []);
         assert_eq!(cluster.at(3_000), unapproved(end));
     }
@@ -88,7 +88,7 @@ fn each_time_limit_ends_the_wait_for_an_approval() {
 #[test]
 fn an_approval_lifts_its_time_limit() {
     let task = approval(&["true"], |task| task.pending_timeout_ms = 2_000);
-    let (mut cluster, _) = Cluster::submit(state_machine::LEVEL, task);
+    let (mut cluster, _) = Cluster::submit(level::HIGHEST, task);
     cluster.time_ms = 2_500;
     cluster.apply(Kind::Approve(record::Approve { run: 1, ..Default::default() }));
     assert_eq!(cluster.at(4_499), []);
@@ -101,7 +101,7 @@ fn an_approval_gets_its_time_limit_when_the_level_rises() {
         let (mut cluster, _) =
             Cluster::submit(BEFORE, approval(&[], |task| task.timeout_ms = 2_000));
         assert_eq!(cluster.at(raised_ms), []);
-        cluster.level = state_machine::LEVEL;
+        cluster.level = level::HIGHEST;
         let ended = [cluster.at(raised_ms), cluster.at(raised_ms.max(3_000))];
         assert_eq!(ended[usize::from(raised_ms < 3_000)], unapproved(TaskState::TimedOut));
     }
@@ -114,7 +114,7 @@ fn an_order_of_a_number_and_a_text_is_only_decided_in_older_batches() {
     let skipped = (TaskState::Skipped, "its condition is false".to_owned());
     assert_eq!(Cluster::submit(BEFORE, task.clone()).1, [skipped]);
     let why = r#"its condition cannot be decided: in `"n/a" < 0`, "n/a" is not a number"#;
-    assert_eq!(Cluster::submit(state_machine::LEVEL, task).1, [(TaskState::Dead, why.to_owned())]);
+    assert_eq!(Cluster::submit(level::HIGHEST, task).1, [(TaskState::Dead, why.to_owned())]);
 }
 
 #[test]

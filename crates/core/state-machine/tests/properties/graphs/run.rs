@@ -1,6 +1,6 @@
 //! Runs a graph in the state machine and in the reference, and compares them after each command.
 
-use model::{ArraySpec, JobSpec, RangeSet, RunId, TaskSpec, TaskState};
+use model::{ArraySpec, JobSpec, RangeSet, RunId, TaskSpec, TaskState, level};
 use proto::record::{self, Batch, Command, Header, command::Kind};
 use state_machine::{Answer, Event, State, TaskResults};
 
@@ -67,7 +67,7 @@ pub(crate) fn execute(state: &mut State, kind: Kind) -> state_machine::Applied {
     let header = Header {
         leader_term: 1,
         leader_node: 1,
-        level: state_machine::LEVEL,
+        level: level::HIGHEST,
         incarnation: 1,
         time_ms: index * 100,
         number: index,

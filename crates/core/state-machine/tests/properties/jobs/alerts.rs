@@ -2,9 +2,8 @@
 
 use model::definition::AlertKind::{self, Failed, Late, Missed, Recovered};
 use model::definition::{Alert, AlertTarget};
-use model::{RunId, SecretRef};
+use model::{RunId, SecretRef, level};
 use proto::record::{EndWebhook, FailWebhook, command::Kind};
-use state_machine::{LEVEL, LEVEL_ALERTS};
 
 use super::support::*;
 use crate::steps::{create_token, revoke_token};
@@ -105,9 +104,9 @@ fn an_alert_starts_a_job_only_as_a_user_that_the_author_of_its_schedule_has() {
         ["ann", "pager", "root", ""]
             .map(|user| starts_page(level, is_revoked, |job| job.run_as = user.into()))
     };
-    assert_eq!(starts(LEVEL, false), [true, true, false, false]);
-    assert_eq!(starts(LEVEL, true), [true, false, false, false]);
-    assert_eq!(starts(LEVEL_ALERTS - 1, false), [true; 4], "older batches replay as they were");
+    assert_eq!(starts(level::HIGHEST, false), [true, true, false, false]);
+    assert_eq!(starts(level::HIGHEST, true), [true, false, false, false]);
+    assert_eq!(starts(level::ALERTS - 1, false), [true; 4], "older batches replay as they were");
 }
 
 #[test]
@@ -116,7 +115,7 @@ fn an_alert_starts_no_job_with_the_secret_of_another_owner() {
         let secret = SecretRef { name: "db".into(), owner: owner.into() };
         let with_secret =
             |job: &mut model::JobSpec| job.tasks[0].named_secrets.push(("DB".into(), secret));
-        assert_eq!(starts_page(LEVEL, false, with_secret), starts, "{owner}");
+        assert_eq!(starts_page(level::HIGHEST, false, with_secret), starts, "{owner}");
     }
 }
 
@@ -160,7 +159,7 @@ fn a_schedule_remembers_each_receiver_that_its_last_alert_has_not_reached() {
         assert_eq!(rendered(&restored(&world.state, 100)), rendered(&world.state));
     }
     for command in [fail(6, "400"), end(6, "410")] {
-        world.apply_at(LEVEL_ALERTS - 1, command, (1, 1));
+        world.apply_at(level::ALERTS - 1, command, (1, 1));
         assert!(world.schedule().undelivered.is_empty(), "older batches replay as they were");
     }
 }

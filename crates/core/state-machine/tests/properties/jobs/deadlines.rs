@@ -2,9 +2,8 @@
 
 use model::definition::AlertKind::{Failed, Late, Missed, Recovered};
 use model::definition::{Deadline, Overlap};
-use model::{JobDefinition, RunId};
+use model::{JobDefinition, RunId, level};
 use proto::record::{self, DueTick, TickDeadline, command::Kind};
-use state_machine::{LEVEL, LEVEL_ALERTS};
 
 use super::support::*;
 use crate::steps::{create_token, rerun, revoke_token};
@@ -91,10 +90,10 @@ fn the_ticks_of_a_pause_are_late_unless_a_person_wanted_it() {
         world.accept(run_now(0, false));
         world.end(1, FAILURE);
     };
-    assert_eq!(late(LEVEL, &fail), [8, 9, 10]);
-    assert_eq!(late(LEVEL, &|world| _ = world.accept(revoke_token(0))), [8, 9, 10]);
-    assert_eq!(late(LEVEL, &|world| _ = world.accept(set_paused(true))), [0; 0]);
-    assert_eq!(late(LEVEL_ALERTS - 1, &fail), [0; 0], "older batches replay as they were");
+    assert_eq!(late(level::HIGHEST, &fail), [8, 9, 10]);
+    assert_eq!(late(level::HIGHEST, &|world| _ = world.accept(revoke_token(0))), [8, 9, 10]);
+    assert_eq!(late(level::HIGHEST, &|world| _ = world.accept(set_paused(true))), [0; 0]);
+    assert_eq!(late(level::ALERTS - 1, &fail), [0; 0], "older batches replay as they were");
 }
 
 /// Lets the run of a tick fail, and returns the command that repeats it as this owner's.

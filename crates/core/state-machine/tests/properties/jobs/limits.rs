@@ -1,6 +1,6 @@
 //! The limits on secrets, sizes of locks, and runs of one schedule.
 
-use model::TickOutcome;
+use model::{TickOutcome, level};
 use proto::record::{Batch, Command, Header, command::Kind};
 use state_machine::secrets::NamedSecrets;
 use state_machine::{Answer, Locks, Refusal, State};
@@ -10,7 +10,7 @@ use crate::world::World;
 
 /// Applies commands in one batch, since [`World`] would check the whole state after each.
 fn apply_many(state: &mut State, kinds: impl Iterator<Item = Kind>) -> Vec<Answer> {
-    let header = Some(Header { level: state_machine::LEVEL, incarnation: 1, ..Header::default() });
+    let header = Some(Header { level: level::HIGHEST, incarnation: 1, ..Header::default() });
     let commands = kinds.map(|kind| Command { kind: Some(kind) }).collect();
     state.apply(state.applied() + 1, (0, 0), &Batch { header, commands }).answers
 }

@@ -2,9 +2,8 @@
 
 use model::TickOutcome::{self, Excluded, Paused, Ran, Restore};
 use model::definition::{AlertKind, Timing};
-use model::{JobDefinition, ScheduleSpec, Trigger};
+use model::{JobDefinition, ScheduleSpec, Trigger, level};
 use proto::record::DueTick;
-use state_machine::LEVEL_ALERTS;
 
 use super::support::*;
 use crate::world::{World, rendered, restored};
@@ -59,7 +58,7 @@ fn a_restore_divides_the_range_of_a_pause() {
 fn older_batches_have_an_entry_for_each_paused_tick() {
     let mut world = paused();
     let ticks = [1, 2].map(|second| due(second, Trigger::Schedule)).into();
-    world.apply_at(LEVEL_ALERTS - 1, world.proposal(2_000, ticks), (1, 1));
+    world.apply_at(level::ALERTS - 1, world.proposal(2_000, ticks), (1, 1));
     assert_eq!(world.decided(), [(1, Paused), (2, Paused)]);
 }
 

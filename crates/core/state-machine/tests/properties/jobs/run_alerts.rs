@@ -2,9 +2,9 @@
 
 use model::definition::AlertKind::{self, Failed, Succeeded};
 use model::definition::{Alert, AlertTarget};
-use model::{JobDefinition, RunId};
+use model::{JobDefinition, RunId, level};
 use proto::record::{self, EndWebhook, command::Kind};
-use state_machine::{Answer, LEVEL_ALERTS};
+use state_machine::Answer;
 
 use super::support::*;
 use crate::world::{World, rendered, restored};
@@ -109,7 +109,7 @@ fn settings_and_outcomes_survive_a_snapshot_and_outcomes_have_no_url() {
     }
     let end = |id| Kind::EndWebhook(EndWebhook { id, error: "410".into() });
     world.accept(end(1));
-    world.apply_at(LEVEL_ALERTS - 1, end(2), (1, 1));
+    world.apply_at(level::ALERTS - 1, end(2), (1, 1));
     let ended: Vec<_> = world.state.alerts().ended().collect();
     assert_eq!(ended.len(), 1, "older batches replay as they were");
     assert!(!format!("{ended:?}").contains("alerts.invalid"), "{ended:?}");

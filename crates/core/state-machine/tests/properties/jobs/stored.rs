@@ -1,8 +1,9 @@
 //! Snapshots, and the level of the records.
 
 use model::definition::{AlertKind, Overlap};
+use model::level;
 use proto::record::{self, command::Kind};
-use state_machine::{Answer, LEVEL_JOBS, Refusal};
+use state_machine::{Answer, Refusal};
 
 use super::locks::locking;
 use super::support::*;
@@ -74,7 +75,7 @@ fn a_batch_of_an_earlier_level_has_none_of_these_commands() {
     ] {
         // This is what a version answers that does not know the command.
         let unknown = Answer::Refused(Refusal::Invalid(proto::InvalidField("command")));
-        assert_eq!(world.apply_at(LEVEL_JOBS - 1, command, (1, 1)), [unknown]);
+        assert_eq!(world.apply_at(level::REGISTERED_JOBS - 1, command, (1, 1)), [unknown]);
     }
     let after = &world.state;
     assert!(after.jobs() == before.jobs() && after.webhooks() == before.webhooks());

@@ -30,7 +30,7 @@ use client::backoff::Backoff;
 use client::{Client, Target};
 use json::Submitted;
 use model::job::Fault;
-use model::{JobSpec, TaskSpec};
+use model::{JobSpec, TaskSpec, level};
 use proto::api::{RegisteredRun, SubmitRequest};
 use proto::job::Variable;
 use stdin::StdinWarning;
@@ -255,7 +255,7 @@ async fn start(args: &Args, mut client: Client, work: Work, verbose: bool) -> Re
         }
         Work::Registered(run) => {
             if !run.alerts.is_empty() || run.starts_held || run.not_before_ms > 0 {
-                client.require_level(model::job::alerts::LEVEL).await?;
+                client.require_level(level::ALERTS).await?;
             }
             let after = after.iter().map(Into::into).collect();
             request.registered = Some(RegisteredRun { after, ..run });

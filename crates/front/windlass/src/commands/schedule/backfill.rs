@@ -3,7 +3,7 @@
 use calendar::Zone;
 use clap_complete::ArgValueCandidates;
 use client::{Client, Target};
-use model::instant;
+use model::{instant, level};
 use proto::api::BackfillScheduleRequest;
 
 use super::list;
@@ -83,7 +83,7 @@ pub(super) async fn execute(args: Args, target: &Target) -> Result<u8, Failure> 
     let Args { schedule: name, from, to, missed, parallel, dry_run, cancel, reason, json } = args;
     let client = Client::connect(target).await?;
     if missed || parallel.is_some() {
-        client.require_level(model::job::level::CORRECTIONS).await?;
+        client.require_level(level::CORRECTIONS).await?;
     }
     let zone = zone_of(&client, &name).await?;
     let from_ms = from.map_or(Ok(0), |from| instant_ms(&from, &zone)).map_err(Failure::usage)?;

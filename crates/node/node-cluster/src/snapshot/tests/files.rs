@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use files::{CHUNK_BYTES, Entry, Hash, Source, Tree};
-use model::TaskSpec;
 use model::job::Upload;
+use model::{TaskSpec, level};
 
 use super::{head, state_with, written};
 use crate::snapshot::{Fault, Head, Sources, check};
@@ -62,10 +62,7 @@ fn equal_content_is_stored_once() {
     let (mut chunks, large) = (Chunks::default(), vec![7; CHUNK_BYTES + 1]);
     let tasks =
         [chunks.task(&[&large, b"", &large]), chunks.task(&[b"ab", &large]), chunks.task(&[])];
-    assert_eq!(
-        content(&tasks, Some(&chunks), state_machine::LEVEL),
-        (large.len() as u64 + 2, vec![])
-    );
+    assert_eq!(content(&tasks, Some(&chunks), level::HIGHEST), (large.len() as u64 + 2, vec![]));
 }
 
 #[test]
@@ -73,7 +70,7 @@ fn the_runs_whose_files_are_missing_are_named() {
     let mut chunks = Chunks::default();
     let plain = TaskSpec::new(vec!["true".into()]);
     let tasks = [chunks.task(&[b"a", b"b"]), plain, chunks.task(&[b"a"]), chunks.task(&[b"c"])];
-    assert_eq!(content(&tasks, None, state_machine::LEVEL), (0, vec![1, 3, 4]));
+    assert_eq!(content(&tasks, None, level::HIGHEST), (0, vec![1, 3, 4]));
     assert_eq!(
         content(&tasks, Some(&chunks), 10),
         (0, vec![1, 3, 4]),
@@ -81,14 +78,14 @@ fn the_runs_whose_files_are_missing_are_named() {
     );
     chunks.0.remove(&files::hash(b"b"));
     chunks.0.remove(&tasks[3].files.uploads[0].tree.unwrap());
-    assert_eq!(content(&tasks, Some(&chunks), state_machine::LEVEL), (1, vec![1, 4]));
+    assert_eq!(content(&tasks, Some(&chunks), level::HIGHEST), (1, vec![1, 4]));
 }
 
 #[test]
 fn a_warning_names_the_first_runs() {
     let tasks = vec![Chunks::default().task(&[b"a"]); 23];
     let warning =
-        check(&snapshot(&tasks, None, state_machine::LEVEL)[..]).unwrap().incomplete.to_string();
+        check(&snapshot(&tasks, None, level::HIGHEST)[..]).unwrap().incomplete.to_string();
     assert!(warning.ends_with("run 19, run 20 and 3 more"), "{warning}");
 }
 
@@ -96,7 +93,7 @@ fn a_warning_names_the_first_runs() {
 fn damage_among_the_files_is_detected() {
     let mut chunks = Chunks::default();
     let tasks = [chunks.task(&[b"one", b"two"])];
-    let bytes = snapshot(&tasks, Some(&chunks), state_machine::LEVEL);
+    let bytes = snapshot(&tasks, Some(&chunks), level::HIGHEST);
     for at in 8..bytes.len() {
         assert!(matches!(check(&bytes[..at]), Err(Fault::Truncated { .. })), "cut at {at}");
         let mut flipped = bytes.clone();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ::files::lists::{Lists, Upload};
 use bytes::Bytes;
-use model::{ArraySpec, Items, ItemsKind, JobSpec, TaskSpec};
+use model::{ArraySpec, Items, ItemsKind, JobSpec, TaskSpec, level};
 use proto::record::command::Kind;
 use proto::record::{self, Batch, Command, Header};
 
@@ -27,12 +27,8 @@ fn state_with(tasks: impl IntoIterator<Item = TaskSpec>) -> state_machine::State
     let mut state = state_machine::State::new();
     let mut apply = |kind| {
         let incarnation = state.cluster().map_or(0, |cluster| cluster.incarnation.into());
-        let header = Some(Header {
-            level: state_machine::LEVEL,
-            incarnation,
-            time_ms: 5,
-            ..Default::default()
-        });
+        let header =
+            Some(Header { level: level::HIGHEST, incarnation, time_ms: 5, ..Default::default() });
         let batch = Batch { header, commands: vec![Command { kind: Some(kind) }] };
         state.apply(state.applied() + 1, (0, 0), &batch);
     };
@@ -52,7 +48,7 @@ fn head(state: &state_machine::State) -> Head {
         index: state.applied(),
         taken_ms: 7,
         version: "0.1.0".to_owned(),
-        level: state_machine::LEVEL,
+        level: level::HIGHEST,
         journal: None,
     }
 }
@@ -192,7 +188,7 @@ fn the_error_names_a_newer_version() {
     let (_dir, stored_lists, items) = stored_lists();
     let state = state(items);
     let version = "9.8.7".to_owned();
-    let head = Head { level: state_machine::LEVEL + 1, version, ..head(&state) };
+    let head = Head { level: level::HIGHEST + 1, version, ..head(&state) };
     let error = check(&bytes(&head, &state, &stored_lists)[..]).unwrap_err().to_string();
     assert!(error.contains("9.8.7") && error.contains("hint: use that version"), "{error}");
 }
@@ -201,7 +197,7 @@ fn the_error_names_a_newer_version() {
 fn the_checksums_of_a_newer_version_are_verified_whatever_its_parts_are() {
     use super::format::{Kind, MAGIC, part};
     let (_dir, _, items) = stored_lists();
-    let head = Head { level: state_machine::LEVEL + 1, ..head(&state(items)) };
+    let head = Head { level: level::HIGHEST + 1, ..head(&state(items)) };
     let (first, seed) = part(Kind::Head, 0, &serde_json::to_vec(&head).unwrap(), 0);
     let (new, end) = (part(Kind::Unknown, 1, b"new", seed).0, part(Kind::End, 2, b"?", seed).0);
     let mut whole = [&MAGIC[..], &first, &new, &end].concat();

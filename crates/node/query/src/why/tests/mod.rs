@@ -6,7 +6,7 @@ use std::sync::Arc;
 use history::Settings;
 use model::{
     ArraySpec, Cause, Ending, JobSpec, NodeId, Outcome, Resources, RunId, StopCause, TaskSpec,
-    TaskState,
+    TaskState, level,
 };
 use proto::record::command::Kind;
 use proto::record::{self, Batch, Command, Header};
@@ -82,17 +82,13 @@ impl World {
         let state: &mut State = &mut self.view.state;
         let incarnation = u32::from(state.cluster().is_some());
         let time_ms = self.conditions.now_ms;
-        let header = Some(Header {
-            level: state_machine::LEVEL,
-            incarnation,
-            time_ms,
-            ..Default::default()
-        });
+        let header =
+            Some(Header { level: level::HIGHEST, incarnation, time_ms, ..Default::default() });
         let batch = Batch { header, commands: vec![Command { kind: Some(kind) }] };
         let applied = state.apply(state.applied() + 1, (0, 0), &batch);
         let refused = matches!(applied.answers[..], [state_machine::Answer::Refused(_)]);
         assert!(!refused, "{:?}", applied.answers);
-        let facts = crate::facts::facts(&applied.events, time_ms, state_machine::LEVEL);
+        let facts = crate::facts::facts(&applied.events, time_ms, level::HIGHEST);
         self.history.add([(self.view.state.applied(), facts)]);
     }
 

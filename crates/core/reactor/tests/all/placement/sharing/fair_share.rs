@@ -1,5 +1,7 @@
 //! Among equal priorities, owners take turns by their recent use.
 
+use model::level;
+
 use super::*;
 
 /// Lets everything run for ten seconds, again and again. Returns how many elements each run has got.
@@ -54,7 +56,7 @@ fn a_cluster_that_is_older_than_fair_share_keeps_its_order() {
         world.restart();
         world.state.sharing().settings().fair_share
     };
-    assert_eq!([10, state_machine::LEVEL].map(is_on), [false, true]);
+    assert_eq!([10, level::HIGHEST].map(is_on), [false, true]);
 }
 
 #[test]

@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
 use client::{Client, Target};
-use node::cluster_snapshot::{FILES_LEVEL, Fault, SnapshotSummary, check};
+use model::level;
+use node::cluster_snapshot::{Fault, SnapshotSummary, check};
 use proto::api::{SnapshotPiece, TakeSnapshotRequest};
 
 use super::summary::warn_of_missing_files;
@@ -49,7 +50,7 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let Some(checked) = checked else { return Ok(0) };
     warn_of_missing_files(&checked);
     if !checked.incomplete.is_empty() && !args.no_files {
-        out::note(match checked.head.level < FILES_LEVEL {
+        out::note(match checked.head.level < level::SNAPSHOT_FILES {
             true => "snapshots have files once every control node has been upgraded",
             false => "no node that answered has those files; see `windlass cluster status`",
         });

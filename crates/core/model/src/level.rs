@@ -1,0 +1,115 @@
+//! The levels of records: which command, field or rule came with which.
+//!
+//! During a rolling upgrade, batches and snapshots use the highest level that all control nodes support. What has
+//! a higher one is neither written nor applied until then, and older batches are applied as they were.
+//! A released level never changes (`docs/adr/0028-versions-side-by-side.md`).
+
+macro_rules! levels {
+    ($($level:literal => { $($(#[$doc:meta])* $name:ident,)* })*) => {
+        $($($(#[$doc])* pub const $name: u32 = $level;)*)*
+
+        /// The highest level that this binary can apply.
+        pub const HIGHEST: u32 = [$($level),*][[$($level),*].len() - 1];
+    };
+}
+
+levels! {
+    0 => {
+        /// What counts in a batch of any level.
+        ANY,
+    }
+    6 => {
+        /// The first release, and control nodes that report no level.
+        FIRST,
+        /// Prefetched attempts are allocated free resources at once, not only when some are released.
+        ALLOCATE_AT_ONCE,
+    }
+    7 => {
+        /// Runs can be held and change their priority, and nodes offer counted resources.
+        HOLD,
+        /// Options for the process, requirements on the node, counted resources, and lists whose items are
+        /// separated by NUL.
+        PROCESS_OPTIONS,
+    }
+    8 => {
+        /// Registered jobs, schedules, named secrets and locks. Only control nodes need to know them.
+        REGISTERED_JOBS,
+    }
+    9 => {
+        /// Graphs, results, children and large jobs. Only control nodes need to know them.
+        GRAPHS,
+    }
+    10 => {
+        /// Limits, GPUs, placement by measured load, files and containers. Attempts keep what they have used.
+        LIMITS_AND_FILES,
+        /// A node may be a processor.
+        PROCESSORS,
+        /// Commands can be run inside of tasks.
+        EXEC,
+    }
+    11 => {
+        /// Any run can have alerts, with receivers of all kinds, and backfills can run in parallel. An alert checks
+        /// its rights when it starts a job, and deadlines also count ticks that did not run and reruns. The ticks of
+        /// a pause are one entry of the ledger. A schedule keeps its state when it moves within its job, and
+        /// remembers alerts that were not delivered.
+        ALERTS,
+        /// The time limits of a task also end its wait for an approval.
+        APPROVAL_LIMITS,
+        /// Files have times and modes, and artifacts say what they lack.
+        ATTRIBUTES,
+        /// Checkpoints.
+        CHECKPOINTS,
+        /// A service of a cloud can be a node.
+        CLOUD,
+        /// Reruns with changes, and backfills of missed ticks. Only the node that is asked needs to know them.
+        CORRECTIONS,
+        /// Descriptions of jobs. Only control nodes need to know them.
+        DESCRIPTIONS,
+        /// Placement that counts free disk. Only control nodes need to know it.
+        FREE_DISK,
+        /// Runs that start held, or not before a time. Only control nodes need to know them.
+        LATER_STARTS,
+        /// Named secrets that are masked in output and results.
+        MASKS,
+        /// Volumes that are parts of the attempt's directory.
+        MOUNTED_PARTS,
+        /// A pick for a processor is refused if its job names a user or has several tasks.
+        NEEDS_OF_JOBS,
+        /// Artifacts that may be missing.
+        OPTIONAL_ARTIFACTS,
+        /// Pools.
+        POOLS,
+        /// History keeps with a rerun the results that it has carried over.
+        RERUN_RESULTS,
+        /// Shares, quotas, reservations, preemption and gangs. Workers need to know only gangs.
+        SHARING,
+        /// Signals on request or to some processes only, and requeueing.
+        SIGNALS,
+        /// Output in named files, and the jobs of Slurm's commands.
+        SLURM,
+        /// A snapshot of the cluster has files and the results of elements.
+        SNAPSHOT_FILES,
+        /// A condition that orders a number and a text ends its element as `dead`.
+        STRICT_ORDER,
+        /// Sweeps. Workers get commands that are complete.
+        SWEEPS,
+    }
+    12 => {
+        /// The capacity provider, the disk and the endpoint for logs of a node in a cloud, and how long the
+        /// machines of a pool wait for their cluster.
+        CLOUD_OPTIONS,
+        /// The order of any value and an empty text is false.
+        EMPTY_ORDER,
+        /// Run times are remembered, and several tasks can have a reservation.
+        GUESSES,
+        /// Nothing stops a task or its children at a periodic checkpoint, and the end of a machine asks for one
+        /// only if the task can go on elsewhere.
+        IN_PLACE,
+        /// `on_oom` asks for no more than a quota allows, and as much as a pool has.
+        MEMORY_OF_POOLS,
+        /// Attempts keep since when they have their room, and since when they share CPUs.
+        OCCUPANCY,
+        /// Names in a sweep that differ only beyond ASCII, or that stand in a script of another language.
+        SWEEPS_WITH_ANY_NAMES,
+    }
+}
