@@ -43,8 +43,8 @@ pub(super) const RULES: &[Rule] = &[
     Rule {
         name: "processor gets any job",
         file: "crates/core/state-machine/src/fit.rs",
-        from: "capabilities: Capabilities::needed_by(job, task),",
-        to: "capabilities: Capabilities::needed_by(&JobSpec { run_as: String::new(), ..job.clone() }, task),",
+        from: "capabilities: foreign::needs(job, task),",
+        to: "capabilities: foreign::needs(&JobSpec { run_as: String::new(), ..job.clone() }, task),",
     },
     Rule {
         name: "no room check",

@@ -3,7 +3,7 @@
 
 /// The label that every machine of a pool has, with the name of the pool.
 pub const LABEL: &str = "pool";
-/// With the rest of an id, a name fits into the 64 bytes of a node's name and of EC2's client token.
+/// With the rest of an id, a name fits into the 64 bytes of a node's name and of a provider's token for a start.
 pub const NAME_BYTES_MAX: usize = 40;
 /// The most machines of one pool.
 pub const MACHINES_MAX: u32 = 1_000;

@@ -9,6 +9,7 @@
 mod codec;
 mod convert;
 mod count;
+pub mod foreign;
 pub mod frame;
 mod redacted;
 

@@ -190,9 +190,6 @@ fn level_of(kind: &Kind) -> u32 {
         Kind::SetReceiver(_) | Kind::SetMailServer(_) | Kind::TestAlert(_) => level::ALERTS,
         Kind::MoveElements(_) => level::CHECKPOINTS,
         Kind::SignalElements(_) | Kind::RequeueElements(_) => level::SIGNALS,
-        Kind::AddProcessor(add) if add.processor.as_ref().is_some_and(|it| it.ecs.is_some()) => {
-            level::CLOUD
-        }
         Kind::SetSecret(set) if set.secret.as_ref().is_some_and(|secret| secret.is_masked) => {
             level::MASKS
         }
@@ -203,7 +200,9 @@ fn level_of(kind: &Kind) -> u32 {
         | Kind::EndMachine(_)
         | Kind::RemoveMachine(_)
         | Kind::ReportPool(_) => level::POOLS,
-        Kind::AddProcessor(_) => level::PROCESSORS,
+        Kind::AddProcessor(add) => {
+            add.processor.as_ref().map_or(level::PROCESSORS, |it| it.remote().level)
+        }
         Kind::Approve(_) | Kind::StageTasks(_) => level::GRAPHS,
         Kind::ApplyJobs(_)
         | Kind::RemoveJob(_)

@@ -5,6 +5,7 @@ use model::{
     Amounts, By, Capabilities, Constraint, Controllers, Counted, GpuSet, GpuUse, JobSpec,
     Placement, Requirements, Resources, TaskSpec, gpus,
 };
+use proto::foreign;
 
 use crate::node::Node;
 use crate::queue::Shape;
@@ -147,7 +148,7 @@ impl<'a> Demand<'a> {
             wants: task.resources,
             placement: task.placement,
             requirements,
-            capabilities: Capabilities::needed_by(job, task),
+            capabilities: foreign::needs(job, task),
         }
     }
 
@@ -234,7 +235,7 @@ impl<'a> Room<'a> {
         let limit = demand.placement.limit(capacity);
         let mut most = most;
         let lacking = demand.capabilities.without(self.node.capabilities());
-        let is_unasked = self.node.ecs().is_some_and(|ecs| !ecs.overflow)
+        let is_unasked = self.node.takes() == foreign::Takes::IfAsked
             && !self.node.is_asked_for(demand.requirements);
         if is_unasked || lacking != Capabilities::NONE {
             demand.requirements.map_or(Ok(()), |requirements| self.node.accepts(requirements))?;
@@ -309,8 +310,7 @@ impl Node {
         let Some(requirements) = requirements else { return false };
         let names_label = |constraint: &Constraint| {
             matches!(constraint, Constraint::Is(..) | Constraint::Has(_))
-                && !constraint.is_for_engine()
-                && constraint.lack_of_criu().is_none()
+                && !constraint.is_implied()
         };
         let nodes = &requirements.nodes;
         !nodes.names.is_empty()

@@ -12,6 +12,7 @@ use model::{
     Capabilities, Cause, Counted, GpuSet, GpuUse, NodeId, Resources, RunId, SupervisorId,
     TaskPosition, level,
 };
+use proto::foreign::{Cloud, Remote, Takes};
 
 use crate::context::Context;
 
@@ -157,25 +158,29 @@ impl Node {
         self.processor.is_some()
     }
 
-    /// What it can do beyond running a command with its variables.
-    pub fn capabilities(&self) -> Capabilities {
-        match self.ecs() {
-            Some(ecs) => Capabilities::CONTAINERS
-                .with(Capabilities::LIMITS, true)
-                .with(Capabilities::NO_IMAGE, !ecs.default_image.is_empty()),
-            None if self.has_driver() => Capabilities::COMMANDS,
-            None => Capabilities::ALL,
-        }
+    /// What is known of where its tasks run, if it has a driver.
+    pub fn remote(&self) -> Option<Remote> {
+        self.processor.as_ref().map(|processor| processor.remote())
     }
 
-    /// How it runs tasks on AWS ECS, if it does. Each of them costs money there.
-    pub fn ecs(&self) -> Option<&proto::job::Ecs> {
-        self.processor.as_ref()?.ecs.as_deref()
+    /// What it can do beyond running a command with its variables.
+    pub fn capabilities(&self) -> Capabilities {
+        self.remote().map_or(Capabilities::ALL, |remote| remote.capabilities)
+    }
+
+    /// The cloud that it stands for, if any.
+    pub fn cloud(&self) -> Option<Cloud> {
+        self.remote()?.cloud
+    }
+
+    /// Which tasks it gets.
+    pub fn takes(&self) -> Takes {
+        self.remote().map_or(Takes::Any, |remote| remote.takes)
     }
 
     /// Whether it takes tasks that do not ask for it only if no other node has room for them.
     pub fn is_overflow(&self) -> bool {
-        self.ecs().is_some_and(|ecs| ecs.overflow)
+        self.takes() == Takes::Overflow
     }
 
     /// The name of the secret that its driver authenticates with.

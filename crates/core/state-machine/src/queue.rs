@@ -13,6 +13,7 @@ use imbl::{OrdMap, OrdSet};
 use model::{
     Capabilities, Gang, Placement, Requirements, Resources, RunId, TaskPosition, TaskSpec,
 };
+use proto::foreign;
 
 /// The properties of a task that matter for placement.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,7 +47,7 @@ impl Shape {
             wants: spec.resources,
             placement: spec.placement,
             requirements: spec.requirements(),
-            capabilities: Capabilities::needed_by(job, spec),
+            capabilities: foreign::needs(job, spec),
         }
     }
 

@@ -115,10 +115,13 @@ impl State {
         self.is_recovering
     }
 
-    /// The nodes on ECS that may still run tasks of a former incarnation. Those have no lease, so a
+    /// The nodes in clouds that may still run tasks of a former incarnation. Those have no lease, so a
     /// recovery lasts until each such node has stopped them and is registered, or is removed.
     pub fn unpruned_nodes(&self) -> impl Iterator<Item = &Node> {
-        self.nodes.values().map(|node| &**node).filter(|node| node.is_lost && node.ecs().is_some())
+        self.nodes
+            .values()
+            .map(|node| &**node)
+            .filter(|node| node.is_lost && node.cloud().is_some())
     }
 
     /// The level that a binary needs to read this state.

@@ -16,12 +16,12 @@ pub(crate) fn read(path: &str, on: &Value, defaults: &[Alert], faults: &mut Faul
     let mut alerts = Vec::new();
     for kind in AlertKind::ALL {
         let Some(receivers) = on.get(kind.name()) else {
-            alerts.extend(defaults.iter().filter(|alert| alert.on == *kind).cloned());
+            alerts.extend(defaults.iter().filter(|alert| alert.on == kind).cloned());
             continue;
         };
         for (at, receiver) in items(receivers).iter().enumerate() {
             let target = target(&format!("{path}on.{kind}[{at}]"), receiver, faults);
-            alerts.extend(target.map(|target| Alert::new(*kind, target)));
+            alerts.extend(target.map(|target| Alert::new(kind, target)));
         }
     }
     alerts
@@ -29,7 +29,7 @@ pub(crate) fn read(path: &str, on: &Value, defaults: &[Alert], faults: &mut Faul
 
 fn target(field: &str, receiver: &Value, faults: &mut Faults) -> Option<AlertTarget> {
     if let Some(word) = receiver.as_str() {
-        return AlertTarget::parse(word).map_err(|problem| faults.add(field, &problem)).ok();
+        return json::parse_receiver(word).map_err(|problem| faults.add(field, &problem)).ok();
     }
     let read =
         json::Receiver::deserialize(receiver).map_err(|why| faults.add(field, &why.to_string()));

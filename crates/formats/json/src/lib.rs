@@ -115,7 +115,7 @@ pub use pool::{
 pub use process::{Process, Slurm, SoftAndHard, Ulimit};
 pub use read::{Parsed, RequestBody, duplicate_fault, name, read};
 pub use read_job::read_job;
-pub use receiver::{Receiver, RunAlerts};
+pub use receiver::{Receiver, RunAlerts, parse_receiver};
 pub use registered::{
     AppliedJob, AppliedJobs, ChangeRequest, JobDetail, JobVersion, PausedSchedule, RegisteredJob,
     RegisteredJobs, Source, StartJob, TaskNodes,

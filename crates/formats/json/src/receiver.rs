@@ -180,3 +180,27 @@ impl RunAlerts {
             .collect()
     }
 }
+
+/// Parses a receiver in one word, as in flags and job files.
+pub fn parse_receiver(text: &str) -> Result<AlertTarget, String> {
+    // These would refuse the JSON of Windlass, or show it as it is.
+    AlertTarget::parse(text, |host| match host {
+        "hooks.slack.com" => Format::Slack,
+        "discord.com" => Format::Discord,
+        "ntfy.sh" => Format::Ntfy,
+        _ => Format::Webhook,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_url_of_a_chat_needs_no_prefix() {
+        let shown = |url| parse_receiver(url).unwrap().to_string();
+        assert_eq!(shown("https://discord.com/api/webhooks/1/x"), "discord:hidden");
+        assert_eq!(shown("https://hooks.slack.com/services/x"), "slack:hidden");
+        assert_eq!(shown("https://example.org/hooks.slack.com"), "webhook:hidden");
+    }
+}

@@ -3,7 +3,7 @@
 //! What overrides cannot carry is in a task definition, which all tasks of the same kind share. A
 //! definition for each task is out of the question: ECS registers one in a second.
 
-use model::Capabilities;
+use proto::foreign::FARGATE_GRACE_MS_MAX;
 use proto::job::Container;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -82,7 +82,7 @@ fn definition(
     size: Size,
 ) -> Value {
     let ecs = &settings.ecs;
-    let grace_seconds = job.grace_ms.min(Capabilities::SHORT_GRACE_MS_MAX).div_ceil(1000);
+    let grace_seconds = job.grace_ms.min(FARGATE_GRACE_MS_MAX).div_ceil(1000);
     let container = without_empty(json!({
         "name": CONTAINER,
         "essential": true,

@@ -62,7 +62,7 @@ pub(crate) fn limit_mib(job: &Job) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use model::{Capabilities, Resources};
+    use model::Resources;
 
     use super::*;
 
@@ -89,7 +89,7 @@ mod tests {
 
     #[test]
     fn placement_knows_the_largest_size() {
-        let Resources { cpu_milli, memory_bytes } = Capabilities::SMALL_MAX;
+        let Resources { cpu_milli, memory_bytes } = proto::foreign::FARGATE_SIZE_MAX;
         let mib = memory_bytes / MIB;
         assert_eq!(size(cpu_milli, mib, true), Some((16384, mib)));
         assert_eq!([size(cpu_milli + 1, 0, true), size(0, mib + 1, true)], [None, None]);

@@ -148,7 +148,9 @@ fn describe(misfit: &Misfit) -> String {
     match misfit {
         Misfit::OtherNode => "is not among those that the job names".to_owned(),
         Misfit::Constraint(constraint) => format!("does not meet the constraint `{constraint}`"),
-        Misfit::Unsupported(lacking) => format!("does not support {lacking}"),
+        Misfit::Unsupported(lacking) => {
+            format!("does not support {}", proto::foreign::describe(*lacking))
+        }
         Misfit::Version => "has an older version, which lacks an option of this task".to_owned(),
         Misfit::NotEnforced(limits) => format!("does not enforce its limits of {limits}"),
         Misfit::TooSmall | Misfit::TooSmallForHeadroom | Misfit::TooFew(_) => {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::job::limits::{LABELS_MAX, NAME_BYTES_MAX};
-use model::{Cause, Container, NodeId, Refused, level};
+use model::{Cause, Container, NodeId, Refused};
 use proto::job::{Label, Processor};
 use proto::record::{AddProcessor, command::Kind};
 
@@ -64,15 +64,7 @@ impl Processors<'_> {
         }
         let node = NodeId(uuid::Uuid::new_v4());
         self.probe(&processor).await.map_err(Refused::Invalid)?;
-        let is_recent = |ecs: &proto::job::Ecs| {
-            ecs.disk_bytes > 0 || !ecs.logs_endpoint.is_empty() || !ecs.capacity_provider.is_empty()
-        };
-        let level = match processor.ecs.as_deref() {
-            Some(ecs) if is_recent(ecs) => level::CLOUD_OPTIONS,
-            Some(_) => level::CLOUD,
-            None => level::PROCESSORS,
-        };
-        self.committer.require_level(level).await?;
+        self.committer.require_level(processor.remote().level_of_options).await?;
         let (because, from) = (Some(because.into()), self.committer.source());
         let add = AddProcessor {
             node_id: node.to_bytes(),

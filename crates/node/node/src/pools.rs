@@ -12,7 +12,7 @@ use journal::while_leading;
 use model::pool::{CallError, machine_id};
 use model::{Refused, Roles};
 use pool_provider::Provider;
-use proto::job::{Pool, Secret, pool};
+use proto::job::{Pool, Secret};
 use proto::record::{Boot, NewMachine, StartMachines, command::Kind};
 use reactor::pools::{Call, Reply, Scaler, Step};
 use state_machine::State;
@@ -42,8 +42,7 @@ impl Providers {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|name, _| state.pools().get(name).is_some());
         // A named secret may have a new value.
-        let has_secret =
-            matches!(&pool.provider, Some(pool::Provider::Ec2(ec2)) if ec2.secret.is_some());
+        let has_secret = pool.provider_secret().is_some();
         if let Some((_, kept)) = all.get(&pool.name).filter(|(of, _)| of == pool && !has_secret) {
             return Ok(kept.clone());
         }

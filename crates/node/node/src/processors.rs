@@ -116,7 +116,7 @@ impl Processors {
             gpus: Default::default(),
             tasks_max: node.processor.as_ref().map(|processor| processor.slots.into()),
             labels: node.labels.clone().into_iter().collect(),
-            version: if node.ecs().is_some() { "ecs" } else { "http" }.to_owned(),
+            version: node.remote().map_or("", |remote| remote.driver).to_owned(),
             children_env: Vec::new(),
             host: String::new(),
             life: (node.hello >> 32) as u32 + 1,

@@ -6,6 +6,7 @@
 //! This crate must never change anything, or ask another node.
 
 mod assigned;
+mod criu;
 mod element;
 pub mod events;
 pub mod facts;
@@ -39,6 +40,7 @@ mod watchers;
 mod why;
 
 pub use assigned::{assigned, assigned_before};
+pub use criu::lack_of_criu;
 pub use element::written_list;
 pub use find::{Cursor, ElementFilter, FoundElements, find_elements};
 pub use graph::{RunGraph, graph};

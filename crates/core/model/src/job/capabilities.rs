@@ -4,11 +4,8 @@
 //! until it is sorted in here, and is never sent to a node that would ignore it. The replicated state
 //! checks placements with them, so a change for an existing field needs a new level of records.
 
-use std::fmt;
-
 use super::graph::TaskGraph;
 use super::{Container, JobSpec, ProcessOptions, Pull, Runner, TaskFiles, TaskSpec};
-use crate::resources::Resources;
 
 /// A set of capabilities: those that a node has, or those that a task needs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,25 +53,24 @@ impl Capabilities {
     pub const NO_IMAGE: Self = Self(1 << 24);
     /// Its containers can use paths, networks, images and logins that the node has.
     pub const LOCAL_CONTAINERS: Self = Self(1 << 25);
-    /// It runs tasks that are larger than [`Capabilities::SMALL_MAX`].
-    pub const LARGE: Self = Self(1 << 26);
-    /// It waits for longer than [`Capabilities::SHORT_GRACE_MS_MAX`] before it kills.
-    pub const LONG_GRACE: Self = Self(1 << 27);
 
-    /// The largest task of AWS Fargate.
-    pub const SMALL_MAX: Resources = Resources { cpu_milli: 16_000, memory_bytes: 120 << 30 };
-    /// The longest grace of AWS Fargate.
-    pub const SHORT_GRACE_MS_MAX: u64 = 120_000;
+    /// The bits from this one on are for [`Capabilities::beyond_bound`].
+    const BOUNDS_FROM: u32 = 26;
+
+    /// It runs tasks beyond a bound that some service has, such as its largest size. There can be six of these.
+    pub const fn beyond_bound(number: u32) -> Self {
+        Self(1 << (Self::BOUNDS_FROM + number))
+    }
 
     /// The empty set.
     pub const NONE: Self = Self(0);
     /// Nothing but any command with its variables.
-    pub const COMMANDS: Self = Self(Self::NO_IMAGE.0 | Self::LARGE.0 | Self::LONG_GRACE.0);
+    pub const COMMANDS: Self = Self(Self::NO_IMAGE.0 | (u32::MAX << Self::BOUNDS_FROM));
     /// What a node with a supervisor has.
     pub const ALL: Self = Self(u32::MAX);
 
     /// Those that a task can need, as users know them.
-    const NAMES: [(Self, &str); 20] = [
+    const NAMES: [(Self, &str); 18] = [
         (Self::RUN_AS, "`--run-as`"),
         (Self::RESULTS, "jobs with several tasks"),
         (Self::SECRETS, "secrets"),
@@ -86,8 +82,6 @@ impl Capabilities {
             "`--rootfs`, `--volume`, `--network`, `--pull never` and `--registry-secret`",
         ),
         (Self::NO_IMAGE, "tasks without `--image`"),
-        (Self::LARGE, "more than 16 CPUs or 120 GiB for one task"),
-        (Self::LONG_GRACE, "a grace of more than 2 min"),
         (Self::LIMITS, "limits"),
         (Self::CHILDREN, "children"),
         (Self::WARN, "`--warn`"),
@@ -137,9 +131,9 @@ impl Capabilities {
             checkpoint,
             gang,
             graph,
-            resources,
-            grace_ms,
-            // Every executor carries these out.
+            // Every executor carries these out, within the bounds of its service.
+            resources: _,
+            grace_ms: _,
             command: _,
             env: _,
             items: _,
@@ -168,11 +162,7 @@ impl Capabilities {
         } = task;
         // Uploads and artifacts give it a directory.
         let TaskFiles { has_directory, uploads: _, artifacts: _, optional_count: _ } = &**files;
-        let is_large = resources.cpu_milli.max(limits.cpu_milli) > Self::SMALL_MAX.cpu_milli
-            || resources.memory_bytes.max(limits.memory_bytes) > Self::SMALL_MAX.memory_bytes;
         let needed = Self::needed_by_process(process)
-            .with(Self::LARGE, is_large)
-            .with(Self::LONG_GRACE, *grace_ms > Self::SHORT_GRACE_MS_MAX)
             .with(container.get().map_or(Self::NO_IMAGE, Self::needed_by_container), true)
             .with(Self::SECRETS, !secrets.is_empty() || !named_secrets.is_empty())
             .with(Self::FILES, *has_directory)
@@ -253,13 +243,10 @@ impl Capabilities {
     pub fn without(self, other: Self) -> Self {
         Self(self.0 & !other.0)
     }
-}
 
-impl fmt::Display for Capabilities {
-    /// Names them as the end of "it does not support".
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names = Self::NAMES.iter().filter(|(one, _)| self.contains(*one));
-        f.write_str(&names.map(|(_, name)| *name).collect::<Vec<_>>().join(" or "))
+    /// Their names, each as the end of "it does not support".
+    pub fn names(self) -> impl Iterator<Item = &'static str> {
+        Self::NAMES.into_iter().filter(move |(one, _)| self.contains(*one)).map(|(_, name)| name)
     }
 }
 
@@ -272,7 +259,8 @@ mod tests {
         let mut job =
             JobSpec { tasks: vec![TaskSpec::new(vec!["true".into()])], ..JobSpec::default() };
         change(&mut job);
-        Capabilities::needed_by(&job, &job.tasks[0]).without(Capabilities::NO_IMAGE).to_string()
+        let needed = Capabilities::needed_by(&job, &job.tasks[0]).without(Capabilities::NO_IMAGE);
+        needed.names().collect::<Vec<_>>().join(" or ")
     }
 
     #[test]
@@ -299,11 +287,6 @@ mod tests {
             |task| task.container.rootfs = "/root".into(),
             "containers or `--rootfs`, `--volume`, `--network`, `--pull never` and `--registry-secret`",
         );
-        check(
-            |task| task.resources.cpu_milli = 16_001,
-            "more than 16 CPUs or 120 GiB for one task",
-        );
-        check(|task| task.grace_ms = 120_001, "a grace of more than 2 min");
         check(|task| task.limits.memory_bytes = 1, "limits");
         check(|task| task.graph.children = true, "children");
         check(|task| task.warn = Some(Warn { signal: 10, ..Warn::default() }), "`--warn`");

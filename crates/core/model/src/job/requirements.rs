@@ -101,19 +101,10 @@ impl Constraint {
         matches!(self, Constraint::Has(key) if key == Container::ENGINE_LABEL)
     }
 
-    /// If it is one that `checkpoint: criu` implies: what a node lacks that does not meet it, and the cure.
-    pub fn lack_of_criu(&self) -> Option<(&'static str, &'static str)> {
-        match self {
-            Constraint::Has(key) if key == Checkpoint::CRIU_LABEL => Some((
-                "a CRIU that works",
-                "install CRIU, and start the node again as root; its log says why a trial fails",
-            )),
-            Constraint::Has(key) if key == Checkpoint::CRIU_ENGINE_LABEL => Some((
-                "a Docker that takes checkpoints",
-                "install CRIU, start Docker with `--experimental`, and start the node again as root",
-            )),
-            _ => None,
-        }
+    /// Whether it is one that tasks have without naming it.
+    pub fn is_implied(&self) -> bool {
+        let keys = [Container::ENGINE_LABEL, Checkpoint::CRIU_LABEL, Checkpoint::CRIU_ENGINE_LABEL];
+        matches!(self, Constraint::Has(key) if keys.contains(&key.as_str()))
     }
 
     fn key(&self) -> &str {

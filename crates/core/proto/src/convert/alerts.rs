@@ -157,7 +157,10 @@ mod tests {
             ..Webhook::new(Format::Webhook, TextOrSecret::parse("secret:url"))
         });
         let words = ["ops", "a@example.org", "https://example.org/", "teams:https://a/", "job:a"];
-        for target in words.map(|word| AlertTarget::parse(word).unwrap()).into_iter().chain([full])
+        for target in words
+            .map(|word| AlertTarget::parse(word, |_| Format::Webhook).unwrap())
+            .into_iter()
+            .chain([full])
         {
             let (owner, token, chain) = ("ann".into(), "t".into(), vec!["b".parse().unwrap()]);
             let author = AlertAuthor { owner, token, is_operator: true, chain };

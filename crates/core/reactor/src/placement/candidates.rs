@@ -226,7 +226,7 @@ impl<'a> Candidates<'a> {
     fn may_wait_on(&self, candidate: &Candidate, request: &Request<'_>) -> bool {
         // A new leader asks for all that is placed on a node with a driver, whatever its slots are.
         request.may_use(candidate)
-            && candidate.node.ecs().is_none()
+            && candidate.node.cloud().is_none()
             && candidate.can_start_more()
             && candidate.empty_room().fit(&request.demand, 1).is_ok()
             && candidate.has_room_soon(self.state, request.demand.wants, self.nodes.plan)

@@ -2,7 +2,6 @@
 
 use model::pool::{CallError, Listed, ListedState, incarnation_of};
 use model::text::exact_duration_ms;
-use proto::job::pool::Provider;
 use proto::record::command::Kind;
 use proto::record::{ConfirmMachine, EndMachine, RemoveMachine};
 use state_machine::{Machine, Node, Pool};
@@ -10,13 +9,6 @@ use state_machine::{Machine, Node, Pool};
 use super::calls::Calls;
 use super::{Call, Facts, Reply, Step};
 
-/// How long a machine that was asked for may be missing from the list. EC2 is eventually
-/// consistent; a program may still run for a leader that has died.
-const LAG_MS_EC2: u64 = 120_000;
-const LAG_MS_PROGRAM: u64 = 10_000;
-/// How long tasks may go on once an interruption is known. EC2 warns two minutes ahead; the
-/// rest is for the next list and for their grace period.
-const INTERRUPTED_WAIT_MS: u64 = 60_000;
 /// How long a machine that is ready to be stopped waits for its output to be forwarded.
 const FORWARDING_MS_MAX: u64 = 15 * 60_000;
 /// When to stop a machine again that is still listed as running.
@@ -108,10 +100,7 @@ impl Tracked {
 
     /// Whether the last list would show the machine if the provider had it.
     fn list_counts(&self, subject: &Subject<'_>) -> bool {
-        let lag_ms = match subject.pool.spec.provider {
-            Some(Provider::Ec2(_)) => LAG_MS_EC2,
-            _ => LAG_MS_PROGRAM,
-        };
+        let lag_ms = subject.pool.spec.provider_traits().list_lag_ms;
         let is_late = |listed_ms| self.asked_ms.is_none_or(|ms| listed_ms >= ms + lag_ms);
         subject.listed_ms.is_some_and(|listed_ms| self.is_seen || is_late(listed_ms))
     }
@@ -132,7 +121,8 @@ impl Tracked {
             && (machine.ending.is_none() || !subject.is_empty() && !has_deadline)
         {
             let end = subject.end("the provider takes it away");
-            return Some(EndMachine { wait_ms: Some(INTERRUPTED_WAIT_MS), ..end });
+            let wait_ms = subject.pool.spec.provider_traits().interrupted_wait_ms;
+            return Some(EndMachine { wait_ms: Some(wait_ms), ..end });
         }
         let timeout_ms = pool.spec.start_timeout_ms;
         let is_late = facts.now.unix_ms >= machine.requested_ms.saturating_add(timeout_ms);

@@ -22,8 +22,6 @@ use crate::placement::Needs;
 const LIST_MS_STOPPING: u64 = 1_000;
 const LIST_MS: u64 = 10_000;
 const LIST_MS_EMPTY: u64 = 60_000;
-/// The most calls about machines at once. EC2 allows a burst of five launches.
-const CALLS_MAX: usize = 5;
 /// The most machines in one command.
 const GROW_MAX: u64 = 100;
 /// How long a refused command is shown as the problem.
@@ -151,7 +149,8 @@ impl Watch {
             node.map(|node| node.assigned.len())
         });
         for (id, tracked) in all {
-            let (listed, may_call) = (self.listed.get(id), busy < CALLS_MAX);
+            let (listed, may_call) =
+                (self.listed.get(id), busy < pool.spec.provider_traits().calls_max);
             let step = match pool.machines.get(id) {
                 // One of a later incarnation belongs to the cluster that has replaced this one.
                 None if is_ours(pool, id, facts) && may_call => {

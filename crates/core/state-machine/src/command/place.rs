@@ -3,7 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use model::{Amounts, Capabilities, Fence, NodeId, Resources, RunId, TaskPosition, level};
+use model::{Amounts, Fence, NodeId, Resources, RunId, TaskPosition, level};
+use proto::foreign;
 use proto::record::{GangNode, Pick, Place, PlaceGang, Range};
 
 use super::node_in_epoch;
@@ -207,7 +208,7 @@ fn check(
     let requirements = spec.requirements();
     let mut demand = Demand::new(&run.spec, spec, requirements.as_deref());
     if context.level < level::NEEDS_OF_JOBS {
-        demand.capabilities = Capabilities::needed_by_task(spec);
+        demand.capabilities = foreign::needs_of_task(spec);
     }
     // What elements reserve beyond the others, because `on_oom` has raised their limit.
     let beyond = || {

@@ -15,7 +15,6 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use model::{Counted, NodeId};
-use proto::job::pool::Provider;
 use proto::record::Boot;
 
 use crate::members::JoinTokenId;
@@ -139,9 +138,6 @@ impl Pool {
 
     /// The name of the secret that its provider authenticates with.
     pub fn secret(&self) -> Option<&str> {
-        match &self.spec.provider {
-            Some(Provider::Ec2(ec2)) => Some(&ec2.secret.as_ref()?.name),
-            Some(Provider::Program(_)) | None => None,
-        }
+        Some(&self.spec.provider_secret()?.name)
     }
 }

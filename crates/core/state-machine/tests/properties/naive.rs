@@ -5,7 +5,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::{Capabilities, Placement, Requirements, Resources, RunId, TaskPosition};
+use model::{Placement, Requirements, Resources, RunId, TaskPosition};
+use proto::foreign;
 use state_machine::timers::TaskTimer;
 use state_machine::{Shape, State, Timer};
 
@@ -30,7 +31,7 @@ pub(crate) fn queue(state: &State) -> Vec<QueuedTask> {
     queue.sort_by_key(|(priority, wants, how, requirements, run, task)| {
         let job = state.run(*run).unwrap().spec.clone();
         let spec = &job.tasks[*task as usize];
-        let needs = Capabilities::needed_by(&job, spec);
+        let needs = foreign::needs(&job, spec);
         let ran_ms = state.shape(&state.run(*run).unwrap(), (*run, *task)).ran_ms;
         (
             Reverse(*priority),

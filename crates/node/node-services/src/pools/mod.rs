@@ -89,10 +89,7 @@ impl Pools<'_> {
 
 /// The provider of a pool, with the present value of its secret.
 pub fn provider(state: &State, pool: &Pool, secrets: &Secrets) -> Result<Provider, String> {
-    let secret = match &pool.provider {
-        Some(pool::Provider::Ec2(ec2)) => ec2.secret.clone().map(SecretRef::from),
-        Some(pool::Provider::Program(_)) | None => None,
-    };
+    let secret = pool.provider_secret().cloned().map(SecretRef::from);
     let open = |secret: SecretRef| secrets.unseal(&state.secrets().sealed(&secret.name, &secret));
     let secret = secret.map(open).transpose().map_err(|error| error.to_string())?;
     let cluster = state.cluster().ok_or("the cluster is not founded yet")?.id;

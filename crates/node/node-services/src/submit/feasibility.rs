@@ -115,10 +115,11 @@ fn excluded(nodes: &[&Node], misfits: &[Misfit], task: &TaskSpec) -> Option<Faul
     if let Some(Misfit::Unsupported(lacking)) =
         has(|misfit| matches!(misfit, Misfit::Unsupported(_)))
     {
-        let is_ecs = |(node, misfit): (&&Node, &Misfit)| {
-            node.ecs().is_some() && *misfit == Misfit::Unsupported(*lacking)
+        let is_cloud = |(node, misfit): (&&Node, &Misfit)| {
+            node.cloud().is_some() && *misfit == Misfit::Unsupported(*lacking)
         };
-        let topic = if nodes.iter().zip(misfits).any(is_ecs) { "cloud" } else { "processors" };
+        let topic = if nodes.iter().zip(misfits).any(is_cloud) { "cloud" } else { "processors" };
+        let lacking = proto::foreign::describe(*lacking);
         let problem = format!(
             "the nodes that could take it do not support {lacking}; see `windlass help {topic}`"
         );
@@ -137,7 +138,7 @@ fn excluded(nodes: &[&Node], misfits: &[Misfit], task: &TaskSpec) -> Option<Faul
             let problem = "no node that could run it has a container engine; install Docker or Podman, and start the node again";
             return fault("container.image", problem.to_owned());
         }
-        if let Some((lacking, cure)) = constraint.lack_of_criu() {
+        if let Some((lacking, cure)) = query::lack_of_criu(constraint) {
             return fault("checkpoint", format!("no node that could run it has {lacking}; {cure}"));
         }
         let problem = format!("no node has labels that meet `{constraint}` and the others");

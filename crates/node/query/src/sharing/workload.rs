@@ -42,7 +42,7 @@ pub fn workload(view: &View, history: &History, since_ms: u64, from: RunId) -> W
 
 /// Whether a node is simulated for the whole time.
 fn stays(node: &state_machine::Node) -> bool {
-    node.takes_work() && node.ecs().is_none()
+    node.takes_work() && node.cloud().is_none()
 }
 
 fn cluster(view: &View) -> Workload {

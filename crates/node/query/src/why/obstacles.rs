@@ -10,6 +10,7 @@ use super::super::nodes::describe_drain;
 use super::answer::{Reason, ReasonCode, count_of, some_of};
 use super::context::Context;
 use super::holders::{self, Lack};
+use crate::criu::lack_of_criu;
 
 /// The most reasons about nodes.
 const REASONS_MAX: usize = 16;
@@ -118,12 +119,13 @@ impl Context<'_> {
                     false => format!("`windlass node resume {name}` takes it back"),
                 },
             )
-        } else if node.is_lost && node.ecs().is_some() {
+        } else if let Some(cloud) = node.cloud().filter(|_| node.is_lost) {
             Reason::new(
                 ReasonCode::NodeNotReady,
                 format!("node {name} has not stopped its tasks from before the recovery yet"),
                 format!(
-                    "ECS says that they have stopped; if they surely have, `windlass node rm --force {name}`"
+                    "{} says that they have stopped; if they surely have, `windlass node rm --force {name}`",
+                    cloud.name
                 ),
             )
         } else if !self.view.is_ready(id) {
@@ -278,7 +280,7 @@ fn full(name: &str, node: &Node, wants: Resources) -> Reason {
 }
 
 fn unmet(name: &str, constraint: &model::Constraint) -> Reason {
-    let (fact, change) = match constraint.lack_of_criu() {
+    let (fact, change) = match lack_of_criu(constraint) {
         Some((lacking, cure)) => (format!("lacks {lacking}"), cure),
         None if constraint.is_for_engine() => (
             "has no container engine for its image".to_owned(),
@@ -301,10 +303,11 @@ fn not_asked(name: &str) -> Reason {
 }
 
 fn unsupported(name: &str, node: &Node, lacking: Capabilities) -> Reason {
-    let help = match node.ecs() {
-        Some(_) => "`windlass help cloud` lists what ECS lacks",
-        None => "`windlass help processors` lists what a processor lacks",
+    let help = match node.cloud() {
+        Some(cloud) => format!("`windlass help cloud` lists what {} lacks", cloud.name),
+        None => "`windlass help processors` lists what a processor lacks".to_owned(),
     };
+    let lacking = proto::foreign::describe(lacking);
     Reason::new(
         ReasonCode::NodeExcluded,
         format!("node {name} does not support {lacking}"),

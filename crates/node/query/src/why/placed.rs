@@ -146,26 +146,27 @@ impl Context<'_> {
 
 fn at_processor(context: &Context<'_>, node: NodeId, name: &str) -> Reason {
     let connection = context.view.connections.get(&node);
-    let is_ecs = context.view.state.node(node).is_some_and(|node| node.ecs().is_some());
-    match connection.map(|connection| connection.degraded.as_str()).filter(|why| !why.is_empty()) {
-        None if is_ecs => Reason::new(
+    let cloud = context.view.state.node(node).and_then(|node| Some(node.cloud()?.name));
+    let trouble = connection.map(|connection| connection.degraded.as_str());
+    match (cloud, trouble.filter(|why| !why.is_empty())) {
+        (Some(cloud), None) => Reason::new(
             ReasonCode::Starting,
-            format!("ECS has not said that it runs on node {name}"),
-            "ECS finds a machine and pulls its image, or says why not",
+            format!("{cloud} has not said that it runs on node {name}"),
+            format!("{cloud} finds a machine and pulls its image, or says why not"),
         ),
-        Some(why) if is_ecs => Reason::new(
+        (Some(cloud), Some(why)) => Reason::new(
             ReasonCode::NodeSilent,
             format!("it may be running on node {name}, but {why}"),
             format!(
-                "ECS answers; if nothing runs there, `windlass node rm --force {name}` vouches for that"
+                "{cloud} answers; if nothing runs there, `windlass node rm --force {name}` vouches for that"
             ),
         ),
-        None => Reason::new(
+        (None, None) => Reason::new(
             ReasonCode::Starting,
             format!("the processor {name} has not said that it runs"),
             "the processor starts it, or says why not",
         ),
-        Some(why) => Reason::new(
+        (None, Some(why)) => Reason::new(
             ReasonCode::NodeSilent,
             format!("it may be running on the processor {name}, but {why}"),
             format!(

@@ -21,7 +21,7 @@ impl Context<'_> {
         let limits = crate::limits::unenforced(self.view, node, task);
         let why = crate::limits::reason(self.view, node, task);
         let text = format!("node {name} cannot enforce its limits of {limits}{why}");
-        let change = match self.view.state.node(node).and_then(|node| node.ecs()) {
+        let change = match self.view.state.node(node).and_then(|node| node.cloud()) {
             Some(_) => "submit it again without them, or for another node",
             None => "the node gets cgroups of its own, as `windlass help limits` describes",
         };

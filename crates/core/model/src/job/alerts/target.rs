@@ -123,21 +123,16 @@ impl AlertTarget {
     }
 
     /// Parses a receiver in one word: `ops`, `ann@example.org`, a URL, `slack:URL`,
-    /// `slack:secret:NAME` or `job:NAME`.
-    pub fn parse(text: &str) -> Result<AlertTarget, String> {
+    /// `slack:secret:NAME` or `job:NAME`. A URL alone gets the format of its host.
+    pub fn parse(text: &str, format_of: fn(&str) -> Format) -> Result<AlertTarget, String> {
         let (kind, rest) = text.split_once(':').unwrap_or(("", text));
         if let Ok(format) = kind.parse() {
             return Ok(AlertTarget::Webhook(Webhook::new(format, TextOrSecret::parse(rest))));
         }
         match kind {
             "http" | "https" => {
-                // These would refuse the JSON of Windlass, or show it as it is.
-                let format = match rest.trim_start_matches('/').split('/').next() {
-                    Some("hooks.slack.com") => Format::Slack,
-                    Some("discord.com") => Format::Discord,
-                    Some("ntfy.sh") => Format::Ntfy,
-                    _ => Format::Webhook,
-                };
+                let format =
+                    format_of(rest.trim_start_matches('/').split('/').next().unwrap_or(""));
                 Ok(AlertTarget::Webhook(Webhook::new(format, TextOrSecret::Text(text.to_owned()))))
             }
             "mail" | "mailto" => Ok(AlertTarget::mail(rest)),
@@ -214,14 +209,13 @@ mod tests {
             ("mailto:ann@example.org", "ann@example.org"),
             ("https://example.org/a@b", "webhook:hidden"),
             ("ntfy:https://example.org/topic", "ntfy:hidden"),
-            ("https://discord.com/api/webhooks/1/x", "discord:hidden"),
             ("slack:secret:url", "slack:secret:url"),
             ("job:team/next", "job:team/next"),
         ] {
-            assert_eq!(AlertTarget::parse(text).unwrap().to_string(), shown);
+            assert_eq!(AlertTarget::parse(text, |_| Format::Webhook).unwrap().to_string(), shown);
         }
         for bad in ["", "./notify.sh", "echo failed", "sms:123", "job:?"] {
-            assert!(AlertTarget::parse(bad).is_err(), "{bad}");
+            assert!(AlertTarget::parse(bad, |_| Format::Webhook).is_err(), "{bad}");
         }
     }
 }

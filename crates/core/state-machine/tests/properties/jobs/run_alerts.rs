@@ -2,6 +2,7 @@
 
 use model::definition::AlertKind::{self, Failed, Succeeded};
 use model::definition::{Alert, AlertTarget};
+use model::job::alerts::Format;
 use model::{JobDefinition, RunId, level};
 use proto::record::{self, EndWebhook, command::Kind};
 use state_machine::Answer;
@@ -10,7 +11,7 @@ use super::support::*;
 use crate::world::{World, rendered, restored};
 
 fn alert(on: AlertKind, receiver: &str) -> Alert {
-    let mut alert = Alert::new(on, AlertTarget::parse(receiver).unwrap());
+    let mut alert = Alert::new(on, AlertTarget::parse(receiver, |_| Format::Webhook).unwrap());
     alert.author.owner = "ann".into();
     alert
 }

@@ -66,7 +66,7 @@ struct ListArgs {
 #[command(after_help = "Exit codes: 0 if it was sent, 1 if it was refused.")]
 struct TestArgs {
     /// A name, a mail address, a URL, `slack:URL` or `slack:secret:NAME`
-    #[arg(value_parser = AlertTarget::parse)]
+    #[arg(value_parser = json::parse_receiver)]
     receiver: AlertTarget,
     /// Print JSON
     #[arg(long)]

@@ -32,7 +32,7 @@ pub(super) struct SetArgs {
     /// A mail address, a URL, `slack:URL` or `slack:secret:NAME`
     ///
     /// `discord:`, `teams:`, `ntfy:` and `webhook:` are written like `slack:`.
-    #[arg(value_parser = AlertTarget::parse)]
+    #[arg(value_parser = json::parse_receiver)]
     receiver: AlertTarget,
     /// Add a header to each request; VALUE may be `secret:NAME`
     #[arg(long = "header", value_name = "NAME=VALUE", value_parser = header)]

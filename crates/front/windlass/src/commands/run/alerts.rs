@@ -8,10 +8,10 @@ pub(super) struct AlertArgs {
     ///
     /// Also `discord:URL`, `teams:URL`, `ntfy:URL`, `job:NAME`, or a name from `windlass alert receivers`. `secret:NAME`
     /// can stand for the URL. The flag can be repeated; see `windlass help alerts`.
-    #[arg(long, value_name = "RECEIVER", value_parser = AlertTarget::parse)]
+    #[arg(long, value_name = "RECEIVER", value_parser = json::parse_receiver)]
     on_failure: Vec<AlertTarget>,
     /// Tell RECEIVER if it succeeds
-    #[arg(long, value_name = "RECEIVER", value_parser = AlertTarget::parse, hide_short_help = true)]
+    #[arg(long, value_name = "RECEIVER", value_parser = json::parse_receiver, hide_short_help = true)]
     on_success: Vec<AlertTarget>,
 }
 
