@@ -8,12 +8,6 @@ pub const SHORT_NAME: &str = "gpu";
 pub const WHOLE: u64 = 1000;
 /// The maximum number of GPUs of a node.
 pub const MAX: u64 = 64;
-/// The variable that tells a task who has made its GPUs: [`AMD`] or [`NVIDIA`].
-pub const VENDOR_VARIABLE: &str = "WINDLASS_GPU_VENDOR";
-/// A value of [`VENDOR_VARIABLE`].
-pub const AMD: &str = "amd";
-/// The other one.
-pub const NVIDIA: &str = "nvidia";
 
 /// Some GPUs of a node: one bit for each.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

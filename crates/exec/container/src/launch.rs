@@ -71,8 +71,8 @@ impl Task {
         let launch = Launch::decode(&launch[..]).ok()?;
         let number = |name| std::env::var(name).ok()?.parse().ok();
         let (run, task) = (RunId(launch.run), launch.task);
-        let element = Element { run, task, index: number("WINDLASS_INDEX")? };
-        let attempt = Attempt { element, number: number("WINDLASS_ATTEMPT")? };
+        let element = Element { run, task, index: number(task_variables::INDEX)? };
+        let attempt = Attempt { element, number: number(task_variables::ATTEMPT)? };
         let env = std::env::vars_os().filter(|(name, _)| name != LAUNCH).map(|(name, value)| {
             let bytes = name.as_bytes();
             (
@@ -98,11 +98,14 @@ impl Task {
         let name = if launch.dump_key.is_some() { state::DUMPED } else { &dir.name };
         let file = |kind| format!("{results_dir}/{name}.{kind}").into();
         let items = if launch.writes_items { file("items") } else { "/dev/null".into() };
-        env.extend([("WINDLASS_RESULT".into(), file("result")), ("WINDLASS_ITEMS".into(), items)]);
+        env.extend([
+            (task_variables::RESULT.into(), file("result")),
+            (task_variables::ITEMS.into(), items),
+        ]);
         if !launch.work_dir.is_empty() && !container.mounts_parts() {
             let (source, target) = (launch.work_dir.clone(), work_dir.to_owned());
             container.volumes.insert(0, Volume { source, target, read_only: false });
-            env.push(("WINDLASS_WORKDIR".into(), work_dir.into()));
+            env.push((task_variables::WORKDIR.into(), work_dir.into()));
             if !launch.cwd.starts_with('/') {
                 launch.cwd = format!("{work_dir}/{}", launch.cwd).trim_end_matches('/').to_owned();
             }

@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 use model::{Attempt, Element, Fence, NodeId, ProcessOptions, RunId};
 
 use crate::containment::{Containment, Error, Kind, Settings};
-use crate::env;
 use crate::spawn::{AttemptStart, ProcessTemplate, Spawned, Spawner};
 use crate::user::User;
 
@@ -72,7 +71,7 @@ impl BenchThread {
 
     fn run(mut self, count: u32, next_index: &AtomicU32) -> io::Result<BenchThread> {
         let env =
-            env::for_task(&User::own(), self.node_id, "/", std::iter::empty(), std::iter::empty());
+            task_variables::merge(User::own().variables("/").into_iter(), self.node_id.to_string());
         let command = ["/bin/true".to_owned()];
         let options = ProcessOptions::default();
         let template = ProcessTemplate::new(&command, &env, "", None, Fence(1), &options)

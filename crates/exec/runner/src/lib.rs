@@ -12,6 +12,5 @@ pub mod supervisor;
 pub mod bare;
 
 pub mod containment;
-pub mod env;
 pub mod spawn;
 pub mod user;

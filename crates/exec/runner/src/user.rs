@@ -41,6 +41,11 @@ pub enum Error {
 }
 
 impl User {
+    /// The variables that a task of this user has in `cwd`, unless its job sets them.
+    pub(crate) fn variables(&self, cwd: &str) -> Vec<task_variables::Variable> {
+        task_variables::defaults(&self.name, &self.home, &self.shell, cwd)
+    }
+
     /// The user that this process runs as.
     pub fn own() -> User {
         let uid = rustix::process::getuid().as_raw();

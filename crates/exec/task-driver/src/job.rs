@@ -72,13 +72,13 @@ impl Job {
         };
         let command = spec.command.into_iter().map(fill).collect();
         let own = [
-            ("WINDLASS_NODE_ID", Some(node.to_string())),
-            ("WINDLASS_ELEMENT", Some(attempt.element.uuid().to_string())),
-            ("WINDLASS_INDEX", Some(index)),
-            ("WINDLASS_ATTEMPT", Some(attempt.number.to_string())),
-            ("WINDLASS_FENCE", Some(start.fence.to_string())),
-            ("WINDLASS_ITEM", item),
-            ("WINDLASS_RESULT", Some("/dev/null".to_owned())),
+            (task_variables::NODE_ID, Some(node.to_string())),
+            (task_variables::ELEMENT, Some(attempt.element.uuid().to_string())),
+            (task_variables::INDEX, Some(index)),
+            (task_variables::ATTEMPT, Some(attempt.number.to_string())),
+            (task_variables::FENCE, Some(start.fence.to_string())),
+            (task_variables::ITEM, item),
+            (task_variables::RESULT, Some("/dev/null".to_owned())),
         ];
         let own = own.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
         let given = spec.env.into_iter().chain(start.env.clone());

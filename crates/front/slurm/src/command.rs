@@ -9,7 +9,7 @@ use clap::{Arg, ArgAction, ArgMatches, Args, Command};
 use client::backoff::Backoff;
 use client::failure::Failure;
 use client::{Client, Target};
-use model::job::slurm::ALLOCATION;
+use task_variables::slurm::ALLOCATION;
 use tonic::Status;
 
 /// Clients choose their flags by this.

@@ -144,8 +144,8 @@ fn command(order: &Order, task: &Task) -> io::Result<Command> {
         let is_own = |(_, at): &(&str, u32)| order.gpus.is_empty() || order.gpus.contains(at);
         // With AMD, CUDA's variable counts within what that of ROCr has left.
         let is_relative = name == "CUDA_VISIBLE_DEVICES"
-            && std::env::var(model::gpus::VENDOR_VARIABLE)
-                .is_ok_and(|vendor| vendor == model::gpus::AMD);
+            && std::env::var(task_variables::gpus::VENDOR)
+                .is_ok_and(|vendor| vendor == task_variables::gpus::AMD);
         let own = all.split(',').zip(0..).filter(is_own).zip(0..).map(|((id, _), at): (_, u32)| {
             if is_relative { at.to_string() } else { id.to_owned() }
         });

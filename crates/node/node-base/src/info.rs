@@ -26,7 +26,7 @@ pub struct Info {
     /// Counted resources for tasks.
     pub counted: Counted,
     /// What tasks are told about the GPUs among them.
-    pub gpus: reactor::worker::Gpus,
+    pub gpus: task_variables::gpus::Gpus,
     /// How many tasks can run at once, whatever they reserve; `None` if there is no such limit.
     pub tasks_max: Option<u64>,
     /// The roles that the node takes.

@@ -37,7 +37,7 @@ pub fn issue(secrets: &Secrets, message: &mut ToWorker) {
         if let (Some(token), Some(spec)) = (assignment.token.take(), &mut assignment.spec) {
             let value = text(secrets, &token.encode_to_vec()).into_bytes();
             spec.secrets.push(Secret {
-                name: if token.is_for_gang { Gang::TOKEN_VARIABLE } else { "WINDLASS_TOKEN" }
+                name: if token.is_for_gang { Gang::TOKEN_VARIABLE } else { task_variables::TOKEN }
                     .to_owned(),
                 value,
                 ..Secret::default()

@@ -18,13 +18,6 @@ pub const ENVIRONMENT: &str = "WINDLASS_ENVIRONMENT";
 pub const ENVIRONMENT_BYTES_MAX: usize = 1 << 20;
 /// The maximum size of a script, as in Slurm.
 pub const SCRIPT_BYTES_MAX: usize = 4 << 20;
-/// The variable with a copy of the job's `SLURM_*`, without that prefix and separated by
-/// [`SEPARATOR`]. Snakemake removes the originals before it calls `srun`.
-pub const ALLOCATION: &str = "WINDLASS_ALLOCATION";
-/// Separates the entries of [`ALLOCATION`].
-pub const SEPARATOR: char = '\x1f';
-/// The variable with the path of the file in which the steps of an attempt note what they use.
-pub const STEPS: &str = "WINDLASS_STEPS";
 /// The name of the processes whose descendants are steps.
 pub const STEP_PARENT: &str = "srun";
 /// Indices of arrays are below this.

@@ -7,6 +7,7 @@
 mod ecs;
 mod providers;
 mod remote;
+mod slurm;
 mod traits;
 
 pub use ecs::{FARGATE_GRACE_MS_MAX, FARGATE_SIZE_MAX};

@@ -1,6 +1,7 @@
 //! The settings of a worker part.
 
 use model::{Counted, NodeId, Resources};
+use task_variables::gpus::Gpus;
 
 /// The settings of a worker part.
 #[derive(Clone, Debug)]
@@ -27,15 +28,4 @@ pub struct Config {
     pub host: String,
     /// Identifies this start of the daemon. Greater than that of any earlier start.
     pub life: u32,
-}
-
-/// The GPUs of a node.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Gpus {
-    /// What their driver calls them. Those beyond this list go by their number.
-    pub ids: Vec<String>,
-    /// Whether they are AMD's.
-    pub is_amd: bool,
-    /// How CUDA numbers them, if not by their place on the bus as NVIDIA's other tools do.
-    pub order: Option<String>,
 }

@@ -13,7 +13,7 @@ mod start;
 
 use std::collections::BTreeSet;
 
-pub use config::{Config, Gpus};
+pub use config::Config;
 use lease::{Lease, LeaseRequest};
 use model::{Attempt, Element, Load, Resources, RunId};
 use offer::OfferTimer;

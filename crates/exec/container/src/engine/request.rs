@@ -3,9 +3,10 @@
 use std::ffi::OsStr;
 use std::path::Path;
 
-use model::{Controllers, Limits, Volume, gpus};
+use model::{Controllers, Limits, Volume};
 use proto::supervisor::EngineTraits;
 use serde_json::{Value, json};
+use task_variables::gpus;
 
 use crate::launch::{RESULTS_DIR, Task};
 
@@ -25,8 +26,8 @@ pub(super) fn name(task: &Task) -> String {
 /// The body of the request; `None` if a text is not UTF-8.
 pub(super) fn create(task: &Task, results: &Path) -> Option<Value> {
     let (launch, container, traits) = (&task.launch, &task.container, task.traits());
-    let gpus = task.variable("WINDLASS_GPU").and_then(OsStr::to_str);
-    let has_amd_gpus = task.variable(gpus::VENDOR_VARIABLE) == Some(gpus::AMD.as_ref());
+    let gpus = task.variable(gpus::IDS).and_then(OsStr::to_str);
+    let has_amd_gpus = task.variable(gpus::VENDOR) == Some(gpus::AMD.as_ref());
     // NVIDIA's runtime passes only the chosen devices, and numbers them anew.
     let is_wrong = |name: &OsStr| gpus.is_some() && !has_amd_gpus && name == "CUDA_VISIBLE_DEVICES";
     let env = task.env.iter().filter(|(name, _)| !is_wrong(name));
@@ -175,11 +176,8 @@ mod tests {
     #[test]
     fn a_container_gets_only_the_gpus_of_its_attempt() {
         let of = |vendor, podman_version: &str| {
-            let env = [
-                ("WINDLASS_GPU", "1,3"),
-                ("CUDA_VISIBLE_DEVICES", "1,3"),
-                (gpus::VENDOR_VARIABLE, vendor),
-            ];
+            let env =
+                [("WINDLASS_GPU", "1,3"), ("CUDA_VISIBLE_DEVICES", "1,3"), (gpus::VENDOR, vendor)];
             let traits =
                 EngineTraits { podman_version: podman_version.into(), ..Default::default() };
             request(traits, Launch::default(), &env)

@@ -51,7 +51,7 @@ pub(super) fn enter(
         state::make_results_dir(scratch).map_err(cannot("make a directory for its results"))?;
     rustix::process::umask(Mode::from_raw_mode(0o022));
     let mut parts = Vec::new();
-    for device in devices(task.variable("WINDLASS_GPU").is_some()) {
+    for device in devices(task.variable(task_variables::gpus::IDS).is_some()) {
         parts.extend(detach(&device, &device, false).ok());
     }
     parts.extend(detach(Path::new("/sys"), Path::new("/sys"), true).ok());

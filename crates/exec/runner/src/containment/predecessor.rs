@@ -17,7 +17,6 @@ use super::kind::Kind;
 use super::mounts::cgroup_dirs;
 use super::v1::STATE;
 use super::{cgroupfs, nested_cgroups, procfs};
-use crate::env;
 use crate::spawn::Pid;
 
 /// The record's name in the data directory.
@@ -48,7 +47,7 @@ impl Predecessor {
                 }
             }
         }
-        let marked = weak.then(|| format!("{}={node_id}", env::NODE_ID));
+        let marked = weak.then(|| format!("{}={node_id}", task_variables::NODE_ID));
         Predecessor { cgroups, marked }
     }
 

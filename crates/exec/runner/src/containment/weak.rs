@@ -12,7 +12,6 @@ use std::io;
 use model::{Attempt, NodeId};
 
 use super::procfs::{self, Process};
-use crate::env;
 use crate::spawn::Pid;
 
 /// How often processes are listed again while they keep changing.
@@ -35,9 +34,9 @@ impl Tree {
     pub(super) fn set_main(&mut self, attempt: Attempt, main: Pid) {
         self.main = main;
         self.variables = vec![
-            format!("{}={}", env::NODE_ID, self.node_id),
-            format!("{}={}", env::ELEMENT, attempt.element.uuid()),
-            format!("{}={}", env::ATTEMPT, attempt.number),
+            format!("{}={}", task_variables::NODE_ID, self.node_id),
+            format!("{}={}", task_variables::ELEMENT, attempt.element.uuid()),
+            format!("{}={}", task_variables::ATTEMPT, attempt.number),
         ];
     }
 

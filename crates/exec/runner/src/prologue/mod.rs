@@ -41,18 +41,18 @@ fn prepare(words: Vec<OsString>) -> io::Result<Command> {
     let mut order = Vec::new();
     io::stdin().read_to_end(&mut order)?;
     let order = Prologue::decode(&order[..])?;
-    let (run, index) = (RunId(number("WINDLASS_RUN")), number("WINDLASS_INDEX"));
-    let name = variable(if order.is_slurm { "SLURM_JOB_NAME" } else { "WINDLASS_JOB" });
+    let (run, index) = (RunId(number(task_variables::RUN)), number(task_variables::INDEX));
+    let name = variable(if order.is_slurm { "SLURM_JOB_NAME" } else { task_variables::JOB });
     let values = Placeholders {
         id: if order.is_array { element_id(run, index) } else { run.0 },
         run: run.0,
         index: if order.is_slurm && !order.is_array { NO_INDEX } else { index },
         name: &name,
         user: &order.user,
-        node: &variable("WINDLASS_NODE_NAME"),
+        node: &variable(task_variables::NODE_NAME),
         ..Placeholders::default()
     };
-    let attempt: u32 = number(crate::env::ATTEMPT);
+    let attempt: u32 = number(task_variables::ATTEMPT);
     let open = |name: &str| open(name, &values, order.append || attempt > 1);
     let (output, error) = (open(&order.output)?, open(&order.error)?);
     copier::start(output, error, order.merge_output)?;

@@ -1,6 +1,6 @@
 //! The command of a job of `sbatch` or `srun`, with those of Slurm's variables that only its node knows.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, Write};
@@ -11,10 +11,12 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 use model::job::output::Placeholders;
-use model::job::slurm::{ALLOCATION, SEPARATOR, STEP_PARENT, STEPS};
+use model::job::slurm::STEP_PARENT;
 use proto::supervisor::Prologue;
 use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::io::{Errno, FdFlags, fcntl_dupfd_cloexec, fcntl_setfd};
+use task_variables::gang;
+use task_variables::slurm::{Attempt, STEPS};
 
 use super::variable;
 
@@ -41,49 +43,24 @@ pub(super) fn command(
         }
         None => Command::new(program),
     };
-    let mut all: BTreeMap<_, _> = (std::env::vars_os())
-        .filter_map(|(name, value)| {
-            Some((name.to_str()?.strip_prefix("SLURM_")?.to_owned(), value.into_string().ok()?))
-        })
-        .collect();
-    all.extend(variables(order, values, attempt).map(|(name, value)| (name.to_owned(), value)));
-    all.retain(|_, value| !value.contains(SEPARATOR));
-    let copy: String =
-        all.iter().map(|(name, value)| format!("{name}={value}{SEPARATOR}")).collect();
-    command.envs(all.iter().map(|(name, value)| (format!("SLURM_{name}"), value)));
-    command
-        .env("SLURMD_NODENAME", all["JOB_NODELIST"].split(',').next().unwrap_or(values.node))
-        .env(ALLOCATION, copy);
+    let given = std::env::vars_os()
+        .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+    let attempt = Attempt {
+        job_id: values.id,
+        element: order.is_array.then_some((values.run, values.index)),
+        number: attempt,
+        user: &order.user,
+        nodes: &node_list(values.node),
+    };
+    command.envs(attempt.variables(given));
     command.env(STEPS, in_memory("steps", b"")?);
     Ok(command)
-}
-
-fn variables(
-    order: &Prologue,
-    values: &Placeholders<'_>,
-    attempt: u32,
-) -> impl Iterator<Item = (&'static str, String)> {
-    let nodes = node_list(values.node);
-    let always = [
-        ("JOB_ID", values.id.to_string()),
-        ("JOBID", values.id.to_string()),
-        ("JOB_USER", order.user.clone()),
-        ("JOB_NODELIST", nodes.clone()),
-        ("NODELIST", nodes),
-    ];
-    let of_array =
-        [("ARRAY_JOB_ID", values.run.to_string()), ("ARRAY_TASK_ID", values.index.to_string())];
-    let restarts = (attempt > 1).then(|| ("RESTART_COUNT", (attempt - 1).to_string()));
-    always
-        .into_iter()
-        .chain(order.is_array.then_some(of_array).into_iter().flatten())
-        .chain(restarts)
 }
 
 /// Scripts connect to these names. Where they do not resolve, the addresses stand for them, unless
 /// those would make one node of several.
 fn node_list(own: &str) -> String {
-    let (names, hosts) = (variable("WINDLASS_GANG_NODES"), variable("WINDLASS_GANG_HOSTS"));
+    let (names, hosts) = (variable(gang::NODES), variable(gang::HOSTS));
     if names.is_empty() {
         return own.to_owned();
     }

@@ -7,6 +7,16 @@
 //!
 //! All signals must be blocked, because a handler must never run in the child. A process is killed
 //! when the thread that spawned it ends, so this thread must not end before the supervisor does.
+//!
+//! A task starts with its variables; a session of its own; standard input from
+//! `/dev/null`, standard output and error in pipes, and no other descriptors; the job's working
+//! directory, or `/`; umask 022; all signals at their defaults and unblocked; `oom_score_adj` 0;
+//! and the supervisor's nice value and limits, except for a soft limit of
+//! [`crate::spawn::FILES_SOFT`] open files.
+//!
+//! Its [`model::ProcessOptions`] can change some of this: standard input is then a file in memory,
+//! standard error goes to the pipe of standard output, and umask, nice value and limits are those
+//! of the task.
 
 mod child;
 mod replace;
@@ -67,7 +77,7 @@ pub struct AttemptStart {
 }
 
 impl AttemptStart {
-    /// The start of this attempt; `item` becomes the variable [`crate::env::ITEM`]. It must not
+    /// The start of this attempt; `item` becomes the variable [`task_variables::ITEM`]. It must not
     /// have a NUL byte, but need not be UTF-8.
     pub fn new(attempt: Attempt, item: Option<Box<[u8]>>) -> AttemptStart {
         AttemptStart { attempt, item, pid: AtomicI32::new(0) }

@@ -13,8 +13,6 @@ use std::sync::Arc;
 
 use model::{Attempt, Element, Results};
 
-use crate::env;
-
 /// Where the attempts of a task write their results.
 #[derive(Clone, Debug)]
 pub struct ResultFiles {
@@ -30,7 +28,7 @@ impl ResultFiles {
     /// The variables with the paths, each as `NAME=VALUE`.
     pub(super) fn variables(&self, attempt: Attempt) -> [Vec<u8>; 2] {
         let items = if self.has_items { self.path(attempt, "items") } else { b"/dev/null".into() };
-        [(env::RESULT, self.path(attempt, "result")), (env::ITEMS, items)]
+        [(task_variables::RESULT, self.path(attempt, "result")), (task_variables::ITEMS, items)]
             .map(|(name, path)| [name.as_bytes(), b"=", &path].concat())
     }
 
@@ -42,9 +40,11 @@ impl ResultFiles {
 
     /// Reads and removes the files of an attempt whose processes are gone.
     pub fn take(&self, attempt: Attempt) -> Results {
-        let result = self.take_file(attempt, "result", env::RESULT, Results::RESULT_BYTES_MAX);
+        let result =
+            self.take_file(attempt, "result", task_variables::RESULT, Results::RESULT_BYTES_MAX);
         let items = self.has_items.then(|| {
-            let written = self.take_file(attempt, "items", env::ITEMS, Results::ITEMS_BYTES_MAX);
+            let written =
+                self.take_file(attempt, "items", task_variables::ITEMS, Results::ITEMS_BYTES_MAX);
             written.map(Option::unwrap_or_default)
         });
         match (result, items.transpose()) {

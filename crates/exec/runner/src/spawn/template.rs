@@ -11,7 +11,6 @@ use super::replace::{ReplacedWord, replacement};
 use super::results::ResultFiles;
 use super::stdin::StdinFile;
 use super::ulimits::RawUlimit;
-use crate::env;
 use crate::user::User;
 
 /// The file mode creation mask, unless the task sets one.
@@ -217,13 +216,14 @@ impl ExecPointers {
     }
 
     fn add_attempt_variables(&mut self, attempt: Attempt, fence: Fence, item: Option<&[u8]>) {
-        const COUNT: usize = env::ATTEMPT_VARIABLES.len();
+        const COUNT: usize = task_variables::OF_ATTEMPT.len();
         let element = attempt.element;
         let values: [&dyn Display; COUNT - 1] =
             [&element.uuid(), &element.index, &attempt.number, &fence];
         self.attempt_env.clear();
         let mut starts = [0; COUNT];
-        for ((start, name), value) in starts.iter_mut().zip(env::ATTEMPT_VARIABLES).zip(values) {
+        for ((start, name), value) in starts.iter_mut().zip(task_variables::OF_ATTEMPT).zip(values)
+        {
             *start = self.attempt_env.len();
             write!(self.attempt_env, "{name}={value}\0")
                 .expect("writing to a vector does not fail");
@@ -231,7 +231,7 @@ impl ExecPointers {
         // The item is the last variable. It may be missing, and need not be UTF-8.
         starts[COUNT - 1] = self.attempt_env.len();
         if let Some(item) = item {
-            for part in [env::ITEM.as_bytes(), b"=", item, b"\0"] {
+            for part in [task_variables::ITEM.as_bytes(), b"=", item, b"\0"] {
                 self.attempt_env.extend_from_slice(part);
             }
         }

@@ -6,7 +6,7 @@ use super::*;
 
 fn template(command: &[&str], options: &ProcessOptions) -> ProcessTemplate {
     let command: Vec<String> = command.iter().map(|word| (*word).to_owned()).collect();
-    let env = [("PATH".to_owned(), crate::env::PATH.to_owned())];
+    let env = [("PATH".to_owned(), task_variables::PATH.to_owned())];
     ProcessTemplate::new(&command, &env, "", None, Fence(1), options).unwrap()
 }
 

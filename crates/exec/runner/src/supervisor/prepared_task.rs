@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use container::StateDir;
-use model::{Checkpoint, Fence, Limits, NodeId, NotStarted, ProcessOptions, SignalTarget};
+use model::{
+    Checkpoint, Container, Fence, Limits, NodeId, NotStarted, ProcessOptions, SignalTarget,
+};
 use prost::Message;
 use proto::job::{Runner, Task, Variable};
 use proto::supervisor::{Launch, Prologue, Staged, Start};
@@ -15,7 +17,6 @@ use super::prologue;
 use super::result_dirs::ResultDirs;
 use super::stdin_files::StdinFiles;
 use crate::containment::Settings;
-use crate::env;
 use crate::spawn::ProcessTemplate;
 use crate::user::User;
 
@@ -81,14 +82,18 @@ impl PreparedTask {
         let (fence, mut container) = (Fence(start.fence), None);
         let (of_job, mut of_daemon) = (pairs(std::mem::take(&mut spec.env)), start.env);
         let checkpoint = spec.checkpoint.as_deref().map(Checkpoint::from);
+        let merge =
+            |all: &mut dyn Iterator<Item = _>| task_variables::merge(all, host.node_id.to_string());
         let template = if spec.container.is_some() || checkpoint.is_some_and(|own| own.criu) {
             let (task, launch) =
                 ContainerTask::new(&host.containers, &spec, &options, (&user, changes), staged);
             let (node_id, weight) = (host.node_id.to_string(), settings.weight);
             let launch = Launch { node_id, run: start.run, task: start.task, weight, ..launch };
+            let all = of_job.chain(pairs(of_daemon));
             let env = match spec.container {
-                Some(_) => env::for_container(host.node_id, of_job, pairs(of_daemon)),
-                None => env::for_task(&user, host.node_id, &spec.cwd, of_job, pairs(of_daemon)),
+                // Its image has the defaults.
+                Some(_) => merge(&mut all.filter(|(name, _)| name != Container::REGISTRY_VARIABLE)),
+                None => merge(&mut user.variables(&spec.cwd).into_iter().chain(all)),
             };
             let env = container::shim_environment(&launch, env.into_iter());
             (settings, container) = (task.settings(settings), Some(Arc::new(task)));
@@ -97,7 +102,8 @@ impl PreparedTask {
         } else {
             add_directories(staged, &mut spec.cwd, &mut of_daemon);
             let of_job = prologue::take_exported(&mut of_daemon).into_iter().chain(of_job);
-            let env = env::for_task(&user, host.node_id, &spec.cwd, of_job, pairs(of_daemon));
+            let defaults = user.variables(&spec.cwd).into_iter();
+            let env = merge(&mut defaults.chain(of_job).chain(pairs(of_daemon)));
             let (user, has_items) =
                 (changes.then_some(user), spec.graph.is_some_and(|graph| graph.writes_items));
             let results = host.result_dirs.files(user.as_ref(), has_items);
@@ -152,7 +158,7 @@ fn add_directories(staged: Staged, cwd: &mut String, of_daemon: &mut Vec<Variabl
         if !cwd.starts_with('/') {
             *cwd = format!("{}/{cwd}", staged.dir).trim_end_matches('/').to_owned();
         }
-        of_daemon.push(Variable { name: env::WORKDIR.to_owned(), value: staged.dir });
+        of_daemon.push(Variable { name: task_variables::WORKDIR.to_owned(), value: staged.dir });
     }
     if !staged.checkpoint_dir.is_empty() {
         let name = Checkpoint::VARIABLE.to_owned();

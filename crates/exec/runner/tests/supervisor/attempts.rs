@@ -61,7 +61,7 @@ fn a_process_starts_with_exactly_what_is_documented() {
     found.sort_unstable();
     let own = runner::user::User::own();
     let mut expected = vec![
-        format!("PATH={}", runner::env::PATH),
+        format!("PATH={}", task_variables::PATH),
         format!("HOME={}", own.home),
         format!("USER={}", own.name),
         format!("LOGNAME={}", own.name),

@@ -169,7 +169,7 @@ fn exported(flags: &JobFlags, task: &mut TaskSpec) -> Result<(Vec<String>, Strin
                 .hint("unset it, or name the others with `--export`"));
         };
         // They describe the job that this one is submitted from.
-        let is_of_job = std::env::var_os(model::job::slurm::ALLOCATION).is_some()
+        let is_of_job = std::env::var_os(task_variables::slurm::ALLOCATION).is_some()
             && (name.starts_with("SLURM_") || name.ends_with("_VISIBLE_DEVICES"));
         if !is_of_job && !matches!(name, "PWD" | "SLURMD_NODENAME") {
             all.extend([name, "=", value, "\0"]);

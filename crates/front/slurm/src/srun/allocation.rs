@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::job::slurm::{ALLOCATION, SEPARATOR};
+use task_variables::slurm::{ALLOCATION, SEPARATOR};
 
 use crate::forms::{amounts, hosts};
 use crate::job::JobFlags;

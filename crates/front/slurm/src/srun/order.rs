@@ -5,8 +5,9 @@ use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
 use client::failure::Failure;
 use model::job::output::Placeholders;
-use model::job::slurm::{ALLOCATION, NO_INDEX};
+use model::job::slurm::NO_INDEX;
 use proto::step::{Order, Task};
+use task_variables::slurm::ALLOCATION;
 
 use super::allocation::{Allocation, Share, Step};
 use super::flags::Flags;

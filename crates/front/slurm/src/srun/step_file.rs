@@ -6,7 +6,8 @@ use std::fs::File;
 use std::io::{self, Seek, Write};
 use std::time::Duration;
 
-use model::job::slurm::{STEP_PARENT, STEPS};
+use model::job::slurm::STEP_PARENT;
+use task_variables::slurm::STEPS;
 
 use super::allocation::{Allocation, Share, Step};
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use model::{Counted, gpus};
-use reactor::worker::Gpus;
+use task_variables::gpus::Gpus;
 
 /// The PCI id of AMD.
 const AMD: &str = "0x1002";

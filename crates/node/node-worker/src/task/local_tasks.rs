@@ -81,7 +81,7 @@ impl LocalTasks {
             return;
         };
         // The node's own variables come after the secrets, which may have any name.
-        let job = start.env.iter().rfind(|variable| variable.name == "WINDLASS_JOB");
+        let job = start.env.iter().rfind(|variable| variable.name == task_variables::JOB);
         let task = start.spec.as_ref().map_or("", |spec| &spec.name);
         forwarder.starts(
             model::RunId(start.run),

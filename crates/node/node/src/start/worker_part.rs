@@ -64,17 +64,13 @@ fn children_env(config: &Config, authority: &str) -> Vec<(String, String)> {
     let api = &config.local_api;
     let scheme = if api.certificate.is_some() { "https" } else { "http" };
     let program = std::env::current_exe().unwrap_or_default();
-    let directory = program.parent().and_then(|dir| dir.to_str()).filter(|dir| !dir.contains(':'));
+    let directory = program.parent().and_then(|dir| dir.to_str());
     let certificate = api.certificate.as_ref().map(|certificate| match certificate {
         ApiCertificate::Issued => authority.to_owned(),
         ApiCertificate::File(path) => path.display().to_string(),
     });
-    let variables = [
-        ("WINDLASS_NODE", Some(format!("{scheme}://{}", api.address))),
-        ("WINDLASS_NODE_CERT", certificate),
-        ("PATH", directory.map(|directory| format!("{}:{directory}", runner::env::PATH))),
-    ];
-    variables.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
+    let url = format!("{scheme}://{}", api.address);
+    task_variables::to_call_node(&url, certificate.as_deref(), directory)
 }
 
 /// Starts the worker part. `life` tells this start of the daemon from earlier ones.

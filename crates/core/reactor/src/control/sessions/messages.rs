@@ -85,6 +85,13 @@ pub(super) fn assignments(
                 limits.memory_bytes.max(live.map_or(0, |live| live.raised_memory_bytes));
         }
         let attempt = Attempt { element: Element { run: id, task, index }, number };
+        let token = spec.has_token().then(|| TaskToken {
+            attempt: Some(attempt.into()),
+            fence: fence.0,
+            owner: run.spec.owner.clone(),
+            run_as: run.spec.run_as.clone(),
+            ..for_node.token_scope()
+        });
         gang::prepare(state, run, attempt, &mut for_node);
         let count = items.len();
         assignments.push(Assignment {
@@ -98,14 +105,7 @@ pub(super) fn assignments(
             run_as: run.spec.run_as.clone(),
             stdin: None,
             gpus: assigned.map_or(0, |assigned| assigned.gpus.0),
-            token: spec.has_token().then(|| TaskToken {
-                is_for_gang: spec.gang.is_some() && spec.process.slurm.is_none(),
-                is_for_slurm: spec.process.slurm.is_some(),
-                attempt: Some(attempt.into()),
-                fence: fence.0,
-                owner: run.spec.owner.clone(),
-                run_as: run.spec.run_as.clone(),
-            }),
+            token,
         });
         (rest, seq) = (&rest[count..], seq + count as u64);
     }
@@ -148,7 +148,7 @@ fn task_for_node(state: &State, run: &Run, position: TaskPosition, ordinal: u32)
     );
     if let Some(source) = run.spec.source.as_ref().filter(|source| source.tick_ms > 0) {
         let value = instant::rfc3339_seconds(source.tick_ms);
-        task.env.push(job::Variable { name: "WINDLASS_TICK".to_owned(), value });
+        task.env.push(job::Variable { name: task_variables::TICK.to_owned(), value });
     }
     task
 }

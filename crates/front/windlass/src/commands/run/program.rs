@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use client::addr::Address;
 use model::words::shell_line;
 use proto::job::Task;
-use runner::env::PATH;
+use task_variables::PATH;
 
 /// How much of a script's first line is read.
 const FIRST_LINE_BYTES: usize = 256;
