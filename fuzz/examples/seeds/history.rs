@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use history::{AttemptFact, ElementsEnd, Fact, History, Profile, RunFact, RunHead, Settings};
-use model::{Cause, Ending, Fence, NodeId, Outcome, RangeSet, RunId, TaskState};
+use model::{Actor, Cause, Ending, Fence, NodeId, Outcome, RangeSet, RunId, TaskState};
 use uuid::Uuid;
 
 const NOW_MS: u64 = 1_790_000_000_000;
@@ -42,7 +42,7 @@ pub(crate) fn all() -> io::Result<Vec<(&'static str, String, Vec<u8>)>> {
 fn part(directory: &Path) -> io::Result<Vec<u8>> {
     let history =
         History::open(directory, Settings::default()).expect("an empty directory is a history");
-    let because = Arc::new(Cause::new("user:ann", "enough"));
+    let because = Arc::new(Cause::new(Actor::parse("user:ann"), "enough"));
     let end = ElementsEnd { state: TaskState::Canceled, because, ended_ms: NOW_MS };
     let rest = Fact::Elements {
         run: RunId(2),

@@ -8,6 +8,7 @@
 
 mod named;
 
+mod cause;
 mod controllers;
 pub mod counted;
 pub mod definition;
@@ -26,8 +27,10 @@ pub mod selector;
 pub mod state;
 pub mod tick;
 
+mod node_state;
 mod occupancy;
 pub mod outcome;
+mod reason_code;
 pub mod slots;
 pub mod usage;
 
@@ -42,6 +45,7 @@ pub mod text;
 mod time_basis;
 pub mod words;
 
+pub use cause::{Actor, Cause};
 pub use controllers::Controllers;
 pub use counted::Counted;
 pub use definition::{JobDefinition, JobId, Moment, ScheduleId, ScheduleSpec};
@@ -63,18 +67,20 @@ pub use lease::{
     LEASE_MARGIN_MS, LEASE_MS_DEFAULT, LEASE_MS_MAX, LEASE_MS_MIN, lease_heartbeat_ms,
     lease_kill_ms, lease_term_ms,
 };
+pub use node_state::{MemberState, NodeState};
 pub use occupancy::Occupancy;
 pub use outcome::{Ending, NotStarted, Outcome, OutputRef, RemoteJob, StopCause};
 pub use quota::{Amounts, Quota};
 pub use ranges::RangeSet;
 pub use rare::Rare;
+pub use reason_code::ReasonCode;
 pub use refused::{Missing, Refused, split_hint};
 pub use resources::Resources;
 pub use results::{Artifacts, ItemList, Results};
 pub use role::Role;
 pub use roles::Roles;
 pub use selector::{RunSelector, Selector};
-pub use state::{Cause, TaskState};
+pub use state::TaskState;
 pub use tick::{TickOutcome, TickRecord, Trigger};
 pub use time_basis::TimeBasis;
 pub use usage::{Load, Oom, Usage};

@@ -1,6 +1,8 @@
 //! Defines enums whose values have a name in the API, the command line and the documentation.
 
-/// Defines an enum with `ALL`, `name`, `Display` and `FromStr`.
+/// Defines an enum with `ALL`, `name`, `Display` and `FromStr`. A message of the API has the name, and can be compared
+/// with a value: `run.state == TaskState::Queued`.
+#[macro_export]
 macro_rules! named_enum {
     ($(#[$meta:meta])* $type:ident { $($(#[$doc:meta])* $value:ident = $name:literal,)* }) => {
         $(#[$meta])*
@@ -10,8 +12,8 @@ macro_rules! named_enum {
         }
 
         impl $type {
-            /// All values.
-            pub const ALL: &[$type] = &[$($type::$value,)*];
+            /// All values, in their order.
+            pub const ALL: [$type; [$($name),*].len()] = [$($type::$value,)*];
 
             /// The name used in the API, the command line and the documentation.
             pub fn name(self) -> &'static str {
@@ -27,14 +29,18 @@ macro_rules! named_enum {
             }
         }
 
+        impl PartialEq<$type> for String {
+            fn eq(&self, value: &$type) -> bool {
+                self == value.name()
+            }
+        }
+
         impl std::str::FromStr for $type {
             type Err = ();
 
             fn from_str(name: &str) -> Result<$type, ()> {
-                $type::ALL.iter().copied().find(|value| value.name() == name).ok_or(())
+                $type::ALL.into_iter().find(|value| value.name() == name).ok_or(())
             }
         }
     };
 }
-
-pub(crate) use named_enum;

@@ -17,61 +17,43 @@
 //! never stored; it is shown for a running element whose node does not respond. Final states never
 //! change.
 
-use std::fmt;
-use std::str::FromStr;
+use crate::named_enum;
 
-/// The state of an element, as shown in the API, the command line and the documentation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum TaskState {
-    /// It waits for other tasks or runs, or for an approval.
-    Waiting,
-    /// It waits for a node or for its next retry.
-    Queued,
-    /// It has been assigned to a node, which has not confirmed the start yet.
-    Scheduled,
-    /// Its process is running.
-    Running,
-    /// A stop was requested, but its processes have not ended yet.
-    Stopping,
-    /// It was last known to run on a node that does not respond.
-    Unknown,
-    /// It ended with exit code 0 or another success code.
-    Succeeded,
-    /// It ended with any other exit code, or was killed by a signal.
-    Failed,
-    /// It exceeded a timeout.
-    TimedOut,
-    /// It was cancelled.
-    Canceled,
-    /// Its attempt was lost, and it may not be retried.
-    Lost,
-    /// It will never run: its start was refused, or it was not placed in time.
-    Dead,
-    /// Its condition was false, or its rule could no longer hold although no parent had failed.
-    Skipped,
-    /// It did not run because a parent has failed.
-    UpstreamFailed,
+named_enum! {
+    /// The state of an element. They stand in the order in which it passes through them.
+    TaskState {
+        /// It waits for other tasks or runs, or for an approval.
+        Waiting = "waiting",
+        /// It waits for a node or for its next retry.
+        Queued = "queued",
+        /// It has been assigned to a node, which has not confirmed the start yet.
+        Scheduled = "scheduled",
+        /// Its process is running.
+        Running = "running",
+        /// A stop was requested, but its processes have not ended yet.
+        Stopping = "stopping",
+        /// It was last known to run on a node that does not respond.
+        Unknown = "unknown",
+        /// It ended with exit code 0 or another success code.
+        Succeeded = "succeeded",
+        /// It ended with any other exit code, or was killed by a signal.
+        Failed = "failed",
+        /// It exceeded a timeout.
+        TimedOut = "timed_out",
+        /// It was cancelled.
+        Canceled = "canceled",
+        /// Its attempt was lost, and it may not be retried.
+        Lost = "lost",
+        /// It will never run: its start was refused, or it was not placed in time.
+        Dead = "dead",
+        /// Its condition was false, or its rule could no longer hold although no parent had failed.
+        Skipped = "skipped",
+        /// It did not run because a parent has failed.
+        UpstreamFailed = "upstream_failed",
+    }
 }
 
 impl TaskState {
-    /// All states, in the order an element passes through them.
-    pub const ALL: [TaskState; 14] = [
-        TaskState::Waiting,
-        TaskState::Queued,
-        TaskState::Scheduled,
-        TaskState::Running,
-        TaskState::Stopping,
-        TaskState::Unknown,
-        TaskState::Succeeded,
-        TaskState::Failed,
-        TaskState::TimedOut,
-        TaskState::Canceled,
-        TaskState::Lost,
-        TaskState::Dead,
-        TaskState::Skipped,
-        TaskState::UpstreamFailed,
-    ];
-
     /// The final states that count as a failure: all but `succeeded` and `skipped`.
     pub const UNSUCCESSFUL: &[TaskState] = &[
         TaskState::Failed,
@@ -105,6 +87,11 @@ impl TaskState {
         TaskState::UNSUCCESSFUL.contains(&self)
     }
 
+    /// Whether this is a final state that nobody has asked for, and that a parent is not to blame for.
+    pub fn is_failure(self) -> bool {
+        matches!(self, TaskState::Failed | TaskState::TimedOut | TaskState::Lost | TaskState::Dead)
+    }
+
     /// Whether this state is final.
     pub fn is_final(self) -> bool {
         self >= TaskState::Succeeded
@@ -125,55 +112,5 @@ impl TaskState {
             TaskState::UpstreamFailed => TaskState::Failed,
             other => other,
         }
-    }
-
-    /// The name used in the API, the command line and the documentation.
-    pub fn name(self) -> &'static str {
-        match self {
-            TaskState::Waiting => "waiting",
-            TaskState::Queued => "queued",
-            TaskState::Scheduled => "scheduled",
-            TaskState::Running => "running",
-            TaskState::Stopping => "stopping",
-            TaskState::Unknown => "unknown",
-            TaskState::Succeeded => "succeeded",
-            TaskState::Failed => "failed",
-            TaskState::TimedOut => "timed_out",
-            TaskState::Canceled => "canceled",
-            TaskState::Lost => "lost",
-            TaskState::Dead => "dead",
-            TaskState::Skipped => "skipped",
-            TaskState::UpstreamFailed => "upstream_failed",
-        }
-    }
-}
-
-impl fmt::Display for TaskState {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.name())
-    }
-}
-
-impl FromStr for TaskState {
-    type Err = ();
-
-    fn from_str(name: &str) -> Result<TaskState, ()> {
-        TaskState::ALL.into_iter().find(|state| state.name() == name).ok_or(())
-    }
-}
-
-/// Who or what caused a change, and why.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Cause {
-    /// `user:NAME`, `timeout`, `node-lost`, `supervisor-lost`, `down`, `drain`, `node:NAME`, …
-    pub actor: String,
-    /// A description; may be empty.
-    pub reason: String,
-}
-
-impl Cause {
-    /// Creates a cause.
-    pub fn new(actor: impl Into<String>, reason: impl Into<String>) -> Cause {
-        Cause { actor: actor.into(), reason: reason.into() }
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::definition::{Moment, ScheduleId};
 use crate::ids::RunId;
-use crate::named::named_enum;
+use crate::named_enum;
 
 /// An entry of the ledger: one tick, or consecutive ticks that did not run for the same reason.
 #[derive(Clone, Debug, PartialEq, Eq)]

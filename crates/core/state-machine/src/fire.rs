@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{Cause, RangeSet, RunId, StopCause, TaskPosition, TaskState, text};
+use model::{Actor, Cause, RangeSet, RunId, StopCause, TaskPosition, TaskState, text};
 
 use crate::command;
 use crate::context::Context;
@@ -61,7 +61,7 @@ fn approval(state: &mut State, context: &mut Context, run: RunId, position: Task
         wanted: &of.tasks[position as usize].blocked,
         state: end,
         stop: None,
-        because: &Arc::new(Cause::new("timeout", &why)),
+        because: &Arc::new(Cause::new(Actor::Timeout, &why)),
         failure: (if end == TaskState::Dead { 125 } else { 124 }, &format!("{end}: {why}")),
     };
     termination::terminate_elements(state, context, &termination);
@@ -80,7 +80,10 @@ fn pending(state: &mut State, context: &mut Context, run: RunId, position: TaskP
         wanted: &wanted,
         state: TaskState::Dead,
         stop: None,
-        because: &Arc::new(Cause::new("timeout", "no node took it within its pending timeout")),
+        because: &Arc::new(Cause::new(
+            Actor::Timeout,
+            "no node took it within its pending timeout",
+        )),
         failure: (125, "dead: no node took it within its pending timeout"),
     };
     let (ended, _) = termination::terminate_elements(state, context, &termination);
@@ -100,7 +103,7 @@ fn total(state: &mut State, context: &mut Context, run: RunId, position: TaskPos
         wanted: &wanted,
         state: TaskState::TimedOut,
         stop: Some(StopCause::Deadline),
-        because: &Arc::new(Cause::new("timeout", "it took longer than its total timeout")),
+        because: &Arc::new(Cause::new(Actor::Timeout, "it took longer than its total timeout")),
         failure: (124, "timed_out: took longer than its total timeout"),
     };
     termination::terminate_elements(state, context, &termination);
@@ -128,7 +131,7 @@ fn run_limit(state: &mut State, context: &mut Context, id: RunId) {
     };
     run.abandon_children("the time limit of its parent has passed", is_finally);
     context.unsettled.insert(id);
-    let because = &Arc::new(Cause::new("timeout", why));
+    let because = &Arc::new(Cause::new(Actor::Timeout, why));
     for (of, task) in spec.tasks.iter().zip(0..).filter(|(of, _)| of.graph.is_finally == is_finally)
     {
         let (wanted, stop) = (&of.ordinals(None), Some(StopCause::Deadline));

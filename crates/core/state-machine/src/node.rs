@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use imbl::{OrdMap, OrdSet};
 use model::{
-    Capabilities, Cause, Counted, GpuSet, GpuUse, NodeId, Resources, RunId, SupervisorId,
+    Actor, Capabilities, Cause, Counted, GpuSet, GpuUse, NodeId, Resources, RunId, SupervisorId,
     TaskPosition, level,
 };
 use proto::foreign::{Cloud, Remote, Takes};
@@ -145,7 +145,7 @@ impl Drain {
     pub(crate) fn because(&self, node: &str) -> Cause {
         let Cause { actor, reason } = &self.because;
         let colon = if reason.is_empty() { "" } else { ": " };
-        Cause::new("drain", format!("node {node} is drained by {actor}{colon}{reason}"))
+        Cause::new(Actor::Drain, format!("node {node} is drained by {actor}{colon}{reason}"))
     }
 }
 

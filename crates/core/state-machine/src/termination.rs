@@ -4,7 +4,8 @@
 use std::sync::Arc;
 
 use model::{
-    Attempt, Cause, Element, NodeId, Outcome, RangeSet, RunId, StopCause, TaskPosition, TaskState,
+    Actor, Attempt, Cause, Element, NodeId, Outcome, RangeSet, RunId, StopCause, TaskPosition,
+    TaskState,
 };
 
 use crate::context::Context;
@@ -189,7 +190,7 @@ pub(crate) fn if_too_many_failed(
         wanted: &wanted,
         state: TaskState::Canceled,
         stop: Some(StopCause::Cancel),
-        because: &Arc::new(Cause::new("max-failed", reason)),
+        because: &Arc::new(Cause::new(Actor::MaxFailed, reason)),
         failure: (Outcome::CANCELED_EXIT_CODE, "canceled: too many others failed"),
     };
     terminate_elements(state, context, &termination);

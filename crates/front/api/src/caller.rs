@@ -7,7 +7,7 @@
 
 use http::Extensions;
 use model::job::limits::{NAME_BYTES_MAX, REASON_BYTES_MAX};
-use model::{Cause, JobSpec, Parent, Role};
+use model::{Actor, Cause, JobSpec, Parent, Role};
 use node_services::traces::SpanRef;
 use node_services::{Refused, TaskCaller, TokenStatus};
 
@@ -176,7 +176,7 @@ impl Caller {
             let why = format!("reason: must be at most {REASON_BYTES_MAX} bytes");
             return Err(Refused::Invalid(why));
         }
-        Ok(Cause { actor: self.resolve_actor(claimed)?, reason })
+        Ok(Cause { actor: Actor::parse(self.resolve_actor(claimed)?), reason })
     }
 
     /// The owner of a run that this caller submits.
@@ -282,7 +282,7 @@ mod tests {
     fn reason_and_actor_are_limited_in_length() {
         let cause =
             |actor, reason: usize| caller(Role::Admin, &[]).cause(actor, "x".repeat(reason));
-        assert_eq!(cause("", REASON_BYTES_MAX).unwrap().actor, "token:ci");
+        assert_eq!(cause("", REASON_BYTES_MAX).unwrap().actor.to_string(), "token:ci");
         assert!(cause("", REASON_BYTES_MAX + 1).is_err());
         let long = format!("user:{}", "x".repeat(NAME_BYTES_MAX));
         assert!(Caller::from_data_directory().resolve_actor(&long).is_err());

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use model::{Role, Roles};
+use model::{MemberState, Role, Roles};
 use node_services::{AuthorityCertificate, ClusterStatus, MemberStatus, NewJoinToken, Refused};
 use proto::api::*;
 
@@ -98,10 +98,10 @@ fn etcd_to_message(store: node_services::StoreStatus) -> proto::api::EtcdStatus 
 
 fn member_to_message(status: &ClusterStatus, member: &MemberStatus) -> ClusterMember {
     let state = match member.silent_ms {
-        _ if status.leader == Some(member.node) => "leads",
-        _ if member.lost => "lost",
-        _ if member.is_silent() => "silent",
-        Some(_) => "follows",
+        _ if status.leader == Some(member.node) => MemberState::Leads.name(),
+        _ if member.lost => MemberState::Lost.name(),
+        _ if member.is_silent() => MemberState::Silent.name(),
+        Some(_) => MemberState::Follows.name(),
         None => "",
     };
     ClusterMember {

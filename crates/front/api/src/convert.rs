@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use model::{JobDefinition, JobGraph, JobSpec, TaskSpec, TaskState};
+use model::{JobDefinition, JobGraph, JobSpec, NodeState, TaskSpec, TaskState};
 use node_services::{Refused, query};
 use proto::{api, job};
 
@@ -206,7 +206,7 @@ pub(crate) fn node(node: query::NodeStatus) -> api::NodeStatus {
     api::NodeStatus {
         id: node.id.to_string(),
         name: node.name,
-        state: node.state.to_owned(),
+        state: node.state.to_string(),
         reason: node.reason,
         capacity: Some(proto::resources(node.capacity, &node.counted)),
         reserved: Some(proto::resources(node.reserved, &node.counted_in_use)),
@@ -229,7 +229,7 @@ pub(crate) fn node(node: query::NodeStatus) -> api::NodeStatus {
         elements: Vec::new(),
         reservation: None,
         load: match node.state {
-            "alive" => node.heard.as_ref().and_then(|heard| heard.load),
+            NodeState::Alive => node.heard.as_ref().and_then(|heard| heard.load),
             _ => node.connection.as_ref().and_then(|connection| connection.load),
         }
         .map(Into::into),
@@ -313,7 +313,7 @@ mod tests {
         let status = query::NodeStatus {
             id: model::NodeId::from_bytes(&[1; 16]).unwrap(),
             name: "alpha".to_owned(),
-            state: "ready",
+            state: NodeState::Ready,
             reason: String::new(),
             capacity: model::Resources { cpu_milli: 2_000, memory_bytes: 0 },
             reserved: model::Resources::default(),

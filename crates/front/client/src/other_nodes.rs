@@ -6,6 +6,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use model::MemberState;
 use proto::api::windlass_client::WindlassClient;
 use proto::api::{GetClusterRequest, GetClusterResponse, GetServerRequest};
 use tokio::task::JoinHandle;
@@ -42,7 +43,8 @@ impl OtherNodes {
     /// Stores the addresses from a response. The node that sent it is stored under the address used here, since it may
     /// be back by the time a failover is needed.
     fn update(&self, own: &str, own_id: &str, cluster: &GetClusterResponse) {
-        let answers = |state: &str| !matches!(state, "silent" | "lost");
+        let answers =
+            |state: &str| !matches!(state.parse(), Ok(MemberState::Silent | MemberState::Lost));
         let members = cluster.members.iter().filter(|member| member.id != own_id);
         let members = members.filter(|member| answers(&member.state));
         let reached = members.filter_map(|member| addr::normalize(&member.api_address).ok());

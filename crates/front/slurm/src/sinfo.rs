@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 
 use client::failure::Failure;
+use model::NodeState;
 use proto::api::NodeStatus;
 
 use crate::command::{GetContext, parse, print};
@@ -78,12 +79,12 @@ fn heading(letter: char) -> Option<&'static str> {
 fn state(node: &NodeStatus) -> &'static str {
     let [reserved, capacity] =
         [&node.reserved, &node.capacity].map(|own| own.as_ref().map_or(0, |own| own.cpu_milli));
-    match node.state.as_str() {
-        "ready" if reserved == 0 => "idle",
-        "ready" if reserved < capacity => "mix",
-        "ready" => "alloc",
-        "draining" => "drng",
-        "drained" | "degraded" => "drain",
+    match node.state.parse().unwrap_or(NodeState::Unknown) {
+        NodeState::Ready if reserved == 0 => "idle",
+        NodeState::Ready if reserved < capacity => "mix",
+        NodeState::Ready => "alloc",
+        NodeState::Draining => "drng",
+        NodeState::Drained | NodeState::Degraded => "drain",
         _ => "down",
     }
 }

@@ -293,6 +293,8 @@ fn lock(flush_timer: &Mutex<FlushTimer>) -> std::sync::MutexGuard<'_, FlushTimer
 
 #[cfg(test)]
 mod tests {
+    use model::Actor;
+
     use super::*;
 
     #[test]
@@ -309,7 +311,7 @@ mod tests {
     }
 
     fn canceled(run: u64) -> Vec<history::Fact> {
-        let because = Arc::new(model::Cause::new("user:ann", ""));
+        let because = Arc::new(model::Cause::new(Actor::parse("user:ann"), ""));
         let state = model::TaskState::Canceled;
         let end = history::ElementsEnd { state, because, ended_ms: 1 };
         let ordinals = model::RangeSet::from_iter([0..=9]);

@@ -200,8 +200,8 @@ pub fn unexpected(answer: Answer) -> Refused {
 
 /// Refuses a cause that is too long to be committed.
 pub fn check_lengths(because: &Cause) -> Result<(), Refused> {
-    let texts =
-        [("reason", &because.reason, REASON_BYTES_MAX), ("actor", &because.actor, NAME_BYTES_MAX)];
+    let actor = because.actor.to_string();
+    let texts = [("reason", &because.reason, REASON_BYTES_MAX), ("actor", &actor, NAME_BYTES_MAX)];
     if let Some((name, _, most)) = texts.iter().find(|(_, text, most)| text.len() > *most) {
         return Err(Refused::Invalid(format!("{name}: must be at most {most} bytes")));
     }

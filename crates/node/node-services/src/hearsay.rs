@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::NodeId;
+use model::{NodeId, NodeState};
 use query::{Heard, NodeStatus, ReasonCode, View, Why};
 
 use node_cluster::heard::Gossip;
@@ -42,9 +42,9 @@ impl Hearsay<'_> {
         self.add_to(&mut nodes);
         for node in &mut nodes {
             node.state = match &node.heard {
-                Some(Heard { is_alive: true, .. }) => "alive",
-                Some(Heard { age_ms: Some(_), .. }) => "silent",
-                _ => "unknown",
+                Some(Heard { is_alive: true, .. }) => NodeState::Alive,
+                Some(Heard { age_ms: Some(_), .. }) => NodeState::Silent,
+                _ => NodeState::Unknown,
             };
         }
         nodes.iter().any(|node| node.heard.is_some()).then(|| (nodes, self.state.age()))

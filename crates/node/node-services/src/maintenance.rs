@@ -305,7 +305,7 @@ fn removal_conflict(view: &View, node: &NodeStatus, force: bool) -> Option<Refus
 #[cfg(test)]
 mod tests {
 
-    use model::level;
+    use model::{Actor, level};
     use proto::record::{self, Batch, Command, Header};
     use reactor::control::Connection;
 
@@ -381,7 +381,7 @@ mod tests {
         };
         apply(&mut view, Kind::SetMember(record::SetMember { member: Some(member) }));
         assert_eq!(find(query::nodes(&view), "spare").unwrap().drain, None);
-        let because = Some(Cause::new("user:ann", "disk").into());
+        let because = Some(Cause::new(Actor::parse("user:ann"), "disk").into());
         let drain = DrainNode { node_id: vec![9; 16], because, ..Default::default() };
         apply(&mut view, Kind::DrainNode(drain));
         let spare = find(query::nodes(&view), "spare").unwrap();
@@ -431,13 +431,16 @@ mod tests {
     fn a_drained_node_reports_its_state() {
         let mut view = nodes(&["alpha"]);
         connect(&mut view);
-        let because = Some(Cause::new("user:ann", "disk").into());
+        let because = Some(Cause::new(Actor::parse("user:ann"), "disk").into());
         let node_id = vec![1; 16];
         let drain = DrainNode { node_id, wait_ms: Some(5), because, ..Default::default() };
         apply(&mut view, Kind::DrainNode(drain));
         let node = find(query::nodes(&view), "alpha").unwrap();
-        assert_eq!((node.state, node.reason.as_str()), ("drained", "drained by user:ann: disk"));
+        assert_eq!(
+            (node.state.name(), node.reason.as_str()),
+            ("drained", "drained by user:ann: disk")
+        );
         view.connections = Default::default();
-        assert_eq!(find(query::nodes(&view), "alpha").unwrap().state, "disconnected");
+        assert_eq!(find(query::nodes(&view), "alpha").unwrap().state.name(), "disconnected");
     }
 }

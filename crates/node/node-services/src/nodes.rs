@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use journal::Progress;
-use model::{Missing, NodeId, Refused};
+use model::{Missing, NodeId, NodeState, Refused};
 use peer::journal_number;
 use query::{ElementStatus, NodeStatus, View};
 use reactor::voters::REACHABLE_MS;
@@ -63,7 +63,7 @@ impl Nodes<'_> {
         let mut nodes = query::nodes(view);
         let only_control = nodes.iter_mut().filter(|node| view.state.node(node.id).is_none());
         for node in only_control.filter(|node| self.is_responding(node.id, progress)) {
-            node.state = if node.drain.is_some() { "drained" } else { "ready" };
+            node.state = if node.drain.is_some() { NodeState::Drained } else { NodeState::Ready };
         }
         let is_control = |id| view.state.members().get(id).is_some_and(|one| one.roles.control);
         if !nodes.iter().any(|node| node.drain.is_some() && is_control(node.id)) {
@@ -80,8 +80,8 @@ impl Nodes<'_> {
                 Handover::UnderWay => drain.gives_data = true,
                 Handover::Impossible(why) => drain.keeps_data = Some(why),
             }
-            if node.state == "drained" && (drain.gives_vote || drain.gives_data) {
-                node.state = "draining";
+            if node.state == NodeState::Drained && (drain.gives_vote || drain.gives_data) {
+                node.state = NodeState::Draining;
             }
         }
         nodes

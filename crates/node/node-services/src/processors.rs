@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::job::limits::{LABELS_MAX, NAME_BYTES_MAX};
-use model::{Cause, Container, NodeId, Refused};
+use model::{Cause, Container, NodeId, NodeState, Refused};
 use proto::job::{Label, Processor};
 use proto::record::{AddProcessor, command::Kind};
 
@@ -77,7 +77,9 @@ impl Processors<'_> {
         self.committer.commit_done(Kind::AddProcessor(add)).await?;
         // Its session is published a moment after its registration.
         let is_connected = |view: &Arc<query::View>| {
-            query::nodes(view).iter().any(|shown| shown.id == node && shown.state != "disconnected")
+            query::nodes(view)
+                .iter()
+                .any(|shown| shown.id == node && shown.state != NodeState::Disconnected)
         };
         let _ =
             tokio::time::timeout(READY_TIMEOUT, self.state.views().wait_for(is_connected)).await;

@@ -257,6 +257,8 @@ fn constant_time_eq(a: &[u8], b: &[u8]) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use model::Actor;
+
     use super::*;
 
     #[test]
@@ -291,7 +293,7 @@ mod tests {
 
     #[test]
     fn invalid_tokens_are_refused() {
-        let because = Cause::new("user:ann", "");
+        let because = Cause::new(Actor::parse("user:ann"), "");
         let new = |name: &str| NewToken { name: name.to_owned(), ..NewToken::default() };
         assert!(check(&new("ci@host-1.x_y"), &because).is_ok());
         for bad in ["", "a b", "a\nb", &"a".repeat(1000)] {

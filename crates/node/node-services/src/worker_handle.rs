@@ -45,7 +45,7 @@ impl WorkerHandle {
         let Cause { actor, reason } = because;
         // This does not appear in the cluster's audit: the cluster accepts from a worker only what
         // concerns its tasks.
-        tracing::info!(actor, reason, "the node was told to go down");
+        tracing::info!(actor = actor.to_string(), reason, "the node was told to go down");
         self.down.send_replace(true);
         Ok(())
     }

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 
 use history::{AttemptFact, ElementRecord, ElementsEnd, History, StateSet};
 use model::{
-    Cause, Element, ItemList, RangeSet, RunId, StopCause, TaskPosition, TaskSpec, TaskState,
+    Actor, Cause, Element, ItemList, RangeSet, RunId, StopCause, TaskPosition, TaskSpec, TaskState,
 };
 use state_machine::{ActiveAttempt, TaskRun};
 
@@ -22,9 +22,8 @@ const OLDER_RUNS_MAX: usize = 32;
 /// to more.
 const ATTEMPTS_MAX: usize = 2_500;
 
-/// The cause shown for an element whose records are damaged.
-const DAMAGED: (&str, &str) =
-    ("history", "its records on disk are damaged, so it is unknown how it ended");
+/// The reason shown for an element whose records are damaged.
+const DAMAGED: &str = "its records on disk are damaged, so it is unknown how it ended";
 
 /// The runs whose results this run carried over, latest first.
 pub(crate) fn older_runs(view: &View, history: &History, resolved: &Resolved) -> Vec<RunId> {
@@ -67,7 +66,7 @@ pub(crate) fn statuses(
             &mut status,
         );
         if let Some(older) = carried_over.get(&ordinal) {
-            let because = Cause::new(format!("run:{older}"), "taken over from there");
+            let because = Cause::new(Actor::Run(*older), "taken over from there");
             status.because.get_or_insert(because);
         }
         status
@@ -154,7 +153,7 @@ fn fill_status(
         status.because = Some((*end.because).clone());
     } else if !is_live(view, live, ordinal, status) && facts.is_damaged {
         status.state = TaskState::Unknown;
-        status.because = Some(Cause::new(DAMAGED.0, DAMAGED.1));
+        status.because = Some(Cause::new(Actor::History, DAMAGED));
     }
 }
 

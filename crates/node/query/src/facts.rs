@@ -9,9 +9,6 @@ use prost::Message;
 use proto::record::{EndedChildren, EndedResults};
 use state_machine::{AttemptEnded, Event, Run, TaskRun, Verdict};
 
-/// The actor shown for elements that finished before a restore when the snapshot has no details
-/// about them.
-pub(crate) const RESTORED: &str = "restore";
 /// Maximum length of the command in a summary, in characters.
 const COMMAND_CHARS_MAX: usize = 200;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{Cause, Counted, NodeId, Resources};
+use model::{Cause, Counted, NodeId, NodeState, Resources};
 use reactor::control::Connection;
 use state_machine::node::Assigned;
 use state_machine::{Drain, Member, Node};
@@ -29,7 +29,7 @@ fn member(id: NodeId, member: &Member) -> NodeStatus {
     NodeStatus {
         id,
         name: member.name.clone(),
-        state: "disconnected",
+        state: NodeState::Disconnected,
         reason: drain.map(|drain| describe_drain(&drain.because)).unwrap_or_default(),
         capacity: Resources::default(),
         reserved: Resources::default(),
@@ -49,15 +49,15 @@ fn member(id: NodeId, member: &Member) -> NodeStatus {
 }
 
 /// The state of a node as shown to users.
-pub fn state(node: &Node, connection: Option<&Connection>) -> &'static str {
+pub fn state(node: &Node, connection: Option<&Connection>) -> NodeState {
     match connection {
         Some(connection) if connection.ready => match &node.drain {
-            Some(_) if node.assigned.is_empty() => "drained",
-            Some(_) => "draining",
-            None if connection.degraded.is_empty() => "ready",
-            None => "degraded",
+            Some(_) if node.assigned.is_empty() => NodeState::Drained,
+            Some(_) => NodeState::Draining,
+            None if connection.degraded.is_empty() => NodeState::Ready,
+            None => NodeState::Degraded,
         },
-        _ => "disconnected",
+        _ => NodeState::Disconnected,
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use history::{History, Lookup, RunHead};
-use model::{Outcome, RangeSet, RunId, TaskPosition, TaskState};
+use model::{Actor, Outcome, RangeSet, RunId, TaskPosition, TaskState};
 use prost::Message;
 use proto::record::EndedChildren;
 use state_machine::TaskRun;
@@ -112,7 +112,7 @@ pub fn end(view: &View, history: &History, resolved: &Resolved) -> RunEnd {
         true => "before it started".to_owned(),
         false => "before its next attempt".to_owned(),
     };
-    let decided = element.because.as_ref().filter(|because| because.actor == "graph");
+    let decided = element.because.as_ref().filter(|because| because.actor == Actor::Graph);
     let description = last
         .map(Outcome::describe)
         .or(decided.map(|because| because.reason.clone()))

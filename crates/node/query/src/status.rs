@@ -190,8 +190,8 @@ pub struct NodeStatus {
     pub id: model::NodeId,
     /// The name.
     pub name: String,
-    /// `ready`, `degraded`, `draining`, `drained` or `disconnected`.
-    pub state: &'static str,
+    /// Its state.
+    pub state: model::NodeState,
     /// Why it is degraded or drained.
     pub reason: String,
     /// Its total resources.

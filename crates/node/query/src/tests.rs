@@ -2,8 +2,8 @@
 
 use history::{AttemptFact, Fact, History, RunFilter, Settings, StateSet};
 use model::{
-    ArraySpec, Cause, Ending, Fence, JobSpec, NodeId, Outcome, RangeSet, Refused, RunId, TaskSpec,
-    TaskState, level,
+    Actor, ArraySpec, Cause, Ending, Fence, JobSpec, NodeId, Outcome, RangeSet, Refused, RunId,
+    TaskSpec, TaskState, level,
 };
 use proto::record::command::Kind;
 use proto::record::{self, Batch, Command, Header};
@@ -206,7 +206,7 @@ fn a_held_run_says_who_holds_it() {
         detail(&world.view(), &world.history, &world.resolve("1"), &[], 0).summary.held
     };
     assert_eq!(held(&world), None);
-    let because = Cause::new("user:ann", "after the backup");
+    let because = Cause::new(Actor::parse("user:ann"), "after the backup");
     let hold = record::HoldRun { run: 1, because: Some(because.clone().into()), from: None };
     world.apply(Kind::HoldRun(hold));
     assert_eq!(held(&world), Some(because));

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use model::{Cause, Ending, NotStarted, StopCause, TaskState};
+use model::{Actor, Cause, Ending, NotStarted, StopCause, TaskState};
 
 use crate::bytes::{Decoder, Encoder};
 
@@ -109,7 +109,7 @@ pub(crate) fn write_cause(out: &mut Encoder, because: Option<&Cause>) {
         None => out.number(0),
         Some(because) => {
             out.number(1);
-            out.text(&because.actor);
+            out.text(&because.actor.to_string());
             out.text(&because.reason);
         }
     }
@@ -118,7 +118,7 @@ pub(crate) fn write_cause(out: &mut Encoder, because: Option<&Cause>) {
 pub(crate) fn read_cause(bytes: &mut Decoder<'_>) -> Option<Option<Arc<Cause>>> {
     Some(match bytes.number()? {
         0 => None,
-        1 => Some(Arc::new(Cause { actor: bytes.text()?, reason: bytes.text()? })),
+        1 => Some(Arc::new(Cause { actor: Actor::parse(bytes.text()?), reason: bytes.text()? })),
         _ => return None,
     })
 }

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use model::{Attempt, Element, Ending, NodeId, OnLost, RangeSet, Resources, RunId, StopCause};
+use model::{
+    Actor, Attempt, Element, Ending, NodeId, OnLost, RangeSet, Resources, RunId, StopCause,
+};
 use model::{Outcome, SupervisorId, TaskState};
 use proto::record::{Batch, Rerun, command::Kind};
 use state_machine::{Answer, AttemptEnded, Event};
@@ -236,8 +238,8 @@ impl World {
         now: Moment,
     ) -> Option<String> {
         self.check_ended(ended, registers);
-        let actor = ended.because.as_ref().map(|because| because.actor.as_str());
-        if matches!(actor, Some("node-lost" | "node-removed")) {
+        let actor = ended.because.as_ref().map(|because| &because.actor);
+        if matches!(actor, Some(Actor::NodeLost | Actor::NodeRemoved)) {
             self.oracle.lost_with_node.insert(ended.attempt);
         }
         self.oracle.outcomes.insert(ended.attempt, ended.outcome.clone());
@@ -253,7 +255,7 @@ impl World {
         task: u32,
         ordinals: &RangeSet,
         state: TaskState,
-        actor: &str,
+        actor: &Actor,
         now: Moment,
     ) -> Option<String> {
         let array = self.oracle.runs[&run].spec.tasks[task as usize].indices();
@@ -279,8 +281,8 @@ impl World {
         };
         let spec = self.oracle.runs.get(&attempt.element.run).map(|run| run.spec.clone());
         let task = spec.as_ref().map(|spec| &spec.tasks[attempt.element.task as usize]);
-        let is_of = |actor: &str| ended.because.as_ref().is_some_and(|of| of.actor == actor);
-        let with_node = is_of("node-lost");
+        let is_of = |actor: Actor| ended.because.as_ref().is_some_and(|of| of.actor == actor);
+        let with_node = is_of(Actor::NodeLost);
         let by_loss = outcome.stopped == Some(StopCause::Lease) || with_node;
         if by_loss && task.is_some_and(|task| task.on_lost == OnLost::Wait) {
             return self.broken(format!("{attempt} was given up although it waits for its node"));
@@ -304,7 +306,7 @@ impl World {
                         task.gang.is_some()
                             && own.state(&task.success_codes) == Some(TaskState::Succeeded)
                     });
-                if was_known && !has_waited && !with_node && !is_of("node-removed") {
+                if was_known && !has_waited && !with_node && !is_of(Actor::NodeRemoved) {
                     let what = format!("{attempt} is recorded as gone, but its end was found");
                     return self.broken(what);
                 }

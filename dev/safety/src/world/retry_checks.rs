@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use model::{Attempt, Element, RunId, TaskSpec, TaskState, WhenFull};
+use model::{Actor, Attempt, Element, RunId, TaskSpec, TaskState, WhenFull};
 use state_machine::AttemptEnded;
 
 use super::clock::Moment;
@@ -120,7 +120,7 @@ impl Oracle {
         &mut self,
         elements: &[Element],
         state: TaskState,
-        actor: &str,
+        actor: &Actor,
         now: Moment,
     ) -> Option<String> {
         let first = elements.first()?;
@@ -132,7 +132,7 @@ impl Oracle {
             TaskState::Dead => {
                 let fresh = |element: &Element| !self.placed.contains_key(element);
                 let asked_for = match actor {
-                    "placement" => spec.placement.when_full == WhenFull::Fail,
+                    Actor::Placement => spec.placement.when_full == WhenFull::Fail,
                     _ => {
                         spec.pending_timeout_ms > 0
                             && !now.is_early(submitted, spec.pending_timeout_ms)
@@ -143,7 +143,7 @@ impl Oracle {
             TaskState::TimedOut => {
                 spec.total_timeout_ms > 0 && !now.is_early(submitted, spec.total_timeout_ms)
             }
-            TaskState::Canceled => actor != "max-failed" || run.given_up.contains(&task),
+            TaskState::Canceled => *actor != Actor::MaxFailed || run.given_up.contains(&task),
             TaskState::Skipped | TaskState::UpstreamFailed => {
                 elements.iter().all(|element| run.is_decided(*element, state))
             }

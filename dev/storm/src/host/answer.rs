@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use model::Refused;
+use model::{Actor, Refused};
 use model::{Cause, JobSpec, TaskSpec};
 use node::Handle;
 use tokio::sync::watch;
@@ -51,7 +51,7 @@ async fn answer(handle: &Handle, request: Request) -> Result<Reply, Refused> {
             Reply::Submitted { run: submitted.run.0, repeated: submitted.already_existed }
         }
         Request::Cancel { run } => {
-            let because = Cause::new("user:ann", "");
+            let because = Cause::new(Actor::parse("user:ann"), "");
             match handle.run_control().cancel(&run.to_string(), because, false).await {
                 Ok(canceled) if canceled.ended > 0 => Reply::Canceled,
                 Ok(_) => Reply::HadEnded,

@@ -3,7 +3,7 @@
 use super::Moment;
 use crate::instant;
 use crate::job::Fault;
-use crate::named::named_enum;
+use crate::named_enum;
 
 /// The longest value, in bytes. Linux allows 128 KiB for one argument or variable.
 pub(super) const VALUE_BYTES_MAX: usize = 64 << 10;

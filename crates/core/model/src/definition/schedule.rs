@@ -2,7 +2,7 @@
 
 use crate::job::alerts::Alert;
 use crate::job::id::ScheduleId;
-use crate::named::named_enum;
+use crate::named_enum;
 use crate::text::{self, InvalidAmount};
 
 /// A schedule of a job.

@@ -1,6 +1,6 @@
 //! Signals that do not end a task: on request, or as a warning before its timeout.
 
-use crate::named::named_enum;
+use crate::named_enum;
 
 named_enum! {
     /// Which processes of an attempt get a signal.

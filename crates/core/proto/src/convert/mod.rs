@@ -23,7 +23,9 @@ pub use definition::{
 };
 pub use job_bytes::{decode_job, decode_task, encode_head, encode_job, encoded_job_len, split_job};
 pub use jobs::public_job;
-use model::{Cause, Element, Ending, NotStarted, Outcome, OutputRef, RangeSet, RunId, StopCause};
+use model::{
+    Actor, Cause, Element, Ending, NotStarted, Outcome, OutputRef, RangeSet, RunId, StopCause,
+};
 
 use crate::{job, record};
 
@@ -72,13 +74,13 @@ impl From<job::Attempt> for model::Attempt {
 
 impl From<Cause> for job::Because {
     fn from(because: Cause) -> Self {
-        job::Because { actor: because.actor, reason: because.reason }
+        job::Because { actor: because.actor.to_string(), reason: because.reason }
     }
 }
 
 impl From<job::Because> for Cause {
     fn from(because: job::Because) -> Self {
-        Cause { actor: because.actor, reason: because.reason }
+        Cause { actor: Actor::parse(because.actor), reason: because.reason }
     }
 }
 

@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use model::{Cause, OnLost};
+use model::{Actor, Cause, OnLost};
 use proto::record::LoseNode;
 
 use super::node_in_epoch;
@@ -32,7 +32,7 @@ pub(crate) fn apply(
         None => return Err(Refusal::UnknownNode { node }),
     };
     let reason = format!("node {name} has not been heard of for longer than its lease");
-    let because = Cause::new("node-lost", reason);
+    let because = Cause::new(Actor::NodeLost, reason);
     lose_attempts(state, context, node, because.clone(), |task| task.on_lost != OnLost::Wait);
     let Some(entry) = state.nodes.get_mut(&node) else {
         return Err(Refusal::UnknownNode { node });

@@ -1,6 +1,6 @@
 //! `CreateJoinToken`, `AdmitNode` and `SetMember`: cluster membership and how nodes join.
 
-use model::{NodeId, Roles};
+use model::{Actor, NodeId, Roles};
 use proto::record::{self, AdmitNode, CreateJoinToken, SetMember};
 
 use crate::answer::{Answer, Refusal};
@@ -67,7 +67,7 @@ pub(crate) fn admit(
     let on = format!("{} ({node}, {})", member.name, member.roles);
     state.members.set(node, member);
     state.pools.admit(token_id, node);
-    let because = model::Cause::new("node", "it has shown a join token").into();
+    let because = model::Cause::new(Actor::Node, "it has shown a join token").into();
     context.record_change(Change::new(Action::AdmitNode, on, &because, None));
     Ok(Answer::Admitted)
 }

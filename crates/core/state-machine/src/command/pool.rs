@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use model::{Cause, Roles, level};
+use model::{Actor, Cause, Roles, level};
 use proto::job::Because;
 use proto::record::{
     ConfirmMachine, DrainNode, EndMachine, NewMachine, RemoveMachine, RemoveNode, RemovePool,
@@ -220,5 +220,5 @@ fn pool_mut<'a>(state: &'a mut State, name: &str) -> Result<&'a mut Pool, Refusa
 }
 
 fn cause(pool: &str, reason: &str) -> Because {
-    Cause::new(format!("pool:{pool}"), reason).into()
+    Cause::new(Actor::Other(format!("pool:{pool}")), reason).into()
 }

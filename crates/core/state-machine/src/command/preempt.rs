@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use model::{Attempt, Cause, RangeSet, RunId, StopCause};
+use model::{Actor, Attempt, Cause, RangeSet, RunId, StopCause};
 use proto::InvalidField;
 use proto::record::Preempt;
 
@@ -30,7 +30,7 @@ pub(crate) fn apply(
     let check = |victim: &proto::job::Attempt| check(state, priority, Attempt::from(*victim));
     let victims: Option<Vec<_>> = preempt.victims.iter().map(check).collect();
     let reason = format!("it has the higher priority {priority}, and needs the room");
-    let because = Arc::new(Cause::new(format!("run:{id}"), reason));
+    let because = Arc::new(Cause::new(Actor::Run(id), reason));
     for (victim, ordinals, name) in victims.ok_or(InvalidField("victims"))? {
         let task = (victim.element.run, victim.element.task);
         if termination::interrupt(

@@ -12,7 +12,7 @@
 
 use std::sync::Arc;
 
-use model::{Cause, NodeId, OnLost, RunId};
+use model::{Actor, Cause, NodeId, OnLost, RunId};
 use proto::record::{EndRecovery, Recover};
 
 use super::register_node::lose_attempts;
@@ -89,7 +89,7 @@ pub(crate) fn end(
         .collect();
     for (id, node) in lost {
         let reason = format!("node {} had it before the cluster was recovered", node.name);
-        let because = Cause::new("node-lost", reason);
+        let because = Cause::new(Actor::NodeLost, reason);
         lose_attempts(state, context, id, because, |task| task.on_lost != OnLost::Wait);
         context.events.push(Event::NodeLost { node: id, epoch: node.epoch });
     }

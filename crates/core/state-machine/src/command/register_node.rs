@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use model::{
-    Attempt, Cause, Counted, Element, Ending, NodeId, Outcome, SupervisorId, TaskSpec, level,
+    Actor, Attempt, Cause, Counted, Element, Ending, NodeId, Outcome, SupervisorId, TaskSpec, level,
 };
 use proto::record::RegisterNode;
 
@@ -42,7 +42,7 @@ pub(crate) fn apply(
     }
     if old.is_some_and(|(_, old)| old != supervisor) {
         let because = Cause::new(
-            "supervisor-lost",
+            Actor::SupervisorLost,
             "the supervisor or the machine it ran on ended; its processes are proved gone",
         );
         lose_attempts(state, context, node, because, |_| true);
@@ -83,7 +83,7 @@ pub(crate) fn apply(
             None => "it is new".to_owned(),
             Some(_) => format!("a new supervisor, epoch {epoch}"),
         };
-        let because = Cause::new("node", reason).into();
+        let because = Cause::new(Actor::Node, reason).into();
         context.record_change(Change::new(
             Action::RegisterNode,
             register.name.clone(),

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use model::{Cause, RangeSet, RunId, TaskState, WhenFull};
+use model::{Actor, Cause, RangeSet, RunId, TaskState, WhenFull};
 use proto::record::RejectUnplaceable;
 
 use crate::answer::{Answer, Refusal};
@@ -39,7 +39,7 @@ pub(crate) fn apply(
         wanted: &wanted,
         state: TaskState::Dead,
         stop: None,
-        because: &Arc::new(Cause::new("placement", "no node had room for it")),
+        because: &Arc::new(Cause::new(Actor::Placement, "no node had room for it")),
         failure: (125, "dead: no node had room for it"),
     };
     let (count, _) = termination::terminate_elements(state, context, &termination);

@@ -11,7 +11,7 @@
 //! to hear from it, and stops new placements. What is placed there stays until its lease has
 //! expired, as on any node that is disconnected.
 
-use model::{Cause, NodeId};
+use model::{Actor, Cause, NodeId};
 use proto::record::RemoveNode;
 
 use super::drain_node;
@@ -56,7 +56,7 @@ pub(crate) fn apply(
     let because = remove.because.clone().unwrap_or_default();
     let reason = format!("node {name} was removed by {}", because.actor);
     drain_node::clear_drain(state, node);
-    lose_attempts(state, context, node, Cause::new("node-removed", reason), |_| true);
+    lose_attempts(state, context, node, Cause::new(Actor::NodeRemoved, reason), |_| true);
     forget(state, node, epoch, context.now_ms);
     context.events.push(Event::NodeRemoved { node, name: name.clone() });
     context.record_change(Change::new(Action::RemoveNode, name, &because, remove.from.as_ref()));

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use model::{Attempt, Cause, Element, NodeId, Outcome, RunId, StopCause, level};
+use model::{Actor, Attempt, Cause, Element, NodeId, Outcome, RunId, StopCause, level};
 use proto::job::AttemptEnd;
 use proto::record::Report;
 
@@ -106,12 +106,12 @@ fn withdrawn(state: &State, level: u32, node: NodeId, run: RunId) -> Option<Arc<
     }
     if let Some(Run { held: Some(because), .. }) = state.runs.touched(run) {
         let reason = format!("the run is held by {}", because.actor);
-        return Some(Arc::new(Cause::new("hold", reason)));
+        return Some(Arc::new(Cause::new(Actor::Hold, reason)));
     }
     let name = &node_entry.name;
     Some(Arc::new(match level {
-        ..level::HOLD => Cause::new("drain", format!("node {name} was drained")),
-        _ => Cause::new("withdraw", format!("node {name} returned it before it had started")),
+        ..level::HOLD => Cause::new(Actor::Drain, format!("node {name} was drained")),
+        _ => Cause::new(Actor::Withdraw, format!("node {name} returned it before it had started")),
     }))
 }
 
@@ -136,11 +136,13 @@ fn ended(
     let because = match outcome.stopped {
         None => None,
         Some(StopCause::Timeout) => {
-            Some(Arc::new(Cause::new("timeout", "it ran longer than its timeout")))
+            Some(Arc::new(Cause::new(Actor::Timeout, "it ran longer than its timeout")))
         }
-        Some(StopCause::Down) => Some(Arc::new(Cause::new("down", "its node was brought down"))),
+        Some(StopCause::Down) => {
+            Some(Arc::new(Cause::new(Actor::Down, "its node was brought down")))
+        }
         Some(StopCause::Lease) => Some(Arc::new(Cause::new(
-            "lease",
+            Actor::Lease,
             "its node ended it: it had not heard of a leader for as long as its lease",
         ))),
         Some(
@@ -152,7 +154,8 @@ fn ended(
         ) => live.stop.as_ref().map(|(_, because)| because.clone()),
         Some(StopCause::Checkpoint) => {
             let asked = live.stop.as_ref().map(|(_, because)| because.clone());
-            asked.or_else(|| Some(Arc::new(Cause::new("checkpoint", "a periodic one was due"))))
+            asked
+                .or_else(|| Some(Arc::new(Cause::new(Actor::Checkpoint, "a periodic one was due"))))
         }
         Some(StopCause::Drain) => {
             let stopped = live.stop.as_ref().map(|(_, because)| because.clone());

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{Cause, RunId, TaskState};
+use model::{Actor, Cause, RunId, TaskState};
 use proto::job::Because;
 use proto::record::{Rerun, SubmitJob};
 
@@ -54,8 +54,10 @@ pub(crate) fn apply(
     let mut new = Run::new(spec.clone(), now_ms).ok_or(proto::InvalidField("tasks"))?;
     submit.rerun.iter().try_for_each(|rerun| carry_over(&mut new, rerun))?;
     admission::note_after(state, &mut new, &submit.after)?;
-    new.held =
-        spec.graph.starts_held.then(|| Arc::new(Cause::new(&spec.actor, "it was submitted so")));
+    new.held = spec
+        .graph
+        .starts_held
+        .then(|| Arc::new(Cause::new(Actor::parse(&spec.actor), "it was submitted so")));
     let found = admission::find_child(state, &mut new, &submit.digest)?;
     if found.is_none()
         && let Some(why) = state.sharing.refuses(&spec, state.owner_run_count(&spec.owner))

@@ -1,6 +1,6 @@
 //! `CreateToken` and `RevokeToken`: API tokens.
 
-use model::Role;
+use model::{Actor, Role};
 use proto::record::{self, CreateToken, RevokeToken};
 
 use crate::answer::{Answer, Refusal};
@@ -56,7 +56,7 @@ pub(crate) fn revoke(
 pub(crate) fn expire(state: &mut State, context: &mut Context, id: &str) {
     let Some(token) = state.tokens.remove(id) else { return };
     let on = format!("{} ({}, {})", token.name, token.id, token.role);
-    let because = model::Cause::new("timeout", "its time was over").into();
+    let because = model::Cause::new(Actor::Timeout, "its time was over").into();
     context.record_change(Change::new(Action::ExpireToken, on, &because, None));
     let why = format!("the token `{}` that the job was applied with has expired", token.name);
     scheduling::pause_unauthorized(state, context, &token.id, &why);

@@ -1,12 +1,12 @@
 //! `FailWebhook` and `EndWebhook`: what has become of the leader's requests.
 
-use model::{Cause, JobId, level};
+use model::{Actor, Cause, JobId, level};
 use proto::record::{EndWebhook, FailWebhook, Undelivered, Webhook};
 
 use crate::answer::Answer;
 use crate::context::Context;
 use crate::event::{Event, JobChange};
-use crate::scheduling::{ACTOR, Scheduler};
+use crate::scheduling::Scheduler;
 use crate::state::State;
 
 pub(crate) fn fail(state: &mut State, context: &mut Context, fail: &FailWebhook) -> Answer {
@@ -15,7 +15,11 @@ pub(crate) fn fail(state: &mut State, context: &mut Context, fail: &FailWebhook)
         && let Ok(job) = webhook.job.parse()
     {
         let why = format!("the webhook for `{}` is tried again: {}", webhook.kind, fail.error);
-        context.events.push(Event::job(&job, JobChange::WebhookFailed, &Cause::new(ACTOR, why)));
+        context.events.push(Event::job(
+            &job,
+            JobChange::WebhookFailed,
+            &Cause::new(Actor::Schedule, why),
+        ));
         note_failure(
             state,
             context,
@@ -39,7 +43,11 @@ pub(crate) fn end(state: &mut State, context: &mut Context, end: &EndWebhook) ->
         }
     } else {
         let why = format!("the webhook for `{}` was not delivered: {}", webhook.kind, end.error);
-        context.events.push(Event::job(&job, JobChange::AlertUndelivered, &Cause::new(ACTOR, why)));
+        context.events.push(Event::job(
+            &job,
+            JobChange::AlertUndelivered,
+            &Cause::new(Actor::Schedule, why),
+        ));
         note_failure(
             state,
             context,

@@ -7,7 +7,9 @@
 
 use std::sync::Arc;
 
-use model::{Attempt, Cause, Element, Ending, OnLost, Outcome, StopCause, TaskSpec, TaskState};
+use model::{
+    Actor, Attempt, Cause, Element, Ending, OnLost, Outcome, StopCause, TaskSpec, TaskState,
+};
 
 use super::attempt::{self, End};
 use super::verdict::{Verdict, verdict};
@@ -39,7 +41,7 @@ pub(super) fn end_member(state: &mut State, context: &mut Context, member: Attem
         SUCCEEDED => "has succeeded".to_owned(),
         _ => format!("has ended: {}", outcome.describe()),
     };
-    let for_others = Arc::new(Cause::new("gang", format!("member {rank} {what}")));
+    let for_others = Arc::new(Cause::new(Actor::Gang, format!("member {rank} {what}")));
     attempt::end(state, context, member, end, Some(decided));
     end_succeeded(state, context, member, decided);
     let (task, all) = ((id, position), spec.ordinals(None));

@@ -6,12 +6,9 @@ use std::collections::BTreeMap;
 
 use model::job::graph::condition::EmptyOrder;
 use model::job::graph::{Decision, Edge, Tally};
-use model::{Cause, ParentEnd, RangeSet, Rule, TaskPosition, TaskState, level};
+use model::{Actor, Cause, ParentEnd, RangeSet, Rule, TaskPosition, TaskState, level};
 
 use crate::run::{GraphRun, NoValue, Run};
-
-/// The actor of what rules and conditions decide.
-const ACTOR: &str = "graph";
 
 /// What becomes of elements that no longer wait for other tasks.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,14 +21,14 @@ pub(super) enum Outcome {
 
 impl Outcome {
     fn end(state: TaskState, why: impl Into<String>) -> Outcome {
-        Outcome::End(state, ACTOR.to_owned(), why.into())
+        Outcome::End(state, Actor::Graph.to_string(), why.into())
     }
 
     /// A task without a command succeeds through its approval.
     pub(super) fn approved(because: &Cause) -> Outcome {
         let colon = if because.reason.is_empty() { "" } else { ": " };
         let why = format!("approved{colon}{}", because.reason);
-        Outcome::End(TaskState::Succeeded, because.actor.clone(), why)
+        Outcome::End(TaskState::Succeeded, because.actor.to_string(), why)
     }
 }
 

@@ -15,7 +15,7 @@ mod release;
 use std::sync::Arc;
 
 use model::job::graph::{Decision, Tally};
-use model::{Cause, RunId, TaskPosition};
+use model::{Actor, Cause, RunId, TaskPosition};
 
 use crate::context::Context;
 use crate::run::Run;
@@ -83,7 +83,7 @@ fn release_all(state: &mut State, context: &mut Context, id: RunId) {
 fn cancel_abandoned(state: &mut State, context: &mut Context, id: RunId) {
     let Some(graph) = state.run_mut(id).and_then(|run| run.graph.as_mut()) else { return };
     for (child, why, force) in std::mem::take(&mut graph.unsettled.abandoned) {
-        let because = Arc::new(Cause::new(format!("run:{id}"), why));
+        let because = Arc::new(Cause::new(Actor::Run(id), why));
         termination::cancel_run(state, context, child, &because, force);
     }
 }

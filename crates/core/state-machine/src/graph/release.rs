@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{ArraySpec, Cause, RangeSet, RunId, TaskPosition, TaskState};
+use model::{Actor, ArraySpec, Cause, RangeSet, RunId, TaskPosition, TaskState};
 
 use super::decide::{self, Outcome};
 use crate::context::Context;
@@ -105,7 +105,7 @@ pub(super) fn end_blocked(
         wanted: &wanted,
         state: *end,
         stop: None,
-        because: &Arc::new(Cause::new(actor, why)),
+        because: &Arc::new(Cause::new(Actor::parse(actor), why)),
         failure: (if *end == TaskState::Dead { 125 } else { 1 }, &format!("{end}: {why}")),
     };
     termination::terminate_elements(state, context, &termination);

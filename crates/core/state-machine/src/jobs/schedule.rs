@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{Cause, Moment, RunId, TickRecord, Trigger};
+use model::{Actor, Cause, Moment, RunId, TickRecord, Trigger};
 use proto::record::Undelivered;
 
 use super::Sparse;
@@ -67,19 +67,14 @@ pub struct PendingTick {
 }
 
 impl Pause {
-    /// The actor of a pause after too many failures.
-    pub(crate) const FAILURES: &str = "failures";
-    /// The actor of a pause because the author's token is no longer valid.
-    pub(crate) const TOKEN: &str = "token-revoked";
-
     /// Whether it ends when the job is applied with a valid token.
     pub fn is_for_token(&self) -> bool {
-        self.because.actor == Pause::TOKEN
+        self.because.actor == Actor::TokenRevoked
     }
 
     /// Whether nobody has asked for it, so that somebody has to be told about missed ticks.
     pub fn is_automatic(&self) -> bool {
-        [Pause::FAILURES, Pause::TOKEN].contains(&self.because.actor.as_str())
+        [Actor::Failures, Actor::TokenRevoked].contains(&self.because.actor)
     }
 }
 

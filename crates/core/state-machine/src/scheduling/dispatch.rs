@@ -2,10 +2,12 @@
 
 use model::definition::{AlertKind, AlertTarget};
 use model::job::alerts::{AlertAuthor, CHAIN_MAX};
-use model::{Cause, JobId, JobSpec, Moment, RunId, SecretRef, Source, TaskState, instant, level};
+use model::{
+    Actor, Cause, JobId, JobSpec, Moment, RunId, SecretRef, Source, TaskState, instant, level,
+};
 use proto::record::Webhook;
 
-use super::{ACTOR, with_authors_rights};
+use super::with_authors_rights;
 use crate::context::Context;
 use crate::event::{Event, JobChange};
 use crate::new_run;
@@ -96,7 +98,7 @@ impl Outgoing<'_> {
         }
         if let (Err(error), Some(id)) = (&sent, id_of(self.job)) {
             let why = format!("the alert `{}` was dropped: {error}", webhook.kind);
-            let why = Cause::new(ACTOR, why);
+            let why = Cause::new(Actor::Schedule, why);
             context.events.push(Event::job(&id, JobChange::AlertUndelivered, &why));
         }
         sent

@@ -21,7 +21,7 @@ use std::sync::Arc;
 
 use model::definition::AlertKind;
 use model::{
-    JobDefinition, JobId, JobSpec, RunId, ScheduleId, ScheduleSpec, Source, TickOutcome,
+    Actor, JobDefinition, JobId, JobSpec, RunId, ScheduleId, ScheduleSpec, Source, TickOutcome,
     TickRecord, Trigger, instant, level,
 };
 use proto::record::DueTick;
@@ -35,9 +35,6 @@ use crate::state::State;
 
 pub(crate) use dispatch::enqueue;
 pub(crate) use results::{mark_restored, pause_unauthorized, settle};
-
-/// The actor of what a schedule does.
-pub(crate) const ACTOR: &str = "schedule";
 
 /// Changes one schedule.
 pub(crate) struct Scheduler<'a> {
@@ -217,7 +214,7 @@ fn with_authors_rights(
         return Err(why);
     }
     job.set_alert_author(&version.alert_author(&job.owner));
-    let (actor, origin) = (ACTOR.to_owned(), ACTOR.to_owned());
+    let (actor, origin) = (Actor::Schedule.to_string(), "schedule".to_owned());
     Ok(JobSpec { actor, origin, source: Some(Box::new(source)), ..job })
 }
 

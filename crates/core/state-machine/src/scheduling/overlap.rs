@@ -6,9 +6,9 @@
 use std::sync::Arc;
 
 use model::definition::Overlap;
-use model::{Cause, TickOutcome, TickRecord, Trigger, instant};
+use model::{Actor, Cause, TickOutcome, TickRecord, Trigger, instant};
 
-use super::{ACTOR, Scheduler};
+use super::Scheduler;
 use crate::jobs::{PendingTick, Schedule};
 use crate::{end, termination};
 
@@ -68,7 +68,8 @@ impl Scheduler<'_> {
             self.record(earlier, TickOutcome::Replaced, None, "");
         }
         let tick = instant::rfc3339_seconds(pending.tick.at_ms);
-        let because = Arc::new(Cause::new(ACTOR, format!("the tick of {tick} replaces it")));
+        let because =
+            Arc::new(Cause::new(Actor::Schedule, format!("the tick of {tick} replaces it")));
         let force = self.spec().overlap == Overlap::Terminate;
         for (id, _) in self.schedule.running() {
             termination::cancel_run(self.state, self.context, id, &because, force);

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use model::definition::AlertKind;
-use model::{Cause, JobId, RunId, Source, TaskState, TickOutcome, Trigger, instant};
+use model::{Actor, Cause, JobId, RunId, Source, TaskState, TickOutcome, Trigger, instant};
 
 use super::{Scheduler, dispatch};
 use crate::context::Context;
 use crate::event::Event;
-use crate::jobs::{Pause, RegisteredJob, Schedule, Succession};
+use crate::jobs::{RegisteredJob, Schedule, Succession};
 use crate::run::Run;
 use crate::state::State;
 
@@ -66,7 +66,7 @@ pub(crate) fn pause_unauthorized(state: &mut State, context: &mut Context, token
     for (id, job) in jobs {
         // One that a person has paused stays so when the job is applied again.
         for position in (0..job.schedules.len()).filter(|at| job.schedules[*at].paused.is_none()) {
-            let because = Cause::new(Pause::TOKEN, reason.clone());
+            let because = Cause::new(Actor::TokenRevoked, reason.clone());
             Scheduler::with(state, context, &id, position, |scheduler| scheduler.pause(because));
         }
     }
@@ -152,7 +152,7 @@ impl Scheduler<'_> {
                 1 => format!("run {run} has failed"),
                 _ => format!("{failures} runs in a row have failed, the last was run {run}"),
             };
-            self.pause(Cause::new(Pause::FAILURES, reason));
+            self.pause(Cause::new(Actor::Failures, reason));
         }
     }
 

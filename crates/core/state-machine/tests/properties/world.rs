@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{OnLost, RunId, TickRecord, level};
+use model::{Actor, OnLost, RunId, TickRecord, level};
 use proto::record::{self, Batch, Command, Header, command::Kind};
 use state_machine::snapshot::{Reader, encode};
 use state_machine::{Action, Answer, Assigned, Event, RaisedAlert, State, Timer};
@@ -144,7 +144,10 @@ impl World {
             Event::ElementsEnded { run, ordinals, because, .. } => {
                 for ordinal in ordinals.iter() {
                     let placed = self.fences.contains_key(&(run, 5 + 3 * ordinal));
-                    assert!(because.actor != "placement" || !placed, "it had been placed before");
+                    assert!(
+                        because.actor != Actor::Placement || !placed,
+                        "it had been placed before"
+                    );
                     assert!(self.ended.insert((run, ordinal)), "an element ends once");
                 }
             }

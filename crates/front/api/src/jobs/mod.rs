@@ -34,7 +34,7 @@ impl Service {
         let because = caller.cause(&actor, reason)?;
         let mut jobs = decode::jobs(sent)?;
         let view = self.handle.state().view().await?;
-        rights::authorize_jobs(caller, &view, &because.actor, &mut jobs)?;
+        rights::authorize_jobs(caller, &view, &because.actor.to_string(), &mut jobs)?;
         let author = (!dry_run).then(|| Author { because, is_operator: caller.may_change_all() });
         Ok(ApplyJobsResponse { jobs: self.handle_for(caller).jobs().apply(jobs, author).await? })
     }

@@ -24,7 +24,7 @@ impl Service {
         }
         let owner = match self.secret(&name).await? {
             Some(secret) => secret.owner,
-            None if wanted.is_empty() => caller.owner_acting_as(&because.actor),
+            None if wanted.is_empty() => caller.owner_acting_as(&because.actor.to_string()),
             None => wanted.clone(),
         };
         caller.require_owner(&owner, "set another user's secret")?;

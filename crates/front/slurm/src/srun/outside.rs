@@ -7,9 +7,9 @@ use std::io::{self, IsTerminal, Read, Write};
 use client::Client;
 use client::backoff::Backoff;
 use client::failure::Failure;
-use model::OnLost;
 use model::job::limits::STDIN_BYTES_MAX;
 use model::job::slurm::STEP_PARENT;
+use model::{OnLost, TaskState};
 use proto::api::upload_request::Part;
 use proto::api::{LogsRequest, OutputChunk, UploadRequest};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -56,7 +56,9 @@ pub(super) async fn execute(flags: Flags, context: Context) -> Result<u8, Failur
         canceled = cancel => return canceled,
     }
     let end = job::wait(&mut client, run).await?;
-    if end.run.is_some_and(|run| !matches!(run.state.as_str(), "succeeded" | "failed")) {
+    if end.run.is_some_and(|run| {
+        !matches!(run.state.parse(), Ok(TaskState::Succeeded | TaskState::Failed))
+    }) {
         eprintln!("srun: error: job {run}: {}", end.summary.replace(char::is_control, "?"));
     }
     Ok(end.exit_code.try_into().unwrap_or(1))

@@ -1,6 +1,7 @@
 //! `windlass ps`: lists runs, latest first.
 
 use client::{Client, Target};
+use model::TaskState;
 use proto::api::{ListRunsRequest, ListRunsResponse, RunSummary};
 
 use crate::commands::filter::FilterArgs;
@@ -137,19 +138,23 @@ fn table(runs: &[RunSummary], now_ms: u64) -> String {
 
 /// The state of a run in lists. For one of which nothing is running, it says what that is due to.
 pub(crate) fn state(run: &RunSummary) -> &str {
-    let queued = run.counts.iter().find(|count| count.state == "queued");
+    let queued = run.counts.iter().find(|count| count.state == TaskState::Queued);
     let queued = queued.map_or(0, |count| count.count);
     let has_begun = run.started_us > 0 && done(run) > 0;
-    match run.state.as_str() {
-        "queued" | "scheduled" if run.held.is_some() => "held",
+    match run.state.parse() {
+        Ok(TaskState::Queued | TaskState::Scheduled) if run.held.is_some() => "held",
         // The starts of short attempts are reported only with their ends.
-        "scheduled" if has_begun => "running",
-        "queued" if queued > run.awaiting_retry && has_begun => "started",
-        "queued" if queued > run.awaiting_retry => "queued",
-        "queued" if !run.awaiting_approval.is_empty() => "approval",
-        "queued" if run.awaiting_retry > 0 => "retrying",
-        "queued" if run.counts.iter().any(|count| count.state == "waiting") => "waiting",
-        state => state,
+        Ok(TaskState::Scheduled) if has_begun => "running",
+        Ok(TaskState::Queued) if queued > run.awaiting_retry && has_begun => "started",
+        Ok(TaskState::Queued) if queued > run.awaiting_retry => "queued",
+        Ok(TaskState::Queued) if !run.awaiting_approval.is_empty() => "approval",
+        Ok(TaskState::Queued) if run.awaiting_retry > 0 => "retrying",
+        Ok(TaskState::Queued)
+            if run.counts.iter().any(|count| count.state == TaskState::Waiting) =>
+        {
+            "waiting"
+        }
+        _ => &run.state,
     }
 }
 
@@ -188,7 +193,7 @@ pub(crate) fn failures(run: &RunSummary) -> String {
 
 /// Whether this state is a failure. A canceled element is not one.
 pub(crate) fn is_failure(state: &str) -> bool {
-    matches!(state, "failed" | "timed_out" | "lost" | "dead")
+    state.parse().is_ok_and(TaskState::is_failure)
 }
 
 /// The time from the first start until the end, or until now.

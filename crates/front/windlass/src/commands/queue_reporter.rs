@@ -6,6 +6,7 @@ use std::io::IsTerminal;
 use std::time::Duration;
 
 use client::Client;
+use model::TaskState;
 use model::words::shell_line;
 use proto::api::{Reason, Why, WhyRequest};
 use tokio::sync::mpsc::{self, Receiver};
@@ -105,7 +106,7 @@ fn queued(groups: &[Why]) -> Option<&Why> {
 }
 
 fn is_queued(why: &Why) -> bool {
-    why.state == "queued" || why.state == "waiting"
+    why.state == TaskState::Queued || why.state == TaskState::Waiting
 }
 
 /// Identifies a set of reasons. A change in other details is not reported again.

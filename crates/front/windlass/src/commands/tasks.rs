@@ -1,6 +1,7 @@
 //! `windlass tasks`: lists elements across runs, by state and node.
 
 use client::{Client, Target};
+use model::TaskState;
 use proto::api::{ElementStatus, FindElementsRequest, ListElementsResponse};
 
 use crate::commands::filter::state;
@@ -96,7 +97,7 @@ fn table(elements: &[ElementStatus], now_ms: u64) -> String {
     for element in elements {
         // The attempt of an element that waits for its retry is past.
         let last = element.attempts.last();
-        let current = last.filter(|_| element.state != "queued");
+        let current = last.filter(|_| element.state != TaskState::Queued);
         let took = current.filter(|last| last.started_us > 0).map(|last| {
             let end_ms = if last.ended_us > 0 { last.ended_us / 1000 } else { now_ms };
             model::text::duration_ms(end_ms.saturating_sub(last.started_us / 1000))

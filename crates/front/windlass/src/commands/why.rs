@@ -1,7 +1,7 @@
 //! `windlass why`: explains the state of elements, and what would change it.
 
 use client::{Client, Target};
-use model::{Counted, Resources};
+use model::{Counted, ReasonCode, Resources, TaskState};
 use proto::api::{AttemptStatus, Holder, ListAlertsRequest, Reason, Usual, Why, WhyRequest};
 
 use crate::failure::Failure;
@@ -76,7 +76,7 @@ impl Page {
     /// A paragraph for each group, but only one for all tasks behind a failure.
     fn groups(&self, groups: &[Why]) -> Vec<String> {
         let (behind, others): (Vec<_>, Vec<_>) =
-            groups.iter().partition(|why| why.state == "upstream_failed");
+            groups.iter().partition(|why| why.state == TaskState::UpstreamFailed);
         if behind.len() < 2 {
             return groups.iter().map(|why| self.group(why)).collect();
         }
@@ -119,7 +119,7 @@ impl Page {
             self.lines(&mut text, "  usual: ", 9, &usual);
         }
         // The last attempt is already covered by the reason, unless the element is back in the queue.
-        let is_back = why.state == "queued"
+        let is_back = why.state == TaskState::Queued
             && why.reasons.iter().all(|reason| !["backoff", "preempted"].contains(&&*reason.code));
         if why.attempts.len() > 1 || is_back {
             why.attempts.iter().for_each(|attempt| self.attempt(&mut text, attempt));
@@ -130,12 +130,12 @@ impl Page {
     fn reason(&self, text: &mut String, reason: &Reason) {
         self.lines(text, "  - ", 4, &reason.text);
         // Runs ahead in the queue do not hold anything yet.
-        let who = if reason.code == "behind" { "      first " } else { "      held by " };
+        let who = if reason.code == ReasonCode::Behind { "      first " } else { "      held by " };
         for holder in &reason.holders {
             self.lines(text, who, who.len(), &held(holder));
         }
         // The start of a task that is next has a line of its own.
-        if reason.until_ms > self.now_ms && reason.code != "next" {
+        if reason.until_ms > self.now_ms && reason.code != ReasonCode::Next {
             let until = time::human_utc_ms(reason.until_ms);
             let left = model::text::duration_ms(reason.until_ms - self.now_ms);
             self.lines(text, "    until ", 10, &format!("{until}, in {left}"));

@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use model::Cause;
+use model::{Actor, Cause};
 use node::{Node, NodeHandle, StopReason};
 use sd_notify::NotifyState;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -160,7 +160,7 @@ async fn shut_down(
 /// When PID 1 of a container exits, all tasks are killed. So they are stopped first, with their grace period, as by
 /// `windlass down`. A second signal skips the wait.
 async fn end_tasks(node: &Node, signals: &mut Signals) -> ShutdownCause {
-    let because = Cause::new("signal", "its container stops");
+    let because = Cause::new(Actor::Signal, "its container stops");
     match node.part() {
         NodeHandle::Control(handle) => handle.down(because).await,
         NodeHandle::Worker(handle) => {

@@ -20,9 +20,6 @@ use crate::clock::since_boot;
 /// Number of request shapes that are searched for the oldest waiting run.
 const SHAPES_MAX: usize = 1000;
 
-/// All states of a node.
-const NODE_STATES: [&str; 5] = ["ready", "degraded", "draining", "drained", "disconnected"];
-
 /// The sources of the gauges.
 pub struct Gauges {
     pub version: String,
@@ -98,12 +95,12 @@ impl Gauges {
     }
 
     fn nodes(&self, view: &View, out: &mut GaugeWriter<'_, '_>) -> fmt::Result {
-        let mut states = NODE_STATES.map(|state| (state, 0));
+        let mut states = model::NodeState::WITH_LEADER.map(|state| (state.name(), 0));
         let mut leased = 0;
         let (mut capacity, mut reserved, mut memory, mut memory_reserved) = (0, 0, 0, 0);
         for (id, node) in view.state.nodes() {
             let state = node_state(node, view.connections.get(id));
-            if let Some((_, count)) = states.iter_mut().find(|(name, _)| *name == state) {
+            if let Some((_, count)) = states.iter_mut().find(|(name, _)| *name == state.name()) {
                 *count += 1;
             }
             leased += u64::from(node.lease_ms > 0 && !node.is_lost);

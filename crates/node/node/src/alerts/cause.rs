@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use model::TaskState;
+use model::job::alerts::AlertKind;
 use node_services::query::{ElementStatus, Item};
 use node_services::{Handle, Streams};
 use proto::record::Webhook;
@@ -38,7 +39,7 @@ async fn fill(cause: &mut Cause, handle: &Handle, alert: &Webhook) -> Option<()>
     }
     let task = |element: &ElementStatus| &run.spec.tasks[element.element.task as usize];
     let failed = run.elements.iter().min_by_key(|element| task(element).graph.allow_failure);
-    let failed = failed.filter(|_| alert.kind == "failed")?;
+    let failed = failed.filter(|_| alert.kind == AlertKind::Failed)?;
     let place = failed.attempts.last().map(|last| format!(" on {}", last.node));
     cause.details.push(format!("element: {}{}", failed.id, place.unwrap_or_default()));
     let item = failed.item.clone().and_then(Item::into_text);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::{AttemptFact, ElementRecord, History, StateSet};
-use model::{Attempt, Element, Ending, NodeId, RangeSet, TaskPosition};
+use model::{Actor, Attempt, Element, Ending, NodeId, RangeSet, TaskPosition};
 use query::{Resolved, View};
 
 use crate::{EndedAttempt, OutputIndex};
@@ -83,8 +83,8 @@ fn output_index(fact: &AttemptFact) -> Option<OutputIndex> {
     let outcome = &fact.outcome;
     // After a supervisor is replaced, its node can still recover output. After a node is lost or
     // removed, nothing more is known.
-    let actor = || fact.because.as_ref().map(|because| because.actor.as_str());
-    let is_of_a_loss = || matches!(actor(), Some("node-lost" | "node-removed"));
+    let actor = || fact.because.as_ref().map(|because| &because.actor);
+    let is_of_a_loss = || matches!(actor(), Some(Actor::NodeLost | Actor::NodeRemoved));
     match outcome.output {
         Some(at) => Some(OutputIndex::End(at)),
         // Its output may still be on its way into the service's store, so it has no size.

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{Attempt, Cause, Element, NodeId, RangeSet, RunId, TaskPosition, TaskState};
+use model::{Actor, Attempt, Cause, Element, NodeId, RangeSet, RunId, TaskPosition, TaskState};
 use state_machine::{Run, State, Verdict};
 
 use super::draft::{AttemptChange, Draft, Job};
@@ -139,7 +139,7 @@ impl Describer<'_> {
         event.state = Some(TaskState::Queued);
         if let Some(job) = &job {
             event.count = crate::facts::elements(&job.spec);
-            event.because = Some(Arc::new(Cause::new(job.spec.actor.clone(), "")));
+            event.because = Some(Arc::new(Cause::new(Actor::parse(job.spec.actor.clone()), "")));
         }
         self.push(event, 0, job);
     }

@@ -1,106 +1,74 @@
 //! The events as clients see them.
 
-use std::fmt;
-use std::str::FromStr;
 use std::sync::Arc;
 
-use model::{Cause, NodeId, RunId, TaskState};
+use model::{Cause, NodeId, RunId, TaskState, named_enum};
 use state_machine::State;
 
 /// Maximum number of element ranges in an event.
 pub const RANGES_MAX: usize = 256;
 
-/// The kind of an event.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum EventKind {
-    /// A run was created.
-    RunCreated,
-    /// Elements were assigned to a node.
-    Assigned,
-    /// Attempts started.
-    Started,
-    /// Attempts are being stopped.
-    Stopping,
-    /// Attempts ended. Their elements ended as well, or are retried.
-    AttemptEnded,
-    /// Elements ended without an attempt.
-    ElementsEnded,
-    /// The last element of a run ended.
-    RunEnded,
-    /// A node was registered, possibly in a new epoch.
-    NodeRegistered,
-    /// A node was silent for longer than its lease; its attempts were returned to the queue.
-    NodeLost,
-    /// A node is being drained, or the drain was changed.
-    NodeDraining,
-    /// A drained node has no more work.
-    NodeDrained,
-    /// A drained node was returned to service.
-    NodeResumed,
-    /// A node was removed; its attempts were returned to the queue.
-    NodeRemoved,
-    /// A node is ready for work.
-    NodeConnected,
-    /// A node is not ready: it does not respond, or its supervisor is lost.
-    NodeDisconnected,
-    /// A node is ready but has a problem.
-    NodeDegraded,
-    /// The problem of a node is resolved.
-    NodeRecovered,
-    /// A job was registered, or has a new version.
-    JobApplied,
-    /// A registered job was removed.
-    JobRemoved,
-    /// A schedule was paused.
-    SchedulePaused,
-    /// A schedule was resumed.
-    ScheduleResumed,
-    /// Ticks of a schedule did not run.
-    ScheduleMissed,
-    /// No run of a tick has succeeded by its deadline.
-    ScheduleLate,
-    /// A run of a schedule has failed.
-    ScheduleFailed,
-    /// A run of a schedule has succeeded, for the first time after an alert.
-    ScheduleRecovered,
-    /// An alert has not reached a receiver.
-    AlertUndelivered,
-    /// A request for a webhook has failed, and is tried again.
-    WebhookFailed,
+named_enum! {
+    /// The kind of an event.
+    EventKind {
+        /// A run was created.
+        RunCreated = "run_created",
+        /// Elements were assigned to a node.
+        Assigned = "assigned",
+        /// Attempts started.
+        Started = "started",
+        /// Attempts are being stopped.
+        Stopping = "stopping",
+        /// Attempts ended. Their elements ended as well, or are retried.
+        AttemptEnded = "attempt_ended",
+        /// Elements ended without an attempt.
+        ElementsEnded = "elements_ended",
+        /// The last element of a run ended.
+        RunEnded = "run_ended",
+        /// A node was registered, possibly in a new epoch.
+        NodeRegistered = "node_registered",
+        /// A node was silent for longer than its lease; its attempts were returned to the queue.
+        NodeLost = "node_lost",
+        /// A node is being drained, or the drain was changed.
+        NodeDraining = "node_draining",
+        /// A drained node has no more work.
+        NodeDrained = "node_drained",
+        /// A drained node was returned to service.
+        NodeResumed = "node_resumed",
+        /// A node was removed; its attempts were returned to the queue.
+        NodeRemoved = "node_removed",
+        /// A node is ready for work.
+        NodeConnected = "node_connected",
+        /// A node is not ready: it does not respond, or its supervisor is lost.
+        NodeDisconnected = "node_disconnected",
+        /// A node is ready but has a problem.
+        NodeDegraded = "node_degraded",
+        /// The problem of a node is resolved.
+        NodeRecovered = "node_recovered",
+        /// A job was registered, or has a new version.
+        JobApplied = "job_applied",
+        /// A registered job was removed.
+        JobRemoved = "job_removed",
+        /// A schedule was paused.
+        SchedulePaused = "schedule_paused",
+        /// A schedule was resumed.
+        ScheduleResumed = "schedule_resumed",
+        /// Ticks of a schedule did not run.
+        ScheduleMissed = "schedule_missed",
+        /// No run of a tick has succeeded by its deadline.
+        ScheduleLate = "schedule_late",
+        /// A run of a schedule has failed.
+        ScheduleFailed = "schedule_failed",
+        /// A run of a schedule has succeeded, for the first time after an alert.
+        ScheduleRecovered = "schedule_recovered",
+        /// An alert has not reached a receiver.
+        AlertUndelivered = "alert_undelivered",
+        /// A request for a webhook has failed, and is tried again.
+        WebhookFailed = "webhook_failed",
+    }
 }
 
 impl EventKind {
-    /// All kinds.
-    pub const ALL: [EventKind; 27] = [
-        EventKind::RunCreated,
-        EventKind::Assigned,
-        EventKind::Started,
-        EventKind::Stopping,
-        EventKind::AttemptEnded,
-        EventKind::ElementsEnded,
-        EventKind::RunEnded,
-        EventKind::NodeRegistered,
-        EventKind::NodeLost,
-        EventKind::NodeDraining,
-        EventKind::NodeDrained,
-        EventKind::NodeResumed,
-        EventKind::NodeRemoved,
-        EventKind::NodeConnected,
-        EventKind::NodeDisconnected,
-        EventKind::NodeDegraded,
-        EventKind::NodeRecovered,
-        EventKind::JobApplied,
-        EventKind::JobRemoved,
-        EventKind::SchedulePaused,
-        EventKind::ScheduleResumed,
-        EventKind::ScheduleMissed,
-        EventKind::ScheduleLate,
-        EventKind::ScheduleFailed,
-        EventKind::ScheduleRecovered,
-        EventKind::AlertUndelivered,
-        EventKind::WebhookFailed,
-    ];
-
     /// Whether the event is observed by the control part and not part of the journal.
     pub(super) fn is_observed(self) -> bool {
         matches!(
@@ -110,53 +78,6 @@ impl EventKind {
                 | EventKind::NodeDegraded
                 | EventKind::NodeRecovered
         )
-    }
-
-    /// The name used in the API and in all output.
-    pub fn name(self) -> &'static str {
-        match self {
-            EventKind::RunCreated => "run_created",
-            EventKind::Assigned => "assigned",
-            EventKind::Started => "started",
-            EventKind::Stopping => "stopping",
-            EventKind::AttemptEnded => "attempt_ended",
-            EventKind::ElementsEnded => "elements_ended",
-            EventKind::RunEnded => "run_ended",
-            EventKind::NodeRegistered => "node_registered",
-            EventKind::NodeLost => "node_lost",
-            EventKind::NodeDraining => "node_draining",
-            EventKind::NodeDrained => "node_drained",
-            EventKind::NodeResumed => "node_resumed",
-            EventKind::NodeRemoved => "node_removed",
-            EventKind::NodeConnected => "node_connected",
-            EventKind::NodeDisconnected => "node_disconnected",
-            EventKind::NodeDegraded => "node_degraded",
-            EventKind::NodeRecovered => "node_recovered",
-            EventKind::JobApplied => "job_applied",
-            EventKind::JobRemoved => "job_removed",
-            EventKind::SchedulePaused => "schedule_paused",
-            EventKind::ScheduleResumed => "schedule_resumed",
-            EventKind::ScheduleMissed => "schedule_missed",
-            EventKind::ScheduleLate => "schedule_late",
-            EventKind::ScheduleFailed => "schedule_failed",
-            EventKind::ScheduleRecovered => "schedule_recovered",
-            EventKind::AlertUndelivered => "alert_undelivered",
-            EventKind::WebhookFailed => "webhook_failed",
-        }
-    }
-}
-
-impl fmt::Display for EventKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.name())
-    }
-}
-
-impl FromStr for EventKind {
-    type Err = ();
-
-    fn from_str(name: &str) -> Result<EventKind, ()> {
-        EventKind::ALL.into_iter().find(|kind| kind.name() == name).ok_or(())
     }
 }
 

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use model::{Cause, NodeId, RunId, TaskState};
+use model::{Actor, Cause, NodeId, RunId, TaskState};
 use prost::Message;
 use uuid::Uuid;
 
@@ -94,7 +94,7 @@ impl PackedEvent {
             state: event.state.map(|is| state(is).expect("every state is in ALL") as u32),
             exit_code: event.exit_code,
             summary: event.summary.clone(),
-            actor: because.map(|because| because.actor.clone()),
+            actor: because.map(|because| because.actor.to_string()),
             reason: because.map_or_else(String::new, |because| because.reason.clone()),
         }
     }
@@ -120,7 +120,7 @@ impl PackedEvent {
             state: self.state.map(|state| TaskState::ALL[state as usize]),
             exit_code: self.exit_code,
             summary: self.summary,
-            because: self.actor.map(|actor| Arc::new(Cause { actor, reason })),
+            because: self.actor.map(|actor| Arc::new(Cause::new(Actor::parse(actor), reason))),
         }
     }
 }

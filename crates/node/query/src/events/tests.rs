@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use model::{
-    ArraySpec, Attempt, Cause, Element, Ending, JobSpec, Outcome, RangeSet, Refused, RunId,
+    Actor, ArraySpec, Attempt, Cause, Element, Ending, JobSpec, Outcome, RangeSet, Refused, RunId,
     TaskSpec, TaskState, level,
 };
 use proto::record::command::Kind;
@@ -127,7 +127,7 @@ fn packed_events_round_trip() {
         state: Some(TaskState::Dead),
         exit_code: Some(-1),
         summary: "exit 1".to_owned(),
-        because: Some(Arc::new(Cause::new("user:ann", ""))),
+        because: Some(Arc::new(Cause::new(Actor::parse("user:ann"), ""))),
         ..event(EventKind::AttemptEnded, RunId::MAX.0)
     };
     let states = TaskState::ALL.map(|state| Event { state: Some(state), ..full.clone() });
@@ -277,7 +277,7 @@ fn similar_changes_are_merged_into_one_event() {
 #[test]
 fn a_cancel_names_its_actor_and_merges_a_million_elements() {
     let mut commands = start();
-    let because = Cause::new("user:ann", "no longer needed");
+    let because = Cause::new(Actor::parse("user:ann"), "no longer needed");
     let cancel =
         record::Cancel { run: 1, because: Some(because.clone().into()), ..Default::default() };
     commands.push(Kind::Cancel(cancel));

@@ -3,10 +3,8 @@
 use std::sync::Arc;
 
 use history::{AttemptFact, ElementsEnd};
-use model::{Artifacts, Cause, Fence, NodeId, RangeSet, RunId, TaskPosition, TaskState};
+use model::{Actor, Artifacts, Cause, Fence, NodeId, RangeSet, RunId, TaskPosition, TaskState};
 use proto::record::{EndedAttempt, EndedElements, LastAttempt, SnapshotHistory};
-
-use crate::facts::RESTORED;
 
 /// The cause for ends whose details are not in the snapshot.
 const NOT_IN_SNAPSHOT: &str = "the cluster was restored from a snapshot that tells no more of it";
@@ -20,7 +18,7 @@ pub fn artifacts(history: &SnapshotHistory) -> impl Iterator<Item = (RunId, Arti
 }
 
 pub(super) fn restored() -> Arc<Cause> {
-    Arc::new(Cause::new(RESTORED, NOT_IN_SNAPSHOT))
+    Arc::new(Cause::new(Actor::Restore, NOT_IN_SNAPSHOT))
 }
 
 pub(super) fn attempt(fact: AttemptFact, state: TaskState) -> EndedAttempt {

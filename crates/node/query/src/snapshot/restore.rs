@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use history::{AttemptFact, ElementsEnd, Fact, RunFact, RunHead};
 use model::{
-    Artifacts, Cause, Ending, Fence, NodeId, Outcome, RangeSet, Results, RunId, TaskPosition,
-    TaskState,
+    Actor, Artifacts, Cause, Ending, Fence, NodeId, Outcome, RangeSet, Results, RunId,
+    TaskPosition, TaskState,
 };
 use proto::record::{
     EndedAttempt, LastAttempt, SnapshotHistory, StateCount, SucceededChild, UnsuccessfulElements,
@@ -15,7 +15,7 @@ use state_machine::snapshot::UnsuccessfulByTask;
 use state_machine::{State, TaskResults, TaskRun, Verdict};
 
 use super::messages::{attempt_fact, elements, elements_end, restored};
-use crate::facts::{RESTORED, profile};
+use crate::facts::profile;
 use crate::live::ended_of;
 
 /// The facts for a history that starts with a snapshot.
@@ -174,7 +174,7 @@ fn first_failure(of: &TaskRun, state: &State) -> UnsuccessfulElements {
         return UnsuccessfulElements::default();
     };
     let reason = failure.summary.strip_prefix(&format!("{ended}: ")).unwrap_or(&failure.summary);
-    let because = Arc::new(Cause::new(RESTORED, reason));
+    let because = Arc::new(Cause::new(Actor::Restore, reason));
     let end = ElementsEnd { state: *ended, because, ended_ms: state.time_ms() };
     let ordinals = RangeSet::from_iter([failure.ordinal..=failure.ordinal]);
     UnsuccessfulElements { attempts: Vec::new(), elements: vec![elements(&ordinals, &end)] }

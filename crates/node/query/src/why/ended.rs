@@ -1,7 +1,7 @@
 //! Explains finished elements: how they ended, who or what ended them, and what the retry policy
 //! allowed.
 
-use model::{Ending, NotStarted, Outcome, RangeSet, TaskPosition, TaskState, text};
+use model::{Actor, Ending, NotStarted, Outcome, RangeSet, TaskPosition, TaskState, text};
 
 use super::super::live::ended_of;
 use super::super::select::{StateFilter, selected};
@@ -9,7 +9,6 @@ use super::super::status::{AttemptStatus, ElementStatus};
 use super::answer::{Reason, ReasonCode, Why, count_of};
 use super::context::Context;
 use super::placed::cause_suffix;
-use crate::facts::RESTORED;
 
 /// Maximum number of unsuccessful elements examined individually.
 const SCANNED_MAX: usize = 512;
@@ -176,8 +175,8 @@ fn describe_end(status: &ElementStatus, is_one: bool) -> String {
     // An element that ended while waiting for a retry may have another state than its last attempt.
     let last = status.attempts.last().filter(|attempt| attempt.state == status.state);
     let because = status.because.as_ref().or_else(|| last.and_then(|last| last.because.as_ref()));
-    let is_restored = because.is_some_and(|because| because.actor == RESTORED);
-    if let Some(because) = because.filter(|because| because.actor == "graph") {
+    let is_restored = because.is_some_and(|because| because.actor == Actor::Restore);
+    if let Some(because) = because.filter(|because| because.actor == Actor::Graph) {
         return format!("it did not run: {}", because.reason);
     }
     let mut text = match last.and_then(|last| last.outcome.as_ref()) {
@@ -198,7 +197,7 @@ fn describe_end(status: &ElementStatus, is_one: bool) -> String {
     }
     if let Some(because) = because {
         // The reason of a timeout is already a complete description.
-        let is_described = because.actor == "timeout" && !because.reason.is_empty();
+        let is_described = because.actor == Actor::Timeout && !because.reason.is_empty();
         text.push_str(&match is_described {
             _ if is_restored => format!("; {}: {}", status.state, because.reason),
             true => format!("; {}", because.reason),

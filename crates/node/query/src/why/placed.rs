@@ -313,7 +313,7 @@ fn not_rejoined(name: &str) -> Reason {
 
 /// Formats a cause, such as ` by user:ann: no longer needed`.
 pub(super) fn cause_suffix(because: &Cause) -> String {
-    match (because.actor.as_str(), because.reason.as_str()) {
+    match (because.actor.to_string().as_str(), because.reason.as_str()) {
         ("", "") => String::new(),
         ("", reason) => format!(": {reason}"),
         (actor, "") => format!(" by {actor}"),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::{ElementRecord, StateSet};
-use model::{RangeSet, RunId, StopCause, TaskPosition, TaskSpec, text};
+use model::{Actor, RangeSet, RunId, StopCause, TaskPosition, TaskSpec, text};
 use proto::api::OwnerShare;
 use state_machine::Run;
 
@@ -47,7 +47,7 @@ impl Context<'_> {
 
     /// The reason for a run that attempts are being stopped for.
     pub(super) fn preempts(&self) -> Option<Reason> {
-        let (state, actor) = (&self.view.state, format!("run:{}", self.resolved.run));
+        let (state, actor) = (&self.view.state, Actor::Run(self.resolved.run));
         let mut victims: BTreeMap<RunId, u64> = BTreeMap::new();
         for (id, task) in state.sharing().preemptible() {
             let Some(run) = state.run(*id) else { continue };
@@ -115,13 +115,9 @@ impl Context<'_> {
         let records = self.history.elements(self.resolved.run, task, &ordinal, StateSet::ANY);
         let ElementRecord::Attempt(last) = records.last()? else { return None };
         // With a checkpoint, the outcome only says that.
-        let because = last.because.filter(|because| because.actor.starts_with("run:"))?;
-        let text = format!(
-            "attempt {} was preempted by {}: {}",
-            last.number,
-            because.actor.replace(':', " "),
-            because.reason
-        );
+        let because = last.because?;
+        let Actor::Run(by) = because.actor else { return None };
+        let text = format!("attempt {} was preempted by run {by}: {}", last.number, because.reason);
         Some(Reason::new(
             ReasonCode::Preempted,
             text,

@@ -26,7 +26,7 @@ fn facts_are_found_immediately_after_a_flush_and_after_a_restart() {
         assert_eq!(*first, attempt(1, 4, 1, None));
         assert_eq!(*second, attempt(1, 4, 2, Some(TaskState::Failed)));
         assert_eq!(third.ordinal, 9);
-        assert_eq!((range.clone(), end.because.actor.as_str()), (20..=29, "user:bob"));
+        assert_eq!((range.clone(), end.because.actor.to_string().as_str()), (20..=29, "user:bob"));
         let Lookup::Found(head) = history.head(RunId(1)) else { panic!() };
         assert_eq!(
             Fact::Run(Box::new(history::RunFact { head, job: b"job of 1".to_vec() })),

@@ -7,7 +7,7 @@ use history::{
     AttemptFact, ElementRecord, ElementsEnd, Fact, History, Profile, RunFact, RunFilter, RunHead,
     Settings, StateSet,
 };
-use model::{Cause, Ending, Fence, NodeId, Outcome, OutputRef, RangeSet, RunId, TaskState};
+use model::{Actor, Cause, Ending, Fence, NodeId, Outcome, OutputRef, RangeSet, RunId, TaskState};
 
 pub(crate) const NOW_MS: u64 = 1_790_000_000_000;
 pub(crate) const DAY_MS: u64 = 86_400_000;
@@ -55,7 +55,7 @@ pub(crate) fn attempt(
         occupancy: Default::default(),
         because: seed
             .is_multiple_of(9)
-            .then(|| Arc::new(Cause::new("user:ann", format!("{seed}")))),
+            .then(|| Arc::new(Cause::new(Actor::parse("user:ann"), format!("{seed}")))),
         state,
     }
 }
@@ -66,7 +66,7 @@ pub(crate) fn ended(run: u64, ordinal: u32) -> Fact {
 }
 
 pub(crate) fn canceled(run: u64, ordinals: std::ops::RangeInclusive<u32>) -> Fact {
-    let because = Arc::new(Cause::new("user:bob", "enough"));
+    let because = Arc::new(Cause::new(Actor::parse("user:bob"), "enough"));
     let end = ElementsEnd { state: TaskState::Canceled, because, ended_ms: NOW_MS };
     Fact::Elements { run: RunId(run), task: 0, ordinals: RangeSet::from_iter([ordinals]), end }
 }

@@ -9,7 +9,7 @@ pub use target::{AlertTarget, Format, TextOrSecret, Webhook};
 use super::JobSpec;
 use super::id::JobId;
 use super::secret::{self, SecretRef};
-use crate::named::named_enum;
+use crate::named_enum;
 
 /// The maximum number of alerts of a job or a schedule.
 pub const ALERTS_MAX: usize = 16;

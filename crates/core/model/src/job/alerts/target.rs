@@ -5,7 +5,7 @@ use std::fmt;
 use crate::job::faults::is_simple_name;
 use crate::job::id::JobId;
 use crate::job::secret::SecretRef;
-use crate::named::named_enum;
+use crate::named_enum;
 
 /// Stands for a text that may contain a credential.
 const HIDDEN: &str = "hidden";

@@ -1,6 +1,6 @@
 //! The rules that decide from the ends of its parents whether a task runs.
 
-use crate::named::named_enum;
+use crate::named_enum;
 use crate::state::TaskState;
 
 named_enum! {

@@ -147,7 +147,7 @@ fn applying_again_does_not_end_a_pause_that_a_person_wanted() {
     world.accept(set_paused(true));
     world.accept(revoke_token(0));
     world.accept(apply_with("t2", &nightly(|_| ())));
-    assert_eq!(world.schedule().paused.as_ref().unwrap().because.actor, "user:ann");
+    assert_eq!(world.schedule().paused.as_ref().unwrap().because.actor.to_string(), "user:ann");
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Commands for the job `nightly` of `ann`, and short ways to run and inspect it.
 
 use model::definition::{Alert, AlertKind, AlertTarget, Overlap, Timing};
-use model::{Cause, JobDefinition, JobSpec, RunId, ScheduleId, ScheduleSpec, TaskSpec};
+use model::{Actor, Cause, JobDefinition, JobSpec, RunId, ScheduleId, ScheduleSpec, TaskSpec};
 use model::{TickOutcome, Trigger};
 use proto::record::{self, DueTick, command::Kind};
 use sha2::{Digest, Sha256};
@@ -57,7 +57,7 @@ pub(super) fn apply_with(token: &str, definition: &JobDefinition) -> Kind {
 }
 
 fn by_ann() -> Option<proto::job::Because> {
-    Some(Cause::new("user:ann", "why").into())
+    Some(Cause::new(Actor::parse("user:ann"), "why").into())
 }
 
 /// The job, the schedule and the owner that commands name.

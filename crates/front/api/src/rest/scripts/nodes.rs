@@ -2,7 +2,7 @@
 
 use axum::Json;
 use axum::extract::State;
-use model::{Constraint, Resources, text};
+use model::{Constraint, NodeState, Resources, text};
 use node_services::query::NodeStatus;
 use serde::{Deserialize, Serialize};
 
@@ -51,7 +51,9 @@ pub(super) async fn available(
         filter.label.iter().map(|text| Constraint::parse(text)).collect::<Result<Vec<_>, _>>();
     let constraints = constraints.map_err(invalid("label"))?;
     let is_wanted = |node: &NodeStatus| {
-        (node.state == "ready" && node.epoch > 0 && node.capacity.has_room(node.reserved, wants))
+        (node.state == NodeState::Ready
+            && node.epoch > 0
+            && node.capacity.has_room(node.reserved, wants))
             && filter.name.as_ref().is_none_or(|name| *name == node.name)
             && constraints.iter().all(|constraint| constraint.is_met(&node.labels))
     };

@@ -1,6 +1,6 @@
 //! The table of what gossip says about the members, for when there is no leader to ask.
 
-use model::text;
+use model::{NodeState, text};
 use proto::api::Heard;
 
 use crate::show::table::{Align, Table};
@@ -13,11 +13,11 @@ pub(crate) fn table<'a>(members: impl Iterator<Item = (&'a str, Option<&'a Heard
     for (name, heard) in members {
         let Heard { alive, age_ms, load, .. } = heard.cloned().unwrap_or_default();
         let state = match age_ms {
-            Some(_) if alive => "alive",
-            Some(_) => "silent",
-            None => "unknown",
+            Some(_) if alive => NodeState::Alive,
+            Some(_) => NodeState::Silent,
+            None => NodeState::Unknown,
         };
-        let mut cells = vec![name.to_owned(), state.to_owned()];
+        let mut cells = vec![name.to_owned(), state.to_string()];
         cells.extend(age_ms.map(|age_ms| format!("{} ago", age(age_ms))));
         cells.extend(load.iter().flat_map(load_cells));
         cells.resize(columns.len(), "-".to_owned());

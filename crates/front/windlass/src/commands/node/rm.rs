@@ -1,6 +1,7 @@
 //! `windlass node rm`: removes a node from the cluster.
 
 use client::{Client, Target};
+use model::NodeState;
 use proto::api::{GetNodeRequest, NodeStatus, RemoveNodeRequest};
 
 use crate::failure::Failure;
@@ -87,7 +88,7 @@ pub(in crate::commands) async fn execute(args: Args, target: Target) -> Result<u
 
 fn question(node: &NodeStatus) -> String {
     let name = printable(&node.name);
-    if node.state != "disconnected" {
+    if node.state != NodeState::Disconnected {
         return format!(
             "{name} is connected ({}). Cut it off, and remove it when its lease has expired?",
             node.state

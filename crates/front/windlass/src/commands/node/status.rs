@@ -2,7 +2,7 @@
 
 use client::{Client, Target};
 use model::counted::{shown_amount, shown_name};
-use model::{Controllers, Counted, text};
+use model::{Controllers, Counted, NodeState, text};
 use proto::api::{Drain, GetNodeRequest, GetServerRequest, NodeStatus};
 use proto::job::{Forwarding, Load, Resources};
 
@@ -97,7 +97,7 @@ fn facts(node: &NodeStatus, now_ms: u64) -> Vec<(&'static str, String)> {
     labels.sort();
     let labels = if labels.is_empty() { "-".to_owned() } else { printable(&labels.join(", ")) };
     let drain = node.drain.as_ref().map(|drain| ("drain", drained(drain, node, now_ms)));
-    let heard = node.heard.as_ref().filter(|_| node.state == "disconnected");
+    let heard = node.heard.as_ref().filter(|_| node.state == NodeState::Disconnected);
     let heard = heard.map(|heard| ("gossip", printable(&heard.text)));
     if !has_worker(node) {
         let is = vec![("node", printable(&node.name)), ("id", node.id.clone()), ("state", state)];

@@ -4,6 +4,7 @@ mod print;
 mod sheet;
 
 use client::{Client, Target};
+use model::TaskState;
 use proto::api::ListElementsRequest;
 
 use super::filter;
@@ -68,7 +69,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     if args.csv { print::csv(&sheet) } else { print::table(&sheet) }?;
     if sheet.has_more_fields {
         out::note("there are too many different fields for a table; `--json` has them all");
-    } else if !sheet.has_results && sheet.rows.iter().any(|row| row.state == "succeeded") {
+    } else if !sheet.has_results && sheet.rows.iter().any(|row| row.state == TaskState::Succeeded) {
         out::note(
             "no element has a result; one writes it to the file `$WINDLASS_RESULT`, as JSON for columns",
         );

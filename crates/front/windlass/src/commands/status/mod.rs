@@ -12,6 +12,7 @@ mod tasks;
 pub(crate) use attempt::attempt_took;
 use attempt::{because, result};
 use client::{Client, Target};
+use model::TaskState;
 use proto::api::{ElementStatus, GetRunResponse, RunSummary};
 use proto::job::{Because, Task};
 
@@ -207,7 +208,7 @@ fn table(elements: &[ElementStatus], now_ms: u64) -> String {
             last.map_or("-".to_owned(), |attempt| attempt.node.clone()),
             last.map_or("-".to_owned(), |attempt| attempt_took(attempt, now_ms)),
             match (last, element::written(element)) {
-                (Some(_), Some(text)) if element.state == "succeeded" => text.to_owned(),
+                (Some(_), Some(text)) if element.state == TaskState::Succeeded => text.to_owned(),
                 (Some(attempt), _) => result(attempt),
                 (None, _) => because(element.because.as_ref()),
             },

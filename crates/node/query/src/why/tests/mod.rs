@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use history::Settings;
 use model::{
-    ArraySpec, Cause, Ending, JobSpec, NodeId, Outcome, Resources, RunId, StopCause, TaskSpec,
-    TaskState, level,
+    Actor, ArraySpec, Cause, Ending, JobSpec, NodeId, Outcome, Resources, RunId, StopCause,
+    TaskSpec, TaskState, level,
 };
 use proto::record::command::Kind;
 use proto::record::{self, Batch, Command, Header};
@@ -134,7 +134,7 @@ impl World {
     }
 
     fn cancel(&mut self, run: u64) {
-        let because = Some(Cause::new("user:ann", "no longer needed").into());
+        let because = Some(Cause::new(Actor::parse("user:ann"), "no longer needed").into());
         self.apply(Kind::Cancel(record::Cancel { run, because, ..Default::default() }));
     }
 
@@ -185,7 +185,7 @@ fn a_drained_node_is_reported_with_the_actor() {
     let mut world = World::new(&[2]);
     world.submit(task(1000));
     world.place();
-    let because = Some(Cause::new("user:ann", "disk").into());
+    let because = Some(Cause::new(Actor::parse("user:ann"), "disk").into());
     let drain =
         record::DrainNode { node_id: id(0), wait_ms: Some(60_000), because, ..Default::default() };
     world.apply(Kind::DrainNode(drain));

@@ -11,6 +11,7 @@ use client::Client;
 use client::backoff::Backoff;
 use interrupt::Answer;
 use json::Line;
+use model::TaskState;
 use proto::api::run_event::Kind;
 use proto::api::{CancelRequest, RunEnd, RunEvent, SubmitRequest};
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -297,11 +298,13 @@ fn element_counts(end: &RunEnd) -> String {
 /// Whether the exit code tells everything: the run succeeded, or it is a single element that chose its own exit code.
 fn is_self_explanatory(end: &RunEnd) -> bool {
     let run = end.run.clone().unwrap_or_default();
-    let has_run = run.counts.iter().all(|count| count.state != "upstream_failed");
+    let has_run = run.counts.iter().all(|count| count.state != TaskState::UpstreamFailed);
     let says_only_the_code = end.summary == format!("failed: exit code {}", end.exit_code);
-    match run.state.as_str() {
-        "succeeded" => true,
-        "failed" => run.elements == 1 && has_run && says_only_the_code && end.exit_code < 125,
+    match run.state.parse() {
+        Ok(TaskState::Succeeded) => true,
+        Ok(TaskState::Failed) => {
+            run.elements == 1 && has_run && says_only_the_code && end.exit_code < 125
+        }
         _ => false,
     }
 }
