@@ -1,8 +1,10 @@
-//! What the pure crates must not use and most others need: the wall clock, and threads for blocking work.
+//! What the pure crates must not use and most others need: the wall clock, threads for blocking work, and
+//! durable files.
 //!
 //! This crate must never know anything of Windlass, so that every layer can use it.
 
 pub mod blocking;
 mod clock;
+pub mod durable;
 
 pub use clock::{now_ms, now_s, now_us};

@@ -5,12 +5,13 @@
 //! ```
 
 use std::fs::{self, DirBuilder, OpenOptions};
-use std::io::{self, Write as _};
+use std::io::{self};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use prost::Message as _;
 use segments::{Chunk, Cursor, Entry, ReadPosition, Stream};
+use system::durable;
 
 use crate::lines::Lines;
 
@@ -103,11 +104,9 @@ impl State {
         };
         let rest = stored.encode_to_vec();
         let path = path(dir, identity);
-        let new = path.with_extension("new");
-        let mut file = private_file(&new, OpenOptions::new().write(true).truncate(true))?;
-        file.write_all(&[&HEADER[..], &crc32c::crc32c(&rest).to_le_bytes(), &rest].concat())?;
-        file.sync_data()?;
-        fs::rename(new, path)
+        create_directory_of(&path)?;
+        let bytes = [&HEADER[..], &crc32c::crc32c(&rest).to_le_bytes(), &rest].concat();
+        durable::write_by_way_of(path.with_extension("new"), &path, durable::PRIVATE, &bytes)
     }
 }
 
@@ -117,8 +116,12 @@ fn path(dir: &Path, identity: &str) -> PathBuf {
 
 /// Opens or creates a file that only the node's user can read, as all output.
 pub(crate) fn private_file(path: &Path, how: &mut OpenOptions) -> io::Result<fs::File> {
-    DirBuilder::new().recursive(true).mode(0o700).create(path.parent().unwrap_or(path))?;
+    create_directory_of(path)?;
     how.create(true).mode(0o600).open(path)
+}
+
+fn create_directory_of(path: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(path.parent().unwrap_or(path))
 }
 
 #[cfg(test)]

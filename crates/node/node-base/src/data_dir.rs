@@ -1,13 +1,14 @@
 //! The data directory, which one node holds at a time, and the node's identity in it.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt};
+use std::fs::{self, File};
+use std::io::{self};
+use std::os::unix::fs::{DirBuilderExt, FileExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use model::{ClusterId, NodeId};
 use segments::DiskSpace;
 use serde::{Deserialize, Serialize};
+use system::durable;
 use uuid::Uuid;
 
 use crate::disk;
@@ -95,7 +96,7 @@ impl DataDir {
         };
         let seconds = u32::try_from(system::now_s()).unwrap_or_default();
         let life = seconds.max(before.saturating_add(1));
-        match write_durably(&self.path, LIFE, life.to_string().as_bytes()) {
+        match durable::write(&self.path.join(LIFE), life.to_string().as_bytes()) {
             Err(error) if error.kind() != io::ErrorKind::StorageFull => {
                 Err(fault("cannot write it")(error))
             }
@@ -148,11 +149,8 @@ pub fn read_identity(data_dir: &Path) -> Result<Option<Identity>, StartError> {
 /// directory may call this.
 pub fn write_identity(data_dir: &Path, identity: &Identity) -> Result<(), StartError> {
     let path = data_dir.join(IDENTITY);
-    write_durably(data_dir, IDENTITY, &to_json(identity)).map_err(|source| StartError::DataDir {
-        path,
-        what: "cannot write it",
-        source,
-    })
+    durable::write(&data_dir.join(IDENTITY), &to_json(identity))
+        .map_err(|source| StartError::DataDir { path, what: "cannot write it", source })
 }
 
 /// Creates a directory with access for its owner only, or restricts an existing one.
@@ -203,17 +201,6 @@ fn to_json(identity: &Identity) -> Vec<u8> {
     let mut text = serde_json::to_vec_pretty(identity).expect("an identity can be serialized");
     text.push(b'\n');
     text
-}
-
-/// Writes a small file atomically and durably: after a crash it is complete or absent.
-pub fn write_durably(dir: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
-    let temporary = dir.join(format!("{name}.new"));
-    let mut file =
-        OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&temporary)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
-    fs::rename(&temporary, dir.join(name))?;
-    File::open(dir)?.sync_all()
 }
 
 /// Whether a node has been initialized in this directory.

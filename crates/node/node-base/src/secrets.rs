@@ -18,8 +18,8 @@ use model::{JobSpec, Refused};
 use proto::job;
 use proto::session::{ToWorker, to_worker};
 use sha2::Sha256;
+use system::durable;
 
-use crate::data_dir::write_durably;
 use crate::error::StartError;
 use crate::random::random_bytes;
 
@@ -70,7 +70,8 @@ impl Secrets {
                 let number =
                     random_bytes::<4>().map_err(random_error).map_err(fault("cannot make it"))?;
                 let text = format!("{} {}\n", u32::from_le_bytes(number).max(1), hex::encode(key));
-                write_durably(dir, FILE, text.as_bytes()).map_err(fault("cannot write it"))?;
+                durable::write(&dir.join(FILE), text.as_bytes())
+                    .map_err(fault("cannot write it"))?;
                 text
             }
             Err(error) => return Err(fault("cannot read it")(error)),
@@ -120,7 +121,7 @@ impl Secrets {
     pub fn keep(dir: &Path, text: &str) -> io::Result<()> {
         match dir.join(FILE).exists() {
             true => Ok(()),
-            false => write_durably(dir, FILE, text.as_bytes()),
+            false => durable::write(&dir.join(FILE), text.as_bytes()),
         }
     }
 

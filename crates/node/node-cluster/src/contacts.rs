@@ -11,9 +11,8 @@ use model::NodeId;
 use peer::Dialer;
 use proto::peer::ContactList;
 use state_machine::Members;
+use system::durable;
 use tokio::sync::watch;
-
-use node_base::data_dir::write_durably;
 
 const FILE: &str = "contacts";
 /// Far more than any cluster has control nodes.
@@ -86,7 +85,7 @@ impl Contacts {
         }
         let lines = new.iter().map(|(node, address)| format!("{node} {address}\n"));
         let text: String = lines.collect();
-        if let Err(error) = write_durably(&self.dir, FILE, text.as_bytes()) {
+        if let Err(error) = durable::write(&self.dir.join(FILE), text.as_bytes()) {
             tracing::warn!(%error, "the addresses of the control nodes cannot be kept");
         }
     }

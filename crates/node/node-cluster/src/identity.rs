@@ -22,12 +22,13 @@ use peer::{
     Authority, Clock, Credentials, Dialer, Identity as Certificate, JoinError, JoinInfo, Joined,
     NodeKey, Trust,
 };
+use system::durable;
 use uuid::Uuid;
 
 use super::config::{ClusterConfig, Join, advertised_address};
 use super::contacts::Contacts;
 use super::heard::Gossip;
-use node_base::data_dir::{DataDir, Identity, write_durably};
+use node_base::data_dir::{DataDir, Identity};
 use node_base::error::StartError;
 
 /// This node's identity in the cluster, with its credentials and its connections to peers.
@@ -285,7 +286,7 @@ fn finish_join(
 
 fn save_settings(data_dir: &DataDir, join: &Join) -> Result<(), StartError> {
     let path = data_dir.path.join(SETTINGS);
-    let kept = write_durably(&data_dir.path, SETTINGS, join.settings.as_bytes());
+    let kept = durable::write(&data_dir.path.join(SETTINGS), join.settings.as_bytes());
     kept.map_err(|source| StartError::DataDir { path, what: "cannot write it", source })
 }
 

@@ -10,10 +10,10 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use peer::{Credentials, Listener, Service};
+use system::durable;
 use tokio::sync::{Mutex, watch};
 
 use super::config::{ClusterConfig, reachable_address};
-use node_base::data_dir::write_durably;
 use node_base::error::StartError;
 
 /// The file with the port that was used last. It is used again because the peers know it.
@@ -103,7 +103,7 @@ fn bind(dir: &Path, address: SocketAddr) -> io::Result<TcpListener> {
     };
     let port = socket.local_addr()?.port();
     if address.port() == 0 && last_port(dir) != Some(port) && dir.exists() {
-        write_durably(dir, FILE, port.to_string().as_bytes())?;
+        durable::write(&dir.join(FILE), port.to_string().as_bytes())?;
     }
     Ok(socket)
 }

@@ -10,9 +10,9 @@
 //! All are PEM files that only their owner can read, and they are replaced atomically. A key that other users
 //! can read is rejected.
 
-use std::fs::{self, DirBuilder, File, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
+use std::fs::{self, DirBuilder};
+use std::io::{self};
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use base64::Engine;
@@ -172,17 +172,9 @@ impl IdentityFiles {
     }
 
     fn write(&self, name: &str, text: &str) -> Result<(), Error> {
-        let (new, path) = (self.dir.join(format!("{name}.new")), self.dir.join(name));
-        let write = || {
-            let mut options = OpenOptions::new();
-            let mut file =
-                options.write(true).create(true).truncate(true).mode(0o600).open(&new)?;
-            file.write_all(text.as_bytes())?;
-            file.sync_all()?;
-            fs::rename(&new, &path)?;
-            File::open(&self.dir)?.sync_all()
-        };
-        write().map_err(|source| Error::File { what: "cannot write", path: path.clone(), source })
+        let path = self.dir.join(name);
+        let written = system::durable::write(&path, text.as_bytes());
+        written.map_err(|source| Error::File { what: "cannot write", path, source })
     }
 
     fn damaged(&self, name: &str, why: impl ToString) -> Error {

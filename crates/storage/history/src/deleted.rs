@@ -79,14 +79,10 @@ impl DeletedRuns {
 
     fn rewrite(&mut self) -> io::Result<()> {
         self.log = None;
-        let interim = self.dir.join(INTERIM);
-        let record = record(&self.runs);
-        let mut file = File::create(&interim)?;
-        file.write_all(&record)?;
-        file.sync_all()?;
-        fs::rename(&interim, self.dir.join(NAME))?;
+        let (interim, record) = (self.dir.join(INTERIM), record(&self.runs));
+        system::durable::write_by_way_of(interim, &self.dir.join(NAME), 0o666, &record)?;
         self.bytes = record.len() as u64;
-        File::open(&self.dir)?.sync_all()
+        Ok(())
     }
 }
 

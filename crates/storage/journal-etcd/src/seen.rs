@@ -3,8 +3,8 @@
 //! Nothing in etcd shows that it was restored from a backup. A running node notices that entries are gone; with
 //! this file, one that was stopped meanwhile does too.
 
-use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::fs::{self};
+use std::io::{self};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
@@ -46,12 +46,8 @@ impl SeenFile {
             return Ok(());
         }
         let (dir, new) = (self.path.with_file_name(""), self.path.with_extension("new"));
-        fs::create_dir_all(&dir)?;
-        let mut file = File::create(&new)?;
-        file.write_all(&format::encode(&head))?;
-        file.sync_data()?;
-        fs::rename(&new, &self.path)?;
-        File::open(dir)?.sync_all()?;
+        fs::create_dir_all(dir)?;
+        system::durable::write_by_way_of(new, &self.path, 0o666, &format::encode(&head))?;
         *written = Some(head);
         Ok(())
     }

@@ -1,9 +1,11 @@
 //! Objects as files, usually on a file system that all nodes share.
 
-use std::fs::{self, DirBuilder, File, OpenOptions};
-use std::io::{self, Read as _, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, Read as _};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
+
+use system::durable;
 
 use super::{OBJECTS_MAX, time_us};
 
@@ -18,13 +20,9 @@ pub(super) fn put(root: &Path, name: &str, body: &[u8]) -> io::Result<()> {
     let is_first = !folder.exists();
     // Output may contain secrets, so who else may read it is left to the directory's group.
     DirBuilder::new().recursive(true).mode(0o770).create(folder)?;
-    let mut file =
-        OpenOptions::new().write(true).create(true).truncate(true).mode(0o640).open(&new)?;
-    file.write_all(body)?;
-    file.sync_data()?;
-    fs::rename(new, &path)?;
+    durable::write_by_way_of(new, &path, 0o640, body)?;
     let changed = if is_first { name.split('/').count() } else { 1 };
-    folder.ancestors().take(changed).try_for_each(|dir| File::open(dir)?.sync_all())
+    folder.ancestors().take(changed).skip(1).try_for_each(durable::sync_directory)
 }
 
 /// The times of the objects in a folder.

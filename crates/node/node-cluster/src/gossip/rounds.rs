@@ -9,6 +9,7 @@ use gossip::{Call, ROUND_MS};
 use model::{Load, NodeId};
 use peer::Dialer;
 use proto::peer::{request, response};
+use system::durable;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -16,7 +17,6 @@ use crate::contacts;
 use crate::heard::now_ms;
 use crate::identity::NodeIdentity;
 use crate::leader::{AskError, ask_node};
-use node_base::data_dir::write_durably;
 
 const FILE: &str = "listeners";
 /// How many connections stay open between calls. A small cluster then needs no handshakes.
@@ -87,7 +87,7 @@ impl Rounds {
 
     async fn store(&self, text: String) {
         let dir = self.data_dir.join("peer");
-        let write = move || write_durably(&dir, FILE, text.as_bytes());
+        let write = move || durable::write(&dir.join(FILE), text.as_bytes());
         if let Ok(Err(error)) = tokio::task::spawn_blocking(write).await {
             tracing::warn!(%error, "the addresses of the members cannot be kept");
         }

@@ -19,9 +19,8 @@ use std::time::Duration;
 use model::LEASE_MARGIN_MS;
 use proto::supervisor::{Hello, Lease};
 use system::blocking::in_place;
+use system::durable;
 use tokio::time::Instant;
-
-use node_base::data_dir::write_durably;
 
 /// The file in the data directory that identifies the machine it was last used on.
 const FILE: &str = "machine";
@@ -107,7 +106,9 @@ impl HostChangeGuard {
 
     /// If this fails, the next start waits for a lease unnecessarily.
     fn save(&self) {
-        if let Err(error) = in_place(|| write_durably(&self.dir, FILE, self.current.as_bytes())) {
+        if let Err(error) =
+            in_place(|| durable::write(&self.dir.join(FILE), self.current.as_bytes()))
+        {
             tracing::warn!(%error, "it cannot be noted on which machine the data directory is");
         }
     }

@@ -4,7 +4,6 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,6 +12,7 @@ use journal::Index;
 use node_cluster::store::JournalStore;
 use node_services::Handle;
 use system::blocking::in_place;
+use system::durable::{NewFile, PRIVATE};
 
 /// The snapshot in the data directory.
 pub(crate) const FILE: &str = "rescued.snap";
@@ -68,18 +68,14 @@ async fn rescue(store: &dyn JournalStore, handle: &Handle, entry: Index, path: &
 async fn save(handle: &Handle, path: &Path) -> io::Result<Index> {
     let mut snapshot = handle.stale().snapshots().take(false).await.map_err(io::Error::other)?;
     let new = path.with_extension("new");
-    let mut options = File::options();
-    let mut file =
-        in_place(|| options.write(true).create(true).truncate(true).mode(0o600).open(&new))?;
+    let mut written = in_place(|| NewFile::create(new.clone(), PRIVATE))?;
     while let Some(piece) = snapshot.next().await {
-        in_place(|| file.write_all(&piece))?;
+        in_place(|| written.file.write_all(&piece))?;
     }
     in_place(|| {
-        file.sync_all()?;
-        let written = io::BufReader::new(File::open(&new)?);
-        node_cluster::snapshot::check(written).map_err(io::Error::other)?;
-        fs::rename(&new, path)?;
-        File::open(path.with_file_name(""))?.sync_all()
+        let content = io::BufReader::new(File::open(&new)?);
+        node_cluster::snapshot::check(content).map_err(io::Error::other)?;
+        written.rename_to(path)
     })?;
     Ok(snapshot.head.index)
 }

@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use journal_etcd::{Address, Connection, User};
-use node_base::data_dir::write_durably;
 use node_base::error::StartError;
 use serde::{Deserialize, Serialize};
+use system::durable;
 
 const FILE: &str = "journal";
 const PASSWORD_BYTES_MAX: usize = 4096;
@@ -96,7 +96,7 @@ impl EtcdSettings {
             return Ok(());
         }
         let bytes = serde_json::to_vec_pretty(self).map_err(io::Error::from);
-        bytes.and_then(|bytes| write_durably(dir, FILE, &bytes)).map_err(|source| {
+        bytes.and_then(|bytes| durable::write(&dir.join(FILE), &bytes)).map_err(|source| {
             StartError::DataDir { path: dir.join(FILE), what: "cannot write it", source }
         })
     }

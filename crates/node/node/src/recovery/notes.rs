@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
+use system::durable;
 
 use super::error::{Error, failed};
-use node_base::data_dir::write_durably;
 use node_base::error::StartError;
 
 const INCARNATIONS: &str = "incarnation.json";
@@ -116,7 +116,7 @@ fn read<T: for<'a> Deserialize<'a>>(dir: &Path, name: &str) -> Result<Option<T>,
 
 fn write(dir: &Path, name: &str, value: &impl Serialize) -> Result<(), StartError> {
     let bytes = serde_json::to_vec(value).expect("a record can be serialized");
-    write_durably(dir, name, &bytes).map_err(|source| StartError::DataDir {
+    durable::write(&dir.join(name), &bytes).map_err(|source| StartError::DataDir {
         path: dir.join(name),
         what: "cannot write it",
         source,

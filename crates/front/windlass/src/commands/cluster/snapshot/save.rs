@@ -161,7 +161,7 @@ impl Destination {
         *is_whole = true;
         let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());
         let dir = dir.unwrap_or_else(|| Path::new("."));
-        let synced = File::open(dir).and_then(|dir| dir.sync_all());
+        let synced = system::durable::sync_directory(dir);
         synced.map_err(|error| failed("sync", dir, &error))
     }
 }
