@@ -74,8 +74,13 @@ const WALLS: &[Wall] = &[
 
 /// Crates for decisions, which must not use clocks, files, sockets, threads or random numbers. `proto` is in `core`
 /// without being pure, since it has the generated clients and servers.
-const PURE: &[&str] =
-    &["crates/base/splitmix", "crates/base/calendar", "crates/base/task-variables", "crates/core"];
+const PURE: &[&str] = &[
+    "crates/base/backoff",
+    "crates/base/splitmix",
+    "crates/base/calendar",
+    "crates/base/task-variables",
+    "crates/core",
+];
 const NOT_PURE: &str = "crates/core/proto";
 
 /// The external dependencies allowed in pure crates. Lints forbid the random ids of `uuid`, and the clock and the

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use backoff::Backoff;
 use model::{Attempt, NodeId, Resources, SupervisorId};
 use proto::supervisor::{
     FromSupervisor, Greeting, Hello, ToSupervisor, to_supervisor::Kind as Request,
@@ -18,8 +19,9 @@ use crate::attempts::{Adopted, Attempts, Now};
 use crate::follower::News;
 use crate::interface::Driver;
 
-/// How often a service is asked whether it is there: if it was, and at first if it was not.
-const PROBE_INTERVAL: (Duration, Duration) = (Duration::from_secs(30), Duration::from_millis(250));
+/// The pause between two probes while the service answers, and the pauses while it does not.
+const PROBE_INTERVAL: Duration = Duration::from_secs(30);
+const PROBES_WHILE_DOWN: Backoff = Backoff::ms(250, 5_000);
 
 /// A node whose tasks run elsewhere.
 #[derive(Clone)]
@@ -174,15 +176,15 @@ async fn probe(
     now: Arc<Notify>,
     news: mpsc::UnboundedSender<News>,
 ) {
-    let mut pause = if is_up { PROBE_INTERVAL.0 } else { PROBE_INTERVAL.1 };
+    let mut while_down = PROBES_WHILE_DOWN;
+    let mut pause = if is_up { PROBE_INTERVAL } else { while_down.failed() };
     loop {
         let was_called = tokio::time::timeout(pause, now.notified()).await.is_ok();
         let answer = driver.probe().await.map_err(|error| error.to_string());
-        pause = match answer {
-            Ok(()) => PROBE_INTERVAL.0,
-            Err(_) if was_called || pause == PROBE_INTERVAL.0 => PROBE_INTERVAL.1,
-            Err(_) => (pause * 2).min(PROBE_INTERVAL.0 / 6),
-        };
+        if was_called || answer.is_ok() {
+            while_down.reset();
+        }
+        pause = if answer.is_ok() { PROBE_INTERVAL } else { while_down.failed() };
         let _ = news.send(News::Answer(None, answer));
     }
 }

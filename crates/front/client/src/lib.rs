@@ -5,10 +5,10 @@
 
 pub mod addr;
 mod authorized_channel;
-pub mod backoff;
 pub mod failure;
 mod other_nodes;
 pub mod pin;
+pub mod retry;
 mod target;
 pub mod token;
 mod transport;

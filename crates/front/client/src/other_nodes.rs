@@ -6,6 +6,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use backoff::Backoff;
 use model::MemberState;
 use proto::api::windlass_client::WindlassClient;
 use proto::api::{GetClusterRequest, GetClusterResponse, GetServerRequest};
@@ -70,7 +71,8 @@ impl Discovery {
         other_nodes: OtherNodes,
     ) -> Arc<Discovery> {
         Arc::new(Discovery(tokio::spawn(async move {
-            let mut pause = FIRST_AFTER;
+            let mut at_first = Backoff::new(FIRST_AFTER, REFRESH_INTERVAL);
+            let mut pause = at_first.failed();
             loop {
                 tokio::time::sleep(pause).await;
                 pause = match fetch_cluster(&mut rpc).await {
@@ -79,7 +81,8 @@ impl Discovery {
                         REFRESH_INTERVAL
                     }
                     // The node may have just started, or may not know a leader.
-                    Err(_) => (pause * 2).min(REFRESH_INTERVAL),
+                    Err(_) if pause < REFRESH_INTERVAL => at_first.failed(),
+                    Err(_) => pause,
                 };
             }
         })))

@@ -6,8 +6,8 @@ use std::io::{self, Write};
 use calendar::Zone;
 use clap::error::{ContextKind, ErrorKind};
 use clap::{Arg, ArgAction, ArgMatches, Args, Command};
-use client::backoff::Backoff;
 use client::failure::Failure;
+use client::retry::Retry;
 use client::{Client, Target};
 use task_variables::slurm::ALLOCATION;
 use tonic::Status;
@@ -54,7 +54,7 @@ pub(crate) async fn call<T>(
     what: &str,
     mut call: impl AsyncFnMut(&mut Client) -> Result<T, Status>,
 ) -> Result<T, Failure> {
-    let mut backoff = Backoff::new();
+    let mut backoff = Retry::new();
     loop {
         match call(client).await {
             Ok(answer) => return Ok(answer),

@@ -6,7 +6,7 @@ use std::sync::{Mutex, PoisonError};
 
 use bytes::Bytes;
 use client::Client;
-use client::backoff::Backoff;
+use client::retry::Retry;
 use files::{ChunkReader, Error, Hash, Modes, Scan, Sink, Source, StoredTree, Tree};
 use model::{JobSpec, Upload};
 use proto::api::{
@@ -64,7 +64,7 @@ impl Node {
         call: impl AsyncFn(&Client) -> Result<Response<T>, Status>,
     ) -> Result<T, Error> {
         let shared = || self.client.lock().unwrap_or_else(PoisonError::into_inner);
-        let (mut client, mut backoff) = (shared().clone(), Backoff::new());
+        let (mut client, mut backoff) = (shared().clone(), Retry::new());
         loop {
             let status = match self.runtime.block_on(call(&client)) {
                 Ok(answer) => return Ok(answer.into_inner()),
@@ -196,7 +196,7 @@ pub(crate) async fn list(
     id: &str,
     with_files: bool,
 ) -> Result<proto::api::ListArtifactsResponse, Failure> {
-    let mut backoff = Backoff::new();
+    let mut backoff = Retry::new();
     loop {
         match client
             .files()

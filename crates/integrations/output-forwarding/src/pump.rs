@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use backoff::Backoff;
 use futures::stream::{self, StreamExt as _};
 use segments::{Cursor, PortionLimit, Store};
 use system::blocking::blocking;
@@ -23,7 +24,7 @@ const PORTION_BYTES: usize = 2 << 20;
 /// About what a record needs besides its data.
 const RECORD_BYTES: usize = 200;
 /// The first and the longest pause after a failure.
-const PAUSE: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(10));
+const PAUSES: Backoff = Backoff::ms(250, 10_000);
 /// Objects belong to different runs, so their order does not matter.
 const OBJECTS_AT_ONCE: usize = 8;
 const FAILURE_BYTES_MAX: usize = 500;
@@ -157,8 +158,8 @@ impl Pump {
     /// or `None` if the node stops first.
     async fn deliver(&self, mut parcels: Vec<Parcel>) -> Option<u64> {
         let is_archive = matches!(self.destination.receiver, Receiver::Archive(_));
-        let (at_once, mut pause, mut gaps) =
-            (if is_archive { OBJECTS_AT_ONCE } else { 1 }, PAUSE.0, 0);
+        let (at_once, mut pauses, mut gaps) =
+            (if is_archive { OBJECTS_AT_ONCE } else { 1 }, PAUSES, 0);
         while !parcels.is_empty() {
             let is_closing = *self.source.closing.borrow();
             let (mut delivered, mut failure) = (0, None);
@@ -179,11 +180,12 @@ impl Pump {
                 if is_closing {
                     return None;
                 }
-                pause = if delivered > 0 { PAUSE.0 } else { pause };
+                if delivered > 0 {
+                    pauses.reset();
+                }
                 // The nodes of a cluster notice a failure together, and must not all return together.
                 let share = 0.5 + (system::now_us() % 500) as f64 / 1000.0;
-                self.pause(pause.mul_f64(share).max(asked)).await;
-                pause = PAUSE.1.min(pause * 2);
+                self.pause(pauses.failed().mul_f64(share).max(asked)).await;
             }
         }
         Some(gaps)

@@ -10,6 +10,7 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
+use backoff::Backoff;
 use journal::{Leadership, while_leading};
 use model::text;
 use node_base::clock::Clock;
@@ -23,9 +24,7 @@ use crate::health::HealthReport;
 use crate::leader::{LeaderClient, LeaderLocation};
 use crate::read::StateReader;
 
-/// The pause after the first failure. It doubles with each further one.
-const RETRY_AFTER_MIN: Duration = Duration::from_secs(1);
-const RETRY_AFTER_MAX: Duration = Duration::from_secs(60);
+const RETRIES: Backoff = Backoff::ms(1_000, 60_000);
 /// How often to check whether the leadership is confirmed, or the command has ended.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How much of the end of a command's output is logged.
@@ -121,7 +120,7 @@ async fn call_until_success<F: Future<Output = Vec<(&'static str, String)>>>(
     failure: &HookFailure,
     variables: impl Fn() -> F,
 ) {
-    let mut pause = RETRY_AFTER_MIN;
+    let mut pauses = RETRIES;
     for number in 1_u64.. {
         let mut output = Vec::new();
         let Err(why) = call(config, variables().await, &mut output).await else { break };
@@ -129,8 +128,7 @@ async fn call_until_success<F: Future<Output = Vec<(&'static str, String)>>>(
         let output = String::from_utf8_lossy(&output);
         tracing::warn!(why, output = output.trim(), "the command of `--on-leader` has failed");
         failure.send_replace(format!("call {number} {why}"));
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(RETRY_AFTER_MAX);
+        tokio::time::sleep(pauses.failed()).await;
     }
     tracing::info!("the command of `--on-leader` has succeeded");
     failure.send_replace(String::new());

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use backoff::Backoff;
 use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
@@ -26,8 +27,7 @@ use crate::{CertificateInfo, verify};
 /// How long it may take to establish a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The pause after a failed connection attempt. It doubles each time, up to the maximum.
-const RETRY_DELAY_MIN: Duration = Duration::from_millis(50);
-const RETRY_DELAY_MAX: Duration = Duration::from_secs(1);
+const RETRIES: Backoff = Backoff::ms(50, 1_000);
 
 /// The settings of connections to peers.
 pub(crate) fn endpoint() -> Endpoint {
@@ -109,14 +109,14 @@ impl Connect for Arc<dyn Network> {
 pub(crate) struct Connector<C> {
     pub(crate) transport: C,
     pub(crate) address: Arc<Mutex<String>>,
-    pub(crate) backoff: Arc<Mutex<Backoff>>,
+    pub(crate) backoff: Arc<Mutex<NextTry>>,
 }
 
 /// When the next attempt may be made.
 #[derive(Default)]
-pub(crate) struct Backoff {
+pub(crate) struct NextTry {
     not_before: Option<Instant>,
-    pause: Duration,
+    failures: u32,
     why: String,
 }
 
@@ -145,13 +145,13 @@ impl<C: Connect> Service<Uri> for Connector<C> {
             let mut state = state();
             match connected {
                 Ok(stream) => {
-                    *state = Backoff::default();
+                    *state = NextTry::default();
                     Ok(TokioIo::new(stream))
                 }
                 Err(why) => {
-                    let pause = (state.pause * 2).clamp(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
-                    let not_before = Some(Instant::now() + pause);
-                    *state = Backoff { not_before, pause, why: why.clone() };
+                    let failures = state.failures.saturating_add(1);
+                    let not_before = Some(Instant::now() + RETRIES.after(failures));
+                    *state = NextTry { not_before, failures, why: why.clone() };
                     Err(not_connected(why))
                 }
             }

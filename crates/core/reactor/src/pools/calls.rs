@@ -1,9 +1,9 @@
 //! Paces the calls to a provider: one at a time for each subject, and more slowly after each error.
 
+use backoff::Backoff;
 use model::pool::CallError;
 
-const PAUSE_MS_MIN: u64 = 1_000;
-const PAUSE_MS_MAX: u64 = 30_000;
+const AFTER_ERRORS: Backoff = Backoff::ms(1_000, 30_000);
 
 /// The calls about one machine, or those for the list.
 #[derive(Debug, Default)]
@@ -25,9 +25,9 @@ impl Calls {
 
     /// Begins a call if one is due: `pause_ms` after a success, or later after an error.
     pub(super) fn begin(&mut self, now_ms: u64, pause_ms: u64) -> bool {
-        let pause_ms = match self.errors.checked_sub(1) {
-            Some(doublings) => (PAUSE_MS_MIN << doublings.min(16)).min(PAUSE_MS_MAX),
-            None => pause_ms,
+        let pause_ms = match self.errors {
+            0 => pause_ms,
+            errors => AFTER_ERRORS.after(errors).as_millis() as u64,
         };
         let is_due = !self.is_busy() && self.ended_ms.is_none_or(|ms| now_ms >= ms + pause_ms);
         if is_due {

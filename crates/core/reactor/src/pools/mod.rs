@@ -12,6 +12,7 @@ mod watch;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use backoff::Backoff;
 use model::pool::{CallError, Listed};
 use proto::record::command::Kind;
 use state_machine::{Node, Pool, State};
@@ -21,9 +22,8 @@ use crate::control::Connections;
 use crate::placement::{self, NodeAvailability, PlacementInput, Supply};
 use watch::Watch;
 
-/// The pause after a failed start. It doubles with each further one.
-const RETRY_MS_MIN: u64 = 5_000;
-const RETRY_MS_MAX: u64 = 15 * 60_000;
+/// The pauses after failed starts.
+const RETRIES: Backoff = Backoff::ms(5_000, 15 * 60_000);
 /// How long a new leader expects nodes to connect, before it starts machines in their place.
 const RECONNECT_MS: u64 = 10_000;
 
@@ -89,8 +89,10 @@ impl Facts<'_> {
 
 /// Until when a pool starts no machine because of its failures, Unix milliseconds; 0 without any.
 pub fn retry_ms(pool: &Pool) -> u64 {
-    let Some(doublings) = pool.failures.count.checked_sub(1) else { return 0 };
-    pool.failures.at_ms.saturating_add((RETRY_MS_MIN << doublings.min(16)).min(RETRY_MS_MAX))
+    match pool.failures.count {
+        0 => 0,
+        count => pool.failures.at_ms.saturating_add(RETRIES.after(count).as_millis() as u64),
+    }
 }
 
 /// The number of its machines that are on their way to take work.

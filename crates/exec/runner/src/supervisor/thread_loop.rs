@@ -16,7 +16,8 @@ use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::{self, Scope};
-use std::time::Duration;
+
+use backoff::Backoff;
 
 use super::event_loop::{EventLoop, Next};
 use super::log;
@@ -27,7 +28,7 @@ use crate::spawn::Spawner;
 const STACK_BYTES: usize = 256 << 10;
 /// The first and the longest pause after a panic. It doubles each time, because the cause may
 /// persist.
-const PANIC_PAUSE: (Duration, Duration) = (Duration::from_millis(1), Duration::from_secs(10));
+const PANIC_PAUSES: Backoff = Backoff::ms(1, 10_000);
 
 /// What each thread of the loop owns.
 struct ThreadContext {
@@ -87,13 +88,12 @@ fn thread_loop<'scope>(
 
 /// Runs `work` until it returns, again after each panic.
 fn retry_after_panic<T>(mut work: impl FnMut() -> T) -> T {
-    let mut pause = PANIC_PAUSE.0;
+    let mut pauses = PANIC_PAUSES;
     loop {
         if let Ok(done) = catch_unwind(AssertUnwindSafe(&mut work)) {
             return done;
         }
-        thread::sleep(pause);
-        pause = (pause * 2).min(PANIC_PAUSE.1);
+        thread::sleep(pauses.failed());
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
+use backoff::Backoff;
 use prometheus_client::metrics::counter::Counter;
 use proto::otlp::Span;
 
@@ -14,7 +15,7 @@ const BATCH: usize = 512;
 const LINGER: Duration = Duration::from_secs(1);
 /// The delay between retries while the collector is unreachable: it doubles from the first value to
 /// the second.
-const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
+const BACKOFF: Backoff = Backoff::ms(1_000, 30_000);
 /// How often the same spans are sent if the collector refuses them: they may be the reason, and
 /// others wait behind them.
 const TRIES_MAX: u32 = 4;
@@ -30,7 +31,7 @@ pub(super) struct Queue {
     since: Option<Instant>,
     /// No request is sent before this time.
     not_before: Option<Instant>,
-    backoff: Duration,
+    backoff: Backoff,
     /// How often the first spans of the queue were refused, and how many they are.
     refusals: u32,
     refused: usize,
@@ -44,7 +45,7 @@ impl Queue {
             dropped,
             since: None,
             not_before: None,
-            backoff: BACKOFF.0,
+            backoff: BACKOFF,
             refusals: 0,
             refused: 0,
             logged_at: None,
@@ -99,14 +100,13 @@ impl Queue {
 
     /// Resets the delay after a successful request.
     pub(super) fn reset_backoff(&mut self) {
-        self.backoff = BACKOFF.0;
+        self.backoff.reset();
         self.not_before = None;
     }
 
     /// Delays the next request after a failure.
     pub(super) fn back_off(&mut self, now: Instant) {
-        self.not_before = Some(now + self.backoff);
-        self.backoff = (self.backoff * 2).min(BACKOFF.1);
+        self.not_before = Some(now + self.backoff.failed());
     }
 
     /// Whether to log a failure: at most once a minute.
@@ -160,7 +160,7 @@ mod tests {
         queue.reset_backoff();
         assert_eq!(queue.due(), Some(now));
         queue.back_off(now);
-        assert_eq!(queue.due(), Some(now + BACKOFF.0));
+        assert_eq!(queue.due(), Some(now + BACKOFF.peek()));
     }
 
     #[test]

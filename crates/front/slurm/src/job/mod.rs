@@ -10,8 +10,8 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use client::Client;
-use client::backoff::Backoff;
 use client::failure::Failure;
+use client::retry::Retry;
 pub(crate) use flags::JobFlags;
 use model::job::slurm::{ENVIRONMENT, SlurmJob};
 use model::job::{Fault, TITLE};
@@ -268,7 +268,7 @@ fn by_flags(faults: &[Fault]) -> Failure {
 /// Waits for the end of a run, through restarts of nodes.
 pub(crate) async fn wait(client: &mut Client, run: u64) -> Result<RunEnd, Failure> {
     client.discover_other_nodes();
-    let mut backoff = Backoff::new();
+    let mut backoff = Retry::new();
     loop {
         let waited = async {
             let mut events =

@@ -8,6 +8,7 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use backoff::Backoff;
 use client::Client;
 use proto::api::{ExecRequest, ExecStart, exec_request};
 use proto::frame::{self, Decoder};
@@ -25,7 +26,7 @@ const PROGRAM: &str = "/proc/self/exe";
 const INPUT_BYTES_MAX: usize = 64 << 10;
 /// How long another member may take to start, and the first and the longest pause between two tries.
 const START_TIMEOUT: Duration = Duration::from_secs(600);
-const PAUSES: [Duration; 2] = [Duration::from_millis(20), Duration::from_secs(2)];
+const PAUSES: Backoff = Backoff::ms(20, 2_000);
 
 /// What comes from the link at this position: a message, or at the end why there are no more.
 pub(super) type Event = (usize, Result<FromStep, String>);
@@ -81,15 +82,14 @@ impl Link {
         let (sender, mut frames) = unbounded_channel();
         let order = encode(to_step::Kind::Order(order));
         tokio::spawn(async move {
-            let (begun, mut pause) = (Instant::now(), PAUSES[0]);
+            let (begun, mut pauses) = (Instant::now(), PAUSES);
             let why = loop {
                 match exec((&client, &member), &order, &mut frames, (at, &events)).await {
                     End::NotStarted(_) if begun.elapsed() < START_TIMEOUT => {
-                        tokio::time::sleep(pause).await
+                        tokio::time::sleep(pauses.failed()).await
                     }
                     End::NotStarted(why) | End::Over(why) => break why,
                 }
-                pause = PAUSES[1].min(2 * pause);
             };
             let _ = events.send((at, Err(why))).await;
         });

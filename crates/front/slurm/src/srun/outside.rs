@@ -5,8 +5,8 @@ use std::ffi::OsString;
 use std::io::{self, IsTerminal, Read, Write};
 
 use client::Client;
-use client::backoff::Backoff;
 use client::failure::Failure;
+use client::retry::Retry;
 use model::job::limits::STDIN_BYTES_MAX;
 use model::job::slurm::STEP_PARENT;
 use model::{OnLost, TaskState};
@@ -128,7 +128,7 @@ async fn upload(client: &mut Client, bytes: Vec<u8>) -> Result<Option<[u8; 32]>,
 /// Prints the output of a run until it has ended, each byte once.
 async fn follow(client: &mut Client, run: u64) -> Result<(), Failure> {
     client.discover_other_nodes();
-    let (mut backoff, mut printed) = (Backoff::new(), BTreeMap::<_, u64>::new());
+    let (mut backoff, mut printed) = (Retry::new(), BTreeMap::<_, u64>::new());
     loop {
         let followed = async {
             let mut chunks = client

@@ -4,15 +4,15 @@
 
 use std::fs::File;
 use std::io::{self, Seek, Write};
-use std::time::Duration;
 
+use backoff::Backoff;
 use model::job::slurm::STEP_PARENT;
 use task_variables::slurm::STEPS;
 
 use super::allocation::{Allocation, Share, Step};
 
 /// The first and the longest pause between two looks at it.
-const PAUSES: [Duration; 2] = [Duration::from_millis(5), Duration::from_millis(200)];
+const PAUSES: Backoff = Backoff::ms(5, 200);
 
 /// The number of the next step, and the pid and the shares of each one that may be running.
 type Content = (u32, Vec<(u32, Vec<Share>)>);
@@ -23,13 +23,12 @@ pub(super) async fn enter(
     step: &Step,
     overlaps: bool,
 ) -> io::Result<(u32, Vec<Share>)> {
-    let mut pause = PAUSES[0];
+    let mut pauses = PAUSES;
     loop {
         if let Some(entered) = try_to_enter(job, step, overlaps)? {
             return Ok(entered);
         }
-        tokio::time::sleep(pause).await;
-        pause = PAUSES[1].min(2 * pause);
+        tokio::time::sleep(pauses.failed()).await;
     }
 }
 

@@ -1,6 +1,6 @@
 //! `windlass logs`: the output of a run or some of its elements, merged by time.
 
-use client::backoff::Backoff;
+use client::retry::Retry;
 use client::{Client, Target};
 use proto::api::logs_request::Streams;
 use proto::api::{GetGraphRequest, GetRunRequest, LogsRequest};
@@ -138,7 +138,7 @@ async fn show_all(
     output: &mut Output,
     what: &str,
 ) -> Result<(), Failure> {
-    let (mut backoff, mut queue_reporter) = (Backoff::new(), QueueReporter::new());
+    let (mut backoff, mut queue_reporter) = (Retry::new(), QueueReporter::new());
     loop {
         if request.follow {
             queue_reporter.begin(client, &request.id);
@@ -162,7 +162,7 @@ async fn show_all(
 
 /// The children of a run and theirs, in the order of submission.
 async fn descendants(client: &mut Client, id: &str, what: &str) -> Result<Vec<u64>, Failure> {
-    let mut backoff = Backoff::new();
+    let mut backoff = Retry::new();
     let graph = loop {
         match client.rpc.get_graph(GetGraphRequest { id: id.to_owned() }).await {
             Ok(graph) => break graph.into_inner(),
@@ -192,7 +192,7 @@ async fn show(
     client: &mut Client,
     request: &LogsRequest,
     output: &mut Output,
-    backoff: &mut Backoff,
+    backoff: &mut Retry,
     queue_reporter: &mut QueueReporter,
 ) -> Result<std::io::Result<()>, Status> {
     let mut chunks = client.rpc.logs(request.clone()).await?.into_inner();

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use client::backoff::Backoff;
+use client::retry::Retry;
 use client::{Client, Target};
 use json::Submitted;
 use model::selector::{Selector, TaskSelector};
@@ -102,7 +102,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         ..changes
     };
     let what = format!("repeat `{}`", args.id);
-    let mut backoff = Backoff::new();
+    let mut backoff = Retry::new();
     let answer = loop {
         match client.rpc.rerun(request.clone()).await {
             Ok(answer) => break answer.into_inner(),

@@ -3,6 +3,7 @@
 use std::ffi::{OsStr, OsString};
 use std::time::{Duration, Instant};
 
+use backoff::Backoff;
 use client::{Client, Target};
 use model::Gang;
 use proto::api::{ExecRequest, ExecStart, exec_request};
@@ -15,7 +16,7 @@ use crate::failure::Failure;
 /// How long another member may take to start, as when it fetches files or an image.
 const START_TIMEOUT: Duration = Duration::from_secs(600);
 /// The first and the longest pause between two looks at it.
-const PAUSES: [Duration; 2] = [Duration::from_millis(50), Duration::from_secs(5)];
+const PAUSES: Backoff = Backoff::ms(50, 5_000);
 
 const EXAMPLES: &str = "\
 Examples:
@@ -56,10 +57,9 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     };
     let (client, id) =
         (Client::connect_as(&target, token).await?, format!("{run}/{task}[{}]", args.member));
-    let (begun, mut pause) = (Instant::now(), PAUSES[0]);
+    let (begun, mut pauses) = (Instant::now(), PAUSES);
     while has_yet_to_start(&client, &id).await && begun.elapsed() < START_TIMEOUT {
-        tokio::time::sleep(pause).await;
-        pause = PAUSES[1].min(2 * pause);
+        tokio::time::sleep(pauses.failed()).await;
     }
     exec::run(&client, id, vec!["/bin/sh".into(), "-c".into(), args.command.join(OsStr::new(" "))])
         .await

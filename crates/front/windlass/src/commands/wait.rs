@@ -1,6 +1,6 @@
 //! `windlass wait`: waits until runs, or parts of them, have ended.
 
-use client::backoff::Backoff;
+use client::retry::Retry;
 use client::{Client, Target};
 use json::{EndedOf, Ends};
 use model::Selector;
@@ -98,7 +98,7 @@ async fn unfinished(client: &mut Client) -> Result<Vec<String>, Failure> {
 async fn wait(client: &mut Client, ids: &[String]) -> Result<Vec<RunEnd>, Failure> {
     let what = format!("wait for `{}`", ids.join(" "));
     client.discover_other_nodes();
-    let mut backoff = Backoff::new();
+    let mut backoff = Retry::new();
     let (mut progress, mut queue_reporter) = (Progress::new(), QueueReporter::new());
     loop {
         // With several ids there would be too many messages.
@@ -121,7 +121,7 @@ async fn attempt(
     ids: &[String],
     ends: &mut Vec<RunEnd>,
     progress: &mut Progress,
-    backoff: &mut Backoff,
+    backoff: &mut Retry,
 ) -> Result<(), Status> {
     let mut events = client.rpc.wait(WaitRequest { ids: ids.to_vec() }).await?.into_inner();
     while ends.len() < ids.len() {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use backoff::Backoff;
 use files::Error;
 use history::Lookup;
 use state_machine::State;
@@ -66,11 +67,12 @@ impl Repair {
 
     /// Runs for ever, but only has work after this node has gone on without a copy of the history.
     pub(super) async fn restore_history(&self, copy: impl Fn()) {
-        let (history, mut pause) = (&self.kept.history, HISTORY_INTERVAL);
+        let history = &self.kept.history;
+        let mut pauses = Backoff::new(HISTORY_INTERVAL, HISTORY_PAUSE_MAX);
         loop {
-            tokio::time::sleep(pause).await;
+            tokio::time::sleep(pauses.peek()).await;
             if !history.is_incomplete() {
-                pause = HISTORY_INTERVAL;
+                pauses.reset();
                 continue;
             }
             let mut all_lack_it = true;
@@ -79,7 +81,7 @@ impl Repair {
                     Answer::Report(theirs) if theirs.lacks_history => continue,
                     Answer::Report(_) | Answer::Older => {
                         copy();
-                        pause = (2 * pause).min(HISTORY_PAUSE_MAX);
+                        pauses.failed();
                     }
                     Answer::Down | Answer::Late => {}
                 }

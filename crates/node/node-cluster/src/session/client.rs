@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use backoff::Backoff;
 use futures::{Stream, StreamExt};
 use model::NodeId;
 use output_reader::LocalOutput;
@@ -21,7 +22,7 @@ use super::server::SessionServer;
 use crate::contacts::Contacts;
 
 /// The pause before the next attempt, initially and at most.
-const RETRY_PAUSE: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
+const RETRIES: Backoff = Backoff::ms(20, 1_000);
 /// A session that lasted this long resets the pause.
 const STABLE_AFTER: Duration = Duration::from_secs(5);
 /// How long a control node may take to answer.
@@ -60,19 +61,17 @@ impl SessionClient {
 
     /// Runs until the receiver of the events is gone.
     async fn run(self) {
-        let mut pause = RETRY_PAUSE.0;
+        let mut pauses = RETRIES;
         for turn in 0usize.. {
             let begun = tokio::time::Instant::now();
             if self.run_session(turn).await.is_err() {
                 return;
             }
-            pause = if begun.elapsed() > STABLE_AFTER {
-                RETRY_PAUSE.0
-            } else {
-                (pause * 2).min(RETRY_PAUSE.1)
-            };
+            if begun.elapsed() > STABLE_AFTER {
+                pauses.reset();
+            }
             tokio::select! {
-                () = tokio::time::sleep(pause) => {}
+                () = tokio::time::sleep(pauses.failed()) => {}
                 () = self.out.closed() => return,
             }
         }

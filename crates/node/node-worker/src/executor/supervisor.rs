@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Child;
 use std::time::Duration;
 
+use backoff::Backoff;
 use model::{NodeId, Resources};
 use runner::client;
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
@@ -52,8 +53,8 @@ enum ConnectError {
     Client(#[from] client::Error),
 }
 
-/// The first and the longest pause between two attempts to connect, in milliseconds.
-const RETRY_WAIT_MS: (u64, u64) = (2, 100);
+/// The pauses between attempts to connect.
+const RETRIES: Backoff = Backoff::ms(2, 100);
 /// The pause before each launch after the first, in milliseconds.
 const RELAUNCH_MS: u64 = 2_000;
 /// How long an idle supervisor gets to exit.
@@ -108,7 +109,7 @@ impl SupervisorConnector {
     /// as necessary: a new supervisor answers only after it has proved that nothing of the former
     /// one is left.
     async fn reach(&mut self) -> Result<SocketConnection, ConnectError> {
-        let mut wait_ms = RETRY_WAIT_MS.0;
+        let mut pauses = RETRIES;
         loop {
             match self.greet().await {
                 Ok(connection)
@@ -140,8 +141,7 @@ impl SupervisorConnector {
                 self.launches += 1;
                 self.child = Some(client::launch(&self.exe, &self.data_dir, self.node)?);
             }
-            tokio::time::sleep(Duration::from_millis(wait_ms)).await;
-            wait_ms = (wait_ms * 2).min(RETRY_WAIT_MS.1);
+            tokio::time::sleep(pauses.failed()).await;
         }
     }
 

@@ -11,6 +11,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use backoff::Backoff;
 use journal::{Leadership, while_leading};
 use model::level;
 use proto::record::{EndWebhook, FailWebhook, Webhook, command::Kind};
@@ -115,7 +116,8 @@ impl Alerts {
 
     /// Posts a webhook until it is delivered or hopeless, and commits its end.
     async fn deliver(self: Arc<Self>, webhook: Arc<Webhook>) -> Receiver {
-        let (mut pause, mut reported, cause) = (PAUSE_MIN, None, OnceCell::new());
+        let (mut reported, cause) = (None, OnceCell::new());
+        let mut pauses = Backoff::new(PAUSE_MIN, PAUSE_MAX);
         let error = loop {
             if !self.views.borrow().state.webhooks().contains(webhook.id) {
                 // An earlier leader has delivered it.
@@ -144,8 +146,7 @@ impl Alerts {
                     break error.to_string();
                 }
             }
-            tokio::time::sleep(pause).await;
-            pause = PAUSE_MAX.min(pause * 2);
+            tokio::time::sleep(pauses.failed()).await;
         };
         let end = Kind::EndWebhook(EndWebhook { id: webhook.id, error });
         while self.committer.commit(end.clone()).await.is_err() {

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use client::backoff::Backoff;
+use client::retry::Retry;
 use client::{Client, Target};
 use model::text;
 use proto::api::{DrainNodeRequest, GetNodeRequest, NodeStatus};
@@ -98,7 +98,7 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 async fn wait(client: &mut Client, id: &str) -> Result<NodeStatus, Failure> {
     let what = format!("wait until nothing is left on `{id}`");
     client.discover_other_nodes();
-    let (mut backoff, mut progress) = (Backoff::new(), Progress::new());
+    let (mut backoff, mut progress) = (Retry::new(), Progress::new());
     let (mut named, mut most, mut stops) = (RemainingTasks::default(), 0, false);
     let mut gives_data = false;
     let (mut handover_since, mut empty_since) = (None::<Instant>, None::<Instant>);

@@ -26,7 +26,7 @@ pub(crate) mod words;
 
 use std::path::{Path, PathBuf};
 
-use client::backoff::Backoff;
+use client::retry::Retry;
 use client::{Client, Target};
 use json::Submitted;
 use model::job::Fault;
@@ -295,7 +295,7 @@ async fn submit(
     mut request: SubmitRequest,
     json: bool,
 ) -> Result<u8, Failure> {
-    let mut backoff = Backoff::new();
+    let mut backoff = Retry::new();
     let answer = loop {
         match client.rpc.submit(request.clone()).await {
             Ok(answer) => break answer.into_inner(),

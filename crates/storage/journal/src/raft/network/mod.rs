@@ -166,7 +166,7 @@ impl Connection {
         // after each timeout, to allow for large records and slow disks.
         let base = link.timing.election_min + Duration::from_micros(bytes as u64);
         let deadline =
-            base.saturating_mul(1 << self.timeouts.min(8)).min(link.timing.append_timeout);
+            backoff::Backoff::new(base, link.timing.append_timeout).after(self.timeouts.min(8) + 1);
         let was_acknowledged = self.was_acknowledged(&vote, prev);
         let (at, message) = (Instant::now(), Message::Append(request));
         let task = tokio::spawn(async move { link.call(target, &message, deadline).await });

@@ -8,7 +8,7 @@ mod interrupt;
 
 use bar::Bar;
 use client::Client;
-use client::backoff::Backoff;
+use client::retry::Retry;
 use interrupt::Answer;
 use json::Line;
 use model::TaskState;
@@ -89,7 +89,7 @@ impl Follow {
     /// detached, the connection and the run.
     pub(super) async fn run(mut self) -> Result<(u8, Option<(Client, u64)>), Failure> {
         self.client.discover_other_nodes();
-        let mut backoff = Backoff::new();
+        let mut backoff = Retry::new();
         loop {
             match self.stream(&mut backoff).await {
                 Stop::Ended(end) => {
@@ -119,7 +119,7 @@ impl Follow {
     }
 
     /// Makes one call and handles its events until it ends.
-    async fn stream(&mut self, backoff: &mut Backoff) -> Stop {
+    async fn stream(&mut self, backoff: &mut Retry) -> Stop {
         let mut rpc = self.client.rpc.clone();
         let call = rpc.run(self.request.clone());
         tokio::pin!(call);

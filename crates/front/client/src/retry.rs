@@ -7,6 +7,7 @@
 use std::io::IsTerminal;
 use std::time::Duration;
 
+use backoff::Backoff;
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
@@ -25,28 +26,33 @@ const DELAY_NOTICE: Duration = Duration::from_millis(800);
 const STREAM_STEADY: Duration = Duration::from_secs(2);
 
 /// How long the node has been failing, and the delay before the next attempt.
-pub struct Backoff {
+pub struct Retry {
     failing_since: Option<Instant>,
     stream_since: Option<Instant>,
-    delay: Duration,
+    delays: Backoff,
     notified: bool,
 }
 
-impl Default for Backoff {
-    fn default() -> Backoff {
-        Backoff::new()
+impl Default for Retry {
+    fn default() -> Retry {
+        Retry::new()
     }
 }
 
-impl Backoff {
+impl Retry {
     /// For a node that has not failed yet.
-    pub fn new() -> Backoff {
-        Backoff { failing_since: None, stream_since: None, delay: DELAY_FIRST, notified: false }
+    pub fn new() -> Retry {
+        Retry {
+            failing_since: None,
+            stream_since: None,
+            delays: Backoff::new(DELAY_FIRST, DELAY_MAX),
+            notified: false,
+        }
     }
 
     /// Call this when the node has responded.
     pub fn reset(&mut self) {
-        *self = Backoff::new();
+        *self = Retry::new();
     }
 
     /// Call this when the node has opened a stream that may stay silent.
@@ -80,15 +86,17 @@ impl Backoff {
             return Ok(());
         }
         // An unresponsive node has already been waited for.
-        if is_disconnected(status) && (is_unresponsive(status) || self.delay >= DELAY_NOTICE) {
+        if is_disconnected(status)
+            && (is_unresponsive(status) || self.delays.peek() >= DELAY_NOTICE)
+        {
             let away = client.addr.clone();
             if client.switch_node().await {
                 client.note(&format!("no node answers at {away}; continuing at {}", client.addr));
-                self.delay = DELAY_FIRST;
+                self.delays.reset();
                 return Ok(());
             }
         }
-        if self.delay == DELAY_NOTICE {
+        if self.delays.peek() == DELAY_NOTICE {
             let seconds = GIVE_UP_AFTER.as_secs();
             let why = match is_disconnected(status) {
                 true => format!("no node answers at {}", client.addr),
@@ -99,8 +107,7 @@ impl Backoff {
             };
             client.note(&format!("{why}; trying for {seconds} s"));
         }
-        tokio::time::sleep(self.delay).await;
-        self.delay = (self.delay * 2).min(DELAY_MAX);
+        tokio::time::sleep(self.delays.failed()).await;
         Ok(())
     }
 
@@ -129,7 +136,7 @@ mod tests {
     fn patience_begins_anew_after_a_silent_stream_that_has_lasted() {
         let begun = Instant::now();
         let at = |seconds| begun + Duration::from_secs(seconds);
-        let mut backoff = Backoff::new();
+        let mut backoff = Retry::new();
         backoff.fail(at(0));
         backoff.stream_since = Some(at(3));
         assert_eq!(backoff.fail(at(4)).as_secs(), 4, "this one broke at once");
