@@ -1,4 +1,4 @@
-//! Quotes commands for a shell, so that a displayed command can be copied and run.
+//! Quotes words for a shell: in scripts, and in commands that are shown so that they can be copied and run.
 
 /// Joins words into a shell command: `sh -c 'echo oops >&2; exit 3'`. The result contains no
 /// control characters. They are written as `$'\n'`, which bash, zsh and recent POSIX shells
@@ -16,6 +16,36 @@ pub fn shell_line<'a>(words: impl IntoIterator<Item = &'a str>) -> String {
     line
 }
 
+/// The word as every POSIX shell reads it back, also with line breaks.
+pub fn single_quoted(word: &str) -> String {
+    format!("'{}'", word.replace('\'', r"'\''"))
+}
+
+/// The same, but without quotes if it needs none as an argument.
+pub fn literal(word: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._-=:,@%+".contains(c);
+    if !word.is_empty() && word.chars().all(is_plain) {
+        word.to_owned()
+    } else {
+        single_quoted(word)
+    }
+}
+
+/// A word that is not UTF-8 as `$'…'`, with all but printable ASCII escaped.
+pub fn quoted_bytes(word: &[u8]) -> String {
+    let escaped = |byte: &u8| match byte {
+        b'\'' | b'\\' => format!("\\{}", char::from(*byte)),
+        b' '..=b'~' => char::from(*byte).to_string(),
+        byte => octal(*byte),
+    };
+    format!("$'{}'", word.iter().map(escaped).collect::<String>())
+}
+
+/// Always three digits, so that a following digit is not read as part of the escape.
+fn octal(byte: u8) -> String {
+    format!("\\{byte:03o}")
+}
+
 fn quoted(word: &str, is_first: bool) -> String {
     let needs_no_quotes = |c: char| c.is_alphanumeric() || "@%_-+:,./".contains(c);
     let needs_no_quotes = |c: char| needs_no_quotes(c) || (c == '=' && !is_first);
@@ -23,7 +53,7 @@ fn quoted(word: &str, is_first: bool) -> String {
         return word.to_owned();
     }
     if !word.chars().any(char::is_control) {
-        return format!("'{}'", word.replace('\'', r"'\''"));
+        return single_quoted(word);
     }
     let mut text = String::from("$'");
     for c in word.chars() {
@@ -31,13 +61,7 @@ fn quoted(word: &str, is_first: bool) -> String {
             '\'' | '\\' => text.extend(['\\', c]),
             '\n' => text.push_str("\\n"),
             '\t' => text.push_str("\\t"),
-            // Always three octal digits, so that a following digit is not read as part of the
-            // escape.
-            c if c.is_control() => {
-                let mut bytes = [0; 4];
-                let bytes = c.encode_utf8(&mut bytes).bytes();
-                bytes.for_each(|byte| text.push_str(&format!("\\{byte:03o}")));
-            }
+            c if c.is_control() => text.extend(c.encode_utf8(&mut [0; 4]).bytes().map(octal)),
             c => text.push(c),
         }
     }

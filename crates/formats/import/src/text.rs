@@ -1,11 +1,4 @@
-//! Names, words of scripts and durations, as all formats need them.
-
-/// The word as a shell reads it literally.
-pub(crate) fn quote(word: &str) -> String {
-    let needs_no_quotes = !word.is_empty()
-        && word.chars().all(|c| c.is_ascii_alphanumeric() || "/._-=:,@%+".contains(c));
-    if needs_no_quotes { word.to_owned() } else { format!("'{}'", word.replace('\'', "'\\''")) }
-}
+//! Names and durations, as all formats need them.
 
 /// Whether a shell takes this for the name of a variable.
 pub(crate) fn is_variable(name: &str) -> bool {

@@ -1,6 +1,7 @@
 //! The script that makes a new machine a worker. It is the same for every provider, and the same
 //! for every call about one machine.
 
+use model::words::single_quoted;
 use model::{Counted, counted, text};
 use proto::job::Pool;
 
@@ -25,10 +26,11 @@ pub fn script(pool: &Pool, id: &str, token: &str, addresses: &[String]) -> Strin
     }));
     let setup = match pool.setup.as_str() {
         "" => String::new(),
-        setup => format!("/bin/sh -ec {} || exit\n", quoted(setup)),
+        setup => format!("/bin/sh -ec {} || exit\n", single_quoted(setup)),
     };
-    let words = |all: &[String]| all.iter().map(|one| quoted(one)).collect::<Vec<_>>().join(" ");
-    let (flags, addresses, token) = (words(&flags), words(addresses), quoted(token));
+    let words =
+        |all: &[String]| all.iter().map(|one| single_quoted(one)).collect::<Vec<_>>().join(" ");
+    let (flags, addresses, token) = (words(&flags), words(addresses), single_quoted(token));
     // A variable and no flag, which an older version on the machine would refuse.
     let alone_ms = Some(pool.exit_when_alone_ms).filter(|ms| *ms > 0).unwrap_or(ALONE_MS_DEFAULT);
     // A control node may have gone since. Once the node has joined, `join` starts it again.
@@ -47,11 +49,6 @@ done
 exit 1
 "#
     )
-}
-
-/// Unlike `model::words`, this works in every POSIX shell, also with line breaks.
-fn quoted(word: &str) -> String {
-    format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 #[cfg(test)]

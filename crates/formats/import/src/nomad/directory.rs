@@ -7,11 +7,12 @@ use std::collections::BTreeMap;
 
 use model::Volume;
 use model::job::normal_path;
+use model::words::literal;
 
 use crate::job::Draft;
 use crate::outcome::{Outcome, refusal};
 use crate::report::Entry;
-use crate::text::{is_variable, quote};
+use crate::text::is_variable;
 use crate::volumes;
 
 /// Stands for the directory in the texts of a process. No real text has a NUL.
@@ -98,8 +99,9 @@ pub(super) fn for_container(draft: &mut Draft, is_used: bool) {
 
 /// The text as a word of a script.
 fn quoted(text: &str) -> String {
-    let part =
-        |part: &str| if part.is_empty() && !text.is_empty() { String::new() } else { quote(part) };
+    let part = |part: &str| {
+        if part.is_empty() && !text.is_empty() { String::new() } else { literal(part) }
+    };
     text.split(TOP).map(part).collect::<Vec<_>>().join("\"$WINDLASS_WORKDIR\"")
 }
 

@@ -6,11 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::job::limits::COMMAND_BYTES_MAX;
+use model::words::literal;
 
 use super::values::{Specifiers, Word, words};
 use crate::choices::Flag;
 use crate::outcome::{Outcome, refusal, warn};
-use crate::text::quote;
 
 /// Variables that systemd or Windlass sets by itself, and whose values are not known here.
 const IMPLICIT: [&str; 11] = [
@@ -170,7 +170,7 @@ impl Steps {
 impl Line {
     /// The line for a script. The subshell's `exec` makes sure that no builtin replaces the program.
     fn or_else(&self, on_failure: &str) -> String {
-        let words: Vec<_> = self.words.iter().map(|word| quote(word)).collect();
+        let words: Vec<_> = self.words.iter().map(|word| literal(word)).collect();
         format!("(exec {}) || {}", words.join(" "), if self.may_fail { "true" } else { on_failure })
     }
 }

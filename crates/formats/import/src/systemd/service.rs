@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use model::job::parse_umask;
+use model::words::literal;
 use model::{Retries, Secret, Ulimit, UlimitResource};
 
 use super::environment::{Files, assignments};
@@ -13,7 +14,6 @@ use super::values::{Specifiers, boolean, span_ms};
 use crate::context::{Context, User};
 use crate::job::Draft;
 use crate::outcome::{Outcome, all, refusal, warn};
-use crate::text::quote;
 
 /// The names of the exit codes from 64 on, as in sysexits.h.
 const EXIT_NAMES: [&str; 15] = [
@@ -222,7 +222,7 @@ impl<'a> Service<'a> {
             return Err(refusal("alternatives with `|` are not supported"));
         }
         let (not, path) = value.strip_prefix('!').map_or(("", value), |path| ("! ", path));
-        let path = quote(&self.replacements.specifiers.expand(path)?);
+        let path = literal(&self.replacements.specifiers.expand(path)?);
         self.steps.tests.push(format!("[ {not}{option} {path} ] || exit {exit}"));
         Ok(())
     }

@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 
-use model::words::shell_line;
+use model::words::{quoted_bytes, shell_line};
 use proto::job::Task;
 
 /// A word as text, in which bytes that are not UTF-8 are written as `\xNN`.
@@ -26,21 +26,10 @@ pub(crate) fn line(task: &Task) -> String {
         .iter()
         .find(|raw| raw.position == position)
     {
-        Some(raw) => quoted(&raw.word),
+        Some(raw) => quoted_bytes(&raw.word),
         None => shell_line([word.as_str()]),
     };
     (0..).zip(&task.command).map(word).collect::<Vec<_>>().join(" ")
-}
-
-/// `$'…'`, in which all bytes except printable ASCII characters are escaped.
-fn quoted(word: &[u8]) -> String {
-    let escaped = |byte: &u8| match byte {
-        b'\'' | b'\\' => format!("\\{}", char::from(*byte)),
-        b' '..=b'~' => char::from(*byte).to_string(),
-        // Always three digits, so that a following digit is not read as part of the escape.
-        byte => format!("\\{byte:03o}"),
-    };
-    format!("$'{}'", word.iter().map(escaped).collect::<String>())
 }
 
 #[cfg(test)]

@@ -97,11 +97,7 @@ async fn start(
 
 /// The words as any `sh` reads them back.
 fn quoted(words: &[String]) -> String {
-    words
-        .iter()
-        .map(|word| format!("'{}'", word.replace('\'', r"'\''")))
-        .collect::<Vec<_>>()
-        .join(" ")
+    words.iter().map(|word| model::words::single_quoted(word)).collect::<Vec<_>>().join(" ")
 }
 
 fn shell(line: &str) -> Command {
