@@ -195,7 +195,7 @@ pub fn retry_after(headers: &HeaderMap) -> Option<Duration> {
 }
 
 fn host(url: &Uri) -> &str {
-    url.host().unwrap_or_default().trim_matches(['[', ']'])
+    host_port::host(url.host().unwrap_or_default())
 }
 
 fn unreachable(url: &Uri, cause: io::Error) -> Error {

@@ -44,8 +44,7 @@ impl Address {
 
     /// The host without the port, and without the brackets of an IPv6 address.
     pub fn host(&self) -> &str {
-        let host = self.text.rsplit_once(':').map_or(&*self.text, |(host, _)| host);
-        host.trim_matches(['[', ']'])
+        host_port::host(&self.text)
     }
 
     /// Whether this is a loopback address. Names are never treated as loopback, since they may resolve to any machine.
@@ -60,15 +59,13 @@ pub fn normalize(text: &str) -> Result<String, Failure> {
     if let Ok(addr) = text.parse::<SocketAddr>() {
         return Ok(addr.to_string());
     }
-    if let Ok(ip) = text.trim_matches(['[', ']']).parse::<std::net::IpAddr>() {
-        return Ok(SocketAddr::new(ip, DEFAULT_PORT).to_string());
+    let (host, port) = host_port::parse(text).ok_or_else(|| fault(text))?;
+    let port = port.unwrap_or(DEFAULT_PORT);
+    if let Ok(ip) = host.parse() {
+        return Ok(SocketAddr::new(ip, port).to_string());
     }
-    let (host, port) = match text.rsplit_once(':') {
-        Some((host, port)) => (host, port.parse().map_err(|_| fault(text))?),
-        None => (text, DEFAULT_PORT),
-    };
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || ".-".contains(c);
-    if host.is_empty() || !host.chars().all(is_allowed) {
+    if !host.chars().all(is_allowed) {
         return Err(fault(text));
     }
     let host = if host.eq_ignore_ascii_case("localhost") { "127.0.0.1" } else { host };

@@ -209,7 +209,7 @@ fn syslog(scheme: &str, rest: &str, options: &Options) -> Result<Receiver, Error
     };
     match server(rest, if tls.is_some() { 6514 } else { 514 })? {
         (host, port, path) if path == "/" => {
-            let host = host.trim_matches(['[', ']']).to_owned();
+            let host = host_port::host(&host).to_owned();
             Ok(Receiver::Syslog(Syslog { host, port, tls, framing }))
         }
         _ => Err(Error::Url("syslog has no paths: write `syslog://HOST:PORT`")),

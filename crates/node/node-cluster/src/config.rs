@@ -63,7 +63,7 @@ pub fn task_host(config: &ClusterConfig, towards: Option<&str>) -> String {
     // A node that reaches its control node on this machine may have more than that one to meet.
     let is_local = address.parse::<SocketAddr>().is_ok_and(|own| own.ip().is_loopback());
     let address = if is_local { advertised_address(config, None) } else { address };
-    address.rsplit_once(':').map_or(&*address, |(host, _)| host).trim_matches(['[', ']']).to_owned()
+    host_port::host(&address).to_owned()
 }
 
 /// The listener's address as peers see it. If it listens on all interfaces, this is the local

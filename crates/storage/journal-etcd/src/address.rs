@@ -66,14 +66,14 @@ pub(crate) fn parse(text: &str) -> Result<Address, String> {
 }
 
 fn endpoint(text: &str) -> Result<String, String> {
-    let (host, port) = match text.rsplit_once(':').filter(|_| !text.ends_with(']')) {
-        Some((host, port)) => (host, port.parse().ok().filter(|port| *port > 0)),
-        None => (text, Some(DEFAULT_PORT)),
+    let is_host = |host: &str| match text.starts_with('[') {
+        true => host.parse::<Ipv6Addr>().is_ok(),
+        false => is_name(host),
     };
-    let bracketed = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
-    let is_host = bracketed.map_or(is_name(host), |ip| ip.parse::<Ipv6Addr>().is_ok());
-    match port {
-        Some(port) if is_host => Ok(format!("{host}:{port}")),
+    match host_port::parse(text) {
+        Some((host, port)) if is_host(host) && port != Some(0) => {
+            Ok(host_port::join(host, port.unwrap_or(DEFAULT_PORT)))
+        }
         _ => Err(format!("`{text}` is not HOST or HOST:PORT")),
     }
 }

@@ -50,14 +50,8 @@ impl HostNames {
 /// user info.
 fn host(authority: &[u8]) -> Option<&str> {
     let text = std::str::from_utf8(authority).ok()?;
-    let (host, port) = match text.strip_prefix('[') {
-        Some(rest) => rest.split_once(']')?,
-        None => text.split_at(text.find(':').unwrap_or(text.len())),
-    };
-    let port = if port.is_empty() { Some("0") } else { port.strip_prefix(':') };
-    let is_port =
-        |text: &str| text.bytes().all(|b| b.is_ascii_digit()) && text.parse::<u16>().is_ok();
-    port.is_some_and(is_port).then_some(host)
+    let (host, _) = host_port::parse(text)?;
+    (text.starts_with('[') || !host.contains(':')).then_some(host)
 }
 
 #[cfg(test)]

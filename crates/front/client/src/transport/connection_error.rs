@@ -72,7 +72,7 @@ impl ConnectionError {
     }
 
     fn failure(self, addr: &str, ca: Option<&Path>) -> Failure {
-        let host = addr.rsplit_once(':').map_or(addr, |(host, _)| host);
+        let host = host_port::host(addr);
         let certificate = format!("the certificate of the node at {addr}");
         let (message, hint) = match self {
             ConnectionError::SpeaksTls => (

@@ -84,17 +84,9 @@ fn address(host: &str) -> Result<String, Failure> {
         Failure::usage(format!("`{host}` is not the address of a node"))
             .hint("write a name or an address, and its port for nodes: `alpha.lan:7401`")
     };
-    let is_ip6 = host.parse::<std::net::Ipv6Addr>().is_ok();
-    match host.rsplit_once(':') {
-        _ if is_ip6 => Ok(format!("[{host}]:{PORT}")),
-        Some((name, port)) if !name.is_empty() && port.parse::<u16>().is_ok() => {
-            Ok(host.to_owned())
-        }
-        None if !host.is_empty() && !host.contains(char::is_whitespace) => {
-            Ok(format!("{host}:{PORT}"))
-        }
-        _ => Err(wrong()),
-    }
+    let parts = host_port::parse(host).filter(|_| !host.contains(char::is_whitespace));
+    let (name, port) = parts.ok_or_else(wrong)?;
+    Ok(host_port::join(name, port.unwrap_or(PORT)))
 }
 
 #[cfg(test)]

@@ -91,8 +91,7 @@ impl ApiListener {
 
 /// The host under which other nodes reach this one.
 pub(super) fn advertised_host(cluster_config: &ClusterConfig) -> Option<String> {
-    let (host, _) = cluster_config.advertise.as_deref()?.rsplit_once(':')?;
-    Some(host.trim_matches(['[', ']']).to_owned())
+    Some(host_port::host(cluster_config.advertise.as_deref()?).to_owned())
 }
 
 /// The API server, running in a task.

@@ -30,8 +30,7 @@ pub(super) fn channel(connection: &Arc<Connection>, endpoint: &str) -> Channel {
             let Some(tls) = tls(&connection).map_err(io::Error::other)? else {
                 return io::Result::Ok(TokioIo::new(Either::Left(stream)));
             };
-            let (host, _) = endpoint.rsplit_once(':').expect("an endpoint has a port");
-            let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
+            let name = ServerName::try_from(host_port::host(&endpoint).to_owned());
             let stream = tls.connect(name.map_err(io::Error::other)?, stream).await?;
             Ok(TokioIo::new(Either::Right(stream)))
         }

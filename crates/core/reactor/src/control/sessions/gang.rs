@@ -55,8 +55,8 @@ fn hold_room(task: &mut Task) {
 
 /// Where other machines reach a node.
 fn host(state: &State, node: NodeId) -> &str {
-    let listener = state.members().get(node).and_then(|member| member.address.rsplit_once(':'));
-    let listener = listener.map(|(host, _)| host.trim_matches(['[', ']']));
+    let listener = state.members().get(node).and_then(|member| host_port::split(&member.address));
+    let listener = listener.map(|(host, _)| host);
     let own = state.node(node).map(|node| node.host.as_str()).filter(|host| !host.is_empty());
     listener.or(own).unwrap_or("127.0.0.1")
 }

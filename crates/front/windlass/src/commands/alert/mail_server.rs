@@ -64,14 +64,9 @@ pub(super) struct Args {
 /// The port is 0 if there is none.
 fn host_and_port(text: &str) -> Result<(String, u16), String> {
     let invalid = || "write a name and perhaps a port, such as `smtp.example.org:587`".to_owned();
-    let (host, port) = match text.rsplit_once(':') {
-        _ if text.contains(['/', '@']) => return Err(invalid()),
-        Some((host, port)) if !host.contains(':') || host.ends_with(']') => {
-            (host, port.parse().map_err(|_| invalid())?)
-        }
-        _ => (text, 0),
-    };
-    Ok((host.trim_matches(['[', ']']).to_owned(), port))
+    let parts = host_port::parse(text).filter(|_| !text.contains(['/', '@']));
+    let (host, port) = parts.ok_or_else(invalid)?;
+    Ok((host.to_owned(), port.unwrap_or(0)))
 }
 
 pub(super) async fn set(client: &Client, args: Args) -> Result<(), Failure> {

@@ -42,9 +42,7 @@ impl PeerArgs {
                 .hint("write an address of this machine and a port, such as `10.0.0.5:7401`")
         })?;
         if let Some(address) = &self.advertise
-            && !address.rsplit_once(':').is_some_and(|(host, port)| {
-                !host.is_empty() && port.parse::<u16>().is_ok_and(|port| port > 0)
-            })
+            && host_port::split(address).is_none_or(|(_, port)| port == 0)
         {
             return Err(Failure::usage(format!("`{address}` is not an address for other nodes"))
                 .hint("write a name or an address and a port, such as `alpha.lan:7401`"));
