@@ -4,7 +4,6 @@
 //! must never retry, follow a redirect, or wait or read without a limit.
 
 mod proxy;
-mod tls;
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -15,7 +14,7 @@ use http::{HeaderMap, HeaderValue, Request, Response, Uri, header};
 use http_body_util::{BodyExt, Full};
 use hyper_util::rt::TokioIo;
 pub use proxy::Proxy;
-pub use tls::Authorities;
+pub use tls_client::Authorities;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{Instant, timeout_at};
 use tokio_rustls::client::TlsStream;

@@ -11,26 +11,23 @@ use std::sync::Arc;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_name};
 use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
-};
+use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 
 use super::connection_error::ConnectionError;
 use crate::pin;
 
 /// The TLS configuration for the node at this address.
 pub(super) fn config(addr: &str, ca: Option<&Path>) -> io::Result<Arc<ClientConfig>> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let builder = tls_client::builder();
+    let provider = builder.crypto_provider().clone();
     let listed = match ca {
         Some(path) => read(path)?,
-        None => rustls_native_certs::load_native_certs().certs,
+        None => tls_client::of_system(),
     };
     let of_node = pin::of_task();
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(listed.iter().chain(&of_node).cloned());
+    let roots = tls_client::roots(listed.iter().chain(&of_node).cloned());
     // Without any authority a published certificate may still match.
     let authorities = WebPkiServerVerifier::builder_with_provider(roots.into(), provider.clone());
     let verifier = NodeVerifier {
@@ -38,11 +35,9 @@ pub(super) fn config(addr: &str, ca: Option<&Path>) -> io::Result<Arc<ClientConf
         of_node,
         listed: if ca.is_some() { listed } else { Vec::new() },
         authorities: authorities.build().ok(),
-        provider: provider.clone(),
+        provider,
     };
-    let config = ClientConfig::builder_with_provider(provider);
-    let config = config.with_safe_default_protocol_versions().map_err(io::Error::other)?;
-    let config = config.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
+    let config = builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
     let mut config = config.with_no_client_auth();
     config.alpn_protocols = vec![b"h2".to_vec()];
     config.resumption = Resumption::disabled();
@@ -50,20 +45,8 @@ pub(super) fn config(addr: &str, ca: Option<&Path>) -> io::Result<Arc<ClientConf
 }
 
 fn read(path: &Path) -> io::Result<Vec<CertificateDer<'static>>> {
-    let unusable = |why: String| {
-        let path = path.to_owned();
-        io::Error::other(ConnectionError::Ca { path, why })
-    };
-    let read = CertificateDer::pem_file_iter(path);
-    let read = read.and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    let read = read.map_err(|error| match error {
-        rustls::pki_types::pem::Error::Io(error) => unusable(error.to_string()),
-        error => unusable(error.to_string()),
-    })?;
-    match read.is_empty() {
-        true => Err(unusable("there is no certificate in it".to_owned())),
-        false => Ok(read),
-    }
+    let unusable = |why| io::Error::other(ConnectionError::Ca { path: path.to_owned(), why });
+    tls_client::read(path).map_err(unusable)
 }
 
 /// Accepts certificates issued by these authorities, and pinned ones.

@@ -6,11 +6,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use hyper_util::rt::TokioIo;
+use rustls::ClientConfig;
+use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::{ClientConfig, RootCertStore};
 use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
 use tokio_util::either::Either;
 use tonic::transport::{Channel, Endpoint};
 
@@ -30,8 +29,7 @@ pub(super) fn channel(connection: &Arc<Connection>, endpoint: &str) -> Channel {
             let Some(tls) = tls(&connection).map_err(io::Error::other)? else {
                 return io::Result::Ok(TokioIo::new(Either::Left(stream)));
             };
-            let name = ServerName::try_from(host_port::host(&endpoint).to_owned());
-            let stream = tls.connect(name.map_err(io::Error::other)?, stream).await?;
+            let stream = tls_client::connect(tls, host_port::host(&endpoint), stream).await?;
             Ok(TokioIo::new(Either::Right(stream)))
         }
     });
@@ -39,19 +37,14 @@ pub(super) fn channel(connection: &Arc<Connection>, endpoint: &str) -> Channel {
 }
 
 /// Reads the files for TLS, if it is used.
-pub(super) fn tls(connection: &Connection) -> Result<Option<TlsConnector>, Error> {
+pub(super) fn tls(connection: &Connection) -> Result<Option<Arc<ClientConfig>>, Error> {
     if !uses_tls(connection) {
         return Ok(None);
     }
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(match &connection.ca {
-        Some(path) => certificates(path)?,
-        None => rustls_native_certs::load_native_certs().certs,
-    });
-    let builder =
-        ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
-    let builder = builder.with_safe_default_protocol_versions().expect("ring supports them");
-    let builder = builder.with_root_certificates(roots);
+    let certificates = |path| tls_client::read(path).map_err(|fault| unusable(path, fault));
+    let authorities =
+        connection.ca.as_deref().map_or_else(|| Ok(tls_client::of_system()), certificates)?;
+    let builder = tls_client::builder().with_root_certificates(tls_client::roots(authorities));
     let mut config = match &connection.certificate {
         Some((chain, path)) => {
             let chain = certificates(chain)?;
@@ -61,19 +54,11 @@ pub(super) fn tls(connection: &Connection) -> Result<Option<TlsConnector>, Error
         None => builder.with_no_client_auth(),
     };
     config.alpn_protocols = vec![b"h2".to_vec()];
-    Ok(Some(Arc::new(config).into()))
+    Ok(Some(Arc::new(config)))
 }
 
 fn uses_tls(connection: &Connection) -> bool {
     connection.address.tls || connection.ca.is_some() || connection.certificate.is_some()
-}
-
-fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
-    let all = CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-    match all.map_err(|error| unusable(path, error))? {
-        all if all.is_empty() => Err(unusable(path, "it has no certificate in PEM format")),
-        all => Ok(all),
-    }
 }
 
 fn unusable(path: &Path, fault: impl Display) -> Error {
