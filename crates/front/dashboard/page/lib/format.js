@@ -35,13 +35,30 @@ export function duration(ms) {
   return `${Math.floor(ms / UNITS[large])}${large}${rest ? ` ${rest}${small}` : ""}`;
 }
 
-/** Reads `90s` or `1h30m`. */
+const SPELLINGS = [
+  [/^(ms|msec|milliseconds?)$/i, UNITS.ms],
+  [/^(s|secs?|seconds?)$/i, UNITS.s],
+  // A capital `M` may be a month.
+  [/^m$/, UNITS.m],
+  [/^(mins?|minutes?)$/i, UNITS.m],
+  [/^(h|hrs?|hours?)$/i, UNITS.h],
+  [/^(d|days?)$/i, UNITS.d],
+  [/^(w|weeks?)$/i, 7 * UNITS.d],
+];
+
+/** Reads what the command line reads: `90s`, `1h30m`, `1.5h`, `2 hours`. */
 export function parseDuration(text) {
-  const parts = [...text.matchAll(/(\d+)(ms|[dhms])/g)];
-  if (!parts.length || parts.map(([part]) => part).join("") !== text.replaceAll(" ", "")) {
-    throw new RangeError(`“${text}” is not a duration such as 90s, 1h30m or 7d`);
+  if (/^0+$/.test(text.trim())) return 0;
+  const parts = [...text.trim().matchAll(/(\d+)(?:\.(\d{0,3}))?\s*([a-z]+)\s*/gi)];
+  const each = parts.map(([, whole, decimals = "", unit]) => {
+    const thousandths = Number(whole + decimals.padEnd(3, "0"));
+    return (thousandths * SPELLINGS.find(([names]) => names.test(unit))?.[1]) / 1000;
+  });
+  const isAllOfIt = parts.map(([part]) => part).join("") === text.trim();
+  if (!parts.length || !isAllOfIt || !each.every(Number.isSafeInteger)) {
+    throw new RangeError(`“${text}” is not a duration such as 90s, 1.5h or 7d`);
   }
-  return sum(parts.map(([, amount, unit]) => amount * UNITS[unit]));
+  return sum(each);
 }
 
 /** Reads a duration as that long ago, or a date and time. */

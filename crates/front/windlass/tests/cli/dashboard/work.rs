@@ -264,3 +264,18 @@ fn a_task_with_checkpoints_is_moved() -> Result<()> {
     browser.until_shown("checkpoint: 6 B in 1 file")?;
     browser.until_shown("#2")
 }
+
+#[test]
+fn durations_are_read_as_on_the_command_line() -> Result<()> {
+    let node = crate::node::Home::new().up();
+    let browser = logged_in(&node)?;
+    let texts =
+        "90s,1.5h,1h30m,1h 30m,2 hours,1W,0,250ms,1.001s,1.h,5,1M,0.5ms,1.2345s,.5h,h,1x,-1s,";
+    let read = "return import('/ui/lib/format.js').then(({ parseDuration }) => { \
+        try { return parseDuration(arguments[0]); } catch { return null; } })";
+    for text in texts.split(',') {
+        let expected = serde_json::json!(model::text::parse_duration_ms(text).ok());
+        assert_eq!(browser.run(read, &[text.into()])?, expected, "`{text}`");
+    }
+    Ok(())
+}
