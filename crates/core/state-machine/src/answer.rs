@@ -1,6 +1,7 @@
 //! The answers to commands, and why a command can be refused.
 
 use model::{JobId, NodeId, Roles, RunId, ScheduleId, TaskPosition, TickRecord};
+use proto::peer::Held;
 
 /// The answer to a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -76,12 +77,7 @@ pub enum Answer {
         count: u64,
     },
     /// The run is held.
-    Held {
-        /// Elements that wait and are not placed now.
-        waiting: u64,
-        /// Elements that have started and continue.
-        running: u64,
-    },
+    Held(Held),
     /// The run is no longer held.
     Released {
         /// Whether it was held before.

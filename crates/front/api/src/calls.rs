@@ -77,13 +77,7 @@ impl Service {
         let handle = self.handle_for(caller);
         let mut canceled = Vec::new();
         for id in ids {
-            let one = handle.run_control().cancel(&id, cause.clone(), force).await?;
-            canceled.push(Canceled {
-                id,
-                ended: one.ended,
-                stopping: one.stopping,
-                already_ended: one.already_ended,
-            });
+            canceled.push(handle.run_control().cancel(&id, cause.clone(), force).await?);
         }
         Ok(CancelResponse { canceled })
     }
@@ -116,7 +110,7 @@ impl Service {
         let filter = filter::runs(filter.unwrap_or_default())?;
         let page = self.handle.runs().list(&filter, all, before, page_limit(limit)).await?;
         Ok(ListRunsResponse {
-            runs: page.runs.iter().map(convert::run).collect(),
+            runs: page.runs,
             next_before: page.next.map_or(0, |run| run.0),
             damaged: page.damaged,
         })

@@ -101,45 +101,9 @@ fn fill_defaults(job: &mut JobSpec) {
     job.give_directories();
 }
 
-pub(crate) fn run(run: &query::RunSummary) -> api::RunSummary {
-    api::RunSummary {
-        run: run.run.0,
-        name: run.name.clone(),
-        owner: run.owner.clone(),
-        submitted_ms: run.submitted_ms,
-        ended_ms: run.ended_ms,
-        counts: state_counts(&run.counts),
-        command: run.command.clone(),
-        state: run.state.to_string(),
-        elements: run.elements,
-        started_us: run.started_us,
-        labels: (run.labels.iter())
-            .map(|(name, value)| job::Variable { name: name.clone(), value: value.clone() })
-            .collect(),
-        exit_code: run.exit_code,
-        held: run.held.clone().map(Into::into),
-        tasks: run.tasks,
-        running_tasks: run.running_tasks.clone(),
-        awaiting_approval: run.awaiting_approval.clone(),
-        awaiting_retry: run.awaiting_retry,
-    }
-}
-
-pub(crate) fn end(end: &query::RunEnd) -> api::RunEnd {
-    api::RunEnd { exit_code: end.exit_code, summary: end.summary.clone(), run: Some(run(&end.run)) }
-}
-
-fn state_counts(counts: &BTreeMap<TaskState, u64>) -> Vec<api::StateCount> {
-    let count = |(state, count): (&TaskState, &u64)| api::StateCount {
-        state: state.to_string(),
-        count: *count,
-    };
-    counts.iter().map(count).collect()
-}
-
 pub(crate) fn detail(detail: query::RunDetail) -> api::GetRunResponse {
     api::GetRunResponse {
-        run: Some(run(&detail.summary)),
+        run: Some(detail.summary),
         job: Some(proto::public_job(&detail.spec)),
         tasks: detail
             .spec
@@ -148,7 +112,7 @@ pub(crate) fn detail(detail: query::RunDetail) -> api::GetRunResponse {
             .zip(&detail.counts)
             .map(|(of, counts)| task(of, counts))
             .collect(),
-        children: detail.children.into_iter().map(child).collect(),
+        children: detail.children,
         elements: detail.elements.into_iter().map(element).collect(),
         elements_total: detail.elements_total,
         canceled: detail.canceled.map(Into::into),
@@ -158,12 +122,7 @@ pub(crate) fn detail(detail: query::RunDetail) -> api::GetRunResponse {
 
 pub(crate) fn task(task: &TaskSpec, counts: &BTreeMap<TaskState, u64>) -> api::TaskStatus {
     let (name, elements) = (task.name.clone(), u64::from(task.indices().count()));
-    api::TaskStatus { name, elements, counts: state_counts(counts) }
-}
-
-pub(crate) fn child(child: query::ChildStatus) -> api::Child {
-    let query::ChildStatus { run, name, state, task, index } = child;
-    api::Child { run: run.0, name, state: state.to_string(), task, index }
+    api::TaskStatus { name, elements, counts: query::state_counts(counts) }
 }
 
 pub(crate) fn element(status: query::ElementStatus) -> api::ElementStatus {
@@ -217,15 +176,7 @@ pub(crate) fn node(node: query::NodeStatus) -> api::NodeStatus {
         containment: node.containment,
         processor: node.processor,
         labels: node.labels.into_iter().collect::<HashMap<_, _>>(),
-        drain: node.drain.map(|drain| api::Drain {
-            because: Some(drain.because.into()),
-            since_ms: drain.since_ms,
-            until_ms: drain.until_ms,
-            stops: drain.stops,
-            gives_vote: drain.gives_vote,
-            gives_data: drain.gives_data,
-            keeps_data: drain.keeps_data.unwrap_or_default(),
-        }),
+        drain: node.drain,
         elements: Vec::new(),
         reservation: None,
         load: match node.state {

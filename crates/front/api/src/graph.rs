@@ -48,9 +48,9 @@ fn graph(graph: RunGraph) -> GraphOfRun {
         awaits_approval: awaiting_approval.binary_search(&position).is_ok(),
     };
     GraphOfRun {
-        run: Some(convert::run(&summary)),
+        run: Some(summary),
         graph: spec.graph.get().map(Into::into),
         tasks: spec.tasks.iter().zip(&counts).zip(0..).map(task).collect(),
-        children: children.into_iter().map(convert::child).collect(),
+        children,
     }
 }

@@ -21,8 +21,7 @@ impl Service {
         let handle = self.handle_for(caller);
         let mut held = Vec::new();
         for id in ids {
-            let one = handle.run_control().hold(&id, cause.clone()).await?;
-            held.push(HeldRun { run: one.run.0, waiting: one.waiting, running: one.running });
+            held.push(handle.run_control().hold(&id, cause.clone()).await?);
         }
         Ok(HoldRunsResponse { held })
     }
@@ -40,8 +39,7 @@ impl Service {
         let handle = self.handle_for(caller);
         let mut released = Vec::new();
         for id in ids {
-            let one = handle.run_control().release(&id, cause.clone()).await?;
-            released.push(ReleasedRun { run: one.run.0, was_held: one.was_held });
+            released.push(handle.run_control().release(&id, cause.clone()).await?);
         }
         Ok(ReleaseRunsResponse { released })
     }

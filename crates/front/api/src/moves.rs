@@ -19,7 +19,6 @@ impl Service {
         let ids = std::slice::from_ref(&id);
         self.require_owner_of(caller, ids, "move a task of another user's run").await?;
         let to = Some(to.as_str()).filter(|to| !to.is_empty());
-        let moved = self.handle_for(caller).run_control().move_elements(&id, to, cause).await?;
-        Ok(MoveElementsResponse { run: moved.run.0, moving: moved.moving, staying: moved.staying })
+        self.handle_for(caller).run_control().move_elements(&id, to, cause).await
     }
 }

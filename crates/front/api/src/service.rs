@@ -436,7 +436,7 @@ async fn run(
     let wrap = move |chunk| event(Kind::Output(chunk));
     output::forward(logs, 0, LineSkipper::default(), responses.clone(), wrap).await?;
     let end = handle.runs().wait(&id, |_| ()).await.map_err(|refused| status(&refused))?;
-    responses.send(event(Kind::Ended(convert::end(&end)))).await
+    responses.send(event(Kind::Ended(end))).await
 }
 
 /// Sends the end of each run in the order of the ids, and the total progress in between.
@@ -461,7 +461,7 @@ async fn wait(
             end = ends.next() => match end {
                 Some(end) => {
                     let end = end.map_err(|refused| status(&refused))?;
-                    responses.send(event(Kind::Ended(convert::end(&end)))).await?;
+                    responses.send(event(Kind::Ended(end))).await?;
                 }
                 None => return Ok(()),
             },

@@ -1,7 +1,7 @@
 //! The calls about tokens. They require the role admin.
 
 use model::Role;
-use node_services::{NewToken, Refused, TokenStatus};
+use node_services::{NewToken, Refused};
 use proto::api::*;
 
 use crate::caller::Caller;
@@ -36,14 +36,14 @@ impl Service {
         }
         let new = NewToken { name, role, owner, run_as, allow_exec, lasts_ms };
         let (text, token) = self.handle_for(caller).tokens().create(new, cause).await?;
-        let warning = if token.runs_as_root() { ROOT_WARNING } else { "" }.to_owned();
-        Ok(CreateTokenResponse { text, token: Some(token_to_message(token)), warning })
+        let warning = if runs_as_root(role, &token.run_as) { ROOT_WARNING } else { "" }.to_owned();
+        Ok(CreateTokenResponse { text, token: Some(token), warning })
     }
 
     pub(crate) async fn list_tokens(&self, caller: &Caller) -> Result<ListTokensResponse, Refused> {
         caller.require_role(Role::Admin, "list tokens")?;
         let tokens = self.handle.tokens().list().await?;
-        Ok(ListTokensResponse { tokens: tokens.into_iter().map(token_to_message).collect() })
+        Ok(ListTokensResponse { tokens })
     }
 
     pub(crate) async fn revoke_token(
@@ -55,7 +55,7 @@ impl Service {
         let RevokeTokenRequest { token, reason, actor } = request;
         let cause = caller.cause(&actor, reason)?;
         let token = self.handle_for(caller).tokens().revoke(&token, cause).await?;
-        Ok(RevokeTokenResponse { token: Some(token_to_message(token)) })
+        Ok(RevokeTokenResponse { token: Some(token) })
     }
 }
 
@@ -63,17 +63,29 @@ fn roles() -> String {
     Role::ALL.map(Role::name).join(", ")
 }
 
-fn token_to_message(token: TokenStatus) -> Token {
-    Token {
-        id: token.id,
-        name: token.name,
-        role: token.role.to_string(),
-        owner: token.owner,
-        run_as: token.run_as,
-        allow_exec: token.allow_exec,
-        created_ms: token.created_ms,
-        expires_ms: token.expires_ms,
-        creator: token.creator,
-        used_ms: token.used_ms,
+/// Whether jobs submitted with a token run as root, as far as this node knows. Without an explicit user, a job runs as
+/// the node's own user.
+fn runs_as_root(role: Role, run_as: &[String]) -> bool {
+    let as_root = match run_as {
+        [] => rustix::process::geteuid().is_root(),
+        users => users.iter().any(|user| user == "root"),
+    };
+    role >= Role::Submitter && as_root
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn jobs_run_as_the_user_of_the_node_by_default() {
+        let own = rustix::process::geteuid().is_root();
+        let of = |role, run_as: &[&str]| {
+            let run_as: Vec<_> = run_as.iter().map(|user| (*user).to_owned()).collect();
+            runs_as_root(role, &run_as)
+        };
+        assert_eq!([Role::Submitter, Role::Admin].map(|role| of(role, &[])), [own, own]);
+        assert!(!of(Role::Viewer, &[]) && !of(Role::Submitter, &["bob", "eve"]));
+        assert!(of(Role::Submitter, &["bob", "root"]));
     }
 }

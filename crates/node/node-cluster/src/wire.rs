@@ -9,9 +9,7 @@ use journal::Progress;
 use model::{Missing, Refused, RunId};
 use proto::peer::committed::Simple;
 use proto::peer::refusal::Code;
-use proto::peer::{
-    Canceled, Committed, Held, JobsApplied, Refusal, Submitted, committed, jobs_applied,
-};
+use proto::peer::{Canceled, Committed, JobsApplied, Refusal, Submitted, committed, jobs_applied};
 use state_machine::{Answer, AppliedJob};
 
 /// Encodes an answer; `None` for answers that no caller waits for.
@@ -26,7 +24,7 @@ pub(crate) fn committed(answer: &Answer) -> Option<Committed> {
             Sent::Canceled(Canceled { ended, stopping, already_ended })
         }
         Answer::Reached { count } => Sent::Reached(count),
-        Answer::Held { waiting, running } => Sent::Held(Held { waiting, running }),
+        Answer::Held(held) => Sent::Held(held),
         Answer::Released { was_held: true } => simple(Simple::Released),
         Answer::Released { was_held: false } => simple(Simple::WasNotHeld),
         Answer::PrioritySet => simple(Simple::PrioritySet),
@@ -86,7 +84,7 @@ pub(crate) fn answer(committed: Committed) -> Option<Answer> {
             Answer::Canceled { ended, stopping, already_ended }
         }
         Sent::Reached(count) => Answer::Reached { count },
-        Sent::Held(Held { waiting, running }) => Answer::Held { waiting, running },
+        Sent::Held(held) => Answer::Held(held),
         Sent::TokenCreated(expires_ms) => Answer::TokenCreated { expires_ms },
         Sent::NodeRemoved(returned) => Answer::NodeRemoved { returned },
         Sent::JobsApplied(JobsApplied { jobs }) => {
@@ -174,7 +172,7 @@ mod tests {
         for told in [
             Answer::Submitted { run: RunId(812), already_existed: true },
             Answer::Canceled { ended: 1, stopping: 2, already_ended: 3 },
-            Answer::Held { waiting: 5, running: 6 },
+            Answer::Held(proto::peer::Held { waiting: 5, running: 6 }),
             Answer::Released { was_held: true },
             Answer::Released { was_held: false },
             Answer::PrioritySet,

@@ -2,23 +2,14 @@
 //!
 //! A move that would stop a task for nothing is refused before the task is asked.
 
-use model::{Cause, NodeId, RangeSet, Refused, RunId, TaskPosition, level};
+use model::{Cause, NodeId, RangeSet, Refused, TaskPosition, level};
 use node_cluster::commit::{check_lengths, unexpected};
+use proto::api::MoveElementsResponse;
 use proto::record::{MoveElements, command::Kind};
 use query::View;
 use state_machine::{Answer, Demand, Misfit, Room, Run};
 
 use crate::run_control::RunControl;
-
-/// The answer to a move.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Moved {
-    pub run: RunId,
-    /// Elements that are asked for a checkpoint.
-    pub moving: u64,
-    /// Elements that stay on their node.
-    pub staying: u64,
-}
 
 /// The ordinals of each task that has any.
 type Elements = Vec<(TaskPosition, RangeSet)>;
@@ -30,7 +21,7 @@ impl RunControl<'_> {
         id: &str,
         to: Option<&str>,
         because: Cause,
-    ) -> Result<Moved, Refused> {
+    ) -> Result<MoveElementsResponse, Refused> {
         check_lengths(&because)?;
         let view = self.state.view().await?;
         let resolved = self.history.resolve(&view, id).await?;
@@ -68,7 +59,7 @@ impl RunControl<'_> {
                 other => return Err(unexpected(other)),
             }
         }
-        Ok(Moved { run: resolved.run, moving, staying: placed - moving })
+        Ok(MoveElementsResponse { run: resolved.run.0, moving, staying: placed - moving })
     }
 }
 

@@ -78,7 +78,7 @@ impl Nodes<'_> {
             match coverage.handover(node.id) {
                 Handover::Done => {}
                 Handover::UnderWay => drain.gives_data = true,
-                Handover::Impossible(why) => drain.keeps_data = Some(why),
+                Handover::Impossible(why) => drain.keeps_data = why,
             }
             if node.state == NodeState::Drained && (drain.gives_vote || drain.gives_data) {
                 node.state = NodeState::Draining;

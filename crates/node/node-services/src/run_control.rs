@@ -4,6 +4,8 @@
 //! do not affect elements that have started.
 
 use model::{Cause, Refused, RunId, level};
+use proto::api::{Canceled, HeldRun, ReleasedRun};
+use proto::peer::Held;
 use proto::record::command::Kind;
 use proto::record::{self, HoldRun, ReleaseRun, SetPriority};
 use query::HistoryReader;
@@ -14,39 +16,6 @@ use node_cluster::read::StateReader;
 
 /// The highest priority.
 const PRIORITY_MAX: u32 = 100;
-
-/// The answer to a cancel.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Canceled {
-    /// The run.
-    pub run: RunId,
-    /// Elements that had not started and are canceled now.
-    pub ended: u64,
-    /// Elements that are being stopped.
-    pub stopping: u64,
-    /// Elements that had ended before.
-    pub already_ended: u64,
-}
-
-/// The answer to a hold.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Held {
-    /// The run.
-    pub run: RunId,
-    /// Elements that have not started, and wait until the run is released.
-    pub waiting: u64,
-    /// Elements that have started, and continue.
-    pub running: u64,
-}
-
-/// The answer to a release.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Released {
-    /// The run.
-    pub run: RunId,
-    /// Whether it was held before.
-    pub was_held: bool,
-}
 
 /// Changes runs that have not ended.
 #[derive(Clone, Copy)]
@@ -68,7 +37,7 @@ impl RunControl<'_> {
                 "cannot cancel a single attempt: leave out `#{number}` to cancel its element"
             )));
         }
-        let mut sum = Canceled { run: resolved.run, ended: 0, stopping: 0, already_ended: 0 };
+        let mut sum = Canceled { id: id.to_owned(), ..Canceled::default() };
         if resolved.ended.is_some() {
             sum.already_ended = resolved.tasks.iter().map(|(_, ordinals)| ordinals.len()).sum();
             return Ok(sum);
@@ -149,25 +118,25 @@ impl RunControl<'_> {
     }
 
     /// Holds the run that `id` refers to: none of its elements is placed until it is released.
-    pub async fn hold(&self, id: &str, because: Cause) -> Result<Held, Refused> {
+    pub async fn hold(&self, id: &str, because: Cause) -> Result<HeldRun, Refused> {
         let what = "hold";
         let run = self.run_to_change(id, what, &because).await?;
         let (from, because) = (self.committer.source(), Some(because.into()));
         let hold = Kind::HoldRun(HoldRun { run: run.0, because, from });
         match self.commit_for_run(run, what, hold).await? {
-            Answer::Held { waiting, running } => Ok(Held { run, waiting, running }),
+            Answer::Held(Held { waiting, running }) => Ok(HeldRun { run: run.0, waiting, running }),
             other => Err(unexpected(other)),
         }
     }
 
     /// Releases the run that `id` refers to.
-    pub async fn release(&self, id: &str, because: Cause) -> Result<Released, Refused> {
+    pub async fn release(&self, id: &str, because: Cause) -> Result<ReleasedRun, Refused> {
         let what = "release";
         let run = self.run_to_change(id, what, &because).await?;
         let (from, because) = (self.committer.source(), Some(because.into()));
         let release = Kind::ReleaseRun(ReleaseRun { run: run.0, because, from });
         match self.commit_for_run(run, what, release).await? {
-            Answer::Released { was_held } => Ok(Released { run, was_held }),
+            Answer::Released { was_held } => Ok(ReleasedRun { run: run.0, was_held }),
             other => Err(unexpected(other)),
         }
     }

@@ -6,9 +6,10 @@ use futures::FutureExt;
 use model::{JobSpec, Refused, RunId, RunSelector, Selector, TaskState};
 use output_reader::OutputSources;
 use output_reader::logs::{self, Logs, LogsRequest, ReaderContext};
+use proto::api::RunEnd;
 use query::{
-    ElementPage, ElementPosition, HistoryReader, NodeConditions, Progress, RunDetail, RunEnd,
-    RunFilter, RunPage, Watchers, Why,
+    ElementPage, ElementPosition, HistoryReader, NodeConditions, Progress, RunDetail, RunFilter,
+    RunPage, Watchers, Why,
 };
 use tokio::sync::watch;
 

@@ -7,6 +7,7 @@ use std::hint::black_box;
 
 use model::job::limits::NAME_BYTES_MAX;
 use model::{Cause, Missing, Refused, Role, level};
+use proto::api;
 use proto::record::command::Kind;
 use proto::record::{self};
 use sha2::{Digest, Sha256};
@@ -28,8 +29,6 @@ const ID_BYTES: usize = 5;
 const SECRET_BYTES: usize = 32;
 /// Maximum length of a token. Longer values are rejected without a lookup.
 const TEXT_BYTES_MAX: usize = 256;
-/// The superuser.
-const ROOT: &str = "root";
 /// Maximum number of users in a token.
 const RUN_AS_MAX: usize = 100;
 
@@ -50,44 +49,6 @@ pub struct NewToken {
     pub lasts_ms: u64,
 }
 
-/// A token without its secret.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct TokenStatus {
-    /// The id.
-    pub id: String,
-    /// The name.
-    pub name: String,
-    /// The role of its holder.
-    pub role: Role,
-    /// The owner of runs submitted with it.
-    pub owner: String,
-    /// The users a job may run as; only the node's own user if empty.
-    pub run_as: Vec<String>,
-    /// Whether it may run commands inside of tasks.
-    pub allow_exec: bool,
-    /// Creation time, Unix milliseconds.
-    pub created_ms: u64,
-    /// Expiry time, Unix milliseconds; 0 for never.
-    pub expires_ms: u64,
-    /// Who created it.
-    pub creator: String,
-    /// When this node last accepted it, Unix milliseconds; 0 if not since it started.
-    pub used_ms: u64,
-}
-
-impl TokenStatus {
-    /// Whether jobs submitted with it run as root, as far as this node knows. Without an explicit
-    /// user, a job runs as the node's own user.
-    pub fn runs_as_root(&self) -> bool {
-        let submits = self.role >= Role::Submitter;
-        let as_root = match &self.run_as[..] {
-            [] => rustix::process::geteuid().is_root(),
-            users => users.iter().any(|user| user == ROOT),
-        };
-        submits && as_root
-    }
-}
-
 /// Manages and checks API tokens.
 #[derive(Clone, Copy)]
 pub struct Tokens<'a> {
@@ -103,7 +64,7 @@ impl Tokens<'_> {
         &self,
         new: NewToken,
         because: Cause,
-    ) -> Result<(String, TokenStatus), Refused> {
+    ) -> Result<(String, api::Token), Refused> {
         check(&new, &because)?;
         let NewToken { name, role, owner, run_as, allow_exec, lasts_ms } = new;
         if allow_exec {
@@ -140,7 +101,7 @@ impl Tokens<'_> {
     }
 
     /// All tokens, sorted by name.
-    pub async fn list(&self) -> Result<Vec<TokenStatus>, Refused> {
+    pub async fn list(&self) -> Result<Vec<api::Token>, Refused> {
         let view = self.state.view().await?;
         let mut tokens: Vec<_> = view.state.tokens().iter().map(|one| self.status(one)).collect();
         tokens.sort_by(|a, b| a.name.cmp(&b.name));
@@ -149,7 +110,7 @@ impl Tokens<'_> {
     }
 
     /// Revokes a token by id or name. It is no longer accepted once this returns.
-    pub async fn revoke(&self, token: &str, because: Cause) -> Result<TokenStatus, Refused> {
+    pub async fn revoke(&self, token: &str, because: Cause) -> Result<api::Token, Refused> {
         check_lengths(&because)?;
         let view = self.state.view().await?;
         let tokens = view.state.tokens();
@@ -168,14 +129,14 @@ impl Tokens<'_> {
     }
 
     /// Authenticates a token; `None` if it is not valid.
-    pub fn authenticate(&self, text: &[u8]) -> Option<TokenStatus> {
+    pub fn authenticate(&self, text: &[u8]) -> Option<api::Token> {
         let id = id_of(text)?;
         let hash = self.state.applied_view().state.tokens().get(id)?.hash;
         constant_time_eq(&Sha256::digest(text), &hash).then(|| self.find(id))?
     }
 
     /// The token with this id, which counts as its use; `None` if it is no longer valid.
-    pub fn find(&self, id: &str) -> Option<TokenStatus> {
+    pub fn find(&self, id: &str) -> Option<api::Token> {
         let view = self.state.applied_view();
         let token = view.state.tokens().get(id)?;
         self.token_uses.record(&token.id, now_ms());
@@ -209,11 +170,11 @@ impl Tokens<'_> {
         self.state.applied_view().state.tokens().get(id).is_some()
     }
 
-    fn status(&self, token: &Token) -> TokenStatus {
-        TokenStatus {
+    fn status(&self, token: &Token) -> api::Token {
+        api::Token {
             id: token.id.to_string(),
             name: token.name.clone(),
-            role: token.role,
+            role: token.role.to_string(),
             owner: token.owner.clone(),
             run_as: token.run_as.clone(),
             allow_exec: token.allow_exec,
@@ -277,18 +238,6 @@ mod tests {
                 && !constant_time_eq(b"ab", b"abc")
                 && !constant_time_eq(b"abc", b"")
         );
-    }
-
-    #[test]
-    fn jobs_run_as_the_user_of_the_node_by_default() {
-        let own = rustix::process::geteuid().is_root();
-        let of = |role, run_as: &[&str]| {
-            let run_as = run_as.iter().map(|user| (*user).to_owned()).collect();
-            TokenStatus { role, run_as, ..TokenStatus::default() }.runs_as_root()
-        };
-        assert_eq!([Role::Submitter, Role::Admin].map(|role| of(role, &[])), [own, own]);
-        assert!(!of(Role::Viewer, &[]) && !of(Role::Submitter, &["bob", "eve"]));
-        assert!(of(Role::Submitter, &["bob", "root"]));
     }
 
     #[test]

@@ -6,12 +6,13 @@ use std::str::FromStr;
 
 use history::{History, RunFilter};
 use model::{NodeId, RangeSet, Refused, RunId, TaskState};
+use proto::api::RunSummary;
 use state_machine::node::Assigned;
 
 use crate::element::statuses;
 use crate::live::shown_state;
 use crate::resolve::resolve;
-use crate::status::{ElementPosition, ElementStatus, RunSummary};
+use crate::status::{ElementPosition, ElementStatus};
 use crate::view::View;
 use crate::{list, page};
 
@@ -57,7 +58,7 @@ impl ElementFilter {
             true => PLACED.iter().any(|placed| self.states.contains(placed)),
             false => self.states.contains(state),
         };
-        run.counts.keys().any(is_wanted)
+        run.counts.iter().any(|count| count.state.parse().is_ok_and(|state| is_wanted(&state)))
     }
 }
 
@@ -132,7 +133,7 @@ fn in_runs(
     };
     let (mut elements, mut room) = (Vec::new(), limit);
     for summary in runs.runs.iter().filter(|run| filter.may_match(run)) {
-        let run = summary.run;
+        let run = RunId(summary.run);
         if room == 0 {
             return Ok(FoundElements { elements, next: Some(Cursor { run, after: None }) });
         }

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use history::History;
 use model::{JobSpec, Refused, RunId, TaskPosition, TaskState};
+use proto::api::{Child, RunSummary};
 
 use crate::resolve::{Resolved, resolve};
 use crate::runs::{children, counts, summary};
-use crate::status::{ChildStatus, RunSummary};
 use crate::view::View;
 
 /// The most runs in one answer.
@@ -28,21 +28,21 @@ pub struct RunGraph {
     /// The tasks that wait for nothing but a person.
     pub awaiting_approval: Vec<TaskPosition>,
     /// The runs that its tasks have submitted.
-    pub children: Vec<ChildStatus>,
+    pub children: Vec<Child>,
 }
 
 /// The run that `id` names, and then its descendants, level by level, as far as they are still known
 /// and the answer has room.
 pub fn graph(view: &View, history: &History, id: &str) -> Result<Vec<RunGraph>, Refused> {
     let root = of_run(view, history, &resolve(view, history, id)?);
-    let mut next: VecDeque<RunId> = root.children.iter().map(|child| child.run).collect();
+    let mut next: VecDeque<RunId> = root.children.iter().map(|child| RunId(child.run)).collect();
     let mut tasks = root.counts.len();
     let mut runs = vec![root];
     for _ in 1..RUNS_MAX {
         let Some(run) = next.pop_front().filter(|_| tasks < TASKS_MAX) else { break };
         let Ok(resolved) = resolve(view, history, &run.to_string()) else { continue };
         let graph = of_run(view, history, &resolved);
-        next.extend(graph.children.iter().map(|child| child.run));
+        next.extend(graph.children.iter().map(|child| RunId(child.run)));
         tasks += graph.counts.len();
         runs.push(graph);
     }

@@ -171,7 +171,7 @@ pub fn version(version: &JobVersion) -> api::JobVersion {
 pub fn tick_status(view: &View, history: &History, record: &TickRecord) -> api::TickStatus {
     let started = record.run.filter(|_| record.outcome == TickOutcome::Ran);
     let found = started.and_then(|run| match (view.state.run(run), history.head(run)) {
-        (_, Lookup::Found(head)) => Some((head.profile.state, "")),
+        (_, Lookup::Found(head)) => Some((head.profile.state.to_string(), "")),
         (live, _) => {
             let summary = live_summary(view, run, &*live?);
             let waits_for = match (&summary.awaiting_approval[..], &summary.held) {
@@ -183,7 +183,7 @@ pub fn tick_status(view: &View, history: &History, record: &TickRecord) -> api::
         }
     });
     let (run_state, run_waits_for) =
-        found.map(|(state, waits_for)| (state.to_string(), waits_for.into())).unwrap_or_default();
+        found.map(|(state, waits_for)| (state, waits_for.into())).unwrap_or_default();
     api::TickStatus { record: Some(record.into()), run_state, run_waits_for }
 }
 

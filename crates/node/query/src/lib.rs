@@ -52,11 +52,11 @@ pub use list::runs;
 pub use nodes::{nodes, placed, state as node_state};
 pub use page::{contains_position, elements};
 pub use resolve::{Resolved, ended_run, rerun_of, resolve};
-pub use runs::{code_without_attempt, detail, end, progress};
+pub use runs::{code_without_attempt, detail, end, progress, state_counts};
 pub use status::{
-    AttemptStatus, ChildStatus, Draining, ElementPage, ElementPosition, ElementStatus, NodeStatus,
-    Progress, RunDetail, RunEnd, RunPage, RunSummary,
+    AttemptStatus, ElementPage, ElementPosition, ElementStatus, NodeStatus, Progress, RunDetail,
+    RunPage,
 };
 pub use view::View;
 pub use watchers::Watchers;
-pub use why::{GROUPS_MAX, Holder, NodeConditions, Reason, ReasonCode, Usual, Why, why};
+pub use why::{GROUPS_MAX, Holder, NodeConditions, Reason, ReasonCode, Why, why};

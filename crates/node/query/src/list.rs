@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use history::{History, RunAttributes, RunFilter};
-use model::RunId;
+use model::{JobSpec, RunId};
+use proto::api::RunSummary;
 
 use crate::runs::{ended_summary, live_summary};
-use crate::status::{RunPage, RunSummary};
+use crate::status::RunPage;
 use crate::view::View;
 
 /// Maximum number of active runs examined per page.
@@ -37,7 +38,7 @@ pub fn runs(
     let mut whole = found.into_iter().rev().filter(|(run, _)| stop.is_none_or(|stop| *run >= stop));
     page.runs.extend(whole.by_ref().take(limit).map(|(_, run)| run));
     page.next = match whole.next() {
-        Some(_) => page.runs.last().map(|run| run.run),
+        Some(_) => page.runs.last().map(|run| RunId(run.run)),
         None => stop,
     };
     page
@@ -58,20 +59,20 @@ fn live(
         }
         latest = Some(run);
         let summary = live_summary(view, run, &state);
-        if filter.matches(&attributes(&summary)) {
+        if filter.matches(&attributes(&summary, &state.spec)) {
             found.insert(run, summary);
         }
     }
     None
 }
 
-fn attributes(run: &RunSummary) -> RunAttributes<'_> {
+fn attributes<'a>(run: &RunSummary, job: &'a JobSpec) -> RunAttributes<'a> {
     RunAttributes {
-        state: run.state,
-        name: &run.name,
-        owner: &run.owner,
-        namespace: &run.namespace,
-        labels: &run.labels,
+        state: run.state.parse().expect("a summary has the name of a state"),
+        name: &job.name,
+        owner: &job.owner,
+        namespace: &job.namespace,
+        labels: &job.labels,
         submitted_ms: run.submitted_ms,
         ended: None,
     }

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use model::{Cause, Counted, NodeId, NodeState, Resources};
+use proto::api;
 use reactor::control::Connection;
 use state_machine::node::Assigned;
 use state_machine::{Drain, Member, Node};
 
 use crate::element::{current_attempt, queued_status};
-use crate::status::{Draining, ElementStatus, NodeStatus};
+use crate::status::{ElementStatus, NodeStatus};
 use crate::view::View;
 
 /// All nodes sorted by id, including those that never had the worker role.
@@ -105,17 +106,9 @@ fn status(view: &View, id: NodeId, node: &Node) -> NodeStatus {
     }
 }
 
-fn draining(drain: &Drain) -> Draining {
+fn draining(drain: &Drain) -> api::Drain {
     let Drain { because, since_ms, until_ms, stops } = drain.clone();
-    Draining {
-        because,
-        since_ms,
-        until_ms,
-        stops,
-        gives_vote: false,
-        gives_data: false,
-        keeps_data: None,
-    }
+    api::Drain { because: Some(because.into()), since_ms, until_ms, stops, ..api::Drain::default() }
 }
 
 /// Describes a drain, such as `drained by user:ann: new kernel`.

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use history::{History, Lookup, RunHead};
 use model::{Actor, Outcome, RangeSet, RunId, TaskPosition, TaskState};
 use prost::Message;
+use proto::api::{Child, RunEnd, RunSummary, StateCount};
+use proto::job::Variable;
 use proto::record::EndedChildren;
 use state_machine::TaskRun;
 
@@ -13,7 +15,7 @@ use crate::facts::{command, elements};
 use crate::live::{shown_state, unfinished_of};
 use crate::resolve::Resolved;
 use crate::select::{StateFilter, first_failure, selected};
-use crate::status::{ChildStatus, Progress, RunDetail, RunEnd, RunSummary};
+use crate::status::{Progress, RunDetail};
 use crate::view::View;
 
 /// How many tasks a summary names.
@@ -64,7 +66,7 @@ pub fn progress(view: &View, resolved: &Resolved) -> Progress {
 }
 
 /// The runs that the tasks of a run have submitted, by task and index.
-pub(crate) fn children(view: &View, history: &History, resolved: &Resolved) -> Vec<ChildStatus> {
+pub(crate) fn children(view: &View, history: &History, resolved: &Resolved) -> Vec<Child> {
     if !resolved.spec.tasks.iter().any(|task| task.graph.children) {
         return Vec::new();
     }
@@ -76,16 +78,16 @@ pub(crate) fn children(view: &View, history: &History, resolved: &Resolved) -> V
     let status = |child: proto::record::Child| {
         let (run, task) = (RunId(child.run), resolved.spec.tasks.get(child.task as usize)?);
         let live = || view.state.run(run).map(|live| live_summary(view, run, &live).state);
-        let state = child.state.parse().ok().or_else(live)?;
+        let state = child.state.parse::<TaskState>().map(|_| child.state).ok().or_else(live)?;
         let index = task.indices().index(child.ordinal);
-        Some(ChildStatus { run, name: child.name, state, task: task.name.clone(), index })
+        Some(Child { run: run.0, name: child.name, state, task: task.name.clone(), index })
     };
     children.into_iter().filter_map(status).collect()
 }
 
 /// The result of the selected elements, which must all have ended.
 pub fn end(view: &View, history: &History, resolved: &Resolved) -> RunEnd {
-    let run = summary(view, resolved);
+    let run = Some(summary(view, resolved));
     if let (true, Some(head)) = (resolved.whole, &resolved.ended) {
         let (exit_code, summary) = (head.profile.exit_code, head.profile.summary.clone());
         return RunEnd { exit_code, summary, run };
@@ -169,6 +171,17 @@ pub(crate) fn live_counts(view: &View, task: &TaskRun) -> Counts {
     counts
 }
 
+/// The number of elements by state, as a message.
+pub fn state_counts(counts: &BTreeMap<TaskState, u64>) -> Vec<StateCount> {
+    let count =
+        |(state, count): (&TaskState, &u64)| StateCount { state: state.to_string(), count: *count };
+    counts.iter().map(count).collect()
+}
+
+fn labels(labels: &[(String, String)]) -> Vec<Variable> {
+    labels.iter().cloned().map(|(name, value)| Variable { name, value }).collect()
+}
+
 /// The summary of an active run.
 pub(crate) fn live_summary(view: &View, id: RunId, run: &state_machine::Run) -> RunSummary {
     let mut counts = Counts::new();
@@ -191,20 +204,19 @@ pub(crate) fn live_summary(view: &View, id: RunId, run: &state_machine::Run) -> 
         }),
         awaiting_approval: names(&|task| run.awaits_approval(task)),
         awaiting_retry: run.tasks.iter().map(|task| task.delayed.len()).sum(),
-        run: id,
+        run: id.0,
         name: spec.name.clone(),
         owner: spec.owner.clone(),
-        namespace: spec.namespace.clone(),
-        labels: spec.labels.clone(),
+        labels: labels(&spec.labels),
         submitted_ms: run.submitted_ms,
         ended_ms: 0,
         started_us: run.started_us,
         command: command(spec),
-        state: if has_children && is_idle { TaskState::Running } else { state },
+        state: if has_children && is_idle { TaskState::Running } else { state }.to_string(),
         elements: elements(spec),
-        counts,
+        counts: state_counts(&counts),
         exit_code: None,
-        held: run.held.as_deref().cloned(),
+        held: run.held.as_deref().cloned().map(Into::into),
     }
 }
 
@@ -216,23 +228,19 @@ pub(crate) fn ended_summary(head: &RunHead) -> RunSummary {
         *counts.entry(*state).or_default() += count;
     }
     RunSummary {
-        run: head.run,
+        run: head.run.0,
         name: profile.name.clone(),
         owner: profile.owner.clone(),
-        namespace: profile.namespace.clone(),
-        labels: profile.labels.clone(),
+        labels: labels(&profile.labels),
         submitted_ms: head.submitted_ms,
         ended_ms: head.ended_ms,
         started_us: head.started_us,
         command: profile.command.clone(),
-        state: profile.state,
+        state: profile.state.to_string(),
         elements: profile.elements,
-        counts,
+        counts: state_counts(&counts),
         exit_code: Some(profile.exit_code),
-        held: None,
         tasks: profile.counts.len() as u64,
-        running_tasks: Vec::new(),
-        awaiting_approval: Vec::new(),
-        awaiting_retry: 0,
+        ..RunSummary::default()
     }
 }

@@ -150,16 +150,14 @@ impl Listing {
         let run = summary(&self.view, resolved);
         // A run that has never started for the sake of another has not failed itself.
         let is_dropped =
-            |state: &&TaskState| matches!(state, TaskState::Skipped | TaskState::UpstreamFailed);
-        let state = run
-            .counts
-            .keys()
-            .find(is_dropped)
-            .filter(|_| run.counts.len() == 1)
-            .unwrap_or(&run.state);
-        let mut whole = SlurmElement { state: state.to_string(), ..SlurmElement::default() };
+            |state: &String| *state == TaskState::Skipped || *state == TaskState::UpstreamFailed;
+        let state = match &run.counts[..] {
+            [all] if is_dropped(&all.state) => &all.state,
+            _ => &run.state,
+        };
+        let mut whole = SlurmElement { state: state.clone(), ..SlurmElement::default() };
         if let Some(live) =
-            live.filter(|_| matches!(run.state, TaskState::Waiting | TaskState::Queued))
+            live.filter(|_| matches!(run.state.parse(), Ok(TaskState::Waiting | TaskState::Queued)))
         {
             whole.reason = self.reason(resolved.run, live).to_owned();
             return whole;
@@ -169,7 +167,7 @@ impl Listing {
             let attempts: Vec<_> =
                 members.iter().filter_map(|member| member.attempts.last()).collect();
             let deciding =
-                attempts.iter().find(|last| last.state == run.state).or(attempts.first());
+                attempts.iter().find(|last| run.state == last.state).or(attempts.first());
             deciding.into_iter().for_each(|attempt| fill(&mut whole, attempt));
             whole.nodes = attempts.iter().map(|attempt| attempt.node.clone()).collect();
         } else {

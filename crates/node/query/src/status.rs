@@ -6,47 +6,7 @@ use std::sync::Arc;
 use model::{
     Attempt, Cause, Counted, Element, Fence, JobSpec, Outcome, Resources, RunId, TaskState,
 };
-
-/// A summary of a run.
-#[derive(Clone, Debug)]
-pub struct RunSummary {
-    /// The id.
-    pub run: RunId,
-    /// The name of the job; may be empty.
-    pub name: String,
-    /// The owner.
-    pub owner: String,
-    /// The namespace.
-    pub namespace: String,
-    /// The labels of the job.
-    pub labels: Vec<(String, String)>,
-    /// When it was submitted, Unix milliseconds.
-    pub submitted_ms: u64,
-    /// When it ended, Unix milliseconds; 0 if it has not.
-    pub ended_ms: u64,
-    /// When its first attempt started, Unix microseconds; 0 if none has.
-    pub started_us: u64,
-    /// The number of elements by state.
-    pub counts: BTreeMap<TaskState, u64>,
-    /// The command of the first task as a shell line.
-    pub command: String,
-    /// The overall state.
-    pub state: TaskState,
-    /// The number of elements.
-    pub elements: u64,
-    /// The exit code of `run` and `wait`; `None` until it has ended.
-    pub exit_code: Option<i32>,
-    /// Who holds it, and why.
-    pub held: Option<Cause>,
-    /// The number of its tasks.
-    pub tasks: u64,
-    /// The names of the first few tasks that have elements on nodes, if it has several tasks.
-    pub running_tasks: Vec<String>,
-    /// The names of the first few tasks that wait for nothing but a person.
-    pub awaiting_approval: Vec<String>,
-    /// How many of the queued elements wait for the delay before their next attempt to pass.
-    pub awaiting_retry: u64,
-}
+use proto::api::{Child, Drain, RunSummary};
 
 /// A page of a list of runs.
 #[derive(Clone, Debug, Default)]
@@ -78,22 +38,7 @@ pub struct RunDetail {
     /// The run whose results it carried over.
     pub rerun_of: Option<RunId>,
     /// The runs that its tasks have submitted.
-    pub children: Vec<ChildStatus>,
-}
-
-/// A run that a task has submitted.
-#[derive(Clone, Debug)]
-pub struct ChildStatus {
-    /// The run.
-    pub run: RunId,
-    /// Its name; may be empty.
-    pub name: String,
-    /// Its state.
-    pub state: TaskState,
-    /// The name of the task that has submitted it.
-    pub task: String,
-    /// The index of that task's element.
-    pub index: u32,
+    pub children: Vec<Child>,
 }
 
 /// An element and its attempts.
@@ -161,17 +106,6 @@ pub struct AttemptStatus {
     pub because: Option<Cause>,
 }
 
-/// The result of a run, or of a selected part.
-#[derive(Clone, Debug)]
-pub struct RunEnd {
-    /// The exit code of `run` and `wait`.
-    pub exit_code: i32,
-    /// A description.
-    pub summary: String,
-    /// A summary of the whole run.
-    pub run: RunSummary,
-}
-
 /// The progress of a run, or of a selected part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Progress {
@@ -219,26 +153,7 @@ pub struct NodeStatus {
     /// What it has reported in its session, if it is connected.
     pub connection: Option<reactor::control::Connection>,
     /// Set while it is drained.
-    pub drain: Option<Draining>,
+    pub drain: Option<Drain>,
     /// What gossip says about it, which no view contains.
     pub heard: Option<crate::Heard>,
-}
-
-/// The drain of a node.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Draining {
-    /// Who started the drain, and why.
-    pub because: Cause,
-    /// When it started, Unix milliseconds.
-    pub since_ms: u64,
-    /// When running tasks will be stopped, Unix milliseconds; `None` if they may finish.
-    pub until_ms: Option<u64>,
-    /// The deadline has passed, and the remaining tasks are being stopped.
-    pub stops: bool,
-    /// The node still has a vote or leadership that another control node will take over.
-    pub gives_vote: bool,
-    /// Another control node is still copying what this one keeps beside the journal.
-    pub gives_data: bool,
-    /// Why no other control node takes that.
-    pub keeps_data: Option<String>,
 }

@@ -209,7 +209,7 @@ fn a_held_run_says_who_holds_it() {
     let because = Cause::new(Actor::parse("user:ann"), "after the backup");
     let hold = record::HoldRun { run: 1, because: Some(because.clone().into()), from: None };
     world.apply(Kind::HoldRun(hold));
-    assert_eq!(held(&world), Some(because));
+    assert_eq!(held(&world), Some(because.into()));
     world.apply(Kind::ReleaseRun(record::ReleaseRun { run: 1, ..Default::default() }));
     assert_eq!(held(&world), None);
 }
@@ -280,7 +280,7 @@ fn pages_contain_active_and_finished_runs() {
         loop {
             let page = runs(&world.view(), &world.history, filter, all, before, 4);
             assert!(page.runs.len() <= 4);
-            found.extend(page.runs.iter().map(|run| run.run.0));
+            found.extend(page.runs.iter().map(|run| run.run));
             match page.next {
                 Some(next) => before = next,
                 None => return found,
@@ -305,7 +305,10 @@ fn pages_contain_active_and_finished_runs() {
     let ended = world.resolve("even");
     assert_eq!((ended.run, ended.spec.name.as_str()), (RunId(30), "even"));
     let summary = detail(&world.view(), &world.history, &ended, &[], 0).summary;
-    assert_eq!((summary.state, summary.exit_code, summary.elements), (Canceled, Some(130), 2));
+    assert_eq!(
+        (summary.state.parse(), summary.exit_code, summary.elements),
+        (Ok(Canceled), Some(130), 2)
+    );
 }
 
 #[test]

@@ -74,7 +74,7 @@ async fn look(handle: &Handle, id: &str) -> Result<Reply, Refused> {
         None => Status::GoesOn,
         Some(_) => Status::Ended,
     };
-    Ok(Reply::Run { run: detail.summary.run.0, status })
+    Ok(Reply::Run { run: detail.summary.run, status })
 }
 
 fn refusal(refused: &Refused) -> Reply {

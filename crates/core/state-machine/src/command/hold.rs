@@ -28,7 +28,7 @@ pub(crate) fn hold(
     state.update_queue_of_run(id);
     withdrawal::of_run(state, context, id);
     context.record_change(Change::new(Action::Hold, id.to_string(), &because, hold.from.as_ref()));
-    Ok(Answer::Held { waiting: left - running, running })
+    Ok(Answer::Held(proto::peer::Held { waiting: left - running, running }))
 }
 
 pub(crate) fn release(

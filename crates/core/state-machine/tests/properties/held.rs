@@ -28,7 +28,10 @@ fn a_held_run_waits_until_it_is_released() {
     let started = report(&world.state, 0, 0, 0, false).unwrap();
     world.apply(started, (1, 1));
     let hold_run = hold(&world.state, 0);
-    assert_eq!(world.apply(hold_run, (1, 1)), [Answer::Held { waiting: 4, running: 1 }]);
+    assert_eq!(
+        world.apply(hold_run, (1, 1)),
+        [Answer::Held(proto::peer::Held { waiting: 4, running: 1 })]
+    );
     let withdrawn = world.events.iter().find_map(|event| match event {
         Event::Withdraw { attempts, .. } => Some(attempts.len()),
         _ => None,

@@ -165,13 +165,13 @@ async fn render_run(rest: &Rest, caller: &Caller, id: &str) -> Result<(Vec<u8>, 
 fn detail(detail: query::RunDetail) -> RunDetail {
     let query::RunDetail { summary, spec, canceled, rerun_of, children, .. } = detail;
     RunDetail {
-        run: Run::from(&convert::run(&summary)),
+        run: Run::from(&summary),
         job: Job::from(&*spec),
         canceled: canceled.map(|cause| (&job::Because::from(cause)).into()),
         rerun_of: rerun_of.map(|run| run.0),
         source: spec.source.as_deref().map(|source| (&job::Source::from(source)).into()),
         parent: spec.graph.parent.map(|parent| job::Attempt::from(parent.attempt).into()),
-        children: children.into_iter().map(|child| (&convert::child(child)).into()).collect(),
+        children: children.iter().map(Into::into).collect(),
     }
 }
 
@@ -245,7 +245,7 @@ pub(super) async fn wait(
     let wait_max = Duration::from_secs(if progress.is_done { 60 } else { seconds });
     let waiting = handle.runs().wait(&id, |now| progress = now);
     let ended = match tokio::time::timeout(wait_max, waiting).await {
-        Ok(end) => Some(Ended::from(&convert::end(&end?))),
+        Ok(end) => Some(Ended::from(&end?)),
         Err(_) => None,
     };
     Ok(Json(Waited { ended, elements_ended: progress.ended, elements: progress.total }))

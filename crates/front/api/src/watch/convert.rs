@@ -15,11 +15,7 @@ pub(super) fn why(why: query::Why) -> api::Why {
         state: why.state.to_string(),
         since_ms: why.since_ms,
         reasons: why.reasons.into_iter().map(reason).collect(),
-        usual: why.usual.map(|usual| api::Usual {
-            attempts: usual.attempts,
-            run_ms: usual.run_ms,
-            wait_ms: usual.wait_ms,
-        }),
+        usual: why.usual,
         expected: why.expected,
         attempts: why.attempts.into_iter().map(attempt).collect(),
         items: (why.items.into_iter())

@@ -8,7 +8,7 @@ use model::{JobSpec, RunId};
 use crate::view::View;
 
 /// A run, whether it has ended or not.
-pub(super) struct PastRun {
+pub(super) struct SubmittedRun {
     pub(super) id: RunId,
     pub(super) spec: Arc<JobSpec>,
     pub(super) submitted_ms: u64,
@@ -33,7 +33,7 @@ pub(super) fn visit(
     view: &View,
     history: &History,
     first: RunId,
-    mut visit: impl FnMut(&PastRun, &mut dyn Iterator<Item = AttemptFact>) -> bool,
+    mut visit: impl FnMut(&SubmittedRun, &mut dyn Iterator<Item = AttemptFact>) -> bool,
 ) -> u64 {
     let (mut damaged, mut unknown, mut last_job) = (0, 0, None);
     let readable =
@@ -58,14 +58,14 @@ pub(super) fn visit(
 /// A job as it is stored, and decoded. The next run often has the same.
 type LastJob = Option<(Arc<[u8]>, Arc<JobSpec>)>;
 
-fn find(view: &View, history: &History, id: RunId, last: &mut LastJob) -> Option<PastRun> {
+fn find(view: &View, history: &History, id: RunId, last: &mut LastJob) -> Option<SubmittedRun> {
     if let Some(run) = view.state.run(id) {
-        return Some(PastRun { id, spec: run.spec.clone(), submitted_ms: run.submitted_ms });
+        return Some(SubmittedRun { id, spec: run.spec.clone(), submitted_ms: run.submitted_ms });
     }
     let Lookup::Found(RunHead { submitted_ms, .. }) = history.head(id) else { return None };
     let Lookup::Found(bytes) = history.job(id) else { return None };
     if last.as_ref().is_none_or(|(known, _)| *known != bytes) {
         *last = Some((bytes.clone(), Arc::new(proto::decode_job(&bytes).ok()?)));
     }
-    Some(PastRun { id, spec: last.as_ref()?.1.clone(), submitted_ms })
+    Some(SubmittedRun { id, spec: last.as_ref()?.1.clone(), submitted_ms })
 }

@@ -60,7 +60,7 @@ fn cluster(view: &View) -> Workload {
 /// The attempts are ordered by task, element and number.
 fn tasks(
     view: &View,
-    run: &past::PastRun,
+    run: &past::SubmittedRun,
     attempts: &mut dyn Iterator<Item = AttemptFact>,
 ) -> Vec<PastTask> {
     let (mut tasks, mut last): (BTreeMap<TaskPosition, PastTask>, _) = (BTreeMap::new(), None);

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use history::RunHead;
 use model::{JobId, RunId, TaskState};
+use proto::api::RunSummary;
 
 use crate::runs::ended_summary;
-use crate::status::RunSummary;
 use crate::view::View;
 
 const LISTED_MAX: usize = 100;

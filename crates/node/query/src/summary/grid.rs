@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use history::{History, RunFilter};
 use model::{JobId, RangeSet, RunId, TaskState};
+use proto::api::RunSummary;
 
 use crate::element::older_runs;
 use crate::resolve::resolve;
 use crate::runs::{counts, ended_summary, live_summary};
-use crate::status::RunSummary;
 use crate::view::View;
 
 /// Active runs that are examined, the latest first.

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use history::History;
 use model::RunId;
+use proto::api::RunSummary;
 
 use crate::resolve::job;
 use crate::runs::{ended_summary, live_summary};
-use crate::status::RunSummary;
 use crate::view::View;
 
 /// The latest runs among which reruns are looked for.

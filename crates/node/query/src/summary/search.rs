@@ -6,10 +6,10 @@ use std::sync::Arc;
 use history::History;
 use model::job::TITLE;
 use model::{JobId, RunId};
+use proto::api::RunSummary;
 
 use crate::resolve::resolve;
 use crate::runs::{ended_summary, live_summary, summary};
-use crate::status::RunSummary;
 use crate::view::View;
 
 /// What is found of each kind.

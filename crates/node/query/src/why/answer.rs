@@ -2,6 +2,7 @@
 
 pub use model::ReasonCode;
 use model::{Amounts, RunId, TaskState};
+use proto::api::Usual;
 
 use crate::status::AttemptStatus;
 
@@ -31,18 +32,6 @@ pub struct Why {
     pub items: Vec<(u32, crate::item::Item)>,
     /// When they are expected to start and to end.
     pub expected: Option<proto::api::Expected>,
-}
-
-/// Typical times.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Usual {
-    /// The number of successful attempts examined.
-    pub attempts: u64,
-    /// Their median run time in milliseconds.
-    pub run_ms: u64,
-    /// The estimated time until the element is placed, in milliseconds, at the speed of the last
-    /// ten minutes; `None` if it cannot be estimated.
-    pub wait_ms: Option<u64>,
 }
 
 /// A reason.

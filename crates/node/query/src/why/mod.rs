@@ -27,7 +27,7 @@ mod usage;
 mod usual;
 mod waiting;
 
-pub use answer::{Holder, Reason, ReasonCode, Usual, Why};
+pub use answer::{Holder, Reason, ReasonCode, Why};
 use context::Context;
 pub use context::NodeConditions;
 use history::History;

@@ -2,8 +2,8 @@
 
 use history::{AttemptFact, ElementRecord, RunFilter, RunHead, StateSet};
 use model::{RangeSet, RunId, TaskPosition, TaskState};
+use proto::api::Usual;
 
-use super::answer::Usual;
 use super::context::Context;
 use crate::facts::command;
 

@@ -74,7 +74,7 @@ pub(super) async fn find(
     }
     // Keys are forgotten after a day.
     match service.find_run(caller, &name).await {
-        Ok(detail) => Ok((detail.summary.owner == owner).then_some(detail.summary.run.0)),
+        Ok(detail) => Ok((detail.summary.owner == owner).then_some(detail.summary.run)),
         Err(Refused::NotFound(..)) => Ok(None),
         Err(refused) => Err(refused),
     }

@@ -12,7 +12,6 @@ use serde::Deserialize;
 use system::now_ms;
 use utoipa::IntoParams;
 
-use super::shown;
 use crate::rest::problem::Problem;
 use crate::rest::query::instant;
 use crate::rest::request::Params;
@@ -34,7 +33,7 @@ pub(in crate::rest) async fn overview(State(rest): State<Rest>) -> Result<Json<O
     let failing = day.failing.into_iter().map(|one| FailingJob {
         job: one.job.map(|job| job.to_string()),
         registered: one.is_registered,
-        latest: shown(&one.latest),
+        latest: json::Run::from(&one.latest),
         summary: one.summary,
         failures: one.failures,
         since: rfc3339_ms(one.since_ms),
@@ -159,5 +158,5 @@ pub(in crate::rest) async fn search(
     let runs = rest.service.handle.runs();
     let summary::Found { runs, jobs, nodes } =
         runs.read(|view, history| Ok(summary::search(view, history, &text))).await?;
-    Ok(Json(Found { runs: runs.iter().map(shown).collect(), jobs, nodes }))
+    Ok(Json(Found { runs: runs.iter().map(json::Run::from).collect(), jobs, nodes }))
 }

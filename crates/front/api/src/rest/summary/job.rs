@@ -6,11 +6,12 @@ use files::{Entry, Hash, Tree};
 use json::{ChangedFiles, Grid, GridRun, LatestRun, LatestRuns};
 use model::instant::rfc3339_ms;
 use model::{JobId, RangeSet};
-use node_services::query::{RunSummary, summary};
+use node_services::query::summary;
+use proto::api::RunSummary;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use super::{shown, text};
+use super::text;
 use crate::rest::problem::Problem;
 use crate::rest::query::limit;
 use crate::rest::request::Params;
@@ -49,7 +50,7 @@ pub(in crate::rest) async fn grid(
     let grid = runs.read(|view, history| Ok(summary::grid(view, history, &job, limit))).await?;
     let positions = |rows: &RangeSet| text(&Vec::from_iter(rows.ranges()));
     let run = |column: &summary::Column| GridRun {
-        run: shown(&column.summary),
+        run: json::Run::from(&column.summary),
         version: column.version,
         rerun_of: column.rerun_of.map(|run| run.0),
         states: column
@@ -86,8 +87,8 @@ pub(in crate::rest) async fn latest(
     let found =
         runs.read(|view, history| Ok(summary::latest(view, history, &jobs, LATEST_MAX))).await?;
     let run = |run: &RunSummary| LatestRun {
-        run: run.run.0,
-        state: run.state.to_string(),
+        run: run.run,
+        state: run.state.clone(),
         held: run.held.is_some(),
         awaiting_approval: !run.awaiting_approval.is_empty(),
         submitted_at: rfc3339_ms(run.submitted_ms),

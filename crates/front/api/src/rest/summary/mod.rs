@@ -12,11 +12,7 @@ pub(super) mod run;
 use std::fmt::Write as _;
 use std::ops::RangeInclusive;
 
-use node_services::query::RunSummary;
-
-fn shown(run: &RunSummary) -> json::Run {
-    json::Run::from(&crate::convert::run(run))
-}
+use proto::api::RunSummary;
 
 /// `3,7-9`
 fn text(ranges: &[RangeInclusive<u32>]) -> String {

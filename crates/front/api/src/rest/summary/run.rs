@@ -11,7 +11,7 @@ use node_services::query::summary::{self, Measure};
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 
-use super::{shown, text};
+use super::text;
 use crate::caller::Caller;
 use crate::rest::output::Wanted;
 use crate::rest::problem::Problem;
@@ -137,7 +137,7 @@ pub(in crate::rest) async fn reruns(
     let found = runs.read(|view, history| {
         Ok(summary::reruns(view, history, resolve(view, history, &id.0)?.run))
     });
-    Ok(Json(Reruns { runs: found.await?.iter().map(shown).collect() }))
+    Ok(Json(Reruns { runs: found.await?.iter().map(json::Run::from).collect() }))
 }
 
 /// Some output.
