@@ -42,6 +42,24 @@ const FILES: [&str; 22] = [
     "windlass/v1/slurm.proto",
 ];
 
+/// Answers of the API that are also their JSON, with their names in the schemas. A field that is added to one of them
+/// is in REST and `--json` at once. An answer with a time or an empty text needs a type in `json` instead.
+const AS_JSON: [(&str, &str); 13] = [
+    ("HoldRunsResponse", "HeldRuns"),
+    ("HeldRun", "HeldRun"),
+    ("ReleaseRunsResponse", "ReleasedRuns"),
+    ("ReleasedRun", "ReleasedRun"),
+    ("SetPriorityResponse", "PrioritySet"),
+    ("MoveElementsResponse", "Moving"),
+    ("ApproveResponse", "Approved"),
+    ("SignalElementsResponse", "Signaled"),
+    ("RequeueElementsResponse", "Requeued"),
+    ("GetAuthorityResponse", "ClusterAuthority"),
+    ("OwnerShare", "OwnerShare"),
+    ("ElementItem", "ElementItem"),
+    ("Usual", "Usual"),
+];
+
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo::rerun-if-changed=proto");
     let descriptors = protox::compile(FILES, ["proto"])?;
@@ -63,6 +81,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
     let mut config = tonic_prost_build::Config::new();
     config.enable_type_names();
+    derive_json(&mut config);
     tonic_prost_build::configure()
         .codec_path("crate::codec::Codec")
         .skip_debug(REDACTED.iter().copied())

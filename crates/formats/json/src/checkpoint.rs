@@ -1,6 +1,5 @@
 //! How a task takes checkpoints, and moves.
 
-use proto::api;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -50,24 +49,4 @@ pub struct Move {
     pub reason: Option<String>,
     /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
     pub actor: Option<String>,
-}
-
-/// What a move has begun.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct Moving {
-    /// The number of the run.
-    pub run: u64,
-    /// The number of elements that are asked for a checkpoint.
-    pub moving: u64,
-    /// The number of those that stay on their node: they have no checkpoints, are being stopped, or
-    /// are on that node already.
-    pub staying: u64,
-}
-
-impl From<&api::MoveElementsResponse> for Moving {
-    fn from(
-        &api::MoveElementsResponse { run, moving, staying }: &api::MoveElementsResponse,
-    ) -> Moving {
-        Moving { run, moving, staying }
-    }
 }

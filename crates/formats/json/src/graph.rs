@@ -120,21 +120,6 @@ pub struct Approve {
     pub actor: Option<String>,
 }
 
-/// The task that was approved.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct Approved {
-    /// The number of its run.
-    pub run: u64,
-    /// Its name.
-    pub task: String,
-}
-
-impl From<&api::ApproveResponse> for Approved {
-    fn from(answer: &api::ApproveResponse) -> Approved {
-        Approved { run: answer.run, task: answer.task.clone() }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use model::job::graph::Each;

@@ -1,6 +1,5 @@
 //! Requests that hold a run, release it or change its priority, and the responses.
 
-use proto::api;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -48,73 +47,3 @@ pub struct SetPriority {
 }
 
 impl RequestBody for SetPriority {}
-
-/// The runs that are held now.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct HeldRuns {
-    /// One entry for each id, in the order of the ids.
-    pub held: Vec<HeldRun>,
-}
-
-/// A run that is held now.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct HeldRun {
-    /// The number of the run.
-    #[schema(example = 812)]
-    pub run: u64,
-    /// The number of elements that have not started, and wait until the run is released.
-    pub waiting: u64,
-    /// The number of elements that have started, and continue.
-    pub running: u64,
-}
-
-impl From<&[api::HeldRun]> for HeldRuns {
-    fn from(held: &[api::HeldRun]) -> HeldRuns {
-        let run = |held: &api::HeldRun| {
-            let api::HeldRun { run, waiting, running } = *held;
-            HeldRun { run, waiting, running }
-        };
-        HeldRuns { held: held.iter().map(run).collect() }
-    }
-}
-
-/// The runs that are no longer held.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct ReleasedRuns {
-    /// One entry for each id, in the order of the ids.
-    pub released: Vec<ReleasedRun>,
-}
-
-/// A run that is no longer held.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct ReleasedRun {
-    /// The number of the run.
-    #[schema(example = 812)]
-    pub run: u64,
-    /// Whether it had been held.
-    pub was_held: bool,
-}
-
-impl From<&[api::ReleasedRun]> for ReleasedRuns {
-    fn from(released: &[api::ReleasedRun]) -> ReleasedRuns {
-        let run = |released: &api::ReleasedRun| {
-            let api::ReleasedRun { run, was_held } = *released;
-            ReleasedRun { run, was_held }
-        };
-        ReleasedRuns { released: released.iter().map(run).collect() }
-    }
-}
-
-/// The runs whose priority was changed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct PrioritySet {
-    /// The numbers of the runs, in the order of the ids.
-    #[schema(example = json!([812]))]
-    pub runs: Vec<u64>,
-}
-
-impl From<api::SetPriorityResponse> for PrioritySet {
-    fn from(answer: api::SetPriorityResponse) -> PrioritySet {
-        PrioritySet { runs: answer.runs }
-    }
-}

@@ -68,10 +68,18 @@ mod value;
 mod verify;
 mod why;
 
+// These messages of the API are their own JSON; `build.rs` of `proto` lists them.
+pub use proto::api::{
+    ApproveResponse as Approved, GetAuthorityResponse as ClusterAuthority, HeldRun,
+    HoldRunsResponse as HeldRuns, MoveElementsResponse as Moving, OwnerShare,
+    ReleaseRunsResponse as ReleasedRuns, ReleasedRun, RequeueElementsResponse as Requeued,
+    SetPriorityResponse as PrioritySet, SignalElementsResponse as Signaled, Usual,
+};
+
 pub use alert::{Alert, AlertSettings, Alerts, MailServer, SetMailServer, SetReceiver, TestAlert};
 pub use answer::{Canceled, Cancellation, Purged, ServerVersion, Submitted, Version, Versions};
 pub use audit::{Audit, AuditPage, Change};
-pub use checkpoint::{Checkpoint, Move, Moving};
+pub use checkpoint::{Checkpoint, Move};
 pub use cluster::ClusterSnapshot;
 pub use container::{Container, Pull};
 pub use dependencies::{After, Approval, NotBefore, Rule};
@@ -80,12 +88,10 @@ pub use etcd::{Etcd, EtcdEndpoint};
 pub use event::Event;
 pub use files::{ArtifactFile, Artifacts, ElementArtifacts, Tree, Upload};
 pub use forwarding::Forwarding;
-pub use graph::{Approve, Approved, Graph, GraphOfRun, GraphTask};
+pub use graph::{Approve, Graph, GraphOfRun, GraphTask};
 pub use heard::Heard;
 pub use history::{History, PastRun};
-pub use hold::{
-    HeldRun, HeldRuns, Hold, PrioritySet, Release, ReleasedRun, ReleasedRuns, SetPriority,
-};
+pub use hold::{Hold, Release, SetPriority};
 pub use import::{Import, ImportNote, ImportedJob};
 pub use job::{Job, Keep, Retention};
 pub use ledger::{
@@ -105,8 +111,8 @@ pub use over_time::{
     ChangedFiles, Found, Grid, GridRun, LatestRun, LatestRuns, OutputEnd, Reruns, UsageSeries,
 };
 pub use page::{
-    Cancel, Cluster, ClusterAuthority, Down, ElementList, GoingDown, List, Purge, Rerun, RunDetail,
-    RunList, TaskList, TaskOfRun, Waited,
+    Cancel, Cluster, Down, ElementList, GoingDown, List, Purge, Rerun, RunDetail, RunList,
+    TaskList, TaskOfRun, Waited,
 };
 pub use placement::{By, Placement, Policy, WhenFull};
 pub use pool::{
@@ -130,10 +136,10 @@ pub use secret::{Secret, Secrets, SetSecret};
 pub use settings::{Setting, Settings};
 pub use shape::{Array, Items, ItemsKind, MaxFailed, OnLost, Resources, Runner, Warn};
 pub use sharing::{
-    Gang, OwnerQuota, OwnerShare, Quota, Quotas, Reservation, SetQuota, SetShares, Shares,
-    UsageReport, UsageRow,
+    Gang, OwnerQuota, Quota, Quotas, Reservation, SetQuota, SetShares, Shares, UsageReport,
+    UsageRow,
 };
-pub use signal::{Requeue, Requeued, Signal, SignalTarget, Signaled};
+pub use signal::{Requeue, Signal, SignalTarget};
 pub use simulation::{SimulatedFigures, Simulation};
 pub use summary::{
     ElementMap, FailingJob, Hour, Origin, Origins, Overview, Plan, Queue, QueueGroup, Span,
@@ -144,7 +150,7 @@ pub use token::{CreateToken, CreatedToken, Revoke, Token, Tokens};
 pub use tree::ParseError;
 pub use value::ParamValue;
 pub use verify::{Verified, VerifiedNode};
-pub use why::{Expected, Holder, Reason, Usual, Why, Whys};
+pub use why::{Expected, Holder, Reason, Why, Whys};
 
 macro_rules! allow_duplicates {
     ($($sent:ty),*) => { $(impl RequestBody for $sent { const ALLOWS_DUPLICATES: bool = true; })* };

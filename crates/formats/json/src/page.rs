@@ -270,22 +270,6 @@ impl From<&api::GetServerResponse> for Cluster {
     }
 }
 
-/// The certificate authority by which clients verify every node of the cluster.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct ClusterAuthority {
-    /// Its certificate in PEM format, which contains no secret.
-    pub certificate: String,
-    /// The SHA-256 of the certificate in DER format, in hexadecimal digits.
-    #[schema(min_length = 64, max_length = 64)]
-    pub sha256: String,
-}
-
-impl From<api::GetAuthorityResponse> for ClusterAuthority {
-    fn from(answer: api::GetAuthorityResponse) -> ClusterAuthority {
-        ClusterAuthority { certificate: answer.certificate, sha256: answer.sha256 }
-    }
-}
-
 /// A node that is shutting down.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct GoingDown {

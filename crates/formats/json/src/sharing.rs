@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use proto::api::OwnerShare;
 use proto::{api, job};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -79,39 +80,11 @@ pub struct Shares {
     pub owners: Vec<OwnerShare>,
 }
 
-/// Where an owner stands.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct OwnerShare {
-    /// The owner.
-    pub owner: String,
-    /// Its weight.
-    pub weight: u32,
-    /// Its part of the weights of all that are listed, from 0 to 1.
-    pub share: f64,
-    /// Its part of their recent use, from 0 to 1.
-    pub used: f64,
-    /// Its dominant resource: `cpus`, `memory` or `gpu`.
-    pub resource: String,
-    /// Its recent use of that, in hours of one CPU, GiB or GPU.
-    pub used_hours: f64,
-    /// Its runs that are queued or running.
-    pub runs: u64,
-}
-
 impl From<&api::Shares> for Shares {
     fn from(shares: &api::Shares) -> Shares {
         let api::Shares { fair_share, half_life_ms, min_run_time_ms, guesses, owners } =
             shares.clone();
-        let owner = |api::OwnerShare { owner, weight, share, used, resource, used_hours, runs }| {
-            OwnerShare { owner, weight, share, used, resource, used_hours, runs }
-        };
-        Shares {
-            fair_share,
-            half_life_ms,
-            min_run_time_ms,
-            guesses,
-            owners: owners.into_iter().map(owner).collect(),
-        }
+        Shares { fair_share, half_life_ms, min_run_time_ms, guesses, owners }
     }
 }
 

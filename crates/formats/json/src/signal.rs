@@ -1,6 +1,5 @@
 //! Signals to tasks, and requeueing.
 
-use proto::api;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -53,21 +52,6 @@ pub struct Signal {
 
 impl RequestBody for Signal {}
 
-/// A signal that is on its way.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct Signaled {
-    /// The number of the run.
-    pub run: u64,
-    /// The number of elements that get it.
-    pub signaled: u64,
-}
-
-impl From<&api::SignalElementsResponse> for Signaled {
-    fn from(answer: &api::SignalElementsResponse) -> Signaled {
-        Signaled { run: answer.run, signaled: answer.signaled }
-    }
-}
-
 /// Which elements to requeue. All fields are optional.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
@@ -83,18 +67,3 @@ pub struct Requeue {
 }
 
 impl RequestBody for Requeue {}
-
-/// What a requeue has begun.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct Requeued {
-    /// The number of the run.
-    pub run: u64,
-    /// The number of elements that are being stopped, and then run again.
-    pub requeued: u64,
-}
-
-impl From<&api::RequeueElementsResponse> for Requeued {
-    fn from(answer: &api::RequeueElementsResponse) -> Requeued {
-        Requeued { run: answer.run, requeued: answer.requeued }
-    }
-}

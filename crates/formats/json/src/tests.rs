@@ -272,9 +272,9 @@ fn the_documentation_matches_the_types() {
         value(Line::Ended(end.clone())),
         value(Ends { ended: vec![EndedOf { id: "1".into(), end }] }),
         value(Cancellation::from(&[api::Canceled::default()][..])),
-        value(HeldRuns::from(&[api::HeldRun::default()][..])),
-        value(ReleasedRuns::from(&[api::ReleasedRun::default()][..])),
-        value(PrioritySet::from(api::SetPriorityResponse::default())),
+        value(HeldRuns { held: vec![HeldRun::default()] }),
+        value(ReleasedRuns { released: vec![ReleasedRun::default()] }),
+        value(PrioritySet::default()),
         value(Nodes::from(&proto::api::ListNodesResponse {
             nodes: vec![node],
             without_leader_ms: None,

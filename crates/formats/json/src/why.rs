@@ -1,6 +1,7 @@
 //! Explanations of why elements are in their state.
 
 use proto::api;
+use proto::api::{ElementItem, Usual};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -96,15 +97,6 @@ impl From<&api::Expected> for Expected {
     }
 }
 
-/// The item of an element.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct ElementItem {
-    /// The index of the element.
-    pub index: u32,
-    /// Its item, as in `WINDLASS_ITEM`; shortened to 4 KiB.
-    pub item: String,
-}
-
 impl From<&api::Why> for Why {
     fn from(why: &api::Why) -> Why {
         Why {
@@ -116,11 +108,9 @@ impl From<&api::Why> for Why {
             since: at_ms(why.since_ms),
             reasons: why.reasons.iter().map(Reason::from).collect(),
             expected: why.expected.as_ref().map(Expected::from),
-            usual: why.usual.as_ref().map(Usual::from),
+            usual: why.usual,
             attempts: why.attempts.iter().map(Attempt::from).collect(),
-            items: (why.items.iter().cloned())
-                .map(|api::ElementItem { index, item }| ElementItem { index, item })
-                .collect(),
+            items: why.items.clone(),
         }
     }
 }
@@ -179,22 +169,5 @@ impl From<&api::Holder> for Holder {
             elements: holder.elements,
             reserved: holder.reserved.as_ref().map(Resources::from),
         }
-    }
-}
-
-/// Typical times from history.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
-pub struct Usual {
-    /// The number of successful attempts examined.
-    pub attempts: u64,
-    /// Their median run time, in milliseconds.
-    pub run_ms: u64,
-    /// The estimated time until the element is placed, in milliseconds.
-    pub wait_ms: Option<u64>,
-}
-
-impl From<&api::Usual> for Usual {
-    fn from(usual: &api::Usual) -> Usual {
-        Usual { attempts: usual.attempts, run_ms: usual.run_ms, wait_ms: usual.wait_ms }
     }
 }

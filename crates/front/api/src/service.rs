@@ -14,7 +14,6 @@ use tonic::{Request, Response, Status, Streaming};
 use crate::audit;
 use crate::caller::Caller;
 use crate::calls::{Service, checked_ids};
-use crate::convert;
 use crate::output;
 use crate::paging::{page, page_beside};
 use crate::refusal::status;

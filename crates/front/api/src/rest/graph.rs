@@ -42,5 +42,5 @@ pub(super) async fn approve(
     let Approve { task, reason, actor } = body.validated()?;
     let (reason, actor) = (reason.unwrap_or_default(), actor.unwrap_or_default());
     let request = api::ApproveRequest { id: id.select(task.as_deref()), reason, actor };
-    Ok(Json(Approved::from(&rest.service.approve(&caller, request).await?)))
+    Ok(Json(rest.service.approve(&caller, request).await?))
 }

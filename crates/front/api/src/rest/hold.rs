@@ -29,8 +29,7 @@ pub(super) async fn hold(
     let Hold { reason, actor } = body.validated()?;
     let (reason, actor) = (reason.unwrap_or_default(), actor.unwrap_or_default());
     let request = api::HoldRunsRequest { ids: vec![id.0], reason, actor };
-    let answer = rest.service.hold_runs(&caller, request).await?;
-    Ok(Json(HeldRuns::from(&answer.held[..])))
+    Ok(Json(rest.service.hold_runs(&caller, request).await?))
 }
 
 /// Release a held run
@@ -50,8 +49,7 @@ pub(super) async fn release(
     let Release { reason, actor } = body.validated()?;
     let (reason, actor) = (reason.unwrap_or_default(), actor.unwrap_or_default());
     let request = api::ReleaseRunsRequest { ids: vec![id.0], reason, actor };
-    let answer = rest.service.release_runs(&caller, request).await?;
-    Ok(Json(ReleasedRuns::from(&answer.released[..])))
+    Ok(Json(rest.service.release_runs(&caller, request).await?))
 }
 
 /// Change the priority of a run
@@ -75,5 +73,5 @@ pub(super) async fn set_priority(
     };
     let (reason, actor) = (reason.unwrap_or_default(), actor.unwrap_or_default());
     let request = api::SetPriorityRequest { ids: vec![id.0], priority, reason, actor };
-    Ok(Json(rest.service.set_priority(&caller, request).await?.into()))
+    Ok(Json(rest.service.set_priority(&caller, request).await?))
 }

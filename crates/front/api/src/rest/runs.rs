@@ -21,7 +21,6 @@ use super::request::{Id, Params};
 use super::state::Rest;
 use super::{cursor, negotiate};
 use crate::caller::Caller;
-use crate::convert;
 
 /// Queries to the node for one page: each of them looks at a limited number of runs.
 const QUERIES_MAX: usize = 8;

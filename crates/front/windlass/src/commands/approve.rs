@@ -36,7 +36,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let answer = client.rpc.approve(request).await;
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
     if args.json {
-        out::json(&json::Approved::from(&answer))?;
+        out::json(&answer)?;
     } else {
         out::line(format!("{}/{}: approved", answer.run, answer.task))?;
     }

@@ -40,7 +40,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let answer = client.rpc.hold_runs(request).await;
     let held = answer.map_err(|status| client.failure(&what, &status))?.into_inner().held;
     if args.json {
-        out::json(&json::HeldRuns::from(&held[..]))?;
+        out::json(&json::HeldRuns { held })?;
         return Ok(0);
     }
     for run in &held {

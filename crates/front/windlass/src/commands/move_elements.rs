@@ -45,7 +45,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let answer = client.rpc.move_elements(request).await;
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
     if json {
-        out::json(&json::Moving::from(&answer))?;
+        out::json(&answer)?;
         return Ok(0);
     }
     let staying = match answer.staying {

@@ -44,7 +44,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let answer = client.rpc.set_priority(SetPriorityRequest { ids, priority, reason, actor }).await;
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
     if json {
-        out::json(&json::PrioritySet::from(answer))?;
+        out::json(&answer)?;
         return Ok(0);
     }
     for run in answer.runs {

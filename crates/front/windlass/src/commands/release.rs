@@ -37,7 +37,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let answer = client.rpc.release_runs(request).await;
     let released = answer.map_err(|status| client.failure(&what, &status))?.into_inner().released;
     if args.json {
-        out::json(&json::ReleasedRuns::from(&released[..]))?;
+        out::json(&json::ReleasedRuns { released })?;
         return Ok(0);
     }
     for ReleasedRun { run, was_held } in released {

@@ -43,7 +43,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         .await;
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
     match json {
-        true => out::json(&json::Requeued::from(&answer))?,
+        true => out::json(&answer)?,
         false => out::line(format!("run {}: {} requeued", answer.run, answer.requeued))?,
     }
     Ok(0)

@@ -12,8 +12,6 @@ pub(super) mod run;
 use std::fmt::Write as _;
 use std::ops::RangeInclusive;
 
-use proto::api::RunSummary;
-
 /// `3,7-9`
 fn text(ranges: &[RangeInclusive<u32>]) -> String {
     let mut text = String::new();
