@@ -127,9 +127,6 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .btree_map(".windlass.record.v1.SetShares.weights")
         .btree_map(".windlass.v1.SetSharesRequest.weights")
         .compile_fds_with_config(descriptors, config)?;
-    // A foreign protocol, which is not part of the descriptors for reflection either.
-    let traces = protox::compile(["opentelemetry/trace.proto"], ["proto"])?;
-    tonic_prost_build::configure().compile_fds(traces)?;
     Ok(())
 }
 
@@ -142,4 +139,17 @@ fn leave_encoded(descriptors: &mut FileDescriptorSet, name: &str, field: &str) -
     job.set_type(Type::Bytes);
     (job.type_name, job.proto3_optional) = (None, Some(true));
     Some(())
+}
+
+fn derive_json(config: &mut tonic_prost_build::Config) {
+    for (message, name) in AS_JSON {
+        let derive =
+            format!("#[derive(serde::Serialize, utoipa::ToSchema)] #[schema(as = {name})]");
+        config.message_attribute(format!(".windlass.v1.{message}"), derive);
+    }
+    for field in ["HeldRun.run", "ReleasedRun.run"] {
+        config.field_attribute(format!(".windlass.v1.{field}"), "#[schema(example = 812)]");
+    }
+    let digest = "#[schema(min_length = 64, max_length = 64)]";
+    config.field_attribute(".windlass.v1.GetAuthorityResponse.sha256", digest);
 }

@@ -61,14 +61,8 @@ mod generated {
             tonic::include_proto!("windlass.v1");
         }
     }
-    /// All of it is in a single package.
-    pub mod otlp {
-        tonic::include_proto!("opentelemetry.proto.collector.trace.v1");
-    }
 }
 
-/// The trace export protocol of OpenTelemetry.
-pub use generated::otlp;
 /// Job specifications and outcomes, shared by the other packages.
 pub use generated::windlass::job::v1 as job;
 /// The protocol between nodes.

@@ -9,7 +9,7 @@ use http::Extensions;
 use model::job::limits::{NAME_BYTES_MAX, REASON_BYTES_MAX};
 use model::{Actor, Cause, JobSpec, Parent, Role};
 use node_services::traces::SpanRef;
-use node_services::{Refused, TaskCaller, };
+use node_services::{Refused, TaskCaller};
 
 /// The caller of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -62,7 +62,7 @@ impl Caller {
     /// The holder of a token that was created in the cluster.
     pub(crate) fn from_token(token: proto::api::Token) -> Caller {
         let proto::api::Token { id, name, role, owner, run_as, allow_exec, .. } = token;
-let role = role.parse().unwrap_or(Role::Viewer);
+        let role = role.parse().unwrap_or(Role::Viewer);
         Caller { name, role, token: Some(id), owner, run_as, allow_exec, ..Caller::default() }
     }
 

@@ -53,7 +53,6 @@ mod streams;
 mod tail;
 mod tickets;
 mod tokens;
-pub mod traces;
 mod unary;
 mod upload;
 mod watch;

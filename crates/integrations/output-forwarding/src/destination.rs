@@ -13,7 +13,7 @@ use http_client::Authorities;
 use percent_encoding::percent_decode_str;
 
 use crate::archive::{Archive, Bucket};
-use crate::otlp::Otlp;
+use crate::log_records::Otlp;
 use crate::syslog::{Framing, Syslog};
 
 const DESTINATIONS_MAX: usize = 8;
@@ -223,7 +223,11 @@ fn otlp(scheme: &str, rest: &str, options: &Options) -> Result<Receiver, Error> 
     let headers =
         options.file("headers", "lines such as `Authorization: Bearer TOKEN`", headers)?;
     let url = format!("{scheme}://{host}:{port}{path}");
-    Ok(Receiver::Otlp(Otlp::new(url, headers.unwrap_or_default(), options.authorities()?)))
+    Ok(Receiver::Otlp(Otlp(otlp::LogCollector::new(
+        url,
+        headers.unwrap_or_default(),
+        options.authorities()?,
+    ))))
 }
 
 /// Host, port and path.

@@ -17,7 +17,7 @@ use crate::destination::{Destination, Receiver};
 use crate::names::Names;
 use crate::parcel::{Failure, Origin, Parcel};
 use crate::state::State;
-use crate::{LOG_TARGET, archive, otlp, syslog};
+use crate::{LOG_TARGET, archive, log_records, syslog};
 
 /// About how large the records of a portion are together.
 const PORTION_BYTES: usize = 2 << 20;
@@ -144,7 +144,9 @@ impl Pump {
             Receiver::Syslog(to) => {
                 syslog::encode(&lines(entries, syslog::LINE_BYTES_MAX), to.framing, origin, names)
             }
-            Receiver::Otlp(_) => otlp::encode(&lines(entries, otlp::LINE_BYTES_MAX), origin, names),
+            Receiver::Otlp(_) => {
+                log_records::encode(&lines(entries, log_records::LINE_BYTES_MAX), origin, names)
+            }
             Receiver::Archive(_) if entries.is_empty() => Vec::new(),
             Receiver::Archive(_) => {
                 state.named_us = system::now_us().max(state.named_us + 1);

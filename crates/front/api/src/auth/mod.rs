@@ -8,6 +8,7 @@
 mod denied;
 pub(crate) mod etcd;
 mod names;
+mod trace_parent;
 
 use std::future::Future;
 use std::pin::Pin;
@@ -32,7 +33,6 @@ use crate::logins::{self, Logins};
 use crate::metrics::RefusalReason;
 use crate::protocol::is_grpc;
 use crate::token::{self, TokenCheck};
-use crate::traces;
 
 /// Where a request comes from, according to the browser.
 const SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
@@ -185,7 +185,7 @@ pub(crate) async fn authenticate(
     if let Some(address) = forwarded::address(request.extensions(), request.headers()) {
         caller.address = address;
     }
-    caller.span = traces::caller_span(request.headers());
+    caller.span = trace_parent::caller_span(request.headers());
     let (revocable, was_forwarded) = (
         (caller.token.is_some() || caller.login.is_some()).then(|| caller.clone()),
         forwarded::is_forwarded(request.extensions()),

@@ -33,7 +33,7 @@ pub(crate) struct Config {
     /// Whether REST requests are redirected to the leader instead of being forwarded.
     pub(crate) redirect: bool,
     /// Where traces are sent.
-    pub(crate) collector: Option<api::traces::Endpoint>,
+    pub(crate) collector: Option<otlp::Endpoint>,
     pub(crate) ready_file: Option<PathBuf>,
 }
 

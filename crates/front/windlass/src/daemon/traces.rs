@@ -1,9 +1,10 @@
 //! Exports traces to an OpenTelemetry collector.
 
-use api::traces::{Endpoint, Exporter};
 use node::{Node, NodeHandle};
+use otlp::Endpoint;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
+use trace_export::Exporter;
 
 use super::names::machine_name;
 

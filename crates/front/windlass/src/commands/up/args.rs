@@ -174,7 +174,7 @@ pub(crate) struct Args {
     pub(super) log_format: Format,
     /// Send traces to URL with OTLP over gRPC: `http://127.0.0.1:4317`
     #[arg(long, value_name = "URL", hide_short_help = true)]
-    pub(super) otlp_endpoint: Option<api::traces::Endpoint>,
+    pub(super) otlp_endpoint: Option<otlp::Endpoint>,
     /// Fraction of all runs to trace, from 0 to 1
     #[arg(long, value_name = "PART", default_value = "1", value_parser = part)]
     #[arg(hide_short_help = true)]

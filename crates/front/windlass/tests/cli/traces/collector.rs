@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::{Duration, Instant};
 
-use proto::otlp::any_value::Value;
-use proto::otlp::trace_service_server::{TraceService, TraceServiceServer};
-use proto::otlp::{ExportTraceServiceRequest, ExportTraceServiceResponse, KeyValue, Span};
+use otlp::any_value::Value;
+use otlp::trace_service_server::{TraceService, TraceServiceServer};
+use otlp::{ExportTraceServiceRequest, ExportTraceServiceResponse, KeyValue, Span};
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio_stream::wrappers::TcpListenerStream;

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use backoff::Backoff;
+use otlp::Span;
 use prometheus_client::metrics::counter::Counter;
-use proto::otlp::Span;
 
 /// Spans in the queue; each takes at most a kilobyte.
 const SPANS_MAX: usize = 8192;
@@ -24,7 +24,7 @@ const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The queued spans, and when to send the next batch.
 #[derive(Debug)]
-pub(super) struct Queue {
+pub(crate) struct Queue {
     spans: VecDeque<Span>,
     dropped: Counter,
     /// When the first of `spans` was added.
@@ -39,7 +39,7 @@ pub(super) struct Queue {
 }
 
 impl Queue {
-    pub(super) fn new(dropped: Counter) -> Queue {
+    pub(crate) fn new(dropped: Counter) -> Queue {
         Queue {
             spans: VecDeque::new(),
             dropped,
@@ -52,12 +52,12 @@ impl Queue {
         }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.spans.is_empty()
     }
 
     /// Adds spans; those that do not fit are counted as dropped.
-    pub(super) fn add(&mut self, spans: impl IntoIterator<Item = Span>, now: Instant) {
+    pub(crate) fn add(&mut self, spans: impl IntoIterator<Item = Span>, now: Instant) {
         for span in spans {
             if self.spans.len() >= SPANS_MAX {
                 self.dropped.inc();
@@ -69,7 +69,7 @@ impl Queue {
     }
 
     /// When the next batch is due; `None` if the queue is empty.
-    pub(super) fn due(&self) -> Option<Instant> {
+    pub(crate) fn due(&self) -> Option<Instant> {
         let since = self.since.filter(|_| !self.spans.is_empty())?;
         let full = self.spans.len() >= BATCH;
         let due = if full { since } else { since + LINGER };
@@ -77,14 +77,14 @@ impl Queue {
     }
 
     /// The next spans to send, due or not. They stay in the queue until [`Queue::done`].
-    pub(super) fn batch(&self) -> Vec<Span> {
+    pub(crate) fn batch(&self) -> Vec<Span> {
         // Refused spans are sent again on their own, so that they do not affect others.
         let count = if self.refused > 0 { self.refused } else { BATCH };
         self.spans.iter().take(count).cloned().collect()
     }
 
     /// Removes spans that were sent or given up.
-    pub(super) fn done(&mut self, count: usize, now: Instant) {
+    pub(crate) fn done(&mut self, count: usize, now: Instant) {
         self.spans.drain(..count.min(self.spans.len()));
         self.since = (!self.spans.is_empty()).then_some(now);
         (self.refusals, self.refused) = (0, 0);
@@ -92,25 +92,25 @@ impl Queue {
 
     /// Records that the collector refused the first `count` spans; returns whether to give up on
     /// them.
-    pub(super) fn refused(&mut self, count: usize) -> bool {
+    pub(crate) fn refused(&mut self, count: usize) -> bool {
         self.refused = count;
         self.refusals += 1;
         self.refusals >= TRIES_MAX
     }
 
     /// Resets the delay after a successful request.
-    pub(super) fn reset_backoff(&mut self) {
+    pub(crate) fn reset_backoff(&mut self) {
         self.backoff.reset();
         self.not_before = None;
     }
 
     /// Delays the next request after a failure.
-    pub(super) fn back_off(&mut self, now: Instant) {
+    pub(crate) fn back_off(&mut self, now: Instant) {
         self.not_before = Some(now + self.backoff.failed());
     }
 
     /// Whether to log a failure: at most once a minute.
-    pub(super) fn may_log(&mut self, now: Instant) -> bool {
+    pub(crate) fn may_log(&mut self, now: Instant) -> bool {
         let may = self.logged_at.is_none_or(|logged_at| now >= logged_at + LOG_INTERVAL);
         if may {
             self.logged_at = Some(now);

@@ -1,11 +1,17 @@
 //! What each answer of a collector leads to.
 
+use std::time::Duration;
+
+use http::{HeaderMap, HeaderValue, header};
+use http_client::Authorities;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpListener;
 
-use super::messages::ExportLogsPartialSuccess;
 use super::*;
 use crate::parcel::examples::{entry, origin};
+use otlp::logs::{
+    ExportLogsPartialSuccess, ExportLogsServiceRequest, ExportLogsServiceResponse, Status,
+};
 
 /// Answers one request; returns its first record.
 async fn answer(listener: &TcpListener, status: &str, body: &[u8]) -> LogRecord {
@@ -30,7 +36,7 @@ async fn send(answers: &[(&str, &[u8])]) -> (Result<Option<String>, Failure>, Ve
     key.set_sensitive(true);
     let headers = HeaderMap::from_iter([(header::AUTHORIZATION, key)]);
     let url = format!("http://{}/v1/logs", listener.local_addr().unwrap());
-    let otlp = Otlp::new(url, headers, Authorities::default());
+    let otlp = Otlp(otlp::LogCollector::new(url, headers, Authorities::default()));
     let (origin, names) = (origin(), Names::default());
     let parcels = encode(&[entry(Stream::Stdout, 0, b"line")], &origin, &names);
     let collect = async {

@@ -1,6 +1,6 @@
 //! The resource attributes that all spans share: which node sends them.
 
-use proto::otlp::{AnyValue, KeyValue, Resource, any_value};
+use otlp::{Resource, text};
 
 /// Attributes taken from the environment, and bytes of each.
 const ATTRIBUTES_MAX: usize = 64;
@@ -8,15 +8,15 @@ const ATTRIBUTE_BYTES_MAX: usize = 1024;
 
 /// The standard variables of OpenTelemetry that describe this service.
 #[derive(Clone, Debug, Default)]
-pub(super) struct OtelVariables {
+pub(crate) struct OtelVariables {
     /// `OTEL_SERVICE_NAME`.
-    pub(super) service: Option<String>,
+    pub(crate) service: Option<String>,
     /// `OTEL_RESOURCE_ATTRIBUTES`: `key=value,key=value`, each part percent-encoded.
-    pub(super) attributes: Option<String>,
+    pub(crate) attributes: Option<String>,
 }
 
 impl OtelVariables {
-    pub(super) fn from_environment() -> OtelVariables {
+    pub(crate) fn from_environment() -> OtelVariables {
         let set = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
         OtelVariables {
             service: set("OTEL_SERVICE_NAME"),
@@ -27,7 +27,7 @@ impl OtelVariables {
 
 /// The attributes of this node. Variables take precedence, except for the node's and the cluster's
 /// id.
-pub(super) fn resource(
+pub(crate) fn resource(
     info: &node_services::Info,
     host: &str,
     variables: &OtelVariables,
@@ -51,22 +51,6 @@ pub(super) fn resource(
     set("windlass.cluster", &info.cluster.to_string());
     let attributes = all.into_iter().map(|(key, value)| text(&key, value)).collect();
     Resource { attributes }
-}
-
-pub(super) fn text(key: &str, value: impl Into<String>) -> KeyValue {
-    attribute(key, any_value::Value::StringValue(value.into()))
-}
-
-pub(super) fn number(key: &str, value: u64) -> KeyValue {
-    attribute(key, any_value::Value::IntValue(i64::try_from(value).unwrap_or(i64::MAX)))
-}
-
-pub(super) fn boolean(key: &str, value: bool) -> KeyValue {
-    attribute(key, any_value::Value::BoolValue(value))
-}
-
-fn attribute(key: &str, value: any_value::Value) -> KeyValue {
-    KeyValue { key: key.to_owned(), value: Some(AnyValue { value: Some(value) }) }
 }
 
 fn pairs(text: &str) -> impl Iterator<Item = (String, String)> {

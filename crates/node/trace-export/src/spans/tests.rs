@@ -2,7 +2,7 @@
 
 use model::{Attempt, ClusterId, Element, Ending, JobSpec, NodeId, Outcome, TaskState};
 use node_services::traces::PlacedPart;
-use proto::otlp::any_value::Value;
+use otlp::any_value::Value;
 
 use super::*;
 

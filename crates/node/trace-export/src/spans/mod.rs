@@ -24,11 +24,10 @@ use node_services::traces::{
     Commit, ELEMENTS_MAX, EndedAttempt, Placed, Record, RunEnded, SpanRef, Submitted, TASKS_MAX,
     TimeRange,
 };
-use proto::otlp::span::{Link, SpanKind};
-use proto::otlp::{KeyValue, Span, Status, status};
+use otlp::span::{Link, SpanKind};
+use otlp::{KeyValue, Span, Status, boolean, number, status, text};
 
-use super::ids::{self, Ids, Stage};
-use super::resource::{boolean, number, text};
+use crate::ids::{self, Ids, Stage};
 
 /// Runs with a remembered context; beyond that the oldest are dropped.
 const RUNS_MAX: usize = 65_536;
@@ -39,7 +38,7 @@ const SAMPLED: u32 = 1;
 
 /// Builds spans.
 #[derive(Debug)]
-pub(super) struct SpanBuilder {
+pub(crate) struct SpanBuilder {
     ids: Ids,
     runs: BTreeMap<RunId, RunContext>,
 }
@@ -52,12 +51,12 @@ struct RunContext {
 }
 
 impl SpanBuilder {
-    pub(super) fn new(ids: Ids) -> SpanBuilder {
+    pub(crate) fn new(ids: Ids) -> SpanBuilder {
         SpanBuilder { ids, runs: BTreeMap::new() }
     }
 
     /// The spans for one record.
-    pub(super) fn of(&mut self, record: Record) -> Vec<Span> {
+    pub(crate) fn of(&mut self, record: Record) -> Vec<Span> {
         match record {
             Record::Submitted(submitted) => self.submitted(*submitted),
             Record::Created { run, commit } => {

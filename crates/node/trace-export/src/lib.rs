@@ -8,14 +8,10 @@
 //! It must never delay the node: its queues are bounded, what does not fit is counted and dropped,
 //! and an unreachable collector costs one log line per minute.
 
-mod endpoint;
 mod exporter;
 mod ids;
-mod parent;
 mod queue;
 mod resource;
 mod spans;
 
-pub use endpoint::Endpoint;
 pub use exporter::Exporter;
-pub(crate) use parent::caller_span;

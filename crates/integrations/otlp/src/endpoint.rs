@@ -10,12 +10,6 @@ const PORT: u16 = 4317;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint(String);
 
-impl Endpoint {
-    pub(super) fn as_str(&self) -> &str {
-        &self.0
-    }
-}
-
 impl fmt::Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)

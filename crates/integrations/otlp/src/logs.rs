@@ -1,70 +1,70 @@
 //! The messages of OTLP 1.x for logs, as far as Windlass uses them. Their numbers are those of
-//! `logs.proto` and `logs_service.proto`; what they share with traces is in `proto`.
+//! `logs.proto` and `logs_service.proto`; what they share with traces is generated.
 
-use proto::otlp::{InstrumentationScope, KeyValue, Resource};
+use crate::{InstrumentationScope, KeyValue, Resource};
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct ExportLogsServiceRequest {
+pub struct ExportLogsServiceRequest {
     #[prost(message, repeated, tag = "1")]
-    pub(super) resource_logs: Vec<ResourceLogs>,
+    pub resource_logs: Vec<ResourceLogs>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct ResourceLogs {
+pub struct ResourceLogs {
     #[prost(message, optional, tag = "1")]
-    pub(super) resource: Option<Resource>,
+    pub resource: Option<Resource>,
     #[prost(message, repeated, tag = "2")]
-    pub(super) scope_logs: Vec<ScopeLogs>,
+    pub scope_logs: Vec<ScopeLogs>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct ScopeLogs {
+pub struct ScopeLogs {
     #[prost(message, optional, tag = "1")]
-    pub(super) scope: Option<InstrumentationScope>,
+    pub scope: Option<InstrumentationScope>,
     #[prost(message, repeated, tag = "2")]
-    pub(super) log_records: Vec<LogRecord>,
+    pub log_records: Vec<LogRecord>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct LogRecord {
+pub struct LogRecord {
     #[prost(fixed64, tag = "1")]
-    pub(super) time_unix_nano: u64,
+    pub time_unix_nano: u64,
     #[prost(int32, tag = "2")]
-    pub(super) severity_number: i32,
+    pub severity_number: i32,
     #[prost(message, required, tag = "5")]
-    pub(super) body: Body,
+    pub body: Body,
     #[prost(message, repeated, tag = "6")]
-    pub(super) attributes: Vec<KeyValue>,
+    pub attributes: Vec<KeyValue>,
     #[prost(fixed64, tag = "11")]
-    pub(super) observed_time_unix_nano: u64,
+    pub observed_time_unix_nano: u64,
 }
 
 /// An `AnyValue` that has one of these two.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Body {
+pub struct Body {
     #[prost(string, optional, tag = "1")]
-    pub(super) string_value: Option<String>,
+    pub string_value: Option<String>,
     #[prost(bytes, optional, tag = "7")]
-    pub(super) bytes_value: Option<Vec<u8>>,
+    pub bytes_value: Option<Vec<u8>>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct ExportLogsServiceResponse {
+pub struct ExportLogsServiceResponse {
     #[prost(message, optional, tag = "1")]
-    pub(super) partial_success: Option<ExportLogsPartialSuccess>,
+    pub partial_success: Option<ExportLogsPartialSuccess>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct ExportLogsPartialSuccess {
+pub struct ExportLogsPartialSuccess {
     #[prost(int64, tag = "1")]
-    pub(super) rejected_log_records: i64,
+    pub rejected_log_records: i64,
     #[prost(string, tag = "2")]
-    pub(super) error_message: String,
+    pub error_message: String,
 }
 
 /// `google.rpc.Status`, the body of a refusal.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Status {
+pub struct Status {
     #[prost(string, tag = "2")]
-    pub(super) message: String,
+    pub message: String,
 }

@@ -8,7 +8,7 @@ use sha2::{Digest, Sha256};
 
 /// What a span stands for. The numbers must never change their meaning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stage {
+pub(crate) enum Stage {
     Run = 1,
     Submit = 2,
     Commit = 3,
@@ -22,14 +22,14 @@ pub(super) enum Stage {
 
 /// Computes the trace ids of a cluster.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Ids {
-    pub(super) cluster: ClusterId,
-    pub(super) incarnation: u16,
+pub(crate) struct Ids {
+    pub(crate) cluster: ClusterId,
+    pub(crate) incarnation: u16,
 }
 
 impl Ids {
     /// The trace of a run.
-    pub(super) fn trace(&self, run: RunId) -> [u8; 16] {
+    pub(crate) fn trace(&self, run: RunId) -> [u8; 16] {
         let mut hash = Sha256::new();
         hash.update(self.cluster.0.as_bytes());
         hash.update(self.incarnation.to_be_bytes());
@@ -40,23 +40,23 @@ impl Ids {
 
 /// A span for a whole run; `at`, such as the journal index, distinguishes several spans of one
 /// stage.
-pub(super) fn of_run(trace: [u8; 16], stage: Stage, at: u64) -> [u8; 8] {
+pub(crate) fn of_run(trace: [u8; 16], stage: Stage, at: u64) -> [u8; 8] {
     span(trace, stage, [0, 0, 0], at)
 }
 
 /// A span for the elements of a task that were placed at one journal index.
-pub(super) fn of_task(trace: [u8; 16], stage: Stage, task: u32, first: u32, at: u64) -> [u8; 8] {
+pub(crate) fn of_task(trace: [u8; 16], stage: Stage, task: u32, first: u32, at: u64) -> [u8; 8] {
     span(trace, stage, [task, first, 0], at)
 }
 
 /// A span for an attempt.
-pub(super) fn of_attempt(trace: [u8; 16], stage: Stage, attempt: Attempt) -> [u8; 8] {
+pub(crate) fn of_attempt(trace: [u8; 16], stage: Stage, attempt: Attempt) -> [u8; 8] {
     let Attempt { element, number } = attempt;
     span(trace, stage, [element.task, element.index, number], 0)
 }
 
 /// A child of another span, such as its commit.
-pub(super) fn child_of(trace: [u8; 16], parent: [u8; 8], stage: Stage) -> [u8; 8] {
+pub(crate) fn child_of(trace: [u8; 16], parent: [u8; 8], stage: Stage) -> [u8; 8] {
     span(trace, stage, [0, 0, 0], u64::from_be_bytes(parent))
 }
 

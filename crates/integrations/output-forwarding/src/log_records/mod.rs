@@ -1,0 +1,110 @@
+//! Output as log records of OTLP.
+//!
+//! Records are given up only if the receiver objects to their content, and then takes the marks that replace them.
+
+use std::collections::BTreeSet;
+
+use otlp::logs::{Body, LogRecord};
+use otlp::{LogCollector, Resource, Sent, number, text};
+use prost::Message as _;
+use segments::{Chunk, Entry, Stream};
+
+use crate::names::Names;
+use crate::parcel::{Failure, Origin, Parcel, stream_name};
+
+pub(crate) const LINE_BYTES_MAX: usize = 16 << 10;
+/// With its last record, a request stays below the 1 MiB that proxies often allow.
+const REQUEST_BYTES: usize = 900 << 10;
+const SEVERITY_WARN: i32 = 13;
+
+/// A collector.
+#[derive(Clone)]
+pub(crate) struct Otlp(pub(crate) LogCollector);
+
+pub(crate) fn encode(lines: &[Entry], origin: &Origin, names: &Names) -> Vec<Parcel> {
+    let (mut parcels, mut lines) = (Vec::new(), lines.iter().peekable());
+    while lines.peek().is_some() {
+        let (mut records, mut bytes) = (Vec::new(), 0);
+        let (mut firsts, mut seen) = (Vec::new(), BTreeSet::new());
+        while let Some(line) = lines.next_if(|_| bytes < REQUEST_BYTES) {
+            let record = record(line, names);
+            bytes += record.encoded_len() + 4;
+            records.push(record);
+            if seen.insert(line.chunk.attempt) {
+                firsts.push(line.clone());
+            }
+        }
+        parcels.push(Parcel { body: request(records, origin), firsts, ..Parcel::default() });
+    }
+    parcels
+}
+
+fn request(log_records: Vec<LogRecord>, origin: &Origin) -> Vec<u8> {
+    let attributes = vec![
+        text("service.name", "windlass"),
+        text("service.version", env!("CARGO_PKG_VERSION")),
+        text("service.instance.id", origin.node.to_string()),
+        text("windlass.cluster", origin.cluster.to_string()),
+        text("windlass.node.name", &origin.name),
+    ];
+    LogCollector::encode(Resource { attributes }, log_records)
+}
+
+fn record(line: &Entry, names: &Names) -> LogRecord {
+    let Chunk { attempt, stream, time_us, ref data } = line.chunk;
+    let name = names.of(attempt);
+    let mut attributes = vec![
+        number("windlass.run", attempt.element.run.0),
+        number("windlass.task_number", attempt.element.task.into()),
+        number("windlass.index", attempt.element.index.into()),
+        number("windlass.attempt", attempt.number.into()),
+        number("windlass.position", line.position),
+        text("log.iostream", stream_name(stream)),
+    ];
+    for (key, value) in [("windlass.job.name", &name.job), ("windlass.task", &name.task)] {
+        attributes.extend((!value.is_empty()).then(|| text(key, value)));
+    }
+    let body = match String::from_utf8(data.clone()) {
+        Ok(text) => Body { string_value: Some(text), bytes_value: None },
+        Err(error) => Body { string_value: None, bytes_value: Some(error.into_bytes()) },
+    };
+    let time_unix_nano = time_us.saturating_mul(1000);
+    // How severe a line of a task is, only the task knows.
+    let severity_number = if stream == Stream::Mark { SEVERITY_WARN } else { 0 };
+    let observed_time_unix_nano = time_unix_nano;
+    LogRecord { time_unix_nano, severity_number, body, attributes, observed_time_unix_nano }
+}
+
+impl Otlp {
+    /// Returns why records were given up, if any were.
+    pub(crate) async fn send(
+        &self,
+        parcel: &Parcel,
+        origin: &Origin,
+        names: &Names,
+    ) -> Result<Option<String>, Failure> {
+        let (why, has_some) = match self.0.send(parcel.body.clone()).await {
+            Sent::Taken => return Ok(None),
+            Sent::PartlyTaken { why, .. } => (why, true),
+            Sent::Refused(why) => (why, false),
+            Sent::Failed { why, pause, .. } => return Err(Failure { why, pause }),
+        };
+        let data = format!("[windlass: output may be missing from here on: {why}]").into_bytes();
+        let mark = |first: &Entry| {
+            // The receiver may have objected to the time.
+            let (stream, time_us) = (Stream::Mark, system::now_us());
+            let chunk = Chunk { stream, time_us, data: data.clone(), ..first.chunk };
+            Entry { chunk, ..*first }
+        };
+        for marks in encode(&parcel.firsts.iter().map(mark).collect::<Vec<_>>(), origin, names) {
+            let is_taken = self.0.send(marks.body).await == Sent::Taken;
+            if !is_taken && !has_some {
+                return Err(Failure::new(why));
+            }
+        }
+        Ok(Some(why))
+    }
+}
+
+#[cfg(test)]
+mod tests;
