@@ -1,6 +1,7 @@
 //! The public API: gRPC and REST on one listener, behind a token and the Host and Origin checks.
 //!
-//! Only this crate converts requests to calls of [`node_services::Handle`] and the results to messages and
+//! A request comes through `server` and `auth` to `grpc` or `rest`. Both make the same `calls`, so that they behave
+//! alike. Only this crate converts requests to calls of [`node_services::Handle`] and the results to messages and
 //! status codes, so that the internal types can change freely.
 //!
 //! It must never make decisions that belong to the node, hold state of jobs, or let an
@@ -10,62 +11,24 @@
 pub mod fuzz;
 
 mod auth;
-mod caller;
-mod forwarded;
-mod graph;
-mod health;
-mod hints;
-mod jobs;
-mod list_text;
-mod listener;
-mod logins;
-mod metrics;
-mod moves;
-mod pages;
-mod paging;
-mod pools;
-mod processors;
-mod protocol;
-mod server;
-mod sharing;
-mod shutdown_progress;
-mod signals;
-mod slurm;
-pub mod tls;
-mod token;
-
-mod audit;
 mod calls;
-mod cluster;
-mod convert;
-mod details;
-mod exec;
-mod files;
-mod filter;
-mod hold;
-mod nodes;
-mod output;
-mod refusal;
-mod rerun;
+mod connection;
+mod grpc;
+mod metrics;
+mod reply;
 mod rest;
-mod service;
-mod streams;
-mod tail;
-mod tickets;
-mod tokens;
-mod unary;
-mod upload;
-mod watch;
+mod server;
+pub mod tls;
 mod worker;
 
 use std::net::TcpListener;
 use std::sync::Arc;
 
-pub use caller::Caller;
+pub use auth::caller::Caller;
+pub use auth::token::TokenCheck;
 use futures::future::BoxFuture;
 pub use rest::openapi;
 pub use server::{Error, ServerConfig};
-pub use token::TokenCheck;
 
 /// Serves a control node on `listener` until `shutdown` completes; running calls then get a moment
 /// to finish.
@@ -78,7 +41,7 @@ pub fn serve(
     shutdown: BoxFuture<'static, ()>,
 ) -> BoxFuture<'static, Result<(), Error>> {
     let tokens = Arc::new(handle.clone());
-    let logins = Arc::new(logins::Logins::new(handle.clone(), config.token.clone()));
+    let logins = Arc::new(auth::logins::Logins::new(handle.clone(), config.token.clone()));
     let service = Arc::new(calls::Service { handle, logins });
     Box::pin(server::serve(listener, service, config, tokens, shutdown))
 }

@@ -4,8 +4,8 @@ use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, StatusCode};
 use tonic::{Code, Status};
 
-use crate::protocol::is_grpc;
-use crate::rest::Problem;
+use crate::connection::protocol::is_grpc;
+use crate::reply::problem::Problem;
 
 /// Why a request was denied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

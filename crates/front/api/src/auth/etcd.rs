@@ -11,9 +11,9 @@ use axum::response::Response;
 use tonic::{Code, Status};
 
 use super::{Authenticator, TokenStore, token_of, while_valid};
-use crate::caller::Caller;
-use crate::listener::ConnectionInfo;
-use crate::token::TokenCheck;
+use crate::auth::caller::Caller;
+use crate::auth::token::TokenCheck;
+use crate::connection::listener::ConnectionInfo;
 
 /// The only call that needs no token.
 const AUTHENTICATE: &str = "/etcdserverpb.Auth/Authenticate";

@@ -5,9 +5,12 @@
 //! header reveals it). The token keeps out other users of the machine. Health and reflection are
 //! behind the same checks, because nobody without the token needs them.
 
+pub(crate) mod caller;
 mod denied;
 pub(crate) mod etcd;
+pub(crate) mod logins;
 mod names;
+pub(crate) mod token;
 mod trace_parent;
 
 use std::future::Future;
@@ -26,13 +29,13 @@ use http::{HeaderMap, HeaderName, HeaderValue};
 use http_body::{Frame, SizeHint};
 pub(crate) use names::HostNames;
 
-use crate::caller::Caller;
-use crate::forwarded;
-use crate::listener::ConnectionInfo;
-use crate::logins::{self, Logins};
+use crate::connection::forwarded;
+use crate::connection::listener::ConnectionInfo;
+use crate::connection::protocol::is_grpc;
 use crate::metrics::RefusalReason;
-use crate::protocol::is_grpc;
-use crate::token::{self, TokenCheck};
+use caller::Caller;
+use logins::Logins;
+use token::TokenCheck;
 
 /// Where a request comes from, according to the browser.
 const SITE: HeaderName = HeaderName::from_static("sec-fetch-site");

@@ -7,11 +7,11 @@ use proto::api;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use super::problem::Problem;
 use super::query::limit;
 use super::request::{Body, Params};
 use super::state::Rest;
-use crate::caller::Caller;
+use crate::auth::caller::Caller;
+use crate::reply::problem::Problem;
 
 /// Which alerts to list.
 #[derive(Debug, Default, Deserialize, IntoParams)]

@@ -20,13 +20,13 @@ use utoipa::IntoParams;
 
 use super::cursor;
 use super::negotiate::{EVENTS, choose};
-use super::problem::Problem;
 use super::query::{instant, limit};
 use super::request::Params;
 use super::sse;
 use super::state::Rest;
-use crate::audit::batch_to_message;
-use crate::caller::Caller;
+use crate::auth::caller::Caller;
+use crate::calls::access::audit::batch_to_message;
+use crate::reply::problem::Problem;
 
 /// Filters for the changes. A change must match all that are given.
 #[derive(Debug, Default, Deserialize, IntoParams)]

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http::header::LINK;
 use http::{HeaderMap, HeaderValue, Uri};
 
-use super::problem::Problem;
+use crate::reply::problem::Problem;
 
 /// Encodes a cursor. `kind` identifies the list: `r` for runs, `e` for elements.
 pub(super) fn encode(kind: char, numbers: &[u64]) -> String {

@@ -15,12 +15,12 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 
 use super::cursor;
-use super::problem::Problem;
 use super::query::{limit, states};
 use super::request::{Id, Params};
 use super::state::Rest;
-use crate::caller::Caller;
-use crate::convert;
+use crate::auth::caller::Caller;
+use crate::calls::convert;
+use crate::reply::problem::Problem;
 
 /// Filters for the elements. An element must match all that are given.
 #[derive(Debug, Default, Deserialize, IntoParams)]

@@ -22,13 +22,13 @@ use tokio::sync::OwnedSemaphorePermit;
 use utoipa::IntoParams;
 
 use super::negotiate::{EVENTS, choose};
-use super::problem::Problem;
 use super::query::{labels, states};
 use super::request::{Id, Params};
 use super::sse;
 use super::state::Rest;
-use crate::caller::Caller;
-use crate::watch;
+use crate::auth::caller::Caller;
+use crate::calls::watch;
+use crate::reply::problem::Problem;
 
 /// Filters for the events. An event must match all that are given.
 #[derive(Debug, Default, Deserialize, IntoParams)]

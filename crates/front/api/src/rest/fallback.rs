@@ -8,8 +8,8 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
 
-use super::problem::Problem;
-use crate::protocol::is_grpc;
+use crate::connection::protocol::is_grpc;
+use crate::reply::problem::Problem;
 
 const WELCOME: &str = concat!(
     "Windlass ",

@@ -20,10 +20,10 @@ use utoipa::openapi::schema::AdditionalProperties;
 use utoipa::openapi::{KnownFormat, ObjectBuilder, RefOr, Schema, SchemaFormat, Type};
 use utoipa::{IntoParams, PartialSchema, ToSchema};
 
-use super::problem::Problem;
 use super::request::{Id, Params, timeout_problem};
 use super::state::Rest;
-use crate::caller::Caller;
+use crate::auth::caller::Caller;
+use crate::reply::problem::Problem;
 
 /// How long a client may take to send the next piece.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(30);

@@ -6,10 +6,10 @@ use json::{HeldRuns, Hold, PrioritySet, Release, ReleasedRuns, SetPriority};
 use model::job::Fault;
 use proto::api;
 
-use super::problem::Problem;
 use super::request::{Body, Id};
 use super::state::Rest;
-use crate::caller::Caller;
+use crate::auth::caller::Caller;
+use crate::reply::problem::Problem;
 
 /// Hold a run
 ///

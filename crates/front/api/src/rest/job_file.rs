@@ -12,12 +12,12 @@ use node_services::query::jobs::task_nodes;
 use system::blocking::in_place;
 use system::now_ms;
 
-use super::problem::Problem;
 use super::request::{self, while_wanted};
 use super::state::Rest;
 use super::warnings::warn;
-use crate::caller::Caller;
-use crate::refusal::truncated;
+use crate::auth::caller::Caller;
+use crate::reply::problem::Problem;
+use crate::reply::refusal::truncated;
 
 /// Reads the job file of a submitter, and adds its warnings to the response. Also returns its text.
 pub(super) async fn read(

@@ -13,13 +13,13 @@ use proto::api;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use super::problem::Problem;
 use super::query::limit;
 use super::request::{Body, Params};
 use super::state::Rest;
 use super::submit::{created, key};
 use super::{cursor, job_file};
-use crate::caller::Caller;
+use crate::auth::caller::Caller;
+use crate::reply::problem::Problem;
 
 /// A page of a list.
 #[derive(Debug, Default, Deserialize, IntoParams)]
@@ -78,7 +78,7 @@ pub(super) async fn apply(
     request: Request,
 ) -> Result<Json<AppliedJobs>, Problem> {
     let (definition, text) = job_file::read(&caller, request, true).await?;
-    crate::jobs::check_size([&definition])?;
+    crate::calls::jobs::check_size([&definition])?;
     let job = api::JobToRegister {
         definition: Some(proto::encode_definition(&definition)),
         if_version: params.if_version,

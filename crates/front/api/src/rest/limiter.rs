@@ -8,7 +8,7 @@ use axum::response::{IntoResponse, Response};
 use node_services::Refused;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::problem::Problem;
+use crate::reply::problem::Problem;
 
 /// The suggested delay before a retry: most requests take only moments.
 const RETRY_AFTER: std::time::Duration = std::time::Duration::from_secs(1);

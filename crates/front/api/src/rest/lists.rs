@@ -13,11 +13,11 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 
 use super::binary::Binary;
-use super::problem::Problem;
 use super::request::{Params, timeout_problem};
 use super::state::Rest;
-use crate::caller::Caller;
-use crate::list_text::ListText;
+use crate::auth::caller::Caller;
+use crate::calls::transfer::list_text::ListText;
+use crate::reply::problem::Problem;
 
 /// How long a client may take to send the next piece.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(30);

@@ -5,10 +5,10 @@ use axum::extract::{Path, State};
 use json::{Lock, Locks, SetLock};
 use proto::api;
 
-use super::problem::Problem;
 use super::request::Body;
 use super::state::Rest;
-use crate::caller::Caller;
+use crate::auth::caller::Caller;
+use crate::reply::problem::Problem;
 
 /// List the locks that have a size, are held or are waited for
 #[utoipa::path(get, path = "/v1/locks", tag = "jobs", operation_id = "list_locks",

@@ -8,10 +8,10 @@ use model::instant::rfc3339_ms;
 use node_services::Refused;
 use proto::api;
 
-use super::problem::Problem;
 use super::request::Body;
 use super::state::Rest;
-use crate::caller::Caller;
+use crate::auth::caller::Caller;
+use crate::reply::problem::Problem;
 
 /// Create a ticket for the dashboard
 ///

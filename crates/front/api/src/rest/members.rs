@@ -7,11 +7,11 @@ use http::StatusCode;
 use json::{ClusterStatus, CreateJoinToken, JoinToken};
 use proto::api;
 
-use super::problem::Problem;
 use super::request::Body;
 use super::state::Rest;
-use crate::caller::Caller;
-use crate::refusal::invalid;
+use crate::auth::caller::Caller;
+use crate::reply::problem::Problem;
+use crate::reply::refusal::invalid;
 
 /// List the cluster's members
 ///

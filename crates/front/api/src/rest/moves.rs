@@ -5,10 +5,10 @@ use axum::extract::State;
 use json::{Move, Moving};
 use proto::api;
 
-use super::problem::Problem;
 use super::request::{Body, Id};
 use super::state::Rest;
-use crate::caller::Caller;
+use crate::auth::caller::Caller;
+use crate::reply::problem::Problem;
 
 /// Move a run, or a part of it
 ///

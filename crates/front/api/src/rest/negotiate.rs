@@ -6,7 +6,7 @@ use axum::response::{IntoResponse, Response};
 use http::header::ACCEPT;
 use http::{HeaderMap, StatusCode};
 
-use super::problem::Problem;
+use crate::reply::problem::Problem;
 
 /// JSON.
 pub(super) const JSON: &str = "application/json";

@@ -17,12 +17,12 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 
 use super::negotiate::{BYTES, choose};
-use super::problem::Problem;
 use super::request::{Body, Params};
 use super::state::Rest;
 use super::warnings::warn;
-use crate::caller::Caller;
-use crate::health;
+use crate::auth::caller::Caller;
+use crate::calls::cluster::health;
+use crate::reply::problem::Problem;
 
 /// List the nodes
 #[utoipa::path(get, path = "/v1/nodes", tag = "nodes", operation_id = "list_nodes",
@@ -212,7 +212,7 @@ pub(super) async fn authority(
     State(rest): State<Rest>,
     caller: Caller,
 ) -> Result<Json<ClusterAuthority>, Problem> {
-    Ok(Json(rest.service.get_authority(&caller)?.into()))
+    Ok(Json(rest.service.get_authority(&caller)?))
 }
 
 /// Show the version of the responding node

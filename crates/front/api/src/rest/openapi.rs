@@ -9,12 +9,12 @@ use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityRequirement, Secur
 use utoipa::openapi::{ContentBuilder, OpenApi, Ref, RefOr, Required, ResponseBuilder};
 use utoipa::{Modify, OpenApi as _};
 
-use super::problem::PROBLEM;
 use super::{
     alerts, audit, elements, events, files, graph, hold, job_file, jobs, lists, locks, logins,
     members, moves, negotiate, nodes, output, pools, runs, schedules, secrets, security, sharing,
     signals, submit, summary,
 };
+use crate::reply::problem::PROBLEM;
 
 /// The description.
 #[derive(utoipa::OpenApi)]

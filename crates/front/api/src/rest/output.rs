@@ -23,13 +23,13 @@ use utoipa::{IntoParams, ToSchema};
 
 use super::negotiate::{BYTES, EVENTS, NDJSON, choose};
 use super::positions::Positions;
-use super::problem::Problem;
 use super::query::instant;
 use super::request::{Id, Params};
 use super::sse;
 use super::state::Rest;
-use crate::caller::Caller;
-use crate::output::{Offsets, is_since};
+use crate::auth::caller::Caller;
+use crate::calls::transfer::output::{Offsets, is_since};
+use crate::reply::problem::Problem;
 
 /// The output to return.
 #[derive(Debug, Default, Deserialize, IntoParams)]

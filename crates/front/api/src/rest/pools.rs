@@ -6,10 +6,10 @@ use http::StatusCode;
 use json::{AddPool, Pool, Pools, RemovePool};
 use proto::api;
 
-use super::problem::Problem;
 use super::request::Body;
 use super::state::Rest;
-use crate::caller::Caller;
+use crate::auth::caller::Caller;
+use crate::reply::problem::Problem;
 
 /// List the pools with their machines
 #[utoipa::path(get, path = "/v1/pools", tag = "nodes", operation_id = "list_pools",

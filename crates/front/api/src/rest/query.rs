@@ -2,7 +2,7 @@
 
 use model::TaskState;
 
-use super::problem::Problem;
+use crate::reply::problem::Problem;
 
 /// The default page size.
 const LIMIT_DEFAULT: u32 = 100;

@@ -17,9 +17,9 @@ use model::job::limits::JOB_BYTES_MAX;
 use serde::de::DeserializeOwned;
 use system::blocking::blocking;
 
-use super::problem::Problem;
 use super::warnings::warn;
-use crate::caller::Caller;
+use crate::auth::caller::Caller;
+use crate::reply::problem::Problem;
 
 /// Bytes of a body that is not a job.
 const BODY_BYTES_MAX: usize = 4 << 20;

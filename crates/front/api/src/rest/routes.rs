@@ -13,15 +13,15 @@ use http::{HeaderValue, StatusCode};
 use model::Role;
 
 use super::limiter::{self, Limiter};
-use super::problem::Problem;
 use super::state::Rest;
 use super::{
     alerts, audit, elements, events, fallback, files, graph, hold, job_file, jobs, lists, locks,
     logins, members, moves, negotiate, nodes, openapi, output, pools, runs, schedules, scripts,
     secrets, security, sharing, signals, submit, summary, warnings,
 };
-use crate::caller::Caller;
+use crate::auth::caller::Caller;
 use crate::calls::Service;
+use crate::reply::problem::Problem;
 
 /// Concurrent requests, each of which takes only moments.
 const REQUESTS_MAX: usize = 512;
@@ -128,7 +128,7 @@ fn routes_of_the_cluster() -> Vec<(&'static str, MethodRouter<Rest>)> {
         ("/v1/tokens", get(security::list).post(security::create)),
         ("/v1/tokens/{token}/revoke", post(security::revoke)),
         ("/v1/tickets", post(logins::create_ticket)),
-        (crate::logins::PATH, post(logins::create)),
+        (crate::auth::logins::PATH, post(logins::create)),
         ("/v1/audit", get(audit::list)),
         ("/v1/cluster", get(nodes::cluster)),
         ("/v1/cluster/members", get(members::list)),

@@ -15,12 +15,12 @@ use serde::Deserialize;
 use sha2::{Digest, Sha256};
 use utoipa::IntoParams;
 
-use super::problem::Problem;
 use super::query::{instant, labels, limit, states};
 use super::request::{Id, Params};
 use super::state::Rest;
 use super::{cursor, negotiate};
-use crate::caller::Caller;
+use crate::auth::caller::Caller;
+use crate::reply::problem::Problem;
 
 /// Queries to the node for one page: each of them looks at a limited number of runs.
 const QUERIES_MAX: usize = 8;

@@ -8,11 +8,11 @@ use proto::api;
 
 use super::cursor;
 use super::jobs::Page;
-use super::problem::Problem;
 use super::query::{instant, limit};
 use super::request::{Body, Params};
 use super::state::Rest;
-use crate::caller::Caller;
+use crate::auth::caller::Caller;
+use crate::reply::problem::Problem;
 
 /// List the schedules, with their last and their next tick
 #[utoipa::path(get, path = "/v1/schedules", tag = "schedules", operation_id = "list_schedules", params(Page),

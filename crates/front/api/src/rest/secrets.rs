@@ -5,10 +5,10 @@ use axum::extract::{Path, State};
 use json::{ChangeRequest, Secret, Secrets, SetSecret};
 use proto::api;
 
-use super::problem::Problem;
 use super::request::Body;
 use super::state::Rest;
-use crate::caller::Caller;
+use crate::auth::caller::Caller;
+use crate::reply::problem::Problem;
 
 /// List the named secrets, without their values
 #[utoipa::path(get, path = "/v1/secrets", tag = "security", operation_id = "list_secrets",

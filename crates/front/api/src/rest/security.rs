@@ -7,10 +7,10 @@ use http::StatusCode;
 use json::{CreateToken, CreatedToken, Revoke, Token, Tokens};
 use proto::api;
 
-use super::problem::Problem;
 use super::request::Body;
 use super::state::Rest;
-use crate::caller::Caller;
+use crate::auth::caller::Caller;
+use crate::reply::problem::Problem;
 
 /// List the tokens
 ///

@@ -7,11 +7,11 @@ use proto::api::GetUsageRequest;
 use serde::Deserialize;
 use utoipa::IntoParams;
 
-use super::problem::Problem;
 use super::query::instant;
 use super::request::{Body, Params};
 use super::state::Rest;
-use crate::caller::Caller;
+use crate::auth::caller::Caller;
+use crate::reply::problem::Problem;
 
 /// List the settings of fair share, and where each owner stands
 #[utoipa::path(get, path = "/v1/shares", tag = "sharing", operation_id = "list_shares",

@@ -5,10 +5,10 @@ use axum::extract::State;
 use json::{Requeue, Requeued, Signal, Signaled};
 use proto::api;
 
-use super::problem::Problem;
 use super::request::{Body, Id};
 use super::state::Rest;
-use crate::caller::Caller;
+use crate::auth::caller::Caller;
+use crate::reply::problem::Problem;
 
 /// Send a signal to a run, or to a part of it
 ///

@@ -10,7 +10,7 @@ use http::HeaderMap;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::problem::Problem;
+use crate::reply::problem::Problem;
 
 /// How often an idle connection gets a keep-alive comment.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);

@@ -9,12 +9,12 @@ use json::{Cancel, Cancellation, Job, Purge, Purged, Rerun, Submitted};
 use proto::api;
 
 use super::job_file;
-use super::problem::Problem;
 use super::query::instant;
 use super::request::{self, Body, Id, is_yaml};
 use super::runs::check_etag;
 use super::state::Rest;
-use crate::caller::Caller;
+use crate::auth::caller::Caller;
+use crate::reply::problem::Problem;
 
 /// Makes a retry safe.
 const KEY: HeaderName = HeaderName::from_static("idempotency-key");

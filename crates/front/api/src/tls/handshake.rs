@@ -88,7 +88,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::listener::connections;
+    use crate::connection::listener::connections;
     use crate::tls::certificate::tests::of;
 
     /// A listener that echoes data over TLS, and a client configuration that trusts it.

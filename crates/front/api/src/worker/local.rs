@@ -12,12 +12,13 @@ use proto::api::{DownEvent, DownRequest, GetServerRequest, GetServerResponse};
 use tonic::server::Grpc;
 use tonic_prost::ProstCodec;
 
-use crate::caller::Caller;
-use crate::protocol::is_grpc;
-use crate::refusal;
-use crate::rest::{self, Problem, RestBody};
-use crate::shutdown_progress::shutdown_progress;
-use crate::streams::stream_response;
+use crate::auth::caller::Caller;
+use crate::connection::protocol::is_grpc;
+use crate::grpc::shutdown_progress::shutdown_progress;
+use crate::reply::problem::Problem;
+use crate::reply::refusal;
+use crate::reply::streams::stream_response;
+use crate::rest::{self, RestBody};
 
 const GET_SERVER: &str = "/windlass.v1.Windlass/GetServer";
 const DOWN: &str = "/windlass.v1.Windlass/Down";
@@ -49,7 +50,10 @@ pub(super) fn router(handle: WorkerHandle) -> Router {
         .route("/v1/version", get(rest::version))
         .route("/healthz", get(rest::healthz))
         .route("/readyz", get(readyz))
-        .route("/leaderz", get(async || Problem::from(crate::health::does_not_lead())))
+        .route(
+            "/leaderz",
+            get(async || Problem::from(crate::calls::cluster::health::does_not_lead())),
+        )
         .fallback(refuse_cluster_call)
         .layer(from_fn(rest::add_warning_headers))
         .with_state(handle)

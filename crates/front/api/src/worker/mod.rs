@@ -26,12 +26,12 @@ use node_services::WorkerHandle;
 use prometheus_client::metrics::gauge::Gauge;
 use tonic::body::Body;
 
+use crate::auth::token::TokenCheck;
 use crate::auth::{self, HostNames};
-use crate::forwarded;
-use crate::listener::ConnectionInfo;
-use crate::protocol::is_grpc;
+use crate::connection::forwarded;
+use crate::connection::listener::ConnectionInfo;
+use crate::connection::protocol::is_grpc;
 use crate::server::{self, Error, ServerConfig};
-use crate::token::TokenCheck;
 
 /// Hop-by-hop headers, which belong to a single connection.
 const HOP_BY_HOP: [HeaderName; 5] = [

@@ -11,13 +11,13 @@ use node_services::{LogsRequest, Refused};
 use proto::api::{CancelRequest, ListRunsRequest, SetPriorityRequest};
 use serde::{Deserialize, Serialize};
 
-use super::super::problem::Problem;
 use super::super::query::limit;
 use super::super::request::{self, Id, Params};
 use super::super::state::Rest;
 use super::new::parse;
 use super::status::{self, JobStatus, SET_GOOD};
-use crate::caller::Caller;
+use crate::auth::caller::Caller;
+use crate::reply::problem::Problem;
 
 /// The most bytes of a log in one response.
 const LOG_BYTES_MAX: usize = 8 << 20;

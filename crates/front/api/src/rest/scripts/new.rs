@@ -10,11 +10,11 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::super::files::{self, FormFiles};
-use super::super::problem::Problem;
 use super::super::request;
 use super::super::state::Rest;
 use super::status::{self, JobStatus};
-use crate::caller::Caller;
+use crate::auth::caller::Caller;
+use crate::reply::problem::Problem;
 
 /// The most bytes of a body, or of the fields of a form with files.
 const TEXT_BYTES_MAX: usize = 4 << 20;

@@ -6,10 +6,10 @@ use model::{Constraint, NodeState, Resources, text};
 use node_services::query::NodeStatus;
 use serde::{Deserialize, Serialize};
 
-use super::super::problem::Problem;
 use super::super::request::Params;
 use super::super::state::Rest;
-use crate::caller::Caller;
+use crate::auth::caller::Caller;
+use crate::reply::problem::Problem;
 
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]

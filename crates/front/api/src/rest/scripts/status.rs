@@ -5,7 +5,7 @@ use model::{Ending, JobSpec, Keep, Outcome, Retention, Role, Runner, TaskSpec, T
 use node_services::Refused;
 use serde::Serialize;
 
-use crate::caller::Caller;
+use crate::auth::caller::Caller;
 use crate::calls::Service;
 
 /// The name and the idempotency key of a run are this and its `request_id`.

@@ -8,7 +8,7 @@ use axum::response::Response;
 use axum::response::sse::Event;
 use futures::stream::unfold;
 
-use crate::rest::problem::Problem;
+use crate::reply::problem::Problem;
 use crate::rest::sse;
 use crate::rest::state::Rest;
 

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use system::now_ms;
 use utoipa::IntoParams;
 
-use crate::rest::problem::Problem;
+use crate::reply::problem::Problem;
 use crate::rest::query::instant;
 use crate::rest::request::Params;
 use crate::rest::state::Rest;

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 
 use super::text;
-use crate::rest::problem::Problem;
+use crate::reply::problem::Problem;
 use crate::rest::query::limit;
 use crate::rest::request::Params;
 use crate::rest::state::Rest;

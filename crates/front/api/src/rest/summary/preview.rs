@@ -11,8 +11,8 @@ use system::now_ms;
 use timetable::{Preview, Zones};
 use utoipa::IntoParams;
 
-use crate::refusal::invalid;
-use crate::rest::problem::Problem;
+use crate::reply::problem::Problem;
+use crate::reply::refusal::invalid;
 use crate::rest::query::limit;
 use crate::rest::request::Params;
 use crate::rest::state::Rest;

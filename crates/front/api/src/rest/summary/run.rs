@@ -12,9 +12,9 @@ use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 
 use super::text;
-use crate::caller::Caller;
+use crate::auth::caller::Caller;
+use crate::reply::problem::Problem;
 use crate::rest::output::Wanted;
-use crate::rest::problem::Problem;
 use crate::rest::request::{Id, Params};
 use crate::rest::state::Rest;
 

@@ -1,0 +1,310 @@
+//! The authenticated caller of a request, and what it is allowed to do.
+//!
+//! Every call in [`crate::calls`] gets its caller and names the role that it requires. The token
+//! determines the owner of a run and the author of a change. What a request claims about them
+//! counts only with the data directory's token: its holder is a user of this machine, who says
+//! which one.
+
+use http::Extensions;
+use model::job::limits::{NAME_BYTES_MAX, REASON_BYTES_MAX};
+use model::{Actor, Cause, JobSpec, Parent, Role};
+use node_services::traces::SpanRef;
+use node_services::{Refused, TaskCaller};
+
+/// The module for `--log`.
+const LOG_TARGET: &str = "api::caller";
+
+/// The caller of a request.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Caller {
+    /// The token's name, for messages.
+    pub name: String,
+    /// The role of the token.
+    pub role: Role,
+    /// The token's id; `None` for the data directory's own.
+    pub token: Option<String>,
+    /// The owner of the runs submitted with this token.
+    pub owner: String,
+    /// The users that jobs submitted with this token may run as; if empty, only the node's own
+    /// user.
+    pub run_as: Vec<String>,
+    /// Whether the token may run commands inside of tasks.
+    pub allow_exec: bool,
+    /// The address the call came from.
+    pub address: String,
+    /// The span of the caller's own trace, if it sent one.
+    pub span: Option<SpanRef>,
+    /// The attempt, if the token is that of a task. It may submit and cancel children, and has the role
+    /// of a viewer otherwise.
+    pub task: Option<Parent>,
+    /// Whether that attempt is a member of a gang. It may then only start commands in the members.
+    pub is_member: bool,
+    /// Whether that attempt is a job of `sbatch` or `srun`. It may then change all runs of its owner,
+    /// and start commands in its own members. What it submits is no child.
+    pub is_slurm_job: bool,
+    /// The login, if the request has one instead of the token itself.
+    pub login: Option<Login>,
+}
+
+/// The login of a browser.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Login {
+    /// Whom it acts as, if it came from the data directory's token.
+    pub user: String,
+    /// When it expires, Unix milliseconds.
+    pub expires_ms: u64,
+}
+
+impl Caller {
+    /// The caller that holds the data directory's token: a user of this machine, with all rights.
+    pub(crate) fn from_data_directory() -> Caller {
+        let name = "the data directory's token".to_owned();
+        Caller { name, role: Role::Admin, allow_exec: true, ..Caller::default() }
+    }
+
+    /// The holder of a token that was created in the cluster.
+    pub(crate) fn from_token(token: proto::api::Token) -> Caller {
+        let proto::api::Token { id, name, role, owner, run_as, allow_exec, .. } = token;
+        let role = role.parse().unwrap_or(Role::Viewer);
+        Caller { name, role, token: Some(id), owner, run_as, allow_exec, ..Caller::default() }
+    }
+
+    /// The user behind the data directory's token, if a request names none.
+    fn user(&self) -> &str {
+        self.login.as_ref().map_or("api", |login| &login.user)
+    }
+
+    /// A task that has presented its token.
+    pub(crate) fn from_task(
+        TaskCaller { parent, owner, run_as, is_for_gang, is_for_slurm }: TaskCaller,
+    ) -> Caller {
+        let name = format!("run:{}", parent.attempt.element.run);
+        let run_as = (!run_as.is_empty()).then_some(run_as).into_iter().collect();
+        let (token, task) = (Some(name.clone()), Some(parent));
+        Caller {
+            name,
+            role: Role::Viewer,
+            token,
+            owner,
+            run_as,
+            task,
+            is_member: is_for_gang,
+            is_slurm_job: is_for_slurm,
+            ..Caller::default()
+        }
+    }
+
+    /// Denies callers that are neither submitters nor tasks.
+    pub(crate) fn require_submitter_or_task(&self, what: &str) -> Result<(), Refused> {
+        if self.task.is_some() && !self.is_member {
+            Ok(())
+        } else {
+            self.require_role(Role::Submitter, what)
+        }
+    }
+
+    /// The attempt whose children the runs become that this caller submits.
+    pub(crate) fn parent(&self) -> Option<Parent> {
+        self.task.filter(|_| !self.is_slurm_job)
+    }
+
+    /// Denies callers that are neither submitters nor jobs of Slurm's commands.
+    pub(crate) fn require_submitter_or_slurm_job(&self, what: &str) -> Result<(), Refused> {
+        if self.is_slurm_job { Ok(()) } else { self.require_role(Role::Submitter, what) }
+    }
+
+    /// The caller that authentication has attached to a request.
+    pub(crate) fn from_extensions(extensions: &Extensions) -> Result<Caller, Refused> {
+        let forbidden = || Refused::Forbidden("the call is not authenticated".to_owned());
+        extensions.get::<Caller>().cloned().ok_or_else(forbidden)
+    }
+
+    /// Denies callers whose role is lower than `what` requires.
+    pub(crate) fn require_role(&self, role: Role, what: &str) -> Result<(), Refused> {
+        if self.is_member {
+            return Err(Refused::Forbidden(format!(
+                "a member of a gang may start commands in the others, but not {what}"
+            )));
+        }
+        if self.role >= role {
+            return Ok(());
+        }
+        if self.task.is_some() {
+            let who = if self.is_slurm_job {
+                "a job may submit and change the runs of its owner"
+            } else {
+                "a task may submit and cancel children"
+            };
+            return Err(Refused::Forbidden(format!("{who}, but not {what}")));
+        }
+        let Caller { name, role: has, address, .. } = self;
+        tracing::warn!(target: LOG_TARGET, token = name, role = %has, address, needed = %role, what, "a call was refused for its role");
+        Err(Refused::Forbidden(format!(
+            "the token `{name}` is a {has}'s, to {what} takes the role {role}\nhint: ask an admin of the cluster for a token with it"
+        )))
+    }
+
+    /// Whether the caller may change every run, or only those of its owner.
+    pub(crate) fn may_change_all(&self) -> bool {
+        self.role >= Role::Operator
+    }
+
+    /// Whether the caller may change what belongs to this owner.
+    pub(crate) fn may_change(&self, owner: &str) -> bool {
+        let may_submit = self.role >= Role::Submitter || self.task.is_some();
+        self.may_change_all() || (may_submit && self.owner == owner)
+    }
+
+    /// Denies changing another owner's run, unless the caller may change all runs.
+    pub(crate) fn require_owner(&self, owner: &str, what: &str) -> Result<(), Refused> {
+        if self.owner == owner { Ok(()) } else { self.require_role(Role::Operator, what) }
+    }
+
+    /// The author recorded for a change: `user:NAME` of this machine, or `token:NAME`.
+    pub(crate) fn resolve_actor(&self, claimed: &str) -> Result<String, Refused> {
+        match (&self.token, claimed) {
+            _ if self.task.is_some() => Ok(self.name.clone()),
+            (Some(_), _) => Ok(format!("token:{}", self.name)),
+            (None, "") => Ok(format!("user:{}", self.user())),
+            (None, long) if long.len() > NAME_BYTES_MAX => {
+                Err(Refused::Invalid(format!("actor: must be at most {NAME_BYTES_MAX} bytes")))
+            }
+            (None, user) if user.starts_with("user:") => Ok(user.to_owned()),
+            (None, other) => Err(Refused::Invalid(format!("actor: `{other}` is not `user:NAME`"))),
+        }
+    }
+
+    /// The author and the reason of a change, as the audit records them.
+    pub(crate) fn cause(&self, claimed: &str, reason: String) -> Result<Cause, Refused> {
+        if reason.len() > REASON_BYTES_MAX {
+            let why = format!("reason: must be at most {REASON_BYTES_MAX} bytes");
+            return Err(Refused::Invalid(why));
+        }
+        Ok(Cause { actor: Actor::parse(self.resolve_actor(claimed)?), reason })
+    }
+
+    /// The owner of a run that this caller submits.
+    pub(crate) fn resolve_owner(&self, claimed: &str) -> String {
+        match (&self.token, claimed) {
+            (Some(_), _) => self.owner.clone(),
+            (None, "") => self.user().to_owned(),
+            (None, user) => user.to_owned(),
+        }
+    }
+
+    /// The owner of what this caller creates as this actor.
+    pub(crate) fn owner_acting_as(&self, actor: &str) -> String {
+        self.resolve_owner(actor.strip_prefix("user:").unwrap_or_default())
+    }
+
+    /// Denies starting a job that was accepted earlier, and maybe from somebody with more rights, if
+    /// the caller could not have given it its user or its named secrets.
+    pub(crate) fn require_rights_of(&self, job: &JobSpec, what: &str) -> Result<(), Refused> {
+        self.require_run_as(&job.run_as, what)?;
+        match job.used_secrets().find(|secret| secret.owner != self.owner) {
+            Some(secret) => self.require_role(
+                Role::Operator,
+                &format!("start {what} with the secret `{}` of another user", secret.name),
+            ),
+            None => Ok(()),
+        }
+    }
+
+    /// Denies starting `what` again if it runs as a user that the token does not allow.
+    pub(crate) fn require_run_as(&self, run_as: &str, what: &str) -> Result<(), Refused> {
+        // Empty means the node's own user. A token that lists users does not allow it.
+        match self.resolve_run_as(run_as)? == run_as {
+            true => Ok(()),
+            false => Err(Refused::Forbidden(format!(
+                "{what} runs as the node's own user, which the token `{}` does not allow",
+                self.name
+            ))),
+        }
+    }
+
+    /// The user that a job runs as; a user that the token does not list is denied.
+    pub(crate) fn resolve_run_as(&self, wanted: &str) -> Result<String, Refused> {
+        match (&self.token, wanted, self.run_as.first()) {
+            (None, ..) | (Some(_), "", None) => Ok(wanted.to_owned()),
+            (Some(_), "", Some(first)) => Ok(first.clone()),
+            (Some(_), user, _) if self.run_as.iter().any(|own| own == user) => Ok(user.to_owned()),
+            (Some(_), user, _) => {
+                let name = &self.name;
+                tracing::warn!(target: LOG_TARGET, token = name, user, "a job was refused for the user it runs as");
+                Err(Refused::Forbidden(format!(
+                    "the token `{name}` may not let jobs run as `{user}`\nhint: {}",
+                    match &self.run_as[..] {
+                        [] => "leave the user out, for the node's own".to_owned(),
+                        users => format!("it may as {}", users.join(", ")),
+                    }
+                )))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn caller(role: Role, run_as: &[&str]) -> Caller {
+        let run_as = run_as.iter().map(|user| (*user).to_owned()).collect();
+        let token = Some("id".to_owned());
+        Caller { name: "ci".into(), role, token, owner: "ann".into(), run_as, ..Caller::default() }
+    }
+
+    #[test]
+    fn a_role_includes_the_rights_of_lower_roles() {
+        for (has, needed) in Role::ALL.iter().flat_map(|a| Role::ALL.map(|b| (*a, b))) {
+            assert_eq!(caller(has, &[]).require_role(needed, "x").is_ok(), has >= needed);
+        }
+    }
+
+    #[test]
+    fn a_submitter_can_change_only_their_own_runs() {
+        assert_eq!(caller(Role::Submitter, &[]).require_owner("ann", "cancel"), Ok(()));
+        assert!(caller(Role::Submitter, &[]).require_owner("bob", "cancel").is_err());
+        assert_eq!(caller(Role::Operator, &[]).require_owner("bob", "cancel"), Ok(()));
+    }
+
+    #[test]
+    fn only_the_directory_token_can_claim_an_actor() {
+        let of = |caller: Caller, claimed: &str| caller.resolve_actor(claimed).ok();
+        let made = || caller(Role::Admin, &[]);
+        assert_eq!(of(made(), "user:root").as_deref(), Some("token:ci"));
+        assert_eq!(made().resolve_owner("root"), "ann");
+        let own = Caller::from_data_directory;
+        assert_eq!(of(own(), "user:bob").as_deref(), Some("user:bob"));
+        assert_eq!(of(own(), "").as_deref(), Some("user:api"));
+        // No claim may pose as a timeout or as another token.
+        for claimed in ["timeout", "token:ci", "schedule"] {
+            assert_eq!(of(own(), claimed), None);
+        }
+    }
+
+    #[test]
+    fn reason_and_actor_are_limited_in_length() {
+        let cause =
+            |actor, reason: usize| caller(Role::Admin, &[]).cause(actor, "x".repeat(reason));
+        assert_eq!(cause("", REASON_BYTES_MAX).unwrap().actor.to_string(), "token:ci");
+        assert!(cause("", REASON_BYTES_MAX + 1).is_err());
+        let long = format!("user:{}", "x".repeat(NAME_BYTES_MAX));
+        assert!(Caller::from_data_directory().resolve_actor(&long).is_err());
+    }
+
+    #[test]
+    fn a_job_runs_only_as_users_that_the_token_lists() {
+        let of = |run_as: &[&str], wanted: &str| {
+            caller(Role::Submitter, run_as).resolve_run_as(wanted).ok()
+        };
+        assert_eq!(of(&[], "").as_deref(), Some(""));
+        assert_eq!(of(&[], "root"), None);
+        assert_eq!(of(&["bob", "eve"], "").as_deref(), Some("bob"));
+        assert_eq!(of(&["bob", "eve"], "eve").as_deref(), Some("eve"));
+        assert_eq!(of(&["bob"], "root"), None);
+        assert_eq!(
+            Caller::from_data_directory().resolve_run_as("root").ok().as_deref(),
+            Some("root")
+        );
+    }
+}

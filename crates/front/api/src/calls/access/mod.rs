@@ -1,0 +1,5 @@
+//! The calls about who may do what, and who has done what.
+
+pub(crate) mod audit;
+mod tickets;
+mod tokens;

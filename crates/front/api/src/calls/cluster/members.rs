@@ -1,0 +1,121 @@
+//! The calls about the cluster itself: its members, and letting nodes join.
+
+use std::time::Duration;
+
+use model::{MemberState, Role, Roles};
+use node_services::{AuthorityCertificate, ClusterStatus, MemberStatus, NewJoinToken, Refused};
+use proto::api::*;
+
+use crate::auth::caller::Caller;
+use crate::calls::Service;
+use crate::reply::refusal::invalid;
+
+impl Service {
+    pub(crate) async fn verify_cluster(
+        &self,
+        caller: &Caller,
+    ) -> Result<proto::api::VerifyClusterResponse, Refused> {
+        caller.require_role(Role::Operator, "verify the cluster")?;
+        self.handle.verifier().verify().await
+    }
+
+    pub(crate) async fn get_cluster(&self, caller: &Caller) -> Result<GetClusterResponse, Refused> {
+        caller.require_role(Role::Viewer, "look at the cluster")?;
+        let status = self.handle.cluster().status().await?;
+        let heard = self.handle.hearsay().members();
+        let member = |member: &MemberStatus| ClusterMember {
+            heard: heard.get(&member.node).map(crate::calls::convert::heard),
+            ..member_to_message(&status, member)
+        };
+        Ok(GetClusterResponse {
+            cluster: status.cluster.to_string(),
+            incarnation: status.incarnation.into(),
+            leader: status.leader.map(|leader| leader.to_string()).unwrap_or_default(),
+            term: status.term,
+            on_leader_failure: status.hook_failure.clone(),
+            applied: status.applied,
+            changing: status.changing,
+            survives: status.survives(),
+            members: status.members.iter().map(member).collect(),
+            missing: status.missing.clone(),
+            etcd: status.store.clone().map(etcd_to_message),
+        })
+    }
+
+    pub(crate) fn get_authority(&self, caller: &Caller) -> Result<GetAuthorityResponse, Refused> {
+        caller.require_role(Role::Viewer, "see the cluster's authority")?;
+        let AuthorityCertificate { certificate, sha256 } =
+            self.handle.cluster().authority_certificate();
+        Ok(GetAuthorityResponse { certificate, sha256 })
+    }
+
+    pub(crate) async fn create_join_token(
+        &self,
+        caller: &Caller,
+        request: CreateJoinTokenRequest,
+    ) -> Result<CreateJoinTokenResponse, Refused> {
+        caller.require_role(Role::Admin, "let nodes into the cluster")?;
+        let CreateJoinTokenRequest { roles, lasts_ms, uses_max, reason, actor } = request;
+        let roles = match roles.as_str() {
+            "" => Roles::BOTH,
+            text => text.parse().map_err(|()| {
+                invalid("roles: it is one of `control,worker`, `control`, `worker`".to_owned())
+            })?,
+        };
+        let life = match lasts_ms {
+            0 => node_services::JOIN_TOKEN_LIFE,
+            ms => Duration::from_millis(ms),
+        };
+        let cause = caller.cause(&actor, reason)?;
+        let new = NewJoinToken { roles, life, uses_max: uses_max.max(1) };
+        let (token, address) = self.handle_for(caller).joins().create_token(new, cause).await?;
+        Ok(CreateJoinTokenResponse {
+            text: token.text(),
+            address,
+            roles: roles.to_string(),
+            uses_max: new.uses_max,
+            expires_ms: token.expires_s * 1000,
+        })
+    }
+}
+
+fn etcd_to_message(store: node_services::StoreStatus) -> proto::api::EtcdStatus {
+    let endpoints = store.endpoints.into_iter().map(|endpoint| proto::api::EtcdEndpoint {
+        address: endpoint.address,
+        error: endpoint.error.unwrap_or_default(),
+        version: endpoint.version,
+        leads: endpoint.leads,
+        learner: endpoint.is_learner,
+        size_bytes: endpoint.size_bytes,
+    });
+    proto::api::EtcdStatus {
+        address: store.address,
+        outage: store.outage.unwrap_or_default(),
+        warnings: store.warnings,
+        endpoints: endpoints.collect(),
+    }
+}
+
+fn member_to_message(status: &ClusterStatus, member: &MemberStatus) -> ClusterMember {
+    let state = match member.silent_ms {
+        _ if status.leader == Some(member.node) => MemberState::Leads.name(),
+        _ if member.lost => MemberState::Lost.name(),
+        _ if member.is_silent() => MemberState::Silent.name(),
+        Some(_) => MemberState::Follows.name(),
+        None => "",
+    };
+    ClusterMember {
+        id: member.node.to_string(),
+        name: member.name.clone(),
+        roles: member.roles.to_string(),
+        vote: member.vote.name().to_owned(),
+        state: state.to_owned(),
+        behind: member.behind,
+        address: member.address.clone(),
+        api_address: member.api_address.clone(),
+        joined_ms: member.joined_ms,
+        clock_ahead_ms: member.clock_ahead_ms,
+        drained: member.drained,
+        heard: None,
+    }
+}

@@ -1,0 +1,107 @@
+//! The calls about nodes: their status, and draining, resuming and removing them.
+
+use model::Role;
+use node_services::{NodeDetail, Refused, query};
+use proto::api::*;
+
+use crate::auth::caller::Caller;
+use crate::calls::Service;
+use crate::calls::convert;
+
+/// Elements of a node in one response.
+const ELEMENTS_MAX: usize = 100;
+
+impl Service {
+    pub(crate) async fn list_nodes(&self, caller: &Caller) -> Result<ListNodesResponse, Refused> {
+        let hearsay = self.handle.hearsay();
+        let (nodes, age) = match self.all_nodes(caller).await {
+            Ok(mut nodes) => {
+                hearsay.add_to(&mut nodes);
+                (nodes, None)
+            }
+            Err(no_leader @ Refused::Unavailable(_)) => {
+                let (nodes, age) = hearsay.nodes_without_leader().ok_or(no_leader)?;
+                (nodes, Some(age))
+            }
+            Err(refused) => return Err(refused),
+        };
+        Ok(ListNodesResponse {
+            without_leader_ms: age.map(|age| age.as_millis() as u64),
+            nodes: nodes.into_iter().map(|node| self.node_status(node)).collect(),
+        })
+    }
+
+    pub(crate) async fn all_nodes(
+        &self,
+        caller: &Caller,
+    ) -> Result<Vec<query::NodeStatus>, Refused> {
+        caller.require_role(Role::Viewer, "list nodes")?;
+        self.handle.nodes().list().await
+    }
+
+    pub(crate) async fn get_node(
+        &self,
+        caller: &Caller,
+        request: GetNodeRequest,
+    ) -> Result<NodeStatus, Refused> {
+        caller.require_role(Role::Viewer, "look at a node")?;
+        let NodeDetail { mut node, elements, reservation } =
+            self.handle.nodes().get(&request.id, ELEMENTS_MAX).await?;
+        self.handle.hearsay().add_to(std::slice::from_mut(&mut node));
+        let elements = elements.into_iter().map(convert::element).collect();
+        Ok(NodeStatus { elements, reservation, ..self.node_status(node) })
+    }
+
+    pub(crate) async fn drain_node(
+        &self,
+        caller: &Caller,
+        request: DrainNodeRequest,
+    ) -> Result<NodeStatus, Refused> {
+        let DrainNodeRequest { id, wait_ms, reason, actor } = request;
+        caller.require_role(Role::Operator, "drain a node")?;
+        let cause = caller.cause(&actor, reason)?;
+        Ok(self
+            .node_status(self.handle_for(caller).maintenance().drain(&id, wait_ms, cause).await?))
+    }
+
+    pub(crate) async fn resume_node(
+        &self,
+        caller: &Caller,
+        request: ResumeNodeRequest,
+    ) -> Result<ResumeNodeResponse, Refused> {
+        let ResumeNodeRequest { id, reason, actor } = request;
+        caller.require_role(Role::Operator, "take a node back into work")?;
+        let cause = caller.cause(&actor, reason)?;
+        let (node, was_drained) = self.handle_for(caller).maintenance().resume(&id, cause).await?;
+        Ok(ResumeNodeResponse { node: Some(self.node_status(node)), was_drained })
+    }
+
+    pub(crate) async fn remove_node(
+        &self,
+        caller: &Caller,
+        request: RemoveNodeRequest,
+    ) -> Result<RemoveNodeResponse, Refused> {
+        let RemoveNodeRequest { id, force, reason, actor } = request;
+        // With `force` the caller vouches that the machine is dead. If it is not, a task runs
+        // twice.
+        match force {
+            true => caller.require_role(Role::Admin, "remove a node by force")?,
+            false => caller.require_role(Role::Operator, "remove a node")?,
+        }
+        let cause = caller.cause(&actor, reason)?;
+        let (node, returned) =
+            self.handle_for(caller).maintenance().remove(&id, force, cause).await?;
+        Ok(RemoveNodeResponse { node: Some(convert::node(node)), returned })
+    }
+
+    /// The status of a node. Attempts that the node has not started for a long time count as
+    /// waiting, even if it has room for them.
+    fn node_status(&self, node: query::NodeStatus) -> NodeStatus {
+        let overdue =
+            self.handle.state().applied_view().overdue(node.id, system::now_ms()).min(node.running);
+        let mut node_status = convert::node(node);
+        (node_status.running, node_status.waiting) =
+            (node_status.running - overdue, node_status.waiting + overdue);
+        node_status
+    }
+}

@@ -1,0 +1,112 @@
+//! The calls for shares, quotas and usage.
+
+use model::{Role, RunId};
+use node_services::Refused;
+use proto::api::sharing_server::Sharing;
+use proto::api::*;
+use proto::record::SetShares;
+use tonic::{Request, Response, Status};
+
+use crate::auth::caller::Caller;
+use crate::calls::Service;
+use crate::calls::unary::{respond, unpack};
+
+type Answer<T> = Result<Response<T>, Status>;
+
+impl Service {
+    pub(crate) async fn list_shares(&self, caller: &Caller) -> Result<Shares, Refused> {
+        caller.require_role(Role::Viewer, "list shares")?;
+        self.handle.sharing().shares().await
+    }
+
+    pub(crate) async fn set_shares(
+        &self,
+        caller: &Caller,
+        request: SetSharesRequest,
+    ) -> Result<Shares, Refused> {
+        let SetSharesRequest {
+            fair_share,
+            half_life_ms,
+            min_run_time_ms,
+            guesses,
+            weights,
+            reason,
+            actor,
+        } = request;
+        caller.require_role(Role::Operator, "set shares")?;
+        let set = SetShares {
+            fair_share,
+            half_life_ms,
+            min_run_time_ms,
+            guesses,
+            weights,
+            ..SetShares::default()
+        };
+        self.handle_for(caller).sharing().set_shares(set, caller.cause(&actor, reason)?).await
+    }
+
+    pub(crate) async fn list_quotas(&self, caller: &Caller) -> Result<Quotas, Refused> {
+        caller.require_role(Role::Viewer, "list quotas")?;
+        self.handle.sharing().quotas().await
+    }
+
+    pub(crate) async fn set_quota(
+        &self,
+        caller: &Caller,
+        request: SetQuotaRequest,
+    ) -> Result<Quotas, Refused> {
+        let SetQuotaRequest { owner, quota, reset, reason, actor } = request;
+        caller.require_role(Role::Operator, "set a quota")?;
+        let (quota, cause) = (quota.unwrap_or_default().into(), caller.cause(&actor, reason)?);
+        self.handle_for(caller).sharing().set_quota(owner, quota, reset, cause).await
+    }
+
+    pub(crate) async fn get_usage(
+        &self,
+        caller: &Caller,
+        request: GetUsageRequest,
+    ) -> Result<UsageReport, Refused> {
+        caller.require_role(Role::Viewer, "look at the usage")?;
+        self.handle.sharing().usage(request).await
+    }
+
+    async fn get_workload(
+        &self,
+        caller: &Caller,
+        request: GetWorkloadRequest,
+    ) -> Result<Workload, Refused> {
+        caller.require_role(Role::Viewer, "read the history")?;
+        self.handle.sharing().workload(request.since_ms, RunId(request.from_run)).await
+    }
+}
+
+#[tonic::async_trait]
+impl Sharing for Service {
+    async fn list_shares(&self, request: Request<ListSharesRequest>) -> Answer<Shares> {
+        respond(Service::list_shares(self, &unpack(request)?.0).await)
+    }
+
+    async fn set_shares(&self, request: Request<SetSharesRequest>) -> Answer<Shares> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::set_shares(self, &caller, request).await)
+    }
+
+    async fn list_quotas(&self, request: Request<ListQuotasRequest>) -> Answer<Quotas> {
+        respond(Service::list_quotas(self, &unpack(request)?.0).await)
+    }
+
+    async fn set_quota(&self, request: Request<SetQuotaRequest>) -> Answer<Quotas> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::set_quota(self, &caller, request).await)
+    }
+
+    async fn get_usage(&self, request: Request<GetUsageRequest>) -> Answer<UsageReport> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::get_usage(self, &caller, request).await)
+    }
+
+    async fn get_workload(&self, request: Request<GetWorkloadRequest>) -> Answer<Workload> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::get_workload(self, &caller, request).await)
+    }
+}

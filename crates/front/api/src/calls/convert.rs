@@ -1,0 +1,289 @@
+//! Converts the node's types to the messages of the public API.
+
+use std::collections::{BTreeMap, HashMap};
+
+use model::{JobDefinition, JobGraph, JobSpec, NodeState, TaskSpec, TaskState};
+use node_services::{Refused, query};
+use proto::{api, job};
+
+use crate::auth::caller::Caller;
+use crate::reply::refusal::invalid;
+
+/// A job with this many tasks is decoded without holding up other requests.
+const TASKS_MANY_MIN: usize = 5_000;
+
+/// A submitted job, completed with the defaults for what the caller left out.
+pub(crate) fn job(encoded: &[u8]) -> Result<JobSpec, proto::InvalidField> {
+    let (mut job, tasks) = proto::split_job(encoded)?;
+    let decode = || {
+        job.tasks.reserve_exact(tasks.len());
+        for task in &tasks {
+            job.tasks.push(submitted_task(task)?);
+        }
+        Ok(job)
+    };
+    if tasks.len() >= TASKS_MANY_MIN { system::blocking::in_place(decode) } else { decode() }
+}
+
+fn submitted_task(encoded: &[u8]) -> Result<TaskSpec, proto::InvalidField> {
+    let mut task = proto::decode_task(encoded)?;
+    complete(&mut task)?;
+    let mut task = TaskSpec::try_from(task)?;
+    task.fill_gang();
+    Ok(task)
+}
+
+/// A definition that is to be applied, completed in the same way.
+pub(crate) fn definition(encoded: &[u8]) -> Result<JobDefinition, proto::InvalidField> {
+    let (rest, encoded_job) = proto::split_definition(encoded)?;
+    Ok(JobDefinition { job: job(&encoded_job)?, ..rest })
+}
+
+fn complete(task: &mut job::Task) -> Result<(), proto::InvalidField> {
+    task.resources.get_or_insert_with(|| {
+        let limits = task.limits.as_deref().map(model::Limits::from);
+        limits.unwrap_or_default().default_resources().into()
+    });
+    task.priority.get_or_insert(TaskSpec::PRIORITY_DEFAULT);
+    task.grace_ms.get_or_insert(TaskSpec::GRACE_MS_DEFAULT);
+    // Only standard input can be a file.
+    if task.items.as_ref().is_some_and(|items| items.kind() == job::items::Kind::File) {
+        return Err(proto::InvalidField("items.kind"));
+    }
+    Ok(())
+}
+
+/// Gives a job the user that the caller may choose, and refuses what only nodes may put into it.
+pub(crate) fn accept_job(caller: &Caller, job: &mut JobSpec) -> Result<(), Refused> {
+    job.run_as = caller.resolve_run_as(&job.run_as)?;
+    job.source = None;
+    job.set_alert_author(&Default::default());
+    job.graph = JobGraph { parent: caller.parent(), ..JobGraph::clone(&job.graph) }.into();
+    job.tasks.iter_mut().try_for_each(accept_task)?;
+    fill_defaults(job);
+    Ok(())
+}
+
+fn accept_task(task: &mut TaskSpec) -> Result<(), Refused> {
+    // Only nodes encrypt secrets. An encrypted value may have been copied from another job, so it
+    // must not be decrypted for this one.
+    if task.secrets.iter().any(|secret| secret.key != 0) {
+        return Err(invalid("secrets: send the plain value; the node encrypts it"));
+    }
+    if let Some(array) = &mut task.array {
+        array.step = array.step.max(1);
+        // Its list gives a task with `each` its size.
+        if task.graph.each.is_some() {
+            task.array = None;
+        }
+    }
+    if task.array.is_none() {
+        task.array = task.sweep.array(0);
+    }
+    task.counted = std::mem::take(&mut task.counted).with_gpus_in_milli();
+    Ok(())
+}
+
+/// Fills in what a client may leave empty.
+fn fill_defaults(job: &mut JobSpec) {
+    let default = |field: &mut String, value: String| {
+        if field.is_empty() {
+            *field = value;
+        }
+    };
+    default(&mut job.namespace, "default".to_owned());
+    default(&mut job.owner, "api".to_owned());
+    default(&mut job.actor, format!("user:{}", job.owner));
+    default(&mut job.origin, "api".to_owned());
+    if let [task] = &mut job.tasks[..] {
+        default(&mut task.name, TaskSpec::new(Vec::new()).name);
+    }
+    job.give_directories();
+}
+
+pub(crate) fn detail(detail: query::RunDetail) -> api::GetRunResponse {
+    api::GetRunResponse {
+        run: Some(detail.summary),
+        job: Some(proto::public_job(&detail.spec)),
+        tasks: detail
+            .spec
+            .tasks
+            .iter()
+            .zip(&detail.counts)
+            .map(|(of, counts)| task(of, counts))
+            .collect(),
+        children: detail.children,
+        elements: detail.elements.into_iter().map(element).collect(),
+        elements_total: detail.elements_total,
+        canceled: detail.canceled.map(Into::into),
+        rerun_of: detail.rerun_of.map_or(0, |run| run.0),
+    }
+}
+
+pub(crate) fn task(task: &TaskSpec, counts: &BTreeMap<TaskState, u64>) -> api::TaskStatus {
+    let (name, elements) = (task.name.clone(), u64::from(task.indices().count()));
+    api::TaskStatus { name, elements, counts: query::state_counts(counts) }
+}
+
+pub(crate) fn element(status: query::ElementStatus) -> api::ElementStatus {
+    api::ElementStatus {
+        id: status.id,
+        uuid: status.element.uuid().to_string(),
+        task: status.task,
+        index: status.element.index,
+        item: status.item.and_then(query::Item::into_text),
+        state: status.state.to_string(),
+        attempts: status.attempts.into_iter().map(attempt).collect(),
+        because: status.because.map(Into::into),
+    }
+}
+
+pub(crate) fn attempt(status: query::AttemptStatus) -> api::AttemptStatus {
+    let mut outcome = status.outcome;
+    // A list may be larger than a whole response.
+    outcome
+        .iter_mut()
+        .filter(|of| of.results.items.is_some())
+        .for_each(|of| of.results.items = None);
+    let is_continued = status.state == model::TaskState::Lost
+        && outcome.as_ref().is_some_and(model::Outcome::is_checkpointed);
+    api::AttemptStatus {
+        number: status.number,
+        state: if is_continued { "checkpointed".to_owned() } else { status.state.to_string() },
+        node: status.node,
+        fence: status.fence.0,
+        placed_ms: status.placed_ms,
+        started_us: status.started_us,
+        ended_us: outcome.as_ref().map_or(0, |outcome| outcome.ended_us),
+        summary: outcome.as_ref().map(model::Outcome::describe).unwrap_or_default(),
+        outcome: outcome.map(Into::into),
+        because: status.because.map(Into::into),
+    }
+}
+
+pub(crate) fn node(node: query::NodeStatus) -> api::NodeStatus {
+    api::NodeStatus {
+        id: node.id.to_string(),
+        name: node.name,
+        state: node.state.to_string(),
+        reason: node.reason,
+        capacity: Some(proto::resources(node.capacity, &node.counted)),
+        reserved: Some(proto::resources(node.reserved, &node.counted_in_use)),
+        running: node.running,
+        waiting: node.waiting,
+        epoch: node.epoch,
+        version: node.version,
+        containment: node.containment,
+        processor: node.processor,
+        labels: node.labels.into_iter().collect::<HashMap<_, _>>(),
+        drain: node.drain,
+        elements: Vec::new(),
+        reservation: None,
+        load: match node.state {
+            NodeState::Alive => node.heard.as_ref().and_then(|heard| heard.load),
+            _ => node.connection.as_ref().and_then(|connection| connection.load),
+        }
+        .map(Into::into),
+        heard: node.heard.as_ref().map(heard),
+        forwarding: node.connection.iter().flat_map(|one| one.forwarding.clone()).collect(),
+        enforcement: node.connection.map(|connection| connection.enforcement),
+    }
+}
+
+pub(crate) fn heard(heard: &query::Heard) -> api::Heard {
+    api::Heard {
+        alive: heard.is_alive,
+        age_ms: heard.age_ms,
+        reached_by: heard.reached_by.clone(),
+        load: heard.load.map(Into::into),
+        text: heard.text(),
+    }
+}
+
+pub(crate) fn server(
+    handle: &node_services::Handle,
+    view: &node_services::View,
+) -> api::GetServerResponse {
+    let info = handle.info();
+    api::GetServerResponse {
+        version: info.version.clone(),
+        cluster_id: info.cluster.to_string(),
+        incarnation: u32::from(info.incarnation),
+        node_id: info.node.to_string(),
+        node_name: info.name.clone(),
+        applied_index: view.state.applied(),
+        pid: std::process::id(),
+        voters: handle.cluster().voters(),
+        tasks_running: handle.running(),
+        tasks_queued: view.state.waiting(),
+        level: info.level,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message;
+
+    use super::*;
+
+    #[test]
+    fn missing_fields_get_defaults() {
+        let array = Some(job::Array { first: 1, last: 3, ..Default::default() });
+        let task = job::Task { command: vec!["true".into()], array, ..Default::default() };
+        let none = job::Task { priority: Some(0), grace_ms: Some(0), ..task.clone() };
+        let spec = |task| {
+            let mut spec =
+                job(&job::Job { tasks: vec![task], ..Default::default() }.encode_to_vec()).unwrap();
+            accept_task(&mut spec.tasks[0]).unwrap();
+            fill_defaults(&mut spec);
+            spec
+        };
+        let (spec, none) = (spec(task), spec(none));
+        assert_eq!(spec.faults(), []);
+        assert_eq!((spec.actor.as_str(), spec.origin.as_str()), ("user:api", "api"));
+        assert_eq!(spec.tasks[0].resources.cpu_milli, 1000);
+        assert_eq!((spec.tasks[0].priority, spec.tasks[0].grace_ms), (50, 30_000));
+        assert_eq!((none.tasks[0].priority, none.tasks[0].grace_ms), (0, 0));
+    }
+
+    #[test]
+    fn a_file_is_not_a_list_of_items() {
+        let of_kind = |kind: job::items::Kind| {
+            let items = Some(job::Items { blob: vec![7; 32], kind: kind as i32 });
+            let task = job::Task { items, ..Default::default() };
+            job(&job::Job { tasks: vec![task], ..Default::default() }.encode_to_vec())
+        };
+        assert!(of_kind(job::items::Kind::NulSeparated).is_ok());
+        let invalid = proto::InvalidField("items.kind");
+        assert_eq!(of_kind(job::items::Kind::File), Err(invalid));
+    }
+
+    #[test]
+    fn a_node_has_its_counted_resources() {
+        let counted = |amount: u64| [("license".to_owned(), amount)].into_iter().collect();
+        let status = query::NodeStatus {
+            id: model::NodeId::from_bytes(&[1; 16]).unwrap(),
+            name: "alpha".to_owned(),
+            state: NodeState::Ready,
+            reason: String::new(),
+            capacity: model::Resources { cpu_milli: 2_000, memory_bytes: 0 },
+            reserved: model::Resources::default(),
+            counted: counted(4),
+            counted_in_use: counted(1),
+            running: 1,
+            waiting: 0,
+            epoch: 1,
+            version: String::new(),
+            containment: String::new(),
+            processor: None,
+            labels: BTreeMap::new(),
+            drain: None,
+            connection: None,
+            heard: None,
+        };
+        let shown = json::Node::from(&node(status));
+        let (capacity, reserved) = (shown.capacity.unwrap(), shown.reserved.unwrap());
+        assert_eq!((u64::from(capacity.cpu_milli), capacity.counted["license"]), (2_000, 4));
+        assert_eq!(reserved.counted["license"], 1);
+    }
+}

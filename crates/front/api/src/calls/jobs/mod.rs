@@ -1,0 +1,199 @@
+//! The calls for registered jobs, their schedules, alerts, named secrets and locks.
+
+mod alerts;
+mod decode;
+mod grpc;
+mod locks;
+mod receivers;
+mod rights;
+mod schedules;
+mod secrets;
+
+use model::job::alerts::{Alert, AlertAuthor};
+use model::{JobDefinition, JobGraph, JobId, JobSpec, Role, Source};
+use node_services::query::jobs::{self, FoundJob};
+use node_services::{Author, Refused};
+use prost::Message;
+use proto::api::*;
+use timetable::Zones;
+
+use crate::auth::caller::Caller;
+use crate::calls::{Service, page_limit};
+use crate::reply::refusal::invalid;
+
+pub(crate) use decode::check_size;
+
+impl Service {
+    pub(crate) async fn apply_jobs(
+        &self,
+        caller: &Caller,
+        request: ApplyJobsRequest,
+    ) -> Result<ApplyJobsResponse, Refused> {
+        let ApplyJobsRequest { jobs: sent, dry_run, reason, actor } = request;
+        caller.require_role(Role::Submitter, "apply a job")?;
+        let because = caller.cause(&actor, reason)?;
+        let mut jobs = decode::jobs(sent)?;
+        let view = self.handle.state().view().await?;
+        rights::authorize_jobs(caller, &view, &because.actor.to_string(), &mut jobs)?;
+        let author = (!dry_run).then(|| Author { because, is_operator: caller.may_change_all() });
+        Ok(ApplyJobsResponse { jobs: self.handle_for(caller).jobs().apply(jobs, author).await? })
+    }
+
+    pub(crate) async fn list_jobs(
+        &self,
+        caller: &Caller,
+        request: ListJobsRequest,
+    ) -> Result<ListJobsResponse, Refused> {
+        caller.require_role(Role::Viewer, "list jobs")?;
+        self.handle.jobs().list(after(&request.after)?, page_limit(request.limit)).await
+    }
+
+    pub(crate) async fn get_job(
+        &self,
+        caller: &Caller,
+        request: GetJobRequest,
+    ) -> Result<GetJobResponse, Refused> {
+        let (answer, definition) = self.find_job(caller, &request.job).await?;
+        Ok(GetJobResponse { definition: Some(proto::public_definition(&definition)), ..answer })
+    }
+
+    /// A job, and apart from the message its definition, which still has the sealed values of its
+    /// secrets.
+    pub(crate) async fn find_job(
+        &self,
+        caller: &Caller,
+        job: &str,
+    ) -> Result<(GetJobResponse, JobDefinition), Refused> {
+        caller.require_role(Role::Viewer, "look at a job")?;
+        let (id, version) = JobId::parse_with_version(job).map_err(invalid)?;
+        let FoundJob { job, version, mut definition, .. } =
+            self.handle.jobs().find(&id, version).await?;
+        if !caller.may_change(&job.owner) {
+            definition.hide_urls();
+        }
+        let answer = GetJobResponse {
+            job: Some(FoundJob::current(&id, &job).summary(&mut Zones::default())),
+            version: version.number,
+            definition: None,
+            versions: job.versions.iter().rev().map(|version| jobs::version(version)).collect(),
+        };
+        Ok((answer, definition))
+    }
+
+    pub(crate) async fn remove_job(
+        &self,
+        caller: &Caller,
+        request: RemoveJobRequest,
+    ) -> Result<RemoveJobResponse, Refused> {
+        let RemoveJobRequest { job, reason, actor } = request;
+        let found = self.own_job(caller, &job.parse().map_err(invalid)?, "remove").await?;
+        self.handle_for(caller).jobs().remove(&found, caller.cause(&actor, reason)?).await?;
+        Ok(RemoveJobResponse { job: Some(found.summary(&mut Zones::default())) })
+    }
+
+    /// Starts a registered job with the rights of the caller, who owns the run.
+    pub(crate) async fn start_job(
+        &self,
+        caller: &Caller,
+        request: RegisteredRun,
+        key: &str,
+    ) -> Result<node_services::Submitted, Refused> {
+        let actor = caller.resolve_actor(&request.actor)?;
+        let owner = caller.owner_acting_as(&actor);
+        let (id, version) = JobId::parse_with_version(&request.job).map_err(invalid)?;
+        let view = self.handle.state().view().await?;
+        let found = match (
+            FoundJob::find(&view, &id, version),
+            view.state.run_by_idempotency_key(&owner, key),
+        ) {
+            // The job was removed between a request and its repetition.
+            (Err(_), Some(run)) => return Ok(node_services::Submitted::before(run)),
+            (found, _) => found?,
+        };
+        let given: Vec<_> =
+            request.params.iter().map(|one| (one.name.clone(), one.value.clone())).collect();
+        let mut job = self.instance(caller, &found, &given, system::now_ms()).await?;
+        let added = request.alerts.iter().cloned().map(Alert::try_from).collect::<Result<_, _>>();
+        let mut added =
+            JobSpec { owner: owner.clone(), alerts: added.map_err(invalid)?, ..JobSpec::default() };
+        self.authorize_run(caller, &mut added).await?;
+        job.alerts.extend(added.alerts);
+        job.origin =
+            if request.origin.is_empty() { "api".to_owned() } else { request.origin.clone() };
+        job.source = Some(Box::new(Source { version: found.version.number, ..Source::default() }));
+        let links = proto::job::JobGraph { after: request.after.clone(), ..Default::default() };
+        let after = JobGraph::try_from(links).map_err(invalid)?.after;
+        let RegisteredRun { not_before_ms, starts_held, .. } = request;
+        job.graph = JobGraph {
+            after,
+            not_before_ms,
+            starts_held,
+            parent: caller.parent(),
+            ..JobGraph::clone(&job.graph)
+        }
+        .into();
+        (job.owner, job.actor) = (owner, actor);
+        self.handle_for(caller)
+            .submissions()
+            .submit_registered(job, key, &request.encode_to_vec())
+            .await
+    }
+
+    /// A registered job with these parameters, if the caller may start it. Its alerts are its author's.
+    pub(crate) async fn instance(
+        &self,
+        caller: &Caller,
+        found: &FoundJob,
+        params: &[(String, String)],
+        at_ms: u64,
+    ) -> Result<JobSpec, Refused> {
+        rights::authorize_start(caller, found)?;
+        let moment = timetable::moment(&found.definition, at_ms);
+        let mut job = found.definition.instantiate(params, moment).map_err(Refused::InvalidJob)?;
+        if job.used_secrets().next().is_some() {
+            rights::authorize_secrets(
+                caller,
+                &*self.handle.state().view().await?,
+                job.named_secrets(),
+            )?;
+        }
+        job.set_alert_author(&found.version.alert_author(&found.job.owner));
+        Ok(job)
+    }
+
+    /// Checks that the caller may use the named secrets and the receivers of a job, and notes whose they are.
+    pub(crate) async fn authorize_run(
+        &self,
+        caller: &Caller,
+        job: &mut JobSpec,
+    ) -> Result<(), Refused> {
+        if job.alerts.is_empty() && job.named_secrets().is_empty() {
+            return Ok(());
+        }
+        let view = self.handle.state().view().await?;
+        receivers::Receivers { caller, view: &view, request: &[] }
+            .of_run(&job.owner, &job.alerts)?;
+        job.set_alert_author(&AlertAuthor {
+            owner: job.owner.clone(),
+            token: caller.token.clone().unwrap_or_default(),
+            is_operator: caller.may_change_all(),
+            chain: Vec::new(),
+        });
+        rights::authorize_secrets(caller, &view, job.all_named_secrets())
+    }
+
+    /// The current version of a job that the caller may change.
+    async fn own_job(&self, caller: &Caller, id: &JobId, verb: &str) -> Result<FoundJob, Refused> {
+        caller.require_role(Role::Submitter, &format!("{verb} a job"))?;
+        let found = self.handle.jobs().find(id, None).await?;
+        caller.require_owner(&found.job.owner, &format!("{verb} another user's job"))?;
+        Ok(found)
+    }
+}
+
+/// The job after which a page begins.
+fn after(text: &str) -> Result<Option<JobId>, Refused> {
+    (!text.is_empty())
+        .then(|| text.parse().map_err(|error| invalid(format!("after: {error}"))))
+        .transpose()
+}

@@ -1,0 +1,242 @@
+//! The unary calls: each takes its caller and a request message, and returns a response message.
+//!
+//! Both gRPC and REST use them, so the two cannot differ in behaviour or in the required role. Where
+//! REST needs the model, such as a job, it calls the step before the message is made.
+
+pub(crate) mod access;
+pub(crate) mod cluster;
+pub(crate) mod convert;
+pub(crate) mod jobs;
+pub(crate) mod paging;
+mod runs;
+pub(crate) mod transfer;
+pub(crate) mod unary;
+pub(crate) mod watch;
+
+use model::{JobSpec, Role, Selector};
+use node_services::SnapshotStream;
+use node_services::query::{Purged, RunDetail};
+use node_services::{Handle, Refused, Submitted};
+use proto::api::*;
+
+use crate::auth::caller::Caller;
+use crate::calls::runs::filter;
+use crate::reply::refusal::invalid;
+
+/// The limit for requests that give none.
+const LIMIT_DEFAULT: u32 = 100;
+/// The maximum number of runs or elements in one response, so that it fits into a gRPC message.
+const LIMIT_MAX: u32 = 10_000;
+/// The maximum number of ids in one request.
+const IDS_MAX: usize = 100;
+
+/// Implements the calls for one node.
+pub(crate) struct Service {
+    pub(crate) handle: Handle,
+    pub(crate) logins: std::sync::Arc<crate::auth::logins::Logins>,
+}
+
+impl Service {
+    pub(crate) async fn submit(
+        &self,
+        caller: &Caller,
+        request: SubmitRequest,
+    ) -> Result<SubmitResponse, Refused> {
+        caller.require_submitter_or_task("submit a job")?;
+        if let Some(registered) = request.registered {
+            if request.job.is_some() {
+                return Err(invalid("job: cannot be given together with `registered`"));
+            }
+            let started = self.start_job(caller, registered, &request.idempotency_key).await?;
+            return Ok(submit_response(started));
+        }
+        let job = request.job.ok_or_else(|| invalid("job: is missing"))?;
+        self.submit_spec(caller, convert::job(&job).map_err(invalid)?, &request.idempotency_key)
+            .await
+    }
+
+    pub(crate) async fn submit_spec(
+        &self,
+        caller: &Caller,
+        mut job: JobSpec,
+        key: &str,
+    ) -> Result<SubmitResponse, Refused> {
+        caller.require_submitter_or_task("submit a job")?;
+        job.owner = caller.resolve_owner(&job.owner);
+        job.actor = match job.actor.as_str() {
+            "" => caller.resolve_actor(&format!("user:{}", job.owner))?,
+            claimed => caller.resolve_actor(claimed)?,
+        };
+        convert::accept_job(caller, &mut job)?;
+        self.authorize_run(caller, &mut job).await?;
+        let submitted = self.handle_for(caller).submissions().submit(job, key).await?;
+        Ok(submit_response(submitted))
+    }
+
+    pub(crate) async fn cancel(
+        &self,
+        caller: &Caller,
+        request: CancelRequest,
+    ) -> Result<CancelResponse, Refused> {
+        let CancelRequest { ids, reason, actor, force } = request;
+        caller.require_submitter_or_task("cancel a run")?;
+        let cause = caller.cause(&actor, reason)?;
+        let ids = checked_ids(ids)?;
+        self.require_owner_of(caller, &ids, "cancel another user's run").await?;
+        self.require_parent_of(caller, &ids).await?;
+        let handle = self.handle_for(caller);
+        let mut canceled = Vec::new();
+        for id in ids {
+            canceled.push(handle.run_control().cancel(&id, cause.clone(), force).await?);
+        }
+        Ok(CancelResponse { canceled })
+    }
+
+    pub(crate) async fn purge(
+        &self,
+        caller: &Caller,
+        request: PurgeRequest,
+    ) -> Result<PurgeResponse, Refused> {
+        let PurgeRequest { filter, dry_run, reason, actor } = request;
+        caller.require_role(Role::Operator, "purge runs")?;
+        let filter = filter.unwrap_or_default();
+        let what = filter::describe(&filter);
+        let cause = caller.cause(&actor, reason)?;
+        // Without a cause, the purge only counts the runs.
+        let cause = (!dry_run).then_some(cause);
+        let purged =
+            self.handle_for(caller).purges().purge(filter::runs(filter)?, what, cause).await?;
+        let Purged { runs, elements, bytes, kept } = purged;
+        Ok(PurgeResponse { runs, elements, bytes, kept })
+    }
+
+    pub(crate) async fn list_runs(
+        &self,
+        caller: &Caller,
+        request: ListRunsRequest,
+    ) -> Result<ListRunsResponse, Refused> {
+        let ListRunsRequest { all, limit, before, filter } = request;
+        caller.require_role(Role::Viewer, "list runs")?;
+        let filter = filter::runs(filter.unwrap_or_default())?;
+        let page = self.handle.runs().list(&filter, all, before, page_limit(limit)).await?;
+        Ok(ListRunsResponse {
+            runs: page.runs,
+            next_before: page.next.map_or(0, |run| run.0),
+            damaged: page.damaged,
+        })
+    }
+
+    pub(crate) async fn get_run(
+        &self,
+        caller: &Caller,
+        request: GetRunRequest,
+    ) -> Result<GetRunResponse, Refused> {
+        let GetRunRequest { id, limit, states } = request;
+        Ok(convert::detail(self.run_detail(caller, &id, &states, limit).await?))
+    }
+
+    /// A run with its first element. Its job still has the sealed values of its secrets.
+    pub(crate) async fn find_run(&self, caller: &Caller, id: &str) -> Result<RunDetail, Refused> {
+        self.run_detail(caller, id, &[], 1).await
+    }
+
+    async fn run_detail(
+        &self,
+        caller: &Caller,
+        id: &str,
+        states: &[String],
+        limit: u32,
+    ) -> Result<RunDetail, Refused> {
+        caller.require_role(Role::Viewer, "look at a run")?;
+        self.handle.runs().get(id, &filter::states(states)?, page_limit(limit)).await
+    }
+
+    pub(crate) async fn get_server(&self, caller: &Caller) -> Result<GetServerResponse, Refused> {
+        caller.require_role(Role::Viewer, "look at the node")?;
+        // The response is about this node, so it is given even without a leader.
+        Ok(convert::server(&self.handle, &self.handle.state().applied_view()))
+    }
+
+    /// Starts a snapshot of the cluster and returns its stream.
+    pub(crate) async fn take_snapshot(
+        &self,
+        caller: &Caller,
+        request: TakeSnapshotRequest,
+    ) -> Result<SnapshotStream, Refused> {
+        caller.require_role(Role::Admin, "take a snapshot of the cluster")?;
+        self.handle_for(caller).snapshots().take(request.files).await
+    }
+
+    /// Tells the node to shut down; returns how many tasks are still running.
+    pub(crate) async fn shut_down(
+        &self,
+        caller: &Caller,
+        request: DownRequest,
+    ) -> Result<u64, Refused> {
+        let DownRequest { reason, actor } = request;
+        caller.require_role(Role::Operator, "take a node down")?;
+        let cause = caller.cause(&actor, reason)?;
+        // Count before shutting down, because short tasks may end right away.
+        let running = self.handle.running();
+        self.handle_for(caller).down(cause).await;
+        Ok(running)
+    }
+
+    /// Denies changing another owner's runs, unless the caller may change all runs.
+    pub(crate) async fn require_owner_of(
+        &self,
+        caller: &Caller,
+        ids: &[String],
+        what: &str,
+    ) -> Result<(), Refused> {
+        if caller.may_change_all() {
+            return Ok(());
+        }
+        for id in ids {
+            let spec = self.handle.runs().job_spec(id).await?;
+            caller.require_owner(&spec.owner, what)?;
+        }
+        Ok(())
+    }
+
+    /// Denies a task to change any run but the children of its own.
+    async fn require_parent_of(&self, caller: &Caller, ids: &[String]) -> Result<(), Refused> {
+        let run_of = |task: model::Parent| task.attempt.element.run;
+        let Some(own) = caller.parent().map(run_of) else { return Ok(()) };
+        for id in ids {
+            if self.handle.runs().job_spec(id).await?.graph.parent.map(run_of) != Some(own) {
+                return Err(Refused::Forbidden(format!(
+                    "`{id}` is not a child of run {own}, so its tasks cannot cancel it"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// A handle that attributes changes to the caller, for the audit and traces.
+    pub(crate) fn handle_for(&self, caller: &Caller) -> Handle {
+        let token = caller.token.as_deref().unwrap_or_default();
+        self.handle.on_behalf_of(token, &caller.address).within(caller.span)
+    }
+}
+
+/// Checks that the ids are valid and not too many.
+pub(crate) fn checked_ids(ids: Vec<String>) -> Result<Vec<String>, Refused> {
+    if ids.is_empty() || ids.len() > IDS_MAX {
+        return Err(invalid(format!("ids: {} given, 1 to {IDS_MAX} are allowed", ids.len())));
+    }
+    for id in &ids {
+        Selector::parse(id)?;
+    }
+    Ok(ids)
+}
+
+pub(crate) fn page_limit(wanted: u32) -> usize {
+    let wanted = if wanted == 0 { LIMIT_DEFAULT } else { wanted };
+    wanted.min(LIMIT_MAX) as usize
+}
+
+pub(crate) fn submit_response(submitted: Submitted) -> SubmitResponse {
+    let Submitted { run, already_existed, warnings } = submitted;
+    SubmitResponse { run: run.0, repeated: already_existed, warnings }
+}

@@ -1,0 +1,87 @@
+//! The call that runs a command inside of a running task. It exists only in gRPC, which streams in both directions.
+
+use std::pin::Pin;
+use std::time::Duration;
+
+use futures::{Stream, StreamExt};
+use model::Role;
+use node_services::{ExecStreams, Refused};
+use proto::api::exec_request::Kind;
+use proto::api::exec_server::Exec;
+use proto::api::{ExecRequest, ExecStart};
+use proto::job::ExecOutput;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Request, Response, Status, Streaming};
+
+use crate::auth::caller::Caller;
+use crate::calls::Service;
+use crate::calls::unary::unpack;
+use crate::reply::refusal;
+
+/// How long a client may take to say what it wants.
+const START_TIMEOUT: Duration = Duration::from_secs(30);
+
+impl Service {
+    async fn start_exec(
+        &self,
+        caller: &Caller,
+        ExecStart { id, command, actor }: ExecStart,
+    ) -> Result<ExecStreams, Refused> {
+        let (what, command) = ("run a command inside of a task", command.unwrap_or_default());
+        if let Some(own) = caller.task.filter(|_| caller.is_member || caller.is_slurm_job) {
+            // It learns nothing about other runs, not even whether they exist.
+            if model::Selector::parse(&id)?.run != model::RunSelector::Id(own.attempt.element.run) {
+                return Err(Refused::Forbidden(format!("`{id}` is not a member of the same gang")));
+            }
+            let cause = caller.cause("", String::new())?;
+            return self.handle_for(caller).execs().start(&id, command, Some(own), cause).await;
+        }
+        caller.require_role(Role::Submitter, what)?;
+        if !caller.allow_exec {
+            let hint = "an admin creates one that may with `windlass token create --allow-exec`";
+            return Err(Refused::Forbidden(format!("this token may not {what}\nhint: {hint}")));
+        }
+        // A name or `last` could mean another run a moment later.
+        let (spec, id) = self.handle.runs().pinned(&id).await?;
+        caller.require_owner(&spec.owner, "run a command inside of another user's task")?;
+        if caller.token.is_some() {
+            caller.require_run_as(&spec.run_as, &format!("run `{id}`"))?;
+        }
+        let cause = caller.cause(&actor, String::new())?;
+        self.handle_for(caller).execs().start(&id, command, None, cause).await
+    }
+}
+
+#[tonic::async_trait]
+impl Exec for Service {
+    type ExecStream = Pin<Box<dyn Stream<Item = Result<ExecOutput, Status>> + Send>>;
+
+    async fn exec(
+        &self,
+        request: Request<Streaming<ExecRequest>>,
+    ) -> Result<Response<Self::ExecStream>, Status> {
+        let (caller, mut requests) = unpack(request)?;
+        let Ok(Some(Ok(ExecRequest { kind: Some(Kind::Start(start)) }))) =
+            tokio::time::timeout(START_TIMEOUT, requests.next()).await
+        else {
+            return Err(Status::invalid_argument("the first message must be `start`"));
+        };
+        let ExecStreams { input, output } =
+            self.start_exec(&caller, start).await.map_err(|refused| refusal::status(&refused))?;
+        tokio::spawn(async move {
+            let pass = async {
+                while let Some(Ok(ExecRequest { kind: Some(Kind::Input(message)) })) =
+                    requests.next().await
+                {
+                    let _ = input.send(message).await;
+                }
+            };
+            // A client that has sent everything still waits for the output.
+            tokio::select! {
+                () = pass => input.closed().await,
+                () = input.closed() => {}
+            }
+        });
+        Ok(Response::new(Box::pin(ReceiverStream::new(output).map(Ok))))
+    }
+}

@@ -1,0 +1,56 @@
+//! The calls for graphs: showing one, and approving a task.
+
+use model::{Role, TaskPosition, TaskState};
+use node_services::Refused;
+use node_services::query::RunGraph;
+use proto::api::*;
+
+use crate::auth::caller::Caller;
+use crate::calls::Service;
+use crate::calls::convert;
+
+impl Service {
+    pub(crate) async fn get_graph(
+        &self,
+        caller: &Caller,
+        request: GetGraphRequest,
+    ) -> Result<GetGraphResponse, Refused> {
+        caller.require_role(Role::Viewer, "look at a run")?;
+        let runs = self.handle.runs().graph(&request.id).await?;
+        Ok(GetGraphResponse { runs: runs.into_iter().map(graph).collect() })
+    }
+
+    pub(crate) async fn approve(
+        &self,
+        caller: &Caller,
+        request: ApproveRequest,
+    ) -> Result<ApproveResponse, Refused> {
+        let ApproveRequest { id, reason, actor } = request;
+        caller.require_role(Role::Submitter, "approve a task")?;
+        let cause = caller.cause(&actor, reason)?;
+        self.require_owner_of(
+            caller,
+            std::slice::from_ref(&id),
+            "approve a task of another user's run",
+        )
+        .await?;
+        let (run, task) = self.handle_for(caller).run_control().approve(&id, cause).await?;
+        Ok(ApproveResponse { run: run.0, task })
+    }
+}
+
+fn graph(graph: RunGraph) -> GraphOfRun {
+    let RunGraph { summary, spec, counts, awaiting_approval, children } = graph;
+    let task = |((task, counts), position): ((&model::TaskSpec, _), TaskPosition)| GraphTask {
+        status: Some(convert::task(task, counts)),
+        state: TaskState::overall(counts.keys().copied()).to_string(),
+        graph: task.graph.get().map(Into::into),
+        awaits_approval: awaiting_approval.binary_search(&position).is_ok(),
+    };
+    GraphOfRun {
+        run: Some(summary),
+        graph: spec.graph.get().map(Into::into),
+        tasks: spec.tasks.iter().zip(&counts).zip(0..).map(task).collect(),
+        children,
+    }
+}

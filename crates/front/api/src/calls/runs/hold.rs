@@ -1,0 +1,64 @@
+//! The calls that hold runs, release them and change their priority.
+
+use model::Role;
+use node_services::Refused;
+use proto::api::*;
+
+use crate::auth::caller::Caller;
+use crate::calls::{Service, checked_ids};
+
+impl Service {
+    pub(crate) async fn hold_runs(
+        &self,
+        caller: &Caller,
+        request: HoldRunsRequest,
+    ) -> Result<HoldRunsResponse, Refused> {
+        let HoldRunsRequest { ids, reason, actor } = request;
+        caller.require_submitter_or_slurm_job("hold a run")?;
+        let cause = caller.cause(&actor, reason)?;
+        let ids = checked_ids(ids)?;
+        self.require_owner_of(caller, &ids, "hold another user's run").await?;
+        let handle = self.handle_for(caller);
+        let mut held = Vec::new();
+        for id in ids {
+            held.push(handle.run_control().hold(&id, cause.clone()).await?);
+        }
+        Ok(HoldRunsResponse { held })
+    }
+
+    pub(crate) async fn release_runs(
+        &self,
+        caller: &Caller,
+        request: ReleaseRunsRequest,
+    ) -> Result<ReleaseRunsResponse, Refused> {
+        let ReleaseRunsRequest { ids, reason, actor } = request;
+        caller.require_submitter_or_slurm_job("release a run")?;
+        let cause = caller.cause(&actor, reason)?;
+        let ids = checked_ids(ids)?;
+        self.require_owner_of(caller, &ids, "release another user's run").await?;
+        let handle = self.handle_for(caller);
+        let mut released = Vec::new();
+        for id in ids {
+            released.push(handle.run_control().release(&id, cause.clone()).await?);
+        }
+        Ok(ReleaseRunsResponse { released })
+    }
+
+    pub(crate) async fn set_priority(
+        &self,
+        caller: &Caller,
+        request: SetPriorityRequest,
+    ) -> Result<SetPriorityResponse, Refused> {
+        let SetPriorityRequest { ids, priority, reason, actor } = request;
+        caller.require_role(Role::Submitter, "change the priority of a run")?;
+        let cause = caller.cause(&actor, reason)?;
+        let ids = checked_ids(ids)?;
+        self.require_owner_of(caller, &ids, "change the priority of another user's run").await?;
+        let handle = self.handle_for(caller);
+        let mut runs = Vec::new();
+        for id in ids {
+            runs.push(handle.run_control().set_priority(&id, priority, cause.clone()).await?.0);
+        }
+        Ok(SetPriorityResponse { runs })
+    }
+}

@@ -1,0 +1,10 @@
+//! The calls that look at a run or change it.
+
+mod exec;
+pub(crate) mod filter;
+mod graph;
+mod hold;
+mod moves;
+mod rerun;
+mod signals;
+mod slurm;

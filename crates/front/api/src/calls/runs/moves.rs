@@ -1,0 +1,24 @@
+//! The call that moves elements to another node.
+
+use model::Role;
+use node_services::Refused;
+use proto::api::{MoveElementsRequest, MoveElementsResponse};
+
+use crate::auth::caller::Caller;
+use crate::calls::Service;
+
+impl Service {
+    pub(crate) async fn move_elements(
+        &self,
+        caller: &Caller,
+        request: MoveElementsRequest,
+    ) -> Result<MoveElementsResponse, Refused> {
+        let MoveElementsRequest { id, to, reason, actor } = request;
+        caller.require_role(Role::Submitter, "move a task")?;
+        let cause = caller.cause(&actor, reason)?;
+        let ids = std::slice::from_ref(&id);
+        self.require_owner_of(caller, ids, "move a task of another user's run").await?;
+        let to = Some(to.as_str()).filter(|to| !to.is_empty());
+        self.handle_for(caller).run_control().move_elements(&id, to, cause).await
+    }
+}

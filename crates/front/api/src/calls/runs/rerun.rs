@@ -1,0 +1,118 @@
+//! The call that repeats a run, with the same job or with a corrected one.
+
+use model::{JobId, JobSpec, Role, Source, TaskFiles, Upload};
+use node_services::Refused;
+use node_services::rerun::Changes;
+use proto::api::{RerunRequest, SubmitResponse};
+use proto::job::Variable;
+
+use crate::auth::caller::Caller;
+use crate::calls::convert;
+use crate::calls::runs::filter;
+use crate::calls::{Service, submit_response};
+use crate::reply::refusal::invalid;
+
+impl Service {
+    pub(crate) async fn rerun(
+        &self,
+        caller: &Caller,
+        request: RerunRequest,
+    ) -> Result<SubmitResponse, Refused> {
+        caller.require_role(Role::Submitter, "rerun a run")?;
+        let actor = caller.resolve_actor(&request.actor)?;
+        let states = filter::rerun_states(request.failed, &request.states)?;
+        // A name or `last` may refer to another run by the time it is repeated.
+        let (old, id) = self.handle.runs().pinned(&request.id).await?;
+        caller.require_owner(&old.owner, "rerun another user's run")?;
+        let mut job = match (&request.job, request.latest || !request.params.is_empty()) {
+            (Some(_), true) => {
+                return Err(invalid("job: cannot be combined with `latest` or `params`"));
+            }
+            (Some(job), false) => Some(self.sent_job(caller, &old, job).await?),
+            (None, true) => {
+                Some(self.other_instance(caller, &old, request.latest, request.params).await?)
+            }
+            (None, false) => {
+                caller.require_rights_of(&old, &format!("run `{}`", request.id))?;
+                None
+            }
+        };
+        let has_new_files = request.job.is_some() || !request.uploads.is_empty();
+        if !request.uploads.is_empty() {
+            let files = proto::job::Files { uploads: request.uploads, ..Default::default() };
+            let uploads = TaskFiles::try_from(files).map_err(invalid)?.uploads;
+            replace_uploads(job.get_or_insert_with(|| JobSpec::clone(&old)), uploads)?;
+        }
+        if let Some(faults) = job.as_ref().map(JobSpec::faults).filter(|faults| !faults.is_empty())
+        {
+            return Err(Refused::InvalidJob(faults));
+        }
+        let memory_bytes = Some(request.memory_bytes).filter(|bytes| *bytes > 0);
+        let (handle, changes) =
+            (self.handle_for(caller), Changes { job, has_new_files, memory_bytes });
+        let key = &request.idempotency_key;
+        handle.reruns().rerun(&id, &states, changes, actor, key).await.map(submit_response)
+    }
+
+    /// A job that the caller has sent, for the owner of the old run.
+    async fn sent_job(
+        &self,
+        caller: &Caller,
+        old: &JobSpec,
+        job: &[u8],
+    ) -> Result<JobSpec, Refused> {
+        let mut job = JobSpec { owner: old.owner.clone(), ..convert::job(job).map_err(invalid)? };
+        // A job that names no user must not get more rights because somebody else sends it.
+        if job.run_as.is_empty() {
+            job.run_as.clone_from(&old.run_as);
+        }
+        convert::accept_job(caller, &mut job)?;
+        self.authorize_run(caller, &mut job).await.map(|()| job)
+    }
+
+    /// The registered job of a run, for the same tick and with the same parameters unless others are given.
+    async fn other_instance(
+        &self,
+        caller: &Caller,
+        old: &JobSpec,
+        is_latest: bool,
+        given: Vec<Variable>,
+    ) -> Result<JobSpec, Refused> {
+        let Some(source) = old.source.as_deref() else {
+            return Err(invalid(
+                "the run is not of a registered job, so it has no versions and parameters\nhint: `--file FILE` takes a job file, also with `--param`",
+            ));
+        };
+        let id = JobId::new(&old.namespace, &old.name);
+        let found = self.handle.jobs().find(&id, (!is_latest).then_some(source.version)).await?;
+        let mut params = found.definition.params_in(old);
+        params.retain(|(name, _)| given.iter().all(|one| one.name != *name));
+        params.extend(given.into_iter().map(|one| (one.name, one.value)));
+        let at_ms = if source.tick_ms > 0 { source.tick_ms } else { system::now_ms() };
+        let mut job = self.instance(caller, &found, &params, at_ms).await?;
+        job.source = Some(Box::new(Source { version: found.version.number, ..source.clone() }));
+        Ok(JobSpec { owner: old.owner.clone(), ..job })
+    }
+}
+
+/// Gives each upload its new content, in all tasks that have it.
+fn replace_uploads(job: &mut JobSpec, uploads: Vec<Upload>) -> Result<(), Refused> {
+    let place = |upload: &Upload| Upload::parts(&upload.path).ok().map(|(_, to)| to);
+    for new in uploads.iter().take(TaskFiles::ENTRIES_MAX) {
+        let with_files = job.tasks.iter_mut().filter(|task| !task.files.uploads.is_empty());
+        let all = with_files.flat_map(|task| &mut task.files.uploads);
+        let (same, others): (Vec<_>, Vec<_>) = all.partition(|old| place(old) == place(new));
+        if same.is_empty() {
+            let mut paths =
+                Vec::from_iter(others.iter().take(5).map(|old| format!("`{}`", old.path)));
+            paths.dedup();
+            let has = if paths.is_empty() { "none".to_owned() } else { paths.join(", ") };
+            return Err(invalid(format!("the run has no upload `{}`; it has {has}", new.path)));
+        }
+        same.into_iter().for_each(|old| old.clone_from(new));
+    }
+    match uploads.len() {
+        ..=TaskFiles::ENTRIES_MAX => Ok(()),
+        _ => Err(invalid("uploads: there are more than 1,000")),
+    }
+}

@@ -1,0 +1,45 @@
+//! The calls that send a signal to elements, and that requeue them.
+
+use node_services::Refused;
+use proto::api::{
+    RequeueElementsRequest, RequeueElementsResponse, SignalElementsRequest, SignalElementsResponse,
+};
+
+use crate::auth::caller::Caller;
+use crate::calls::Service;
+use crate::reply::refusal::invalid;
+
+impl Service {
+    pub(crate) async fn signal_elements(
+        &self,
+        caller: &Caller,
+        request: SignalElementsRequest,
+    ) -> Result<SignalElementsResponse, Refused> {
+        let SignalElementsRequest { id, signal, to, reason, actor } = request;
+        let to = proto::job::SignalTarget::try_from(to)
+            .map_err(|_| invalid("to: is none of ALL, MAIN, STEPS"))?;
+        let (id, cause) = (self.own(caller, &id, "signal").await?, caller.cause(&actor, reason)?);
+        let (run, signaled) =
+            self.handle_for(caller).run_control().signal(&id, (signal, to.into()), cause).await?;
+        Ok(SignalElementsResponse { run: run.0, signaled })
+    }
+
+    pub(crate) async fn requeue_elements(
+        &self,
+        caller: &Caller,
+        request: RequeueElementsRequest,
+    ) -> Result<RequeueElementsResponse, Refused> {
+        let RequeueElementsRequest { id, reason, actor } = request;
+        let (id, cause) = (self.own(caller, &id, "requeue").await?, caller.cause(&actor, reason)?);
+        let (run, requeued) = self.handle_for(caller).run_control().requeue(&id, cause).await?;
+        Ok(RequeueElementsResponse { run: run.0, requeued })
+    }
+
+    /// The id with the number of its run, if the caller may change that run.
+    async fn own(&self, caller: &Caller, id: &str, verb: &str) -> Result<String, Refused> {
+        caller.require_submitter_or_slurm_job(&format!("{verb} a task"))?;
+        let (spec, id) = self.handle.runs().pinned(id).await?;
+        caller.require_owner(&spec.owner, &format!("{verb} a task of another user's run"))?;
+        Ok(id)
+    }
+}

@@ -1,0 +1,145 @@
+//! The calls for files and artifacts, and the gRPC service `windlass.v1.Files`.
+
+use files::Entry;
+use model::{Artifacts, Missing, Role};
+use node_services::Refused;
+use node_services::query::ElementStatus;
+use proto::api::files_server::Files;
+use proto::api::*;
+use tonic::{Request, Response, Status};
+
+use crate::auth::caller::Caller;
+use crate::calls::Service;
+use crate::calls::unary::{respond, unpack};
+
+/// The most elements, and the most files, of one list.
+const ELEMENTS_MAX: usize = 100_000;
+const FILES_MAX: u64 = 200_000;
+/// Elements that are looked up at once.
+const PAGE: usize = 10_000;
+
+type Answer<T> = Result<Response<T>, Status>;
+
+/// The artifacts of an element, and what was left out of them.
+fn last_artifacts(element: &ElementStatus) -> Option<(Artifacts, String)> {
+    let results = &element.attempts.last()?.outcome.as_ref()?.results;
+    Some((results.artifacts?, results.left_out.clone()))
+}
+
+impl Service {
+    pub(crate) async fn list_artifacts(
+        &self,
+        caller: &Caller,
+        request: ListArtifactsRequest,
+    ) -> Result<ListArtifactsResponse, Refused> {
+        caller.require_role(Role::Viewer, "look at artifacts")?;
+        let too_many = |what: &str| {
+            Refused::Invalid(format!(
+                "`{}` has more than {what}\nhint: select some elements, as in `812[1-1000]`",
+                request.id
+            ))
+        };
+        let (mut elements, mut after, mut seen, mut files) = (Vec::new(), None, 0, 0);
+        loop {
+            let page = self.handle.runs().elements(&request.id, &[], after, PAGE).await?;
+            seen += page.elements.len();
+            if seen > ELEMENTS_MAX {
+                return Err(too_many("100,000 elements"));
+            }
+            for element in page.elements {
+                let Some((artifacts, left_out)) = last_artifacts(&element) else { continue };
+                let index = element.id.ends_with(']').then_some(element.element.index);
+                let (id, task) = (element.id, element.task);
+                let mut listed = ElementArtifacts {
+                    id,
+                    task,
+                    index,
+                    artifacts: Some(artifacts.into()),
+                    left_out,
+                    ..Default::default()
+                };
+                if request.with_files {
+                    files = artifacts.files.saturating_add(files);
+                    if files > FILES_MAX {
+                        return Err(too_many("200,000 files"));
+                    }
+                    match self.handle.files().tree(artifacts.tree).await {
+                        Err(Refused::NotFound(..)) => listed.is_gone = true,
+                        tree => listed.files = tree?.entries().filter_map(file).collect(),
+                    }
+                }
+                elements.push(listed);
+            }
+            after = page.resume_after;
+            if after.is_none() {
+                return Ok(ListArtifactsResponse { elements });
+            }
+        }
+    }
+
+    /// The artifacts of the single element that `id` selects.
+    pub(crate) async fn artifacts_of(
+        &self,
+        caller: &Caller,
+        id: &str,
+    ) -> Result<Artifacts, Refused> {
+        caller.require_role(Role::Viewer, "read artifacts")?;
+        match &self.handle.runs().elements(id, &[], None, 2).await?.elements[..] {
+            [one] => last_artifacts(one).map(|(artifacts, _)| artifacts).ok_or_else(|| {
+                Refused::NotFound(Missing::File, format!("`{}` has left no artifacts", one.id))
+            }),
+            _ => Err(Refused::Invalid(format!(
+                "`{id}` is not a single element\nhint: select one, as in `main[3]`"
+            ))),
+        }
+    }
+}
+
+fn file((path, entry): (&[u8], &Entry)) -> Option<ArtifactFile> {
+    let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
+    let (bytes, link) = match entry {
+        Entry::Dir => return None,
+        Entry::File { bytes, .. } => (*bytes, String::new()),
+        Entry::Link(target) => (0, text(target)),
+    };
+    Some(ArtifactFile { path: text(path), bytes, link })
+}
+
+#[tonic::async_trait]
+impl Files for Service {
+    async fn find_missing_chunks(&self, request: Request<ChunkHashes>) -> Answer<ChunkHashes> {
+        let (caller, request) = unpack(request)?;
+        let missing = async {
+            caller.require_submitter_or_task("upload files")?;
+            let missing = self.handle.files().missing(request.hashes).await?;
+            Ok(ChunkHashes { hashes: missing.into_iter().map(Vec::from).collect() })
+        };
+        respond(missing.await)
+    }
+
+    async fn put_chunks(&self, request: Request<Chunks>) -> Answer<PutChunksResponse> {
+        let (caller, request) = unpack(request)?;
+        let put = async {
+            caller.require_submitter_or_task("upload files")?;
+            self.handle.files().put(request.chunks).await
+        };
+        respond(put.await.map(|()| PutChunksResponse {}))
+    }
+
+    async fn list_artifacts(
+        &self,
+        request: Request<ListArtifactsRequest>,
+    ) -> Answer<ListArtifactsResponse> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::list_artifacts(self, &caller, request).await)
+    }
+
+    async fn read_artifacts(&self, request: Request<ReadArtifactsRequest>) -> Answer<Chunks> {
+        let (caller, request) = unpack(request)?;
+        let read = async {
+            let artifacts = self.artifacts_of(&caller, &request.id).await?;
+            Ok(Chunks { chunks: self.handle.files().read(artifacts, request.hashes).await? })
+        };
+        respond(read.await)
+    }
+}

@@ -1,0 +1,123 @@
+//! Sends output of a node to a client.
+
+use std::collections::BTreeMap;
+
+use model::Attempt;
+use node_services::{Chunk, Logs, Refused, Streams};
+use proto::api::OutputChunk;
+use proto::api::logs_request::Streams as Wanted;
+use tonic::Status;
+
+use crate::calls::transfer::tail::{LineCounter, LineSkipper};
+use crate::reply::refusal::{invalid, status};
+use crate::reply::streams::ResponseSender;
+
+/// Parses the requested streams.
+pub(crate) fn streams(wanted: i32) -> Result<Streams, Refused> {
+    match Wanted::try_from(wanted) {
+        Ok(Wanted::Both) => Ok(Streams::Both),
+        Ok(Wanted::Stdout) => Ok(Streams::Stdout),
+        Ok(Wanted::Stderr) => Ok(Streams::Stderr),
+        Err(_) => Err(invalid(format!("streams: {wanted} is none of BOTH, STDOUT, STDERR"))),
+    }
+}
+
+/// Whether a chunk was written at this time or later, in Unix milliseconds.
+pub(crate) fn is_since(chunk: &OutputChunk, since_ms: u64) -> bool {
+    chunk.time_us >= since_ms.saturating_mul(1_000)
+}
+
+/// Finds where the last lines of `logs` begin that were written since then.
+pub(crate) async fn skip_to_last(
+    mut logs: Logs,
+    since_ms: u64,
+    lines: u32,
+) -> Result<LineSkipper, Status> {
+    let (mut counter, mut offsets) = (LineCounter::default(), Offsets::default());
+    while let Some(chunk) = logs.next().await {
+        let chunk = offsets.message(&logs, chunk.map_err(|refused| status(&refused))?);
+        if is_since(&chunk, since_ms) {
+            counter.add(&chunk.data);
+        }
+    }
+    Ok(counter.skip_to_last(lines))
+}
+
+/// Sends what of `logs` was written since then, without the lines to skip; `wrap` makes a message of
+/// each chunk.
+pub(crate) async fn forward<T>(
+    mut logs: Logs,
+    since_ms: u64,
+    mut skipper: LineSkipper,
+    responses: ResponseSender<T>,
+    wrap: impl Fn(OutputChunk) -> T + Send,
+) -> Result<(), Status> {
+    let mut offsets = Offsets::default();
+    while let Some(chunk) = logs.next_with_permit().await {
+        let (chunk, waiting) = chunk.map_err(|refused| status(&refused))?;
+        let chunk = offsets.message(&logs, chunk);
+        let new = Some(chunk).filter(|chunk| is_since(chunk, since_ms));
+        if let Some(chunk) = new.and_then(|chunk| skipper.rest(chunk)) {
+            responses.send_holding(wrap(chunk), waiting).await?;
+        }
+    }
+    Ok(())
+}
+
+/// How much of each stream this call has sent.
+#[derive(Default)]
+pub(crate) struct Offsets(BTreeMap<(Attempt, u8), u64>);
+
+impl Offsets {
+    /// The message for the next chunk of `logs`.
+    pub(crate) fn message(&mut self, logs: &Logs, chunk: Chunk) -> OutputChunk {
+        let element = chunk.attempt.element;
+        OutputChunk {
+            task: element.task,
+            task_name: logs.task_name(element.task).to_owned(),
+            index: element.index,
+            attempt: chunk.attempt.number,
+            stream: u32::from(chunk.stream),
+            time_us: chunk.time_us,
+            offset: self.advance(&chunk),
+            data: chunk.data,
+            many: logs.is_many(),
+            without_index: logs.omits_index(element.task),
+        }
+    }
+
+    /// The offset of the chunk in its stream.
+    fn advance(&mut self, chunk: &Chunk) -> u64 {
+        let sent = self.0.entry((chunk.attempt, chunk.stream)).or_default();
+        let offset = *sent;
+        *sent += chunk.data.len() as u64;
+        offset
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::{Element, RunId};
+
+    use super::*;
+
+    #[test]
+    fn every_stream_of_every_attempt_has_its_own_offset() {
+        let mut offsets = Offsets::default();
+        let mut check = |number, stream, data: &str, offset| {
+            let attempt = Attempt { element: Element { run: RunId(1), task: 0, index: 0 }, number };
+            let chunk = Chunk { attempt, stream, time_us: 0, data: data.into() };
+            assert_eq!(offsets.advance(&chunk), offset, "{number} {stream} {data}");
+        };
+        check(1, 1, "abc", 0);
+        check(1, 2, "x", 0);
+        check(1, 1, "d", 3);
+        check(2, 1, "e", 0);
+        check(1, 1, "f", 4);
+    }
+
+    #[test]
+    fn an_unknown_stream_is_refused() {
+        assert!(streams(3).is_err_and(|refused| refused.to_string().contains("BOTH")));
+    }
+}

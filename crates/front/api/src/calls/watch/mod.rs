@@ -1,0 +1,178 @@
+//! The calls that explain and report changes: why, events, and the list of elements.
+
+mod convert;
+
+pub(crate) use convert::event;
+use model::{Role, Selector, TaskState};
+use node_services::Refused;
+use node_services::events::{EventFilter, EventKind, EventStream};
+use node_services::query::ElementPosition;
+use proto::api;
+use tonic::Status;
+
+use crate::auth::caller::Caller;
+use crate::calls::Service;
+use crate::calls::convert as converted;
+use crate::calls::runs::filter;
+use crate::reply::refusal::{invalid, status};
+use crate::reply::streams::ResponseSender;
+
+/// Runs, kinds or labels in one filter.
+const FILTER_ITEMS_MAX: usize = 100;
+/// Events in one message. Each can contain hundreds of ranges, twice, and clients accept 4 MiB.
+const EVENTS_MAX: usize = 250;
+/// Elements on one page.
+const ELEMENTS_MAX: u32 = 10_000;
+/// The default page size.
+const ELEMENTS_DEFAULT: u32 = 100;
+
+impl Service {
+    pub(crate) async fn why(
+        &self,
+        caller: &Caller,
+        request: api::WhyRequest,
+    ) -> Result<api::WhyResponse, Refused> {
+        caller.require_role(Role::Viewer, "ask why")?;
+        let groups = self.handle.runs().why(&request.id).await?;
+        Ok(api::WhyResponse { groups: groups.into_iter().map(convert::why).collect() })
+    }
+
+    pub(crate) async fn list_elements(
+        &self,
+        caller: &Caller,
+        request: api::ListElementsRequest,
+    ) -> Result<api::ListElementsResponse, Refused> {
+        let api::ListElementsRequest { id, limit, states, after } = request;
+        caller.require_role(Role::Viewer, "list elements")?;
+        let states = filter::states(&states)?;
+        let after =
+            match after.as_str() {
+                "" => None,
+                text => Some(parse_position(text).ok_or_else(|| {
+                    invalid(format!("after: `{text}` is not the `next` of a page"))
+                })?),
+            };
+        let limit = if limit == 0 { ELEMENTS_DEFAULT } else { limit.min(ELEMENTS_MAX) };
+        let page = self.handle.runs().elements(&id, &states, after, limit as usize).await?;
+        Ok(api::ListElementsResponse {
+            elements: page.elements.into_iter().map(converted::element).collect(),
+            next: page
+                .resume_after
+                .map(|at| format!("{}.{}", at.task, at.ordinal))
+                .unwrap_or_default(),
+        })
+    }
+
+    /// A page of the elements of all runs.
+    pub(crate) async fn find_elements(
+        &self,
+        caller: &Caller,
+        request: api::FindElementsRequest,
+    ) -> Result<api::ListElementsResponse, Refused> {
+        let api::FindElementsRequest { states, all, node, limit, after } = request;
+        caller.require_role(Role::Viewer, "list elements")?;
+        let mut states = filter::states(&states)?;
+        if states.is_empty() {
+            states.extend(TaskState::ALL.into_iter().filter(|state| all || !state.is_final()));
+        }
+        let cursor = (!after.is_empty()).then(|| after.parse()).transpose();
+        let cursor = cursor.map_err(|()| {
+            invalid(format!(
+                "`{after}` is not the cursor of a page\nhint: omit it for the first page"
+            ))
+        })?;
+        let limit = if limit == 0 { ELEMENTS_DEFAULT } else { limit.min(ELEMENTS_MAX) };
+        let node = Some(node.as_str()).filter(|node| !node.is_empty());
+        let page = self.handle.runs().find_elements(states, node, cursor, limit as usize).await?;
+        Ok(api::ListElementsResponse {
+            elements: page.elements.into_iter().map(converted::element).collect(),
+            next: page.next.map(|cursor| cursor.to_string()).unwrap_or_default(),
+        })
+    }
+
+    /// The events that match a request.
+    pub(crate) async fn events(
+        &self,
+        caller: &Caller,
+        request: &api::EventsRequest,
+    ) -> Result<EventStream, Refused> {
+        caller.require_role(Role::Viewer, "watch events")?;
+        let wanted = request.filter.clone().unwrap_or_default();
+        let filter = self.event_filter(wanted).await?;
+        let events = self.handle.activity().events(filter, request.after).await?;
+        match request.kept && request.after.is_none() {
+            // Done last, just before reading: while this call waited, old events may have been
+            // dropped.
+            true => Ok(events.from_oldest()),
+            false => Ok(events),
+        }
+    }
+
+    async fn event_filter(&self, wanted: api::EventFilter) -> Result<EventFilter, Refused> {
+        let api::EventFilter { runs: ids, kinds, node, states, name, labels } = wanted;
+        for (field, count) in
+            [("runs", ids.len()), ("kinds", kinds.len()), ("labels", labels.len())]
+        {
+            if count > FILTER_ITEMS_MAX {
+                return Err(invalid(format!("{field}: at most {FILTER_ITEMS_MAX} are allowed")));
+            }
+        }
+        let mut runs = Vec::new();
+        for id in &ids {
+            // A numeric id need not exist: the run may come later, or be deleted already.
+            runs.push(match Selector::parse(id)?.run {
+                model::selector::RunSelector::Id(run) => run,
+                _ => self.handle.runs().run_id(id).await?,
+            });
+        }
+        let kind = |name: &String| {
+            name.parse::<EventKind>()
+                .map_err(|()| invalid(format!("kinds: `{name}` is no kind such as `run_ended`")))
+        };
+        let text = |text: String| (!text.is_empty()).then_some(text);
+        Ok(EventFilter {
+            runs,
+            kinds: kinds.iter().map(kind).collect::<Result<_, _>>()?,
+            node: text(node),
+            states: filter::states(&states)?,
+            name: text(name),
+            labels: labels.into_iter().map(|label| (label.name, label.value)).collect(),
+        })
+    }
+}
+
+/// Sends events as they happen or, without `follow`, only the existing ones.
+pub(crate) async fn forward(
+    mut events: EventStream,
+    follow: bool,
+    responses: ResponseSender<api::EventBatch>,
+) -> Result<(), Status> {
+    loop {
+        let before = events.resume_index();
+        let batch = match follow {
+            true => Some(events.next().await),
+            false => events.next_backlog().map(Ok),
+        };
+        let Some(batch) = batch else {
+            let index = events.resume_index();
+            return responses.send(api::EventBatch { index, events: Vec::new() }).await;
+        };
+        let batch = batch.map_err(|refused| status(&refused))?;
+        let mut parts = batch.events.chunks(EVENTS_MAX).peekable();
+        if parts.peek().is_none() {
+            responses.send(api::EventBatch { index: batch.index, events: Vec::new() }).await?;
+        }
+        while let Some(part) = parts.next() {
+            // Only the last part of a journal index carries it: a client must not resume in the
+            // middle.
+            let index = if parts.peek().is_none() { batch.index } else { before };
+            let events = part.iter().map(convert::event).collect();
+            responses.send(api::EventBatch { index, events }).await?;
+        }
+    }
+}
+
+fn parse_position(text: &str) -> Option<ElementPosition> {
+    let (task, ordinal) = text.split_once('.')?;
+    Some(ElementPosition { task: task.parse().ok()?, ordinal: ordinal.parse().ok()? })
+}

@@ -1,0 +1,288 @@
+//! Accepts connections, up to a limit, and secures them if TLS is configured.
+//!
+//! Further connections wait in the kernel's queue. A failing `accept`, for example for lack of file
+//! descriptors, is logged and retried; it never stops the server. A connection that shows no valid
+//! token in time is closed, so that clients cannot exhaust the limit with idle connections.
+
+use std::future::Future;
+use std::io;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use futures::{Stream, StreamExt};
+use prometheus_client::metrics::gauge::Gauge;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, Sleep};
+use tonic::transport::server::Connected;
+
+use crate::metrics::InFlight;
+use crate::tls::{self, OptionalTls};
+
+/// The module for `--log`.
+const LOG_TARGET: &str = "api::listener";
+
+/// Concurrent connections. Each costs a few file descriptors and at most some 100 KiB.
+const CONNECTIONS_MAX: usize = 1024;
+/// Concurrent handshakes: fewer than connections, so that abandoned ones cannot use up the limit.
+const HANDSHAKES_MAX: usize = 256;
+/// How long a client may take to send its first byte.
+const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a client may take to send a valid token.
+const TOKEN_TIMEOUT: Duration = Duration::from_secs(30);
+/// How often to check whether another node has finished verifying a token.
+const REMOTE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The pause after a failed `accept`.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// An accepted connection, which counts towards the limit.
+pub(crate) struct Connection {
+    stream: tls::Stream,
+    peer: ConnectionInfo,
+    begun: Instant,
+    has_received: bool,
+    /// When the connection is closed unless a valid token arrives.
+    deadline: Option<Pin<Box<Sleep>>>,
+    _permit: OwnedSemaphorePermit,
+    _counted: InFlight,
+}
+
+/// Data about the connection that is attached to each of its requests.
+#[derive(Clone, Debug)]
+pub(crate) struct ConnectionInfo {
+    pub(crate) addr: Option<SocketAddr>,
+    authenticated: Arc<AtomicBool>,
+    /// Requests whose token is being verified by another node.
+    remote_checks: Arc<AtomicUsize>,
+}
+
+/// Another node verifies a token until this is dropped.
+pub(crate) struct RemoteCheck(Arc<AtomicUsize>);
+
+impl Drop for RemoteCheck {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl ConnectionInfo {
+    /// Keeps the connection open while another node verifies a token, which may take as long as its
+    /// response.
+    pub(crate) fn begin_remote_check(&self) -> RemoteCheck {
+        self.remote_checks.fetch_add(1, Ordering::Relaxed);
+        RemoteCheck(self.remote_checks.clone())
+    }
+
+    /// Keeps the connection open: one of its requests had a valid token.
+    pub(crate) fn set_authenticated(&self) {
+        self.authenticated.store(true, Ordering::Relaxed);
+    }
+}
+
+/// The stream of accepted connections, which never ends.
+pub(crate) fn connections(
+    listener: TcpListener,
+    optional_tls: OptionalTls,
+    open: Gauge,
+) -> impl Stream<Item = io::Result<Connection>> {
+    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let accepted = futures::stream::unfold((listener, permits), |(listener, permits)| async move {
+        let permit = Arc::clone(&permits).acquire_owned().await.ok()?;
+        let stream = accept(&listener).await;
+        Some(((stream, permit), (listener, permits)))
+    });
+    let secured = accepted.map(move |(stream, permit)| {
+        let (optional_tls, counted) = (optional_tls.clone(), InFlight::new(&open));
+        async move {
+            let from = stream.peer_addr().ok();
+            match optional_tls.secure(stream).await {
+                Ok(stream) => Some(Ok(Connection::new(stream, permit, counted))),
+                // Logged at debug level only, since any client can cause it as often as it likes.
+                Err(error) => {
+                    tracing::debug!(target: LOG_TARGET, ?from, %error, "a connection is not secured");
+                    None
+                }
+            }
+        }
+    });
+    secured.buffer_unordered(HANDSHAKES_MAX).filter_map(std::future::ready)
+}
+
+async fn accept(listener: &TcpListener) -> TcpStream {
+    loop {
+        let accepted = match listener.accept().await {
+            // Small responses must not wait for a full segment.
+            Ok((stream, _)) => stream.set_nodelay(true).map(|()| stream),
+            Err(error) => Err(error),
+        };
+        match accepted {
+            Ok(stream) => return stream,
+            Err(error) => {
+                tracing::warn!(target: LOG_TARGET, %error, "cannot accept a connection");
+                tokio::time::sleep(ACCEPT_PAUSE).await;
+            }
+        }
+    }
+}
+
+impl Connection {
+    fn new(stream: tls::Stream, permit: OwnedSemaphorePermit, counted: InFlight) -> Connection {
+        let peer = ConnectionInfo {
+            addr: tls::tcp(&stream).peer_addr().ok(),
+            authenticated: Arc::default(),
+            remote_checks: Arc::default(),
+        };
+        let begun = Instant::now();
+        let deadline = Some(Box::pin(tokio::time::sleep_until(begun + FIRST_BYTE_TIMEOUT)));
+        let (_permit, _counted) = (permit, counted);
+        Connection { stream, peer, begun, has_received: false, deadline, _permit, _counted }
+    }
+
+    /// Ready when the time for authentication is over.
+    fn poll_deadline(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        let Some(deadline) = &mut self.deadline else { return Poll::Pending };
+        if deadline.as_mut().poll(cx).is_pending() {
+            return Poll::Pending;
+        }
+        if self.peer.authenticated.load(Ordering::Relaxed) {
+            self.deadline = None;
+            return Poll::Pending;
+        }
+        if self.peer.remote_checks.load(Ordering::Relaxed) == 0 {
+            return Poll::Ready(());
+        }
+        deadline.as_mut().reset(Instant::now() + REMOTE_CHECK_INTERVAL);
+        deadline.as_mut().poll(cx).map(|()| ())
+    }
+}
+
+impl Connected for Connection {
+    type ConnectInfo = ConnectionInfo;
+
+    fn connect_info(&self) -> ConnectionInfo {
+        self.peer.clone()
+    }
+}
+
+impl AsyncRead for Connection {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let before = buffer.filled().len();
+        let read = Pin::new(&mut self.stream).poll_read(cx, buffer);
+        if !self.has_received && buffer.filled().len() > before {
+            self.has_received = true;
+            let until = self.begun + TOKEN_TIMEOUT;
+            if let Some(deadline) = &mut self.deadline {
+                deadline.as_mut().reset(until);
+            }
+        }
+        if read.is_pending() && self.poll_deadline(cx).is_ready() {
+            return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
+        }
+        read
+    }
+}
+
+impl AsyncWrite for Connection {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write(cx, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        slices: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.stream).poll_write_vectored(cx, slices)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    async fn connected() -> (TcpStream, Connection) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let caller = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let connections = connections(listener, OptionalTls::none(), Gauge::default());
+        let connection = Box::pin(connections).next().await.unwrap().unwrap();
+        (caller, connection)
+    }
+
+    /// A connection whose client has sent its first bytes.
+    async fn spoken() -> (TcpStream, Connection) {
+        let (mut caller, mut connection) = connected().await;
+        caller.write_all(b"hello").await.unwrap();
+        connection.read_exact(&mut [0; 5]).await.unwrap();
+        (caller, connection)
+    }
+
+    /// Reads until the connection times out and returns how long that took.
+    async fn ends_after(mut connection: Connection) -> Duration {
+        let read = connection.read(&mut [0; 8]).await;
+        assert_eq!(read.unwrap_err().kind(), io::ErrorKind::TimedOut);
+        connection.begun.elapsed()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_silent_client_is_disconnected() {
+        let (_caller, connection) = connected().await;
+        let after = ends_after(connection).await;
+        assert!((FIRST_BYTE_TIMEOUT..TOKEN_TIMEOUT).contains(&after), "{after:?}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_client_without_a_token_is_disconnected_later() {
+        let (_caller, connection) = spoken().await;
+        let after = ends_after(connection).await;
+        assert!(after >= TOKEN_TIMEOUT, "{after:?}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_connection_stays_open_while_another_node_verifies_its_token() {
+        let (_caller, mut connection) = spoken().await;
+        let remote_checks = connection.peer.begin_remote_check();
+        let read = tokio::time::timeout(TOKEN_TIMEOUT * 10, connection.read(&mut [0; 8])).await;
+        assert!(read.is_err(), "the connection stays open");
+        drop(remote_checks);
+        let begun = Instant::now();
+        ends_after(connection).await;
+        assert!(
+            begun.elapsed() <= REMOTE_CHECK_INTERVAL,
+            "the other node did not confirm the token"
+        );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_authenticated_client_may_be_idle() {
+        let (_caller, mut connection) = spoken().await;
+        connection.peer.set_authenticated();
+        let read = tokio::time::timeout(TOKEN_TIMEOUT * 100, connection.read(&mut [0; 8])).await;
+        assert!(read.is_err(), "the connection stays open");
+    }
+}

@@ -1,0 +1,477 @@
+//! Implements the gRPC service `windlass.v1.Windlass` with calls of the node's handle.
+
+pub(crate) mod shutdown_progress;
+
+use futures::StreamExt;
+use futures::stream::FuturesOrdered;
+use model::{Role, RunId};
+use node_services::Handle;
+use node_services::query::Progress;
+use prost::Message;
+use proto::api::windlass_server::Windlass;
+use proto::api::*;
+use tokio::sync::watch as watched;
+use tonic::{Request, Response, Status, Streaming};
+
+use crate::auth::caller::Caller;
+use crate::calls::access::audit;
+use crate::calls::paging::{page, page_beside};
+use crate::calls::transfer::output;
+use crate::calls::transfer::tail::LineSkipper;
+use crate::calls::transfer::upload::upload;
+use crate::calls::unary::{respond, unpack};
+use crate::calls::watch;
+use crate::calls::{Service, checked_ids};
+use crate::grpc::shutdown_progress::shutdown_progress;
+use crate::reply::refusal::status;
+use crate::reply::streams::{ResponseSender, ResponseStream, stream_response};
+
+#[tonic::async_trait]
+impl Windlass for Service {
+    type RunStream = ResponseStream<RunEvent>;
+    type WaitStream = ResponseStream<WaitEvent>;
+    type LogsStream = ResponseStream<OutputChunk>;
+    type DownStream = ResponseStream<DownEvent>;
+    type EventsStream = ResponseStream<EventBatch>;
+    type FollowAuditStream = ResponseStream<ChangeBatch>;
+    type ListSlurmJobsStream = ResponseStream<SlurmJobs>;
+    type TakeSnapshotStream = ResponseStream<SnapshotPiece>;
+
+    async fn submit(
+        &self,
+        request: Request<SubmitRequest>,
+    ) -> Result<Response<SubmitResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::submit(self, &caller, request).await)
+    }
+
+    async fn run(
+        &self,
+        request: Request<SubmitRequest>,
+    ) -> Result<Response<Self::RunStream>, Status> {
+        let (caller, request) = unpack(request)?;
+        let submitted = Service::submit(self, &caller, request).await;
+        let submitted = submitted.map_err(|refused| status(&refused))?;
+        let handle = self.handle.clone();
+        Ok(stream_response(|responses| run(handle, submitted, responses)))
+    }
+
+    async fn upload(
+        &self,
+        request: Request<Streaming<UploadRequest>>,
+    ) -> Result<Response<UploadResponse>, Status> {
+        let (caller, pieces) = unpack(request)?;
+        caller.require_submitter_or_task("upload a list").map_err(|refused| status(&refused))?;
+        Ok(Response::new(upload(&self.handle, pieces).await?))
+    }
+
+    async fn rerun(
+        &self,
+        request: Request<RerunRequest>,
+    ) -> Result<Response<SubmitResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::rerun(self, &caller, request).await)
+    }
+
+    async fn purge(
+        &self,
+        request: Request<PurgeRequest>,
+    ) -> Result<Response<PurgeResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::purge(self, &caller, request).await)
+    }
+
+    async fn list_runs(
+        &self,
+        request: Request<ListRunsRequest>,
+    ) -> Result<Response<ListRunsResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        let ask =
+            |limit| Service::list_runs(self, &caller, ListRunsRequest { limit, ..request.clone() });
+        respond(page(request.limit, |answer| answer.runs.len(), ask).await)
+    }
+
+    async fn get_run(
+        &self,
+        request: Request<GetRunRequest>,
+    ) -> Result<Response<GetRunResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        let ask =
+            |limit| Service::get_run(self, &caller, GetRunRequest { limit, ..request.clone() });
+        let rest = |answer: &GetRunResponse| {
+            answer.encoded_len() - answer.elements.iter().map(Message::encoded_len).sum::<usize>()
+        };
+        respond(page_beside(request.limit, |answer| answer.elements.len(), rest, ask).await)
+    }
+
+    async fn wait(
+        &self,
+        request: Request<WaitRequest>,
+    ) -> Result<Response<Self::WaitStream>, Status> {
+        let (caller, request) = unpack(request)?;
+        require_role(&caller, Role::Viewer, "wait for a run")?;
+        let ids = checked_ids(request.ids).map_err(|refused| status(&refused))?;
+        let handle = self.handle.clone();
+        Ok(stream_response(|responses| wait(handle, ids, responses)))
+    }
+
+    async fn cancel(
+        &self,
+        request: Request<CancelRequest>,
+    ) -> Result<Response<CancelResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::cancel(self, &caller, request).await)
+    }
+
+    async fn get_graph(
+        &self,
+        request: Request<GetGraphRequest>,
+    ) -> Result<Response<GetGraphResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::get_graph(self, &caller, request).await)
+    }
+
+    async fn approve(
+        &self,
+        request: Request<ApproveRequest>,
+    ) -> Result<Response<ApproveResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::approve(self, &caller, request).await)
+    }
+
+    async fn move_elements(
+        &self,
+        request: Request<MoveElementsRequest>,
+    ) -> Result<Response<MoveElementsResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::move_elements(self, &caller, request).await)
+    }
+
+    async fn signal_elements(
+        &self,
+        request: Request<SignalElementsRequest>,
+    ) -> Result<Response<SignalElementsResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::signal_elements(self, &caller, request).await)
+    }
+
+    async fn requeue_elements(
+        &self,
+        request: Request<RequeueElementsRequest>,
+    ) -> Result<Response<RequeueElementsResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::requeue_elements(self, &caller, request).await)
+    }
+
+    async fn list_slurm_jobs(
+        &self,
+        request: Request<ListSlurmJobsRequest>,
+    ) -> Result<Response<Self::ListSlurmJobsStream>, Status> {
+        let (caller, request) = unpack(request)?;
+        Service::list_slurm_jobs(self, &caller, request).await.map_err(|refused| status(&refused))
+    }
+
+    async fn hold_runs(
+        &self,
+        request: Request<HoldRunsRequest>,
+    ) -> Result<Response<HoldRunsResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::hold_runs(self, &caller, request).await)
+    }
+
+    async fn release_runs(
+        &self,
+        request: Request<ReleaseRunsRequest>,
+    ) -> Result<Response<ReleaseRunsResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::release_runs(self, &caller, request).await)
+    }
+
+    async fn set_priority(
+        &self,
+        request: Request<SetPriorityRequest>,
+    ) -> Result<Response<SetPriorityResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::set_priority(self, &caller, request).await)
+    }
+
+    async fn logs(
+        &self,
+        request: Request<LogsRequest>,
+    ) -> Result<Response<Self::LogsStream>, Status> {
+        let (caller, request) = unpack(request)?;
+        let LogsRequest { id, follow, streams, since_ms, tail } = request;
+        require_role(&caller, Role::Viewer, "read output")?;
+        let streams = output::streams(streams).map_err(|refused| status(&refused))?;
+        let request = node_services::LogsRequest { follow, streams };
+        let logs =
+            self.handle.runs().logs(&id, request).await.map_err(|refused| status(&refused))?;
+        let past = match tail {
+            Some(_) => Some(
+                self.handle
+                    .runs()
+                    .logs(&id, node_services::LogsRequest { follow: false, streams })
+                    .await,
+            ),
+            None => None,
+        };
+        let past = past.transpose().map_err(|refused| status(&refused))?;
+        Ok(stream_response(|responses| async move {
+            let skipper = match past.zip(tail) {
+                Some((past, lines)) => output::skip_to_last(past, since_ms, lines).await?,
+                None => LineSkipper::default(),
+            };
+            output::forward(logs, since_ms, skipper, responses, |chunk| chunk).await
+        }))
+    }
+
+    async fn list_elements(
+        &self,
+        request: Request<ListElementsRequest>,
+    ) -> Result<Response<ListElementsResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        let ask = |limit| {
+            Service::list_elements(self, &caller, ListElementsRequest { limit, ..request.clone() })
+        };
+        respond(page(request.limit, |answer| answer.elements.len(), ask).await)
+    }
+
+    async fn find_elements(
+        &self,
+        request: Request<FindElementsRequest>,
+    ) -> Result<Response<ListElementsResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        let ask = |limit| {
+            Service::find_elements(self, &caller, FindElementsRequest { limit, ..request.clone() })
+        };
+        respond(page(request.limit, |answer| answer.elements.len(), ask).await)
+    }
+
+    async fn why(&self, request: Request<WhyRequest>) -> Result<Response<WhyResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::why(self, &caller, request).await)
+    }
+
+    async fn events(
+        &self,
+        request: Request<EventsRequest>,
+    ) -> Result<Response<Self::EventsStream>, Status> {
+        let (caller, request) = unpack(request)?;
+        let events = Service::events(self, &caller, &request).await;
+        let events = events.map_err(|refused| status(&refused))?;
+        Ok(stream_response(|responses| watch::forward(events, request.follow, responses)))
+    }
+
+    async fn follow_audit(
+        &self,
+        request: Request<FollowAuditRequest>,
+    ) -> Result<Response<Self::FollowAuditStream>, Status> {
+        let (caller, request) = unpack(request)?;
+        let changes = Service::follow_audit(self, &caller, &request).await;
+        let changes = changes.map_err(|refused| status(&refused))?;
+        Ok(stream_response(|responses| audit::forward(changes, request.follow, responses)))
+    }
+
+    async fn get_node(
+        &self,
+        request: Request<GetNodeRequest>,
+    ) -> Result<Response<NodeStatus>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::get_node(self, &caller, request).await)
+    }
+
+    async fn drain_node(
+        &self,
+        request: Request<DrainNodeRequest>,
+    ) -> Result<Response<NodeStatus>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::drain_node(self, &caller, request).await)
+    }
+
+    async fn resume_node(
+        &self,
+        request: Request<ResumeNodeRequest>,
+    ) -> Result<Response<ResumeNodeResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::resume_node(self, &caller, request).await)
+    }
+
+    async fn remove_node(
+        &self,
+        request: Request<RemoveNodeRequest>,
+    ) -> Result<Response<RemoveNodeResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::remove_node(self, &caller, request).await)
+    }
+
+    async fn list_nodes(
+        &self,
+        request: Request<ListNodesRequest>,
+    ) -> Result<Response<ListNodesResponse>, Status> {
+        let (caller, _) = unpack(request)?;
+        respond(Service::list_nodes(self, &caller).await)
+    }
+
+    async fn get_server(
+        &self,
+        request: Request<GetServerRequest>,
+    ) -> Result<Response<GetServerResponse>, Status> {
+        let (caller, _) = unpack(request)?;
+        respond(Service::get_server(self, &caller).await)
+    }
+
+    async fn get_authority(
+        &self,
+        request: Request<GetAuthorityRequest>,
+    ) -> Result<Response<GetAuthorityResponse>, Status> {
+        let (caller, _) = unpack(request)?;
+        respond(Service::get_authority(self, &caller))
+    }
+
+    async fn down(
+        &self,
+        request: Request<DownRequest>,
+    ) -> Result<Response<Self::DownStream>, Status> {
+        let (caller, request) = unpack(request)?;
+        let running = self.shut_down(&caller, request).await.map_err(|refused| status(&refused))?;
+        let handle = self.handle.clone();
+        Ok(stream_response(move |responses| {
+            let stopped = handle.clone();
+            let stopped = async move { stopped.stopped().await };
+            shutdown_progress(move || handle.running(), stopped, running, responses)
+        }))
+    }
+
+    async fn take_snapshot(
+        &self,
+        request: Request<TakeSnapshotRequest>,
+    ) -> Result<Response<Self::TakeSnapshotStream>, Status> {
+        let (caller, request) = unpack(request)?;
+        let taking = Service::take_snapshot(self, &caller, request).await;
+        let mut taking = taking.map_err(|refused| status(&refused))?;
+        Ok(stream_response(|responses| async move {
+            while let Some(data) = taking.next().await {
+                let warning = taking.warning.take().unwrap_or_default();
+                responses.send(SnapshotPiece { data, warning }).await?;
+            }
+            Ok(())
+        }))
+    }
+
+    async fn get_cluster(
+        &self,
+        request: Request<GetClusterRequest>,
+    ) -> Result<Response<GetClusterResponse>, Status> {
+        let (caller, _) = unpack(request)?;
+        respond(Service::get_cluster(self, &caller).await)
+    }
+
+    async fn verify_cluster(
+        &self,
+        request: Request<VerifyClusterRequest>,
+    ) -> Result<Response<VerifyClusterResponse>, Status> {
+        respond(Service::verify_cluster(self, &unpack(request)?.0).await)
+    }
+
+    async fn create_join_token(
+        &self,
+        request: Request<CreateJoinTokenRequest>,
+    ) -> Result<Response<CreateJoinTokenResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::create_join_token(self, &caller, request).await)
+    }
+
+    async fn create_token(
+        &self,
+        request: Request<CreateTokenRequest>,
+    ) -> Result<Response<CreateTokenResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::create_token(self, &caller, request).await)
+    }
+
+    async fn list_tokens(
+        &self,
+        request: Request<ListTokensRequest>,
+    ) -> Result<Response<ListTokensResponse>, Status> {
+        let (caller, _) = unpack(request)?;
+        respond(Service::list_tokens(self, &caller).await)
+    }
+
+    async fn audit(
+        &self,
+        request: Request<AuditRequest>,
+    ) -> Result<Response<AuditResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        let ask = |limit| Service::audit(self, &caller, AuditRequest { limit, ..request.clone() });
+        respond(page(request.limit, |answer| answer.changes.len(), ask).await)
+    }
+
+    async fn revoke_token(
+        &self,
+        request: Request<RevokeTokenRequest>,
+    ) -> Result<Response<RevokeTokenResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::revoke_token(self, &caller, request).await)
+    }
+}
+
+fn require_role(caller: &Caller, role: Role, what: &str) -> Result<(), Status> {
+    caller.require_role(role, what).map_err(|refused| status(&refused))
+}
+
+/// Sends the run's number, all of its output, and its end.
+async fn run(
+    handle: Handle,
+    submitted: SubmitResponse,
+    responses: ResponseSender<RunEvent>,
+) -> Result<(), Status> {
+    use run_event::Kind;
+    let event = |kind| RunEvent { kind: Some(kind) };
+    let run = RunId(submitted.run);
+    let id = run.to_string();
+    responses.send(event(Kind::Submitted(submitted))).await?;
+    let handle = handle.caught_up_to(run).await.map_err(|refused| status(&refused))?;
+    let request =
+        node_services::LogsRequest { follow: true, streams: node_services::Streams::Both };
+    let logs = handle.runs().logs(&id, request).await.map_err(|refused| status(&refused))?;
+    let wrap = move |chunk| event(Kind::Output(chunk));
+    output::forward(logs, 0, LineSkipper::default(), responses.clone(), wrap).await?;
+    let end = handle.runs().wait(&id, |_| ()).await.map_err(|refused| status(&refused))?;
+    responses.send(event(Kind::Ended(end))).await
+}
+
+/// Sends the end of each run in the order of the ids, and the total progress in between.
+async fn wait(
+    handle: Handle,
+    ids: Vec<String>,
+    responses: ResponseSender<WaitEvent>,
+) -> Result<(), Status> {
+    use wait_event::Kind;
+    let event = |kind| WaitEvent { kind: Some(kind) };
+    let nothing = Progress { ended: 0, total: 0, is_done: false };
+    let (all, mut seen) = watched::channel(vec![nothing; ids.len()]);
+    let (handle, all) = (&handle, &all);
+    let mut ends: FuturesOrdered<_> = ids
+        .iter()
+        .enumerate()
+        .map(|(at, id)| handle.runs().wait(id, move |one| all.send_modify(|all| all[at] = one)))
+        .collect();
+    loop {
+        tokio::select! {
+            biased;
+            end = ends.next() => match end {
+                Some(end) => {
+                    let end = end.map_err(|refused| status(&refused))?;
+                    responses.send(event(Kind::Ended(end))).await?;
+                }
+                None => return Ok(()),
+            },
+            Ok(()) = seen.changed() => {
+                let (ended, total) = seen.borrow_and_update().iter().fold((0, 0), |sum, one| {
+                    (sum.0 + one.ended, sum.1 + one.total)
+                });
+                responses.send(event(Kind::Progress(WaitProgress { ended, total }))).await?;
+            }
+        }
+    }
+}

@@ -1,0 +1,174 @@
+//! The metrics of requests.
+//!
+//! The middleware wraps all others, so that denied requests are counted too. Only known routes,
+//! methods and statuses become labels; anything else is `other`.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use axum::extract::{MatchedPath, Request, State};
+use axum::middleware::Next;
+use axum::response::Response;
+use http::StatusCode;
+use http::header::CONTENT_TYPE;
+use node_services::metrics::{Metrics, SECONDS};
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::metrics::histogram::Histogram;
+
+/// Path prefixes of gRPC methods.
+const GRPC: [&str; 3] = ["/windlass.v1.Windlass/", "/windlass.v1.Jobs/", "/grpc."];
+/// The gRPC status of an unknown method.
+const UNIMPLEMENTED: &str = "12";
+
+/// Request metrics.
+#[derive(Debug)]
+pub(crate) struct RequestMetrics {
+    all: Family<Kind, Counter>,
+    seconds: Family<Route, Histogram, fn() -> Histogram>,
+    in_flight: Gauge,
+    refused: Family<Reason, Counter>,
+    /// Open connections; the listener updates it.
+    pub(crate) connections: Gauge,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Kind {
+    route: String,
+    method: &'static str,
+    status: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Route {
+    route: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Reason {
+    reason: &'static str,
+}
+
+/// Why a request was refused; attached to its response.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RefusalReason(pub(crate) &'static str);
+
+/// Reasons that are registered at the start, so that the first refusal shows as an increase.
+const REASONS: [&str; 6] = ["host", "origin", "token", "role", "too_many", "no_space"];
+
+impl RequestMetrics {
+    pub(crate) fn new(metrics: &Metrics) -> RequestMetrics {
+        let seconds = || Histogram::new(SECONDS);
+        let requests = metrics.register(|names| RequestMetrics {
+            all: names.add(
+                "requests",
+                "Requests, by route, method and status: of HTTP, or of gRPC where the method is that",
+                Family::default(),
+            ),
+            seconds: names.add(
+                "request_seconds",
+                "From a request until its answer begins",
+                Family::new_with_constructor(seconds as fn() -> Histogram),
+            ),
+            in_flight: names.add(
+                "requests_in_flight",
+                "Requests whose answer has not begun",
+                Gauge::default(),
+            ),
+            refused: names.add(
+                "requests_refused",
+                "Requests that were turned away: at the gate, for want of a role, or of room",
+                Family::default(),
+            ),
+            connections: names.add("connections", "Connections that are open", Gauge::default()),
+        });
+        for reason in REASONS {
+            drop(requests.refused.get_or_create(&Reason { reason }));
+        }
+        requests
+    }
+
+    fn count(
+        &self,
+        route: Option<String>,
+        method: &http::Method,
+        begun: Instant,
+        answer: &Response,
+    ) {
+        let headers = answer.headers();
+        let text =
+            |name| headers.get(name).and_then(|value: &http::HeaderValue| value.to_str().ok());
+        let kind = text(CONTENT_TYPE.as_str()).unwrap_or_default();
+        let grpc = kind.starts_with("application/grpc");
+        let status = match grpc {
+            true => text("grpc-status").unwrap_or("0").to_owned(),
+            false => answer.status().as_u16().to_string(),
+        };
+        let unknown = grpc && status == UNIMPLEMENTED;
+        let route = route.filter(|_| !unknown).unwrap_or_else(|| "other".to_owned());
+        let method = if grpc { "gRPC" } else { method_label(method) };
+        self.seconds
+            .get_or_create(&Route { route: route.clone() })
+            .observe(begun.elapsed().as_secs_f64());
+        let reason = match (answer.extensions().get::<RefusalReason>(), answer.status()) {
+            (Some(RefusalReason(reason)), _) => Some(*reason),
+            (None, StatusCode::TOO_MANY_REQUESTS) => Some("too_many"),
+            (None, StatusCode::INSUFFICIENT_STORAGE) => Some("no_space"),
+            (None, StatusCode::FORBIDDEN) => Some("role"),
+            _ => match text("windlass-status") {
+                Some("429") => Some("too_many"),
+                Some("507") => Some("no_space"),
+                _ if grpc && status == "7" => Some("role"),
+                _ => None,
+            },
+        };
+        if let Some(reason) = reason {
+            self.refused.get_or_create(&Reason { reason }).inc();
+        }
+        self.all.get_or_create(&Kind { route, method, status }).inc();
+    }
+}
+
+fn method_label(method: &http::Method) -> &'static str {
+    let all = ["GET", "POST", "PUT", "DELETE", "HEAD", "OPTIONS", "PATCH"];
+    all.into_iter().find(|one| *one == method.as_str()).unwrap_or("other")
+}
+
+/// Passes a request on and measures it.
+pub(crate) async fn measure(
+    State(requests): State<Arc<RequestMetrics>>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let path = request.uri().path();
+    let route = match GRPC.iter().any(|prefix| path.starts_with(prefix)) {
+        true => Some(path.to_owned()),
+        false => request.extensions().get::<MatchedPath>().map(|path| path.as_str().to_owned()),
+    };
+    let (method, begun) = (request.method().clone(), Instant::now());
+    // If the client disconnects, this future is dropped and the gauge is decremented.
+    let in_flight = InFlight::new(&requests.in_flight);
+    let answer = next.run(request).await;
+    drop(in_flight);
+    requests.count(route, &method, begun, &answer);
+    answer
+}
+
+/// Increments a gauge until it is dropped.
+#[derive(Debug)]
+pub(crate) struct InFlight(Gauge);
+
+impl InFlight {
+    pub(crate) fn new(gauge: &Gauge) -> InFlight {
+        gauge.inc();
+        InFlight(gauge.clone())
+    }
+}
+
+impl Drop for InFlight {
+    fn drop(&mut self) {
+        self.0.dec();
+    }
+}

@@ -1,0 +1,43 @@
+//! `GET /metrics`, where Prometheus reads all metrics of the node.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use http::HeaderMap;
+use http::header::CONTENT_TYPE;
+use model::Role;
+use node_services::Refused;
+
+use super::text_format::{MEDIA_TYPE, text_format};
+use crate::auth::caller::Caller;
+use crate::calls::Service;
+use crate::reply::problem::Problem;
+use crate::rest::choose;
+
+/// The format that Prometheus prefers.
+const TEXT: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+/// The media types of both formats; the first is the default.
+const FORMS: [&str; 2] = ["application/openmetrics-text", "text/plain"];
+
+/// The route `GET /metrics`.
+pub(super) fn router(service: Arc<Service>) -> Router {
+    Router::new().route("/metrics", get(scrape)).with_state(service)
+}
+
+async fn scrape(
+    State(service): State<Arc<Service>>,
+    caller: Caller,
+    headers: HeaderMap,
+) -> Result<Response, Problem> {
+    caller.require_role(Role::Viewer, "read metrics")?;
+    let text = service.handle.metrics().text();
+    let text =
+        text.map_err(|error| Refused::Failed(format!("cannot write the metrics: {error}")))?;
+    Ok(match choose(&headers, &FORMS) {
+        Ok("text/plain") => ([(CONTENT_TYPE, MEDIA_TYPE)], text_format(&text)).into_response(),
+        _ => ([(CONTENT_TYPE, TEXT)], text).into_response(),
+    })
+}
