@@ -1,10 +1,12 @@
-//! What the pure crates must not use and most others need: the wall clock, threads for blocking work, and
-//! durable files.
+//! What the pure crates must not use and most others need: the wall clock, threads for blocking work,
+//! durable files, and the end of other processes.
 //!
 //! This crate must never know anything of Windlass, so that every layer can use it.
 
 pub mod blocking;
 mod clock;
 pub mod durable;
+pub mod private_file;
+pub mod process;
 
 pub use clock::{now_ms, now_s, now_us};

@@ -1,19 +1,17 @@
 //! Windlass: one binary that runs commands on machines and keeps every result.
 //!
-//! This crate is the command line client: it parses arguments, calls a node and prints the response. `daemon` puts a node
+//! This crate is the command line client: it parses arguments, calls a node and prints the response. The crate `daemon` puts a node
 //! together for `up` and `join`. Scheduling decisions do not belong here.
 
 mod cli;
 mod commands;
 mod complete;
-mod daemon;
+mod dirs;
 mod failure;
 mod global_flags;
 mod input;
 mod job_file;
 mod left_behind;
-mod private_file;
-mod process;
 mod register;
 mod settings;
 mod show;

@@ -6,10 +6,10 @@ use std::process::{Command, Stdio};
 use clap_complete::ArgValueCandidates;
 use client::{Client, Target};
 use proto::api::CreateTicketRequest;
+use system::private_file::{make_private_dir, write_atomic};
 
 use crate::complete;
 use crate::failure::Failure;
-use crate::private_file::{make_private_dir, write_atomic};
 use crate::show::out;
 use crate::user;
 

@@ -6,7 +6,7 @@ use node::EtcdSettings;
 use node::recovery::close_former_journal;
 
 use crate::commands::journal_args::JournalArgs;
-use crate::daemon::dirs;
+use crate::dirs;
 use crate::failure::{Failure, chain};
 use crate::show::out;
 

@@ -7,7 +7,7 @@ use node::EtcdSettings;
 use node::recovery::{Recovered, RequestedBy, recover};
 
 use crate::commands::journal_args::JournalArgs;
-use crate::daemon::dirs;
+use crate::dirs;
 use crate::failure::{Failure, chain};
 use crate::show::out;
 use crate::user;

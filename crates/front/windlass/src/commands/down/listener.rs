@@ -8,9 +8,8 @@ use std::fs;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
+use system::process::Process;
 use tokio::net::TcpStream;
-
-use crate::process::Process;
 
 /// The listening state in `/proc/net/tcp`.
 const LISTEN_STATE: &str = "0A";

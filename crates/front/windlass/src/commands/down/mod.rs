@@ -10,11 +10,11 @@ use proto::api::{DownRequest, GetNodeRequest, GetServerRequest, NodeStatus};
 
 use crate::commands::node::remaining::RemainingTasks;
 use crate::commands::node::unforwarded;
-use crate::daemon::ready;
 use crate::failure::Failure;
 use crate::show::out;
 use crate::show::progress::Progress;
 use crate::user;
+use daemon::ready;
 
 /// From the end of the last task until the process has exited, which it does after its supervisor.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -53,7 +53,7 @@ pub(crate) struct Args {
 
 pub(crate) async fn execute(args: Args, mut target: Target) -> Result<u8, Failure> {
     if let Some(dir) = args.data_dir {
-        let dir = crate::daemon::dirs::data_dir(Some(dir))?;
+        let dir = crate::dirs::data_dir(Some(dir))?;
         target.node = ready::address(&dir)?;
         target.token_file.get_or_insert_with(|| dir.join("token"));
     }

@@ -5,19 +5,19 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use client::addr;
+use daemon::names::machine_name;
 use model::job::limits::{LABELS_MAX, NAME_BYTES_MAX};
 use model::{Counted, Keep, Resources, Retention, counted, gpus, text};
 use node::{ClusterConfig, Config, HookConfig, StorageConfig};
 
 use super::keyspace_args::KeyspaceArgs;
+use super::log_format::Format;
 use super::peer_args::PeerArgs;
 use super::proxy_args::ProxyArgs;
 use super::runtime_args::RuntimeArgs;
 use super::tls_args::TlsArgs;
 use crate::commands::journal_args::JournalArgs;
 use crate::commands::run::policy::keep;
-use crate::daemon::logging::Format;
-use crate::daemon::names::machine_name;
 use crate::failure::Failure;
 
 /// As long as a host name may be.

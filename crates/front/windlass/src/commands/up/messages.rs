@@ -1,8 +1,8 @@
 //! What `up` and `join` print when the node is ready, and after Ctrl-C.
 
 use client::addr;
+use daemon::ready::{Ready, local_address};
 
-use crate::daemon::ready::{Ready, local_address};
 use crate::show::out;
 
 /// Says where the node is, and what to try next.

@@ -1,9 +1,10 @@
 //! `windlass up`: starts a node that serves until it is stopped.
 //!
-//! This is only the flags and what is printed; [`crate::daemon`] does the work.
+//! This is only the flags and what is printed; [`daemon`] does the work.
 
 mod args;
 mod keyspace_args;
+mod log_format;
 mod messages;
 pub(in crate::commands) mod peer_args;
 mod proxy_args;
@@ -15,10 +16,11 @@ use std::net::SocketAddr;
 pub(crate) use args::Args;
 use client::addr;
 
-use crate::daemon::keyspace_listener::{KeyspaceConfig, needs_control_node};
-use crate::daemon::{self, Ended, dirs, logging, traces};
+use crate::dirs;
 use crate::failure::Failure;
 use crate::show::out;
+use daemon::keyspace_listener::{KeyspaceConfig, needs_control_node};
+use daemon::{Ended, logging, traces};
 
 pub(crate) fn execute(args: Args, verbose: u8) -> Result<u8, Failure> {
     serve(args, verbose, None)
@@ -26,7 +28,7 @@ pub(crate) fn execute(args: Args, verbose: u8) -> Result<u8, Failure> {
 
 /// Starts a node, which first joins a cluster if `join` is given, and serves until it is stopped.
 pub(super) fn serve(args: Args, verbose: u8, join: Option<node::Join>) -> Result<u8, Failure> {
-    logging::start(verbose, args.log.as_deref(), args.log_format)?;
+    logging::start(verbose, args.log.as_deref(), args.log_format == log_format::Format::Json)?;
     let config = config(args, join)?;
     let ended = daemon::serve(config, |ready| out::banner(&messages::banner(ready)))?;
     if let Ended::Interrupted { tasks } = ended {

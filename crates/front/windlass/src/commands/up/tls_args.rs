@@ -6,10 +6,10 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use daemon::TlsMode;
 use model::text;
 use rustls::pki_types::ServerName;
 
-use crate::daemon::TlsMode;
 use crate::failure::Failure;
 
 #[derive(clap::Args, Debug)]

@@ -8,7 +8,7 @@ use super::summary::warn_of_missing_files;
 use crate::commands::cluster::close_journal;
 use crate::commands::cluster::recover::note_missing_key;
 use crate::commands::journal_args::JournalArgs;
-use crate::daemon::dirs;
+use crate::dirs;
 use crate::failure::{Failure, chain};
 use crate::show::out;
 use crate::show::table::printable;

@@ -10,18 +10,21 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
+use client::failure::Failure;
 use model::{Actor, Cause};
 use node::{Node, NodeHandle, StopReason};
 use sd_notify::NotifyState;
+use system::process::Process;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use super::api_listener::{ApiListener, ApiServer, advertised_host};
-use super::keyspace_listener::KeyspaceListener;
-use super::ready::Ready;
-use super::traces::Traces;
-use super::{Config, Ended};
-use crate::failure::Failure;
-use crate::process::Process;
+use crate::api_listener::{ApiListener, ApiServer, advertised_host};
+use crate::keyspace_listener::KeyspaceListener;
+use crate::ready::Ready;
+use crate::traces::Traces;
+use crate::{Config, Ended};
+
+/// The module for `--log`.
+const LOG_TARGET: &str = concat!("windlass::", module_path!());
 
 /// Heartbeats and commits need little CPU time, and tasks run in other processes.
 const THREADS: usize = 2;
@@ -48,7 +51,7 @@ enum ShutdownCause {
 }
 
 /// Serves until the node is stopped. `on_ready` is called once clients can call it.
-pub(crate) fn serve(config: Config, on_ready: impl FnOnce(&Ready)) -> Result<Ended, Failure> {
+pub fn serve(config: Config, on_ready: impl FnOnce(&Ready)) -> Result<Ended, Failure> {
     let api_listener = ApiListener::at(config.api, config.tls.clone(), &config.node.data_dir)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(THREADS)
@@ -88,7 +91,7 @@ async fn run_node(
     on_ready(&announce(config.ready_file.as_deref(), &node, addr, api.speaks_tls(), keyspace_url)?);
     notify_systemd(&[NotifyState::Ready]);
     let info = node.info();
-    tracing::info!(node = %info.node, name = info.name, %addr, version = info.version, "the node serves");
+    tracing::info!(target: LOG_TARGET, node = %info.node, name = info.name, %addr, version = info.version, "the node serves");
 
     let cause = until_shutdown(&node, &mut api, &mut signals).await;
     notify_systemd(&[NotifyState::Stopping]);
@@ -122,7 +125,7 @@ async fn shut_down(
 ) -> Result<Ended, Failure> {
     let tasks = node.running();
     let down = matches!(cause, ShutdownCause::NodeStopped(StopReason::Down));
-    tracing::info!(tasks, down, "the node goes down");
+    tracing::info!(target: LOG_TARGET, tasks, down, "the node goes down");
     api.close().await;
     let supervisor = Process::open(node.supervisor_pid());
     match cause {
@@ -165,7 +168,7 @@ async fn end_tasks(node: &Node, signals: &mut Signals) -> ShutdownCause {
         NodeHandle::Control(handle) => handle.down(because).await,
         NodeHandle::Worker(handle) => {
             if let Err(refused) = handle.down(&because) {
-                tracing::warn!(%refused, "the tasks do not end with the container");
+                tracing::warn!(target: LOG_TARGET, %refused, "the tasks do not end with the container");
             }
         }
     }
@@ -178,7 +181,7 @@ async fn end_tasks(node: &Node, signals: &mut Signals) -> ShutdownCause {
 /// Reports the status to systemd, if it started the node.
 fn notify_systemd(states: &[NotifyState<'_>]) {
     if let Err(error) = sd_notify::notify(states) {
-        tracing::warn!(%error, "cannot notify systemd");
+        tracing::warn!(target: LOG_TARGET, %error, "cannot notify systemd");
     }
 }
 
@@ -186,8 +189,8 @@ fn notify_systemd(states: &[NotifyState<'_>]) {
 async fn close(node: Node, signals: &mut Signals) {
     tokio::select! {
         () = node.close() => {}
-        _ = signals.next() => tracing::warn!("ended by a second signal"),
-        () = tokio::time::sleep(CLOSE_TIMEOUT) => tracing::warn!("the node took too long to end"),
+        _ = signals.next() => tracing::warn!(target: LOG_TARGET, "ended by a second signal"),
+        () = tokio::time::sleep(CLOSE_TIMEOUT) => tracing::warn!(target: LOG_TARGET, "the node took too long to end"),
     }
 }
 

@@ -6,7 +6,10 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use trace_export::Exporter;
 
-use super::names::machine_name;
+use crate::names::machine_name;
+
+/// The module for `--log`.
+const LOG_TARGET: &str = concat!("windlass::", module_path!());
 
 /// The standard OpenTelemetry variables, in order of precedence. The flag takes precedence over both.
 const VARIABLES: [&str; 2] = ["OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "OTEL_EXPORTER_OTLP_ENDPOINT"];
@@ -15,22 +18,25 @@ const DISABLED: &str = "OTEL_SDK_DISABLED";
 
 /// The collector that is given, or else that of the standard variables. They may be meant for other programs, so an
 /// invalid value is only logged.
-pub(crate) fn collector(given: Option<Endpoint>) -> Option<Endpoint> {
+pub fn collector(given: Option<Endpoint>) -> Option<Endpoint> {
     let set = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
     let disabled = set(DISABLED).is_some_and(|value| value.eq_ignore_ascii_case("true"));
     given.or_else(|| {
         let name = VARIABLES.into_iter().filter(|_| !disabled).find(|name| set(name).is_some())?;
         let read = set(name)?.parse::<Endpoint>();
-        read.inspect_err(|problem| tracing::warn!("${name}: {problem}; nothing is traced")).ok()
+        read.inspect_err(
+            |problem| tracing::warn!(target: LOG_TARGET, "${name}: {problem}; nothing is traced"),
+        )
+        .ok()
     })
 }
 
 /// The export task, if tracing is enabled.
-pub(super) struct Traces(Option<(oneshot::Sender<()>, JoinHandle<()>)>);
+pub(crate) struct Traces(Option<(oneshot::Sender<()>, JoinHandle<()>)>);
 
 impl Traces {
     /// Starts the export. If it fails, traces are dropped and counted, and the node continues.
-    pub(super) fn start(node: &mut Node, collector: Option<Endpoint>) -> Traces {
+    pub(crate) fn start(node: &mut Node, collector: Option<Endpoint>) -> Traces {
         let (Some(endpoint), Some(records), NodeHandle::Control(handle)) =
             (collector, node.take_traces(), node.part())
         else {
@@ -42,7 +48,7 @@ impl Traces {
     }
 
     /// Gives the last spans a moment to be sent.
-    pub(super) async fn end(self) {
+    pub(crate) async fn end(self) {
         if let Traces(Some((end, task))) = self {
             let _ = end.send(());
             let _ = task.await;

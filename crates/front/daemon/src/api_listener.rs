@@ -6,18 +6,21 @@ use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::path::Path;
 
+use client::failure::{Failure, chain};
 use node::{ApiCertificate, ClusterConfig, LocalApi, Node, NodeHandle};
 use tokio::sync::oneshot;
 use tokio::task::{JoinError, JoinHandle};
 
-use super::tls::{Tls, TlsMode};
-use super::token::{PublishedToken, load_or_create};
-use crate::failure::{Failure, chain};
+use crate::tls::{Tls, TlsMode};
+use crate::token::{PublishedToken, load_or_create};
+
+/// The module for `--log`.
+const LOG_TARGET: &str = concat!("windlass::", module_path!());
 
 /// A bound address and the TLS mode for it.
-pub(super) struct ApiListener {
+pub(crate) struct ApiListener {
     listener: TcpListener,
-    pub(super) addr: SocketAddr,
+    pub(crate) addr: SocketAddr,
     mode: TlsMode,
     /// Published at once if the node has served before.
     published_tokens: Vec<PublishedToken>,
@@ -25,7 +28,7 @@ pub(super) struct ApiListener {
 
 impl ApiListener {
     /// Binds the address. If it is in use, the data directory may be the actual cause.
-    pub(super) fn at(
+    pub(crate) fn at(
         api: SocketAddr,
         mode: TlsMode,
         data_dir: &Path,
@@ -57,7 +60,7 @@ impl ApiListener {
     }
 
     /// How tasks on this machine reach the API.
-    pub(super) fn local_api(&self) -> LocalApi {
+    pub(crate) fn local_api(&self) -> LocalApi {
         let certificate = match &self.mode {
             TlsMode::Plain => None,
             TlsMode::IssuedCertificate { .. } => Some(ApiCertificate::Issued),
@@ -69,7 +72,7 @@ impl ApiListener {
     }
 
     /// The API address announced to the cluster; empty if only loopback is served.
-    pub(super) fn advertised_address(&self, cluster_config: &ClusterConfig) -> String {
+    pub(crate) fn advertised_address(&self, cluster_config: &ClusterConfig) -> String {
         let port = self.addr.port();
         let host = match &self.mode {
             _ if self.addr.ip().is_loopback() => return String::new(),
@@ -90,12 +93,12 @@ impl ApiListener {
 }
 
 /// The host under which other nodes reach this one.
-pub(super) fn advertised_host(cluster_config: &ClusterConfig) -> Option<String> {
+pub(crate) fn advertised_host(cluster_config: &ClusterConfig) -> Option<String> {
     Some(host_port::host(cluster_config.advertise.as_deref()?).to_owned())
 }
 
 /// The API server, running in a task.
-pub(super) struct ApiServer {
+pub(crate) struct ApiServer {
     stop: oneshot::Sender<()>,
     task: JoinHandle<Result<(), api::Error>>,
     /// For clients of the same user; removed on drop.
@@ -105,7 +108,7 @@ pub(super) struct ApiServer {
 
 impl ApiServer {
     /// Starts serving.
-    pub(super) fn open(
+    pub(crate) fn open(
         node: &Node,
         api_listener: ApiListener,
         advertised: Option<String>,
@@ -137,17 +140,17 @@ impl ApiServer {
     }
 
     /// Whether the API uses TLS.
-    pub(super) fn speaks_tls(&self) -> bool {
+    pub(crate) fn speaks_tls(&self) -> bool {
         self.tls.is_some()
     }
 
     /// Resolves when the API can no longer be reached; returns why.
-    pub(super) async fn failed(&mut self) -> Failure {
+    pub(crate) async fn failed(&mut self) -> Failure {
         serve_failure((&mut self.task).await)
     }
 
     /// Stops serving after calls in progress have ended, which has a time limit of its own.
-    pub(super) async fn close(mut self) {
+    pub(crate) async fn close(mut self) {
         drop((self.published_tokens, self.tls));
         let _ = self.stop.send(());
         if !self.task.is_finished() {
@@ -161,7 +164,7 @@ impl ApiServer {
 fn publish(addrs: &[String], token: &str) -> Vec<PublishedToken> {
     let publish = |addr: &String| {
         let left = PublishedToken::publish(addr, token);
-        left.inspect_err(|failure| tracing::warn!("{}", failure.message)).ok()
+        left.inspect_err(|failure| tracing::warn!(target: LOG_TARGET, "{}", failure.message)).ok()
     };
     addrs.iter().filter_map(publish).collect()
 }

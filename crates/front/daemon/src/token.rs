@@ -5,16 +5,15 @@ use std::io::{self, Read};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use client::failure::Failure;
 use client::token::{published_path, read};
-
-use crate::failure::Failure;
-use crate::private_file::{make_private_dir, write_atomic};
+use system::private_file::{make_private_dir, write_atomic};
 
 /// Random bytes of a token, written as hexadecimal digits.
 const TOKEN_BYTES: usize = 32;
 
 /// The token in `dir`; creates one if it is missing.
-pub(super) fn load_or_create(dir: &Path) -> Result<String, Failure> {
+pub(crate) fn load_or_create(dir: &Path) -> Result<String, Failure> {
     let path = dir.join("token");
     if !path.exists() {
         let fault = |error| cannot("create the token", &path, &error);
@@ -31,14 +30,14 @@ pub(super) fn load_or_create(dir: &Path) -> Result<String, Failure> {
 }
 
 /// The copy of a token that a serving node publishes for clients of the same user; removed on drop.
-pub(super) struct PublishedToken {
+pub(crate) struct PublishedToken {
     path: PathBuf,
     token: String,
 }
 
 impl PublishedToken {
     /// Publishes the token for the node at `addr`.
-    pub(super) fn publish(addr: &str, token: &str) -> Result<PublishedToken, Failure> {
+    pub(crate) fn publish(addr: &str, token: &str) -> Result<PublishedToken, Failure> {
         let path = published_path(addr)
             .ok_or_else(|| Failure::new("cannot save the token for clients: HOME is not set"))?;
         let fault = |error| cannot("save the token for clients in", &path, &error);

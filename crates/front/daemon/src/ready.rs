@@ -4,16 +4,18 @@ use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use client::failure::Failure;
 use serde_json::{Value, json};
+use system::private_file::write_atomic;
 
-use crate::failure::Failure;
-use crate::private_file::write_atomic;
+/// The module for `--log`.
+const LOG_TARGET: &str = concat!("windlass::", module_path!());
 
 /// The copy of the ready file in the data directory.
 const NAME: &str = "ready.json";
 
 /// The address of the node that uses this data directory, for clients on the same machine.
-pub(crate) fn address(data_dir: &Path) -> Result<String, Failure> {
+pub fn address(data_dir: &Path) -> Result<String, Failure> {
     let path = data_dir.join(NAME);
     let none = |why: String| {
         Failure::new(format!("no running node is known in `{}`: {why}", data_dir.display()))
@@ -26,7 +28,7 @@ pub(crate) fn address(data_dir: &Path) -> Result<String, Failure> {
 }
 
 /// The address for clients on the same machine.
-pub(crate) fn local_address(api: SocketAddr) -> String {
+pub fn local_address(api: SocketAddr) -> String {
     match api.ip().is_unspecified() {
         true => format!("127.0.0.1:{}", api.port()),
         false => api.to_string(),
@@ -34,29 +36,34 @@ pub(crate) fn local_address(api: SocketAddr) -> String {
 }
 
 /// What is announced about a node.
-pub(crate) struct Ready {
+pub struct Ready {
     /// The API address.
-    pub(crate) api: SocketAddr,
+    pub api: SocketAddr,
     /// Whether the API uses TLS.
-    pub(crate) tls: bool,
+    pub tls: bool,
     /// The URL of the keyspace, if it is served.
-    pub(crate) keyspace: Option<String>,
+    pub keyspace: Option<String>,
     /// The address for other nodes; empty if there is no such listener yet.
-    pub(crate) peer: String,
-    pub(crate) cluster: String,
-    pub(crate) roles: String,
+    pub peer: String,
+    /// The id of its cluster.
+    pub cluster: String,
+    /// Its roles.
+    pub roles: String,
     /// Whether the node has the control role.
-    pub(crate) controls: bool,
+    pub controls: bool,
     /// An absolute path.
-    pub(crate) data_dir: PathBuf,
-    pub(crate) node_id: String,
-    pub(crate) node_name: String,
-    pub(crate) supervisor_pid: u32,
+    pub data_dir: PathBuf,
+    /// Its id.
+    pub node_id: String,
+    /// Its name.
+    pub node_name: String,
+    /// The pid of its supervisor.
+    pub supervisor_pid: u32,
 }
 
 impl Ready {
     /// Writes the ready file atomically, so that a waiting program never reads a partial file.
-    pub(super) fn write(&self, path: &Path) -> Result<(), Failure> {
+    pub(crate) fn write(&self, path: &Path) -> Result<(), Failure> {
         let mut value = json!({
             "api": self.api.to_string(),
             "tls": self.tls,
@@ -77,10 +84,10 @@ impl Ready {
     }
 
     /// Writes a copy to the data directory, for commands that only know this directory.
-    pub(super) fn write_copy(&self) {
+    pub(crate) fn write_copy(&self) {
         if let Err(failure) = self.write(&self.data_dir.join(NAME)) {
             // A full disk must not prevent the node from serving.
-            tracing::warn!(%failure, "`windlass down --data-dir` will not find this node");
+            tracing::warn!(target: LOG_TARGET, %failure, "`windlass down --data-dir` will not find this node");
         }
     }
 }

@@ -3,34 +3,44 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use client::failure::Failure;
 use model::Roles;
 use peer::Clock;
 use rustls::pki_types::ServerName;
 
 use super::certificate_files::CertificateFiles;
-use crate::failure::Failure;
 
 /// The TLS mode, determined before the node starts.
 #[derive(Clone, Debug)]
-pub(crate) enum TlsMode {
+pub enum TlsMode {
     /// No TLS, the default on loopback.
     Plain,
     /// A certificate from files.
-    CertificateFiles { certificate: PathBuf, key: PathBuf },
+    CertificateFiles {
+        /// The chain.
+        certificate: PathBuf,
+        /// Its key.
+        key: PathBuf,
+    },
     /// A certificate issued by the node.
-    IssuedCertificate { extra_names: Vec<ServerName<'static>>, life: Duration },
+    IssuedCertificate {
+        /// Names beside those of the machine.
+        extra_names: Vec<ServerName<'static>>,
+        /// How long it is valid.
+        life: Duration,
+    },
 }
 
 impl TlsMode {
     /// Reads the files once, so that errors are reported immediately.
-    pub(crate) fn from_files(certificate: &Path, key: &Path) -> Result<TlsMode, Failure> {
+    pub fn from_files(certificate: &Path, key: &Path) -> Result<TlsMode, Failure> {
         CertificateFiles::read(certificate, key, &Clock::wall())?;
         Ok(TlsMode::CertificateFiles { certificate: certificate.to_owned(), key: key.to_owned() })
     }
 
     /// Rejects a mode that a node with these roles cannot provide. With `None` the roles are only known to the data
     /// directory.
-    pub(crate) fn check(&self, roles: Option<Roles>) -> Result<(), Failure> {
+    pub fn check(&self, roles: Option<Roles>) -> Result<(), Failure> {
         match self {
             TlsMode::IssuedCertificate { .. } if roles.is_some_and(|roles| !roles.control) => {
                 Err(no_authority())

@@ -5,14 +5,17 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use peer::server::NAMES_MAX;
 use rustls::pki_types::ServerName;
 
+/// The module for `--log`.
+const LOG_TARGET: &str = concat!("windlass::", module_path!());
+
 /// The host name.
-pub(crate) fn machine_name() -> String {
+pub fn machine_name() -> String {
     rustix::system::uname().nodename().to_string_lossy().into_owned()
 }
 
 /// The names for a certificate: `extra_names`, the host name and the listen address. For an unspecified address these
 /// are all addresses of the machine, including loopback.
-pub(super) fn names(
+pub(crate) fn names(
     listen_ip: IpAddr,
     extra_names: &[ServerName<'static>],
 ) -> Vec<ServerName<'static>> {
@@ -43,7 +46,7 @@ fn all_addresses(six: bool) -> Vec<ServerName<'static>> {
 /// Addresses of all interfaces, except link-local ones.
 fn interfaces() -> Vec<IpAddr> {
     let all = if_addrs::get_if_addrs().inspect_err(|error| {
-        tracing::warn!(%error, "cannot list the addresses of this machine: name them with `--api-name`");
+        tracing::warn!(target: LOG_TARGET, %error, "cannot list the addresses of this machine: name them with `--api-name`");
     });
     let all = all.unwrap_or_default().into_iter();
     all.filter(|one| !one.is_link_local()).map(|one| one.ip()).collect()

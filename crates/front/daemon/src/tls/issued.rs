@@ -8,11 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use api::tls::Certificate;
+use client::failure::{Failure, chain};
 use peer::{Authority, Clock, NodeKey};
 use rustls::pki_types::ServerName;
 
-use crate::daemon::names::names;
-use crate::failure::{Failure, chain};
+use crate::names::names;
 
 /// Limits for how often the certificate is checked.
 const REFRESH_MIN: Duration = Duration::from_millis(100);

@@ -6,8 +6,7 @@ use std::{fs, io};
 use client::pin::path;
 use peer::files::certificate_pem;
 use rustls::pki_types::CertificateDer;
-
-use crate::private_file::{make_private_dir, write_atomic};
+use system::private_file::{make_private_dir, write_atomic};
 
 /// Certificates published for local clients of the same user; removed on drop.
 pub(super) struct Pins {

@@ -2,24 +2,29 @@
 
 use std::net::{SocketAddr, TcpListener};
 
+use client::failure::{Failure, chain};
 use keyspace::Keyspace;
 use node::{Node, NodeHandle};
 use tokio::task::JoinHandle;
 
-use super::tls::{Tls, TlsMode};
-use super::token::load_or_create;
-use crate::failure::{Failure, chain};
+use crate::tls::{Tls, TlsMode};
+use crate::token::load_or_create;
+
+/// The module for `--log`.
+const LOG_TARGET: &str = concat!("windlass::", module_path!());
 
 /// Where and how the keyspace is served.
-pub(crate) struct KeyspaceConfig {
-    pub(crate) addr: SocketAddr,
-    pub(crate) tls: TlsMode,
+pub struct KeyspaceConfig {
+    /// Where it listens.
+    pub addr: SocketAddr,
+    /// Whether it uses TLS.
+    pub tls: TlsMode,
     /// How long ended elements keep their keys.
-    pub(crate) keep_ms: u64,
+    pub keep_ms: u64,
 }
 
 /// A bound address, and the keys that will be served there.
-pub(super) struct KeyspaceListener {
+pub(crate) struct KeyspaceListener {
     listener: TcpListener,
     addr: SocketAddr,
     mode: TlsMode,
@@ -27,16 +32,16 @@ pub(super) struct KeyspaceListener {
 }
 
 /// The server. It only reads, so it is simply ended on drop; if it fails, that is logged.
-pub(super) struct KeyspaceServer {
+pub(crate) struct KeyspaceServer {
     /// Where clients reach it.
-    pub(super) url: String,
+    pub(crate) url: String,
     task: JoinHandle<()>,
     _tls: Option<Tls>,
 }
 
 impl KeyspaceListener {
     /// Binds the address, and has the node feed the keyspace.
-    pub(super) fn at(config: KeyspaceConfig, node: &mut node::Config) -> Result<Self, Failure> {
+    pub(crate) fn at(config: KeyspaceConfig, node: &mut node::Config) -> Result<Self, Failure> {
         let KeyspaceConfig { addr, tls: mode, keep_ms } = config;
         let failure = |error: std::io::Error| {
             Failure::new(format!("cannot serve the keyspace at {addr}: {error}"))
@@ -50,7 +55,7 @@ impl KeyspaceListener {
     }
 
     /// Starts serving.
-    pub(super) fn open(
+    pub(crate) fn open(
         self,
         node: &Node,
         advertised: Option<String>,
@@ -67,7 +72,7 @@ impl KeyspaceListener {
         let serving = api::serve_etcd(listener, handle, token, certificate, routes);
         let task = tokio::spawn(async move {
             if let Err(error) = serving.await {
-                tracing::error!(error = chain(&error), "the keyspace can no longer be reached");
+                tracing::error!(target: LOG_TARGET, error = chain(&error), "the keyspace can no longer be reached");
             }
         });
         let url = format!("{}://{addr}", if speaks_tls { "https" } else { "http" });
@@ -82,7 +87,7 @@ impl Drop for KeyspaceServer {
 }
 
 /// The error on a node without the state.
-pub(crate) fn needs_control_node() -> Failure {
+pub fn needs_control_node() -> Failure {
     Failure::usage("`--keyspace` needs a control node: a worker does not have the state")
         .hint("use the flag on a control node")
 }

@@ -20,12 +20,15 @@ use api::tls::{Certificate, SharedCertificate};
 use peer::{Authority, Clock};
 use rustls::pki_types::ServerName;
 
-use crate::failure::Failure;
 use certificate_files::CertificateFiles;
+use client::failure::Failure;
 use issued::IssuedCertificate;
-pub(crate) use mode::TlsMode;
+pub use mode::TlsMode;
 use mode::no_authority;
 use pins::Pins;
+
+/// The module for `--log`.
+const LOG_TARGET: &str = concat!("windlass::", module_path!());
 
 /// The source of certificates.
 enum Source {
@@ -108,7 +111,7 @@ impl Tls {
 /// A service may have no home directory; its clients then have to configure the authority.
 fn pin(pins: &mut Pins, certificate: &Certificate) {
     if let Err(error) = pins.publish(certificate.own()) {
-        tracing::warn!(%error, "cannot leave the certificate for clients of this user");
+        tracing::warn!(target: LOG_TARGET, %error, "cannot leave the certificate for clients of this user");
     }
 }
 
@@ -130,11 +133,11 @@ impl CertificateRenewer {
                     pin(&mut self.pins, &certificate);
                     self.certificate.replace(certificate);
                     self.last_warning.clear();
-                    tracing::info!("the API shows a new certificate");
+                    tracing::info!(target: LOG_TARGET, "the API shows a new certificate");
                 }
                 Err(why) if why == self.last_warning => {}
                 Err(why) => {
-                    tracing::warn!(why, "the API keeps its current certificate");
+                    tracing::warn!(target: LOG_TARGET, why, "the API keeps its current certificate");
                     self.last_warning = why;
                 }
             }

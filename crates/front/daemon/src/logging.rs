@@ -4,27 +4,17 @@
 
 use std::io::IsTerminal;
 
+use client::failure::Failure;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::filter_fn;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
-use crate::failure::Failure;
-
-/// The format of log lines.
-#[derive(clap::ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Format {
-    /// Plain text.
-    Text,
-    /// One JSON object per line.
-    Json,
-}
-
 /// openraft logs every step, so it is off unless requested by name.
 const QUIET: &str = "openraft=off";
 
-/// Sets up logging. `verbose` counts `-v`; `directives` take precedence over it.
-pub(crate) fn start(verbose: u8, directives: Option<&str>, format: Format) -> Result<(), Failure> {
+/// Sets up logging. With `as_json` each line is an object. `verbose` counts `-v`; `directives` take precedence over it.
+pub fn start(verbose: u8, directives: Option<&str>, as_json: bool) -> Result<(), Failure> {
     let usual = match verbose {
         0 => "warn",
         1 => "info",
@@ -36,12 +26,12 @@ pub(crate) fn start(verbose: u8, directives: Option<&str>, format: Format) -> Re
     let filter = filter(directives.unwrap_or(usual))?;
     let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
     let discreet = filter_fn(|metadata| !may_log_secrets(metadata));
-    match format {
-        Format::Text => {
+    match as_json {
+        false => {
             let colour = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
             lines.with_ansi(colour).finish().with(discreet).init();
         }
-        Format::Json => {
+        true => {
             let lines = lines.json().flatten_event(true);
             let lines = lines.with_current_span(false).with_span_list(false);
             lines.finish().with(discreet).init();

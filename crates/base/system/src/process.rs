@@ -7,17 +7,17 @@ use rustix::fd::OwnedFd;
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 
 /// Another process on this machine.
-pub(crate) struct Process(OwnedFd);
+pub struct Process(OwnedFd);
 
 impl Process {
     /// Returns `None` if there is no such process.
-    pub(crate) fn open(pid: u32) -> Option<Process> {
+    pub fn open(pid: u32) -> Option<Process> {
         let pid = Pid::from_raw(i32::try_from(pid).ok()?)?;
         pidfd_open(pid, PidfdFlags::empty()).ok().map(Process)
     }
 
     /// Blocks the thread until the process exits or the limit has passed; returns whether it has exited.
-    pub(crate) fn exits_within(&self, limit: Duration) -> bool {
+    pub fn exits_within(&self, limit: Duration) -> bool {
         let timeout = Timespec { tv_sec: limit.as_secs() as i64, tv_nsec: 0 };
         let mut fds = [PollFd::new(&self.0, PollFlags::IN)];
         poll(&mut fds, Some(&timeout)).is_ok_and(|ready| ready > 0)

@@ -7,11 +7,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use api::tls::{Certificate, CertificateError};
+use client::failure::Failure;
 use peer::Clock;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use crate::failure::Failure;
+/// The module for `--log`.
+const LOG_TARGET: &str = concat!("windlass::", module_path!());
 
 /// How often the files are checked for changes.
 pub(super) const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
@@ -112,7 +114,7 @@ fn read(certificate: &Path, key: &Path, clock: &Clock) -> Result<Certificate, Fa
     let read = Certificate::new(chain, private).map_err(unusable)?;
     read.check(clock.now_s()).map_err(unusable)?;
     for why in read.warnings() {
-        tracing::warn!("the certificate `{}` may not do: {why}", certificate.display());
+        tracing::warn!(target: LOG_TARGET, "the certificate `{}` may not do: {why}", certificate.display());
     }
     Ok(read)
 }
