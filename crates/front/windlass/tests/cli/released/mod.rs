@@ -6,7 +6,6 @@ mod level_11;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
 use serde_json::{Value, json};
 
@@ -17,20 +16,18 @@ use crate::node::{Home, Node};
 const FOR_EVER: [&str; 4] =
     ["--history-keep", "100000,1000000", "--history-keep-failed", "100000,1000000"];
 
-/// No setting keeps output for more than 30 days, so that of an older archive cannot be compared.
-const OUTPUT_AGE_MAX: Duration = Duration::from_secs(29 * 86_400);
-
 fn unpack(archive: &str) -> (Home, Value) {
     let home = Home::new();
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/cli/released").join(archive);
-    let tar = Command::new("tar").arg("xzf").arg(archive).current_dir(home.path()).status();
+    // Output expires 30 days after its file was last written, so the files get the present time.
+    let tar = Command::new("tar")
+        .args(["--touch", "-xzf"])
+        .arg(archive)
+        .current_dir(home.path())
+        .status();
     assert!(tar.unwrap().success());
     let path = home.path().join("expected.json");
-    let mut expected: Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
-    if path.metadata().unwrap().modified().unwrap().elapsed().is_ok_and(|age| age > OUTPUT_AGE_MAX)
-    {
-        expected.as_object_mut().unwrap().remove("logs");
-    }
+    let expected: Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
     (home, expected)
 }
 
