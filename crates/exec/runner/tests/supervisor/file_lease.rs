@@ -17,15 +17,22 @@ pub(crate) struct FileLease(File);
 impl FileLease {
     /// Takes a lease on a file that is open nowhere else. Skips the test if the file system has no leases.
     pub(crate) fn new(file: File) -> Option<FileLease> {
-        // SAFETY: simple system calls. The signal for the holder is one that is ignored by default.
-        let leased = unsafe {
-            libc::fcntl(file.as_raw_fd(), F_SETSIG, libc::SIGURG);
-            libc::fcntl(file.as_raw_fd(), libc::F_SETLEASE, libc::F_WRLCK)
-        };
-        if leased != 0 {
-            testkit::skip(&format!("needs file leases: {}", std::io::Error::last_os_error()));
+        // A child that another test is forking has a copy of the descriptor that wrote the file, until it executes.
+        let refusal = testkit::until("no other process has the file open", || {
+            // SAFETY: simple system calls. The signal for the holder is one that is ignored by default.
+            let leased = unsafe {
+                libc::fcntl(file.as_raw_fd(), F_SETSIG, libc::SIGURG);
+                libc::fcntl(file.as_raw_fd(), libc::F_SETLEASE, libc::F_WRLCK)
+            };
+            let refusal = (leased != 0).then(std::io::Error::last_os_error);
+            let is_busy =
+                refusal.as_ref().is_some_and(|it| it.kind() == std::io::ErrorKind::WouldBlock);
+            (!is_busy).then_some(refusal)
+        });
+        if let Some(error) = &refusal {
+            testkit::skip(&format!("needs file leases: {error}"));
         }
-        (leased == 0).then_some(FileLease(file))
+        refusal.is_none().then_some(FileLease(file))
     }
 
     /// Whether another process waits to open the file.
