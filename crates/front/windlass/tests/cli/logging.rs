@@ -1,6 +1,8 @@
 //! The log of the daemon: levels, filters and formats.
 
 use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
@@ -85,4 +87,56 @@ fn invalid_filters_are_rejected() {
     assert_eq!(output.status.code(), Some(2));
     assert!(String::from_utf8_lossy(&output.stderr).contains("hint: "));
     assert!(!home.path().join("data").exists());
+}
+
+/// Crates that have moved or got a new name, each with the module that released versions have logged it under.
+const MOVED: [(&str, &str); 7] = [
+    ("exec/task-driver", "driver::"),
+    ("front/daemon", "windlass::"),
+    ("integrations/driver-ecs", "ecs::"),
+    ("integrations/output-forwarding", "node::"),
+    ("node/output-reader", "node::"),
+    ("node/query", "node::"),
+    ("node/trace-export", "api::"),
+];
+
+#[test]
+fn every_crate_logs_under_a_module_that_released_versions_have() {
+    // A filter matches the start of a name, so `node` also stands for `node-base`.
+    let own_names = ["api", "history", "journal", "keyspace", "node", "peer", "windlass"];
+    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let list = |dir: PathBuf| fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    let mut moved = 0;
+    for dir in list(crates.clone()).flat_map(list) {
+        let source = rust_in(&dir.join("src"));
+        let calls =
+            ["error", "warn", "info", "debug", "trace"].map(|it| format!("tracing::{it}!("));
+        let calls: Vec<_> = calls.iter().flat_map(|call| source.split(call).skip(1)).collect();
+        let name = dir.file_name().unwrap().to_str().unwrap();
+        let Some((_, module)) = MOVED.iter().find(|(path, _)| dir.ends_with(path)) else {
+            let is_known = own_names.iter().any(|own| name.starts_with(own));
+            assert!(calls.is_empty() || is_known, "`{name}` logs under a new module");
+            continue;
+        };
+        moved += 1;
+        assert!(calls.iter().all(|call| call.trim_start().starts_with("target: ")), "{name}");
+        let targets =
+            ["const LOG_TARGET: &str = ", "!(target: \""].map(|it| source.split(it).skip(1));
+        for target in targets.into_iter().flatten() {
+            let target = target.trim_start_matches("concat!(").trim_start_matches('"');
+            assert!(target.starts_with(module), "{name}: {target:.40}");
+        }
+    }
+    assert_eq!(moved, MOVED.len());
+    let daemon = logged(&["--log", "off,windlass::daemon::serving=info"], &[]);
+    assert!(daemon.contains("the node serves"), "{daemon}");
+}
+
+/// All Rust below a directory.
+fn rust_in(path: &Path) -> String {
+    match fs::read_dir(path) {
+        Ok(entries) => entries.map(|entry| rust_in(&entry.unwrap().path())).collect(),
+        Err(_) if path.extension() == Some("rs".as_ref()) => fs::read_to_string(path).unwrap(),
+        Err(_) => String::new(),
+    }
 }
