@@ -7,7 +7,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, Result, bail};
 
-use crate::test::debian;
+use crate::test::tools;
 use crate::workspace;
 
 /// The module with the tests, each of which takes the minutes.
@@ -42,9 +42,7 @@ impl Options {
 /// Runs the test and passes its output on.
 pub(crate) fn run(args: &[String]) -> Result<ExitCode> {
     let options = Options::parse(args)?;
-    if let Err(error) = debian::install_missing() {
-        eprintln!("warning: what the test needs is not all there: {error:#}");
-    }
+    tools::install(&["ip", "nft", "faketime", "busybox", "target/etcd"])?;
     let mut test = workspace::cargo();
     test.args(["test", "--package", "windlass", "--test", "chaos", "--"]);
     test.args([TESTS, "--test-threads=1", "--nocapture"]);

@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};
@@ -33,11 +33,10 @@ pub(crate) struct Driver {
 /// Starts `chromedriver` and returns its port. It picks a port that is free for IPv6, and exits if the same one is taken
 /// for IPv4.
 fn listen(home: &Path) -> Result<Option<(Child, u16)>> {
-    let mut command = Command::new("chromedriver");
+    let mut command = testkit::needs::command("chromedriver");
     command.arg("--port=0").env("HOME", home).env("TMPDIR", home);
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
-    let mut child =
-        command.spawn().context("starting `chromedriver`, which `cargo xtask test` installs")?;
+    let mut child = command.spawn().context("starting `chromedriver`")?;
     let said = BufReader::new(child.stdout.as_mut().context("reading its port")?).lines();
     let port = said.map_while(Result::ok).find_map(|line| {
         line.split_once("started successfully on port ")?.1.trim_end_matches('.').parse().ok()

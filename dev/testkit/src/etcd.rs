@@ -16,10 +16,7 @@ use crate::processes::signal;
 
 /// The path of `etcd` or `etcdctl`, which `cargo xtask test` unpacks below the target directory.
 pub fn program(name: &str) -> PathBuf {
-    let test = std::env::current_exe().unwrap();
-    let mut paths = test.ancestors().map(|dir| dir.join("etcd/usr/bin").join(name));
-    let found = paths.find(|path| path.exists());
-    found.unwrap_or_else(|| panic!("`{name}` is missing: `cargo xtask test` fetches it"))
+    crate::needs::fetched(&format!("etcd/usr/bin/{name}"))
 }
 
 /// A cluster of etcd. Its members are killed on drop, and a failed test prints the end of their logs.

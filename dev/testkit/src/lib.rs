@@ -6,7 +6,7 @@
 //! - [`moto::Moto`] answers like the APIs of AWS, and [`ecs::Ecs`] runs tasks like ECS.
 //! - [`Wire`] is a way to a server that can be cut or slowed down.
 //! - [`until`] and [`find`] poll for a condition.
-//! - [`skip`] reports a test that cannot run on this machine.
+//! - [`needs`] and [`skip`] report a test that cannot run on this machine.
 //!
 //! It must never use a crate of the program: `xtask` has to build in seconds, and the tests see what a user sees.
 //! What a benchmark has to report is an error; what only tests call panics.
@@ -21,6 +21,7 @@ pub mod etcd;
 mod home;
 pub mod moto;
 mod mount;
+pub mod needs;
 mod node;
 mod polling;
 pub mod pools;

@@ -1,7 +1,6 @@
 //! moto on loopback: a stranger's idea of the APIs of AWS. It checks the wire format, and runs nothing.
 
 use std::fs::{self, File};
-use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 use tempfile::TempDir;
@@ -22,10 +21,7 @@ pub struct Moto {
 
 /// The Python that `cargo xtask test` installs for it, with no way to find credentials.
 fn python() -> Command {
-    let test = std::env::current_exe().unwrap();
-    let mut paths = test.ancestors().map(|dir| dir.join("python/moto/bin/python"));
-    let found: Option<PathBuf> = paths.find(|path| path.exists());
-    let mut python = Command::new(found.expect("moto is missing: `cargo xtask test` installs it"));
+    let mut python = Command::new(crate::needs::python("moto"));
     python.env_clear().env("AWS_EC2_METADATA_DISABLED", "true").stdin(Stdio::null());
     python
 }

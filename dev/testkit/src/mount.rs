@@ -28,6 +28,7 @@ impl Mount {
 
     /// A real file system, which frees deleted blocks late and delays writes.
     pub fn ext4(at: &Path, mib: u32) -> Mount {
+        crate::needs::root();
         fs::create_dir_all(at).unwrap();
         let image = at.with_extension("ext4");
         File::create(&image).unwrap().set_len(u64::from(mib) << 20).unwrap();
@@ -80,6 +81,7 @@ impl Drop for Mount {
 }
 
 fn mount(args: &[&str], at: &Path) -> Mount {
+    crate::needs::root();
     let mut command = Command::new("mount");
     command.args(args);
     if !args.iter().any(|arg| arg.contains("remount")) {

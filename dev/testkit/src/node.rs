@@ -52,6 +52,7 @@ impl Home {
 
     /// As the user `nobody`, who gets this directory.
     pub fn up_as_nobody(self, args: &[&str]) -> Node {
+        crate::needs::root();
         let program = self.path().join("windlass");
         let linked = std::fs::hard_link(binary(), &program);
         linked.or_else(|_| std::fs::copy(binary(), &program).map(drop)).unwrap();

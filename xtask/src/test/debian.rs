@@ -1,61 +1,75 @@
-//! Programs that the tests need, installed from Debian packages if they are missing.
+//! Debian's packages: installed into the system by root, or unpacked below the target directory by anybody.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::OnceLock;
 
 use anyhow::{Context as _, Result, bail};
 
-/// Programs and their packages: `curl` for the REST examples, `ip` and `nft` for simulated networks, `faketime` for
-/// wrong clocks, btrfs for the journal, QEMU with busybox for cgroup v2, Docker with a registry and
-/// Podman with its init and its id maps for containers, compressors for root file systems, `git` for uploads, and
-/// Chromium and npm for the dashboard.
-const PROGRAMS: [(&str, &str); 19] = [
-    ("git", "git"),
-    ("newuidmap", "uidmap"),
-    ("podman", "podman"),
-    ("catatonit", "catatonit"),
-    ("chromedriver", "chromium-driver"),
-    ("npm", "npm"),
-    ("dockerd", "docker.io"),
-    ("docker-registry", "docker-registry"),
-    ("busybox", "busybox-static"),
-    ("zstd", "zstd"),
-    ("xz", "xz-utils"),
-    ("bzip2", "bzip2"),
-    ("qemu-system-x86_64", "qemu-system-x86"),
-    ("curl", "curl"),
-    ("ip", "iproute2"),
-    ("nft", "nftables"),
-    ("faketime", "faketime"),
-    ("mkfs.btrfs", "btrfs-progs"),
-    ("mpirun", "openmpi-bin"),
-];
+use crate::workspace;
 
-/// Installs the packages whose programs are missing.
-pub(crate) fn install_missing() -> Result<()> {
-    let missing = PROGRAMS.iter().filter(|(program, _)| !is_installed(program));
-    missing.map(|(_, package)| *package).try_for_each(install)
+/// Whether this process may install packages into the system.
+pub(super) fn may_install() -> bool {
+    rustix::process::geteuid().is_root() && testkit::needs::is_in_path("apt-get")
 }
 
-/// Installs a package.
-pub(super) fn install(package: &str) -> Result<()> {
-    let mut apt = Command::new("apt-get");
-    apt.args(["install", "--yes", "--quiet", "--no-install-recommends", package])
-        .env("DEBIAN_FRONTEND", "noninteractive");
-    run(&mut apt).with_context(|| format!("installing the Debian package `{package}`"))
+/// Installs packages into the system.
+pub(super) fn install(packages: &[&str]) -> Result<()> {
+    let mut apt = with_lists("apt-get")?;
+    apt.args(["install", "--yes", "--quiet", "--no-install-recommends"]).args(packages);
+    run(apt.env("DEBIAN_FRONTEND", "noninteractive"))
 }
 
 /// Unpacks packages into a new directory without installing them. It appears only when it is complete.
 pub(super) fn unpack(packages: &[&str], dir: &Path) -> Result<()> {
-    let unpacked = dir.with_extension("new");
-    fs::create_dir_all(&unpacked).with_context(|| format!("making `{}`", unpacked.display()))?;
-    let script =
-        r#"apt-get download --quiet "$1" && dpkg-deb --extract "$1"_*.deb . && rm ./*.deb"#;
-    for package in packages {
-        run(Command::new("sh").args(["-c", script, "sh", package]).current_dir(&unpacked))?;
+    let script = r#"apt-get download --quiet=2 "$@" && for deb in *.deb; do dpkg-deb --extract "$deb" . && rm "$deb" || exit; done"#;
+    make_with(script, packages, dir)
+}
+
+/// Has a script that uses apt fill a new directory, which appears only when it is complete.
+pub(super) fn make_with(script: &str, args: &[&str], dir: &Path) -> Result<()> {
+    let mut sh = with_lists("sh")?;
+    let new = dir.with_extension("new");
+    fs::create_dir_all(&new).with_context(|| format!("making `{}`", new.display()))?;
+    run(sh.args(["-c", script, "sh"]).args(args).current_dir(&new))?;
+    fs::rename(&new, dir).with_context(|| format!("making `{}`", dir.display()))
+}
+
+/// A command for which apt has current lists of packages. A new machine may have none, and old ones name files that
+/// are gone. Anybody but root gets lists of their own.
+pub(super) fn with_lists(program: &str) -> Result<Command> {
+    static SETTINGS: OnceLock<Result<Option<PathBuf>, String>> = OnceLock::new();
+    let settings = SETTINGS.get_or_init(|| update().map_err(|error| format!("{error:#}")));
+    let settings = settings.clone().map_err(anyhow::Error::msg)?;
+    let mut command = Command::new(program);
+    command.envs(settings.map(|file| ("APT_CONFIG", file)));
+    Ok(command)
+}
+
+/// Updates the lists, and returns the file of settings that leads apt to them if they are not the system's.
+fn update() -> Result<Option<PathBuf>> {
+    if !testkit::needs::is_in_path("apt-get") {
+        bail!("it comes from Debian's packages, and this machine has no `apt-get`");
     }
-    fs::rename(&unpacked, dir).with_context(|| format!("making `{}`", dir.display()))
+    let mut settings = None;
+    if !may_install() {
+        let dir = workspace::target_directory()?.join("apt");
+        for part in ["lists/partial", "archives/partial"] {
+            fs::create_dir_all(dir.join(part))
+                .with_context(|| format!("making `{}`", dir.display()))?;
+        }
+        let text =
+            format!("Dir::State::Lists \"{0}/lists\";\nDir::Cache \"{0}\";\n", dir.display());
+        fs::write(settings.insert(dir.join("apt.conf")), text)?;
+    }
+    let mut apt = Command::new("apt-get");
+    apt.args(["update", "--quiet=2"]).envs(settings.iter().map(|file| ("APT_CONFIG", file)));
+    // A single source that is away fails it, and the others may be enough.
+    if let Err(error) = run(&mut apt) {
+        eprintln!("warning: apt's lists may be out of date: {error:#}");
+    }
+    Ok(settings)
 }
 
 /// Runs a command to its end and fails unless it succeeds.
@@ -69,21 +83,12 @@ pub(super) fn run(command: &mut Command) -> Result<()> {
     Ok(())
 }
 
-/// Whether the program can be started; not all of them support `--version`.
-fn is_installed(program: &str) -> bool {
-    let mut command = Command::new(program);
-    command.arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).stdin(Stdio::null());
-    command.status().is_ok()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn missing_programs_and_failures_are_reported() {
-        assert!(is_installed("sh") || is_installed("cargo"));
-        assert!(!is_installed("no-such-program-of-windlass"));
+    fn a_failure_names_the_program() {
         let error = run(&mut Command::new("false")).unwrap_err();
         assert!(error.to_string().starts_with("`false` failed: "), "{error}");
     }

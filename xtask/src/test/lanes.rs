@@ -12,7 +12,7 @@ use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
 
 use super::summary::Summary;
-use super::{Long, run_streamed};
+use super::{Extent, run_streamed};
 use crate::{package, workspace};
 
 /// Packages whose tests only compute, so that their run time does not matter.
@@ -37,7 +37,7 @@ const PURE_PACKAGES: [&str; 16] = [
 
 /// Tests that take minutes: their source file and the start of their names. Faster tests check the same promises one
 /// by one.
-pub(super) const LONG: [(&str, &str); 11] = [
+const LONG: [(&str, &str); 11] = [
     ("tests/seeds.rs", "invariants_hold_in_the_second_half"),
     ("tests/chaos/main.rs", "storm::"),
     ("tests/cluster/main.rs", "schedules::for_two_minutes"),
@@ -65,16 +65,11 @@ pub(super) struct Binary {
     directory: PathBuf,
 }
 
-/// Builds all tests and the programs they start. Cargo reports build errors itself.
-pub(super) fn build() -> Result<Vec<Binary>> {
+/// Builds the tests that these arguments of cargo select, and the programs they start. Cargo reports errors itself.
+pub(super) fn build(selection: &[String]) -> Result<Vec<Binary>> {
     let mut command = workspace::cargo();
-    command.args([
-        "test",
-        "--workspace",
-        "--no-run",
-        "--message-format",
-        "json-render-diagnostics",
-    ]);
+    command.arg("test").args(selection);
+    command.args(["--no-run", "--message-format", "json-render-diagnostics"]);
     let mut child = command.stdout(Stdio::piped()).spawn().context("starting `cargo test`")?;
     let messages = child.stdout.take().context("reading what cargo builds")?;
     let mut all = Vec::new();
@@ -112,9 +107,9 @@ impl Binary {
         LONG.iter().filter(|(source, _)| self.source == *source).map(|(_, tests)| *tests)
     }
 
-    fn command(&self, filter: &[String], long: Long) -> Command {
+    fn command(&self, filter: &[String], extent: Extent) -> Command {
         let mut command = Command::new(&self.executable);
-        if long == Long::LeaveOut {
+        if extent < Extent::All {
             command.args(self.long_tests().flat_map(|tests| ["--skip", tests]));
         }
         command.args(filter).current_dir(&self.directory).stdin(Stdio::null());
@@ -151,8 +146,18 @@ fn with_lowest_priority(of: &Command) -> Command {
     command
 }
 
+/// Says which tests have not run.
+pub(super) fn say_what_is_left_out(extent: Extent) {
+    if extent == Extent::Usual {
+        println!("\nleft out, since they take minutes (`cargo xtask test --all` runs them too):");
+        for (source, tests) in LONG {
+            println!("    {source} {tests}");
+        }
+    }
+}
+
 /// Runs all binaries with these arguments.
-pub(super) fn run(all: &[Binary], filter: &[String], long: Long) -> Result<Summary> {
+pub(super) fn run(all: &[Binary], filter: &[String], extent: Extent) -> Result<Summary> {
     let (computing, playing): (Vec<_>, Vec<_>) =
         all.iter().partition(|binary| binary.only_computes());
     std::thread::scope(|scope| {
@@ -161,11 +166,11 @@ pub(super) fn run(all: &[Binary], filter: &[String], long: Long) -> Result<Summa
             for binary in computing {
                 // Print the output at the end, since other tests are printing meanwhile.
                 let mut lines = vec![binary.title()];
-                run_one(binary, filter, long, &mut summary, |line| lines.push(line.to_owned()))?;
+                run_one(binary, filter, extent, &mut summary, |line| lines.push(line.to_owned()))?;
                 println!("{}", lines.join("\n"));
             }
             // Not needed if only certain tests are selected, or none of the packages.
-            if filter.is_empty() && long == Long::Run {
+            if filter.is_empty() && extent == Extent::All {
                 // The package tests come last and find the program built. If the build fails, they report it.
                 let _ = package::quick_build()
                     .and_then(|cargo| Ok(with_lowest_priority(&cargo).status()?));
@@ -175,7 +180,7 @@ pub(super) fn run(all: &[Binary], filter: &[String], long: Long) -> Result<Summa
         let mut summary = Summary::default();
         for binary in playing {
             println!("{}", binary.title());
-            run_one(binary, filter, long, &mut summary, |line| println!("{line}"))?;
+            run_one(binary, filter, extent, &mut summary, |line| println!("{line}"))?;
         }
         let beside: Result<Summary> = match beside.join() {
             Ok(beside) => beside,
@@ -189,14 +194,14 @@ pub(super) fn run(all: &[Binary], filter: &[String], long: Long) -> Result<Summa
 fn run_one(
     binary: &Binary,
     filter: &[String],
-    long: Long,
+    extent: Extent,
     summary: &mut Summary,
     mut tell: impl FnMut(&str),
 ) -> Result<()> {
     summary.read(&binary.title());
-    let status = run_streamed(binary.command(filter, long), |line| {
-        tell(line);
+    let status = run_streamed(binary.command(filter, extent), |line| {
         summary.read(line);
+        summary.shown(line).iter().for_each(|line| tell(line));
     });
     let status = status.with_context(|| binary.title())?;
     summary.ended(status);
@@ -240,11 +245,11 @@ mod tests {
         }
         let mut chaos = binary(&message("windlass", true)).unwrap();
         chaos.source = "tests/chaos/main.rs".to_owned();
-        let args = |long| {
-            chaos.command(&[], long).get_args().map(|arg| arg.to_owned()).collect::<Vec<_>>()
+        let args = |extent| {
+            chaos.command(&[], extent).get_args().map(|arg| arg.to_owned()).collect::<Vec<_>>()
         };
         assert_eq!(
-            (args(Long::LeaveOut), args(Long::Run)),
+            (args(Extent::Usual), args(Extent::All)),
             (vec!["--skip".into(), "storm::".into()], vec![])
         );
     }
@@ -262,9 +267,9 @@ mod tests {
         };
         let good = "echo \"test result: ok. 2 passed; 0 failed; 0 ignored; $1\"";
         let all = [of("safety", good), of("node", good), of("api", "kill -9 $$")];
-        let summary = run(&all, &["name".to_owned()], Long::Run).unwrap();
+        let summary = run(&all, &["name".to_owned()], Extent::All).unwrap();
         assert!(!summary.is_good());
         assert!(summary.to_string().contains("4 passed, 1 failed"), "{summary}");
-        assert!(run(&all[..2], &["name".to_owned()], Long::Run).unwrap().is_good());
+        assert!(run(&all[..2], &["name".to_owned()], Extent::All).unwrap().is_good());
     }
 }

@@ -1,17 +1,14 @@
 //! Runs all tests of the workspace and prints a summary.
 //!
-//! This only needs cargo, so it works in a fresh clone. Further requirements of the tests are installed here, below the
-//! target directory if possible.
+//! This only needs cargo, so it works in a fresh clone and for any user. What else the tests need is installed, below
+//! the target directory if possible, and a test that still lacks something is skipped by name.
 
-mod criu;
-pub(crate) mod debian;
-pub(crate) mod etcd;
-mod kernel;
+mod debian;
+mod fetch;
 mod lanes;
-mod npm;
-mod python;
-mod receivers;
 mod summary;
+mod targets;
+pub(crate) mod tools;
 
 use std::io::{BufRead as _, BufReader, PipeReader};
 use std::process::{Child, Command, ExitCode, ExitStatus};
@@ -27,21 +24,26 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Builds the binary, runs the tests that match `args`, and prints a summary.
 pub(crate) fn run(args: &[String]) -> Result<ExitCode> {
-    let Options { with_long, may_skip, filter } = Options::parse(args)?;
-    // A test that is asked for by name runs in any case.
-    let long = if with_long || !filter.is_empty() { Long::Run } else { Long::LeaveOut };
+    let Options { extent, may_skip, filter } = Options::parse(args)?;
+    let is_by_name = !targets::names(filter).is_empty();
+    let builds = targets::builds(&crate::workspace::metadata(&["--no-deps"])?, filter);
     let binaries = std::thread::scope(|scope| {
-        scope.spawn(|| install(long));
-        // This builds the binary as well, so tests never start an old one.
-        lanes::build()
-    })?;
-    let summary = lanes::run(&binaries, filter, long)?;
-    if long == Long::LeaveOut {
-        println!("\nleft out, since they take minutes (`cargo xtask test --all` runs them too):");
-        for (source, tests) in lanes::LONG {
-            println!("    {source} {tests}");
+        if !is_by_name && extent != Extent::Quick {
+            scope.spawn(|| tools::install(&tools::all(extent == Extent::All)));
         }
+        // This builds the binary as well, so tests never start an old one.
+        builds.iter().map(|selection| lanes::build(selection)).collect::<Result<Vec<_>>>()
+    })?;
+    let binaries = binaries.concat();
+    // A test that is asked for by name runs in any case.
+    let chosen = if is_by_name { Extent::All } else { extent };
+    let mut summary = lanes::run(&binaries, filter, chosen)?;
+    // Such tests say what they lack, one thing at a time.
+    while is_by_name && extent != Extent::Quick && tools::install(&summary.lacked())? {
+        println!("\nrunning the tests again, with what they have lacked");
+        summary = lanes::run(&binaries, filter, chosen)?;
     }
+    lanes::say_what_is_left_out(chosen);
     let skips_fail = !may_skip && summary.has_skipped();
     if skips_fail {
         println!(
@@ -55,17 +57,21 @@ pub(crate) fn run(args: &[String]) -> Result<ExitCode> {
 /// The arguments of `cargo xtask test`.
 #[derive(Debug, PartialEq, Eq)]
 struct Options<'a> {
-    with_long: bool,
+    extent: Extent,
     may_skip: bool,
     filter: &'a [String],
 }
 
 impl Options<'_> {
     fn parse(args: &[String]) -> Result<Options<'_>> {
-        let mut options = Options { with_long: false, may_skip: true, filter: &[] };
+        let mut options = Options { extent: Extent::Usual, may_skip: true, filter: &[] };
         for (at, arg) in args.iter().enumerate() {
             match arg.as_str() {
-                "--all" => options.with_long = true,
+                "--all" | "--quick" if options.extent != Extent::Usual => {
+                    bail!("give one of `--quick` and `--all`, once")
+                }
+                "--all" => options.extent = Extent::All,
+                "--quick" => options.extent = Extent::Quick,
                 "--no-skip" => options.may_skip = false,
                 "--" => return Ok(Options { filter: &args[at + 1..], ..options }),
                 _ => bail!("`{arg}` is not understood: a filter stands behind `--`"),
@@ -75,29 +81,14 @@ impl Options<'_> {
     }
 }
 
-/// What to do with tests that take minutes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Long {
-    Run,
-    LeaveOut,
-}
-
-/// Installs what the tests need. If this fails, only the tests that need it fail.
-fn install(long: Long) {
-    for (what, done) in [
-        ("Python", python::install(long == Long::Run)),
-        ("programs", debian::install_missing()),
-        ("npm", npm::install()),
-        ("kernel", kernel::fetch()),
-        ("CRIU", criu::fetch()),
-        ("etcd", etcd::fetch()),
-        ("rsyslog", receivers::fetch_rsyslog()),
-        ("MinIO", receivers::fetch_minio()),
-    ] {
-        if let Err(error) = done {
-            eprintln!("warning: what the tests need is not all there, {what}: {error:#}");
-        }
-    }
+/// Which tests run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Extent {
+    /// Those for every commit.
+    Quick,
+    /// All but those that take minutes each.
+    Usual,
+    All,
 }
 
 /// Runs a command and passes on each line of its output.
@@ -167,12 +158,12 @@ mod tests {
         let args = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>();
         assert_eq!(
             Options::parse(&[]).unwrap(),
-            Options { with_long: false, may_skip: true, filter: &[] }
+            Options { extent: Extent::Usual, may_skip: true, filter: &[] }
         );
         let all = args(&["--no-skip", "--all", "--", "name"]);
         assert_eq!(
             Options::parse(&all).unwrap(),
-            Options { with_long: true, may_skip: false, filter: &all[3..] }
+            Options { extent: Extent::All, may_skip: false, filter: &all[3..] }
         );
         assert!(Options::parse(&args(&["name"])).is_err());
     }

@@ -14,10 +14,16 @@ pub(super) struct Summary {
     /// The number of failures when the previous binary ended.
     failed_before: u64,
     failing: Vec<String>,
-    /// The tests that could not run, each with its reason.
-    skipped: Vec<String>,
+    /// The tests that could not run, by their reason.
+    skipped: BTreeMap<String, Vec<String>>,
     /// Those of the current binary by name, until its `test result:` follows.
     skipping: BTreeMap<String, String>,
+    /// Those of the current binary that have ended for lack of something. The harness counts them as failed.
+    lacking: BTreeMap<String, String>,
+    /// Whether a test of the current binary has failed for another reason.
+    has_failure: bool,
+    /// Whether the lines are what one of the former has printed.
+    is_hiding: bool,
     /// The current test binary, as named by cargo.
     running: String,
     /// The latest list under `failures:`, used when its `test result:` follows.
@@ -38,6 +44,10 @@ impl Summary {
             line.strip_prefix(testkit::SKIPPED).and_then(|rest| rest.split_once(": "))
         {
             self.skipping.entry(name.to_owned()).or_insert_with(|| reason.to_owned());
+        } else if let Some((name, reason)) =
+            line.strip_prefix(testkit::needs::LACKS).and_then(|rest| rest.split_once(": "))
+        {
+            self.lacking.entry(name.to_owned()).or_insert_with(|| reason.to_owned());
         } else if line == "failures:" {
             // The heading appears twice: before the outputs and before the names. Only the second list matters.
             self.listed.clear();
@@ -49,15 +59,46 @@ impl Summary {
         }
     }
 
+    /// What to print for a line that was just read: a test that lacks something has not failed.
+    pub(super) fn shown(&mut self, line: &str) -> Option<String> {
+        let name = |before, after| line.strip_prefix(before)?.strip_suffix(after);
+        if let Some(name) = name("test ", " ... FAILED") {
+            let reason = self.lacking.get(name);
+            self.has_failure |= reason.is_none();
+            return Some(
+                reason.map_or(line.to_owned(), |why| format!("test {name} ... skipped: {why}")),
+            );
+        }
+        if let Some(name) = name("---- ", " stdout ----") {
+            self.is_hiding = self.lacking.contains_key(name);
+        } else if line == "failures:" {
+            self.is_hiding = !self.lacking.is_empty() && !self.has_failure;
+        } else if line.starts_with("test result: ") && std::mem::take(&mut self.is_hiding) {
+            return Some(line.replace("FAILED", "ok").replacen("failed", "skipped", 1));
+        }
+        let is_about_a_lack =
+            line.starts_with(testkit::needs::LACKS) || self.lacking.contains_key(line.trim());
+        (!self.is_hiding && !is_about_a_lack).then(|| line.to_owned())
+    }
+
+    /// The programs and paths that tests have lacked.
+    pub(super) fn lacked(&self) -> Vec<&str> {
+        self.skipped.keys().filter_map(|reason| reason.split('`').nth(1)).collect()
+    }
+
     /// Handles the exit status of a test binary.
     pub(super) fn ended(&mut self, status: ExitStatus) {
-        if !status.success() && self.failed == self.failed_before {
+        // The harness exits with this code if tests have failed.
+        let is_for_lack = status.code() == Some(101) && !self.lacking.is_empty();
+        if !status.success() && !is_for_lack && self.failed == self.failed_before {
             // A binary that was killed prints no result.
             self.failed += 1;
             self.failing.push(format!("{} ended without a failed test: {status}", self.running));
         }
         self.failed_before = self.failed;
         self.skipping.clear();
+        self.lacking.clear();
+        (self.has_failure, self.is_hiding) = (false, false);
     }
 
     /// Adds the counts of binaries that ran in parallel.
@@ -66,12 +107,14 @@ impl Summary {
         self.failed += other.failed;
         self.failed_before = self.failed;
         self.failing.extend(other.failing);
-        self.skipped.extend(other.skipped);
+        for (reason, tests) in other.skipped {
+            self.skipped.entry(reason).or_default().extend(tests);
+        }
     }
 
-    /// Whether tests ran and all of them passed.
+    /// Whether there were tests, and none has failed.
     pub(super) fn is_good(&self) -> bool {
-        self.failed == 0 && self.passed > 0
+        self.failed == 0 && (self.passed > 0 || self.has_skipped())
     }
 
     /// Whether a test could not run.
@@ -80,18 +123,24 @@ impl Summary {
     }
 
     fn read_result(&mut self, counts: &str) {
-        let failed = count(counts, " failed");
+        let running = &self.running;
         self.passed += count(counts, " passed").unwrap_or(0);
-        self.failed += failed.unwrap_or(1);
-        if failed != Some(0) {
-            let running = &self.running;
-            self.failing.extend(self.listed.iter().map(|name| format!("{name} ({running})")));
+        self.failed += count(counts, " failed").unwrap_or(1);
+        for name in self.listed.iter().filter(|_| count(counts, " failed") != Some(0)) {
+            let test = format!("{name} ({running})");
+            match self.lacking.get(name) {
+                Some(reason) => {
+                    self.failed = self.failed.saturating_sub(1);
+                    self.skipped.entry(reason.clone()).or_default().push(test);
+                }
+                None => self.failing.push(test),
+            }
         }
         // The harness has counted these as passed, unless they failed in the part that ran.
         for (name, reason) in std::mem::take(&mut self.skipping) {
             if !self.listed.contains(&name) {
                 self.passed = self.passed.saturating_sub(1);
-                self.skipped.push(format!("{name} ({}): {reason}", self.running));
+                self.skipped.entry(reason).or_default().push(format!("{name} ({running})"));
             }
         }
         self.listed.clear();
@@ -102,17 +151,23 @@ impl Summary {
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f)?;
-        for (title, tests) in [("skipped", &self.skipped), ("failing", &self.failing)] {
-            if !tests.is_empty() {
-                writeln!(f, "{title} tests:\n    {}", tests.join("\n    "))?;
+        for (reason, tests) in &self.skipped {
+            writeln!(f, "skipped, since each {reason}:\n    {}", tests.join("\n    "))?;
+        }
+        for (reason, tests) in &self.skipped {
+            if let Some(remedy) = super::tools::remedy(reason) {
+                writeln!(f, "hint: {} skipped, {reason}: {remedy}", tests.len())?;
             }
+        }
+        if !self.failing.is_empty() {
+            writeln!(f, "failing tests:\n    {}", self.failing.join("\n    "))?;
         }
         if self.passed + self.failed == 0 && !self.has_skipped() {
             writeln!(f, "no test ran: does the filter match any?")?;
         }
         write!(f, "{} passed, {} failed", self.passed, self.failed)?;
         if self.has_skipped() {
-            write!(f, ", {} skipped", self.skipped.len())?;
+            write!(f, ", {} skipped", self.skipped.values().map(Vec::len).sum::<usize>())?;
         }
         writeln!(f)
     }
@@ -205,11 +260,36 @@ test result: FAILED. 1 passed; 2 failed; 0 ignored; 0 measured; 0 filtered out; 
         assert!(summary.is_good() && summary.has_skipped());
         assert_eq!(
             summary.to_string(),
-            "\nskipped tests:\n    a::b (model, unittests src/lib.rs): needs root: it mounts\n\
-             4 passed, 0 failed, 1 skipped\n"
+            "\nskipped, since each needs root: it mounts:\n    a::b (model, unittests src/lib.rs)\n\
+             hint: 1 skipped, needs root: it mounts: run them as root\n4 passed, 0 failed, 1 skipped\n"
         );
         let failed = read(&format!("{skip}{BAD}"), false);
         assert!(failed.to_string().ends_with("\n1 passed, 2 failed\n"), "{failed}");
+    }
+
+    #[test]
+    fn a_test_that_lacks_something_is_skipped_and_hides_no_failure() {
+        let lacks = |name| {
+            format!("{}{name}: needs `nft`\ntest {name} ... FAILED\n", testkit::needs::LACKS)
+        };
+        let shown = |output: &str| {
+            let mut summary = Summary::default();
+            let lines =
+                output.lines().filter_map(|line| (summary.read(line), summary.shown(line)).1);
+            lines.collect::<Vec<_>>().join("\n")
+        };
+        let both = format!("{}{}{BAD}", lacks("a::b"), lacks("c"));
+        let summary = read(&both, false);
+        assert!(summary.is_good() && summary.lacked() == ["nft"]);
+        assert!(
+            summary.to_string().ends_with("`nftables`\n1 passed, 0 failed, 2 skipped\n"),
+            "{summary}"
+        );
+        assert!(!shown(&both).to_lowercase().contains("fail"), "{}", shown(&both));
+
+        let one = format!("{}test c ... FAILED\n{BAD}", lacks("a::b"));
+        assert!(read(&one, false).to_string().ends_with("1 passed, 1 failed, 1 skipped\n"));
+        assert!(shown(&one).contains("failures:\n    c\n") && !shown(&one).contains("indented"));
     }
 
     #[test]

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 #[test]
 fn the_client_is_a_driver() {
+    testkit::needs::programs(&["busybox"]);
     let dir = tempfile::tempdir().unwrap();
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../contrib/processor/processor");
     std::fs::create_dir_all(dir.path().join("www/cgi-bin")).unwrap();

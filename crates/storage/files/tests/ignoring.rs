@@ -11,6 +11,7 @@ use tempfile::TempDir;
 
 /// Runs a script in a new directory. `files` makes empty files, and `rules FILE …` a file of lines.
 fn made(script: &str) -> TempDir {
+    testkit::needs::programs(&["git"]);
     let helpers = r#"set -ef
         export GIT_CONFIG_GLOBAL=/dev/null GIT_CONFIG_NOSYSTEM=1
         files() { for f; do mkdir -p "$(dirname "$f")"; : > "$f"; done; }

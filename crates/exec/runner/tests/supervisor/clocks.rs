@@ -5,9 +5,9 @@ use std::path::Path;
 
 use model::{Ending, NotStarted, Outcome, StopCause, Warn};
 use proto::supervisor::from_supervisor::Kind as Event;
-use runner::containment::Kind;
 
 use super::file_lease::HangingProgram;
+use super::kinds::kinds;
 use super::support::*;
 
 fn not_started(outcome: &Outcome) -> &NotStarted {
@@ -19,7 +19,7 @@ fn not_started(outcome: &Outcome) -> &NotStarted {
 
 #[test]
 fn a_program_that_is_not_executed_in_time_times_out() {
-    for kind in Kind::ALL {
+    for kind in kinds() {
         let mut node = Node::with(Some(kind), 4000);
         let Some(hanging) = HangingProgram::new(&node, "hangs") else { return };
         let mut spec = hanging.task();
@@ -146,7 +146,8 @@ fn lines(path: &Path) -> Vec<String> {
 #[test]
 fn the_warning_reaches_the_whole_tree_once() {
     // In parallel, because each takes as long as its timeout.
-    let mut nodes = Kind::ALL.map(|kind| Node::with(Some(kind), 4000));
+    let mut nodes =
+        kinds().into_iter().map(|kind| Node::with(Some(kind), 4000)).collect::<Vec<_>>();
     for node in &mut nodes {
         let (file, ready) = (node.path("noted"), node.path("ready"));
         let script = NOTES.replace("FILE", file.to_str().unwrap());

@@ -45,6 +45,7 @@ fn no_end_is_lost_when_the_daemon_does_not_read() {
 
 #[test]
 fn an_idle_supervisor_exits() {
+    testkit::needs::root();
     let mut node = Node::new();
     node.run(&task(&["true"]), 1);
     let dir = node.dir.path().to_owned();
@@ -68,6 +69,7 @@ fn an_idle_supervisor_exits() {
 
 #[test]
 fn a_supervisor_whose_directory_is_gone_exits_once_nothing_runs() {
+    testkit::needs::root();
     let (mut node, elsewhere) = (Node::new(), tempfile::tempdir().unwrap());
     let gate = elsewhere.path().join("gate");
     node.run(&task(&["true"]), 1);

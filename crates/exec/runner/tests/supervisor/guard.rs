@@ -5,6 +5,7 @@ use std::fs::read_to_string;
 
 use runner::containment::Kind;
 
+use super::kinds::kinds;
 use super::support::*;
 
 /// Leaves a child behind that has its own session, no parent and no variables, and writes its pid
@@ -28,7 +29,7 @@ fn runaway(node: &mut Node, index: u32) -> u32 {
 
 #[test]
 fn the_guard_kills_the_tasks_of_a_supervisor_that_is_not_replaced() {
-    for kind in Kind::ALL {
+    for kind in kinds() {
         let mut node = Node::guarded(kind);
         let left = [1, 2, 3].map(|index| runaway(&mut node, index));
         node.hang_up();
@@ -46,7 +47,7 @@ fn the_guard_kills_the_tasks_of_a_supervisor_that_is_not_replaced() {
 
 #[test]
 fn the_guard_spares_the_tasks_of_the_next_supervisor() {
-    for kind in Kind::ALL {
+    for kind in kinds() {
         let mut node = Node::guarded(kind);
         for index in 0..5 {
             let left = runaway(&mut node, index);
@@ -75,7 +76,7 @@ fn killing_the_guard_spares_the_supervisor() {
 
 #[test]
 fn the_guard_kills_fork_bombs_and_frozen_processes() {
-    for kind in Kind::ALL {
+    for kind in kinds() {
         let mut node = Node::guarded(kind);
         let ready = node.path("ready");
         let bomb = "trap '' TERM; : > READY; bomb() { bomb & i=0; while [ $i -lt 20 ]; do \

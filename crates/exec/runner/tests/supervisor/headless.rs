@@ -1,8 +1,8 @@
 //! Processes whose first thread has ended while another one runs.
 
 use model::{Ending, StopCause};
-use runner::containment::Kind;
 
+use super::kinds::kinds;
 use super::support::*;
 
 /// The pid of the process, once its first thread has ended.
@@ -18,7 +18,7 @@ fn number(node: &Node) -> u32 {
 
 #[test]
 fn a_leftover_process_without_its_first_thread_is_ended() {
-    for kind in Kind::ALL {
+    for kind in kinds() {
         let mut node = Node::with(Some(kind), 4000);
         let file = node.path("number").display().to_string();
         let script = "\"$0\" \"$1\" & while [ ! -s \"$1\" ]; do sleep 0.01; done";
@@ -31,7 +31,7 @@ fn a_leftover_process_without_its_first_thread_is_ended() {
 
 #[test]
 fn a_task_without_its_first_thread_is_cancelled() {
-    for kind in Kind::ALL {
+    for kind in kinds() {
         let mut node = Node::with(Some(kind), 4000);
         let file = node.path("number").display().to_string();
         let mut spec = task(&[BINARY, &file]);
@@ -45,7 +45,7 @@ fn a_task_without_its_first_thread_is_cancelled() {
 
 #[test]
 fn an_orphan_without_its_first_thread_is_killed() {
-    for kind in Kind::ALL {
+    for kind in kinds() {
         let mut node = Node::with(Some(kind), 4000);
         let file = node.path("number").display().to_string();
         let mut spec = shell("\"$0\" \"$1\" & sleep 1000");

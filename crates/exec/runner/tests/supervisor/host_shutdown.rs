@@ -2,15 +2,15 @@
 //! of that.
 
 use model::{Ending, StopCause};
-use runner::containment::Kind;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};
 
+use super::kinds::kinds;
 use super::support::*;
 
 /// Sends SIGTERM to the supervisor and to all tasks, in the order of their age, as systemd does.
 fn check(state: &str, stopped: Option<StopCause>) {
-    for kind in Kind::ALL {
+    for kind in kinds() {
         let Some(mut node) = Node::with_systemd_state(state, kind) else { return };
         let ready = node.path("ready");
         let polite = "trap 'exit 0' TERM; : > READY; while :; do sleep 0.01; done";
@@ -43,7 +43,7 @@ fn without_a_shutdown_a_signal_is_the_tasks_own_end() {
 
 #[test]
 fn tasks_that_ended_before_the_shutdown_keep_their_outcome() {
-    for kind in Kind::ALL {
+    for kind in kinds() {
         let Some(mut node) = Node::with_systemd_state("stopping", kind) else { return };
         let late = node.path("late");
         let left = "( while [ $SECONDS -lt 3 ]; do :; done; : > LATE; while :; do :; done ) &";

@@ -1,14 +1,14 @@
 //! Misbehaving tasks: nothing is left of them, under any containment.
 
 use model::{Ending, StopCause};
-use runner::containment::Kind;
 
+use super::kinds::kinds;
 use super::support::*;
 
 /// Runs the script under every containment. If `cancel` is set, cancels it as soon as the file
 /// READY exists. At the end, the node checks that no process is left.
 fn check(script: &str, cancel: bool, expected: Ending) {
-    for kind in Kind::ALL {
+    for kind in kinds() {
         let mut node = Node::with(Some(kind), 4000);
         assert_eq!(node.hello.containment, kind.to_string());
         let ready = node.path("ready");
@@ -38,7 +38,7 @@ fn a_task_that_ignores_sigterm() {
 
 #[test]
 fn the_task_after_a_killed_one_is_not_killed() {
-    for kind in Kind::ALL {
+    for kind in kinds() {
         let mut node = Node::with(Some(kind), 1000);
         let ready = node.path("ready");
         let stubborn = "trap '' TERM; : > READY; while :; do sleep 1000; done";

@@ -2,9 +2,9 @@
 
 use model::{Ending, NotStarted, OnLost, StopCause, TaskSpec};
 use proto::supervisor::{Lease, from_supervisor::Kind as Event, to_supervisor::Kind as Request};
-use runner::containment::Kind;
 use rustix::time::{ClockId, clock_gettime};
 
+use super::kinds::kinds;
 use super::support::*;
 
 /// Short, but long enough for a start on a busy machine.
@@ -34,7 +34,7 @@ fn lease(node: &mut Node, lease_ms: u64) -> u64 {
 
 #[test]
 fn tasks_have_ended_when_the_lease_expires_unless_they_wait_for_their_node() {
-    for kind in Kind::ALL {
+    for kind in kinds() {
         let mut node = Node::with(Some(kind), 3000);
         let pids = [
             node.started(&task(&["sleep", "1000"]), 1),

@@ -4,9 +4,9 @@ use std::fs::File;
 use std::process::Command;
 
 use model::{Ending, Outcome, StopCause, TaskSpec};
-use runner::containment::Kind;
 use rustix::process::{Pid, Signal, kill_process};
 
+use super::kinds::kinds;
 use super::support::*;
 
 const DONE: Ending = Ending::Exited { code: 0 };
@@ -23,7 +23,7 @@ fn script(node: &Node, text: &str) -> TaskSpec {
 
 /// Runs the script to its end under every containment.
 fn check(text: &str, expected: impl Fn(&Node, &Outcome)) {
-    for kind in Kind::ALL {
+    for kind in kinds() {
         let mut node = Node::with(Some(kind), 4000);
         let spec = script(&node, text);
         let outcome = node.run(&spec, 1);
@@ -72,7 +72,7 @@ fn a_leftover_service_is_ended_and_the_outcome_says_so() {
 /// A process that is always busy is left behind, and `end` ends it at once. The outcome of the main
 /// process stands.
 fn check_ended(timeout_ms: u64, end: impl Fn(&mut Node)) {
-    for kind in Kind::ALL {
+    for kind in kinds() {
         let mut node = Node::with(Some(kind), 4000);
         let mut spec = script(&node, "( while :; do :; done ) &");
         spec.timeout_ms = timeout_ms;
@@ -92,7 +92,7 @@ fn a_cancel_ends_leftover_processes_at_once() {
 
 #[test]
 fn a_stop_that_is_read_before_the_exit_is_not_its_cause() {
-    for kind in Kind::ALL {
+    for kind in kinds() {
         let mut node = Node::with(Some(kind), 4000);
         let spec = script(&node, "until [ -e FILE ]; do :; done");
         let main = node.started(&spec, 1);

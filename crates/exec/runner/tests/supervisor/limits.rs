@@ -9,6 +9,7 @@ const MIB: u64 = 1 << 20;
 
 /// A node that enforces all limits.
 fn node(kind: Option<Kind>) -> Node {
+    testkit::needs::root();
     let node = Node::with(kind, 4000);
     let enforcement = node.hello.enforcement.clone().unwrap();
     assert_eq!(enforcement.controllers, Controllers::ALL.bits(), "{}", enforcement.reason);

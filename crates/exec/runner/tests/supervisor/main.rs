@@ -16,6 +16,7 @@ mod guard;
 mod headless;
 mod host_shutdown;
 mod hostile;
+mod kinds;
 mod lease;
 mod leftovers;
 mod limits;

@@ -6,6 +6,7 @@ use runner::containment::Kind;
 use runner::containment::predecessor::{Predecessor, RECORD};
 
 use super::file_lease::HangingProgram;
+use super::kinds::kinds;
 use super::support::*;
 
 fn check(kind: Kind) {
@@ -86,7 +87,7 @@ fn no_child_escapes_without_cgroups_as_the_supervisor_dies() {
 
 #[test]
 fn a_child_that_hangs_in_execve_does_not_block_the_next_supervisor() {
-    for kind in Kind::ALL {
+    for kind in kinds() {
         let mut node = Node::with(Some(kind), 4000);
         let Some(hanging) = HangingProgram::new(&node, "hangs") else { return };
         node.start(&hanging.task(), &[1]);

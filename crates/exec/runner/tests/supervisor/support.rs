@@ -97,6 +97,7 @@ fn launch_by(
     id: NodeId,
     kind: Option<Kind>,
 ) -> Child {
+    kind.into_iter().for_each(super::kinds::need);
     command.arg(name).arg("--dir").arg(dir).arg("--node-id").arg(id.to_string());
     if let Some(kind) = kind {
         command.arg("--containment").arg(kind.to_string());

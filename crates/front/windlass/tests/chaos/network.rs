@@ -64,14 +64,8 @@ pub(crate) struct Host {
 
 impl Network {
     pub(crate) fn new() -> Network {
-        assert!(
-            rustix::process::geteuid().is_root(),
-            "network namespaces can be made by root alone: run this test as root"
-        );
-        for (tool, version, package) in [("ip", "-V", "iproute2"), ("nft", "-v", "nftables")] {
-            let there = Command::new(tool).arg(version).output();
-            assert!(there.is_ok(), "`{tool}` is missing: install the package `{package}`");
-        }
+        testkit::needs::root();
+        testkit::needs::programs(&["ip", "nft"]);
         let switch = Namespace::new();
         switch.ip("link add switch type bridge");
         switch.ip("link set switch up");
@@ -190,7 +184,7 @@ impl Namespace {
 
     fn nft(&self, rules: &str) {
         let done = self.within(|| {
-            let mut nft = Command::new("nft");
+            let mut nft = testkit::needs::command("nft");
             nft.args(["-f", "-"]).stdin(Stdio::piped()).stderr(Stdio::piped());
             let mut nft = nft.spawn().unwrap();
             nft.stdin.take().unwrap().write_all(rules.as_bytes()).unwrap();

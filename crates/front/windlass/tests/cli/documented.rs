@@ -178,6 +178,11 @@ const BACKUP: &str = "docs/guides/backup.md";
 const MAIL_SERVER: &str = "smtp.example.org";
 
 fn page(name: &str, mut steps: Vec<Step>) {
+    for program in ["curl", "mpirun"].into_iter().filter(|it| !testkit::needs::is_in_path(it)) {
+        if steps.iter().any(|step| step.command.contains(program)) {
+            return testkit::skip(&format!("needs `{program}`"));
+        }
+    }
     let mut node = match name {
         REMOTE => Home::new().up_listening_at("0.0.0.0:0", &[]),
         PLACEMENT => Home::new().up_with(&OFFERED),

@@ -59,6 +59,7 @@ pub(crate) fn a_command_runs_inside(node: &Node, kind: &str) {
 fn a_command_runs_as_its_task_does() {
     let node = Home::new().up();
     a_command_runs_inside(&node, "");
+    testkit::needs::root();
     start(&node, "--run-as nobody --memory-max 32M --get made");
     assert_eq!(done(sh(&node, "id -un; nice > /dev/stdout")), "nobody\n3\n");
     let eats = sh(&node, "exec dd if=/dev/zero of=/dev/null bs=64M count=1");

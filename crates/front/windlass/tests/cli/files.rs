@@ -1,7 +1,6 @@
 //! Files that travel with a job, and artifacts, on a single node.
 
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
-use std::process::Command;
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -91,6 +90,7 @@ fn no_path_leaves_the_directory() {
 
 #[test]
 fn another_user_owns_its_copy() {
+    testkit::needs::root();
     let node = Home::new().up();
     project(&node);
     done(sh(
@@ -176,7 +176,7 @@ fn curl_uploads_and_downloads() {
     let node = Home::new().up();
     project(&node);
     let curl = |path: &str, args: &[&str]| {
-        let mut curl = Command::new("curl");
+        let mut curl = testkit::needs::command("curl");
         curl.args(["-s", "-H", &format!("authorization: Bearer {}", node.token())]).args(args);
         curl.arg(format!("http://{}/v1/{path}", node.api())).current_dir(node.home().path());
         String::from_utf8(curl.output().unwrap().stdout).unwrap()

@@ -1,24 +1,13 @@
 //! Runs the Python client from docs/examples against a real node.
 
-use std::path::PathBuf;
 use std::process::{Command, Output};
+
+use testkit::needs::python;
 
 use crate::node::{Home, Node};
 
 const CLIENT: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/examples/python/windlass.py");
-
-/// The Python interpreter of an environment created by `cargo xtask test`.
-pub(crate) fn python(name: &str) -> PathBuf {
-    let all = concat!(env!("CARGO_TARGET_TMPDIR"), "/../python");
-    let python = PathBuf::from(format!("{all}/{name}/bin/python"));
-    assert!(
-        python.exists(),
-        "there is no {}\nhint: run the tests with `cargo xtask test`, which installs what they need",
-        python.display()
-    );
-    python
-}
 
 fn client(node: &Node, args: &[&str]) -> Output {
     let token = node.home().path().join("data/token");

@@ -3,10 +3,11 @@
 use std::path::Path;
 use std::process::Command;
 
+use testkit::needs::python;
+
 use crate::containers::engine::Engine;
 use crate::jobs::{done, refused};
 use crate::node::{CommandOutput, Home, Node};
-use crate::python::python;
 
 const PACKAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../clients/python");
 
@@ -33,6 +34,11 @@ fn pytest(file: &str) {
     let mut command = with_package(node.home());
     command.env("WINDLASS_NODE", node.api()).env("BINARY", testkit::binary());
     command.args(["-m", "pytest", "-p", "no:cacheprovider", "--tb=short", "--basetemp", "tests"]);
+    if file == "test_executor.py" && !rustix::process::geteuid().is_root() {
+        // A limit of memory takes cgroups.
+        command.args(["-k", "not lack_of_memory"]);
+        testkit::skip(testkit::needs::ROOT);
+    }
     done(CommandOutput(command.arg(Path::new(PACKAGE).join("tests").join(file)).output().unwrap()));
 }
 

@@ -47,6 +47,8 @@ fn runs_are_listed() {
 
 #[test]
 fn runs_are_shown() {
+    // What an attempt has used is measured by its cgroups.
+    testkit::needs::root();
     let node = Home::new().up();
     run_two_jobs(&node);
     check!(node, ["status", "1"], @r"

@@ -116,7 +116,7 @@ async fn health_is_the_same_by_grpc_and_rest() {
     let token = std::fs::read_to_string(node.home().path().join("beta/token")).unwrap();
     let ready = || {
         let bearer = format!("authorization: Bearer {}", token.trim());
-        let mut curl = std::process::Command::new("curl");
+        let mut curl = testkit::needs::command("curl");
         curl.args(["-s", "-o", "/dev/null", "-w", "%{http_code}", "-H", &bearer]);
         let shown = curl.arg(format!("http://{api}/readyz")).output().unwrap();
         String::from_utf8(shown.stdout).unwrap()

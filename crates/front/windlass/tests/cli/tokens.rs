@@ -86,6 +86,7 @@ fn each_role_has_exactly_its_permissions() {
 
 #[test]
 fn jobs_only_run_as_users_of_the_token() {
+    testkit::needs::root();
     let node = Home::new().up();
     let plain = token(&node, "submitter", &[]);
     let listed = token(&node, "operator", &["--run-as", "nobody"]);

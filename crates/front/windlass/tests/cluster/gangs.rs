@@ -22,6 +22,7 @@ fn mpirun_starts_its_processes_in_all_members_without_ssh() {
     until_ready(&harness, &a, 2);
     let script = "echo $OMPI_COMM_WORLD_RANK of $OMPI_COMM_WORLD_SIZE in $WINDLASS_GANG_RANK on $WINDLASS_NODE_NAME";
     let run = ["run", "--raw", "--gang", "2", "--first-only", "--cpus", "2", "--"];
+    testkit::needs::programs(&["mpirun"]);
     let mpirun =
         ["mpirun", "--allow-run-as-root", "--mca", "oob_tcp_if_include", "lo", "sh", "-c", script];
     let ran = harness.ask(&a, &[&run[..], &mpirun].concat());

@@ -119,6 +119,7 @@ impl Harness {
 
     /// Starts the first node of a cluster with a clock that is off by `off`.
     pub(crate) fn start_first_with_clock(&self, name: &'static str, off: &str) -> Node {
+        testkit::needs::programs(&["faketime"]);
         let command =
             testkit::wrap(&["faketime", "--exclude-monotonic", "-f", off], &self.windlass());
         self.start_with(command, name, &["up", "--peer", "127.0.0.1:0"])

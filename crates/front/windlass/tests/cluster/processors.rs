@@ -1,7 +1,7 @@
 //! A processor while its cluster loses its leader.
 
 use std::net::{TcpListener, TcpStream};
-use std::process::{Child, Command};
+use std::process::Child;
 
 use testkit::{PATIENCE, text, until};
 
@@ -29,7 +29,7 @@ pub(crate) fn the_next_leader_takes_over_the_jobs_of_a_processor() {
     std::fs::write(dir.join("token"), "").unwrap();
     // No other test listens at this host, so the port stays free.
     let address = TcpListener::bind("127.0.21.1:0").unwrap().local_addr().unwrap().to_string();
-    let mut httpd = Command::new("busybox");
+    let mut httpd = testkit::needs::command("busybox");
     httpd
         .args(["httpd", "-f", "-h", "www", "-p", &address])
         .current_dir(&dir)

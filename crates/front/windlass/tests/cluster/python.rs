@@ -8,7 +8,6 @@ use testkit::until;
 use crate::harness::Harness;
 
 const PACKAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../clients/python");
-const PYTHON: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/../python/package/bin/python");
 
 #[test]
 fn output_and_futures_go_on_at_another_node_when_the_leader_is_killed() {
@@ -31,7 +30,8 @@ fn output_and_futures_go_on_at_another_node_when_the_leader_is_killed() {
             .then_some(())
     });
 
-    let mut python = testkit::command(PYTHON.as_ref(), &harness.path(""));
+    let mut python =
+        testkit::command(testkit::needs::python("package").as_ref(), &harness.path(""));
     python.env("PYTHONPATH", format!("{PACKAGE}/src")).env("PYTHONDONTWRITEBYTECODE", "1");
     python.env("WINDLASS_NODE", nodes[0].api().replace("0.0.0.0", "127.0.0.1"));
     python.arg(format!("{PACKAGE}/tests/through_failure.py")).arg(nodes[1].name);

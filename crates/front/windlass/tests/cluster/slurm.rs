@@ -35,6 +35,7 @@ fn write_script(harness: &Harness, script: &str) {
 
 #[test]
 fn srun_and_mpirun_fill_node_after_node() {
+    testkit::needs::programs(&["mpirun"]);
     let (harness, [a, _worker]) = two_nodes();
     let script = r#"echo $SLURM_NNODES $SLURM_TASKS_PER_NODE $(scontrol show hostnames | sort -u | wc -l) $(scontrol show hostnames | grep -cx $SLURMD_NODENAME) ${RANK-none}
         export MINE=set
@@ -63,7 +64,7 @@ fn srun_and_mpirun_fill_node_after_node() {
 #[test]
 fn submitit_has_two_tasks_on_each_of_two_nodes() {
     let (harness, [a, _worker]) = two_nodes();
-    let python = concat!(env!("CARGO_TARGET_TMPDIR"), "/../python/submitit/bin/python");
+    let python = testkit::needs::python("submitit").display().to_string();
     let program = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/slurm/clients/with_submitit.py");
     assert_eq!(
         sh(&harness, &a, &format!("{python} {program} two")),

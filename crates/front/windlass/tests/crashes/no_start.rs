@@ -62,6 +62,7 @@ fn a_read_only_disk_is_reported() {
 
 #[test]
 fn a_directory_of_another_user_is_reported() {
+    testkit::needs::root();
     let home = Home::new();
     for (dir, mode) in [(home.path(), 0o755), (home.path().join("data"), 0o755)] {
         let _ = std::fs::create_dir(&dir);

@@ -35,9 +35,10 @@ struct Small<'a>(&'a Path);
 
 impl Small<'_> {
     fn mount(at: &Path) -> Small<'_> {
+        testkit::needs::root();
         let options = ["-t", "tmpfs", "-o", "size=1m", "tmpfs"];
         let mounted = Command::new("mount").args(options).arg(at).status().unwrap();
-        assert!(mounted.success(), "this test mounts a file system: run it as root");
+        assert!(mounted.success());
         Small(at)
     }
 }

@@ -63,6 +63,7 @@ fn every_format_of_gnu_tar_is_read() {
 
 #[test]
 fn compressed_files_are_read() {
+    testkit::needs::programs(&["zstd", "xz", "bzip2"]);
     let skipped = r"printf '\120\052\115\030\003\0\0\0abc'";
     let frames = format!("tar -C in -c . | split -b 100001 --filter \"{skipped}; zstd\" > packed");
     check(
@@ -80,6 +81,7 @@ fn compressed_files_are_read() {
 
 #[test]
 fn what_is_damaged_or_only_a_part_is_refused() {
+    testkit::needs::programs(&["zstd", "xz", "bzip2"]);
     let dir = tempfile::tempdir().unwrap();
     sh(&dir, TREE);
     let spoil = |back| {

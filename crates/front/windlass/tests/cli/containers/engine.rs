@@ -22,6 +22,7 @@ impl Engine {
 
     /// With its images on a disk of 64 MiB, which is `data` in its directory.
     pub(super) fn start_on_small_disk() -> Engine {
+        testkit::needs::root();
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir(dir.path().join("data")).unwrap();
         let mut mount = Command::new("mount");
@@ -31,6 +32,8 @@ impl Engine {
     }
 
     fn start_in(dir: TempDir, flags: &[&str]) -> Engine {
+        testkit::needs::root();
+        testkit::needs::programs(&["dockerd", "docker"]);
         let flags: Vec<_> = flags.iter().map(|flag| (*flag).to_owned()).collect();
         super::make_root(&dir.path().join("root"));
         let mut engine = Engine { child: spawn(&dir, &flags), dir, flags };
@@ -97,7 +100,7 @@ fn spawn(dir: &TempDir, flags: &[String]) -> Child {
     let path = |name: &str| dir.path().join(name);
     let log = File::create(path("log")).unwrap();
     fs::write(path("daemon.json"), "{}").unwrap();
-    let mut command = Command::new("dockerd");
+    let mut command = testkit::needs::command("dockerd");
     command.args([
         "--bridge=none",
         "--iptables=false",

@@ -22,6 +22,7 @@ const EAT: &str = "exec dd if=/dev/zero of=/dev/null bs=64M count=1";
 
 /// Makes a root file system with busybox in `dir`, and `dir.tar` of it.
 pub(crate) fn make_root(dir: &Path) {
+    testkit::needs::programs(&["busybox"]);
     ["bin", "etc", "tmp"].iter().for_each(|name| fs::create_dir_all(dir.join(name)).unwrap());
     fs::set_permissions(dir.join("tmp"), fs::Permissions::from_mode(0o1777)).unwrap();
     fs::copy("/bin/busybox", dir.join("bin/busybox")).unwrap();
@@ -162,6 +163,7 @@ fn a_stop_ends_all_of_it(node: &Node, kind: &str) {
 }
 
 fn memory_is_limited(node: &Node, kind: &str) {
+    testkit::needs::root();
     refused(sh(node, &format!("{kind} --memory-max 32M"), EAT), "out of memory (limit 32 MiB)");
     let killed = sh(node, &format!("{kind} --memory-max 32M"), "kill -9 $$");
     assert!(

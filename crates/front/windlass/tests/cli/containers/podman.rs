@@ -31,6 +31,8 @@ struct Podman {
 
 impl Podman {
     fn start(is_rootless: bool) -> Podman {
+        testkit::needs::root();
+        testkit::needs::programs(&["podman", "catatonit", "newuidmap"]);
         let mut podman = Podman { dir: tempfile::tempdir().unwrap(), is_rootless, service: None };
         let dir = podman.dir.path();
         make_root(&dir.join("image"));

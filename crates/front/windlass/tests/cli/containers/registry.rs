@@ -31,7 +31,7 @@ fn registry(engine: &Engine) -> (Registry, String) {
         dir.display()
     );
     fs::write(dir.join("registry.yaml"), settings).unwrap();
-    let mut command = Command::new("docker-registry");
+    let mut command = testkit::needs::command("docker-registry");
     command.args(["serve", "registry.yaml"]).current_dir(dir).stderr(Stdio::null());
     let registry =
         Registry(command.stdout(fs::File::create(dir.join("requests")).unwrap()).spawn().unwrap());

@@ -71,6 +71,7 @@ fn a_node_without_root_runs_a_rootfs() {
 
 #[test]
 fn another_user_reaches_only_what_it_could_reach_anyway() {
+    testkit::needs::root();
     let (node, nobody) = (home().up(), "--run-as nobody --rootfs root.tar");
     assert_eq!(
         done(sh(&node, nobody, "id -u > /dev/stdout; echo 1 > $WINDLASS_RESULT")),
@@ -92,6 +93,7 @@ fn another_user_reaches_only_what_it_could_reach_anyway() {
 
 #[test]
 fn another_user_runs_in_a_directory_of_root() {
+    testkit::needs::root();
     let node = home().up();
     let root = node.home().path().join("root");
     ["run", "var/tmp", "srv", "secret"]

@@ -21,7 +21,7 @@ const COUNTER: &str = "
 
 /// The flags of a node that can dump; `None` if this user cannot.
 fn flags() -> Option<[String; 2]> {
-    assert!(criu().exists(), "there is no CRIU; `cargo xtask test` fetches one");
+    testkit::needs::fetched("criu");
     rustix::process::geteuid().is_root().then(|| ["--criu".into(), criu().display().to_string()])
 }
 
@@ -189,6 +189,9 @@ fn in_the_emulated_machine_a_process_is_moved_ten_times() {
     if !cfg!(target_arch = "x86_64") {
         return testkit::skip("needs x86-64, as the emulated machine is one");
     }
+    testkit::needs::programs(&["qemu-system-x86_64", "busybox"]);
+    testkit::needs::fetched("kernel");
+    testkit::needs::fetched("criu");
     let script = r#"set -e; mkdir -p root/modules; cp -aH "$1/criu" root/criu; n=10
         for module in unix_diag inet_diag tcp_diag udp_diag raw_diag af_packet_diag netlink_diag tun veth \
             nfnetlink crc32c_generic libcrc32c nf_tables; do

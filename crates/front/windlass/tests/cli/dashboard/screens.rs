@@ -8,8 +8,6 @@ use super::*;
 use crate::jobs::apply;
 use crate::node::{Home, until};
 
-const AXE: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/../npm/node_modules/axe-core/axe.min.js");
-
 const NIGHTLY: &str = "name: nightly
 params: {region: {choices: [eu, us], default: eu}}
 schedule: {cron: '30 2 29 2 *', zone: Europe/Berlin}
@@ -94,7 +92,9 @@ fn busy_node() -> Node {
 
 #[test]
 fn each_screen_is_readable() -> Result<()> {
-    let axe = std::fs::read_to_string(AXE).expect("`cargo xtask test` has installed axe");
+    let axe =
+        std::fs::read_to_string(testkit::needs::fetched("npm/node_modules/axe-core/axe.min.js"))
+            .expect("`cargo xtask test` has installed axe");
     let (node, pictures) = (busy_node(), std::env::var("WINDLASS_PICTURES").ok());
     let browser = logged_in(&node)?;
     browser.run(&axe, &[])?;

@@ -66,6 +66,7 @@ fn only_those_who_may_change_a_job_see_its_webhooks() {
 
 #[test]
 fn starting_a_job_needs_the_right_to_its_user() {
+    testkit::needs::root();
     let node = Home::new().up();
     let plain = caller(&node, "plain --role operator");
     let listed = caller(&node, "listed --role submitter --run-as nobody");
@@ -79,6 +80,7 @@ fn starting_a_job_needs_the_right_to_its_user() {
 
 #[test]
 fn a_schedule_has_the_rights_of_its_author_while_the_token_is_valid() {
+    testkit::needs::root();
     let node = Home::new().up();
     let author = caller(&node, "author --role submitter --run-as nobody");
     write(&node, "job.yaml", &job(""));
@@ -98,6 +100,7 @@ fn a_schedule_has_the_rights_of_its_author_while_the_token_is_valid() {
 
 #[test]
 fn what_an_admin_adds_to_a_job_is_out_of_its_owners_reach() {
+    testkit::needs::root();
     let node = Home::new().up();
     let bob = caller(&node, "bob --role submitter --run-as nobody");
     set_secret(&node, "admins", "hidden");

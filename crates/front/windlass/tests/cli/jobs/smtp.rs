@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 use serde_json::Value;
+use testkit::needs::python;
 
 use super::write;
 use crate::node::{Node, until};
-use crate::python::python;
 use crate::requests::pem;
 
 /// Prints its port, appends each mail to a file as JSON, and ends with its standard input.

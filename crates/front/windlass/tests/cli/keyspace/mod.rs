@@ -113,7 +113,7 @@ cancel()";
     windlass(&node, "run -- true");
     let url = node.ready["keyspace"].as_str().unwrap();
     let port = url.strip_prefix("https://127.0.0.1:").unwrap();
-    let mut python = Command::new(crate::python::python("etcd3"));
+    let mut python = Command::new(testkit::needs::python("etcd3"));
     python.env_clear().args(["-c", SCRIPT, port, node.token().trim()]);
     let shown = CommandOutput(python.current_dir(node.home().path()).output().unwrap());
     assert_eq!(done(shown), "['alpha']\nsucceeded\n");

@@ -11,7 +11,8 @@ fn limits_hold_on_a_machine_with_only_cgroup_v2() {
         return testkit::skip("needs x86-64, as the emulated machine is one");
     }
     let program = Path::new(env!("CARGO_BIN_EXE_windlass"));
-    let kernel = program.ancestors().nth(2).unwrap().join("kernel");
+    testkit::needs::programs(&["qemu-system-x86_64", "busybox"]);
+    let kernel = testkit::needs::fetched("kernel");
     assert!(kernel.join("boot").exists(), "there is no kernel; `cargo xtask test` fetches one");
     let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/cli/limits");
     let dir = tempfile::tempdir().unwrap();

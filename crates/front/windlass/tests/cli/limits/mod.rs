@@ -20,6 +20,7 @@ fn attempts(node: &Node, id: &str) -> Vec<serde_json::Value> {
 
 #[test]
 fn a_task_beyond_its_memory_fails_or_gets_more() {
+    testkit::needs::root();
     let node = Home::new().up();
     let killed = node.windlass(&["run", "--memory-max", "16M", "--", "sh", "-c", EAT]);
     assert_eq!(killed.0.status.code(), Some(137), "{killed}");
@@ -58,6 +59,7 @@ fn a_task_beyond_its_memory_fails_or_gets_more() {
 
 #[test]
 fn limits_hold_after_daemon_and_supervisor_were_killed() {
+    testkit::needs::root();
     let node = Home::new().up();
     let script = format!("touch ready; until test -e go; do sleep 0.01; done; {EAT}");
     let (ready, go) = (node.home().path().join("ready"), node.home().path().join("go"));
@@ -93,6 +95,7 @@ fn limits_hold_after_daemon_and_supervisor_were_killed() {
 
 #[test]
 fn a_disk_is_written_no_faster_than_its_limit() {
+    testkit::needs::root();
     let node = Home::new().up();
     let image = node.home().path().join("disk");
     std::fs::File::create(&image).unwrap().set_len(8 << 20).unwrap();

@@ -39,7 +39,7 @@ impl Script {
     fn start(&mut self) {
         // A child of the last server may still have its socket.
         until(|| TcpStream::connect(self.address).err());
-        let mut httpd = Command::new("busybox");
+        let mut httpd = testkit::needs::command("busybox");
         httpd
             .args(["httpd", "-f", "-h", "www", "-p", &self.address.to_string()])
             .current_dir(&self.dir);
@@ -123,6 +123,7 @@ fn attempts(node: &Node) -> Vec<Value> {
 }
 
 fn conforms(url: &str, token: &str) {
+    testkit::needs::programs(&["curl"]);
     let checked =
         Command::new(contrib("conformance")).arg(url).env("TOKEN", token.trim()).output().unwrap();
     let printed = String::from_utf8_lossy(&checked.stdout);
@@ -192,6 +193,7 @@ fn a_processor_is_a_node_for_the_tasks_that_it_supports() {
         "n1\n"
     );
     done(line(&node, "node resume alpha"));
+    testkit::needs::root();
     let mixed = "run --raw --cwd / --run-as nobody --placement spread --array 1-6 -- id -un";
     assert_eq!(done(line(&node, mixed)), "nobody\n".repeat(6));
     done(line(&node, "node drain n1"));
@@ -237,6 +239,7 @@ fn a_job_outlives_its_cluster_and_nothing_replaces_it_while_its_processor_is_sil
 
 #[test]
 fn a_cluster_is_a_processor_of_another() {
+    testkit::needs::root();
     let (outer, inner) = (Home::new().up(), Home::new().up_as("inner", "2", &[]));
     set_secret(
         &outer,

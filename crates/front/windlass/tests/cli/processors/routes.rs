@@ -6,7 +6,7 @@ use super::*;
 use crate::jobs::write;
 
 fn curl(node: &Node, token: &str, path: &str, flags: &[&str]) -> Value {
-    let mut curl = Command::new("curl");
+    let mut curl = testkit::needs::command("curl");
     curl.args(["-sS", "-H", &format!("Authorization: Bearer {}", token.trim())])
         .args(flags)
         .current_dir(node.home().path());
@@ -76,6 +76,7 @@ fn jobs_are_made_from_forms_and_followed() {
 
 #[test]
 fn tokens_have_the_rights_that_they_have_elsewhere() {
+    testkit::needs::root();
     let node = Home::new().up();
     let token = |name: &str, role: &str| {
         done(line(

@@ -218,7 +218,7 @@ fn an_idle_supervisor_of_0_1_0_is_replaced() {
     node.ended();
     let home = node.into_home();
     let socket = home.path().join("data/supervisor.sock");
-    let mut older = Command::new("python3");
+    let mut older = testkit::needs::command("python3");
     older.args(["-c", SUPERVISOR]).arg(socket).stdout(Stdio::piped());
     let mut older = older.spawn().unwrap();
     let mut says = BufReader::new(older.stdout.take().unwrap()).lines();

@@ -4,10 +4,10 @@
 use std::process::Command;
 
 use serde_json::json;
+use testkit::needs::python;
 
 use super::client::Call;
 use crate::node::Home;
-use crate::python::python;
 
 #[test]
 fn every_response_is_documented() {

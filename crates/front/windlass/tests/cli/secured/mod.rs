@@ -8,10 +8,10 @@ use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use testkit::needs::python;
 use testkit::{Signal, until};
 
 use crate::node::{Home, Node};
-use crate::python::python;
 use remote_client::RemoteClient;
 
 /// A node that listens at all addresses.
@@ -25,7 +25,7 @@ fn port(node: &Node) -> &str {
 
 /// The status, the HTTP version and the body of a request by curl, or status 0 and its error message.
 fn curl(args: &[&str]) -> (u16, String, String) {
-    let mut command = Command::new("curl");
+    let mut command = testkit::needs::command("curl");
     command.args(["--silent", "--show-error", "--max-time", "30"]);
     command.args(["--write-out", "\n%{http_code} %{http_version}"]).args(args);
     let output = command.output().unwrap();

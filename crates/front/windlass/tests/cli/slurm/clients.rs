@@ -1,8 +1,9 @@
 //! Programs that were written for Slurm, unchanged.
 
+use testkit::needs::python;
+
 use super::Site;
 use crate::jobs::{done, read, refused, write};
-use crate::python::python;
 
 const PROGRAMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/slurm/clients");
 

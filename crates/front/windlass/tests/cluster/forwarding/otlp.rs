@@ -8,9 +8,7 @@ use super::*;
 
 #[test]
 fn a_collector_gets_a_record_for_each_line_after_it_was_busy() {
-    let Some(python) = server::installed("python/otlp/bin/python") else {
-        return testkit::skip("needs `opentelemetry-proto`, which `cargo xtask test` installs");
-    };
+    let python = testkit::needs::python("otlp");
     let server = Server::start(tempfile::tempdir().unwrap(), |address| {
         let mut command = Command::new(python);
         command.env_clear().args(["-c", include_str!("collector.py")]);

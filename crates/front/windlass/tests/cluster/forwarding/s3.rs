@@ -5,11 +5,10 @@ use std::process::Command;
 use super::*;
 
 const KEYS: (&str, &str) = ("tester", "hidden/secret+key");
-const NEEDS_MINIO: &str = "needs MinIO, which `cargo xtask test` installs with micromamba";
 
 /// A server with the bucket `logs`.
-fn minio() -> Option<Server> {
-    let program = server::installed("minio/bin/minio")?;
+fn minio() -> Server {
+    let program = testkit::needs::fetched("minio/bin/minio");
     let server = Server::start(tempfile::tempdir().unwrap(), |address| {
         let mut command = Command::new(program);
         command.env_clear().env("PATH", "/usr/bin:/bin");
@@ -19,12 +18,12 @@ fn minio() -> Option<Server> {
         command
     });
     until("the bucket is made", || curl(&server, &["-X", "PUT"], "logs"));
-    Some(server)
+    server
 }
 
 /// A request by another client than Windlass.
 fn curl(server: &Server, flags: &[&str], path: &str) -> Result<String, String> {
-    let mut curl = Command::new("curl");
+    let mut curl = testkit::needs::command("curl");
     curl.env_clear().args(["--silent", "--fail-with-body", "--aws-sigv4", "aws:amz:us-east-1:s3"]);
     curl.args(["--user", &format!("{}:{}", KEYS.0, KEYS.1)]);
     curl.args(["--header", "x-amz-content-sha256: UNSIGNED-PAYLOAD"]).args(flags);
@@ -41,7 +40,7 @@ fn url(harness: &Harness, server: &Server, secret: &str) -> String {
 
 #[test]
 fn a_million_lines_arrive_while_minio_is_stopped_and_killed() {
-    let Some(mut server) = minio() else { return testkit::skip(NEEDS_MINIO) };
+    let mut server = minio();
     let harness = Harness::new();
     let url = url(&harness, &server, KEYS.1);
     let mut a = start(&harness, &url);
@@ -59,7 +58,7 @@ fn a_million_lines_arrive_while_minio_is_stopped_and_killed() {
 
 #[test]
 fn a_wrong_key_loses_nothing_and_no_key_is_shown() {
-    let Some(server) = minio() else { return testkit::skip(NEEDS_MINIO) };
+    let server = minio();
     let harness = Harness::new();
     let mut a = start(&harness, &url(&harness, &server, "hidden-and-wrong"));
     let run = run(&harness, &a, &[], "echo kept");

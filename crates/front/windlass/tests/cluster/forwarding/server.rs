@@ -2,7 +2,6 @@
 
 use std::fs::{self, File};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 use tempfile::TempDir;
@@ -14,12 +13,6 @@ pub(super) struct Server {
     pub(super) dir: TempDir,
     command: Command,
     process: Child,
-}
-
-/// Something that `cargo xtask test` has installed below the target directory.
-pub(super) fn installed(path: &str) -> Option<PathBuf> {
-    let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).parent()?.join(path);
-    path.exists().then_some(path)
 }
 
 impl Server {

@@ -4,7 +4,6 @@ use std::process::Command;
 
 use super::*;
 
-const NEEDS_RSYSLOG: &str = "needs rsyslog, which `cargo xtask test` unpacks";
 /// rsyslog reads 128 KiB at once, which each of four kills may take with it. A message has over 200 bytes.
 const LOST_MAX: usize = 4 * (128 << 10) / 200;
 /// It stores what it has read before it reads more, as the guide advises. A new file for each start
@@ -20,10 +19,10 @@ const CONFIG: &str = r#"
 "#;
 
 /// With `tls`, its certificate is in `cert.pem`.
-fn rsyslog(template: &str, tls: bool) -> Option<Server> {
-    let (root, dir) = (server::installed("rsyslog")?, tempfile::tempdir().unwrap());
+fn rsyslog(template: &str, tls: bool) -> Server {
+    let (root, dir) = (testkit::needs::fetched("rsyslog"), tempfile::tempdir().unwrap());
     let path = dir.path().to_owned();
-    Some(Server::start(dir, |address| {
+    Server::start(dir, |address| {
         let made = rcgen::generate_simple_self_signed([address.ip().to_string()]).unwrap();
         fs::write(path.join("cert.pem"), pem("CERTIFICATE", made.cert.der())).unwrap();
         let key = pem("PRIVATE KEY", &made.signing_key.serialize_der());
@@ -45,7 +44,7 @@ fn rsyslog(template: &str, tls: bool) -> Option<Server> {
         let mut command = Command::new("sh");
         command.env_clear().args(["-c", start]).arg(root);
         command
-    }))
+    })
 }
 
 fn pem(label: &str, der: &[u8]) -> String {
@@ -62,7 +61,7 @@ fn received(server: &Server) -> String {
 }
 
 fn only_what_it_has_read_is_lost(last: u64) {
-    let Some(mut server) = rsyslog("%msg%", false) else { return testkit::skip(NEEDS_RSYSLOG) };
+    let mut server = rsyslog("%msg%", false);
     let (harness, url) = (Harness::new(), format!("syslog://{}?every=100ms", server.address));
     let mut a = start(&harness, &url);
     print_under_disruptions(&harness, (&mut a, &url), &mut server, last);
@@ -89,7 +88,7 @@ fn a_million_lines_arrive_while_rsyslog_is_stopped_and_killed() {
 #[test]
 fn rsyslog_understands_each_field_over_tls_if_it_is_trusted() {
     let template = "%hostname% %procid% %syslogseverity-text% %$!rfc5424-sd% %msg%";
-    let Some(server) = rsyslog(template, true) else { return testkit::skip(NEEDS_RSYSLOG) };
+    let server = rsyslog(template, true);
     let (harness, url) = (Harness::new(), format!("syslog+tls://{}?every=100ms", server.address));
     let mut a = start(&harness, &url);
     let script = "head -c 20000 /dev/zero | tr '\\0' x >&2; printf '\\n5 <1>1 end' >&2";

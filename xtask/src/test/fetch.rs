@@ -1,0 +1,84 @@
+//! How each thing gets below the target directory, where it changes nothing about the machine and needs no root.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Context as _, Result};
+
+use super::debian;
+use crate::workspace;
+
+/// A copy of the list that a directory was made from, which is written when all of it has been installed.
+pub(super) const INSTALLED: &str = "installed.txt";
+
+/// Installing the server would start a service.
+pub(super) fn etcd(dir: &Path, _: &str) -> Result<()> {
+    debian::unpack(&["etcd-server", "etcd-client"], dir)
+}
+
+/// Installing it would start a service.
+pub(super) fn rsyslog(dir: &Path, _: &str) -> Result<()> {
+    debian::unpack(&["rsyslog", "rsyslog-gnutls", "libestr0", "libfastjson4"], dir)
+}
+
+/// That of Debian 12 does not start on new kernels, so this is the one of Debian 13.
+pub(super) fn criu(dir: &Path, _: &str) -> Result<()> {
+    debian::make_with(include_str!("criu.sh"), &[], dir)
+}
+
+/// The current kernel for virtual machines.
+pub(super) fn kernel(dir: &Path, _: &str) -> Result<()> {
+    const LATEST: &str = "linux-image-cloud-amd64";
+    let depends = debian::with_lists("apt-cache")?.args(["depends", LATEST]).output()?;
+    let depends = String::from_utf8_lossy(&depends.stdout);
+    let package = depends.lines().find_map(|line| line.trim().strip_prefix("Depends: "));
+    debian::unpack(&[package.with_context(|| format!("apt does not know `{LATEST}`"))?], dir)
+}
+
+/// Debian does not have it.
+pub(super) fn minio(dir: &Path, _: &str) -> Result<()> {
+    let mut micromamba = Command::new("micromamba");
+    micromamba.args(["create", "--yes", "--quiet", "--channel", "conda-forge", "--prefix"]);
+    let made = debian::run(micromamba.arg(dir).arg("minio-server=2025.01.20.14.49.07"));
+    made.context("it comes from conda-forge, with `micromamba`")
+}
+
+/// The packages of a lock file of npm.
+pub(super) fn npm(dir: &Path, lock: &str) -> Result<()> {
+    let lock = workspace::root().join(lock);
+    fs::create_dir_all(dir)?;
+    for name in ["package.json", "package-lock.json"] {
+        fs::copy(lock.with_file_name(name), dir.join(name))
+            .with_context(|| format!("copying {name}"))?;
+    }
+    let mut npm = Command::new("npm");
+    npm.args(["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--silent"]);
+    debian::run(npm.current_dir(dir))
+}
+
+/// An environment of Python with the pinned packages of a list.
+pub(super) fn python(dir: &Path, list: &str) -> Result<()> {
+    let mut venv = Command::new("python3");
+    venv.args(["-m", "venv"]).arg(dir);
+    if let Err(error) = debian::run(&mut venv) {
+        let error =
+            error.context("it takes Python 3 with `venv`, which Debian has in `python3-venv`");
+        if !debian::may_install() {
+            return Err(error);
+        }
+        eprintln!("installing into the system, with apt-get: python3-venv");
+        debian::install(&["python3-venv"]).context(error)?;
+        debian::run(&mut venv)?;
+    }
+    let mut pip = Command::new(dir.join("bin/pip"));
+    // The tests import few of the modules, and Python compiles those when they do.
+    pip.args([
+        "install",
+        "--quiet",
+        "--disable-pip-version-check",
+        "--no-compile",
+        "--requirement",
+    ]);
+    debian::run(pip.arg(workspace::root().join(list)))
+}
