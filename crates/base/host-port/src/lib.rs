@@ -7,16 +7,17 @@ use std::net::Ipv6Addr;
 /// The parts of an address that has to have a port.
 pub fn split(address: &str) -> Option<(&str, u16)> {
     let (host, port) = address.rsplit_once(':')?;
-    let is_number = port.bytes().all(|byte| byte.is_ascii_digit());
-    Some((without_brackets(host)?, port.parse().ok().filter(|_| is_number)?))
+    Some((without_brackets(host)?, port.parse().ok()?))
 }
 
-/// The parts of what somebody has typed, who may have left out the port. `fd00::5:1` is a host.
+/// The parts of what somebody has typed, who may have left out the port. An address of IPv6 has a port
+/// only with brackets: `fd00::5:1` is a host.
 pub fn parse(text: &str) -> Option<(&str, Option<u16>)> {
     if !text.contains(':') || text.ends_with(']') || text.parse::<Ipv6Addr>().is_ok() {
         return Some((without_brackets(text)?, None));
     }
-    split(text).map(|(host, port)| (host, Some(port)))
+    let (host, port) = split(text)?;
+    (text.starts_with('[') || !host.contains(':')).then_some((host, Some(port)))
 }
 
 /// The host of an address that was checked before, or of a URL.
@@ -58,7 +59,7 @@ mod tests {
 
     #[test]
     fn what_is_no_address_is_refused() {
-        for text in ["", ":7", "a:", "a:+7", "a:65536", "a:b", "[::1", "[::1]7", "[]:7"] {
+        for text in ["", ":7", "a:", "::1:17400", "a:65536", "a:b", "[::1", "[::1]7", "[]:7"] {
             assert_eq!(parse(text), None, "{text}");
         }
     }

@@ -82,8 +82,7 @@ impl ApiListener {
             _ => None,
         };
         match host.or_else(|| advertised_host(cluster_config)) {
-            Some(host) if host.contains(':') => format!("[{host}]:{port}"),
-            Some(host) => format!("{host}:{port}"),
+            Some(host) => host_port::join(&host, port),
             None => {
                 let towards = cluster_config.join.as_ref().map(|join| join.address.as_str());
                 node::reachable_address(self.addr, towards).to_string()

@@ -51,7 +51,8 @@ impl HostNames {
 fn host(authority: &[u8]) -> Option<&str> {
     let text = std::str::from_utf8(authority).ok()?;
     let (host, _) = host_port::parse(text)?;
-    (text.starts_with('[') || !host.contains(':')).then_some(host)
+    let is_plain = !text.contains('+') && (text.starts_with('[') || !host.contains(':'));
+    is_plain.then_some(host)
 }
 
 #[cfg(test)]

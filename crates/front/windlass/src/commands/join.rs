@@ -84,7 +84,9 @@ fn address(host: &str) -> Result<String, Failure> {
         Failure::usage(format!("`{host}` is not the address of a node"))
             .hint("write a name or an address, and its port for nodes: `alpha.lan:7401`")
     };
-    let parts = host_port::parse(host).filter(|_| !host.contains(char::is_whitespace));
+    let parts = host_port::parse(host)
+        .or_else(|| host_port::split(host).map(|(name, port)| (name, Some(port))));
+    let parts = parts.filter(|_| !host.contains(char::is_whitespace));
     let (name, port) = parts.ok_or_else(wrong)?;
     Ok(host_port::join(name, port.unwrap_or(PORT)))
 }
