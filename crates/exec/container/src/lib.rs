@@ -3,6 +3,8 @@
 //! The supervisor starts a *shim* in place of the task's program. The shim has the container started, passes output and
 //! signals on, and notes how it ended. Then the supervisor has the [`Remains`] removed, whatever became of the shim.
 //! Everything here blocks, and knows nothing of other attempts.
+//!
+//! It must never call a container gone that may still run.
 
 pub mod criu;
 mod dump;

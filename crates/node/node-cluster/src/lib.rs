@@ -29,6 +29,8 @@
 //!
 //! An address must never be taken for an identity, and a node that has joined a cluster must never
 //! create one.
+//!
+//! It must never take an address for an identity, or know that Raft is behind the journal.
 
 #![expect(
     missing_docs,

@@ -18,6 +18,8 @@
 //! The files can be replaced by those of another node ([`History::adopt`]).
 //!
 //! It must never interpret a fact, and never change one.
+//!
+//! It must never interpret or change a fact.
 
 mod audit;
 mod block;

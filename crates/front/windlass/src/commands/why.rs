@@ -1,7 +1,8 @@
 //! `windlass why`: explains the state of elements, and what would change it.
 
 use client::{Client, Target};
-use model::{Counted, ReasonCode, Resources, TaskState};
+use model::job::alerts::AlertState;
+use model::{Actor, Counted, ReasonCode, Resources, TaskState};
 use proto::api::{AttemptStatus, Holder, ListAlertsRequest, Reason, Usual, Why, WhyRequest};
 
 use crate::failure::Failure;
@@ -60,7 +61,8 @@ async fn note_alerts(client: &Client, groups: &[Why]) {
         client.jobs().list_alerts(ListAlertsRequest { limit: 1_000, job: String::new() }).await;
     let alerts = listed.map(|answer| answer.into_inner().alerts).unwrap_or_default();
     for alert in alerts.iter().filter(|alert| alert.run == run && !alert.error.is_empty()) {
-        let what = if alert.state == "waiting" { "is tried again" } else { "was refused" };
+        let what =
+            if alert.state == AlertState::Waiting { "is tried again" } else { "was refused" };
         out::note(format!("the alert to {} {what}: {}", alert.receiver, alert.error));
     }
 }
@@ -156,7 +158,9 @@ impl Page {
             words.push_str(&match (because.actor.as_str(), because.reason.as_str()) {
                 (who, "") => format!(" ({who})"),
                 // The reason of a timeout already names it.
-                ("timeout" | "", reason) => format!(" ({reason})"),
+                (who, reason) if who.is_empty() || Actor::parse(who) == Actor::Timeout => {
+                    format!(" ({reason})")
+                }
                 (who, reason) => format!(" ({who}: {reason})"),
             });
         }

@@ -4,7 +4,7 @@ pub mod mail;
 
 use std::time::Duration;
 
-use model::job::alerts::AlertTarget;
+use model::job::alerts::{AlertState, AlertTarget};
 use model::job::is_simple_name;
 use model::{Cause, Missing, Refused, level};
 use node_base::random::random_bytes;
@@ -135,10 +135,10 @@ fn ended_status(ended: &EndedAlert) -> Option<AlertStatus> {
 fn status(alert: &Webhook, receiver: String, ended_ms: u64) -> AlertStatus {
     let Webhook { kind, job, schedule, run, summary, error, raised_ms, .. } = alert.clone();
     let state = match (ended_ms, error.is_empty()) {
-        (0, _) => "waiting",
-        (_, true) => "sent",
-        (_, false) => "refused",
+        (0, _) => AlertState::Waiting,
+        (_, true) => AlertState::Sent,
+        (_, false) => AlertState::Refused,
     };
-    let state = state.to_owned();
+    let state = state.to_string();
     AlertStatus { kind, job, schedule, run, summary, receiver, state, error, raised_ms, ended_ms }
 }

@@ -1,9 +1,11 @@
 //! Who is told when a run ends, or when a schedule does not do what it should.
 
 mod faults;
+mod state;
 mod target;
 
 pub use faults::{is_in_domains, is_mail_address, is_mail_domain, is_url};
+pub use state::AlertState;
 pub use target::{AlertTarget, Format, TextOrSecret, Webhook};
 
 use super::JobSpec;

@@ -4,7 +4,7 @@ mod mail_server;
 mod receivers;
 
 use client::{Client, Target};
-use model::job::alerts::AlertTarget;
+use model::job::alerts::{AlertState, AlertTarget};
 use proto::api::{ListAlertsRequest, TestAlertRequest};
 
 use crate::failure::Failure;
@@ -90,12 +90,13 @@ async fn test(client: &Client, TestArgs { receiver, json }: TestArgs) -> Result<
     let request = TestAlertRequest { receiver: Some((&receiver).into()), actor: user::actor() };
     let alert = client.jobs().test_alert(request).await;
     let alert = alert.map_err(|status| client.failure("send a test", &status))?.into_inner();
-    match alert.state.as_str() {
+    let is_sent = alert.state == AlertState::Sent;
+    match is_sent {
         _ if json => out::json(&json::Alert::from(&alert))?,
-        "sent" => out::line(format!("sent to {}", alert.receiver))?,
-        _ => out::line(printable(&format!("not sent to {}: {}", alert.receiver, alert.error)))?,
+        true => out::line(format!("sent to {}", alert.receiver))?,
+        false => out::line(printable(&format!("not sent to {}: {}", alert.receiver, alert.error)))?,
     }
-    Ok(u8::from(alert.state != "sent"))
+    Ok(u8::from(!is_sent))
 }
 
 async fn list(client: &Client, ListArgs { job, limit, json }: ListArgs) -> Result<(), Failure> {
