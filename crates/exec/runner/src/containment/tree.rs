@@ -61,6 +61,13 @@ impl Tree {
         }
     }
 
+    /// Notes that processes may join it which the supervisor has not started.
+    pub(crate) fn expect_guests(&mut self) {
+        if let Tree::Weak(tree) = self {
+            tree.expect_guests();
+        }
+    }
+
     /// Whether the first process must not be reaped before the tree is empty, because its pid
     /// identifies the tree.
     pub fn needs_main(&self) -> bool {

@@ -5,6 +5,9 @@
 //! descend from it. The first process is reaped last, because its pid identifies the tree for as
 //! long as it is not reaped. A process can escape by starting a new session, losing its parents
 //! *and* clearing its environment, which is why this kind is called weak.
+//!
+//! The commands of `windlass exec` descend from the daemon instead. Only once there may be one are the variables of
+//! all processes read, which is slow.
 
 use std::collections::{HashMap, HashSet};
 use std::io;
@@ -24,20 +27,25 @@ pub struct Tree {
     main: Pid,
     variables: Vec<String>,
     stopped: HashSet<Pid>,
+    has_guests: bool,
 }
 
 impl Tree {
     pub(super) fn new(node_id: NodeId) -> Tree {
-        Tree { node_id, main: 0, variables: Vec::new(), stopped: HashSet::new() }
+        Tree { node_id, main: 0, variables: Vec::new(), stopped: HashSet::new(), has_guests: false }
     }
 
     pub(super) fn set_main(&mut self, attempt: Attempt, main: Pid) {
-        self.main = main;
+        (self.main, self.has_guests) = (main, false);
         self.variables = vec![
             format!("{}={}", task_variables::NODE_ID, self.node_id),
             format!("{}={}", task_variables::ELEMENT, attempt.element.uuid()),
             format!("{}={}", task_variables::ATTEMPT, attempt.number),
         ];
+    }
+
+    pub(super) fn expect_guests(&mut self) {
+        self.has_guests = true;
     }
 
     /// Stops every process, and those that were forked meanwhile.
@@ -89,7 +97,7 @@ impl Tree {
         let living = processes.iter().filter(|(_, process)| !process.ended);
         living
             .map(|(pid, _)| *pid)
-            .filter(|pid| descends(*pid, own, processes))
+            .filter(|pid| self.has_guests || descends(*pid, own, processes))
             .filter(|pid| self.is_member(*pid, processes, &mut member, 0))
             .collect()
     }

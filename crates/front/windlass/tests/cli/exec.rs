@@ -105,3 +105,15 @@ fn one_of_several_elements_has_to_be_named() {
     refused(sh(&node, "true"), "such as `1/main[1]`");
     assert_eq!(done(node.windlass(&["exec", "1[2]", "--", "printenv", "WINDLASS_INDEX"])), "2\n");
 }
+
+#[test]
+fn a_command_ends_with_its_task_on_a_node_without_cgroups() {
+    let node = Home::new().up_as_nobody(&[]);
+    done(node.windlass(&["run", "-d", "--", "sh", "-c", "echo ready; exec sleep 600"]));
+    until(|| node.windlass(&["logs", "last"]).stdout().contains("ready").then_some(()));
+    let mut long = node.command(&["exec", "last", "--", "sh", "-c", "echo in; exec sleep 600"]);
+    let mut long = long.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    BufReader::new(long.stdout.as_mut().unwrap()).read_line(&mut String::new()).unwrap();
+    done(node.windlass(&["cancel", "last"]));
+    assert!(!until(|| long.try_wait().unwrap()).success());
+}

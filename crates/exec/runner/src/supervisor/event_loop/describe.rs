@@ -16,6 +16,7 @@ impl EventLoop {
         let description = running.map(|running| {
             // A process that comes too late must not find another attempt in the cgroup.
             running.tree_removed = true;
+            running.tree.expect_guests();
             let template = &running.task.template;
             let dirs = running.tree.dir().into_iter().chain(running.group.dirs());
             let user = template.user().map(|user| Credentials {
