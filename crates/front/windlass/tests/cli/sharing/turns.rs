@@ -106,6 +106,8 @@ fn a_preempted_task_gets_its_grace_and_runs_again_and_both_sides_see_why() {
     done(node.windlass(&[&flags[..], &["--", "sh", "-c", script]].concat()));
     until(|| !read(&node, "ready").is_empty());
     done(line(&node, "run -d --priority 80 -- sleep 600"));
+    // Until the minimum run time has passed, it only says that it will.
+    until(|| !reason(&node, "2", "preempts").starts_with("it will"));
     assert_eq!(
         reason(&node, "2", "preempts"),
         "it preempts 1 element of run 1, with a lower priority"
