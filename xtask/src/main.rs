@@ -23,9 +23,10 @@ const USAGE: &str = "\
 usage: cargo xtask <chore>
 
   tidy                      check the rules for code and documentation
-  test [--all] [--no-skip] [-- FILTER…]
+  test [--quick | --all] [--no-skip] [-- FILTER…]
                             build the binary, run the tests, end with a count; `--all` includes those that
-                            take minutes, and `--no-skip` fails if a test cannot run on this machine
+                            take minutes, and `--no-skip` fails if a test cannot run on this machine;
+                            `--quick` is for every commit, and installs nothing
   bench [--pairs N] [--scale SHARE] [--binary PATH] [WORK…]
                             build as for the packages and print the table of speeds; all works by default:
                             idle, array, latency; submit, durable, crowd, chain, noop, history,

@@ -51,6 +51,19 @@ const LONG: [(&str, &str); 11] = [
     ("tests/package/main.rs", ""),
 ];
 
+/// What `--quick` leaves out: a package, the start of a source file, and the tests in it that still run.
+const NOT_QUICK: [(&str, &str, &[&str]); 9] = [
+    ("windlass", "tests/cli/", &["help_pages::", "logging::", "queries::", "run::", "usage::"]),
+    ("windlass", "tests/", &[]),
+    ("safety", "tests/", &[]),
+    ("progress", "tests/", &[]),
+    ("storm", "", &[]),
+    ("journal-etcd", "tests/", &[]),
+    ("driver-http", "tests/", &[]),
+    ("pool-provider", "tests/", &[]),
+    ("runner", "tests/", &[]),
+];
+
 /// How many tests with real processes run at once for each CPU. They use about a third of one.
 const WAITING_TESTS_PER_CPU: usize = 3;
 
@@ -107,11 +120,21 @@ impl Binary {
         LONG.iter().filter(|(source, _)| self.source == *source).map(|(_, tests)| *tests)
     }
 
+    /// The only tests that run, if not all do.
+    fn only(&self, extent: Extent) -> Option<&'static [&'static str]> {
+        let mut rules = NOT_QUICK.iter().filter(|_| extent == Extent::Quick);
+        let rule = rules.find(|(package, source, _)| {
+            self.package == *package && self.source.starts_with(source)
+        });
+        rule.map(|(_, _, tests)| *tests)
+    }
+
     fn command(&self, filter: &[String], extent: Extent) -> Command {
         let mut command = Command::new(&self.executable);
         if extent < Extent::All {
             command.args(self.long_tests().flat_map(|tests| ["--skip", tests]));
         }
+        command.args(self.only(extent).unwrap_or_default());
         command.args(filter).current_dir(&self.directory).stdin(Stdio::null());
         command.env("CARGO_MANIFEST_DIR", &self.directory);
         if self.only_computes() {
@@ -148,7 +171,13 @@ fn with_lowest_priority(of: &Command) -> Command {
 
 /// Says which tests have not run.
 pub(super) fn say_what_is_left_out(extent: Extent) {
-    if extent == Extent::Usual {
+    if extent == Extent::Quick {
+        println!("\nleft out, since this is a quick run (`cargo xtask test` runs them too):");
+        for (package, source, tests) in NOT_QUICK {
+            let but = if tests.is_empty() { "" } else { ", all but " };
+            println!("    {package} {source}{but}{}", tests.join(" "));
+        }
+    } else if extent == Extent::Usual {
         println!("\nleft out, since they take minutes (`cargo xtask test --all` runs them too):");
         for (source, tests) in LONG {
             println!("    {source} {tests}");
@@ -158,8 +187,10 @@ pub(super) fn say_what_is_left_out(extent: Extent) {
 
 /// Runs all binaries with these arguments.
 pub(super) fn run(all: &[Binary], filter: &[String], extent: Extent) -> Result<Summary> {
-    let (computing, playing): (Vec<_>, Vec<_>) =
-        all.iter().partition(|binary| binary.only_computes());
+    let (computing, playing): (Vec<_>, Vec<_>) = all
+        .iter()
+        .filter(|binary| binary.only(extent) != Some(&[]))
+        .partition(|binary| binary.only_computes());
     std::thread::scope(|scope| {
         let beside = scope.spawn(|| {
             let mut summary = Summary::default();
@@ -252,6 +283,24 @@ mod tests {
             (args(Extent::Usual), args(Extent::All)),
             (vec!["--skip".into(), "storm::".into()], vec![])
         );
+    }
+
+    #[test]
+    fn a_quick_run_has_all_unit_tests_and_a_few_of_the_program() {
+        let only = |package, source: &str, extent| {
+            Binary { source: source.to_owned(), ..binary(&message(package, true)).unwrap() }
+                .only(extent)
+        };
+        assert_eq!(only("windlass", "src/main.rs", Extent::Quick), None);
+        assert_eq!(only("windlass", "tests/chaos/main.rs", Extent::Quick), Some(&[][..]));
+        assert_eq!(only("windlass", "tests/chaos/main.rs", Extent::Usual), None);
+        let cli = std::fs::read_to_string(
+            workspace::root().join("crates/front/windlass/tests/cli/main.rs"),
+        )
+        .unwrap();
+        for module in only("windlass", "tests/cli/main.rs", Extent::Quick).unwrap() {
+            assert!(cli.contains(&format!("mod {};", module.trim_end_matches(':'))), "{module}");
+        }
     }
 
     #[test]
