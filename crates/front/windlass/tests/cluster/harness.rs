@@ -1,9 +1,10 @@
 //! Starts nodes as processes on loopback, each with its own directory, and runs commands against them.
 
 use std::cell::Cell;
+use std::io::{BufRead, BufReader};
 use std::ops::{Deref, DerefMut};
 use std::path::PathBuf;
-use std::process::{Command, Output};
+use std::process::{Command, Output, Stdio};
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -188,12 +189,44 @@ impl Harness {
 
     /// Runs a command against the node.
     pub(crate) fn ask(&self, node: &Node, words: &[&str]) -> Output {
+        self.command_for(node, words).output().unwrap()
+    }
+
+    /// Asks several things at once, each of which may take as long as a client tries.
+    pub(crate) fn ask_at_once<const N: usize>(
+        &self,
+        node: &Node,
+        all: [&[&str]; N],
+    ) -> [Output; N] {
+        let start = |words| {
+            self.command_for(node, words)
+                .stdout(Stdio::piped())
+                .stderr(Stdio::piped())
+                .spawn()
+                .unwrap()
+        };
+        all.map(start).map(|child| child.wait_with_output().unwrap())
+    }
+
+    /// What a client says up to the line with which it begins to try again for half a minute. It is ended there.
+    pub(crate) fn first_refusal(&self, node: &Node, words: &[&str]) -> String {
+        let mut child = self.command_for(node, words).stderr(Stdio::piped()).spawn().unwrap();
+        let mut said = String::new();
+        let mut stderr = BufReader::new(child.stderr.take().unwrap());
+        while !said.contains("; trying for ") && stderr.read_line(&mut said).unwrap() > 0 {}
+        let _ = child.kill();
+        child.wait().unwrap();
+        said
+    }
+
+    fn command_for(&self, node: &Node, words: &[&str]) -> Command {
         let api = node.api();
         // The address has to precede the command of a task.
         let at = words.iter().position(|word| *word == "--").unwrap_or(words.len());
         let (verb, rest) = words.split_at(at);
         let mut command = self.windlass();
-        command.args(verb).args(["-N", api]).args(rest).output().unwrap()
+        command.args(verb).args(["-N", api]).args(rest);
+        command
     }
 
     /// The same with JSON output. The flag has to precede the command of a task.

@@ -59,8 +59,7 @@ fn a_list_must_be_on_two_of_three_control_nodes() {
         std::fs::remove_dir_all(dir).unwrap();
         std::fs::write(dir, "").unwrap();
     }
-    let refused = harness.ask(&takes, &run);
-    let stderr = text(&refused.stderr);
+    let stderr = harness.first_refusal(&takes, &run);
     assert!(stderr.contains("on 1 of 3 control nodes, and 2 copies are needed"), "{stderr}");
     assert_eq!(
         harness.json(&takes, &["ps", "--all"]).unwrap()["runs"].as_array().unwrap().len(),

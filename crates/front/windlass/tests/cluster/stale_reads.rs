@@ -28,8 +28,11 @@ fn an_isolated_node_serves_stale_reads_with_their_age() {
     let left_alone = Instant::now();
     b.kill();
     c.kill();
-    let refused = harness.ask(&a, &["ps", "--all"]);
+    // A submission would be retried for half a minute.
+    let [refused, canceled] =
+        harness.ask_at_once(&a, [&["ps", "--all"], &["cancel", "2", "--stale"]]);
     assert!(!refused.status.success(), "the result may be incomplete: {refused:?}");
+    assert!(!canceled.status.success(), "writes are never stale: {canceled:?}");
     let listed = harness.ask(&a, &["ps", "--all", "--stale"]);
     assert!(text(&listed.stdout).contains("known"), "{listed:?}");
     // Without a leader the age keeps growing.
@@ -38,9 +41,6 @@ fn an_isolated_node_serves_stale_reads_with_their_age() {
         stderr.contains("s ago").then_some(stderr).filter(|stderr| !stderr.contains("ms ago"))
     });
     assert!(old.contains("as of "), "{old}");
-    // A submission would be retried for half a minute.
-    let canceled = harness.ask(&a, &["cancel", "2", "--stale"]);
-    assert!(!canceled.status.success(), "writes are never stale: {canceled:?}");
     let version = harness.ask(&a, &["version"]);
     assert!(text(&version.stdout).contains("node a"), "{version:?}");
     // The node can be stopped without the others, although they cannot learn what happened to its task.
