@@ -9,12 +9,12 @@ use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
+use node_base::error::StartError;
 use peer::{Credentials, Listener, Service};
 use system::durable;
 use tokio::sync::{Mutex, watch};
 
 use super::config::{ClusterConfig, reachable_address};
-use node_base::error::StartError;
 
 /// The file with the port that was used last. It is used again because the peers know it.
 const FILE: &str = "port";
@@ -120,12 +120,15 @@ mod tests {
     fn port_zero_reuses_the_last_port_if_it_is_free() {
         let dir = tempfile::tempdir().unwrap();
         let any: SocketAddr = "127.0.0.1:0".parse().unwrap();
-        let first = bind(dir.path(), any).unwrap();
-        let port = first.local_addr().unwrap().port();
-        let taken = bind(dir.path(), any).unwrap();
-        assert_ne!(taken.local_addr().unwrap().port(), port, "it is taken");
-        let port = taken.local_addr().unwrap().port();
-        drop((first, taken));
-        assert_eq!(bind(dir.path(), any).unwrap().local_addr().unwrap().port(), port);
+        let is_reused = |_| {
+            let first = bind(dir.path(), any).unwrap();
+            let taken = bind(dir.path(), any).unwrap();
+            let port = taken.local_addr().unwrap().port();
+            assert_ne!(first.local_addr().unwrap().port(), port, "it is taken");
+            drop((first, taken));
+            bind(dir.path(), any).unwrap().local_addr().unwrap().port() == port
+        };
+        // It is not free if a child that another test is forking still has the socket.
+        assert!((0..20).any(is_reused));
     }
 }
