@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
+use model::level;
 use testkit::{text, until};
 
 use crate::harness::{Harness, Node};
@@ -46,9 +47,14 @@ fn check_each_ran_once(harness: &Harness, nodes: &[&Node], notes: &std::path::Pa
     }
 }
 
-/// Older control nodes would drop an option that they do not know, so the job is refused, and the refusal names one.
-fn check_new_options_are_refused(harness: &Harness, upgraded: &Node) {
-    let refused = harness.ask(upgraded, &["run", "--umask", "077", "--", "true"]);
+/// Older control nodes would drop an option that they do not know, so it is refused, and the refusal names one.
+fn check_new_options_are_refused(harness: &Harness, upgraded: &Node, older_level: u32) {
+    let words: &[&str] = match older_level {
+        ..level::PROCESS_OPTIONS => &["run", "--umask", "077", "--", "true"],
+        level::HIGHEST => return,
+        _ => &["share", "set", "--guesses", "off"],
+    };
+    let refused = harness.ask(upgraded, words);
     let error = text(&refused.stderr);
     assert!(!refused.status.success() && error.contains("newer version"), "{error}");
     let others = ["a", "b", "c"].iter().filter(|name| **name != upgraded.name);
@@ -64,6 +70,8 @@ pub(crate) fn a_rolling_restart_does_not_disturb_tasks() {
     let this = older.clone().map(|older| harness.change_version(older));
     let mut nodes = harness.three();
     let notes = start_six_tasks(&harness, &nodes[0]);
+    let versions = harness.json(&nodes[0], &["version"]).unwrap();
+    let older_level = versions["level"].as_u64().map_or(level::FIRST, |level| level as u32);
     // The leader first; any other node may become the next leader.
     let mut turns: Vec<_> = (0..nodes.len()).map(|at| (at, this.clone())).collect();
     let mut is_mixed = older.is_some();
@@ -87,7 +95,7 @@ pub(crate) fn a_rolling_restart_does_not_disturb_tasks() {
             shown.iter().all(|node| node["state"] == "ready").then_some(())
         });
         if std::mem::take(&mut is_mixed) {
-            check_new_options_are_refused(&harness, &nodes[at]);
+            check_new_options_are_refused(&harness, &nodes[at], older_level);
         }
     }
     let ran = harness.ask(&nodes[0], &["run", "--umask", "077", "--", "sh", "-c", "umask"]);
