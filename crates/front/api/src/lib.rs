@@ -1,8 +1,7 @@
 //! The public API: gRPC and REST on one listener, behind a token and the Host and Origin checks.
 //!
 //! A request comes through `server` and `auth` to `grpc` or `rest`. Both make the same `calls`, so that they behave
-//! alike. Only this crate converts requests to calls of [`node_services::Handle`] and the results to messages and
-//! status codes, so that the internal types can change freely.
+//! alike. Only this crate turns requests into calls of [`node_services::Handle`], and refusals into status codes.
 //!
 //! It must never make decisions that belong to the node, hold state of jobs, or let an
 //! unauthenticated call through. Only the files of the dashboard are public.
