@@ -27,6 +27,7 @@ mod polling;
 pub mod pools;
 pub mod processes;
 mod rng;
+pub mod site;
 mod skip;
 mod wire;
 

@@ -22,6 +22,11 @@ pub(super) fn rsyslog(dir: &Path, _: &str) -> Result<()> {
     debian::unpack(&["rsyslog", "rsyslog-gnutls", "libestr0", "libfastjson4"], dir)
 }
 
+/// A server, and the name service that asks it. Installing them would start services and change how users log in.
+pub(super) fn ldap(dir: &Path, _: &str) -> Result<()> {
+    debian::unpack(&["slapd", "ldap-utils", "nslcd", "libnss-ldapd", "libltdl7", "libwrap0"], dir)
+}
+
 /// That of Debian 12 does not start on new kernels, so this is the one of Debian 13.
 pub(super) fn criu(dir: &Path, _: &str) -> Result<()> {
     debian::make_with(include_str!("criu.sh"), &[], dir)

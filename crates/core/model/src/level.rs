@@ -109,6 +109,8 @@ levels! {
         MEMORY_OF_POOLS,
         /// Attempts keep since when they have their room, and since when they share CPUs.
         OCCUPANCY,
+        /// A task waits for the directory of users for as long as that is away.
+        POSTPONED_STARTS,
         /// Names in a sweep that differ only beyond ASCII, or that stand in a script of another language.
         SWEEPS_WITH_ANY_NAMES,
     }

@@ -42,6 +42,8 @@ pub enum NotStarted {
     Refused(String),
     /// The node temporarily lacked resources, such as processes, memory or file descriptors.
     Transient(String),
+    /// The directory of users does not answer. Unlike a shortage, that never uses up the element's attempts.
+    Postponed(String),
 }
 
 /// Why an attempt was stopped before it ended by itself.
@@ -225,8 +227,10 @@ impl Outcome {
 
     /// Whether the start failed because of a temporary shortage, so that it can be retried.
     pub fn is_transient(&self) -> bool {
-        matches!(self.ending, Ending::NotStarted(NotStarted::Transient(_)))
-            && self.stopped.is_none()
+        matches!(
+            self.ending,
+            Ending::NotStarted(NotStarted::Transient(_) | NotStarted::Postponed(_))
+        ) && self.stopped.is_none()
     }
 
     /// A short description: `exit code 3`, `signal 9 (SIGKILL)`, `not found: …`.
@@ -258,7 +262,8 @@ impl Outcome {
                 NotStarted::NotFound(why)
                 | NotStarted::NotExecutable(why)
                 | NotStarted::Refused(why)
-                | NotStarted::Transient(why),
+                | NotStarted::Transient(why)
+                | NotStarted::Postponed(why),
             ) => why.clone(),
             Ending::Gone if !self.remote.interruption.is_empty() => {
                 format!("interrupted: {}", self.remote.interruption)

@@ -11,7 +11,7 @@ use model::{Attempt, Element, Fence, NodeId, ProcessOptions, RunId};
 
 use crate::containment::{Containment, Error, Kind, Settings};
 use crate::spawn::{AttemptStart, ProcessTemplate, Spawned, Spawner};
-use crate::user::User;
+use crate::user;
 
 /// Why the benchmark could not run.
 #[derive(Debug, thiserror::Error)]
@@ -70,8 +70,10 @@ impl BenchThread {
     }
 
     fn run(mut self, count: u32, next_index: &AtomicU32) -> io::Result<BenchThread> {
-        let env =
-            task_variables::merge(User::own().variables("/").into_iter(), self.node_id.to_string());
+        let env = task_variables::merge(
+            user::variables(&user::own(), "/").into_iter(),
+            self.node_id.to_string(),
+        );
         let command = ["/bin/true".to_owned()];
         let options = ProcessOptions::default();
         let template = ProcessTemplate::new(&command, &env, "", None, Fence(1), &options)

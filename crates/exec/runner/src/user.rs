@@ -1,32 +1,17 @@
-//! Looks up users in `/etc/passwd` and `/etc/group`.
+//! The user that a task runs as.
 //!
-//! The lookup of the C library may load modules and query servers, and a supervisor must not wait
-//! for those.
+//! A supervisor must never wait for a server, so it knows only the users in `/etc/passwd`. The daemon sends it those
+//! of the machine's directory.
 
-use std::fs;
-
-/// A user that processes can run as.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct User {
-    /// The name, or the id if it has no name.
-    pub name: String,
-    /// The user's id.
-    pub uid: u32,
-    /// The primary group.
-    pub gid: u32,
-    /// All groups, including the primary one.
-    pub groups: Vec<u32>,
-    /// The home directory.
-    pub home: String,
-    /// The login shell.
-    pub shell: String,
-}
+use proto::supervisor::{self, Start};
+use users::Key;
+pub use users::User;
 
 /// Why a process cannot run as a user.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// `/etc/passwd` does not list the user.
-    #[error("user `{0}` is not in /etc/passwd")]
+    /// Neither the files nor the directory of the machine have the user.
+    #[error("this node has no user `{0}`")]
     Unknown(String),
     /// Only root can change the user.
     #[error(
@@ -40,105 +25,90 @@ pub enum Error {
     },
 }
 
-impl User {
-    /// The variables that a task of this user has in `cwd`, unless its job sets them.
-    pub(crate) fn variables(&self, cwd: &str) -> Vec<task_variables::Variable> {
-        task_variables::defaults(&self.name, &self.home, &self.shell, cwd)
-    }
-
-    /// The user that this process runs as.
-    pub fn own() -> User {
-        let uid = rustix::process::getuid().as_raw();
-        find(|user| user.uid == uid).unwrap_or_else(|| User {
-            name: uid.to_string(),
-            uid,
-            gid: rustix::process::getgid().as_raw(),
-            groups: Vec::new(),
-            home: "/".to_owned(),
-            shell: "/bin/sh".to_owned(),
-        })
-    }
-
-    /// The user with this name, if `/etc/passwd` lists one.
-    pub fn find(name: &str) -> Option<User> {
-        find(|user| user.name == name)
-    }
-
-    /// Looks up the user `run_as` for processes started by the user `own`. The flag tells whether
-    /// the user has to be changed at all.
-    pub fn resolve(run_as: &str, own: &User) -> Result<(User, bool), Error> {
-        if run_as.is_empty() || run_as == own.name {
-            return Ok((own.clone(), false));
-        }
-        if own.uid != 0 {
-            let (wanted, own) = (run_as.to_owned(), own.name.clone());
-            return Err(Error::NotRoot { wanted, own });
-        }
-        let user = find(|user| user.name == run_as);
-        Ok((user.ok_or_else(|| Error::Unknown(run_as.to_owned()))?, true))
-    }
+/// The user of this process, as far as the files tell.
+pub fn own() -> User {
+    Key::own().in_files().unwrap_or_else(User::own_without_name)
 }
 
-fn find(wanted: impl Fn(&User) -> bool) -> Option<User> {
-    let passwd = fs::read("/etc/passwd").unwrap_or_default();
-    let mut user = parse(&String::from_utf8_lossy(&passwd), wanted)?;
-    let groups = fs::read("/etc/group").unwrap_or_default();
-    user.groups = groups_of(&user, &String::from_utf8_lossy(&groups));
-    Some(user)
-}
-
-fn parse(passwd: &str, wanted: impl Fn(&User) -> bool) -> Option<User> {
-    let user = |line: &str| {
-        let fields: Vec<&str> = line.split(':').collect();
-        let [name, _, uid, gid, _, home, shell] = fields[..] else { return None };
-        let or = |text: &str, other: &str| if text.is_empty() { other } else { text }.to_owned();
-        Some(User {
-            name: name.to_owned(),
-            uid: uid.parse().ok()?,
-            gid: gid.parse().ok()?,
-            groups: Vec::new(),
-            home: or(home, "/"),
-            shell: or(shell, "/bin/sh"),
-        })
-    };
-    passwd.lines().filter_map(user).find(wanted)
-}
-
-fn groups_of(user: &User, groups: &str) -> Vec<u32> {
-    let mut found = vec![user.gid];
-    for line in groups.lines() {
-        let fields: Vec<&str> = line.split(':').collect();
-        let [_, _, gid, members] = fields[..] else { continue };
-        let Ok(gid) = gid.parse() else { continue };
-        if members.split(',').any(|member| member == user.name) && !found.contains(&gid) {
-            found.push(gid);
-        }
+/// Whom the directory has to be asked for before a task can run as `run_as`, on a node of the user `own`.
+pub fn to_look_up(run_as: &str, own: &User) -> Option<Key> {
+    if own.uid != 0 {
+        return (own.name == own.uid.to_string()).then_some(Key::Uid(own.uid));
     }
-    found
+    let key = (!run_as.is_empty()).then(|| Key::Name(run_as.to_owned()))?;
+    key.in_files().is_none().then_some(key)
+}
+
+/// Whether the daemon has yet to say whom these attempts run as.
+pub(crate) fn is_missing(start: &Start, own: &User) -> bool {
+    start.user.is_none() && to_look_up(&start.run_as, own).is_some()
+}
+
+/// The user `run_as` for processes that `own` starts, and whether that is another one. `found` is what the directory
+/// has for [`to_look_up`].
+pub fn resolve(
+    run_as: &str,
+    own: &User,
+    found: Option<supervisor::User>,
+) -> Result<(User, bool), Error> {
+    let found = found.map(|supervisor::User { name, uid, gid, groups, home, shell }| User {
+        name,
+        uid,
+        gid,
+        groups,
+        group_names: Vec::new(),
+        home,
+        shell,
+    });
+    let own = found.as_ref().filter(|_| own.uid != 0).unwrap_or(own);
+    if run_as.is_empty() || run_as == own.name {
+        return Ok((own.clone(), false));
+    }
+    if own.uid != 0 {
+        return Err(Error::NotRoot { wanted: run_as.to_owned(), own: own.name.clone() });
+    }
+    let user = found.or_else(|| Key::Name(run_as.to_owned()).in_files());
+    Ok((user.ok_or_else(|| Error::Unknown(run_as.to_owned()))?, true))
+}
+
+/// A user as the daemon sends it.
+pub fn message(user: &User) -> supervisor::User {
+    let User { name, uid, gid, groups, home, shell, group_names: _ } = user.clone();
+    supervisor::User { name, uid, gid, groups, home, shell }
+}
+
+/// The variables that a task of this user has in `cwd`, unless its job sets them.
+pub(crate) fn variables(user: &User, cwd: &str) -> Vec<task_variables::Variable> {
+    task_variables::defaults(&user.name, &user.home, &user.shell, cwd)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const PASSWD: &str = "root:x:0:0:root:/root:/bin/bash\nbroken\nann:x:7:8::/home/ann:\n";
-
-    #[test]
-    fn a_user_is_read_with_all_groups() {
-        let ann = parse(PASSWD, |user| user.name == "ann").unwrap();
-        assert_eq!((ann.uid, ann.gid, &*ann.home, &*ann.shell), (7, 8, "/home/ann", "/bin/sh"));
-        let groups = "ann:x:8:ann\nwheel:x:10:bob,ann\nother:x:11:anna\n";
-        assert_eq!(groups_of(&ann, groups), [8, 10]);
+    fn user(name: &str, uid: u32) -> User {
+        User { name: name.into(), uid, ..User::default() }
     }
 
     #[test]
-    fn a_user_that_is_unknown_or_not_allowed_is_an_error() {
-        let ann = parse(PASSWD, |user| user.name == "ann").unwrap();
-        let error = User::resolve("root", &ann).unwrap_err();
-        assert!(error.to_string().contains("runs as `ann`"), "{error}");
-        let root = parse(PASSWD, |user| user.uid == 0).unwrap();
-        let error = User::resolve("no-such-user", &root).unwrap_err();
-        assert_eq!(error.to_string(), "user `no-such-user` is not in /etc/passwd");
-        assert_eq!(User::resolve("", &ann).unwrap(), (ann, false));
+    fn invalid_users_are_refused_with_a_reason() {
+        let error = resolve("root", &user("ann", 1000), None).unwrap_err();
+        assert!(error.to_string().contains("only root may change the user"), "{error}");
+        let error = resolve("no-such-user", &user("root", 0), None).unwrap_err();
+        assert_eq!(error.to_string(), "this node has no user `no-such-user`");
+        assert_eq!(resolve("", &user("ann", 1000), None).unwrap(), (user("ann", 1000), false));
+    }
+
+    #[test]
+    fn only_users_that_the_files_lack_come_from_the_directory() {
+        let (root, ann, nameless) = (user("root", 0), user("ann", 5001), user("5001", 5001));
+        let wanted = ["", "nobody", "far"].map(|run_as| to_look_up(run_as, &root));
+        assert_eq!(wanted, [None, None, Some(Key::Name("far".into()))]);
+        assert_eq!(
+            [&ann, &nameless].map(|own| to_look_up("far", own)),
+            [None, Some(Key::Uid(5001))]
+        );
+        assert_eq!(resolve("ann", &root, Some(message(&ann))).unwrap(), (ann.clone(), true));
+        assert_eq!(resolve("ann", &nameless, Some(message(&ann))).unwrap(), (ann, false));
     }
 }

@@ -3,7 +3,7 @@
 /// The name of the local user. It is not verified: the token alone grants access.
 pub(crate) fn name() -> String {
     let named = |variable| std::env::var(variable).ok().filter(|user| !user.is_empty());
-    named("USER").or_else(|| named("LOGNAME")).unwrap_or_else(|| runner::user::User::own().name)
+    named("USER").or_else(|| named("LOGNAME")).unwrap_or_else(|| users::User::own().name)
 }
 
 /// The local user as the author of a change.

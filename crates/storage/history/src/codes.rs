@@ -78,7 +78,9 @@ pub(crate) fn write_ending(out: &mut Encoder, ending: &Ending) {
         Ending::NotStarted(NotStarted::NotFound(why)) => (5, None, Some(why)),
         Ending::NotStarted(NotStarted::NotExecutable(why)) => (6, None, Some(why)),
         Ending::NotStarted(NotStarted::Refused(why)) => (7, None, Some(why)),
-        Ending::NotStarted(NotStarted::Transient(why)) => (8, None, Some(why)),
+        Ending::NotStarted(NotStarted::Transient(why) | NotStarted::Postponed(why)) => {
+            (8, None, Some(why))
+        }
     };
     out.number(code);
     if let Some(number) = number {

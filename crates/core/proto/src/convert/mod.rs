@@ -124,8 +124,10 @@ impl From<Outcome> for job::Outcome {
     fn from(outcome: Outcome) -> Self {
         use job::not_started::Kind;
         use job::outcome::Ending as Wire;
-        let not_started =
-            |kind: Kind, why| Wire::NotStarted(job::NotStarted { kind: kind as i32, why });
+        let is_postponed = matches!(outcome.ending, Ending::NotStarted(NotStarted::Postponed(_)));
+        let not_started = |kind: Kind, why| {
+            Wire::NotStarted(job::NotStarted { kind: kind as i32, why, is_postponed })
+        };
         job::Outcome {
             ending: Some(match outcome.ending {
                 Ending::Exited { code } => Wire::Exited(code.unsigned_abs()),
@@ -135,7 +137,9 @@ impl From<Outcome> for job::Outcome {
                     NotStarted::NotFound(why) => not_started(Kind::NotFound, why),
                     NotStarted::NotExecutable(why) => not_started(Kind::NotExecutable, why),
                     NotStarted::Refused(why) => not_started(Kind::Refused, why),
-                    NotStarted::Transient(why) => not_started(Kind::Transient, why),
+                    NotStarted::Transient(why) | NotStarted::Postponed(why) => {
+                        not_started(Kind::Transient, why)
+                    }
                 },
                 Ending::Gone => Wire::Gone(job::Gone {}),
             }),
@@ -175,6 +179,7 @@ impl TryFrom<job::Outcome> for Outcome {
                 Ok(Kind::NotFound) => NotStarted::NotFound(not.why),
                 Ok(Kind::NotExecutable) => NotStarted::NotExecutable(not.why),
                 Ok(Kind::Refused) => NotStarted::Refused(not.why),
+                Ok(Kind::Transient) if not.is_postponed => NotStarted::Postponed(not.why),
                 Ok(Kind::Transient) => NotStarted::Transient(not.why),
                 Err(_) => return Err(InvalidField("outcome.not_started.kind")),
             }),

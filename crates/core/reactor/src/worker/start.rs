@@ -35,6 +35,7 @@ pub(super) fn message(config: &Config, epoch: u64, assignment: Assignment) -> St
         env: env.into_iter().map(|(name, value)| Variable { name, value }).collect(),
         run_as: assignment.run_as,
         stdin: assignment.stdin,
+        user: None,
         spec,
     }
 }

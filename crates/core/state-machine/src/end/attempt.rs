@@ -46,7 +46,17 @@ pub(super) fn end(
     record_start(run, outcome.started_us);
     let run_canceled = run.canceled.is_some() && !spec.graph.is_finally;
     let task = &mut run.tasks[element.task as usize];
-    let own = || verdict(spec, task, &live, run_canceled, attempt, &outcome, raised.is_some());
+    let own = || {
+        verdict(
+            spec,
+            task,
+            &live,
+            run_canceled,
+            attempt,
+            &outcome,
+            (context.level, raised.is_some()),
+        )
+    };
     let verdict = match for_gang.unwrap_or_else(own) {
         Verdict::Final(state) => Verdict::Final(spec.final_state(state)),
         retry => retry,

@@ -29,7 +29,7 @@ pub(super) fn end_member(state: &mut State, context: &mut Context, member: Attem
     let (spec, task) = (&job.tasks[position as usize], &run.tasks[position as usize]);
     let Some(live) = task.live.get(&rank) else { return };
     let is_canceled = run.canceled.is_some() && !spec.graph.is_finally;
-    let own = verdict(spec, task, live, is_canceled, member, outcome, false);
+    let own = verdict(spec, task, live, is_canceled, member, outcome, (context.level, false));
     let is_first = task.live.len() as u64 == spec.at_once();
     let is_last = task.live.iter().all(|(other, live)| *other == rank || live.succeeded.is_some());
     let leads = rank == 0 && spec.gang.is_some_and(|gang| gang.first_only);

@@ -10,6 +10,9 @@ use crate::run::{ActiveAttempt, TaskRun};
 /// not cover.
 const TRANSIENT_BACKOFF_MS: (u64, u64) = (1_000, 60_000);
 
+/// The longest delay while the directory of users is away. A node remembers a late answer for longer.
+const POSTPONED_MS_MAX: u64 = 15_000;
+
 /// What happens to the element of an attempt that has ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
@@ -24,7 +27,7 @@ pub(super) fn verdict(
     run_canceled: bool,
     attempt: Attempt,
     outcome: &Outcome,
-    gets_more_memory: bool,
+    (level, gets_more_memory): (u32, bool),
 ) -> Verdict {
     let drained = matches!(live.stop, Some((StopCause::Drain, _)));
     let is_ended = live.stop.as_ref().is_some_and(|(cause, _)| !cause.is_interruption());
@@ -37,6 +40,15 @@ pub(super) fn verdict(
     }
     if outcome.is_transient() && !stopped {
         let (base_ms, max_ms) = TRANSIENT_BACKOFF_MS;
+        let is_postponed = matches!(outcome.ending, Ending::NotStarted(NotStarted::Postponed(_)));
+        if is_postponed && level >= model::level::POSTPONED_STARTS {
+            let retries = Retries { base_ms, max_ms: POSTPONED_MS_MAX, ..Retries::default() };
+            return Verdict::Retry {
+                failures,
+                losses,
+                delay_ms: retries.delay_ms(attempt, live.number),
+            };
+        }
         let retries = Retries { base_ms, max_ms, ..Retries::default() };
         return match losses < spec.losses_max {
             true => {

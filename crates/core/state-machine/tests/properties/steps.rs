@@ -355,7 +355,7 @@ pub(crate) fn report(state: &State, node: u8, which: u8, how: u8, stale: bool) -
         4 => (Ending::Signaled(15), StopCause::Down),
         5 => (Ending::Gone(Gone {}), StopCause::None),
         6 => (Ending::NotStarted(NotStarted::default()), StopCause::Cancel),
-        7 => (Ending::NotStarted(NotStarted { kind: 4, why: String::new() }), StopCause::None),
+        7 => (Ending::NotStarted(NotStarted { kind: 4, ..Default::default() }), StopCause::None),
         8 => (Ending::Signaled(9), StopCause::Deadline),
         9 => (Ending::Signaled(15), StopCause::Drain),
         10 => (Ending::NotStarted(NotStarted::default()), StopCause::Drain),

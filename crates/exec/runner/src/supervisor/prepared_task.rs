@@ -18,7 +18,7 @@ use super::result_dirs::ResultDirs;
 use super::stdin_files::StdinFiles;
 use crate::containment::Settings;
 use crate::spawn::ProcessTemplate;
-use crate::user::User;
+use crate::user::{self, User};
 
 /// The highest signal number on Linux.
 const SIGNALS: u32 = 64;
@@ -64,14 +64,15 @@ impl PreparedTask {
     /// Prepares a task with what the daemon has `staged` for it, or explains why that is impossible.
     pub(super) fn new(
         start: Start,
-        staged: Staged,
+        mut staged: Staged,
         host: &Host,
         stdin_files: &mut StdinFiles,
     ) -> Result<PreparedTask, NotStarted> {
         let mut spec = start.spec.ok_or_else(|| refused("the assignment has no task"))?;
         let masks = masks(&spec)?;
         let noop = spec.runner() == Runner::Noop;
-        let (user, changes) = User::resolve(&start.run_as, &host.user).map_err(refused)?;
+        let found = staged.user.take().or(start.user);
+        let (user, changes) = user::resolve(&start.run_as, &host.user, found).map_err(refused)?;
         let options =
             spec.process.take().map(|process| ProcessOptions::try_from(*process)).transpose();
         let mut options = options.map_err(refused)?.unwrap_or_default();
@@ -93,7 +94,7 @@ impl PreparedTask {
             let env = match spec.container {
                 // Its image has the defaults.
                 Some(_) => merge(&mut all.filter(|(name, _)| name != Container::REGISTRY_VARIABLE)),
-                None => merge(&mut user.variables(&spec.cwd).into_iter().chain(all)),
+                None => merge(&mut user::variables(&user, &spec.cwd).into_iter().chain(all)),
             };
             let env = container::shim_environment(&launch, env.into_iter());
             (settings, container) = (task.settings(settings), Some(Arc::new(task)));
@@ -102,7 +103,7 @@ impl PreparedTask {
         } else {
             add_directories(staged, &mut spec.cwd, &mut of_daemon);
             let of_job = prologue::take_exported(&mut of_daemon).into_iter().chain(of_job);
-            let defaults = user.variables(&spec.cwd).into_iter();
+            let defaults = user::variables(&user, &spec.cwd).into_iter();
             let env = merge(&mut defaults.chain(of_job).chain(pairs(of_daemon)));
             let (user, has_items) =
                 (changes.then_some(user), spec.graph.is_some_and(|graph| graph.writes_items));

@@ -12,6 +12,7 @@ use container::StateDir;
 use model::{NodeId, SupervisorId};
 use rustix::fs::Mode;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use segments::{Config, Writer};
 
 use super::daemon::Daemon;
 use super::error::Error;
@@ -26,8 +27,7 @@ use crate::client::socket_path;
 use crate::containment::predecessor::{self, Predecessor};
 use crate::containment::{Containment, Kind, lower_oom_score};
 use crate::spawn::Spawner;
-use crate::user::User;
-use segments::{Config, Writer};
+use crate::user;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// The highest signal number on Linux.
@@ -49,7 +49,7 @@ pub(super) fn prepare(args: &Args) -> Result<(EventLoop, Vec<Spawner>), Error> {
     let containers = StateDir::within(data_dir);
     contained::remove_all(&containers);
     let reset_oom = lower_oom_score();
-    let user = User::own();
+    let user = user::own();
     let spawners = (0..THREADS).map(|_| Spawner::new(reset_oom));
     let mut spawners: Vec<Spawner> = spawners.collect::<Result<_, _>>().map_err(Error::Process)?;
     let running_max = raise_file_limit().map_err(Error::Process)?;

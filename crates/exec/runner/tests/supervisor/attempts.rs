@@ -179,6 +179,11 @@ fn a_failed_start_reports_the_reason() {
     let mut start = node.start_message(&task(&["true"]), &[4]);
     start.run_as = "no-such-user".into();
     node.send(Request::Start(start));
+    // The daemon has not found it in the directory either.
+    node.send(Request::Staged(proto::supervisor::Staged {
+        attempt: Some(attempt(4).into()),
+        ..Default::default()
+    }));
     let Ending::NotStarted(NotStarted::Refused(why)) = node.end(4).ending else {
         panic!("{:?}", node.ended)
     };
@@ -197,7 +202,7 @@ fn a_task_runs_as_the_user_it_is_told_to() {
     node.send(Request::Start(start));
     node.receive_until("it is started", |node| node.started.contains_key(&attempt(1)));
     let pid = node.started[&attempt(1)].pid;
-    let nobody = runner::user::User::resolve("nobody", &runner::user::User::own()).unwrap().0;
+    let nobody = runner::user::resolve("nobody", &runner::user::own(), None).unwrap().0;
     let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
     let ids = |id: u32| format!("{id}\t{id}\t{id}\t{id}");
     assert!(status.contains(&format!("Uid:\t{}", ids(nobody.uid))), "{status}");

@@ -239,6 +239,7 @@ impl Node {
         let seq = self.seq;
         self.seq += indices.len() as u64;
         Start {
+            user: None,
             epoch: self.epoch,
             seq,
             run: 7,

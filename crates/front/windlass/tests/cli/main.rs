@@ -47,6 +47,7 @@ mod metrics;
 mod output_files;
 mod oversized;
 mod page;
+mod people;
 mod placement;
 mod process;
 mod processors;

@@ -12,13 +12,12 @@ use std::sync::Arc;
 
 use files::{Error, Hash, Modes, Scan, Tree};
 use model::{Artifacts, Attempt, Element, NodeId, RunId};
-use proto::job::{Checkpoint, Upload};
-use proto::supervisor::Stage;
-use runner::containment::boot_id;
-use runner::user::User;
-use serde::{Deserialize, Serialize};
-
 use node_cluster::files::Files;
+use proto::job::{Checkpoint, Upload};
+use proto::supervisor::{Stage, User};
+use runner::containment::boot_id;
+use runner::user;
+use serde::{Deserialize, Serialize};
 
 /// Other users cannot enter the data directory. Only root runs tasks as them.
 const SHARED: &str = "/var/tmp";
@@ -81,8 +80,13 @@ impl Directories {
     }
 
     /// Makes a new directory with the files of the task, and returns it.
-    pub(super) fn make(&self, attempt: Attempt, stage: &Stage) -> Result<PathBuf, Error> {
-        let resolved = User::resolve(&stage.run_as, &User::own());
+    pub(super) fn make(
+        &self,
+        attempt: Attempt,
+        stage: &Stage,
+        found: Option<User>,
+    ) -> Result<PathBuf, Error> {
+        let resolved = user::resolve(&stage.run_as, &user::own(), found);
         let (user, is_other) = resolved.map_err(|error| Error::Invalid(error.to_string()))?;
         let owner = is_other.then_some((user.uid, user.gid));
         let wanted = stage.files.clone().unwrap_or_default();

@@ -10,6 +10,7 @@ mod images;
 pub mod load;
 mod local_tasks;
 mod staging;
+mod task_users;
 mod unstored;
 
 use std::io;
@@ -294,6 +295,9 @@ impl<C: Connector> Task<C> {
                 Effect::ToSupervisor(mut message) => {
                     move_secrets_to_env(&mut message);
                     if let Some(local) = &mut self.local {
+                        if let Some(to_supervisor::Kind::Start(start)) = &mut message.kind {
+                            local.staging.users.add_to(start);
+                        }
                         local.name(&message);
                         local.forget(&message);
                     }

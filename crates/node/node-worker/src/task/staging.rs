@@ -1,4 +1,4 @@
-//! Stands between the supervisor and the reactor for attempts that have a directory or an image: it
+//! Stands between the supervisor and the reactor for attempts that have a directory, an image or a user of the machine's directory: it
 //! answers the request for them, and holds an end back until the artifacts are stored. It also stores
 //! the dumps that frozen attempts wait with.
 //!
@@ -14,16 +14,17 @@ use container::Handover;
 use container::engine::PullError;
 use files::Error;
 use model::{Artifacts, Attempt, NodeId};
+use node_cluster::files::{Files, on_thread};
 use proto::job::outcome::Ending;
 use proto::job::{AttemptEnd, Outcome, StopCause};
-use proto::supervisor::{Ended, Stage, Staged};
+use proto::supervisor::{Ended, Stage, Staged, User};
 use tokio::sync::{Mutex, Semaphore};
 use tokio::task::JoinSet;
 
 use super::directory::{Collected, Directories, checkpoint_dir};
 use super::images::{Images, Provided, Wanted};
+use super::task_users::TaskUsers;
 use super::unstored::Waiting;
-use node_cluster::files::{Files, on_thread};
 
 /// How many directories are filled at once, and how many are searched or removed.
 const AT_ONCE_MAX: usize = 8;
@@ -44,6 +45,7 @@ pub(super) enum Done {
 pub struct Staging {
     pub(super) images: Arc<Images>,
     pub(super) waiting: Waiting,
+    pub(super) users: TaskUsers,
     /// The node's CRIU; empty if it has none.
     criu: String,
     directories: Arc<Directories>,
@@ -87,13 +89,17 @@ impl Turn {
     }
 
     /// Makes the directory. Files that may be on a control node that is away are waited for.
-    async fn make(self, stage: Stage, wanted: Weak<()>) -> Result<std::path::PathBuf, Error> {
+    async fn make(
+        self,
+        stage: (Stage, Option<User>),
+        wanted: Weak<()>,
+    ) -> Result<std::path::PathBuf, Error> {
         let (stage, mut is_logged) = (Arc::new(stage), false);
         loop {
             let (stage, wanted) = (stage.clone(), wanted.clone());
             // This is checked in the turn, or a directory could be made after its removal.
             let made = self.clone().run(move |directories, attempt| match wanted.upgrade() {
-                Some(_) => directories.make(attempt, &stage),
+                Some(_) => directories.make(attempt, &stage.0, stage.1.clone()),
                 None => Err(Error::Failed("the attempt has ended".to_owned())),
             });
             match made.await {
@@ -182,6 +188,7 @@ impl Staging {
             directories,
             images,
             waiting: Waiting::default(),
+            users: TaskUsers::new(),
             criu: criu.map(|path| path.display().to_string()).unwrap_or_default(),
             dumped: BTreeMap::new(),
             wanted: BTreeMap::new(),
@@ -248,7 +255,7 @@ impl Staging {
             self.watch_dumps(attempt.into());
         }
         let (turn, images) = (self.turn(attempt.into(), &self.starts), self.images.clone());
-        let criu = self.criu.clone();
+        let (criu, users) = (self.criu.clone(), self.users.clone());
         let container = stage.container.take().filter(|container| !container.image.is_empty());
         let wanted = container.map(|container| Wanted {
             task: (attempt.run, attempt.task),
@@ -260,9 +267,21 @@ impl Staging {
         });
         self.work.spawn(async move {
             let mut staged = Staged { attempt: Some(attempt), criu, ..Staged::default() };
+            // An attempt that waited here would keep its room from the tasks of others.
+            match users.find(&stage.run_as).await {
+                Ok(user) => staged.user = user,
+                Err(fault) => {
+                    return Done::Staged(Staged {
+                        fault,
+                        is_transient: true,
+                        is_postponed: true,
+                        ..staged
+                    });
+                }
+            }
             // The directory comes first: the attempt may be canceled and forgotten during a long pull.
             if let Some(turn) = turn {
-                match turn.make(stage, is_wanted).await {
+                match turn.make((stage, staged.user.clone()), is_wanted).await {
                     Ok(dir) => {
                         let named =
                             |dir: &Path, is_used: bool| is_used.then(|| dir.display().to_string());

@@ -4,7 +4,7 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{RangeSet, RunId, TaskPosition, TaskState, text};
+use model::{Outcome, RangeSet, RunId, TaskPosition, TaskState, text};
 use reactor::placement::Needs;
 use state_machine::{RetryState, Run, TaskRun};
 
@@ -14,6 +14,7 @@ use super::context::Context;
 use super::parents;
 use super::queue_position::QueuePosition;
 use super::turn::Turn;
+use crate::element::statuses;
 use crate::sharing::expected;
 
 /// Maximum number of elements examined individually.
@@ -219,6 +220,7 @@ fn backoff(context: &Context<'_>, of: &TaskRun, task: TaskPosition, delayed: &Ra
     let wait =
         |until_ms: u64| text::duration_ms(until_ms.saturating_sub(context.conditions.now_ms));
     let behind = match (first.attempts, first.failures, first.losses) {
+        (_, 0, 0) => format!("it could not start on node {node}"),
         (1, 1, 0) => format!("the first failed on node {node}"),
         (1, ..) => format!("the first was lost or refused on node {node}"),
         (_, failures, 0) => format!("{failures} failed, the last on node {node}"),
@@ -239,6 +241,9 @@ fn backoff(context: &Context<'_>, of: &TaskRun, task: TaskPosition, delayed: &Ra
             wait(last_ms),
         ),
     };
+    if let Some(why) = why_not_started(context, task, delayed) {
+        text.push_str(&format!("; {why}"));
+    }
     let retries = &context.spec(task).retries;
     if first.failures > 0 {
         text.push_str(&format!(
@@ -255,6 +260,18 @@ fn backoff(context: &Context<'_>, of: &TaskRun, task: TaskPosition, delayed: &Ra
     group.reasons.push(reason);
     group.reasons.extend(context.global_obstacles());
     group
+}
+
+/// What has kept the last attempt of the first of these elements from starting, if anything has.
+fn why_not_started(
+    context: &Context<'_>,
+    task: TaskPosition,
+    ordinals: &RangeSet,
+) -> Option<String> {
+    let first = RangeSet::from_iter(ordinals.first());
+    let mut element =
+        statuses(context.view, context.history, context.resolved, task, &first).pop()?;
+    element.attempts.pop()?.outcome.filter(Outcome::is_transient).map(|outcome| outcome.describe())
 }
 
 impl Context<'_> {

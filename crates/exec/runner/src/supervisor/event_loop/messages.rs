@@ -9,6 +9,7 @@ use proto::supervisor::{
     to_supervisor::Kind as Request,
 };
 use proto::{SUPERVISOR_LEVEL, SUPERVISOR_VERSION};
+use segments::Written;
 
 use super::EventLoop;
 use crate::containment::boot_id;
@@ -16,7 +17,6 @@ use crate::supervisor::held::{HELD_MAX, State};
 use crate::supervisor::log;
 use crate::supervisor::mask;
 use crate::supervisor::prepared_task::{PreparedTask, check_secrets};
-use segments::Written;
 
 /// An element's item, which need not be UTF-8.
 type Item = Box<[u8]>;
@@ -208,8 +208,10 @@ impl EventLoop {
         }
         let has_image =
             |spec: &Task| spec.container.as_ref().is_some_and(|it| !it.image.is_empty());
-        let waits =
-            |spec: &Task| spec.files.is_some() || spec.checkpoint.is_some() || has_image(spec);
+        let lacks_user = crate::user::is_missing(&start, &self.identity.host.user);
+        let waits = |spec: &Task| {
+            spec.files.is_some() || spec.checkpoint.is_some() || has_image(spec) || lacks_user
+        };
         match spec.is_some_and(|spec| waits(spec) && check_secrets(spec).is_ok()) {
             true => self.stage(start, items),
             false => self.enqueue(start, Staged::default(), items),

@@ -1,4 +1,4 @@
-//! Attempts that wait for their directory or their image. The daemon provides them, since the supervisor must never wait
+//! Attempts that wait for their directory, their image or their user. The daemon provides them, since the supervisor must never wait
 //! for a disk or a network.
 
 use std::sync::Arc;
@@ -36,7 +36,11 @@ impl EventLoop {
         let Some(State::Staging { start, seq, item }) = self.held.get_mut(&attempt) else { return };
         let (start, attempts) = (Start::clone(start), vec![(*seq, attempt, item.take())]);
         if !staged.fault.is_empty() {
-            let why = if staged.is_transient { NotStarted::Transient } else { NotStarted::Refused };
+            let why = match staged {
+                Staged { is_postponed: true, .. } => NotStarted::Postponed,
+                Staged { is_transient: true, .. } => NotStarted::Transient,
+                _ => NotStarted::Refused,
+            };
             return self.never_started(attempt, why(staged.fault));
         }
         self.enqueue(start, staged, attempts);

@@ -12,8 +12,8 @@ use clap_complete::ArgValueCandidates;
 use client::{Client, Target};
 use import::{Choices, Context, Cron, Flag, UnitFile};
 use proto::api::ListSecretsRequest;
-use runner::user::User;
 use tonic::Code;
+use users::{Key, User};
 
 use crate::failure::Failure;
 use crate::job_file::read_text;
@@ -345,5 +345,5 @@ fn found(user: User) -> import::User {
 }
 
 fn find_user(name: &str) -> Option<import::User> {
-    User::find(name).map(found)
+    Key::Name(name.to_owned()).look_up().ok().map(found)
 }
