@@ -107,6 +107,8 @@ levels! {
         IN_PLACE,
         /// `on_oom` asks for no more than a quota allows, and as much as a pool has.
         MEMORY_OF_POOLS,
+        /// Tokens can be narrowed, and get a new text.
+        NARROWING,
         /// Attempts keep since when they have their room, and since when they share CPUs.
         OCCUPANCY,
         /// A task waits for the directory of users for as long as that is away.

@@ -34,6 +34,7 @@ mod reason_code;
 pub mod slots;
 pub mod usage;
 
+pub mod narrowing;
 pub mod refused;
 pub mod role;
 pub mod roles;
@@ -67,6 +68,7 @@ pub use lease::{
     LEASE_MARGIN_MS, LEASE_MS_DEFAULT, LEASE_MS_MAX, LEASE_MS_MIN, lease_heartbeat_ms,
     lease_kill_ms, lease_term_ms,
 };
+pub use narrowing::{Details, Narrowing, Observer, Sight};
 pub use node_state::{MemberState, NodeState};
 pub use occupancy::Occupancy;
 pub use outcome::{Ending, NotStarted, Outcome, OutputRef, RemoteJob, StopCause};

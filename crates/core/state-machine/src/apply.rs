@@ -1,13 +1,13 @@
 //! Applies one batch: first the checks that cover the whole batch, then each command in order.
 
-use model::level;
+use model::{ScheduleId, level};
 use proto::record::{Batch, command::Kind};
 
 use crate::answer::{Answer, Refusal};
 use crate::command::{self, alert, pool, sharing};
 use crate::context::Context;
 use crate::drain::Ask;
-use crate::event::Event;
+use crate::event::{Event, JobChange};
 use crate::fire;
 use crate::graph;
 use crate::scheduling;
@@ -74,6 +74,19 @@ impl State {
         self.applied = index;
     }
 
+    /// The schedules that this command would pause, as users write them. It changes nothing.
+    pub fn paused_by(&self, command: &Kind) -> Vec<String> {
+        let (index, level, now_ms) = (self.applied + 1, self.level, self.time_ms);
+        let mut context = Context { index, level, now_ms, ..Context::default() };
+        self.clone().apply_command(&mut context, Some(command));
+        let paused = |event: Event| {
+            let Event::Job(event) = event else { return None };
+            let JobChange::Paused { schedule: name } = event.change else { return None };
+            Some(self.jobs.get(&event.job)?.schedule_label(&ScheduleId { job: event.job, name }))
+        };
+        context.events.into_iter().filter_map(paused).collect()
+    }
+
     /// Tasks that already wait for an approval get their time limit with the level that has one.
     fn raise_level(&mut self, level: u32) {
         if self.level < level::APPROVAL_LIMITS && level >= level::APPROVAL_LIMITS {
@@ -121,6 +134,7 @@ impl State {
             Some(Kind::SetQuota(set)) => sharing::set_quota(self, context, set),
             Some(Kind::AdvanceTime(advance)) => Ok(mark(context, advance.mark)),
             Some(Kind::CreateToken(create)) => command::token::create(self, context, create),
+            Some(Kind::RotateToken(rotate)) => command::token::rotate(self, context, rotate),
             Some(Kind::RevokeToken(revoke)) => command::token::revoke(self, context, revoke),
             Some(Kind::CreateJoinToken(new)) => command::member::create_token(self, context, new),
             Some(Kind::AdmitNode(admit)) => command::member::admit(self, context, admit),
@@ -186,6 +200,12 @@ fn level_of(kind: &Kind) -> u32 {
         Kind::PlaceGang(_) | Kind::Reserve(_) | Kind::Preempt(_) => level::SHARING,
         Kind::SetShares(set) if set.guesses.is_some() => level::GUESSES,
         Kind::SetShares(_) | Kind::SetQuota(_) => level::SHARING,
+        Kind::RotateToken(_) => level::NARROWING,
+        Kind::CreateToken(create)
+            if create.token.as_ref().is_some_and(|token| token.narrowing.is_some()) =>
+        {
+            level::NARROWING
+        }
         Kind::FailWebhook(_) => level::ALERTS,
         Kind::SetReceiver(_) | Kind::SetMailServer(_) | Kind::TestAlert(_) => level::ALERTS,
         Kind::MoveElements(_) => level::CHECKPOINTS,

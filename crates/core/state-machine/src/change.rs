@@ -2,232 +2,110 @@
 //!
 //! They are created while a command is applied, so every control node records the same ones.
 
-use std::fmt;
-use std::str::FromStr;
-
 use proto::job::Because;
 use proto::record::RequestSource;
 
-/// The kinds of changes that are audited.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Action {
-    /// A job was submitted.
-    Submit,
-    /// Part of a run was repeated.
-    Rerun,
-    /// A run, or part of one, was cancelled.
-    Cancel,
-    /// A run was held.
-    Hold,
-    /// A held run was released.
-    Release,
-    /// The priority of a run was changed.
-    SetPriority,
-    /// A task that waited for a person was approved.
-    Approve,
-    /// Elements were asked to move.
-    Move,
-    /// Elements were sent a signal.
-    Signal,
-    /// Elements were stopped so that they run again.
-    Requeue,
-    /// Ended runs were deleted from history.
-    Purge,
-    /// A token was created.
-    CreateToken,
-    /// A token was revoked.
-    RevokeToken,
-    /// A token has expired.
-    ExpireToken,
-    /// A node was shut down.
-    Down,
-    /// A node, or a new supervisor of one, was registered.
-    RegisterNode,
-    /// A node was declared lost.
-    LoseNode,
-    /// A join token was created.
-    CreateJoinToken,
-    /// A node was admitted to the cluster.
-    AdmitNode,
-    /// The cluster was restored from a snapshot.
-    Restore,
-    /// The cluster was recovered after it had lost its majority.
-    Recover,
-    /// A node was drained.
-    DrainNode,
-    /// A drained node was resumed.
-    ResumeNode,
-    /// A node was removed.
-    RemoveNode,
-    /// A live node lost its membership, so that it can be removed later.
-    CutOffNode,
-    /// A job was registered, or has got a new version.
-    ApplyJob,
-    /// A registered job was removed.
-    RemoveJob,
-    /// A schedule was paused.
-    PauseSchedule,
-    /// A schedule was resumed.
-    ResumeSchedule,
-    /// A tick of a schedule was requested.
-    RunSchedule,
-    /// A backfill was requested or canceled.
-    Backfill,
-    /// A named secret was set.
-    SetSecret,
-    /// A named secret was removed.
-    RemoveSecret,
-    /// The size of a lock was set.
-    SetLock,
-    /// A pool was added, or has got other settings.
-    AddPool,
-    /// A pool was removed.
-    RemovePool,
-    /// A pool has requested a machine.
-    StartMachine,
-    /// A pool has begun to end a machine.
-    EndMachine,
-    /// A processor was added.
-    AddNode,
-    /// A command was run inside of a task.
-    Exec,
-    /// A named receiver of alerts was set.
-    SetReceiver,
-    /// A named receiver of alerts was removed.
-    RemoveReceiver,
-    /// The mail server was set.
-    SetMailServer,
-    /// The mail server was removed.
-    RemoveMailServer,
-    /// A message was sent to test a receiver.
-    TestAlert,
-    /// Weights of owners, or settings for all of them, were changed.
-    SetShare,
-    /// A quota was changed.
-    SetQuota,
-    /// An element or a gang was stopped for a task of a higher priority.
-    Preempt,
-}
-
-impl Action {
-    /// All actions.
-    pub const ALL: [Action; 48] = [
-        Action::Submit,
-        Action::Rerun,
-        Action::Cancel,
-        Action::Hold,
-        Action::Release,
-        Action::SetPriority,
-        Action::Approve,
-        Action::Move,
-        Action::Signal,
-        Action::Requeue,
-        Action::Purge,
-        Action::CreateToken,
-        Action::RevokeToken,
-        Action::ExpireToken,
-        Action::Down,
-        Action::RegisterNode,
-        Action::LoseNode,
-        Action::CreateJoinToken,
-        Action::AdmitNode,
-        Action::Restore,
-        Action::Recover,
-        Action::DrainNode,
-        Action::ResumeNode,
-        Action::RemoveNode,
-        Action::CutOffNode,
-        Action::ApplyJob,
-        Action::RemoveJob,
-        Action::PauseSchedule,
-        Action::ResumeSchedule,
-        Action::RunSchedule,
-        Action::Backfill,
-        Action::SetSecret,
-        Action::RemoveSecret,
-        Action::SetLock,
-        Action::AddPool,
-        Action::RemovePool,
-        Action::StartMachine,
-        Action::EndMachine,
-        Action::AddNode,
-        Action::Exec,
-        Action::SetReceiver,
-        Action::RemoveReceiver,
-        Action::SetMailServer,
-        Action::RemoveMailServer,
-        Action::TestAlert,
-        Action::SetShare,
-        Action::SetQuota,
-        Action::Preempt,
-    ];
-
-    /// The name used in the API, the command line and the documentation.
-    pub fn name(self) -> &'static str {
-        match self {
-            Action::Submit => "submit",
-            Action::Rerun => "rerun",
-            Action::Cancel => "cancel",
-            Action::Hold => "hold",
-            Action::Release => "release",
-            Action::SetPriority => "set-priority",
-            Action::Approve => "approve",
-            Action::Move => "move",
-            Action::Signal => "signal",
-            Action::Requeue => "requeue",
-            Action::Purge => "purge",
-            Action::CreateToken => "create-token",
-            Action::RevokeToken => "revoke-token",
-            Action::ExpireToken => "expire-token",
-            Action::Down => "down",
-            Action::RegisterNode => "register-node",
-            Action::LoseNode => "lose-node",
-            Action::CreateJoinToken => "create-join-token",
-            Action::AdmitNode => "admit-node",
-            Action::Restore => "restore",
-            Action::Recover => "recover",
-            Action::DrainNode => "drain-node",
-            Action::ResumeNode => "resume-node",
-            Action::RemoveNode => "remove-node",
-            Action::CutOffNode => "cut-off-node",
-            Action::ApplyJob => "apply-job",
-            Action::RemoveJob => "remove-job",
-            Action::PauseSchedule => "pause-schedule",
-            Action::ResumeSchedule => "resume-schedule",
-            Action::RunSchedule => "run-schedule",
-            Action::Backfill => "backfill",
-            Action::SetSecret => "set-secret",
-            Action::RemoveSecret => "remove-secret",
-            Action::SetLock => "set-lock",
-            Action::AddPool => "add-pool",
-            Action::RemovePool => "remove-pool",
-            Action::StartMachine => "start-machine",
-            Action::EndMachine => "end-machine",
-            Action::AddNode => "add-node",
-            Action::Exec => "exec",
-            Action::SetReceiver => "set-receiver",
-            Action::RemoveReceiver => "remove-receiver",
-            Action::SetMailServer => "set-mail-server",
-            Action::RemoveMailServer => "remove-mail-server",
-            Action::TestAlert => "test-alert",
-            Action::SetShare => "set-share",
-            Action::SetQuota => "set-quota",
-            Action::Preempt => "preempt",
-        }
-    }
-}
-
-impl fmt::Display for Action {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.name())
-    }
-}
-
-impl FromStr for Action {
-    type Err = ();
-
-    fn from_str(text: &str) -> Result<Action, ()> {
-        Action::ALL.into_iter().find(|action| action.name() == text).ok_or(())
+model::named_enum! {
+    /// The kinds of changes that are audited.
+    Action {
+        /// A job was submitted.
+        Submit = "submit",
+        /// Part of a run was repeated.
+        Rerun = "rerun",
+        /// A run, or part of one, was cancelled.
+        Cancel = "cancel",
+        /// A run was held.
+        Hold = "hold",
+        /// A held run was released.
+        Release = "release",
+        /// The priority of a run was changed.
+        SetPriority = "set-priority",
+        /// A task that waited for a person was approved.
+        Approve = "approve",
+        /// Elements were asked to move.
+        Move = "move",
+        /// Elements were sent a signal.
+        Signal = "signal",
+        /// Elements were stopped so that they run again.
+        Requeue = "requeue",
+        /// Ended runs were deleted from history.
+        Purge = "purge",
+        /// A token was created.
+        CreateToken = "create-token",
+        /// A token has got a new text.
+        RotateToken = "rotate-token",
+        /// A token was revoked.
+        RevokeToken = "revoke-token",
+        /// A token has expired.
+        ExpireToken = "expire-token",
+        /// A node was shut down.
+        Down = "down",
+        /// A node, or a new supervisor of one, was registered.
+        RegisterNode = "register-node",
+        /// A node was declared lost.
+        LoseNode = "lose-node",
+        /// A join token was created.
+        CreateJoinToken = "create-join-token",
+        /// A node was admitted to the cluster.
+        AdmitNode = "admit-node",
+        /// The cluster was restored from a snapshot.
+        Restore = "restore",
+        /// The cluster was recovered after it had lost its majority.
+        Recover = "recover",
+        /// A node was drained.
+        DrainNode = "drain-node",
+        /// A drained node was resumed.
+        ResumeNode = "resume-node",
+        /// A node was removed.
+        RemoveNode = "remove-node",
+        /// A live node lost its membership, so that it can be removed later.
+        CutOffNode = "cut-off-node",
+        /// A job was registered, or has got a new version.
+        ApplyJob = "apply-job",
+        /// A registered job was removed.
+        RemoveJob = "remove-job",
+        /// A schedule was paused.
+        PauseSchedule = "pause-schedule",
+        /// A schedule was resumed.
+        ResumeSchedule = "resume-schedule",
+        /// A tick of a schedule was requested.
+        RunSchedule = "run-schedule",
+        /// A backfill was requested or canceled.
+        Backfill = "backfill",
+        /// A named secret was set.
+        SetSecret = "set-secret",
+        /// A named secret was removed.
+        RemoveSecret = "remove-secret",
+        /// The size of a lock was set.
+        SetLock = "set-lock",
+        /// A pool was added, or has got other settings.
+        AddPool = "add-pool",
+        /// A pool was removed.
+        RemovePool = "remove-pool",
+        /// A pool has requested a machine.
+        StartMachine = "start-machine",
+        /// A pool has begun to end a machine.
+        EndMachine = "end-machine",
+        /// A processor was added.
+        AddNode = "add-node",
+        /// A command was run inside of a task.
+        Exec = "exec",
+        /// A named receiver of alerts was set.
+        SetReceiver = "set-receiver",
+        /// A named receiver of alerts was removed.
+        RemoveReceiver = "remove-receiver",
+        /// The mail server was set.
+        SetMailServer = "set-mail-server",
+        /// The mail server was removed.
+        RemoveMailServer = "remove-mail-server",
+        /// A message was sent to test a receiver.
+        TestAlert = "test-alert",
+        /// Weights of owners, or settings for all of them, were changed.
+        SetShare = "set-share",
+        /// A quota was changed.
+        SetQuota = "set-quota",
+        /// An element or a gang was stopped for a task of a higher priority.
+        Preempt = "preempt",
     }
 }
 

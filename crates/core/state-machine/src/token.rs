@@ -6,7 +6,8 @@
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
-use model::Role;
+use model::{Narrowing, Role};
+use proto::record::Rotation;
 
 use crate::timers::Timer;
 
@@ -36,6 +37,10 @@ pub struct Token {
     pub expires_ms: u64,
     /// Who created it.
     pub creator: String,
+    /// What it may not do although its role allows it.
+    pub narrowing: Narrowing,
+    /// The last time that it has got a new text.
+    pub rotation: Option<Rotation>,
 }
 
 /// The valid tokens. Revoked and expired ones are removed.
@@ -49,6 +54,20 @@ impl Token {
     /// Whether its jobs may run as this user. An empty name is the node's own user.
     pub(crate) fn allows_user(&self, user: &str) -> bool {
         self.run_as.iter().any(|own| own == user) || (self.run_as.is_empty() && user.is_empty())
+    }
+
+    /// The number of its current text, from 0.
+    pub fn generation(&self) -> u32 {
+        self.rotation.as_ref().map_or(0, |rotation| rotation.count)
+    }
+
+    /// The hash of the text with this number, if that works at this time.
+    pub fn hash_of(&self, generation: u32, now_ms: u64) -> Option<&[u8]> {
+        if generation == self.generation() {
+            return Some(&self.hash);
+        }
+        let old = self.rotation.as_ref().filter(|old| now_ms < old.old_until_ms)?;
+        (old.count.checked_sub(1) == Some(generation)).then_some(&old.old_hash)
     }
 
     /// The timer for its expiry, if it expires.

@@ -34,6 +34,9 @@ pub struct Element {
     /// What its last attempt has written to `$WINDLASS_RESULT`. Left out if that is nothing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub result: Option<String>,
+    /// The owner of its run; only in lists of the elements of several runs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
 }
 
 impl From<&api::ElementStatus> for Element {
@@ -41,6 +44,7 @@ impl From<&api::ElementStatus> for Element {
         Element {
             id: element.id.clone(),
             uuid: element.uuid.clone(),
+            owner: crate::format::text(&element.owner),
             task: element.task.clone(),
             index: element.index,
             item: element.item.clone(),

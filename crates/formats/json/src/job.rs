@@ -145,6 +145,7 @@ impl Job {
             return Err(faults);
         }
         let mut spec = JobSpec {
+            narrowing: Default::default(),
             namespace: self.namespace,
             owner: self.owner.unwrap_or_default(),
             run_as: self.run_as.unwrap_or_default(),

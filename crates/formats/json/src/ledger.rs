@@ -63,6 +63,12 @@ pub struct Schedule {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schema(required = false)]
     pub undelivered: Vec<UndeliveredAlert>,
+    /// The token that its job was applied with, if that expires within 14 days and so will pause it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expiring_token: Option<String>,
+    /// When that token expires.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub token_expires_at: Option<String>,
 }
 
 /// An alert that has not reached its receiver.
@@ -113,6 +119,8 @@ impl From<&api::ScheduleStatus> for Schedule {
             waiting: status.waiting,
             backfill: status.backfill,
             failures: status.failures,
+            expiring_token: text(&status.expiring_token),
+            token_expires_at: at_ms(status.token_expires_ms),
             undelivered: status.undelivered.iter().map(UndeliveredAlert::from).collect(),
         }
     }

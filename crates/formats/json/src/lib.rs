@@ -146,7 +146,7 @@ pub use summary::{
     TaskSpans, Timeline, WaitingApproval,
 };
 pub use task::Task;
-pub use token::{CreateToken, CreatedToken, Revoke, Token, Tokens};
+pub use token::{CreateToken, CreatedToken, Revoke, RevokedToken, RotateToken, Token, Tokens};
 pub use tree::ParseError;
 pub use value::ParamValue;
 pub use verify::{Verified, VerifiedNode};
@@ -163,6 +163,7 @@ impl RequestBody for Approve {}
 impl RequestBody for Move {}
 impl RequestBody for Backfill {}
 impl RequestBody for ChangeRequest {}
+impl RequestBody for RotateToken {}
 impl RequestBody for RunSchedule {}
 impl RequestBody for SetLock {}
 impl RequestBody for SetQuota {}

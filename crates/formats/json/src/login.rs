@@ -50,4 +50,10 @@ pub struct Login {
     /// When it expires.
     #[schema(format = "date-time")]
     pub expires_at: String,
+    /// The registered jobs that it may start as they are.
+    pub jobs: Vec<String>,
+    /// Whether it may do nothing else.
+    pub only_jobs: bool,
+    /// Whose commands, variables, output and results it sees: `own` or `all`.
+    pub details: String,
 }

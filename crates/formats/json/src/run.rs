@@ -62,6 +62,11 @@ pub struct Run {
     /// if there are none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub awaiting_retry: Option<u64>,
+    /// Whether it is another owner's, and the caller sees no command, label, variable, item, output or result of it.
+    /// Left out if not.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[schema(required = false)]
+    pub details_hidden: bool,
 }
 
 impl From<&api::RunSummary> for Run {
@@ -84,6 +89,7 @@ impl From<&api::RunSummary> for Run {
             held: run.held.as_ref().map(Because::from),
             running_tasks: run.running_tasks.clone(),
             awaiting_approval: run.awaiting_approval.clone(),
+            details_hidden: run.details_hidden,
             awaiting_retry: (run.awaiting_retry > 0).then_some(run.awaiting_retry),
         }
     }

@@ -84,6 +84,8 @@ fn of_runs_and_nodes() -> Vec<CommandSchema> {
         one("cluster token", schema::<JoinToken>("cluster token")),
         one("token create", schema::<CreatedToken>("token create")),
         one("token ls", schema::<Tokens>("token ls")),
+        one("token revoke", schema::<crate::RevokedToken>("token revoke")),
+        one("token rotate", schema::<CreatedToken>("token rotate")),
         one("ui", schema::<crate::Link>("ui")),
         one("usage", schema::<crate::UsageReport>("usage")),
         one("version", schema::<Versions>("version")),

@@ -33,6 +33,8 @@ pub struct Overview {
     pub approvals: Vec<WaitingApproval>,
     /// `false` if the numbers may be too low: only the latest 500,000 runs are examined.
     pub complete: bool,
+    /// Schedules that will pause within 14 days, when the token of their job expires.
+    pub expiring: Vec<Schedule>,
 }
 
 /// A job whose latest runs have not succeeded.

@@ -45,6 +45,19 @@ pub struct Token {
     pub created_by: Option<String>,
     /// When the responding node last accepted it; `null` if it has not since it started.
     pub used_at: Option<String>,
+    /// The only jobs that it may start. Left out if it is not narrowed to jobs.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    pub jobs: Vec<String>,
+    /// Whose commands, variables, output and results it sees: `own` or `all`.
+    pub details: String,
+    /// Until when its text from before a rotation works. Left out if that does not.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub old_text_until: Option<String>,
+    /// In a list, up to 20 jobs whose schedules pause when it ends. Left out if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    pub scheduled_jobs: Vec<String>,
 }
 
 impl From<&api::Token> for Token {
@@ -60,6 +73,10 @@ impl From<&api::Token> for Token {
             expires_at: at_ms(token.expires_ms),
             created_by: text(&token.creator),
             used_at: at_ms(token.used_ms),
+            jobs: token.jobs.clone(),
+            details: text(&token.details).unwrap_or_else(|| model::Details::All.to_string()),
+            old_text_until: at_ms(token.old_text_until_ms),
+            scheduled_jobs: token.scheduled_jobs.clone(),
         }
     }
 }
@@ -101,6 +118,10 @@ pub struct CreateToken {
     /// Whether it may run commands inside of tasks. Responses leave it out if not.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub allow_exec: bool,
+    /// It may only start these registered jobs as they are, and follow and cancel the runs. For a submitter.
+    pub jobs: Vec<String>,
+    /// Whose commands, variables, output and results it sees: `own`, or `all` by default.
+    pub details: Option<String>,
     /// How long it is valid, in milliseconds; `null` if it never expires.
     pub lasts_ms: Option<u64>,
     /// A human-readable reason.
@@ -113,6 +134,39 @@ pub struct CreateToken {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Revoke {
+    /// Only tells what would be paused.
+    pub dry_run: bool,
+    /// A human-readable reason.
+    pub reason: Option<String>,
+    /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
+    pub actor: Option<String>,
+}
+
+/// A token that is revoked.
+#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+pub struct RevokedToken {
+    /// The token as it was.
+    #[serde(flatten)]
+    pub token: Token,
+    /// The schedules that this pauses; at most 1,000.
+    pub paused: Vec<String>,
+}
+
+impl From<&api::RevokeTokenResponse> for RevokedToken {
+    fn from(gone: &api::RevokeTokenResponse) -> RevokedToken {
+        let token = gone.token.as_ref().map(Token::from).unwrap_or_default();
+        RevokedToken { token, paused: gone.paused.clone() }
+    }
+}
+
+/// A request to give a token a new text. All fields are optional.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct RotateToken {
+    /// How long the old text goes on working, in milliseconds; a day by default, and at most 90.
+    pub overlap_ms: Option<u64>,
+    /// How long the token is valid from now on, in milliseconds; 0 for ever. By default as long as before.
+    pub lasts_ms: Option<u64>,
     /// A human-readable reason.
     pub reason: Option<String>,
     /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.

@@ -2,7 +2,7 @@
 
 import { logInWithTicket } from "./lib/api.js";
 import { isConnected } from "./lib/changes.js";
-import { askOtherTabs, end, hasRole, login, notice } from "./lib/login.js";
+import { askOtherTabs, end, hasRole, isOnlyForJobs, login, notice } from "./lib/login.js";
 import { link, route, setQuery } from "./lib/route.js";
 import { useValue } from "./lib/value.js";
 import { Empty, Heading } from "./parts/basics.js";
@@ -26,20 +26,22 @@ const SECTIONS = [
   ["tokens", "Tokens", "admin"],
 ];
 
+const FOR_JOBS = ["runs", "jobs"];
+
 function Page() {
   const { parts, query } = useValue(route);
   const [who, connected] = [useValue(login), useValue(isConnected)];
-  const [section = "overview", id, ...rest] = parts;
+  const [section = isOnlyForJobs() ? "jobs" : "overview", id, ...rest] = parts;
   const key = `${section}/${id}`;
   useLayoutEffect(() => scrollTo(0, 0), [key, query.cursor]);
   if (!who) return html`<main class="alone"><${Screen} name="log-in" /></main>`;
-  const offered = SECTIONS.filter(([, , role]) => hasRole(role));
+  const offered = SECTIONS.filter(([name, , role]) => (isOnlyForJobs() ? FOR_JOBS.includes(name) : hasRole(role)));
   const found = offered.find(([name]) => name === section);
   const name = id ? found?.[3] : found?.[0];
   return html`<header class="top">
       <button type="button" class="skip" onClick=${() => document.querySelector("h1")?.focus()}>Skip to content</button>
       <a class="brand" href="#/"><img src="icon.svg" alt="" width="22" height="22" />Windlass</a>
-      <${Search} />
+      ${!isOnlyForJobs() && html`<${Search} />`}
       <nav aria-label="Screens">
         ${offered.map(([to, title]) => html`<a href=${link([to])} aria-current=${to === section && "page"}>${title}</a>`)}
       </nav>

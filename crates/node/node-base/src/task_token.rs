@@ -28,6 +28,8 @@ pub struct TaskCaller {
     pub is_for_gang: bool,
     /// Whether it acts on the runs of its owner, as Slurm's commands do from inside of a job.
     pub is_for_slurm: bool,
+    /// How the submitter of its run was narrowed.
+    pub narrowing: model::Narrowing,
 }
 
 /// Gives each assignment that asks for it its token, as a secret.
@@ -58,10 +60,14 @@ fn text(secrets: &Secrets, claims: &[u8]) -> String {
 pub fn read(secrets: &Secrets, given: &[u8]) -> Option<(TaskCaller, String)> {
     let (digits, _) = std::str::from_utf8(given).ok()?.strip_prefix(PREFIX)?.split_once('-')?;
     let claims = hex::decode(digits).ok()?;
-    let TaskToken { attempt, fence, owner, run_as, is_for_gang, is_for_slurm } =
+    let TaskToken { attempt, fence, owner, run_as, is_for_gang, is_for_slurm, narrowing } =
         TaskToken::decode(&claims[..]).ok()?;
     let parent = Parent { attempt: attempt?.into(), fence: Fence(fence) };
-    Some((TaskCaller { parent, owner, run_as, is_for_gang, is_for_slurm }, text(secrets, &claims)))
+    let narrowing = narrowing.unwrap_or_default().into();
+    Some((
+        TaskCaller { parent, owner, run_as, is_for_gang, is_for_slurm, narrowing },
+        text(secrets, &claims),
+    ))
 }
 
 /// Whether the attempt is current, or was placed after the last entry that this node has applied.

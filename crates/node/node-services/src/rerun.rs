@@ -6,11 +6,11 @@
 //! new run.
 
 use model::{JobId, JobSpec, Refused, TaskSpec, TaskState};
+use node_cluster::read::StateReader;
 use query::rerun::Plan;
 use query::{HistoryReader, View};
 
 use super::submit::{Origin, Submissions, Submitted};
-use node_cluster::read::StateReader;
 
 /// What is different in a rerun.
 #[derive(Debug, Default)]
@@ -21,6 +21,8 @@ pub struct Changes {
     pub has_new_files: bool,
     /// The memory that the repeated tasks reserve.
     pub memory_bytes: Option<u64>,
+    /// How the tokens of its tasks are narrowed.
+    pub narrowing: model::Narrowing,
 }
 
 /// Repeats runs that have ended.
@@ -61,7 +63,7 @@ impl Reruns<'_> {
             )));
         }
         let (history, chosen) = (self.history.unlimited(), states.to_vec());
-        let Changes { job, has_new_files, memory_bytes } = changes;
+        let Changes { job, has_new_files, memory_bytes, narrowing } = changes;
         let plan = move || query::rerun::plan(history, &resolved, &chosen, job);
         let read = tokio::task::spawn_blocking(plan);
         let Some(mut plan) = read.await.map_err(|error| Refused::Failed(error.to_string()))??
@@ -84,7 +86,8 @@ impl Reruns<'_> {
             memory_bytes.into_iter().for_each(|bytes| set_memory(task, bytes));
         }
         let warnings = warnings(&view, &plan, has_old_files);
-        let spec = JobSpec { actor, origin: "rerun".to_owned(), ..plan.spec };
+        let spec =
+            JobSpec { actor, origin: "rerun".to_owned(), narrowing: narrowing.into(), ..plan.spec };
         let mut submitted =
             self.submissions.submit_with(spec, key, Origin::Rerun(plan.rerun)).await?;
         submitted.warnings.extend(warnings);

@@ -3,7 +3,10 @@
 use std::sync::Arc;
 
 use futures::FutureExt;
-use model::{JobSpec, Refused, RunId, RunSelector, Selector, TaskState};
+use model::{JobSpec, Observer, Refused, RunId, RunSelector, Selector, Sight, TaskState};
+use node_base::disk::Disk;
+use node_base::stopping::StopReason;
+use node_cluster::read::StateReader;
 use output_reader::OutputSources;
 use output_reader::logs::{self, Logs, LogsRequest, ReaderContext};
 use proto::api::RunEnd;
@@ -16,9 +19,6 @@ use tokio::sync::watch;
 use crate::awaited::Awaited;
 use crate::hearsay::Hearsay;
 use crate::items::ItemReader;
-use node_base::disk::Disk;
-use node_base::stopping::StopReason;
-use node_cluster::read::StateReader;
 
 /// Answers questions about runs.
 #[derive(Clone, Copy)]
@@ -90,13 +90,16 @@ impl Runs<'_> {
     /// Begins a listing for Slurm's commands.
     pub async fn slurm_listing(
         &self,
+        observer: Observer,
         request: proto::api::ListSlurmJobsRequest,
     ) -> Result<query::slurm::Listing, Refused> {
         let view = query::View::clone(&*self.state.view().await?);
         if request.ended_since_ms.is_some() {
             self.history.require_complete()?;
         }
-        self.history.read(|history| query::slurm::Listing::new(view, history, request)).await
+        self.history
+            .read(|history| query::slurm::Listing::new(view, history, observer, request))
+            .await
     }
 
     /// The next page of such a listing; empty at its end.
@@ -126,6 +129,26 @@ impl Runs<'_> {
         let resolved = self.history.resolve(&view, id).await?;
         let run = RunSelector::Id(resolved.run);
         Ok((resolved.spec, Selector { run, ..Selector::parse(id)? }.to_string()))
+    }
+
+    /// What an observer who is narrowed sees of the run that `id` refers to, and an ID with the number of that run.
+    /// `last` is the latest of their own, and so is a name if they have a run of it.
+    pub async fn locate(&self, observer: &Observer, id: &str) -> Result<(Sight, String), Refused> {
+        let (view, selector) = (self.state.view().await?, Selector::parse(id)?);
+        let run = match &selector.run {
+            RunSelector::Id(run) => *run,
+            wanted => {
+                self.history.require_complete()?;
+                self.history
+                    .read(|history| query::latest_of(&view, history, observer, wanted))
+                    .await?
+            }
+        };
+        let spec = self.history.resolve(&view, &run.to_string()).await?.spec;
+        Ok((
+            query::sight_of(observer, &spec),
+            Selector { run: RunSelector::Id(run), ..selector }.to_string(),
+        ))
     }
 
     /// The progress of what `id` refers to.

@@ -1,26 +1,28 @@
-//! API tokens: create, list, revoke and authenticate.
+//! API tokens: create, list, rotate, revoke and authenticate.
 //!
 //! The text of a token is `wl_ID_SECRET`. The id is used for the lookup; the secret has 256 random
 //! bits. The text is returned once and never stored: the cluster only stores its hash.
 
+use std::collections::BTreeMap;
 use std::hint::black_box;
+use std::sync::Arc;
 
 use model::job::limits::NAME_BYTES_MAX;
-use model::{Cause, Missing, Refused, Role, level};
-use proto::api;
-use proto::record::command::Kind;
-use proto::record::{self};
-use sha2::{Digest, Sha256};
-use state_machine::{Answer, Token};
-use system::now_ms;
-
-use super::token_uses::TokenUses;
+use model::{Cause, Details, Missing, Narrowing, Refused, Role, level};
 use node_base::random::random_bytes;
 use node_base::secrets::Secrets;
 use node_base::task_token;
 use node_base::task_token::TaskCaller;
 use node_cluster::commit::{Committer, check_lengths, unexpected};
 use node_cluster::read::StateReader;
+use proto::api;
+use proto::record::command::Kind;
+use proto::record::{self};
+use sha2::{Digest, Sha256};
+use state_machine::{Answer, State, Token};
+use system::now_ms;
+
+use super::token_uses::TokenUses;
 
 /// The prefix of every token.
 const PREFIX: &str = "wl_";
@@ -31,6 +33,23 @@ const SECRET_BYTES: usize = 32;
 const TEXT_BYTES_MAX: usize = 256;
 /// Maximum number of users in a token.
 const RUN_AS_MAX: usize = 100;
+
+/// How long the old text of a token works after a rotation, unless the caller says otherwise, and at most.
+const OVERLAP_MS: (u64, u64) = (24 * 3_600_000, 90 * 24 * 3_600_000);
+const LASTS_MS_MAX: u64 = 36_525 * 24 * 3_600_000;
+/// The most jobs that a list names for one token.
+const SCHEDULED_JOBS_MAX: usize = 20;
+/// The most schedules that are named as paused.
+pub(crate) const PAUSED_MAX: usize = 1_000;
+
+/// One text of a token: its id, and how many texts it has had before.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TokenText {
+    /// The id of the token.
+    pub id: String,
+    /// The number of the text, from 0.
+    pub generation: u32,
+}
 
 /// The properties of a new token.
 #[derive(Clone, Debug, Default)]
@@ -47,6 +66,8 @@ pub struct NewToken {
     pub allow_exec: bool,
     /// Lifetime in milliseconds; 0 for no expiry.
     pub lasts_ms: u64,
+    /// What it may not do although its role allows it.
+    pub narrowing: Narrowing,
 }
 
 /// Manages and checks API tokens.
@@ -66,13 +87,17 @@ impl Tokens<'_> {
         because: Cause,
     ) -> Result<(String, api::Token), Refused> {
         check(&new, &because)?;
-        let NewToken { name, role, owner, run_as, allow_exec, lasts_ms } = new;
+        let NewToken { name, role, owner, run_as, allow_exec, lasts_ms, narrowing } = new;
+        let narrowing = narrowing.hides_any().then(|| Box::new((&narrowing).into()));
+        if narrowing.is_some() {
+            self.committer.require_level(level::NARROWING).await?;
+        }
         if allow_exec {
             self.committer.require_level(level::EXEC).await?;
         }
         let owner = if owner.is_empty() { name.clone() } else { owner };
         let id = hex::encode(random_bytes::<ID_BYTES>()?);
-        let text = format!("{PREFIX}{id}_{}", hex::encode(random_bytes::<SECRET_BYTES>()?));
+        let text = self.new_text(&id)?;
         let token = record::Token {
             id: id.clone(),
             name,
@@ -80,6 +105,7 @@ impl Tokens<'_> {
             owner,
             run_as,
             allow_exec,
+            narrowing,
             hash: Sha256::digest(&text).to_vec(),
             ..record::Token::default()
         };
@@ -93,54 +119,111 @@ impl Tokens<'_> {
             Answer::TokenCreated { .. } => {}
             other => return Err(unexpected(other)),
         }
+        Ok((text, self.status(&*self.named(&id).await?)))
+    }
+
+    /// Gives a token a new text, which is returned only here.
+    pub async fn rotate(
+        &self,
+        id: &str,
+        overlap_ms: Option<u64>,
+        lasts_ms: Option<u64>,
+        because: Cause,
+    ) -> Result<(String, api::Token), Refused> {
+        check_lengths(&because)?;
+        let overlap_ms = overlap_ms.unwrap_or(OVERLAP_MS.0);
+        if lasts_ms > Some(LASTS_MS_MAX) {
+            return Err(Refused::Invalid(
+                "lasts_ms: must be at most 100 years, or 0 for ever".to_owned(),
+            ));
+        }
+        if overlap_ms > OVERLAP_MS.1 {
+            return Err(Refused::Invalid("overlap: must be at most 90 days".to_owned()));
+        }
+        self.committer.require_level(level::NARROWING).await?;
+        let text = self.new_text(id)?;
+        let (hash, because, from) =
+            (Sha256::digest(&text).to_vec(), Some(because.into()), self.committer.source());
+        let rotate =
+            record::RotateToken { id: id.to_owned(), hash, overlap_ms, lasts_ms, because, from };
+        self.committer.commit_done(Kind::RotateToken(rotate)).await?;
+        Ok((text, self.status(&*self.named(id).await?)))
+    }
+
+    fn new_text(&self, id: &str) -> Result<String, Refused> {
+        Ok(format!("{PREFIX}{id}_{}", self.random_text()?))
+    }
+
+    /// The token with this id or name.
+    pub async fn named(&self, token: &str) -> Result<Arc<Token>, Refused> {
         let view = self.state.view().await?;
-        let revoked =
-            || Refused::NotFound(Missing::Token, format!("token `{id}` was revoked at once"));
-        let token = view.state.tokens().get(&id).ok_or_else(revoked)?;
-        Ok((text, self.status(token)))
+        let tokens = view.state.tokens();
+        let found = tokens.get(token).or_else(|| tokens.iter().find(|one| one.name == token));
+        found.cloned().ok_or_else(|| Refused::no_such(Missing::Token, token))
     }
 
     /// All tokens, sorted by name.
     pub async fn list(&self) -> Result<Vec<api::Token>, Refused> {
         let view = self.state.view().await?;
-        let mut tokens: Vec<_> = view.state.tokens().iter().map(|one| self.status(one)).collect();
+        let mut jobs = system::blocking::in_place(|| scheduled_jobs(&view.state));
+        let with_jobs = |one: &Arc<Token>| api::Token {
+            scheduled_jobs: jobs.remove(&*one.id).unwrap_or_default(),
+            ..self.status(one)
+        };
+        let mut tokens: Vec<_> = view.state.tokens().iter().map(with_jobs).collect();
         tokens.sort_by(|a, b| a.name.cmp(&b.name));
         self.token_uses.retain(|id| view.state.tokens().get(id).is_some());
         Ok(tokens)
     }
 
-    /// Revokes a token by id or name. It is no longer accepted once this returns.
-    pub async fn revoke(&self, token: &str, because: Cause) -> Result<api::Token, Refused> {
-        check_lengths(&because)?;
-        let view = self.state.view().await?;
-        let tokens = view.state.tokens();
-        let named = || tokens.iter().find(|one| one.name == token);
-        let found = tokens.get(token).or_else(named).cloned();
-        let found = found.ok_or_else(|| Refused::no_such(Missing::Token, token))?;
-        let (id, because) = (found.id.to_string(), Some(because.into()));
-        let revoke = record::RevokeToken { id, because, from: self.committer.source() };
-        match self.committer.commit(Kind::RevokeToken(revoke)).await? {
-            Answer::TokenRevoked => {}
-            other => return Err(unexpected(other)),
+    /// Revokes a token by id or name. It is no longer accepted once this returns. Without a cause this only tells what
+    /// would be paused.
+    pub async fn revoke(
+        &self,
+        token: &str,
+        because: Option<Cause>,
+    ) -> Result<api::RevokeTokenResponse, Refused> {
+        because.iter().try_for_each(check_lengths)?;
+        let (found, is_dry_run) = (self.named(token).await?, because.is_none());
+        let (id, because) = (found.id.to_string(), because.map(Into::into));
+        let revoke =
+            Kind::RevokeToken(record::RevokeToken { id, because, from: self.committer.source() });
+        let mut paused =
+            system::blocking::in_place(|| self.state.applied_view().state.paused_by(&revoke));
+        paused.truncate(PAUSED_MAX);
+        if !is_dry_run {
+            match self.committer.commit(revoke).await? {
+                Answer::TokenRevoked => {}
+                other => return Err(unexpected(other)),
+            }
+            // Requests are authenticated against the view, so wait until it includes the revocation.
+            self.state.view().await?;
         }
-        // Requests are authenticated against the view, so wait until it includes the revocation.
-        self.state.view().await?;
-        Ok(self.status(&found))
+        Ok(api::RevokeTokenResponse { token: Some(self.status(&found)), paused })
     }
 
-    /// Authenticates a token; `None` if it is not valid.
-    pub fn authenticate(&self, text: &[u8]) -> Option<api::Token> {
-        let id = id_of(text)?;
-        let hash = self.state.applied_view().state.tokens().get(id)?.hash;
-        constant_time_eq(&Sha256::digest(text), &hash).then(|| self.find(id))?
+    /// Which text of which token this is, if it is one that works.
+    pub fn authenticate(&self, text: &[u8]) -> Option<TokenText> {
+        let (id, view, given) = (id_of(text)?, self.state.applied_view(), Sha256::digest(text));
+        let (token, now_ms) = (view.state.tokens().get(id)?, now_ms().max(view.state.time_ms()));
+        let is_it = |generation: &u32| {
+            token.hash_of(*generation, now_ms).is_some_and(|hash| constant_time_eq(&given, hash))
+        };
+        let generation =
+            (token.generation().saturating_sub(1)..=token.generation()).rev().find(is_it)?;
+        Some(TokenText { id: id.to_owned(), generation })
     }
 
-    /// The token with this id, which counts as its use; `None` if it is no longer valid.
-    pub fn find(&self, id: &str) -> Option<api::Token> {
+    /// The token of this text; `None` if the text no longer works.
+    pub fn find(&self, TokenText { id, generation }: &TokenText) -> Option<Arc<Token>> {
         let view = self.state.applied_view();
         let token = view.state.tokens().get(id)?;
+        token.hash_of(*generation, now_ms().max(view.state.time_ms())).map(|_| token.clone())
+    }
+
+    /// Notes that this node has accepted the token.
+    pub fn record_use(&self, token: &Token) {
         self.token_uses.record(&token.id, now_ms());
-        Some(self.status(token))
     }
 
     /// A MAC that only the control nodes of this cluster can make.
@@ -165,11 +248,6 @@ impl Tokens<'_> {
         task_token::is_current(&self.state.applied_view().state, parent)
     }
 
-    /// Whether the token with this id is still valid.
-    pub fn is_valid(&self, id: &str) -> bool {
-        self.state.applied_view().state.tokens().get(id).is_some()
-    }
-
     fn status(&self, token: &Token) -> api::Token {
         api::Token {
             id: token.id.to_string(),
@@ -182,8 +260,25 @@ impl Tokens<'_> {
             expires_ms: token.expires_ms,
             creator: token.creator.clone(),
             used_ms: self.token_uses.of(&token.id),
+            jobs: token.narrowing.jobs.iter().map(ToString::to_string).collect(),
+            details: Details::of(token.narrowing.is_own_details).to_string(),
+            old_text_until_ms: (token.rotation.as_ref())
+                .map(|old| old.old_until_ms)
+                .filter(|at_ms| *at_ms > now_ms())
+                .unwrap_or(0),
+            scheduled_jobs: Vec::new(),
         }
     }
+}
+
+/// The first jobs with a schedule that runs, by the id of the token that they were applied with.
+fn scheduled_jobs(state: &State) -> BTreeMap<&str, Vec<String>> {
+    let mut all = BTreeMap::<_, Vec<_>>::new();
+    for (id, job) in state.jobs().iter().filter(|(_, job)| job.has_ticks_to_come()) {
+        let jobs = all.entry(&*job.current().token).or_default();
+        jobs.extend((jobs.len() < SCHEDULED_JOBS_MAX).then(|| id.to_string()));
+    }
+    all
 }
 
 fn check(new: &NewToken, because: &Cause) -> Result<(), Refused> {

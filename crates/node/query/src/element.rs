@@ -102,6 +102,7 @@ pub(crate) fn queued_status(
         state: TaskState::Queued,
         attempts: Vec::new(),
         because: None,
+        owner: String::new(),
     }
 }
 

@@ -110,7 +110,12 @@ fn on_nodes(
         let resolved = resolve(view, history, &of_run[0].run.to_string())?;
         for of_task in of_run.chunk_by(|one, other| one.task == other.task) {
             let ordinals: RangeSet = of_task.iter().map(|at| at.ordinal).collect();
-            elements.extend(statuses(view, history, &resolved, of_task[0].task, &ordinals));
+            let found = statuses(view, history, &resolved, of_task[0].task, &ordinals);
+            elements.extend(
+                found
+                    .into_iter()
+                    .map(|status| ElementStatus { owner: resolved.spec.owner.clone(), ..status }),
+            );
         }
     }
     // History may know already that one has ended.
@@ -145,7 +150,9 @@ fn in_runs(
         let after = cursor.after.filter(|_| run == cursor.run);
         let page = page::elements(view, history, &resolved, &filter.states, after, room);
         room -= page.elements.len();
-        elements.extend(page.elements.into_iter().filter(is_on_node));
+        let found = page.elements.into_iter().filter(is_on_node);
+        elements
+            .extend(found.map(|status| ElementStatus { owner: summary.owner.clone(), ..status }));
         if page.resume_after.is_some() {
             return Ok(FoundElements {
                 elements,

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use history::{History, Lookup};
 use model::{
-    Cause, JobDefinition, JobId, Missing, Refused, ScheduleId, TaskSpec, TickOutcome, TickRecord,
+    Cause, JobDefinition, JobId, Missing, Observer, Refused, ScheduleId, Sight, TaskSpec,
+    TickOutcome, TickRecord,
 };
 use proto::api;
 use state_machine::{Demand, JobVersion, RegisteredJob, Room};
@@ -16,6 +17,8 @@ use crate::view::View;
 
 /// The maximum number of nodes that are named for a task.
 const NAMES_MAX: usize = 10;
+/// How long before the token of a schedule expires it needs a person.
+const EXPIRY_WARNING_MS: u64 = 14 * 24 * 3_600_000;
 
 /// A version of a registered job.
 #[derive(Clone, Debug)]
@@ -107,6 +110,7 @@ impl FoundJob {
             schedules: schedules.len() as u32,
             next_ms: next.min().unwrap_or(0),
             undelivered: (0..schedules.len()).flat_map(|at| self.undelivered(at)).collect(),
+            details_hidden: false,
         }
     }
 
@@ -140,7 +144,11 @@ impl FoundJob {
         spec.hide_urls();
         let schedule = &self.job.schedules[position];
         let timetable = self.timetable(position, zones).ok();
+        let is_to_come = schedule.paused.is_none() && schedule.next_ms.is_some();
+        let expiring = expiring_token(view, &self.job).filter(|_| is_to_come);
         api::ScheduleStatus {
+            expiring_token: expiring.map(|token| token.name.clone()).unwrap_or_default(),
+            token_expires_ms: expiring.map_or(0, |token| token.expires_ms),
             id: self.label(position),
             job: self.id.to_string(),
             schedule: Some((&spec).into()),
@@ -159,6 +167,21 @@ impl FoundJob {
             undelivered: self.undelivered(position).collect(),
         }
     }
+}
+
+/// The token that a job was applied with, if that is about to expire.
+pub(crate) fn expiring_token<'a>(
+    view: &'a View,
+    job: &RegisteredJob,
+) -> Option<&'a state_machine::Token> {
+    let token = view.state.tokens().get(&job.current().token)?;
+    (1..=system::now_ms() + EXPIRY_WARNING_MS).contains(&token.expires_ms).then_some(token)
+}
+
+/// What an observer sees of the job with this name, and of its schedules. One that was removed has no owner.
+pub fn sight_of_job(view: &View, observer: &Observer, job: &str) -> Sight {
+    let Ok(id) = job.parse() else { return Sight::Nothing };
+    observer.of_job(view.state.jobs().get(&id).map_or("", |job| &job.owner), &id)
 }
 
 /// Who has applied a version, and when.

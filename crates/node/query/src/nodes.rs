@@ -73,6 +73,7 @@ pub fn placed(view: &View, node: NodeId, limit: usize) -> Vec<ElementStatus> {
         let attempt = current_attempt(view, live);
         status.state = attempt.state;
         status.attempts.push(attempt);
+        status.owner.clone_from(&run.spec.owner);
         Some(status)
     };
     assigned.filter_map(element).take(limit).collect()

@@ -217,6 +217,8 @@ pub(crate) fn live_summary(view: &View, id: RunId, run: &state_machine::Run) -> 
         counts: state_counts(&counts),
         exit_code: None,
         held: run.held.as_deref().cloned().map(Into::into),
+        namespace: spec.namespace.clone(),
+        details_hidden: false,
     }
 }
 
@@ -231,6 +233,7 @@ pub(crate) fn ended_summary(head: &RunHead) -> RunSummary {
         run: head.run.0,
         name: profile.name.clone(),
         owner: profile.owner.clone(),
+        namespace: profile.namespace.clone(),
         labels: labels(&profile.labels),
         submitted_ms: head.submitted_ms,
         ended_ms: head.ended_ms,

@@ -5,7 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::{History, RunFilter};
-use model::{Ending, JobSpec, RangeSet, Refused, RunId, RunSelector, Selector, TaskState};
+use model::{
+    Ending, JobSpec, Observer, RangeSet, Refused, RunId, RunSelector, Selector, TaskState,
+};
 use proto::api::{ListSlurmJobsRequest, SlurmElement, SlurmJob};
 use state_machine::Run;
 
@@ -15,6 +17,7 @@ use crate::resolve::{Resolved, resolve};
 use crate::runs::summary;
 use crate::status::AttemptStatus;
 use crate::view::View;
+use crate::{Outline, sight_of};
 
 /// A page ends after the run or the part of an array that has brought it to this many elements.
 const PAGE_ELEMENTS: usize = 1_000;
@@ -22,6 +25,7 @@ const PAGE_ELEMENTS: usize = 1_000;
 /// What is left to list.
 pub struct Listing {
     view: View,
+    observer: Observer,
     request: ListSlurmJobsRequest,
     /// The runs, and the indices that are asked for; `None` for all.
     runs: BTreeMap<RunId, Option<RangeSet>>,
@@ -34,6 +38,7 @@ impl Listing {
     pub fn new(
         view: View,
         history: &History,
+        observer: Observer,
         request: ListSlurmJobsRequest,
     ) -> Result<Listing, Refused> {
         let mut runs = BTreeMap::<RunId, Option<RangeSet>>::new();
@@ -50,9 +55,11 @@ impl Listing {
         }
         if request.ids.is_empty() {
             runs.extend(view.state.runs().ids().map(|run| (run, None)));
-            runs.extend(ended_runs(history, &request).into_iter().map(|run| (run, None)));
+            runs.extend(
+                ended_runs(history, &observer, &request).into_iter().map(|run| (run, None)),
+            );
         }
-        Ok(Listing { view, request, runs, begun: None })
+        Ok(Listing { view, observer, request, runs, begun: None })
     }
 
     /// The next page; empty at the end.
@@ -119,7 +126,8 @@ impl Listing {
     }
 
     fn job(&self, resolved: &Resolved) -> SlurmJob {
-        let (spec, task) = (&resolved.spec, &resolved.spec.tasks[0]);
+        let spec = &resolved.spec.clone().seen(sight_of(&self.observer, &resolved.spec));
+        let task = &spec.tasks[0];
         let variable = |name: &str| {
             task.env.iter().find(|(own, _)| own == name).map(|(_, value)| value.clone())
         };
@@ -264,7 +272,11 @@ impl Listing {
     }
 }
 
-fn ended_runs(history: &History, request: &ListSlurmJobsRequest) -> BTreeSet<RunId> {
+fn ended_runs(
+    history: &History,
+    observer: &Observer,
+    request: &ListSlurmJobsRequest,
+) -> BTreeSet<RunId> {
     let mut runs = BTreeSet::new();
     let owner = request.owners.first().filter(|_| request.owners.len() == 1).cloned();
     let filter = RunFilter { since_ms: request.ended_since_ms, owner, ..RunFilter::default() };
@@ -276,7 +288,10 @@ fn ended_runs(history: &History, request: &ListSlurmJobsRequest) -> BTreeSet<Run
             request.names.is_empty() || title.is_none_or(|(_, title)| request.names.contains(title))
         };
         runs.extend(
-            page.heads.iter().filter(|head| may_match(&head.profile.labels)).map(|head| head.run),
+            page.heads
+                .iter()
+                .filter(|head| observer.narrowing.hides_any() || may_match(&head.profile.labels))
+                .map(|head| head.run),
         );
         before = page.next;
     }

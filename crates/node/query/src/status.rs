@@ -58,6 +58,8 @@ pub struct ElementStatus {
     pub attempts: Vec<AttemptStatus>,
     /// Who ended it, if it ended without an attempt.
     pub because: Option<Cause>,
+    /// The owner of its run; only in lists of several runs.
+    pub owner: String,
 }
 
 impl ElementStatus {

@@ -110,6 +110,7 @@ impl Capabilities {
             retention: _,
             source: _,
             alerts: _,
+            narrowing: _,
             graph: _,
         } = job;
         Self::needed_by_task(task)

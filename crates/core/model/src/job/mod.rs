@@ -97,6 +97,8 @@ pub struct JobSpec {
     pub graph: Rare<JobGraph>,
     /// Who is told when its run ends.
     pub alerts: Vec<alerts::Alert>,
+    /// How its submitter was narrowed.
+    pub narrowing: Rare<crate::Narrowing>,
 }
 
 /// A task of a job.

@@ -35,6 +35,7 @@ pub(super) fn head(spec: &JobSpec) -> job::Job {
         source: spec.source.as_deref().map(job::Source::from),
         graph: spec.graph.get().map(Into::into),
         alerts: spec.alerts.iter().map(Into::into).collect(),
+        narrowing: spec.narrowing.get().map(|narrowing| Box::new(narrowing.into())),
     }
 }
 
@@ -65,6 +66,7 @@ impl TryFrom<job::Job> for JobSpec {
             labels: pairs(job.labels),
             retention: job.retention.map(Retention::from),
             source: job.source.map(|source| Box::new(source.into())),
+            narrowing: job.narrowing.map(|narrowing| model::Narrowing::from(*narrowing)).into(),
             graph: job.graph.map(JobGraph::try_from).transpose()?.into(),
             alerts: job.alerts.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
         })

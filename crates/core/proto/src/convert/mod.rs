@@ -9,6 +9,7 @@ mod files;
 mod graph;
 mod job_bytes;
 mod jobs;
+mod narrowing;
 mod placement;
 mod process;
 mod references;

@@ -1,7 +1,7 @@
-//! `CreateToken` and `RevokeToken`: API tokens.
+//! `CreateToken`, `RotateToken` and `RevokeToken`: API tokens.
 
 use model::{Actor, Role};
-use proto::record::{self, CreateToken, RevokeToken};
+use proto::record::{self, CreateToken, RevokeToken, RotateToken};
 
 use crate::answer::{Answer, Refusal};
 use crate::change::{Action, Change};
@@ -34,6 +34,36 @@ pub(crate) fn create(
     let from = create.from.as_ref();
     context.record_change(Change::new(Action::CreateToken, on, &because, from));
     Ok(Answer::TokenCreated { expires_ms })
+}
+
+pub(crate) fn rotate(
+    state: &mut State,
+    context: &mut Context,
+    rotate: &RotateToken,
+) -> Result<Answer, Refusal> {
+    let hash = rotate.hash[..].try_into().map_err(|_| proto::InvalidField("hash"))?;
+    let unknown = || Refusal::UnknownToken { id: rotate.id.clone() };
+    let old = state.tokens.remove(&rotate.id).ok_or_else(unknown)?;
+    old.timer().iter().for_each(|timer| state.timers.clear(timer));
+    let (now_ms, since_ms) =
+        (context.now_ms, old.rotation.as_ref().map_or(old.created_ms, |last| last.at_ms));
+    let expires_ms = match rotate.lasts_ms.unwrap_or(old.expires_ms.saturating_sub(since_ms)) {
+        0 => 0,
+        lasts_ms => now_ms.saturating_add(lasts_ms),
+    };
+    // The old text never lives longer than it would have.
+    let ends_ms = [old.expires_ms, expires_ms].into_iter().filter(|at_ms| *at_ms > 0);
+    let rotation = record::Rotation {
+        count: old.generation().saturating_add(1),
+        at_ms: now_ms,
+        old_hash: old.hash.to_vec(),
+        old_until_ms: ends_ms.fold(now_ms.saturating_add(rotate.overlap_ms), u64::min),
+    };
+    let on = format!("{} ({}, {})", old.name, old.id, old.role);
+    state.insert_token(Token { hash, expires_ms, rotation: Some(rotation), ..Token::clone(&old) });
+    let because = rotate.because.clone().unwrap_or_default();
+    context.record_change(Change::new(Action::RotateToken, on, &because, rotate.from.as_ref()));
+    Ok(Answer::Done)
 }
 
 pub(crate) fn revoke(
@@ -79,5 +109,7 @@ pub(crate) fn read(token: &record::Token) -> Result<Token, Refusal> {
         created_ms: token.created_ms,
         expires_ms: token.expires_ms,
         creator: token.creator.clone(),
+        narrowing: token.narrowing.clone().map(|narrowing| (*narrowing).into()).unwrap_or_default(),
+        rotation: token.rotation.as_deref().cloned(),
     })
 }

@@ -106,6 +106,13 @@ impl RegisteredJob {
         self.versions.iter().find(|version| version.number == number)
     }
 
+    /// Whether it has a schedule that is not paused, and has ticks left.
+    pub fn has_ticks_to_come(&self) -> bool {
+        self.schedules
+            .iter()
+            .any(|schedule| schedule.paused.is_none() && schedule.next_ms.is_some())
+    }
+
     /// The position of the schedule with this name.
     pub fn position(&self, name: &str) -> Option<usize> {
         self.schedules.iter().position(|schedule| *schedule.name == *name)

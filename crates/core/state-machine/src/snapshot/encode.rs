@@ -180,6 +180,8 @@ fn token(token: &Token) -> proto::record::Token {
         created_ms: token.created_ms,
         expires_ms: token.expires_ms,
         creator: token.creator.clone(),
+        narrowing: token.narrowing.hides_any().then(|| Box::new((&token.narrowing).into())),
+        rotation: token.rotation.clone().map(Box::new),
     }
 }
 

@@ -7,9 +7,11 @@
 
 use http::Extensions;
 use model::job::limits::{NAME_BYTES_MAX, REASON_BYTES_MAX};
-use model::{Actor, Cause, JobSpec, Parent, Role};
+use model::{Actor, Cause, JobSpec, Narrowing, Observer, Parent, Role};
 use node_services::traces::SpanRef;
-use node_services::{Refused, TaskCaller};
+use node_services::{Handle, Refused, TaskCaller, TokenText};
+
+use super::credential::Credential;
 
 /// The module for `--log`.
 const LOG_TARGET: &str = "api::caller";
@@ -44,6 +46,10 @@ pub struct Caller {
     pub is_slurm_job: bool,
     /// The login, if the request has one instead of the token itself.
     pub login: Option<Login>,
+    /// What the rights hang on.
+    pub credential: Credential,
+    /// What it may not do although its role allows it.
+    pub narrowing: Narrowing,
 }
 
 /// The login of a browser.
@@ -62,11 +68,21 @@ impl Caller {
         Caller { name, role: Role::Admin, allow_exec: true, ..Caller::default() }
     }
 
-    /// The holder of a token that was created in the cluster.
-    pub(crate) fn from_token(token: proto::api::Token) -> Caller {
-        let proto::api::Token { id, name, role, owner, run_as, allow_exec, .. } = token;
-        let role = role.parse().unwrap_or(Role::Viewer);
-        Caller { name, role, token: Some(id), owner, run_as, allow_exec, ..Caller::default() }
+    /// The holder of a text of a token that was created in the cluster, if that works.
+    pub(crate) fn from_text(handle: &Handle, text: TokenText) -> Option<Caller> {
+        let token = handle.tokens().find(&text)?;
+        handle.tokens().record_use(&token);
+        Some(Caller {
+            name: token.name.clone(),
+            role: token.role,
+            token: Some(text.id.clone()),
+            owner: token.owner.clone(),
+            run_as: token.run_as.clone(),
+            allow_exec: token.allow_exec,
+            narrowing: token.narrowing.clone(),
+            credential: Credential::Token(text),
+            ..Caller::default()
+        })
     }
 
     /// The user behind the data directory's token, if a request names none.
@@ -76,7 +92,7 @@ impl Caller {
 
     /// A task that has presented its token.
     pub(crate) fn from_task(
-        TaskCaller { parent, owner, run_as, is_for_gang, is_for_slurm }: TaskCaller,
+        TaskCaller { parent, owner, run_as, is_for_gang, is_for_slurm, narrowing }: TaskCaller,
     ) -> Caller {
         let name = format!("run:{}", parent.attempt.element.run);
         let run_as = (!run_as.is_empty()).then_some(run_as).into_iter().collect();
@@ -90,8 +106,40 @@ impl Caller {
             task,
             is_member: is_for_gang,
             is_slurm_job: is_for_slurm,
+            narrowing,
+            credential: Credential::Task,
             ..Caller::default()
         }
+    }
+
+    /// Who looks at runs and jobs in this call.
+    pub(crate) fn observer(&self) -> Observer {
+        Observer { owner: self.owner.clone(), narrowing: self.narrowing.clone() }
+    }
+
+    /// The refusal of anything else, for a caller who is narrowed to some jobs.
+    pub(crate) fn only_its_jobs(&self) -> Refused {
+        let jobs: Vec<_> = self.narrowing.jobs.iter().map(|job| format!("`{job}`")).collect();
+        Refused::Forbidden(format!(
+            "{} may only start {}, and follow and cancel those runs\nhint: ask an admin for more, with `windlass token create` or `windlass access allow`",
+            self.who(),
+            jobs.join(", ")
+        ))
+    }
+
+    /// The caller in a message.
+    pub(crate) fn who(&self) -> String {
+        match self.credential {
+            Credential::DataDirectory => self.name.clone(),
+            Credential::Token(_) => format!("the token `{}`", self.name),
+            Credential::Task => format!("a task of `{}`", self.name),
+        }
+    }
+
+    /// The narrowing that a job gets which this caller submits or changes with its own rights.
+    pub(crate) fn narrow(&self, job: &mut JobSpec) {
+        let is_own_details = self.narrowing.is_own_details || job.narrowing.is_own_details;
+        job.narrowing = Narrowing { is_own_details, ..Narrowing::default() }.into();
     }
 
     /// Denies callers that are neither submitters nor tasks.
@@ -151,13 +199,26 @@ impl Caller {
 
     /// Whether the caller may change what belongs to this owner.
     pub(crate) fn may_change(&self, owner: &str) -> bool {
-        let may_submit = self.role >= Role::Submitter || self.task.is_some();
+        let may_submit =
+            (self.role >= Role::Submitter || self.task.is_some()) && !self.narrowing.is_only_jobs;
         self.may_change_all() || (may_submit && self.owner == owner)
     }
 
     /// Denies changing another owner's run, unless the caller may change all runs.
     pub(crate) fn require_owner(&self, owner: &str, what: &str) -> Result<(), Refused> {
         if self.owner == owner { Ok(()) } else { self.require_role(Role::Operator, what) }
+    }
+
+    /// Denies changing a run in any other way than by canceling it, unless it is the caller's own work.
+    pub(crate) fn require_run_of(&self, job: &JobSpec, what: &str) -> Result<(), Refused> {
+        self.require_owner(&job.owner, what)?;
+        if job.narrowing.is_only_jobs && !self.may_change_all() {
+            return Err(Refused::Forbidden(format!(
+                "the run was started with the right to start `{}` as it is, so its owner can only follow and cancel it\nhint: start the job again, or ask an operator",
+                job.name
+            )));
+        }
+        Ok(())
     }
 
     /// The author recorded for a change: `user:NAME` of this machine, or `token:NAME`.

@@ -51,6 +51,10 @@ pub(crate) async fn authenticate(
         // Clients know this text, and authenticate again.
         return Status::unauthenticated("etcdserver: invalid auth token").into_http();
     };
+    if caller.narrowing.hides_any() {
+        let why = "the keyspace has the details of all runs, and this token is narrowed; hint: ask an admin for one with `windlass token create NAME --role viewer`";
+        return Status::permission_denied(why).into_http();
+    }
     request.extensions().get().into_iter().for_each(ConnectionInfo::set_authenticated);
     let response = while_valid(&auth, caller, request, next).await;
     match Status::from_header_map(response.headers()) {

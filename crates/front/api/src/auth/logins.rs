@@ -18,6 +18,7 @@ use sha2::{Digest, Sha256};
 use system::now_ms;
 
 use crate::auth::caller::{Caller, Login};
+use crate::auth::credential::Credential;
 use crate::auth::token::TokenCheck;
 
 /// The only path at which a ticket is accepted, and nothing but a ticket.
@@ -39,8 +40,7 @@ pub(crate) struct Logins {
 }
 
 struct Ticket {
-    /// The id of its token; `None` for the data directory's.
-    token: Option<String>,
+    token: Credential,
     login: Login,
     expires_ms: u64,
 }
@@ -51,11 +51,7 @@ impl Logins {
     }
 
     /// Returns a ticket for this login, and when the ticket expires.
-    pub(crate) fn issue(
-        &self,
-        token: Option<String>,
-        login: Login,
-    ) -> Result<(String, u64), Refused> {
+    pub(crate) fn issue(&self, token: Credential, login: Login) -> Result<(String, u64), Refused> {
         let (text, now_ms) = (self.handle.tokens().random_text()?, now_ms());
         let expires_ms = login.expires_ms.min(now_ms + TICKET_MS);
         let mut tickets = self.tickets();
@@ -73,13 +69,14 @@ impl Logins {
     pub(crate) fn redeem(&self, text: &[u8]) -> Option<Caller> {
         let ticket = self.tickets().remove::<[u8; 32]>(&Sha256::digest(text).into())?;
         let Ticket { token, login, expires_ms } = ticket;
-        (expires_ms > now_ms()).then(|| self.caller(token.as_deref(), login))?
+        (expires_ms > now_ms()).then(|| self.caller(token, login))?
     }
 
     /// The text of a login.
-    pub(crate) fn text(&self, token: Option<&str>, Login { user, expires_ms }: &Login) -> String {
-        let claims = format!("{expires_ms} {} {user}", token.unwrap_or_default());
-        let bound_to = if token.is_none() { self.directory.bytes() } else { &[] };
+    pub(crate) fn text(&self, token: &Credential, Login { user, expires_ms }: &Login) -> String {
+        let claims = format!("{expires_ms} {token} {user}");
+        let bound_to =
+            if *token == Credential::DataDirectory { self.directory.bytes() } else { &[] };
         let mac = self
             .handle
             .tokens()
@@ -93,17 +90,18 @@ impl Logins {
         let claims = BASE64.decode(text.strip_prefix(PREFIX)?.split_once('.')?.0).ok()?;
         let mut claims = std::str::from_utf8(&claims).ok()?.splitn(3, ' ');
         let expires_ms = claims.next()?.parse().ok()?;
-        let token = Some(claims.next()?).filter(|id| !id.is_empty());
+        let token = claims.next()?.parse().ok()?;
         let login = Login { user: claims.next()?.to_owned(), expires_ms };
-        let is_issued = TokenCheck::new(&self.text(token, &login)).admits(given);
+        let is_issued = TokenCheck::new(&self.text(&token, &login)).admits(given);
         (is_issued && expires_ms > now_ms()).then(|| self.caller(token, login))?
     }
 
     /// With the rights that the token has, if it is still valid.
-    fn caller(&self, token: Option<&str>, login: Login) -> Option<Caller> {
+    fn caller(&self, token: Credential, login: Login) -> Option<Caller> {
         let caller = match token {
-            Some(id) => Caller::from_token(self.handle.tokens().find(id)?),
-            None => Caller::from_data_directory(),
+            Credential::DataDirectory => Caller::from_data_directory(),
+            Credential::Token(text) => Caller::from_text(&self.handle, text)?,
+            Credential::Task => return None,
         };
         Some(Caller { login: Some(login), allow_exec: false, ..caller })
     }

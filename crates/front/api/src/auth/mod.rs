@@ -6,8 +6,10 @@
 //! behind the same checks, because nobody without the token needs them.
 
 pub(crate) mod caller;
+pub(crate) mod credential;
 mod denied;
 pub(crate) mod etcd;
+mod job_routes;
 pub(crate) mod logins;
 mod names;
 pub(crate) mod token;
@@ -33,7 +35,9 @@ use crate::connection::forwarded;
 use crate::connection::listener::ConnectionInfo;
 use crate::connection::protocol::is_grpc;
 use crate::metrics::RefusalReason;
+use crate::reply::response::refused;
 use caller::Caller;
+use credential::Credential;
 use logins::Logins;
 use token::TokenCheck;
 
@@ -68,13 +72,14 @@ impl TokenStore for node_services::Handle {
         if let Some(task) = self.tokens().authenticate_task(text) {
             return Some(Caller::from_task(task));
         }
-        self.tokens().authenticate(text).map(Caller::from_token)
+        Caller::from_text(self, self.tokens().authenticate(text)?)
     }
 
     fn has(&self, caller: &Caller) -> bool {
-        match caller.task {
-            Some(task) => self.tokens().is_current(task),
-            None => caller.token.as_ref().is_some_and(|id| self.tokens().is_valid(id)),
+        match &caller.credential {
+            Credential::DataDirectory => false,
+            Credential::Token(text) => self.tokens().find(text).is_some(),
+            Credential::Task => caller.task.is_some_and(|task| self.tokens().is_current(task)),
         }
     }
 }
@@ -187,6 +192,9 @@ pub(crate) async fn authenticate(
     }
     if let Some(address) = forwarded::address(request.extensions(), request.headers()) {
         caller.address = address;
+    }
+    if let Err(refusal) = job_routes::check(&caller, &request) {
+        return refused(&refusal, is_grpc(request.headers()));
     }
     caller.span = trace_parent::caller_span(request.headers());
     let (revocable, was_forwarded) = (

@@ -56,7 +56,8 @@ fn complete(task: &mut job::Task) -> Result<(), proto::InvalidField> {
 /// Gives a job the user that the caller may choose, and refuses what only nodes may put into it.
 pub(crate) fn accept_job(caller: &Caller, job: &mut JobSpec) -> Result<(), Refused> {
     job.run_as = caller.resolve_run_as(&job.run_as)?;
-    job.source = None;
+    (job.source, job.narrowing) = Default::default();
+    caller.narrow(job);
     job.set_alert_author(&Default::default());
     job.graph = JobGraph { parent: caller.parent(), ..JobGraph::clone(&job.graph) }.into();
     job.tasks.iter_mut().try_for_each(accept_task)?;
@@ -130,12 +131,25 @@ pub(crate) fn element(status: query::ElementStatus) -> api::ElementStatus {
         id: status.id,
         uuid: status.element.uuid().to_string(),
         task: status.task,
+        owner: status.owner,
         index: status.element.index,
         item: status.item.and_then(query::Item::into_text),
         state: status.state.to_string(),
         attempts: status.attempts.into_iter().map(attempt).collect(),
         because: status.because.map(Into::into),
     }
+}
+
+/// The elements in a list of several runs, as the caller sees them.
+pub(crate) fn elements_of_runs(
+    caller: &Caller,
+    all: Vec<query::ElementStatus>,
+) -> Vec<api::ElementStatus> {
+    let seen = |status: query::ElementStatus| {
+        let sight = caller.sight_of_owner(&status.owner);
+        element(query::Outline::seen(status, sight))
+    };
+    all.into_iter().map(seen).collect()
 }
 
 pub(crate) fn attempt(status: query::AttemptStatus) -> api::AttemptStatus {

@@ -15,7 +15,7 @@ pub(crate) mod watch;
 
 use model::{JobSpec, Role, Selector};
 use node_services::SnapshotStream;
-use node_services::query::{Purged, RunDetail};
+use node_services::query::{Outline, Purged, RunDetail};
 use node_services::{Handle, Refused, Submitted};
 use proto::api::*;
 
@@ -42,7 +42,6 @@ impl Service {
         caller: &Caller,
         request: SubmitRequest,
     ) -> Result<SubmitResponse, Refused> {
-        caller.require_submitter_or_task("submit a job")?;
         if let Some(registered) = request.registered {
             if request.job.is_some() {
                 return Err(invalid("job: cannot be given together with `registered`"));
@@ -50,6 +49,7 @@ impl Service {
             let started = self.start_job(caller, registered, &request.idempotency_key).await?;
             return Ok(submit_response(started));
         }
+        caller.require_submitter_or_task("submit a job")?;
         let job = request.job.ok_or_else(|| invalid("job: is missing"))?;
         self.submit_spec(caller, convert::job(&job).map_err(invalid)?, &request.idempotency_key)
             .await
@@ -62,6 +62,9 @@ impl Service {
         key: &str,
     ) -> Result<SubmitResponse, Refused> {
         caller.require_submitter_or_task("submit a job")?;
+        if caller.narrowing.is_only_jobs {
+            return Err(caller.only_its_jobs());
+        }
         job.owner = caller.resolve_owner(&job.owner);
         job.actor = match job.actor.as_str() {
             "" => caller.resolve_actor(&format!("user:{}", job.owner))?,
@@ -79,15 +82,21 @@ impl Service {
         request: CancelRequest,
     ) -> Result<CancelResponse, Refused> {
         let CancelRequest { ids, reason, actor, force } = request;
-        caller.require_submitter_or_task("cancel a run")?;
+        if caller.narrowing.jobs.is_empty() {
+            caller.require_submitter_or_task("cancel a run")?;
+        }
         let cause = caller.cause(&actor, reason)?;
-        let ids = checked_ids(ids)?;
-        self.require_owner_of(caller, &ids, "cancel another user's run").await?;
-        self.require_parent_of(caller, &ids).await?;
+        let mut found = Vec::new();
+        for id in checked_ids(ids)? {
+            found.push((self.locate_to_cancel(caller, &id).await?, id));
+        }
         let handle = self.handle_for(caller);
         let mut canceled = Vec::new();
-        for id in ids {
-            canceled.push(handle.run_control().cancel(&id, cause.clone(), force).await?);
+        for (found, id) in found {
+            canceled.push(Canceled {
+                id,
+                ..handle.run_control().cancel(&found, cause.clone(), force).await?
+            });
         }
         Ok(CancelResponse { canceled })
     }
@@ -119,8 +128,11 @@ impl Service {
         caller.require_role(Role::Viewer, "list runs")?;
         let filter = filter::runs(filter.unwrap_or_default())?;
         let page = self.handle.runs().list(&filter, all, before, page_limit(limit)).await?;
+        let mut runs = caller.listed(page.runs);
+        // It would tell which labels they have.
+        runs.retain(|run| filter.labels.is_empty() || !run.details_hidden);
         Ok(ListRunsResponse {
-            runs: page.runs,
+            runs,
             next_before: page.next.map_or(0, |run| run.0),
             damaged: page.damaged,
         })
@@ -148,7 +160,13 @@ impl Service {
         limit: u32,
     ) -> Result<RunDetail, Refused> {
         caller.require_role(Role::Viewer, "look at a run")?;
-        self.handle.runs().get(id, &filter::states(states)?, page_limit(limit)).await
+        let (sight, id) = self.locate(caller, id).await?;
+        Ok(self
+            .handle
+            .runs()
+            .get(&id, &filter::states(states)?, page_limit(limit))
+            .await?
+            .seen(sight))
     }
 
     pub(crate) async fn get_server(&self, caller: &Caller) -> Result<GetServerResponse, Refused> {
@@ -182,35 +200,24 @@ impl Service {
         Ok(running)
     }
 
-    /// Denies changing another owner's runs, unless the caller may change all runs.
-    pub(crate) async fn require_owner_of(
-        &self,
-        caller: &Caller,
-        ids: &[String],
-        what: &str,
-    ) -> Result<(), Refused> {
+    /// The id to go on with, if the caller may cancel its run. A task may cancel only the children of its own.
+    async fn locate_to_cancel(&self, caller: &Caller, id: &str) -> Result<String, Refused> {
+        let (_, found) = self.locate(caller, id).await?;
         if caller.may_change_all() {
-            return Ok(());
+            return Ok(found);
         }
-        for id in ids {
-            let spec = self.handle.runs().job_spec(id).await?;
-            caller.require_owner(&spec.owner, what)?;
+        let (job, found) = self.handle.runs().pinned(&found).await?;
+        if !caller.narrowing.has_job(&job.namespace, &job.name) {
+            caller.require_submitter_or_task("cancel a run")?;
         }
-        Ok(())
-    }
-
-    /// Denies a task to change any run but the children of its own.
-    async fn require_parent_of(&self, caller: &Caller, ids: &[String]) -> Result<(), Refused> {
+        caller.require_owner(&job.owner, "cancel another user's run")?;
         let run_of = |task: model::Parent| task.attempt.element.run;
-        let Some(own) = caller.parent().map(run_of) else { return Ok(()) };
-        for id in ids {
-            if self.handle.runs().job_spec(id).await?.graph.parent.map(run_of) != Some(own) {
-                return Err(Refused::Forbidden(format!(
-                    "`{id}` is not a child of run {own}, so its tasks cannot cancel it"
-                )));
-            }
+        match caller.parent().map(run_of) {
+            Some(own) if job.graph.parent.map(run_of) != Some(own) => Err(Refused::Forbidden(
+                format!("`{id}` is not a child of run {own}, so its tasks cannot cancel it"),
+            )),
+            _ => Ok(found),
         }
-        Ok(())
     }
 
     /// A handle that attributes changes to the caller, for the audit and traces.

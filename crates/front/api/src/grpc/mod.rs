@@ -1,16 +1,12 @@
 //! Implements the gRPC service `windlass.v1.Windlass` with calls of the node's handle.
 
+mod follow;
 pub(crate) mod shutdown_progress;
 
-use futures::StreamExt;
-use futures::stream::FuturesOrdered;
-use model::{Role, RunId};
-use node_services::Handle;
-use node_services::query::Progress;
+use model::Role;
 use prost::Message;
 use proto::api::windlass_server::Windlass;
 use proto::api::*;
-use tokio::sync::watch as watched;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::auth::caller::Caller;
@@ -22,9 +18,10 @@ use crate::calls::transfer::upload::upload;
 use crate::calls::unary::{respond, unpack};
 use crate::calls::watch;
 use crate::calls::{Service, checked_ids};
+use crate::grpc::follow::{run, wait};
 use crate::grpc::shutdown_progress::shutdown_progress;
 use crate::reply::refusal::status;
-use crate::reply::streams::{ResponseSender, ResponseStream, stream_response};
+use crate::reply::streams::{ResponseStream, stream_response};
 
 #[tonic::async_trait]
 impl Windlass for Service {
@@ -52,8 +49,14 @@ impl Windlass for Service {
         let (caller, request) = unpack(request)?;
         let submitted = Service::submit(self, &caller, request).await;
         let submitted = submitted.map_err(|refused| status(&refused))?;
+        // With the idempotency key of another submission, this may be any run of the caller's owner.
+        if caller.narrowing.is_only_jobs {
+            self.locate_output(&caller, &submitted.run.to_string())
+                .await
+                .map_err(|refused| status(&refused))?;
+        }
         let handle = self.handle.clone();
-        Ok(stream_response(|responses| run(handle, submitted, responses)))
+        Ok(stream_response(|responses| run(handle, caller, submitted, responses)))
     }
 
     async fn upload(
@@ -110,9 +113,12 @@ impl Windlass for Service {
     ) -> Result<Response<Self::WaitStream>, Status> {
         let (caller, request) = unpack(request)?;
         require_role(&caller, Role::Viewer, "wait for a run")?;
-        let ids = checked_ids(request.ids).map_err(|refused| status(&refused))?;
+        let mut ids = checked_ids(request.ids).map_err(|refused| status(&refused))?;
+        for id in &mut ids {
+            (_, *id) = self.locate(&caller, id).await.map_err(|refused| status(&refused))?;
+        }
         let handle = self.handle.clone();
-        Ok(stream_response(|responses| wait(handle, ids, responses)))
+        Ok(stream_response(|responses| wait(handle, caller, ids, responses)))
     }
 
     async fn cancel(
@@ -201,7 +207,7 @@ impl Windlass for Service {
     ) -> Result<Response<Self::LogsStream>, Status> {
         let (caller, request) = unpack(request)?;
         let LogsRequest { id, follow, streams, since_ms, tail } = request;
-        require_role(&caller, Role::Viewer, "read output")?;
+        let id = self.locate_output(&caller, &id).await.map_err(|refused| status(&refused))?;
         let streams = output::streams(streams).map_err(|refused| status(&refused))?;
         let request = node_services::LogsRequest { follow, streams };
         let logs =
@@ -406,6 +412,14 @@ impl Windlass for Service {
         respond(page(request.limit, |answer| answer.changes.len(), ask).await)
     }
 
+    async fn rotate_token(
+        &self,
+        request: Request<RotateTokenRequest>,
+    ) -> Result<Response<CreateTokenResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::rotate_token(self, &caller, request).await)
+    }
+
     async fn revoke_token(
         &self,
         request: Request<RevokeTokenRequest>,
@@ -417,61 +431,4 @@ impl Windlass for Service {
 
 fn require_role(caller: &Caller, role: Role, what: &str) -> Result<(), Status> {
     caller.require_role(role, what).map_err(|refused| status(&refused))
-}
-
-/// Sends the run's number, all of its output, and its end.
-async fn run(
-    handle: Handle,
-    submitted: SubmitResponse,
-    responses: ResponseSender<RunEvent>,
-) -> Result<(), Status> {
-    use run_event::Kind;
-    let event = |kind| RunEvent { kind: Some(kind) };
-    let run = RunId(submitted.run);
-    let id = run.to_string();
-    responses.send(event(Kind::Submitted(submitted))).await?;
-    let handle = handle.caught_up_to(run).await.map_err(|refused| status(&refused))?;
-    let request =
-        node_services::LogsRequest { follow: true, streams: node_services::Streams::Both };
-    let logs = handle.runs().logs(&id, request).await.map_err(|refused| status(&refused))?;
-    let wrap = move |chunk| event(Kind::Output(chunk));
-    output::forward(logs, 0, LineSkipper::default(), responses.clone(), wrap).await?;
-    let end = handle.runs().wait(&id, |_| ()).await.map_err(|refused| status(&refused))?;
-    responses.send(event(Kind::Ended(end))).await
-}
-
-/// Sends the end of each run in the order of the ids, and the total progress in between.
-async fn wait(
-    handle: Handle,
-    ids: Vec<String>,
-    responses: ResponseSender<WaitEvent>,
-) -> Result<(), Status> {
-    use wait_event::Kind;
-    let event = |kind| WaitEvent { kind: Some(kind) };
-    let nothing = Progress { ended: 0, total: 0, is_done: false };
-    let (all, mut seen) = watched::channel(vec![nothing; ids.len()]);
-    let (handle, all) = (&handle, &all);
-    let mut ends: FuturesOrdered<_> = ids
-        .iter()
-        .enumerate()
-        .map(|(at, id)| handle.runs().wait(id, move |one| all.send_modify(|all| all[at] = one)))
-        .collect();
-    loop {
-        tokio::select! {
-            biased;
-            end = ends.next() => match end {
-                Some(end) => {
-                    let end = end.map_err(|refused| status(&refused))?;
-                    responses.send(event(Kind::Ended(end))).await?;
-                }
-                None => return Ok(()),
-            },
-            Ok(()) = seen.changed() => {
-                let (ended, total) = seen.borrow_and_update().iter().fold((0, 0), |sum, one| {
-                    (sum.0 + one.ended, sum.1 + one.total)
-                });
-                responses.send(event(Kind::Progress(WaitProgress { ended, total }))).await?;
-            }
-        }
-    }
 }

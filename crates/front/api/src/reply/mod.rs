@@ -3,4 +3,5 @@
 mod details;
 pub(crate) mod problem;
 pub(crate) mod refusal;
+pub(crate) mod response;
 pub(crate) mod streams;

@@ -44,8 +44,11 @@ pub(super) async fn create(
     let login = caller.login.as_ref();
     let login = login.ok_or_else(|| Refused::Forbidden("a login takes a ticket".to_owned()))?;
     let login = Login {
-        token: rest.service.logins.text(caller.token.as_deref(), login),
+        token: rest.service.logins.text(&caller.credential, login),
         role: caller.role.to_string(),
+        jobs: caller.narrowing.jobs.iter().map(ToString::to_string).collect(),
+        only_jobs: caller.narrowing.is_only_jobs,
+        details: model::Details::of(caller.narrowing.is_own_details).to_string(),
         owner: caller.resolve_owner(""),
         actor: caller.resolve_actor("")?,
         expires_at: rfc3339_ms(login.expires_ms),

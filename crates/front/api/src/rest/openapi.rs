@@ -46,7 +46,7 @@ use crate::reply::problem::PROBLEM;
         nodes::down, nodes::cluster, members::list, members::create_token, nodes::snapshot, nodes::authority, nodes::version,
         members::verify, pools::list, pools::add, pools::remove,
         sharing::shares, sharing::set_shares, sharing::quotas, sharing::set_quota, sharing::usage,
-        security::list, security::create, security::revoke, audit::list, audit::follow, serve,
+        security::list, security::create, security::revoke, security::rotate, audit::list, audit::follow, serve,
     ),
     components(schemas(super::Problem, json::Output, json::Event)),
     tags(
@@ -104,6 +104,7 @@ const BODY_OPTIONAL: &[&str] = &[
     "rerun",
     "go_down",
     "revoke_token",
+    "rotate_token",
     "drain_node",
     "resume_node",
     "remove_node",

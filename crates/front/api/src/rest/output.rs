@@ -13,7 +13,6 @@ use futures::stream::unfold;
 use http::HeaderMap;
 use http::header::CONTENT_TYPE;
 use json::{Line as JsonLine, Output};
-use model::Role;
 use model::lines::{Line, LineAssembler};
 use node_services::{Logs, LogsRequest, Refused, Streams};
 use proto::api::OutputChunk;
@@ -91,7 +90,6 @@ pub(super) async fn read(
     Params(params): Params<ReadOutput>,
 ) -> Result<Response, Problem> {
     let form = choose(&headers, &[BYTES, NDJSON, EVENTS])?;
-    caller.require_role(Role::Viewer, "read output")?;
     let seen = match headers.get("last-event-id").filter(|_| form == EVENTS) {
         None => Positions::default(),
         Some(id) => id.to_str().ok().and_then(Positions::parse).ok_or_else(|| {
@@ -101,7 +99,7 @@ pub(super) async fn read(
     let since_ms = instant("since", params.since.as_deref())?;
     let permit = rest.streams.acquire()?;
     let request = LogsRequest { follow: params.follow, streams: params.stream.into() };
-    let id = id.select(params.select.as_deref());
+    let id = rest.service.locate_output(&caller, &id.select(params.select.as_deref())).await?;
     let logs = rest.service.handle.runs().logs(&id, request).await?;
     let output =
         OutputStream { logs, since_ms, offsets: Offsets::default(), seen, _permit: permit };

@@ -127,6 +127,7 @@ fn routes_of_the_cluster() -> Vec<(&'static str, MethodRouter<Rest>)> {
         (DOWN, post(nodes::down)),
         ("/v1/tokens", get(security::list).post(security::create)),
         ("/v1/tokens/{token}/revoke", post(security::revoke)),
+        ("/v1/tokens/{token}/rotate", post(security::rotate)),
         ("/v1/tickets", post(logins::create_ticket)),
         (crate::auth::logins::PATH, post(logins::create)),
         ("/v1/audit", get(audit::list)),

@@ -236,7 +236,7 @@ pub(super) async fn wait(
     if seconds > WAIT_MAX_S {
         return Err(Problem::parameter("timeout", format!("{seconds} is not 0 to {WAIT_MAX_S}")));
     }
-    let id = id.select(params.select.as_deref());
+    let (_, id) = rest.service.locate(&caller, &id.select(params.select.as_deref())).await?;
     let _permit = rest.streams.acquire()?;
     let handle = &rest.service.handle;
     let mut progress = handle.runs().progress(&id).await?;
@@ -244,7 +244,7 @@ pub(super) async fn wait(
     let wait_max = Duration::from_secs(if progress.is_done { 60 } else { seconds });
     let waiting = handle.runs().wait(&id, |now| progress = now);
     let ended = match tokio::time::timeout(wait_max, waiting).await {
-        Ok(end) => Some(Ended::from(&end?)),
+        Ok(end) => Some(Ended::from(&caller.seen_end(end?))),
         Err(_) => None,
     };
     Ok(Json(Waited { ended, elements_ended: progress.ended, elements: progress.total }))

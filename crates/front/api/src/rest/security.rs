@@ -4,7 +4,7 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
-use json::{CreateToken, CreatedToken, Revoke, Token, Tokens};
+use json::{CreateToken, CreatedToken, Revoke, RevokedToken, RotateToken, Tokens};
 use proto::api;
 
 use super::request::Body;
@@ -43,6 +43,8 @@ pub(super) async fn create(
         owner: token.owner.unwrap_or_default(),
         run_as: token.run_as,
         allow_exec: token.allow_exec,
+        jobs: token.jobs,
+        details: token.details.unwrap_or_default(),
         lasts_ms: token.lasts_ms.unwrap_or_default(),
         reason: token.reason.unwrap_or_default(),
         actor: token.actor.unwrap_or_default(),
@@ -58,16 +60,34 @@ pub(super) async fn create(
 #[utoipa::path(post, path = "/v1/tokens/{token}/revoke", tag = "security", operation_id = "revoke_token",
     params(("token" = String, Path, description = "A token's id or name")),
     request_body = Revoke,
-    responses((status = 200, description = "The revoked token", body = Token)))]
+    responses((status = 200, description = "The revoked token, and the schedules that this pauses", body = RevokedToken)))]
 pub(super) async fn revoke(
     State(rest): State<Rest>,
     caller: Caller,
     Path(token): Path<String>,
     body: Body<Revoke>,
-) -> Result<Json<Token>, Problem> {
-    let Revoke { reason, actor } = body.validated()?;
+) -> Result<Json<RevokedToken>, Problem> {
+    let Revoke { dry_run, reason, actor } = body.validated()?;
     let (reason, actor) = (reason.unwrap_or_default(), actor.unwrap_or_default());
-    let request = api::RevokeTokenRequest { token, reason, actor };
-    let revoked = rest.service.revoke_token(&caller, request).await?.token;
-    Ok(Json(Token::from(&revoked.unwrap_or_default())))
+    let request = api::RevokeTokenRequest { token, reason, actor, dry_run };
+    Ok(Json(RevokedToken::from(&rest.service.revoke_token(&caller, request).await?)))
+}
+
+/// Give a token a new text
+///
+/// Its rights, and the schedules that were applied with it, stay. Requires the role admin.
+#[utoipa::path(post, path = "/v1/tokens/{token}/rotate", tag = "security", operation_id = "rotate_token",
+    params(("token" = String, Path, description = "A token's id or name")),
+    request_body = RotateToken,
+    responses((status = 200, description = "The token and its new text", body = CreatedToken)))]
+pub(super) async fn rotate(
+    State(rest): State<Rest>,
+    caller: Caller,
+    Path(token): Path<String>,
+    body: Body<RotateToken>,
+) -> Result<Json<CreatedToken>, Problem> {
+    let RotateToken { overlap_ms, lasts_ms, reason, actor } = body.validated()?;
+    let (reason, actor) = (reason.unwrap_or_default(), actor.unwrap_or_default());
+    let request = api::RotateTokenRequest { token, overlap_ms, lasts_ms, reason, actor };
+    Ok(Json(CreatedToken::from(&rest.service.rotate_token(&caller, request).await?)))
 }

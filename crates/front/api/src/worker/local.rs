@@ -17,6 +17,7 @@ use crate::connection::protocol::is_grpc;
 use crate::grpc::shutdown_progress::shutdown_progress;
 use crate::reply::problem::Problem;
 use crate::reply::refusal;
+use crate::reply::response::refused;
 use crate::reply::streams::stream_response;
 use crate::rest::{self, RestBody};
 
@@ -131,14 +132,6 @@ async fn readyz(State(handle): State<WorkerHandle>) -> Result<&'static str, Prob
 async fn refuse_cluster_call(request: Request) -> Response {
     let why = "this node only works, and its own token speaks with it alone: `windlass down`, `windlass version`\nhint: make a token for the cluster at a control node, `windlass token create NAME`, and give it with `--token-file FILE` or WINDLASS_TOKEN";
     refused(&Refused::Forbidden(why.to_owned()), is_grpc(request.headers())).into_response()
-}
-
-/// The response to a refused request, in the caller's protocol.
-pub(super) fn refused(refusal: &Refused, grpc: bool) -> Response {
-    match grpc {
-        true => refusal::status(refusal).into_http(),
-        false => Problem::from(refusal.clone()).into_response(),
-    }
 }
 
 #[cfg(test)]

@@ -31,6 +31,7 @@ use crate::auth::{self, HostNames};
 use crate::connection::forwarded;
 use crate::connection::listener::ConnectionInfo;
 use crate::connection::protocol::is_grpc;
+use crate::reply::response::refused;
 use crate::server::{self, Error, ServerConfig};
 
 /// Hop-by-hop headers, which belong to a single connection.
@@ -92,7 +93,7 @@ impl Frontend {
     async fn forward_request(&self, request: Request, peer: Option<&ConnectionInfo>) -> Response {
         let grpc = is_grpc(request.headers());
         if let Some(why) = local::refuse_forwarding(request.method(), request.uri()) {
-            return local::refused(&why, grpc);
+            return refused(&why, grpc);
         }
         // The control node verifies the token, and may take as long as its response does.
         let _remote_check = peer.map(ConnectionInfo::begin_remote_check);
@@ -111,7 +112,7 @@ impl Frontend {
                 *answer.version_mut() = Version::default();
                 answer.map(axum::body::Body::new)
             }
-            Err(refusal) => local::refused(&refusal, grpc),
+            Err(refusal) => refused(&refusal, grpc),
         }
     }
 }

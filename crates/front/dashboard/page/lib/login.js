@@ -41,4 +41,10 @@ export function askOtherTabs() {
 
 export const hasRole = (role) => ROLES.indexOf(login.value?.role) >= ROLES.indexOf(role);
 
-export const mayChange = (owner) => hasRole("operator") || (hasRole("submitter") && owner === login.value.owner);
+export const mayChange = (owner) =>
+  hasRole("operator") || (hasRole("submitter") && !isOnlyForJobs() && owner === login.value.owner);
+
+/** Whether it may only start some jobs, and follow and cancel those runs. */
+export const isOnlyForJobs = () => Boolean(login.value?.only_jobs);
+
+export const hasJob = (id) => Boolean(login.value?.jobs?.includes(id));

@@ -3,7 +3,7 @@
 import { get, post } from "../lib/api.js";
 import { printable } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
-import { hasRole } from "../lib/login.js";
+import { hasJob, hasRole, isOnlyForJobs, login } from "../lib/login.js";
 import { go, link } from "../lib/route.js";
 import { allTasks, neededNames } from "../lib/tasks.js";
 import { Action } from "../parts/action.js";
@@ -22,7 +22,8 @@ async function load(id, version) {
   const found = await get(["jobs", version ? `${id}@${version}` : id]).catch((error) =>
     error.status === 404 && !version ? null : Promise.reject(error),
   );
-  return found && { ...found, schedules: found.job.schedules ? (await get(["schedules", id])).schedules : [] };
+  const hasSchedules = found?.job.schedules && !isOnlyForJobs();
+  return found && { ...found, schedules: hasSchedules ? (await get(["schedules", id])).schedules : [] };
 }
 
 function paramField([name, given]) {
@@ -102,8 +103,10 @@ export default function Job({ id, rest: [tab], query }) {
     ["runs", "Over time", link(["jobs", id])],
     ["versions", "Versions", link(["jobs", id, "versions"])],
   ];
-  return html`<${Heading} title=${`Job ${id}`}>${live.data && hasRole("submitter") && html`<${Start} id=${id} ...${live.data} />`}<//>
-    ${live.data !== null && html`<${Tabs} label="Views of the job" tabs=${tabs} current=${current} />`}
+  const isHidden = login.value.details === "own" && live.data?.job.owner !== login.value.owner;
+  const mayStart = live.data && hasRole("submitter") && (hasJob(id) || !(isHidden || isOnlyForJobs()));
+  return html`<${Heading} title=${`Job ${id}`}>${mayStart && html`<${Start} id=${id} ...${live.data} />`}<//>
+    ${live.data !== null && !isOnlyForJobs() && html`<${Tabs} label="Views of the job" tabs=${tabs} current=${current} />`}
     ${
       current === "versions"
         ? html`<${Screen} name="job/versions" id=${id} query=${query} />`

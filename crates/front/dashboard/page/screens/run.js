@@ -2,7 +2,8 @@
 
 import { get } from "../lib/api.js";
 import { useLive } from "../lib/live.js";
-import { mayChange } from "../lib/login.js";
+import { hasJob, login, mayChange } from "../lib/login.js";
+import { jobId } from "../lib/format.js";
 import { link } from "../lib/route.js";
 import { allTasks, hasIndices } from "../lib/tasks.js";
 import { Heading, Loaded, Tabs } from "../parts/basics.js";
@@ -23,10 +24,16 @@ const TABS = [
   ["Compare"],
 ];
 
+const OF_OUTLINE = ["Summary", "Timeline"];
+
 export default function Run({ id, rest: [tab = "summary", task], query }) {
   const live = useLive(() => get(["runs", id]), [id], { isFinal: ({ run }) => run.ended_at });
   const { run, job } = live.data ?? {};
-  const tabs = TABS.filter(([, test]) => !test || (job && allTasks(job).some(test))).map(([text]) => {
+  const isAsItIs = run && run.owner === login.value.owner && hasJob(jobId(job));
+  const offered = TABS.filter(([name]) =>
+    run?.details_hidden ? OF_OUTLINE.includes(name) : !(isAsItIs && name === "Specification"),
+  );
+  const tabs = offered.filter(([, test]) => !test || (job && allTasks(job).some(test))).map(([text]) => {
     const name = text.toLowerCase();
     return [name, text, link(["runs", run?.run ?? id, name])];
   });
@@ -37,8 +44,9 @@ export default function Run({ id, rest: [tab = "summary", task], query }) {
       ? html`<${Screen} key=${`${tab} ${task}`} name=${`run/${task ? "task" : tab}`} ...${{ detail, task, query }} />`
       : html`<${Summary} detail=${detail} query=${query} />`;
   return html`<${Heading} title=${`Run ${run?.run ?? id} ${run ? titleOf(run) : ""}`} beside=${run && html`<${RunState} run=${run} />`}>
-      ${run && mayChange(run.owner) && html`<${Actions} detail=${live.data} task=${task} />`}
+      ${run && (isAsItIs || mayChange(run.owner)) && html`<${Actions} detail=${live.data} task=${task} isAsItIs=${isAsItIs} />`}
     <//>
+    ${run?.details_hidden && html`<p class="notice">Only ${run.owner} sees the commands, variables, output and results of this run.</p>`}
     <${Tabs} label="Views of the run" tabs=${tabs} current=${tab} />
     <${Loaded} live=${live}>${show}<//>`;
 }

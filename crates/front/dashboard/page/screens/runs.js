@@ -3,7 +3,7 @@
 import { get, list, post } from "../lib/api.js";
 import { count, parseInstant, stateOfRun, UNSUCCESSFUL, words } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
-import { hasRole, mayChange } from "../lib/login.js";
+import { hasRole, isOnlyForJobs, mayChange } from "../lib/login.js";
 import { linkWith } from "../lib/route.js";
 import { Action } from "../parts/action.js";
 import { countsInWords, Filter, Heading, Loaded, Pages } from "../parts/basics.js";
@@ -24,7 +24,7 @@ const origins = new Map();
 async function load(query) {
   const page = await loadPage(query);
   if (page.entries.length || !query.name) return page;
-  const similar = (await get(["search"], { text: query.name })).runs.map(({ name }) => name);
+  const similar = isOnlyForJobs() ? [] : (await get(["search"], { text: query.name })).runs.map(({ name }) => name);
   const names = [...new Set(similar)].filter((name) => name?.toLowerCase().includes(query.name.toLowerCase()));
   if (names.includes(query.name)) return page;
   return { ...(names.length === 1 ? await loadPage({ ...query, name: names[0] }) : page), names };

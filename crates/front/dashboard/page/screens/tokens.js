@@ -9,19 +9,26 @@ import { html, useState } from "../vendor/preact.js";
 
 const ROLES = ["viewer", "submitter", "operator", "admin"].map((role) => [role, role]);
 
+const DETAILS = [
+  ["all", "all runs"],
+  ["own", "its own runs"],
+];
+
 const revoke = ({
   id,
   name,
+  scheduled_jobs,
 }) => html`<${Action} label="Revoke" name=${`Revoke ${name}`} title=${`Revoke ${name}?`} isSmall isHarmful
   send=${(values) => post(["tokens", id, "revoke"], values)}>
-  <p>Its requests and logins end, and the schedules that were applied with it are paused.</p>
+  <p>Its requests and logins end${scheduled_jobs && `, and the schedules of ${scheduled_jobs.join(", ")} pause`}.</p>
 <//>`;
 
 const COLUMNS = [
   ["Token", ({ name }) => html`<b>${name}</b>`],
   ["Role", ({ role, allow_exec }) => role + (allow_exec ? ", exec" : "")],
+  ["Only", ({ jobs, details }) => (jobs ? `starts ${jobs.join(", ")}` : details === "own" && "own details")],
   ["Owner", ({ owner }) => owner],
-  ["Runs as", ({ run_as }) => run_as.join(", ") || "the node's user"],
+  ["Runs as", ({ run_as, jobs }) => run_as.join(", ") || (jobs ? "the job's user" : "the node's user")],
   ["Expires", ({ expires_at }) => (expires_at ? html`<${Ago} at=${expires_at} />` : "never")],
   ["Used", ({ used_at }) => html`<${Ago} at=${used_at} />`],
   ["Action", revoke, "tight"],
@@ -29,12 +36,13 @@ const COLUMNS = [
 
 export default function Tokens() {
   const [created, setCreated] = useState();
-  const create = async ({ run_as, expires, owner, ...rest }) => {
-    const users = run_as.split(/[\s,]+/).filter(Boolean);
+  const create = async ({ run_as, jobs, expires, owner, ...rest }) => {
+    const names = (text) => text.split(/[\s,]+/).filter(Boolean);
     setCreated(
       await post(["tokens"], {
         ...rest,
-        run_as: users,
+        run_as: names(run_as),
+        jobs: names(jobs),
         owner: owner || null,
         lasts_ms: expires ? parseDuration(expires) : null,
       }),
@@ -46,6 +54,8 @@ export default function Tokens() {
         <${Field} label="Role" name="role" choices=${ROLES} wide />
         <${Field} label="Owner" name="owner" hint="Of its runs. Without one, its name." wide />
         <${Field} label="Runs as" name="run_as" hint="Users for its jobs. Without any, the node's own." wide />
+        <${Field} label="Only jobs" name="jobs" hint="It may then only start these, and follow and cancel the runs." wide />
+        <${Field} label="Sees details of" name="details" choices=${DETAILS} wide />
         <${Field} label="Expires in" name="expires" placeholder="90d" wide />
       <//>
     <//>

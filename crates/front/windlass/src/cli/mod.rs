@@ -131,7 +131,7 @@ pub(crate) enum Command {
     Top(top::Args),
     /// Print a link that opens the dashboard
     Ui(ui::Args),
-    /// Create, list and revoke tokens
+    /// Create, list, rotate and revoke tokens
     Token(token::Args),
     /// Show the audit log: who changed what, and when
     Audit(audit::Args),

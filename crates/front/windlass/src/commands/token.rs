@@ -1,9 +1,10 @@
 //! `windlass token`: manages API tokens and their roles.
 
 use client::{Client, Target};
-use model::Role;
+use model::{Details, JobId, Role, level};
 use proto::api::{
-    CreateTokenRequest, CreateTokenResponse, ListTokensRequest, RevokeTokenRequest, Token,
+    CreateTokenRequest, CreateTokenResponse, ListTokensRequest, RevokeTokenRequest,
+    RotateTokenRequest, Token,
 };
 
 use crate::failure::Failure;
@@ -15,8 +16,10 @@ const EXAMPLES: &str = "\
 Examples:
   windlass token create ci --role submitter --run-as ci --expires 90d
   windlass token create team-b --role submitter --run-as bob --owner bob
+  windlass token create support --role submitter --job restart-app
   WINDLASS_TOKEN=wl_… windlass ps
   windlass token ls
+  windlass token rotate ci --overlap 1h
   windlass token revoke ci --reason 'it was in a log'
 
 Roles: a viewer can see runs, jobs, output and nodes; a submitter can also
@@ -40,6 +43,8 @@ enum Command {
     Create(CreateArgs),
     /// List tokens (the default)
     Ls(ListArgs),
+    /// Give a token a new text, and keep its schedules running
+    Rotate(RotateArgs),
     /// Revoke a token, with immediate effect
     Revoke(RevokeArgs),
 }
@@ -67,6 +72,15 @@ struct CreateArgs {
     /// Let it run commands inside of tasks, with `windlass exec`
     #[arg(long)]
     allow_exec: bool,
+    /// Let it only start JOB, and follow and cancel those runs (can be repeated)
+    ///
+    /// The job runs in its current version, as its own user and with its secrets.
+    #[arg(long = "job", value_name = "JOB")]
+    #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::jobs))]
+    jobs: Vec<JobId>,
+    /// Whose commands, variables and output it sees: `own` or `all` (default)
+    #[arg(long, value_name = "WHOSE", value_parser = details)]
+    details: Option<Details>,
     /// Record a reason in the audit log
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     reason: String,
@@ -83,6 +97,25 @@ struct ListArgs {
 }
 
 #[derive(clap::Args, Debug)]
+struct RotateArgs {
+    /// Name or id of the token
+    #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::tokens))]
+    token: String,
+    /// Let the old text work for TIME, or not at all with `0s` (default: `24h`)
+    #[arg(long, value_name = "TIME", value_parser = model::text::parse_duration_ms)]
+    overlap: Option<u64>,
+    /// Expire after TIME from now, or never with `0s` (default: as long as before)
+    #[arg(long, value_name = "TIME", value_parser = model::text::parse_duration_ms)]
+    expires: Option<u64>,
+    /// Record a reason in the audit log
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    reason: String,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(clap::Args, Debug)]
 struct RevokeArgs {
     /// Name or id of the token
     #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::tokens))]
@@ -90,12 +123,19 @@ struct RevokeArgs {
     /// Record a reason in the audit log
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     reason: String,
+    /// Only show which schedules would pause
+    #[arg(long)]
+    dry_run: bool,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
 }
 
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let mut client = Client::connect(&target).await?;
     match args.command {
         Some(Command::Create(args)) => create(&mut client, args).await,
+        Some(Command::Rotate(args)) => rotate(&mut client, args).await,
         Some(Command::Revoke(args)) => revoke(&mut client, args).await,
         Some(Command::Ls(args)) => list(&mut client, args.json).await,
         None => list(&mut client, args.list.json).await,
@@ -103,22 +143,48 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 }
 
 async fn create(client: &mut Client, args: CreateArgs) -> Result<u8, Failure> {
-    let CreateArgs { name, role, expires, owner, run_as, allow_exec, reason, json } = args;
+    let CreateArgs { name, role, expires, owner, run_as, allow_exec, jobs, details, reason, json } =
+        args;
+    if !jobs.is_empty() || details == Some(Details::Own) {
+        client.require_level(level::NARROWING).await?;
+    }
     let request = CreateTokenRequest {
         name,
         role: role.to_string(),
         owner,
         run_as,
         allow_exec,
+        jobs: jobs.iter().map(JobId::to_string).collect(),
+        details: details.map(|details| details.to_string()).unwrap_or_default(),
         lasts_ms: expires.unwrap_or(0),
         reason,
         actor: user::actor(),
     };
     let made = client.rpc.create_token(request).await;
     let made = made.map_err(|status| client.failure("create a token", &status))?.into_inner();
-    if !made.warning.is_empty() {
-        out::note(format!("WARNING: {}\nhint: {}", made.warning, root_hint(&made)));
+    match made.warning.as_str() {
+        "" => {}
+        warning if !jobs.is_empty() => out::note(format!("warning: {warning}")),
+        warning => out::note(format!("WARNING: {warning}\nhint: {}", root_hint(&made))),
     }
+    print_text(made, json)
+}
+
+async fn rotate(client: &mut Client, args: RotateArgs) -> Result<u8, Failure> {
+    let RotateArgs { token, overlap, expires, reason, json } = args;
+    let what = format!("rotate `{token}`");
+    let request = RotateTokenRequest {
+        token,
+        overlap_ms: overlap,
+        lasts_ms: expires,
+        reason,
+        actor: user::actor(),
+    };
+    let made = client.rpc.rotate_token(request).await;
+    print_text(made.map_err(|status| client.failure(&what, &status))?.into_inner(), json)
+}
+
+fn print_text(made: CreateTokenResponse, json: bool) -> Result<u8, Failure> {
     if json {
         out::json(&json::CreatedToken::from(&made))?;
         return Ok(0);
@@ -133,6 +199,12 @@ async fn create(client: &mut Client, args: CreateArgs) -> Result<u8, Failure> {
         "token {} ({}) has the role {} {until}; it is shown only once",
         token.name, token.id, token.role
     ));
+    if token.old_text_until_ms > 0 {
+        out::note(format!(
+            "its old text works until {}",
+            time::human_utc_ms(token.old_text_until_ms)
+        ));
+    }
     Ok(0)
 }
 
@@ -146,14 +218,32 @@ fn root_hint(made: &CreateTokenResponse) -> String {
 }
 
 async fn revoke(client: &mut Client, args: RevokeArgs) -> Result<u8, Failure> {
-    let RevokeArgs { token, reason } = args;
+    let RevokeArgs { token, reason, dry_run, json } = args;
+    if dry_run {
+        client.require_level(level::NARROWING).await?;
+    }
     let what = format!("revoke `{token}`");
-    let request = RevokeTokenRequest { token, reason, actor: user::actor() };
+    let request = RevokeTokenRequest { token, reason, actor: user::actor(), dry_run };
     let gone = client.rpc.revoke_token(request).await;
     let gone = gone.map_err(|status| client.failure(&what, &status))?.into_inner();
-    let token = gone.token.unwrap_or_default();
-    out::line(format!("{} ({}) is revoked", token.name, token.id))?;
+    if json {
+        return out::json(&json::RevokedToken::from(&gone)).map(|()| 0);
+    }
+    let (token, is) = (gone.token.unwrap_or_default(), if dry_run { "would be" } else { "is" });
+    out::line(format!("{} ({}) {is} revoked", token.name, token.id))?;
+    note_paused(&gone.paused, dry_run);
     Ok(0)
+}
+
+/// Names the schedules that lose the rights of their author.
+pub(super) fn note_paused(schedules: &[String], is_dry_run: bool) {
+    if !schedules.is_empty() {
+        let verb = if is_dry_run { "would pause" } else { "has paused" };
+        out::note(format!(
+            "this {verb} the schedules of {}\nhint: they go on when somebody with the rights for them applies their jobs again",
+            schedules.join(", ")
+        ));
+    }
 }
 
 async fn list(client: &mut Client, json: bool) -> Result<u8, Failure> {
@@ -165,6 +255,14 @@ async fn list(client: &mut Client, json: bool) -> Result<u8, Failure> {
         return Ok(0);
     }
     out::data(table(&tokens, system::now_ms()))?;
+    for token in
+        tokens.iter().filter(|token| token.expires_ms > 0 && !token.scheduled_jobs.is_empty())
+    {
+        let (name, jobs) = (&token.name, token.scheduled_jobs.join(", "));
+        out::note(format!(
+            "when `{name}` expires, the schedules of {jobs} pause; `windlass token rotate {name}` renews it"
+        ));
+    }
     if tokens.is_empty() {
         out::note("there are no tokens besides those of the nodes' data directories");
     }
@@ -200,10 +298,19 @@ fn table(tokens: &[Token], now_ms: u64) -> String {
             token.creator.clone(),
         ]);
     }
+    let only = |token: &Token| match &token.jobs[..] {
+        [] => (token.details == Details::Own).then(|| "own details".to_owned()),
+        jobs => Some(format!("job {}", jobs.join(","))),
+    };
+    table.insert_column(3, "ONLY", tokens.iter().map(only).collect());
     table.render()
 }
 
-fn role(text: &str) -> Result<Role, String> {
+pub(super) fn details(text: &str) -> Result<Details, &'static str> {
+    text.parse().map_err(|()| "it is `own` or `all`")
+}
+
+pub(super) fn role(text: &str) -> Result<Role, String> {
     text.parse().map_err(|()| format!("it is one of {}", Role::ALL.map(Role::name).join(", ")))
 }
 
@@ -224,6 +331,7 @@ mod tests {
             expires_ms,
             creator: "user:ann".into(),
             used_ms,
+            ..Token::default()
         };
         let tokens = [token("ci", 0, 0), token("team", 90_000_000, 880_000)];
         insta::assert_snapshot!(table(&tokens, 1_000_000), @r"

@@ -370,6 +370,13 @@ impl Windlass for Scripted {
         unexpected_call()
     }
 
+    async fn rotate_token(
+        &self,
+        _: Request<RotateTokenRequest>,
+    ) -> Result<Response<CreateTokenResponse>, Status> {
+        unexpected_call()
+    }
+
     async fn revoke_token(
         &self,
         _: Request<RevokeTokenRequest>,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use model::job::alerts::{AlertState, AlertTarget};
 use model::job::is_simple_name;
-use model::{Cause, Missing, Refused, level};
+use model::{Cause, Missing, Observer, Refused, level};
 use node_base::random::random_bytes;
 use node_cluster::commit::Committer;
 use node_cluster::read::StateReader;
@@ -27,10 +27,18 @@ pub struct Alerts<'a> {
 }
 
 impl Alerts<'_> {
-    /// The latest alerts, or those of the job with this name.
-    pub async fn list(&self, job: &str, limit: usize) -> Result<Vec<AlertStatus>, Refused> {
+    /// The latest alerts, or those of the job with this name. An observer gets none that it may not read.
+    pub async fn list(
+        &self,
+        observer: &Observer,
+        job: &str,
+        limit: usize,
+    ) -> Result<Vec<AlertStatus>, Refused> {
         let view = self.state.view().await?;
-        let is_wanted = |alert: &Webhook| job.is_empty() || alert.job == job;
+        let is_wanted = |alert: &Webhook| {
+            (job.is_empty() || alert.job == job)
+                && (!observer.narrowing.hides_any() || alert.owner == observer.owner)
+        };
         let waiting = view.state.webhooks().after(0).filter(|alert| is_wanted(alert));
         let waiting = waiting.map(|alert| status(alert, receiver_of(alert).to_string(), 0));
         let ended =

@@ -8,11 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::definition::{AlertTarget, Timing, limits};
 use model::job::Fault;
 use model::job::limits::FAULTS_MAX;
-use model::{Cause, JobDefinition, JobId, Refused, SecretRef, level};
+use model::{Cause, JobDefinition, JobId, Observer, Refused, SecretRef, Sight, level};
 use proto::api;
 use proto::record::{self, command::Kind};
-use query::View;
 use query::jobs::{self, FoundJob};
+use query::{Outline, View};
 use sha2::{Digest, Sha256};
 use state_machine::Answer;
 use system::blocking::in_place;
@@ -113,6 +113,10 @@ impl Jobs<'_> {
                 ..outlook::outlook(&view, &job.definition, now_ms(), &mut zones)
             };
             applied.warnings.extend(self.secret_warnings(&view, &job.definition));
+            let own_token = committer.source().unwrap_or_default().token;
+            let other =
+                (!version.changed).then(|| other_author(&view, &job.definition.id(), &own_token));
+            applied.warnings.extend(other.flatten());
             if is_dry_run { with_plan(applied, &view, &job.definition) } else { applied }
         };
         Ok(jobs.iter().zip(versions).map(answer).collect())
@@ -168,6 +172,7 @@ impl Jobs<'_> {
         (definition.job.actor, definition.job.origin) = (String::new(), String::new());
         let mut compared = definition.clone();
         compared.job.remove_attributes(|_| true);
+        compared.job.narrowing = Default::default();
         let compared = proto::encode_definition(&compared);
         let mut digest = Sha256::digest(&compared).to_vec();
         if secrets::has_unsealed(&definition.job) {
@@ -187,12 +192,19 @@ impl Jobs<'_> {
     /// At most `limit` jobs after this one.
     pub async fn list(
         &self,
+        observer: &Observer,
         after: Option<JobId>,
         limit: usize,
     ) -> Result<api::ListJobsResponse, Refused> {
         let view = self.submissions.state.view().await?;
-        let (mut rest, mut zones) = (view.state.jobs().after(after), Zones::default());
-        let summary = |(id, job)| FoundJob::current(id, job).summary(&mut zones);
+        let all = view
+            .state
+            .jobs()
+            .after(after)
+            .map(|(id, job)| (observer.of_job(&job.owner, id), id, job));
+        let (mut rest, mut zones) =
+            (all.filter(|(sight, ..)| *sight > Sight::Nothing), Zones::default());
+        let summary = |(sight, id, job)| FoundJob::current(id, job).summary(&mut zones).seen(sight);
         let jobs: Vec<_> = in_place(|| rest.by_ref().take(limit).map(summary).collect());
         let last = jobs.last().filter(|_| rest.next().is_some());
         Ok(api::ListJobsResponse {
@@ -220,6 +232,17 @@ impl Jobs<'_> {
         };
         committer.commit_done(Kind::RemoveJob(remove)).await
     }
+}
+
+/// A warning if the schedules of a job depend on another token than the caller's.
+fn other_author(view: &View, id: &JobId, own_token: &str) -> Option<String> {
+    let job = view.state.jobs().get(id).filter(|job| job.has_ticks_to_come())?;
+    let token =
+        view.state.tokens().get(&job.current().token).filter(|token| *token.id != *own_token)?;
+    Some(format!(
+        "`{id}` is unchanged, so it keeps the rights of the token `{0}`, and its schedules pause when that token ends; apply it again then, or keep the token and replace its text with `windlass token rotate {0}`",
+        token.name
+    ))
 }
 
 /// Another job with an alert that starts this one.

@@ -85,10 +85,10 @@ impl Describer<'_> {
                 self.run_ended(*run, last, *ended_ms);
             }
             state_machine::Event::Job(event) => {
-                self.push(jobs::job(event, self.state.time_ms()), 0, None)
+                self.push_of_job(jobs::job(event, self.state.time_ms()), &event.job)
             }
             state_machine::Event::Alert(alert) => {
-                self.push(jobs::alert(alert, self.state.time_ms()), 0, None)
+                self.push_of_job(jobs::alert(alert, self.state.time_ms()), &alert.schedule.job)
             }
             // Audit changes have a stream of their own, and ticks show as runs or alerts. The others
             // change nothing that clients see, or are reported when the node is lost.
@@ -204,6 +204,7 @@ impl Describer<'_> {
         let mut event = Event::new(kind, self.state.time_ms());
         event.run = Some(run);
         if let Some(job) = job {
+            (event.owner, event.namespace) = (job.owner.clone(), job.namespace.clone());
             (event.name, event.labels) = (job.name.clone(), job.labels.clone());
         }
         event
@@ -243,6 +244,11 @@ impl Describer<'_> {
             draft.ending = change.outcome.map(|outcome| outcome.ending.clone());
             draft.insert(element.index);
         }
+    }
+
+    fn push_of_job(&mut self, event: Event, id: &model::JobId) {
+        let owner = self.state.jobs().get(id).map(|job| job.owner.clone()).unwrap_or_default();
+        self.push(Event { owner, namespace: id.namespace().into(), ..event }, 0, None);
     }
 
     fn push(&mut self, event: Event, position: TaskPosition, job: Option<Job>) {

@@ -12,13 +12,17 @@ use super::event::{Event, EventKind, RANGES_MAX};
 #[derive(Clone)]
 pub(super) struct Job {
     pub(super) spec: Arc<JobSpec>,
+    pub(super) owner: Arc<str>,
+    pub(super) namespace: Arc<str>,
     pub(super) name: Arc<str>,
     pub(super) labels: Arc<[(String, String)]>,
 }
 
 impl Job {
     pub(super) fn new(spec: Arc<JobSpec>) -> Job {
-        Job { name: spec.name.as_str().into(), labels: spec.labels.clone().into(), spec }
+        let [owner, namespace, name] =
+            [&spec.owner, &spec.namespace, &spec.name].map(|text| text.as_str().into());
+        Job { owner, namespace, name, labels: spec.labels.clone().into(), spec }
     }
 }
 

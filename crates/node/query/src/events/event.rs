@@ -90,6 +90,10 @@ pub struct Event {
     pub time_ms: u64,
     /// The run.
     pub run: Option<RunId>,
+    /// The owner of the run or the job; empty for a job that is removed.
+    pub owner: Arc<str>,
+    /// The namespace of the job; empty for the events of nodes.
+    pub namespace: Arc<str>,
     /// The name of the job.
     pub name: Arc<str>,
     /// The labels of the job.
@@ -121,11 +125,13 @@ pub struct Event {
 
 impl Event {
     /// An event of this kind, with all other fields empty.
-    pub(super) fn new(kind: EventKind, time_ms: u64) -> Event {
+    pub(crate) fn new(kind: EventKind, time_ms: u64) -> Event {
         Event {
             kind,
             time_ms,
             run: None,
+            owner: Arc::default(),
+            namespace: Arc::default(),
             name: Arc::default(),
             labels: Arc::default(),
             task: Arc::default(),

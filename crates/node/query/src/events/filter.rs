@@ -1,8 +1,9 @@
 //! Event filters.
 
-use model::{RunId, TaskState};
+use model::{Observer, RunId, Sight, TaskState};
 
 use super::event::{Event, EventKind};
+use crate::Outline;
 
 /// Selects events. The default selects all.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -19,9 +20,21 @@ pub struct EventFilter {
     pub name: Option<String>,
     /// Events of runs with all of these labels.
     pub labels: Vec<(String, String)>,
+    /// Who gets them.
+    pub observer: Observer,
 }
 
 impl EventFilter {
+    /// The event as the observer sees it, if the filter selects that.
+    pub fn select(&self, event: Event) -> Option<Event> {
+        let is_of_node = event.run.is_none() && event.namespace.is_empty();
+        let sight = match self.observer.of_run(&event.owner, &event.namespace, &event.name) {
+            Sight::Outline if is_of_node => Sight::Details,
+            sight => sight,
+        };
+        (sight > Sight::Nothing).then(|| event.seen(sight)).filter(|event| self.matches(event))
+    }
+
     /// Whether the filter selects the event.
     pub fn matches(&self, event: &Event) -> bool {
         let of_node = |wanted: &String| {

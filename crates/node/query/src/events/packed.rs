@@ -12,6 +12,9 @@ use uuid::Uuid;
 
 use super::event::{Event, EventKind};
 
+/// Nearly all events have it, so it is left out.
+const USUAL_NAMESPACE: &str = "default";
+
 /// Encodes events.
 pub(super) fn pack(events: &[Event]) -> Box<[u8]> {
     PackedBatch { changes: events.iter().map(PackedEvent::of).collect() }
@@ -71,6 +74,11 @@ struct PackedEvent {
     actor: Option<String>,
     #[prost(string, tag = "17")]
     reason: String,
+    #[prost(string, tag = "18")]
+    owner: String,
+    /// `None` for the default one.
+    #[prost(string, optional, tag = "19")]
+    namespace: Option<String>,
 }
 
 impl PackedEvent {
@@ -82,6 +90,9 @@ impl PackedEvent {
             kind: place.expect("every kind is in ALL") as u32,
             time_ms: event.time_ms,
             run: event.run.map(|run| run.0),
+            owner: event.owner.as_ref().to_owned(),
+            namespace: (*event.namespace != *USUAL_NAMESPACE)
+                .then(|| event.namespace.as_ref().to_owned()),
             name: event.name.as_ref().to_owned(),
             labels: event.labels.iter().flat_map(|(k, v)| [k.clone(), v.clone()]).collect(),
             task: event.task.as_ref().to_owned(),
@@ -108,6 +119,8 @@ impl PackedEvent {
             kind: EventKind::ALL[self.kind as usize],
             time_ms: self.time_ms,
             run: self.run.map(RunId),
+            owner: self.owner.into(),
+            namespace: self.namespace.as_deref().unwrap_or(USUAL_NAMESPACE).into(),
             name: self.name.into(),
             labels: labels.collect(),
             task: self.task.into(),

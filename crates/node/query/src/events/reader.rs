@@ -134,9 +134,10 @@ impl EventStream {
 
     /// The matching events of a batch, if there are any.
     fn filtered(&mut self, stored: &StoredBatch) -> Option<EventBatch> {
-        let EventBatch { index, mut events } = stored.batch();
+        let EventBatch { index, events } = stored.batch();
         self.resume_index = self.resume_index.max(index);
-        events.retain(|event| self.filter.matches(event));
+        let events: Vec<_> =
+            events.into_iter().filter_map(|event| self.filter.select(event)).collect();
         (!events.is_empty()).then(|| self.report(events))
     }
 

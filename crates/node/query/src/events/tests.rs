@@ -14,6 +14,8 @@ use super::*;
 
 fn event(kind: EventKind, run: u64) -> Event {
     Event {
+        owner: "ann".into(),
+        namespace: "default".into(),
         kind,
         time_ms: 0,
         run: Some(RunId(run)),

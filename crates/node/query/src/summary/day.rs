@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use history::History;
-use model::{ScheduleId, TaskState, TickOutcome};
+use model::{Observer, ScheduleId, Sight, TaskState, TickOutcome};
 use proto::api;
 use state_machine::Schedule;
 use timetable::Zones;
 
 use super::attention::{Approval, FailingJob, Failures, approvals};
-use crate::jobs::{FoundJob, tick_status};
+use crate::Outline;
+use crate::jobs::{FoundJob, expiring_token, sight_of_job, tick_status};
 use crate::view::View;
 
 /// An hour in milliseconds.
@@ -35,6 +36,8 @@ pub struct Day {
     pub missed: Vec<api::TickStatus>,
     /// Schedules with a tick that has not ended by its deadline.
     pub late: Vec<api::ScheduleStatus>,
+    /// Schedules that will pause soon, when the token of their job expires.
+    pub expiring: Vec<api::ScheduleStatus>,
     /// Jobs whose latest runs have not succeeded.
     pub failing: Vec<FailingJob>,
     /// Tasks that wait for a person.
@@ -51,6 +54,7 @@ pub fn day(view: &View, history: &History, now_ms: u64) -> Day {
         since_ms,
         hours,
         late: late(view, history),
+        expiring: expiring(view, history),
         approvals: approvals(view),
         ..Day::default()
     };
@@ -60,6 +64,32 @@ pub fn day(view: &View, history: &History, now_ms: u64) -> Day {
 }
 
 impl Day {
+    /// It as an observer sees it.
+    pub fn seen_by(mut self, view: &View, observer: &Observer) -> Day {
+        let sight = |job: &str| sight_of_job(view, observer, job);
+        let schedule = |one: api::ScheduleStatus| (sight(&one.job), one);
+        let seen = |(sight, one): (Sight, api::ScheduleStatus)| one.seen(sight);
+        self.late = self.late.into_iter().map(schedule).map(seen).collect();
+        self.expiring.retain(|one| sight(&one.job) == Sight::Details);
+        for tick in &mut self.missed {
+            *tick = tick.clone().seen(sight(tick.record.as_ref().map_or("", |record| &record.job)));
+        }
+        for FailingJob { latest, summary, .. } in &mut self.failing {
+            *latest = latest.clone().seen(observer.of_run(
+                &latest.owner,
+                &latest.namespace,
+                &latest.name,
+            ));
+            if latest.details_hidden {
+                summary.clone_from(&latest.state);
+            }
+        }
+        let is_hidden =
+            |one: &&mut Approval| observer.narrowing.hides_any() && one.owner != observer.owner;
+        self.approvals.iter_mut().filter(is_hidden).for_each(|one| one.question.clear());
+        self
+    }
+
     /// Returns whether it has seen all runs.
     fn count_runs(&mut self, view: &View, history: &History) -> bool {
         let mut failures = Failures::new(view, self.since_ms);
@@ -123,6 +153,17 @@ fn has_paused_itself(view: &View, id: &ScheduleId) -> bool {
     let job = view.state.jobs().get(&id.job);
     let schedule = job.and_then(|job| job.schedules.iter().find(|one| one.name == id.name));
     schedule.and_then(|schedule| schedule.paused.as_ref()).is_some_and(|pause| pause.is_automatic())
+}
+
+fn expiring(view: &View, history: &History) -> Vec<api::ScheduleStatus> {
+    let jobs = view.state.jobs().iter();
+    let jobs =
+        jobs.filter(|(_, job)| job.has_ticks_to_come() && expiring_token(view, job).is_some());
+    let schedules = jobs.flat_map(|(id, job)| {
+        let (found, mut zones) = (FoundJob::current(id, job), Zones::default());
+        (0..job.schedules.len()).map(move |at| found.schedule_status(view, history, at, &mut zones))
+    });
+    schedules.filter(|status| status.token_expires_ms > 0).take(LISTED_MAX).collect()
 }
 
 fn late(view: &View, history: &History) -> Vec<api::ScheduleStatus> {

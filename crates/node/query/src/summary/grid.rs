@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use history::{History, RunFilter};
-use model::{JobId, RangeSet, RunId, TaskState};
+use model::{JobId, Observer, RangeSet, RunId, TaskState};
 use proto::api::RunSummary;
 
 use crate::element::older_runs;
+use crate::listed_run;
 use crate::resolve::resolve;
 use crate::runs::{counts, ended_summary, live_summary};
 use crate::view::View;
@@ -44,6 +45,7 @@ pub struct Column {
 pub fn latest(
     view: &View,
     history: &History,
+    observer: &Observer,
     jobs: &[JobId],
     limit: usize,
 ) -> BTreeMap<JobId, Vec<RunSummary>> {
@@ -66,15 +68,30 @@ pub fn latest(
             history.list(&RunFilter { name, namespace, ..RunFilter::default() }, RunId::MAX, limit);
         // History is newer than the state: if it contains a run, that has ended.
         runs.extend(ended.heads.iter().map(|head| (head.run, ended_summary(head))));
-        (job, runs.into_values().rev().take(limit).collect())
+        (
+            job,
+            runs.into_values()
+                .rev()
+                .filter_map(|run| listed_run(observer, run))
+                .take(limit)
+                .collect(),
+        )
     };
     found.into_iter().map(with_ended).collect()
 }
 
 /// The grid of the latest `limit` runs with the name of this job, whether it is registered or not.
-pub fn grid(view: &View, history: &History, job: &JobId, limit: usize) -> Grid {
+pub fn grid(
+    view: &View,
+    history: &History,
+    observer: &Observer,
+    job: &JobId,
+    limit: usize,
+) -> Grid {
     let (mut grid, mut rows, mut cells) = (Grid::default(), BTreeMap::<String, u32>::new(), 0);
-    for summary in latest(view, history, std::slice::from_ref(job), limit).into_values().flatten() {
+    for summary in
+        latest(view, history, observer, std::slice::from_ref(job), limit).into_values().flatten()
+    {
         let Ok(resolved) = resolve(view, history, &summary.run.to_string()) else { continue };
         let mut states = BTreeMap::<_, RangeSet>::new();
         for (task, counts) in resolved.spec.tasks.iter().zip(counts(view, &resolved)) {

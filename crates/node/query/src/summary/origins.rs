@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use history::History;
-use model::RunId;
+use model::{Observer, RunId, Sight};
 use proto::api::RunSummary;
 
 use crate::resolve::job;
 use crate::runs::{ended_summary, live_summary};
+use crate::sight_of;
 use crate::view::View;
 
 /// The latest runs among which reruns are looked for.
@@ -23,10 +24,12 @@ pub struct Origin {
     pub schedule: Option<String>,
 }
 
-/// `None` if there is no such run.
-pub fn origin(view: &View, history: &History, run: RunId) -> Option<Origin> {
+/// `None` if there is no such run for the observer.
+pub fn origin(view: &View, history: &History, observer: &Observer, run: RunId) -> Option<Origin> {
     let live = view.state.run(run).map(|run| run.spec.clone());
-    let spec = live.or_else(|| job(history, run).ok())?;
+    let spec = live
+        .or_else(|| job(history, run).ok())
+        .filter(|spec| sight_of(observer, spec) > Sight::Nothing)?;
     let schedule = spec.source.as_ref().map(|source| source.schedule.clone());
     Some(Origin {
         parent: spec.graph.parent.map(|parent| parent.attempt.element.run),

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use history::History;
 use model::job::TITLE;
-use model::{JobId, RunId};
+use model::{JobId, Observer, RunId};
 use proto::api::RunSummary;
 
+use crate::listed_run;
 use crate::resolve::resolve;
 use crate::runs::{ended_summary, live_summary, summary};
 use crate::view::View;
@@ -28,8 +29,8 @@ pub struct Found {
     pub nodes: Vec<String>,
 }
 
-/// Finds `text` in any case.
-pub fn search(view: &View, history: &History, text: &str) -> Found {
+/// Finds `text` in any case, but in no title that the observer does not see.
+pub fn search(view: &View, history: &History, observer: &Observer, text: &str) -> Found {
     let text = text.to_lowercase();
     let matches = |name: &str| !name.is_empty() && name.to_lowercase().contains(&text);
     let shortest = |names: &mut dyn Iterator<Item = String>| {
@@ -43,25 +44,34 @@ pub fn search(view: &View, history: &History, text: &str) -> Found {
     let mut runs = Vec::from_iter(numbered.map(|resolved| summary(view, &resolved)));
     let first = runs.first().map(|run| run.run);
     runs.extend(
-        named_runs(view, history, &matches).into_iter().filter(|run| Some(run.run) != first),
+        named_runs(view, history, observer, &matches)
+            .into_iter()
+            .filter(|run| Some(run.run) != first),
     );
     runs.truncate(FOUND_MAX);
     Found {
-        runs,
+        runs: runs.into_iter().filter_map(|run| listed_run(observer, run)).collect(),
         jobs: shortest(&mut view.state.jobs().iter().map(|(id, _)| JobId::to_string(id))),
         nodes: shortest(&mut view.state.nodes().keys().map(|node| view.node_name(*node))),
     }
 }
 
-fn named_runs(view: &View, history: &History, matches: &dyn Fn(&str) -> bool) -> Vec<RunSummary> {
-    let matched = |name: &str, labels: &[(String, String)]| {
+fn named_runs(
+    view: &View,
+    history: &History,
+    observer: &Observer,
+    matches: &dyn Fn(&str) -> bool,
+) -> Vec<RunSummary> {
+    let matched = |owner: &str, name: &str, labels: &[(String, String)]| {
+        let labels =
+            if observer.narrowing.hides_any() && observer.owner != owner { &[] } else { labels };
         let title = labels.iter().find(|(key, _)| key == TITLE).map_or("", |(_, title)| title);
         [name, title].into_iter().find(|name| matches(name)).map(str::to_owned)
     };
     let (mut active, mut ended) = (BTreeMap::new(), BTreeMap::new());
     for (id, run) in view.state.runs().before(RunId::MAX).take(RUNS_MAX) {
-        if let Some(name) =
-            matched(&run.spec.name, &run.spec.labels).filter(|_| active.len() < FOUND_MAX)
+        if let Some(name) = matched(&run.spec.owner, &run.spec.name, &run.spec.labels)
+            .filter(|_| active.len() < FOUND_MAX)
         {
             active.entry(name).or_insert_with(|| live_summary(view, id, &run));
         }
@@ -73,7 +83,8 @@ fn named_runs(view: &View, history: &History, matches: &dyn Fn(&str) -> bool) ->
             .is_some_and(|own| Arc::ptr_eq(&own, &head.profile));
         if !is_alike
             && ended.len() < FOUND_MAX
-            && let Some(name) = matched(&head.profile.name, &head.profile.labels)
+            && let Some(name) =
+                matched(&head.profile.owner, &head.profile.name, &head.profile.labels)
         {
             ended.entry(name).or_insert_with(|| ended_summary(head));
         }

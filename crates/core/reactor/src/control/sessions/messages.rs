@@ -90,6 +90,7 @@ pub(super) fn assignments(
             fence: fence.0,
             owner: run.spec.owner.clone(),
             run_as: run.spec.run_as.clone(),
+            narrowing: run.spec.narrowing.get().map(Into::into),
             ..for_node.token_scope()
         });
         gang::prepare(state, run, attempt, &mut for_node);

@@ -31,7 +31,7 @@ impl Service {
         };
         let user = caller.owner_acting_as(&caller.resolve_actor(&actor)?);
         let login = Login { user, expires_ms: now_ms() + lasts_ms };
-        let (ticket, expires_ms) = self.logins.issue(caller.token.clone(), login)?;
+        let (ticket, expires_ms) = self.logins.issue(caller.credential.clone(), login)?;
         Ok(CreateTicketResponse { ticket, expires_ms })
     }
 }

@@ -1,10 +1,14 @@
 //! The calls about tokens. They require the role admin.
 
-use model::Role;
+use std::collections::BTreeSet;
+
+use model::narrowing::JOBS_MAX;
+use model::{Details, JobId, Narrowing, Role};
 use node_services::{NewToken, Refused};
 use proto::api::*;
 
 use crate::auth::caller::Caller;
+use crate::auth::credential::Credential;
 use crate::calls::Service;
 use crate::reply::refusal::invalid;
 
@@ -19,25 +23,53 @@ impl Service {
         request: CreateTokenRequest,
     ) -> Result<CreateTokenResponse, Refused> {
         caller.require_role(Role::Admin, "make a token")?;
-        let CreateTokenRequest { name, role, owner, run_as, lasts_ms, reason, actor, allow_exec } =
-            request;
+        let CreateTokenRequest {
+            name,
+            role,
+            owner,
+            run_as,
+            lasts_ms,
+            reason,
+            actor,
+            allow_exec,
+            jobs,
+            details,
+        } = request;
         let nobody = || invalid(format!("role: `{role}` is none of {}", roles()));
         let role = role.parse().map_err(|()| nobody())?;
         let cause = caller.cause(&actor, reason)?;
-        // Callers cannot grant rights that they do not have.
-        if caller.token.is_some() && (run_as.iter().any(|user| !caller.run_as.contains(user))) {
-            let may = "the users that your own token lists";
-            return Err(Refused::Forbidden(format!("run_as: a token may list no more than {may}")));
-        }
-        if allow_exec && !caller.allow_exec {
-            return Err(Refused::Forbidden(
-                "allow_exec: your own token does not have that right".to_owned(),
-            ));
-        }
-        let new = NewToken { name, role, owner, run_as, allow_exec, lasts_ms };
+        let narrowing = narrowing(role, &jobs, &details, allow_exec, &run_as)?;
+        require_rights(caller, &run_as, allow_exec)?;
+        let new = NewToken { name, role, owner, run_as, allow_exec, lasts_ms, narrowing };
         let (text, token) = self.handle_for(caller).tokens().create(new, cause).await?;
-        let warning = if runs_as_root(role, &token.run_as) { ROOT_WARNING } else { "" }.to_owned();
-        Ok(CreateTokenResponse { text, token: Some(token), warning })
+        let warning = match token.jobs.is_empty() {
+            true => runs_as_root(role, &token.run_as).then(|| ROOT_WARNING.to_owned()),
+            false => self.missing_jobs(&token.jobs),
+        };
+        Ok(CreateTokenResponse { text, token: Some(token), warning: warning.unwrap_or_default() })
+    }
+
+    /// A warning if one of these jobs is not registered.
+    pub(super) fn missing_jobs(&self, jobs: &[String]) -> Option<String> {
+        let view = self.handle.state().applied_view();
+        let missing = jobs
+            .iter()
+            .find(|job| job.parse().is_ok_and(|id| view.state.jobs().get(&id).is_none()))?;
+        Some(format!("there is no job `{missing}` yet"))
+    }
+
+    pub(crate) async fn rotate_token(
+        &self,
+        caller: &Caller,
+        request: RotateTokenRequest,
+    ) -> Result<CreateTokenResponse, Refused> {
+        caller.require_role(Role::Admin, "rotate a token")?;
+        let RotateTokenRequest { token, overlap_ms, lasts_ms, reason, actor } = request;
+        let (cause, handle) = (caller.cause(&actor, reason)?, self.handle_for(caller));
+        let old = handle.tokens().named(&token).await?;
+        require_rights(caller, &old.run_as, old.allow_exec)?;
+        let (text, token) = handle.tokens().rotate(&old.id, overlap_ms, lasts_ms, cause).await?;
+        Ok(CreateTokenResponse { text, token: Some(token), warning: String::new() })
     }
 
     pub(crate) async fn list_tokens(&self, caller: &Caller) -> Result<ListTokensResponse, Refused> {
@@ -52,11 +84,66 @@ impl Service {
         request: RevokeTokenRequest,
     ) -> Result<RevokeTokenResponse, Refused> {
         caller.require_role(Role::Admin, "revoke a token")?;
-        let RevokeTokenRequest { token, reason, actor } = request;
+        let RevokeTokenRequest { token, reason, actor, dry_run } = request;
         let cause = caller.cause(&actor, reason)?;
-        let token = self.handle_for(caller).tokens().revoke(&token, cause).await?;
-        Ok(RevokeTokenResponse { token: Some(token) })
+        self.handle_for(caller).tokens().revoke(&token, (!dry_run).then_some(cause)).await
     }
+}
+
+/// Callers cannot grant rights that they do not have.
+pub(super) fn require_rights(
+    caller: &Caller,
+    run_as: &[String],
+    allow_exec: bool,
+) -> Result<(), Refused> {
+    let is_token = matches!(caller.credential, Credential::Token(_));
+    if is_token && run_as.iter().any(|user| !caller.run_as.contains(user)) {
+        let may = "the users that your own token lists";
+        return Err(Refused::Forbidden(format!("run_as: a token may list no more than {may}")));
+    }
+    if allow_exec && !caller.allow_exec {
+        return Err(Refused::Forbidden(
+            "allow_exec: your own token does not have that right".to_owned(),
+        ));
+    }
+    Ok(())
+}
+
+/// The narrowing of a token or a rule, if it fits the rest of it.
+pub(super) fn narrowing(
+    role: Role,
+    jobs: &[String],
+    details: &str,
+    allow_exec: bool,
+    run_as: &[String],
+) -> Result<Narrowing, Refused> {
+    let is_own_details = match details.parse::<Details>() {
+        Ok(details) => details == Details::Own,
+        Err(()) if details.is_empty() => false,
+        Err(()) => return Err(invalid(format!("details: `{details}` is neither `own` nor `all`"))),
+    };
+    let is_only_jobs = !jobs.is_empty();
+    let problem = match () {
+        () if is_own_details && role > Role::Submitter => {
+            format!(
+                "details: an {role} can change all runs, and so sees them; `own` is for viewers and submitters"
+            )
+        }
+        () if is_only_jobs && role != Role::Submitter => {
+            "jobs: needs the role submitter".to_owned()
+        }
+        () if is_only_jobs && allow_exec => "jobs: cannot be combined with `allow_exec`".to_owned(),
+        () if is_only_jobs && !run_as.is_empty() => {
+            "jobs: they run as their own users, so leave out `run_as`".to_owned()
+        }
+        () if jobs.len() > JOBS_MAX => format!("jobs: at most {JOBS_MAX} are allowed"),
+        () => {
+            let jobs = jobs.iter().map(|job| job.parse()).collect::<Result<BTreeSet<JobId>, _>>();
+            let jobs = jobs.map_err(|error| invalid(format!("jobs: {error}")))?;
+            return Ok(Narrowing { jobs: Vec::from_iter(jobs), is_only_jobs, is_own_details });
+        }
+    };
+    Err(invalid(problem))
 }
 
 fn roles() -> String {

@@ -48,7 +48,7 @@ impl Service {
         let NodeDetail { mut node, elements, reservation } =
             self.handle.nodes().get(&request.id, ELEMENTS_MAX).await?;
         self.handle.hearsay().add_to(std::slice::from_mut(&mut node));
-        let elements = elements.into_iter().map(convert::element).collect();
+        let elements = convert::elements_of_runs(caller, elements);
         Ok(NodeStatus { elements, reservation, ..self.node_status(node) })
     }
 

@@ -18,7 +18,11 @@ impl Service {
         request: ListAlertsRequest,
     ) -> Result<ListAlertsResponse, Refused> {
         caller.require_role(Role::Viewer, "list alerts")?;
-        let alerts = self.handle.alerts().list(&request.job, page_limit(request.limit)).await?;
+        let alerts = self
+            .handle
+            .alerts()
+            .list(&caller.observer(), &request.job, page_limit(request.limit))
+            .await?;
         Ok(ListAlertsResponse { alerts })
     }
 

@@ -11,6 +11,7 @@ mod secrets;
 
 use model::job::alerts::{Alert, AlertAuthor};
 use model::{JobDefinition, JobGraph, JobId, JobSpec, Role, Source};
+use node_services::query::Outline;
 use node_services::query::jobs::{self, FoundJob};
 use node_services::{Author, Refused};
 use prost::Message;
@@ -45,7 +46,10 @@ impl Service {
         request: ListJobsRequest,
     ) -> Result<ListJobsResponse, Refused> {
         caller.require_role(Role::Viewer, "list jobs")?;
-        self.handle.jobs().list(after(&request.after)?, page_limit(request.limit)).await
+        self.handle
+            .jobs()
+            .list(&caller.observer(), after(&request.after)?, page_limit(request.limit))
+            .await
     }
 
     pub(crate) async fn get_job(
@@ -66,16 +70,28 @@ impl Service {
     ) -> Result<(GetJobResponse, JobDefinition), Refused> {
         caller.require_role(Role::Viewer, "look at a job")?;
         let (id, version) = JobId::parse_with_version(job).map_err(invalid)?;
-        let FoundJob { job, version, mut definition, .. } =
+        if caller.narrowing.is_only_jobs
+            && (version.is_some() || !caller.narrowing.jobs.contains(&id))
+        {
+            return Err(caller.only_its_jobs());
+        }
+        let FoundJob { job, version, definition, .. } =
             self.handle.jobs().find(&id, version).await?;
+        let sight = caller.observer().of_job(&job.owner, &id);
+        let mut definition = definition.seen(sight);
         if !caller.may_change(&job.owner) {
             definition.hide_urls();
         }
         let answer = GetJobResponse {
-            job: Some(FoundJob::current(&id, &job).summary(&mut Zones::default())),
+            job: Some(FoundJob::current(&id, &job).summary(&mut Zones::default()).seen(sight)),
             version: version.number,
             definition: None,
-            versions: job.versions.iter().rev().map(|version| jobs::version(version)).collect(),
+            versions: job
+                .versions
+                .iter()
+                .rev()
+                .map(|version| jobs::version(version).seen(sight))
+                .collect(),
         };
         Ok((answer, definition))
     }
@@ -101,6 +117,9 @@ impl Service {
         let actor = caller.resolve_actor(&request.actor)?;
         let owner = caller.owner_acting_as(&actor);
         let (id, version) = JobId::parse_with_version(&request.job).map_err(invalid)?;
+        if !caller.narrowing.jobs.contains(&id) {
+            rights::require_own_rights(caller)?;
+        }
         let view = self.handle.state().view().await?;
         let found = match (
             FoundJob::find(&view, &id, version),
@@ -112,7 +131,10 @@ impl Service {
         };
         let given: Vec<_> =
             request.params.iter().map(|one| (one.name.clone(), one.value.clone())).collect();
-        let mut job = self.instance(caller, &found, &given, system::now_ms()).await?;
+        let mut job = match rights::starts_as_it_is(caller, &found) {
+            true => rights::instance_as_it_is(caller, &view, &found, &request, &given)?,
+            false => self.instance(caller, &found, &given, system::now_ms()).await?,
+        };
         let added = request.alerts.iter().cloned().map(Alert::try_from).collect::<Result<_, _>>();
         let mut added =
             JobSpec { owner: owner.clone(), alerts: added.map_err(invalid)?, ..JobSpec::default() };
@@ -158,6 +180,7 @@ impl Service {
             )?;
         }
         job.set_alert_author(&found.version.alert_author(&found.job.owner));
+        caller.narrow(&mut job);
         Ok(job)
     }
 

@@ -3,12 +3,13 @@
 //! A schedule later acts without a caller, so everything that it will do is checked when its job is
 //! applied. The job that an alert starts may change afterwards, so the machine checks that again.
 
-use model::SecretRef;
 use model::definition::AlertTarget;
 use model::job::Fault;
 use model::job::limits::FAULTS_MAX;
+use model::{JobSpec, Narrowing, SecretRef, Sight};
 use node_services::query::jobs::FoundJob;
 use node_services::{JobToApply, Refused, View};
+use proto::api::RegisteredRun;
 
 use super::receivers::Receivers;
 use crate::auth::caller::Caller;
@@ -69,9 +70,67 @@ pub(super) fn authorize_jobs(
     if faults.is_empty() { Ok(()) } else { Err(Refused::InvalidJob(faults)) }
 }
 
+/// Denies callers who may start only the jobs that they are given.
+pub(super) fn require_own_rights(caller: &Caller) -> Result<(), Refused> {
+    if caller.narrowing.is_only_jobs {
+        return Err(caller.only_its_jobs());
+    }
+    caller.require_submitter_or_task("submit a job")
+}
+
+/// Whether the caller starts this job with the rights of its author, and not with their own.
+pub(super) fn starts_as_it_is(caller: &Caller, found: &FoundJob) -> bool {
+    caller.narrowing.jobs.contains(&found.id)
+        && !(caller.may_change(&found.job.owner) && caller.owner == *found.job.owner)
+}
+
+/// The current version of a job with these parameters, its user and its secrets.
+pub(super) fn instance_as_it_is(
+    caller: &Caller,
+    view: &View,
+    found: &FoundJob,
+    request: &RegisteredRun,
+    params: &[(String, String)],
+) -> Result<JobSpec, Refused> {
+    let (id, who) = (&found.id, caller.who());
+    if found.version.number != found.job.current().number {
+        return Err(Refused::Forbidden(format!(
+            "{who} may start only the current version of `{id}`"
+        )));
+    }
+    if !(request.alerts.is_empty() && request.after.is_empty())
+        || request.starts_held
+        || request.not_before_ms > 0
+    {
+        return Err(Refused::Forbidden(format!(
+            "{who} may start `{id}` only now and as it is\nhint: give it nothing but parameters"
+        )));
+    }
+    if !view.state.is_authorized(&found.version) {
+        return Err(Refused::Conflict(format!(
+            "whoever has applied `{id}` no longer has the rights for it\nhint: ask its owner `{}` to apply it again",
+            found.job.owner
+        )));
+    }
+    let moment = timetable::moment(&found.definition, system::now_ms());
+    let mut job = found.definition.instantiate(params, moment).map_err(Refused::InvalidJob)?;
+    job.set_alert_author(&found.version.alert_author(&found.job.owner));
+    job.narrowing = Narrowing { is_only_jobs: true, ..caller.narrowing.clone() }.into();
+    Ok(job)
+}
+
 /// Checks that the caller may start a registered job with parameters of its choice.
 pub(super) fn authorize_start(caller: &Caller, found: &FoundJob) -> Result<(), Refused> {
+    require_own_rights(caller)?;
     let job = &found.definition.job;
+    // Its run would be the caller's own, and show them all of it.
+    if caller.observer().of_job(&job.owner, &found.id) < Sight::Details {
+        return Err(Refused::Forbidden(format!(
+            "`{0}` is another owner's job, and {1} sees only the details of its own\nhint: ask an admin for `--job {0}`",
+            found.id,
+            caller.who()
+        )));
+    }
     if job.tasks.iter().any(|task| !task.secrets.is_empty()) {
         caller.require_owner(&job.owner, "start another user's job that has secrets")?;
     }

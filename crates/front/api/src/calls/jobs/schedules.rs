@@ -1,7 +1,8 @@
 //! The calls for schedules.
 
-use model::{JobId, Role};
-use node_services::query::jobs::FoundJob;
+use model::{JobId, Role, Sight};
+use node_services::query::Outline;
+use node_services::query::jobs::{FoundJob, sight_of_job};
 use node_services::{Refused, TickFilter};
 use proto::api::*;
 
@@ -19,14 +20,28 @@ impl Service {
     ) -> Result<ListSchedulesResponse, Refused> {
         caller.require_role(Role::Viewer, "list schedules")?;
         let schedules = self.handle.schedules();
-        if request.schedule.is_empty() {
-            return schedules.list(after(&request.after)?, page_limit(request.limit)).await;
-        }
-        let (id, name) = JobId::parse_with_schedule(&request.schedule).map_err(invalid)?;
+        let ListSchedulesResponse { schedules, next_after } = match request.schedule.as_str() {
+            "" => schedules.list(after(&request.after)?, page_limit(request.limit)).await?,
+            schedule => {
+                let (id, name) = JobId::parse_with_schedule(schedule).map_err(invalid)?;
+                ListSchedulesResponse {
+                    schedules: schedules.of_job(&id, name).await?,
+                    ..Default::default()
+                }
+            }
+        };
+        let seen = |one: ScheduleStatus| {
+            let sight = self.sight_of_job(caller, &one.job);
+            one.seen(sight)
+        };
         Ok(ListSchedulesResponse {
-            schedules: schedules.of_job(&id, name).await?,
-            next_after: String::new(),
+            schedules: schedules.into_iter().map(seen).collect(),
+            next_after,
         })
+    }
+
+    fn sight_of_job(&self, caller: &Caller, job: &str) -> Sight {
+        sight_of_job(&self.handle.state().applied_view(), &caller.observer(), job)
     }
 
     pub(crate) async fn list_ticks(
@@ -36,10 +51,15 @@ impl Service {
     ) -> Result<ListTicksResponse, Refused> {
         caller.require_role(Role::Viewer, "read the ledger of a schedule")?;
         let (job, name) = JobId::parse_with_schedule(&request.schedule).map_err(invalid)?;
+        let sight = self.sight_of_job(caller, job.as_str());
         let filter = TickFilter { job, schedule: name.map(str::to_owned) };
         let (before, limit) = (position("cursor", &request.cursor)?, page_limit(request.limit));
         let (ticks, next, damaged) = self.handle.schedules().ticks(filter, before, limit).await?;
-        Ok(ListTicksResponse { ticks, next_cursor: position_text(next), damaged })
+        Ok(ListTicksResponse {
+            ticks: ticks.seen(sight),
+            next_cursor: position_text(next),
+            damaged,
+        })
     }
 
     pub(crate) async fn pause_schedule(

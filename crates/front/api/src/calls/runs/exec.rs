@@ -42,8 +42,8 @@ impl Service {
             return Err(Refused::Forbidden(format!("this token may not {what}\nhint: {hint}")));
         }
         // A name or `last` could mean another run a moment later.
-        let (spec, id) = self.handle.runs().pinned(&id).await?;
-        caller.require_owner(&spec.owner, "run a command inside of another user's task")?;
+        let (spec, id) = self.handle.runs().pinned(&self.locate(caller, &id).await?.1).await?;
+        caller.require_run_of(&spec, "run a command inside of another user's task")?;
         if caller.token.is_some() {
             caller.require_run_as(&spec.run_as, &format!("run `{id}`"))?;
         }

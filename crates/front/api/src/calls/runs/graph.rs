@@ -1,8 +1,8 @@
 //! The calls for graphs: showing one, and approving a task.
 
-use model::{Role, TaskPosition, TaskState};
+use model::{Role, Sight, TaskPosition, TaskState};
 use node_services::Refused;
-use node_services::query::RunGraph;
+use node_services::query::{Outline, RunGraph, sight_of};
 use proto::api::*;
 
 use crate::auth::caller::Caller;
@@ -16,8 +16,18 @@ impl Service {
         request: GetGraphRequest,
     ) -> Result<GetGraphResponse, Refused> {
         caller.require_role(Role::Viewer, "look at a run")?;
-        let runs = self.handle.runs().graph(&request.id).await?;
-        Ok(GetGraphResponse { runs: runs.into_iter().map(graph).collect() })
+        let (observer, (_, id)) = (caller.observer(), self.locate(caller, &request.id).await?);
+        let runs = self
+            .handle
+            .runs()
+            .graph(&id)
+            .await?
+            .into_iter()
+            .map(|run| (sight_of(&observer, &run.spec), run));
+        let seen = runs
+            .filter(|(sight, _)| *sight > Sight::Nothing)
+            .map(|(sight, run)| graph(run.seen(sight)));
+        Ok(GetGraphResponse { runs: seen.collect() })
     }
 
     pub(crate) async fn approve(
@@ -28,12 +38,7 @@ impl Service {
         let ApproveRequest { id, reason, actor } = request;
         caller.require_role(Role::Submitter, "approve a task")?;
         let cause = caller.cause(&actor, reason)?;
-        self.require_owner_of(
-            caller,
-            std::slice::from_ref(&id),
-            "approve a task of another user's run",
-        )
-        .await?;
+        let id = self.locate_own(caller, &id, "approve a task of another user's run").await?;
         let (run, task) = self.handle_for(caller).run_control().approve(&id, cause).await?;
         Ok(ApproveResponse { run: run.0, task })
     }

@@ -5,7 +5,7 @@ use node_services::Refused;
 use proto::api::*;
 
 use crate::auth::caller::Caller;
-use crate::calls::{Service, checked_ids};
+use crate::calls::Service;
 
 impl Service {
     pub(crate) async fn hold_runs(
@@ -16,8 +16,7 @@ impl Service {
         let HoldRunsRequest { ids, reason, actor } = request;
         caller.require_submitter_or_slurm_job("hold a run")?;
         let cause = caller.cause(&actor, reason)?;
-        let ids = checked_ids(ids)?;
-        self.require_owner_of(caller, &ids, "hold another user's run").await?;
+        let ids = self.locate_all_own(caller, ids, "hold another user's run").await?;
         let handle = self.handle_for(caller);
         let mut held = Vec::new();
         for id in ids {
@@ -34,8 +33,7 @@ impl Service {
         let ReleaseRunsRequest { ids, reason, actor } = request;
         caller.require_submitter_or_slurm_job("release a run")?;
         let cause = caller.cause(&actor, reason)?;
-        let ids = checked_ids(ids)?;
-        self.require_owner_of(caller, &ids, "release another user's run").await?;
+        let ids = self.locate_all_own(caller, ids, "release another user's run").await?;
         let handle = self.handle_for(caller);
         let mut released = Vec::new();
         for id in ids {
@@ -52,8 +50,8 @@ impl Service {
         let SetPriorityRequest { ids, priority, reason, actor } = request;
         caller.require_role(Role::Submitter, "change the priority of a run")?;
         let cause = caller.cause(&actor, reason)?;
-        let ids = checked_ids(ids)?;
-        self.require_owner_of(caller, &ids, "change the priority of another user's run").await?;
+        let ids =
+            self.locate_all_own(caller, ids, "change the priority of another user's run").await?;
         let handle = self.handle_for(caller);
         let mut runs = Vec::new();
         for id in ids {

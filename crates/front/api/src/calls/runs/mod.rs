@@ -6,5 +6,6 @@ mod graph;
 mod hold;
 mod moves;
 mod rerun;
+mod sight;
 mod signals;
 mod slurm;

@@ -16,8 +16,7 @@ impl Service {
         let MoveElementsRequest { id, to, reason, actor } = request;
         caller.require_role(Role::Submitter, "move a task")?;
         let cause = caller.cause(&actor, reason)?;
-        let ids = std::slice::from_ref(&id);
-        self.require_owner_of(caller, ids, "move a task of another user's run").await?;
+        let id = self.locate_own(caller, &id, "move a task of another user's run").await?;
         let to = Some(to.as_str()).filter(|to| !to.is_empty());
         self.handle_for(caller).run_control().move_elements(&id, to, cause).await
     }

@@ -22,8 +22,9 @@ impl Service {
         let actor = caller.resolve_actor(&request.actor)?;
         let states = filter::rerun_states(request.failed, &request.states)?;
         // A name or `last` may refer to another run by the time it is repeated.
-        let (old, id) = self.handle.runs().pinned(&request.id).await?;
-        caller.require_owner(&old.owner, "rerun another user's run")?;
+        let (old, id) =
+            self.handle.runs().pinned(&self.locate(caller, &request.id).await?.1).await?;
+        caller.require_run_of(&old, "rerun another user's run")?;
         let mut job = match (&request.job, request.latest || !request.params.is_empty()) {
             (Some(_), true) => {
                 return Err(invalid("job: cannot be combined with `latest` or `params`"));
@@ -48,8 +49,10 @@ impl Service {
             return Err(Refused::InvalidJob(faults));
         }
         let memory_bytes = Some(request.memory_bytes).filter(|bytes| *bytes > 0);
+        let mut narrowing = model::Narrowing::clone(&old.narrowing);
+        narrowing.is_own_details |= caller.narrowing.is_own_details;
         let (handle, changes) =
-            (self.handle_for(caller), Changes { job, has_new_files, memory_bytes });
+            (self.handle_for(caller), Changes { job, has_new_files, memory_bytes, narrowing });
         let key = &request.idempotency_key;
         handle.reruns().rerun(&id, &states, changes, actor, key).await.map(submit_response)
     }

@@ -35,11 +35,9 @@ impl Service {
         Ok(RequeueElementsResponse { run: run.0, requeued })
     }
 
-    /// The id with the number of its run, if the caller may change that run.
+    /// The id to go on with, if the caller may change that run.
     async fn own(&self, caller: &Caller, id: &str, verb: &str) -> Result<String, Refused> {
         caller.require_submitter_or_slurm_job(&format!("{verb} a task"))?;
-        let (spec, id) = self.handle.runs().pinned(id).await?;
-        caller.require_owner(&spec.owner, &format!("{verb} a task of another user's run"))?;
-        Ok(id)
+        self.locate_own(caller, id, &format!("{verb} a task of another user's run")).await
     }
 }

@@ -28,8 +28,10 @@ impl Service {
         if request.mine {
             request.owners.push(caller.owner_acting_as(&caller.resolve_actor(&request.actor)?));
         }
-        let (mut listing, handle) =
-            (self.handle.runs().slurm_listing(request).await?, self.handle.clone());
+        let (mut listing, handle) = (
+            self.handle.runs().slurm_listing(caller.observer(), request).await?,
+            self.handle.clone(),
+        );
         Ok(stream_response(|responses| async move {
             loop {
                 let jobs = handle

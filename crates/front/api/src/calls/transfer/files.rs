@@ -1,7 +1,7 @@
 //! The calls for files and artifacts, and the gRPC service `windlass.v1.Files`.
 
 use files::Entry;
-use model::{Artifacts, Missing, Role};
+use model::{Artifacts, Missing};
 use node_services::Refused;
 use node_services::query::ElementStatus;
 use proto::api::files_server::Files;
@@ -32,7 +32,7 @@ impl Service {
         caller: &Caller,
         request: ListArtifactsRequest,
     ) -> Result<ListArtifactsResponse, Refused> {
-        caller.require_role(Role::Viewer, "look at artifacts")?;
+        let found = self.locate_output(caller, &request.id).await?;
         let too_many = |what: &str| {
             Refused::Invalid(format!(
                 "`{}` has more than {what}\nhint: select some elements, as in `812[1-1000]`",
@@ -41,7 +41,7 @@ impl Service {
         };
         let (mut elements, mut after, mut seen, mut files) = (Vec::new(), None, 0, 0);
         loop {
-            let page = self.handle.runs().elements(&request.id, &[], after, PAGE).await?;
+            let page = self.handle.runs().elements(&found, &[], after, PAGE).await?;
             seen += page.elements.len();
             if seen > ELEMENTS_MAX {
                 return Err(too_many("100,000 elements"));
@@ -83,8 +83,13 @@ impl Service {
         caller: &Caller,
         id: &str,
     ) -> Result<Artifacts, Refused> {
-        caller.require_role(Role::Viewer, "read artifacts")?;
-        match &self.handle.runs().elements(id, &[], None, 2).await?.elements[..] {
+        match &self
+            .handle
+            .runs()
+            .elements(&self.locate_output(caller, id).await?, &[], None, 2)
+            .await?
+            .elements[..]
+        {
             [one] => last_artifacts(one).map(|(artifacts, _)| artifacts).ok_or_else(|| {
                 Refused::NotFound(Missing::File, format!("`{}` has left no artifacts", one.id))
             }),

@@ -6,7 +6,7 @@ pub(crate) use convert::event;
 use model::{Role, Selector, TaskState};
 use node_services::Refused;
 use node_services::events::{EventFilter, EventKind, EventStream};
-use node_services::query::ElementPosition;
+use node_services::query::{ElementPosition, Outline};
 use proto::api;
 use tonic::Status;
 
@@ -33,7 +33,8 @@ impl Service {
         request: api::WhyRequest,
     ) -> Result<api::WhyResponse, Refused> {
         caller.require_role(Role::Viewer, "ask why")?;
-        let groups = self.handle.runs().why(&request.id).await?;
+        let (sight, id) = self.locate(caller, &request.id).await?;
+        let groups = self.handle.runs().why(&id).await?.seen(sight);
         Ok(api::WhyResponse { groups: groups.into_iter().map(convert::why).collect() })
     }
 
@@ -53,9 +54,10 @@ impl Service {
                 })?),
             };
         let limit = if limit == 0 { ELEMENTS_DEFAULT } else { limit.min(ELEMENTS_MAX) };
+        let (sight, id) = self.locate(caller, &id).await?;
         let page = self.handle.runs().elements(&id, &states, after, limit as usize).await?;
         Ok(api::ListElementsResponse {
-            elements: page.elements.into_iter().map(converted::element).collect(),
+            elements: page.elements.seen(sight).into_iter().map(converted::element).collect(),
             next: page
                 .resume_after
                 .map(|at| format!("{}.{}", at.task, at.ordinal))
@@ -85,7 +87,7 @@ impl Service {
         let node = Some(node.as_str()).filter(|node| !node.is_empty());
         let page = self.handle.runs().find_elements(states, node, cursor, limit as usize).await?;
         Ok(api::ListElementsResponse {
-            elements: page.elements.into_iter().map(converted::element).collect(),
+            elements: converted::elements_of_runs(caller, page.elements),
             next: page.next.map(|cursor| cursor.to_string()).unwrap_or_default(),
         })
     }
@@ -98,7 +100,7 @@ impl Service {
     ) -> Result<EventStream, Refused> {
         caller.require_role(Role::Viewer, "watch events")?;
         let wanted = request.filter.clone().unwrap_or_default();
-        let filter = self.event_filter(wanted).await?;
+        let filter = self.event_filter(caller, wanted).await?;
         let events = self.handle.activity().events(filter, request.after).await?;
         match request.kept && request.after.is_none() {
             // Done last, just before reading: while this call waited, old events may have been
@@ -108,7 +110,11 @@ impl Service {
         }
     }
 
-    async fn event_filter(&self, wanted: api::EventFilter) -> Result<EventFilter, Refused> {
+    async fn event_filter(
+        &self,
+        caller: &Caller,
+        wanted: api::EventFilter,
+    ) -> Result<EventFilter, Refused> {
         let api::EventFilter { runs: ids, kinds, node, states, name, labels } = wanted;
         for (field, count) in
             [("runs", ids.len()), ("kinds", kinds.len()), ("labels", labels.len())]
@@ -122,7 +128,7 @@ impl Service {
             // A numeric id need not exist: the run may come later, or be deleted already.
             runs.push(match Selector::parse(id)?.run {
                 model::selector::RunSelector::Id(run) => run,
-                _ => self.handle.runs().run_id(id).await?,
+                _ => self.handle.runs().run_id(&self.locate(caller, id).await?.1).await?,
             });
         }
         let kind = |name: &String| {
@@ -131,6 +137,7 @@ impl Service {
         };
         let text = |text: String| (!text.is_empty()).then_some(text);
         Ok(EventFilter {
+            observer: caller.observer(),
             runs,
             kinds: kinds.iter().map(kind).collect::<Result<_, _>>()?,
             node: text(node),

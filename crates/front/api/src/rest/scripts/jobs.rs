@@ -122,8 +122,8 @@ pub(super) async fn log(
 ) -> Result<Response, Problem> {
     let run = find(&rest, &caller, &uri, &id).await?;
     let _permit = rest.streams.acquire()?;
-    let mut logs =
-        rest.service.handle.runs().logs(&run.to_string(), LogsRequest::default()).await?;
+    let id = rest.service.locate_output(&caller, &run.to_string()).await?;
+    let mut logs = rest.service.handle.runs().logs(&id, LogsRequest::default()).await?;
     let (mut skip, mut part) = (offset, Vec::new());
     while part.len() < LOG_BYTES_MAX
         && let Some(chunk) = logs.next().await.transpose()?

@@ -12,6 +12,7 @@ use serde::Deserialize;
 use system::now_ms;
 use utoipa::IntoParams;
 
+use crate::auth::caller::Caller;
 use crate::reply::problem::Problem;
 use crate::rest::query::instant;
 use crate::rest::request::Params;
@@ -23,9 +24,16 @@ const STEPS_MAX: u64 = 200;
 /// Count the runs and missed ticks of the last day, and list what needs a person
 #[utoipa::path(get, path = "/v1/overview", tag = "runs", operation_id = "get_overview",
     responses((status = 200, description = "The last day", body = Overview)))]
-pub(in crate::rest) async fn overview(State(rest): State<Rest>) -> Result<Json<Overview>, Problem> {
+pub(in crate::rest) async fn overview(
+    State(rest): State<Rest>,
+    caller: Caller,
+) -> Result<Json<Overview>, Problem> {
     let runs = rest.service.handle.runs();
-    let day = runs.read(|view, history| Ok(summary::day(view, history, now_ms()))).await?;
+    let day = runs
+        .read(|view, history| {
+            Ok(summary::day(view, history, now_ms()).seen_by(view, &caller.observer()))
+        })
+        .await?;
     let hours = day.hours.iter().zip(0..).map(|(counts, hour)| Hour {
         at: rfc3339_ms(day.since_ms + hour * HOUR_MS),
         counts: counts.iter().map(|(state, runs)| (state.to_string(), *runs)).collect(),
@@ -56,6 +64,7 @@ pub(in crate::rest) async fn overview(State(rest): State<Rest>) -> Result<Json<O
         ticks_missed: day.ticks_missed,
         missed: day.missed.iter().map(Into::into).collect(),
         late: day.late.iter().map(Into::into).collect(),
+        expiring: day.expiring.iter().map(Into::into).collect(),
         complete: day.is_complete,
     }))
 }
@@ -150,13 +159,15 @@ pub(in crate::rest) struct Wanted {
     responses((status = 200, description = "What was found", body = Found)))]
 pub(in crate::rest) async fn search(
     State(rest): State<Rest>,
+    caller: Caller,
     Params(Wanted { text }): Params<Wanted>,
 ) -> Result<Json<Found>, Problem> {
     if text.len() > TEXT_BYTES_MAX {
         return Err(Problem::parameter("text", "is longer than any name: at most 1 KiB"));
     }
     let runs = rest.service.handle.runs();
-    let summary::Found { runs, jobs, nodes } =
-        runs.read(|view, history| Ok(summary::search(view, history, &text))).await?;
+    let summary::Found { runs, jobs, nodes } = runs
+        .read(|view, history| Ok(summary::search(view, history, &caller.observer(), &text)))
+        .await?;
     Ok(Json(Found { runs: runs.iter().map(json::Run::from).collect(), jobs, nodes }))
 }

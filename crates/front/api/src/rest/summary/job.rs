@@ -12,6 +12,7 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 
 use super::text;
+use crate::auth::caller::Caller;
 use crate::reply::problem::Problem;
 use crate::rest::query::limit;
 use crate::rest::request::Params;
@@ -43,11 +44,14 @@ pub(in crate::rest) struct OfJob {
     responses((status = 200, description = "The grid", body = Grid)))]
 pub(in crate::rest) async fn grid(
     State(rest): State<Rest>,
+    caller: Caller,
     Params(wanted): Params<OfJob>,
 ) -> Result<Json<Grid>, Problem> {
     let (job, limit, runs) =
         (job_id(&wanted.job)?, limit(wanted.limit)? as usize, rest.service.handle.runs());
-    let grid = runs.read(|view, history| Ok(summary::grid(view, history, &job, limit))).await?;
+    let grid = runs
+        .read(|view, history| Ok(summary::grid(view, history, &caller.observer(), &job, limit)))
+        .await?;
     let positions = |rows: &RangeSet| text(&Vec::from_iter(rows.ranges()));
     let run = |column: &summary::Column| GridRun {
         run: json::Run::from(&column.summary),
@@ -77,6 +81,7 @@ pub(in crate::rest) struct OfJobs {
     responses((status = 200, description = "Their runs", body = LatestRuns)))]
 pub(in crate::rest) async fn latest(
     State(rest): State<Rest>,
+    caller: Caller,
     Params(wanted): Params<OfJobs>,
 ) -> Result<Json<LatestRuns>, Problem> {
     if wanted.job.len() > JOBS_MAX {
@@ -84,8 +89,11 @@ pub(in crate::rest) async fn latest(
     }
     let jobs = wanted.job.iter().map(|job| job_id(job)).collect::<Result<Vec<_>, _>>()?;
     let runs = rest.service.handle.runs();
-    let found =
-        runs.read(|view, history| Ok(summary::latest(view, history, &jobs, LATEST_MAX))).await?;
+    let found = runs
+        .read(|view, history| {
+            Ok(summary::latest(view, history, &caller.observer(), &jobs, LATEST_MAX))
+        })
+        .await?;
     let run = |run: &RunSummary| LatestRun {
         run: run.run,
         state: run.state.clone(),

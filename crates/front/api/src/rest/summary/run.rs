@@ -47,11 +47,13 @@ enum Values {
     responses((status = 200, description = "Up to 1,000,000 elements", body = ElementMap)))]
 pub(in crate::rest) async fn map(
     State(rest): State<Rest>,
+    caller: Caller,
     Path((_, task)): Path<(String, String)>,
     id: Id,
     Params(MapOf { from, values }): Params<MapOf>,
 ) -> Result<Json<ElementMap>, Problem> {
-    let (id, runs) = (id.select(Some(&task)), rest.service.handle.runs());
+    let ((_, id), runs) =
+        (rest.service.locate(&caller, &id.select(Some(&task))).await?, rest.service.handle.runs());
     let measure = values.map(|values| match values {
         Values::Time => Measure::Time,
         Values::Memory => Measure::Memory,
@@ -74,9 +76,11 @@ pub(in crate::rest) async fn map(
     responses((status = 200, description = "The times", body = Timeline)))]
 pub(in crate::rest) async fn timeline(
     State(rest): State<Rest>,
+    caller: Caller,
     id: Id,
 ) -> Result<Json<Timeline>, Problem> {
     let runs = rest.service.handle.runs();
+    let (_, id) = rest.service.locate(&caller, &id.0).await?;
     let tasks = runs.read(|view, history| {
         let span = |span: summary::Span| Span {
             started_at: rfc3339_ms(span.started_us / 1_000),
@@ -84,7 +88,7 @@ pub(in crate::rest) async fn timeline(
             state: span.state.to_string(),
             node: span.node.map(|node| view.node_name(node)),
         };
-        let resolved = resolve(view, history, &id.0)?;
+        let resolved = resolve(view, history, &id)?;
         let tasks = resolved.spec.tasks.iter().zip(summary::timeline(view, history, &resolved));
         let started = tasks.filter(|(_, spans)| !spans.is_empty()).map(|(task, spans)| TaskSpans {
             task: task.name.clone(),
@@ -109,15 +113,18 @@ pub(in crate::rest) struct OfRuns {
     responses((status = 200, description = "Their origins", body = Origins)))]
 pub(in crate::rest) async fn origins(
     State(rest): State<Rest>,
+    caller: Caller,
     Params(OfRuns { run: wanted }): Params<OfRuns>,
 ) -> Result<Json<Origins>, Problem> {
     if wanted.len() > ORIGINS_MAX {
         return Err(Problem::parameter("run", format!("may be given {ORIGINS_MAX} times")));
     }
     let runs = rest.service.handle.runs();
+    let observer = caller.observer();
     let origins = runs.read(|view, history| {
         let origin = |run| {
-            let summary::Origin { parent, schedule } = summary::origin(view, history, RunId(run))?;
+            let summary::Origin { parent, schedule } =
+                summary::origin(view, history, &observer, RunId(run))?;
             Some(Origin { run, parent: parent.map(|parent| parent.0), schedule })
         };
         Ok(wanted.into_iter().filter_map(origin).collect())
@@ -131,13 +138,14 @@ pub(in crate::rest) async fn origins(
     responses((status = 200, description = "The reruns", body = Reruns)))]
 pub(in crate::rest) async fn reruns(
     State(rest): State<Rest>,
+    caller: Caller,
     id: Id,
 ) -> Result<Json<Reruns>, Problem> {
     let runs = rest.service.handle.runs();
-    let found = runs.read(|view, history| {
-        Ok(summary::reruns(view, history, resolve(view, history, &id.0)?.run))
-    });
-    Ok(Json(Reruns { runs: found.await?.iter().map(json::Run::from).collect() }))
+    let (_, id) = rest.service.locate(&caller, &id.0).await?;
+    let found = runs
+        .read(|view, history| Ok(summary::reruns(view, history, resolve(view, history, &id)?.run)));
+    Ok(Json(Reruns { runs: caller.listed(found.await?).iter().map(json::Run::from).collect() }))
 }
 
 /// Some output.
@@ -162,11 +170,9 @@ pub(in crate::rest) async fn output_end(
     id: Id,
     Params(OutputOf { select, stream }): Params<OutputOf>,
 ) -> Result<Json<OutputEnd>, Problem> {
-    caller.require_role(model::Role::Viewer, "read output")?;
+    let id = rest.service.locate_output(&caller, &id.select(select.as_deref())).await?;
     let (_permit, runs) = (rest.streams.acquire()?, rest.service.handle.runs());
-    let end = runs
-        .end_of_output(&id.select(select.as_deref()), Streams::from(stream), END_BYTES_MAX)
-        .await?;
+    let end = runs.end_of_output(&id, Streams::from(stream), END_BYTES_MAX).await?;
     Ok(Json(OutputEnd {
         text: String::from_utf8_lossy(&end).into_owned(),
         is_cut: end.len() == END_BYTES_MAX,

@@ -67,6 +67,14 @@ const ofSchedule = ({ id, description }) =>
     `${description}; a tick has not ended by its deadline`,
   );
 
+const ofExpiring = ({ id, expiring_token, token_expires_at }) =>
+  entry(
+    "degraded",
+    "token",
+    html`<a href=${link(["schedules", id])}>${id}</a> will pause <${Ago} at=${token_expires_at} />`,
+    html`Its token expires. <code>windlass token rotate ${expiring_token}</code> renews it.`,
+  );
+
 function ofTicks({ ticks_missed, missed, complete }) {
   const title = html`<a href=${link(["schedules"], { show: "missed" })}>${!complete && "At least "}${count(ticks_missed, "tick")} in the last day</a>`;
   return ticks_missed
@@ -109,6 +117,7 @@ export function Attention({ day, members, nodes, alerts, pools, showsAll }) {
     day.approvals.map(ofApproval),
     day.failing.map(ofJob),
     day.late.map(ofSchedule),
+    day.expiring.map(ofExpiring),
     ofTicks(day),
     ofAlerts(alerts, day.since),
     nodes.filter(isInTrouble).map(ofNode),

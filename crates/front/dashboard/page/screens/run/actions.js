@@ -35,10 +35,12 @@ function Reruns({ detail: { run, job, source }, task }) {
     ${rerun("Rerun all", `A new run repeats all of run ${run.run}.`, {})}`;
 }
 
-export function Actions({ detail, task }) {
+export function Actions({ detail, task, isAsItIs }) {
   const { run, job } = detail;
-  if (run.ended_at) return html`<${Reruns} detail=${detail} task=${task} />`;
+  if (run.ended_at) return !isAsItIs && html`<${Reruns} detail=${detail} task=${task} />`;
   const change = (verb, body) => (values) => post(["runs", run.run, verb], { ...values, ...body });
+  const cancel = html`<${Action} label="Cancel run" title=${`Cancel run ${run.run}?`} isHarmful send=${change("cancel")} />`;
+  if (isAsItIs) return cancel;
   const mayMove = run.counts.running && allTasks(job).some((one) => one.checkpoint && (!task || one.name === task));
   const move = ({ to, reason }) => change("move")({ to: to || null, reason, select: task });
   return html`
@@ -56,5 +58,5 @@ export function Actions({ detail, task }) {
         <${Field} label="To the node" name="to" placeholder="any" wide /><//>`
     }
     ${task && html`<${Action} label="Cancel task" title=${`Cancel ${task}?`} isHarmful send=${change("cancel", { select: task })} />`}
-    <${Action} label="Cancel run" title=${`Cancel run ${run.run}?`} isHarmful send=${change("cancel")} />`;
+    ${cancel}`;
 }

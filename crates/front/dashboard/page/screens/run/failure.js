@@ -47,7 +47,7 @@ function End({ run, select }) {
 }
 
 /** Elements that have failed alike; the first stands for all. */
-export function Cause({ run, group, hasAdvice }) {
+export function Cause({ run, group, hasAdvice, isHidden }) {
   const { id, task, state, count: elements, items = [], reasons, since } = group;
   const index = id.endsWith("]") && group.elements[0][0];
   const select = index === false ? task : `${task}[${index}]`;
@@ -60,9 +60,9 @@ export function Cause({ run, group, hasAdvice }) {
     <h2><a href=${link(["runs", run, "tasks", task], { index })}><${Name} name=${select} /></a> <${State} state=${state} />${since && html` <small><${Ago} at=${since} /></small>`}</h2>
     ${item && html`<p>Item: <code>${describe(item)}</code></p>`}
     <p><${Message} text=${reasons[0].text} /></p>
-    <${End} run=${run} select=${select} />
+    ${!isHidden && html`<${End} run=${run} select=${select} />`}
     <p>
-      <a href=${link(["runs", run, "log"], { task, index })}>Whole log</a>
+      ${!isHidden && html`<a href=${link(["runs", run, "log"], { task, index })}>Whole log</a>`}
       ${elements > 1 && html` · ${count(elements - 1, "other element")} ended in the same way:${others} <a href=${link(["runs", run, "tasks", task], { state })}>all</a>`}
     </p>
     ${hasAdvice && html`<p class="muted">What to do: <${Message} text=${reasons[0].change.replace("nothing, it is final; ", "")} /></p>`}
@@ -82,7 +82,7 @@ export function Failures({ run, tasks, causes }) {
     <${Loaded} live=${useRunLive(run, load, names)}>
       ${(groups) => {
         const more = failed - sum(groups.map((group) => group.count));
-        return html`${groups.map((group, at) => html`<${Cause} key=${at} run=${run.run} group=${group} hasAdvice=${!at} />`)}
+        return html`${groups.map((group, at) => html`<${Cause} key=${at} run=${run.run} group=${group} hasAdvice=${!at} isHidden=${run.details_hidden} />`)}
           ${more > 0 && html`<p><b>${number(more)} more</b> ${more === 1 ? "has" : "have"} failed, and ${more === 1 ? "is" : "are"} among the attempts below.</p>`}
           ${behind > 0 && html`<p><${State} state="upstream_failed" text=${count(behind, "task")} /> behind ${failed === 1 ? "it" : "them"} did not run.</p>`}`;
       }}

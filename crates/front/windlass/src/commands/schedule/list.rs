@@ -90,6 +90,14 @@ fn table(schedules: &[ScheduleStatus], now_ms: u64) -> String {
                 format!("{} is paused ({}){colon}{}", status.id, because.actor, because.reason);
             notes.push_str(&format!("{}\n", printable(&note)));
         }
+        if status.token_expires_ms > 0 {
+            let (token, when) =
+                (&status.expiring_token, time::until(now_ms, status.token_expires_ms));
+            notes.push_str(&format!(
+                "{} will pause {when}, when the token `{token}` expires; `windlass token rotate {token}` renews it\n",
+                status.id
+            ));
+        }
         notes.extend(status.undelivered.iter().map(|one| undelivered::line(one, now_ms) + "\n"));
     }
     let gap = if notes.is_empty() { "" } else { "\n" };

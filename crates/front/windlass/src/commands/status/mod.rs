@@ -145,6 +145,9 @@ fn facts(
         ("run", format!("{}{name}", run.run)),
         ("state", run.state.clone()),
         match answer.tasks.len() {
+            0 | 1 if run.details_hidden => {
+                ("owner", format!("{}, who alone sees the details", run.owner))
+            }
             0 | 1 => ("command", command(answer, run)),
             tasks => ("tasks", tasks.to_string()),
         },

@@ -79,6 +79,13 @@ fn only_a_valid_token_reads_and_a_watch_ends_with_it() {
         refused(Etcdctl::with(&node, None).run(line), "the token is missing");
         refused(Etcdctl::with(&node, Some("wrong")).run(line), "authentication failed");
     }
+    for flags in ["own --role viewer --details own", "one --role submitter --job a"] {
+        let narrowed = windlass(&node, &format!("token create {flags}"));
+        refused(
+            Etcdctl::with(&node, Some(narrowed.trim())).run("get --prefix /"),
+            "this token is narrowed",
+        );
+    }
     let token = windlass(&node, "token create reader --role viewer");
     let ctl = Etcdctl::with(&node, Some(token.trim()));
     let mut watch = ctl.watch("/node/", 0);

@@ -1,11 +1,14 @@
 //! People: the users of the machine's directory, how they get in, and what they may do.
 
 mod directory;
+mod narrowed;
+mod rotation;
+mod routes;
 
 use testkit::site::Site;
 use testkit::{CommandOutput, Home, Node};
 
-use crate::jobs::done;
+use crate::jobs::{done, refused, write};
 
 /// A node that runs as root on a machine with a directory.
 fn up(site: &Site) -> Node {
@@ -37,4 +40,38 @@ fn admin(node: &Node, line: &str, script: &str) -> String {
 /// Everything that a command has printed, and its exit code.
 fn said(output: CommandOutput) -> String {
     output.to_string()
+}
+
+/// Creates a token in a file of its name.
+fn token(node: &Node, name: &str, flags: &str) -> String {
+    let text = admin(node, &format!("token create {name} {flags}"), "");
+    write(node, name, &text);
+    text
+}
+
+/// A command with the token in this file.
+fn with(node: &Node, token: &str, line: &str, script: &str) -> CommandOutput {
+    node.windlass(&[&["--token-file", token], &words(line, script)[..]].concat())
+}
+
+/// Applies a job with the token in this file.
+#[track_caller]
+fn apply_with(node: &Node, token: &str, text: &str) -> String {
+    write(node, "job.yaml", text);
+    let applied = with(node, token, "apply job.yaml", "");
+    assert!(applied.0.status.success(), "{applied}");
+    said(applied)
+}
+
+/// Why the only schedule of a job is paused.
+fn pause_of(node: &Node, job: &str) -> Option<String> {
+    let schedules = node.windlass(&["schedule", "ls", job, "--json"]).json();
+    schedules["schedules"][0]["paused"]["reason"].as_str().map(str::to_owned)
+}
+
+/// A job whose schedule has no tick while a test runs.
+fn nightly(name: &str) -> String {
+    format!(
+        "{{name: {name}, schedule: {{at: 2099-01-01 00:00}}, tasks: [{{script: echo $USER, cwd: /}}]}}"
+    )
 }

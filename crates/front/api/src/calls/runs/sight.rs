@@ -1,0 +1,94 @@
+//! The one check for a request that has found its run, and the one filter for lists.
+//!
+//! A caller who is not narrowed passes both without a lookup.
+
+use model::{Role, Sight};
+use node_services::Refused;
+use node_services::query::{self, Outline};
+use proto::api::{RunEnd, RunSummary};
+
+use crate::auth::caller::Caller;
+use crate::calls::Service;
+
+impl Service {
+    /// How much the caller sees of the run that `id` refers to, and the id to go on with.
+    pub(crate) async fn locate(
+        &self,
+        caller: &Caller,
+        id: &str,
+    ) -> Result<(Sight, String), Refused> {
+        if !caller.narrowing.hides_any() {
+            return Ok((Sight::Details, id.to_owned()));
+        }
+        match self.handle.runs().locate(&caller.observer(), id).await? {
+            (Sight::Nothing, _) => Err(caller.only_its_jobs()),
+            found => Ok(found),
+        }
+    }
+
+    /// The id to go on with, if the caller may read the output and the files of its run.
+    pub(crate) async fn locate_output(&self, caller: &Caller, id: &str) -> Result<String, Refused> {
+        caller.require_role(Role::Viewer, "read output and artifacts")?;
+        match self.locate(caller, id).await? {
+            (Sight::Use | Sight::Details, id) => Ok(id),
+            _ => Err(Refused::Forbidden(format!(
+                "the run is another owner's, and {} sees only the details of its own\nhint: ask an admin for `--details all`",
+                caller.who()
+            ))),
+        }
+    }
+
+    /// The id to go on with, if the caller may change its run.
+    pub(crate) async fn locate_own(
+        &self,
+        caller: &Caller,
+        id: &str,
+        what: &str,
+    ) -> Result<String, Refused> {
+        let (_, id) = self.locate(caller, id).await?;
+        if caller.may_change_all() {
+            return Ok(id);
+        }
+        // A name or `last` could mean another run a moment later.
+        let (job, id) = self.handle.runs().pinned(&id).await?;
+        caller.require_run_of(&job, what).map(|()| id)
+    }
+
+    /// The same for several.
+    pub(crate) async fn locate_all_own(
+        &self,
+        caller: &Caller,
+        ids: Vec<String>,
+        what: &str,
+    ) -> Result<Vec<String>, Refused> {
+        let mut found = Vec::new();
+        for id in crate::calls::checked_ids(ids)? {
+            found.push(self.locate_own(caller, &id, what).await?);
+        }
+        Ok(found)
+    }
+}
+
+impl Caller {
+    /// The runs of a list that it sees, as it sees them.
+    pub(crate) fn listed(&self, runs: Vec<RunSummary>) -> Vec<RunSummary> {
+        let observer = self.observer();
+        runs.into_iter().filter_map(|run| query::listed_run(&observer, run)).collect()
+    }
+
+    /// How much it sees of the elements of this owner in a list of several runs.
+    pub(crate) fn sight_of_owner(&self, owner: &str) -> Sight {
+        if self.narrowing.hides_any() && self.owner != owner {
+            Sight::Outline
+        } else {
+            Sight::Details
+        }
+    }
+
+    /// The end of a run as it sees it.
+    pub(crate) fn seen_end(&self, end: RunEnd) -> RunEnd {
+        let of = |run: &RunSummary| self.observer().of_run(&run.owner, &run.namespace, &run.name);
+        let sight = end.run.as_ref().map_or(Sight::Outline, of);
+        end.seen(sight)
+    }
+}
