@@ -17,11 +17,13 @@ const REDACTED: &[&str] = &[
 ];
 
 /// All files but those of the protocols between nodes and of `srun`.
-const FILES: [&str; 22] = [
+const FILES: [&str; 25] = [
     "windlass/job/v1/job.proto",
     "windlass/job/v1/definition.proto",
     "windlass/job/v1/pool.proto",
     "windlass/job/v1/quota.proto",
+    "windlass/job/v1/rule.proto",
+    "windlass/record/v1/access.proto",
     "windlass/record/v1/jobs.proto",
     "windlass/record/v1/pools.proto",
     "windlass/record/v1/record.proto",
@@ -32,6 +34,7 @@ const FILES: [&str; 22] = [
     "windlass/supervisor/v1/supervisor.proto",
     "windlass/v1/windlass.proto",
     "windlass/v1/jobs.proto",
+    "windlass/v1/access.proto",
     "windlass/v1/alerts.proto",
     "windlass/v1/files.proto",
     "windlass/v1/processors.proto",
@@ -44,7 +47,7 @@ const FILES: [&str; 22] = [
 
 /// Answers of the API that are also their JSON, with their names in the schemas. A field that is added to one of them
 /// is in REST and `--json` at once. An answer with a time or an empty text needs a type in `json` instead.
-const AS_JSON: [(&str, &str); 13] = [
+const AS_JSON: [(&str, &str); 14] = [
     ("HoldRunsResponse", "HeldRuns"),
     ("HeldRun", "HeldRun"),
     ("ReleaseRunsResponse", "ReleasedRuns"),
@@ -58,6 +61,7 @@ const AS_JSON: [(&str, &str); 13] = [
     ("OwnerShare", "OwnerShare"),
     ("ElementItem", "ElementItem"),
     ("Usual", "Usual"),
+    ("WhoAmIResponse", "WhoAmI"),
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -102,6 +106,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".windlass.record.v1.SnapshotItem.kind.alerts")
         .boxed(".windlass.record.v1.Command.kind.set_quota")
         .boxed(".windlass.record.v1.SnapshotItem.kind.sharing")
+        .boxed(".windlass.record.v1.Command.kind.change_access")
+        .boxed(".windlass.record.v1.SnapshotItem.kind.access")
         .boxed(".windlass.job.v1.Job.narrowing")
         .boxed(".windlass.record.v1.Token.narrowing")
         .boxed(".windlass.record.v1.Token.rotation")

@@ -37,6 +37,7 @@ impl Target {
             node: self.node.to_string(),
             ca: None,
             token_file: self.token_file.clone(),
+            socket_owner: None,
             stale: false,
             notify: |text| eprintln!("{text}"),
         }

@@ -1,10 +1,14 @@
 """Finds the node and the token as the command line does, and connects without giving the token away."""
 
+import contextlib
 import http.client
 import ipaddress
 import os
 import re
+import socket
 import ssl
+import struct
+import sys
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -62,18 +66,25 @@ class Target:
         self._ca = ca or settings.get("ca")
         token_file = token_file or settings.get("token-file")
         self._token = token or (_read_token(token_file) if token_file else os.environ.get("WINDLASS_TOKEN"))
+        self._socket_owner = settings.get("socket-owner")
 
-    def token(self, address: Address) -> str:
-        """The token for a node."""
+    def token(self, address: Address) -> str | None:
+        """The token for a node. Without one, only a node on this machine can be called."""
         if self._token:
             return self._token
-        if address.published(".token").exists():
-            return _read_token(address.published(".token"))
-        raise WindlassError(f"no token for the node at {address}; give `token_file=`, or set WINDLASS_TOKEN")
+        return _read_token(address.published(".token")) if address.published(".token").exists() else None
 
     def connect(self, address: Address, timeout: float) -> http.client.HTTPConnection:
         """Connects in plain text on this machine, and otherwise with TLS."""
         connection = http.client.HTTPConnection(address.host, address.port, timeout=timeout)
+        if not self.token(address) and sys.platform != "linux":
+            raise WindlassError(
+                f"no token for the node at {address}; give `token_file=`, or set WINDLASS_TOKEN"
+            )
+        if not self.token(address):
+            # It would connect again to the port.
+            connection.sock, connection.auto_open = self._at_socket(address, timeout), 0
+            return connection
         pinned = _certificates(address.published(".crt"))
         if not self._uses_tls(address, bool(pinned)):
             connection.connect()
@@ -93,6 +104,28 @@ class Target:
             raise ssl.SSLCertVerificationError("its certificate is not the one that the node has published")
         return connection
 
+    def _at_socket(self, address: Address, timeout: float) -> socket.socket:
+        """Connects to the node's Unix socket. Any user can take its name, so this checks who listens."""
+        problem = f"no token for the node at {address}"
+        hint = "ask an admin for one from `windlass token create`, and give `token_file=` or set WINDLASS_TOKEN"
+        with contextlib.ExitStack() as closing:
+            stream = closing.enter_context(socket.socket(socket.AF_UNIX))
+            stream.settimeout(timeout)
+            try:
+                stream.connect(f"\0windlass/{address}")
+            except OSError:
+                # Without a node there is no token either.
+                socket.create_connection((address.host, address.port), timeout).close()
+                raise WindlassError(f"{problem}; {hint}") from None
+            _, uid, _ = struct.unpack("iII", stream.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))
+            if uid not in (0, os.getuid()) and _user_name(uid) != self._socket_owner:
+                trust = "or set WINDLASS_SOCKET_OWNER if that user runs the node"
+                raise WindlassError(
+                    f"{problem}, and its socket belongs to `{_user_name(uid)}`; {hint}, {trust}"
+                )
+            closing.pop_all()
+            return stream
+
     def _uses_tls(self, address: Address, is_pinned: bool) -> bool:
         if address.scheme == "http" and not address.is_loopback():
             raise WindlassError(f"the token would be sent unencrypted to {address}; use `https://{address}`")
@@ -111,7 +144,7 @@ def _settings() -> dict[str, str]:
         # `node` may also be the section of a command.
         found |= {key: value for key, value in _read_settings(path).items() if not isinstance(value, dict)}
     settings = {}
-    for key in ("node", "ca", "token-file"):
+    for key in ("node", "ca", "token-file", "socket-owner"):
         if value := os.environ.get("WINDLASS_" + key.upper().replace("-", "_")) or found.get(key):
             settings[key] = str(value)
     return settings
@@ -127,6 +160,14 @@ def _read_settings(path: Path) -> dict[str, object]:
     if not isinstance(settings, dict):
         raise WindlassError(f"`{path}` is not a map of settings; `windlass config check` says more")
     return settings
+
+
+def _user_name(uid: int) -> str:
+    import pwd  # Not every system has it.
+
+    with contextlib.suppress(KeyError):
+        return pwd.getpwuid(uid).pw_name
+    return f"#{uid}"
 
 
 def _user_directory(variable: str, default: str) -> Path:

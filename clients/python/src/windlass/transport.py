@@ -114,7 +114,8 @@ class Transport:
             connection = closing.enter_context(contextlib.closing(self._connection(address)))
             if stream:
                 stream.watch(connection.sock)
-            headers = {"authorization": f"Bearer {self._target.token(address)}", **request.headers}
+            token = self._target.token(address)
+            headers = {**({"authorization": f"Bearer {token}"} if token else {}), **request.headers}
             # A node that refuses a body does not read the rest of it, but has answered.
             with contextlib.suppress(BrokenPipeError, ConnectionResetError):
                 connection.request(request.method, request.url(), request.body and request.body(), headers)
@@ -169,8 +170,7 @@ class Transport:
         for member in members:
             with contextlib.suppress(WindlassError):
                 address = Address.parse(member["api_address"] or "")
-                self._target.token(address)
-                nodes += [address] if str(address) != str(own) else []
+                nodes += [address] if self._target.token(address) and str(address) != str(own) else []
         self._nodes = nodes
 
 

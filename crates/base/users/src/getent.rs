@@ -37,6 +37,16 @@ pub(crate) fn find(key: &Key, with_names: bool) -> Result<User, Error> {
     found.ok_or(Error::Unknown)
 }
 
+/// Whether there surely is no group of this name. This may block for half a minute.
+pub fn lacks_group(name: &str) -> bool {
+    let getent = Getent { deadline: Instant::now() + TIMEOUT };
+    let is_it = |line: &str| line.split(':').next() == Some(name);
+    let is_in_files = files::read("/etc/group").lines().any(is_it);
+    !is_in_files
+        && getent.run(&["--", "group", name]).is_ok_and(|found| !is_it(&found))
+        && getent.probe().is_ok()
+}
+
 struct Getent {
     deadline: Instant,
 }

@@ -8,6 +8,7 @@ mod files;
 mod getent;
 
 pub use directory::{Directory, Lookup};
+pub use getent::lacks_group;
 
 /// The lowest id that `useradd` gives to a person, unless `/etc/login.defs` has another.
 const UID_MIN_DEFAULT: u32 = 1_000;

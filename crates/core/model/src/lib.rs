@@ -42,7 +42,9 @@ pub mod roles;
 pub mod instant;
 pub mod lease;
 pub mod lines;
+pub mod subject;
 pub mod text;
+
 mod time_basis;
 pub mod words;
 
@@ -83,6 +85,7 @@ pub use role::Role;
 pub use roles::Roles;
 pub use selector::{RunSelector, Selector};
 pub use state::TaskState;
+pub use subject::{Subject, SubjectKind};
 pub use tick::{TickOutcome, TickRecord, Trigger};
 pub use time_basis::TimeBasis;
 pub use usage::{Load, Oom, Usage};

@@ -32,6 +32,8 @@ pub struct Narrowing {
     pub is_only_jobs: bool,
     /// Whether they see only the outline of what others own.
     pub is_own_details: bool,
+    /// The id of the person, if these rights come from rules. They end when no rule admits her.
+    pub person: String,
 }
 
 shared_default!(Narrowing);
@@ -109,7 +111,12 @@ mod tests {
             (false, true, [Use, Details, Outline, Outline], [Details, Details, Use, Outline]),
             (true, false, [Use, Nothing, Nothing, Nothing], [Use, Nothing, Use, Nothing]),
         ] {
-            let narrowing = Narrowing { jobs: vec![listed.clone()], is_only_jobs, is_own_details };
+            let narrowing = Narrowing {
+                jobs: vec![listed.clone()],
+                is_only_jobs,
+                is_own_details,
+                ..Narrowing::default()
+            };
             let ann = Observer { owner: "ann".into(), narrowing };
             assert_eq!(
                 cases.map(|(owner, job)| ann.of_run(owner, job.namespace(), job.name())),

@@ -158,6 +158,14 @@ pub enum Refusal {
         /// The name.
         name: String,
     },
+    /// A new token would share what a person owns, and does not run as her.
+    #[error(
+        "`{owner}` is a person who has logged in, and the token would get her runs and secrets\nhint: if it is hers, add `--run-as {owner}`; if not, give it another `--owner`"
+    )]
+    OwnerIsPerson {
+        /// The owner of the token.
+        owner: String,
+    },
     /// The limit on tokens is reached.
     #[error(
         "there are {} tokens, as many as may be; revoke those that nobody uses",
@@ -323,7 +331,9 @@ pub enum Refusal {
         expected: u64,
     },
     /// The token that the job was applied with is no longer valid.
-    #[error("the token that `{job}` was applied with is no longer valid; apply the job again")]
+    #[error(
+        "the token or the rule that `{job}` was applied with is no longer valid; apply the job again"
+    )]
     AuthorRevoked {
         /// The job.
         job: JobId,

@@ -134,6 +134,9 @@ impl State {
             Some(Kind::SetQuota(set)) => sharing::set_quota(self, context, set),
             Some(Kind::AdvanceTime(advance)) => Ok(mark(context, advance.mark)),
             Some(Kind::CreateToken(create)) => command::token::create(self, context, create),
+            Some(Kind::ChangeAccess(change)) => {
+                crate::access::command::apply(self, context, change)
+            }
             Some(Kind::RotateToken(rotate)) => command::token::rotate(self, context, rotate),
             Some(Kind::RevokeToken(revoke)) => command::token::revoke(self, context, revoke),
             Some(Kind::CreateJoinToken(new)) => command::member::create_token(self, context, new),
@@ -200,7 +203,7 @@ fn level_of(kind: &Kind) -> u32 {
         Kind::PlaceGang(_) | Kind::Reserve(_) | Kind::Preempt(_) => level::SHARING,
         Kind::SetShares(set) if set.guesses.is_some() => level::GUESSES,
         Kind::SetShares(_) | Kind::SetQuota(_) => level::SHARING,
-        Kind::RotateToken(_) => level::NARROWING,
+        Kind::RotateToken(_) | Kind::ChangeAccess(_) => level::NARROWING,
         Kind::CreateToken(create)
             if create.token.as_ref().is_some_and(|token| token.narrowing.is_some()) =>
         {

@@ -38,6 +38,12 @@ model::named_enum! {
         RevokeToken = "revoke-token",
         /// A token has expired.
         ExpireToken = "expire-token",
+        /// A rule that admits people was set.
+        Allow = "allow",
+        /// A rule that keeps people out was set.
+        Deny = "deny",
+        /// The rules of a subject were removed.
+        RemoveRule = "remove-rule",
         /// A node was shut down.
         Down = "down",
         /// A node, or a new supervisor of one, was registered.

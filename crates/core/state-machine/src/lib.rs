@@ -8,6 +8,7 @@
 //! This crate must never read a clock, draw random numbers, validate jobs or choose nodes. Such
 //! rules may change between versions, and two versions would then disagree about the state.
 
+pub mod access;
 pub mod answer;
 mod apply;
 mod attempt_results;

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use model::{ClusterId, Items, JobId, JobSpec, NodeId, Parent, RunId, TaskPosition, TaskSpec};
 
+use crate::access::Access;
 use crate::answer::AppliedJob;
 use crate::jobs::{Alerts, JobVersion, Jobs, Webhooks};
 use crate::keys::{IdempotencyKeys, KeyHash};
@@ -49,6 +50,7 @@ pub struct State {
     pub(crate) nodes: OrdMap<NodeId, Arc<Node>>,
     pub(crate) keys: IdempotencyKeys,
     pub(crate) tokens: Tokens,
+    pub(crate) access: Access,
     pub(crate) members: Members,
     pub(crate) jobs: Jobs,
     pub(crate) webhooks: Webhooks,
@@ -223,9 +225,17 @@ impl State {
         &self.jobs
     }
 
-    /// Whether the token that a version was applied with is still valid.
+    /// Who gets in without a token.
+    pub fn access(&self) -> &Access {
+        &self.access
+    }
+
+    /// Whether the token that a version was applied with is still valid, or its author could still apply it.
     pub fn is_authorized(&self, version: &JobVersion) -> bool {
-        version.token.is_empty() || self.tokens.get(&version.token).is_some()
+        version.token.is_empty()
+            || self.tokens.get(&version.token).is_some()
+            || (self.access.rights_by_id(&version.token))
+                .is_some_and(|rights| rights.may_author(&version.definition().job))
     }
 
     /// The version that a job has once a definition with this digest is applied. The same

@@ -9,6 +9,7 @@
 //! Fields may be added, but none may be removed or change its meaning. Instants are RFC 3339 in
 //! UTC; what has not happened yet is `null`.
 
+mod access;
 mod alert;
 mod answer;
 mod audit;
@@ -69,6 +70,7 @@ mod verify;
 mod why;
 
 // These messages of the API are their own JSON; `build.rs` of `proto` lists them.
+pub use access::{Access, AccessRule, ChangeRule, ChangedRule};
 pub use proto::api::{
     ApproveResponse as Approved, GetAuthorityResponse as ClusterAuthority, HeldRun,
     HoldRunsResponse as HeldRuns, MoveElementsResponse as Moving, OwnerShare,

@@ -20,20 +20,29 @@ const AGE: &str = "windlass-age-ms";
 #[derive(Clone)]
 pub struct AuthorizedChannel {
     channel: Channel,
-    token: HeaderValue,
+    /// `None` at a socket.
+    token: Option<HeaderValue>,
     /// Set if stale responses are accepted; holds whether their age has been reported.
     stale: Option<Arc<AtomicBool>>,
     notify: Notify,
 }
 
 impl AuthorizedChannel {
-    pub(crate) fn new(channel: Channel, token: HeaderValue, target: &Target) -> AuthorizedChannel {
+    pub(crate) fn new(
+        channel: Channel,
+        token: Option<HeaderValue>,
+        target: &Target,
+    ) -> AuthorizedChannel {
         AuthorizedChannel {
             channel,
             token,
             stale: target.stale.then(Arc::default),
             notify: target.notify,
         }
+    }
+
+    pub(crate) fn has_token(&self) -> bool {
+        self.token.is_some()
     }
 }
 
@@ -47,7 +56,7 @@ impl Service<Request<Body>> for AuthorizedChannel {
     }
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
-        request.headers_mut().insert(AUTHORIZATION, self.token.clone());
+        request.headers_mut().extend(self.token.clone().map(|token| (AUTHORIZATION, token)));
         let (stale, notify) = (self.stale.clone(), self.notify);
         if stale.is_some() {
             request.headers_mut().insert(STALE, HeaderValue::from_static("true"));

@@ -9,6 +9,7 @@ pub mod failure;
 mod other_nodes;
 pub mod pin;
 pub mod retry;
+pub mod socket;
 mod target;
 pub mod token;
 mod transport;
@@ -22,6 +23,7 @@ use model::job::Fault;
 use model::selector::{RunSelector, Selector};
 use model::{Missing, RunId, level};
 use proto::api::GetRunRequest;
+use proto::api::access_client::AccessClient;
 use proto::api::exec_client::ExecClient;
 use proto::api::files_client::FilesClient;
 use proto::api::jobs_client::JobsClient;
@@ -68,40 +70,56 @@ pub struct Client {
 impl Client {
     /// Connects eagerly, so that an unreachable node is reported at once.
     pub async fn connect(target: &Target) -> Result<Client, Failure> {
-        Client::connect_with(target, target.token(), OtherNodes::default()).await
+        Client::connect_with(target, target.find_token(), OtherNodes::default()).await
     }
 
     /// The same with a token that the target does not name, for calls to this node alone.
     pub async fn connect_as(target: &Target, token: String) -> Result<Client, Failure> {
-        Client::connect_with(target, Ok(token), OtherNodes::default()).await
+        Client::connect_with(target, Ok(Some(token)), OtherNodes::default()).await
     }
 
     async fn connect_with(
         target: &Target,
-        token: Result<String, Failure>,
+        token: Result<Option<String>, Failure>,
         other_nodes: OtherNodes,
     ) -> Result<Client, Failure> {
         let address = Address::parse(&target.node)?;
         let transport = Transport::for_address(&address, target)?;
         let (addr, scheme) = (address.text, transport.scheme());
-        let endpoint = Endpoint::from_shared(format!("{scheme}://{addr}"))
-            .map_err(|error| {
-                Failure::usage(format!("`{}` is not an address: {error}", target.node))
-            })?
-            .connect_timeout(CONNECT_TIMEOUT)
-            .http2_keep_alive_interval(transport::PING_INTERVAL)
-            .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
-            .keep_alive_while_idle(true);
-        // Report a missing token only after connecting: without a node there is no token either.
-        let watch = WatchedNode::new(&addr, other_nodes.clone(), target.notify);
-        let connector = Connector { addr: addr.clone(), transport, watch };
-        let channel = endpoint.connect_with_connector(connector).await;
-        let channel = channel.map_err(|error| unreachable(&addr, target.ca.as_deref(), &error))?;
-        let bearer = format!("Bearer {}", token?);
-        let bearer = HeaderValue::try_from(bearer).map_err(|_| {
-            Failure::new("the token contains characters that cannot be sent")
-                .hint("copy it from the file `token` in the node's data directory")
-        })?;
+        let connect = async |transport: Transport| {
+            let endpoint = endpoint(transport.scheme(), &addr, target)?;
+            let watch = WatchedNode::new(&addr, other_nodes.clone(), target.notify);
+            Ok::<_, Failure>(
+                endpoint
+                    .connect_with_connector(Connector { addr: addr.clone(), transport, watch })
+                    .await,
+            )
+        };
+        let at_socket = match token {
+            Ok(None) => {
+                Some(connect(Transport::Socket { owner: target.socket_owner.clone() }).await?)
+            }
+            _ => None,
+        };
+        let refusal = at_socket
+            .as_ref()
+            .and_then(|tried| transport::connection_error(tried.as_ref().err()?, &addr, None));
+        let (channel, bearer) = match (at_socket, refusal) {
+            (_, Some(refusal)) => return Err(refusal),
+            (Some(Ok(channel)), _) => (channel, None),
+            _ => {
+                // Report a missing token only after connecting: without a node there is no token either.
+                let channel = connect(transport)
+                    .await?
+                    .map_err(|error| unreachable(&addr, target.ca.as_deref(), &error))?;
+                let bearer = format!("Bearer {}", token?.ok_or_else(|| target.no_token())?);
+                let bearer = HeaderValue::try_from(bearer).map_err(|_| {
+                    Failure::new("the token contains characters that cannot be sent")
+                        .hint("copy it again, as one line")
+                })?;
+                (channel, Some(bearer))
+            }
+        };
         let channel = AuthorizedChannel::new(channel, bearer, target);
         let rpc =
             WindlassClient::new(channel.clone()).max_decoding_message_size(RESPONSE_BYTES_MAX);
@@ -124,6 +142,11 @@ impl Client {
     /// The call for commands inside of tasks.
     pub fn exec(&self) -> ExecClient<AuthorizedChannel> {
         ExecClient::new(self.channel.clone())
+    }
+
+    /// The calls for the rules for access, and `whoami`.
+    pub fn access(&self) -> AccessClient<AuthorizedChannel> {
+        AccessClient::new(self.channel.clone())
     }
 
     /// The call for tickets of the dashboard.
@@ -174,7 +197,7 @@ impl Client {
         for addr in self.other_nodes.except(&self.addr) {
             let target = Target { node: addr, ..(*self.target).clone() };
             let Ok(other) =
-                Client::connect_with(&target, target.token(), self.other_nodes.clone()).await
+                Client::connect_with(&target, target.find_token(), self.other_nodes.clone()).await
             else {
                 continue;
             };
@@ -224,11 +247,14 @@ impl Client {
             return unreachable(&self.addr, self.target.ca.as_deref(), status);
         }
         match status.code() {
+            Code::Unauthenticated if !self.channel.has_token() => {
+                Failure::new(format!("cannot {what}: an admin has changed your rights")).hint("`windlass whoami` shows what you may do now")
+            }
             Code::Unauthenticated => Failure::new(format!(
                 "cannot {what}: the node at {} does not accept the token: it is unknown there, expired or revoked",
                 self.addr
             ))
-            .hint("use the node's own with `--token-file DATA_DIR/token`, or ask an admin for a new one"),
+            .hint("ask an admin for a new one from `windlass token create`"),
             Code::Unimplemented => Failure::new(format!(
                 "cannot {what}: the node at {} does not support this call",
                 self.addr
@@ -241,6 +267,16 @@ impl Client {
             },
         }
     }
+}
+
+fn endpoint(scheme: &str, addr: &str, target: &Target) -> Result<Endpoint, Failure> {
+    let endpoint = Endpoint::from_shared(format!("{scheme}://{addr}"))
+        .map_err(|error| Failure::usage(format!("`{}` is not an address: {error}", target.node)))?;
+    Ok(endpoint
+        .connect_timeout(CONNECT_TIMEOUT)
+        .http2_keep_alive_interval(transport::PING_INTERVAL)
+        .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
+        .keep_alive_while_idle(true))
 }
 
 /// The fields that a node has refused, from the details of its status.

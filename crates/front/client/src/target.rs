@@ -18,6 +18,8 @@ pub struct Target {
     pub ca: Option<PathBuf>,
     /// The file with the token, in place of `WINDLASS_TOKEN` and the one that a local node has published.
     pub token_file: Option<PathBuf>,
+    /// The user besides root and the caller who may own the node's socket.
+    pub socket_owner: Option<String>,
     /// Whether the node may answer from its own state without asking the leader.
     pub stale: bool,
     /// Where notes for the user go.
@@ -25,21 +27,31 @@ pub struct Target {
 }
 
 impl Target {
-    /// The token for the node: from the file, from the environment, or as published by a local node.
+    /// The token for the node.
     pub fn token(&self) -> Result<String, Failure> {
+        self.find_token()?.ok_or_else(|| self.no_token())
+    }
+
+    /// The token from the file, from the environment, or as published by a local node.
+    pub(crate) fn find_token(&self) -> Result<Option<String>, Failure> {
         if let Some(path) = &self.token_file {
-            return token::read(path);
+            return token::read(path).map(Some);
         }
         match std::env::var("WINDLASS_TOKEN") {
-            Ok(token) if !token.is_empty() => return Ok(token),
+            Ok(token) if !token.is_empty() => return Ok(Some(token)),
             _ => {}
         }
         let addr = Address::parse(&self.node)?.text;
-        match token::published_path(&addr) {
-            Some(path) if path.exists() => token::read(&path),
-            _ => Err(Failure::new(format!("no token for the node at {addr}")).hint(
-                "another user may have started it: give `--token-file DATA_DIR/token` or WINDLASS_TOKEN",
-            )),
-        }
+        token::published_path(&addr)
+            .filter(|path| path.exists())
+            .map(|path| token::read(&path))
+            .transpose()
+    }
+
+    pub(crate) fn no_token(&self) -> Failure {
+        let addr =
+            Address::parse(&self.node).map_or_else(|_| self.node.clone(), |address| address.text);
+        Failure::new(format!("no token for the node at {addr}"))
+            .hint("ask an admin for one from `windlass token create`, and give it in WINDLASS_TOKEN or with `--token-file`")
     }
 }

@@ -4,6 +4,7 @@
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
+use std::os::unix::net::UnixListener;
 use std::path::Path;
 
 use client::failure::{Failure, chain};
@@ -22,6 +23,7 @@ pub(crate) struct ApiListener {
     listener: TcpListener,
     pub(crate) addr: SocketAddr,
     mode: TlsMode,
+    sockets: Vec<UnixListener>,
     /// Published at once if the node has served before.
     published_tokens: Vec<PublishedToken>,
 }
@@ -56,7 +58,8 @@ impl ApiListener {
         // Publish the token early, so that clients calling during the start wait instead of lacking a token.
         let token = client::token::read(&data_dir.join("token")).ok();
         let published_tokens = token.map_or_else(Vec::new, |token| publish(&local(addr), &token));
-        Ok(ApiListener { listener, addr, mode, published_tokens })
+        let sockets = local(addr).iter().filter_map(|addr| bind_socket(addr)).collect();
+        Ok(ApiListener { listener, addr, mode, sockets, published_tokens })
     }
 
     /// How tasks on this machine reach the API.
@@ -118,12 +121,16 @@ impl ApiServer {
         let stopped = async {
             let _ = stopped.await;
         };
-        let ApiListener { listener, addr, mode, mut published_tokens } = api_listener;
+        let ApiListener { listener, addr, mode, sockets, mut published_tokens } = api_listener;
         let local = local(addr);
         let tls = Tls::begin(mode, addr.ip(), advertised, node.authority(), &local)?;
         let certificate = tls.as_ref().map(|tls| tls.certificate.clone());
-        let config =
-            api::ServerConfig { token: api::TokenCheck::new(&token), certificate, redirects };
+        let config = api::ServerConfig {
+            token: api::TokenCheck::new(&token),
+            certificate,
+            redirects,
+            sockets,
+        };
         let task = match node.part() {
             NodeHandle::Control(handle) => {
                 tokio::spawn(api::serve(listener, handle, config, Box::pin(stopped)))
@@ -156,6 +163,15 @@ impl ApiServer {
             let _ = (&mut self.task).await;
         }
     }
+}
+
+/// Any user can take the name first. Clients notice that, and the node serves its port all the same.
+fn bind_socket(addr: &str) -> Option<UnixListener> {
+    let bound = client::socket::address(addr).and_then(|name| UnixListener::bind_addr(&name));
+    let warn = |error: &io::Error| {
+        tracing::warn!(target: LOG_TARGET, %error, "cannot listen at the socket @windlass/{addr}, so users of this machine need tokens; `ss -xlp` shows who has it");
+    };
+    bound.inspect_err(warn).ok()
 }
 
 /// Publishes the token for clients calling these addresses. A service may have no home directory; its clients then have

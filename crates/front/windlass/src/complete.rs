@@ -238,12 +238,15 @@ fn target() -> Option<Target> {
 fn target_flags(words: &[String]) -> Vec<String> {
     let mut found = vec!["windlass".to_owned()];
     for pair in words.windows(2) {
-        if matches!(pair[0].as_str(), "-N" | "--node" | "--token-file" | "--ca") {
+        if matches!(pair[0].as_str(), "-N" | "--node" | "--token-file" | "--ca" | "--socket-owner")
+        {
             found.extend_from_slice(pair);
         }
     }
     let joined = |word: &&String| {
-        ["--node=", "--token-file=", "--ca="].iter().any(|flag| word.starts_with(flag))
+        ["--node=", "--token-file=", "--ca=", "--socket-owner="]
+            .iter()
+            .any(|flag| word.starts_with(flag))
     };
     found.extend(words.iter().filter(joined).cloned());
     found

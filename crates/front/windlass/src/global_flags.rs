@@ -25,6 +25,11 @@ pub(crate) struct GlobalFlags {
     /// Default: the token in WINDLASS_TOKEN, or else the one that `up` has saved.
     #[arg(long, value_name = "FILE", global = true)]
     token_file: Option<PathBuf>,
+    /// Trust the socket of a node that runs as USER
+    ///
+    /// Without a token, a command calls a node of this machine at its socket, if root or you own that.
+    #[arg(long, value_name = "USER", global = true, hide_short_help = true)]
+    socket_owner: Option<String>,
     /// Read settings from FILE, and from no other file
     ///
     /// Default: the file in WINDLASS_CONFIG, or else those listed in `windlass help config`.
@@ -47,6 +52,7 @@ impl GlobalFlags {
             node: self.node.clone(),
             ca: self.ca.clone(),
             token_file: self.token_file.clone(),
+            socket_owner: self.socket_owner.clone(),
             stale: self.stale,
             notify: |text| out::note(text),
         }

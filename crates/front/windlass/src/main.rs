@@ -29,10 +29,11 @@ use clap::error::ErrorKind;
 
 use cli::{Cli, Command};
 use commands::{
-    alert, apply, approve, artifact, audit, cancel, cluster, completions, config, down, events,
-    exec, graph, help, history, hold, import, job, join, lock, logs, man, move_elements, node,
-    plan, pool, priority, ps, purge, quota, release, requeue, rerun, results, rsh, run, schedule,
-    secret, share, signal, simulate, status, tasks, token, top, ui, up, usage, version, wait, why,
+    access, alert, apply, approve, artifact, audit, cancel, cluster, completions, config, down,
+    events, exec, graph, help, history, hold, import, job, join, lock, logs, man, move_elements,
+    node, plan, pool, priority, ps, purge, quota, release, requeue, rerun, results, rsh, run,
+    schedule, secret, share, signal, simulate, status, tasks, token, top, ui, up, usage, version,
+    wait, whoami, why,
 };
 use failure::{Failure, for_task_command};
 
@@ -143,6 +144,8 @@ fn execute(line: Cli) -> Result<u8, Failure> {
         Command::Pool(args) => client(pool::execute(args, target)),
         Command::Cluster(args) => client(cluster::execute(args, target)),
         Command::Audit(args) => client(audit::execute(args, target)),
+        Command::Whoami(args) => client(whoami::execute(args, target)),
+        Command::Access(args) => client(access::execute(args, target)),
         Command::Token(args) => client(token::execute(args, target)),
         Command::Slurm(args) => commands::slurm::execute(&args),
         Command::Completions(args) => completions::execute(&args),

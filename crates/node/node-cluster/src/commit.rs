@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use model::job::limits::{NAME_BYTES_MAX, REASON_BYTES_MAX};
 use model::{Cause, Missing, Refused};
+use node_base::traces;
 use proto::peer::{request, response};
 use proto::record::command::Kind;
 use proto::record::{self, Command};
@@ -23,7 +24,6 @@ use super::required_level;
 use crate::control_input::Input;
 use crate::leader::{AskError, LEADER_TIMEOUT, LeaderClient, LeaderLocation};
 use crate::wire;
-use node_base::traces;
 
 /// When to retry if too many requests are pending: they complete within moments.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -233,7 +233,7 @@ fn is_idempotent(command: &Kind) -> bool {
         Kind::SubmitJob(submit) => !submit.idempotency_key.is_empty(),
         Kind::SetMember(_) | Kind::AdmitNode(_) | Kind::Cancel(_) => true,
         Kind::DrainNode(_) | Kind::ResumeNode(_) | Kind::AddProcessor(_) => true,
-        Kind::Approve(_) | Kind::StageTasks(_) => true,
+        Kind::Approve(_) | Kind::StageTasks(_) | Kind::ChangeAccess(_) => true,
         Kind::SetPool(_) | Kind::SetShares(_) | Kind::SetQuota(_) => true,
         Kind::HoldRun(_) | Kind::ReleaseRun(_) | Kind::SetPriority(_) => true,
         Kind::ApplyJobs(apply) => apply.jobs.iter().all(|job| job.if_version.is_none()),
@@ -261,6 +261,7 @@ fn refused(refusal: Refusal) -> Refused {
         Refusal::UnknownSecret { .. } => Refused::NotFound(Missing::Secret, refusal.to_string()),
         Refusal::UnknownPool { .. } => Refused::NotFound(Missing::Pool, refusal.to_string()),
         Refusal::OtherOwner { .. }
+        | Refusal::OwnerIsPerson { .. }
         | Refusal::Pool { .. }
         | Refusal::Quota(_)
         | Refusal::OtherVersion { .. }

@@ -5,8 +5,20 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use model::{Cause, Refused, RunId};
+use node_base::info::Info;
+use node_base::metrics::Metrics;
+use node_base::stopping::StopReason;
+use node_base::traces::SpanRef;
+use node_cluster::api_proxy::ApiHandler;
+use node_cluster::commit::Committer;
+use node_cluster::peers::admit::Joins;
+use node_cluster::peers::status::Cluster;
+use node_cluster::read::StateReader;
+use node_cluster::repair::Repair;
+use node_cluster::verify::Verifier;
 use proto::record::RequestSource;
 
+use crate::access::Access;
 use crate::activity::Activity;
 use crate::alerts::Alerts;
 use crate::awaited::Awaited;
@@ -30,17 +42,6 @@ use crate::snapshots::Snapshots;
 use crate::submit::{Admission, Submissions};
 use crate::tokens::Tokens;
 use crate::uploads::Uploads;
-use node_base::info::Info;
-use node_base::metrics::Metrics;
-use node_base::stopping::StopReason;
-use node_base::traces::SpanRef;
-use node_cluster::api_proxy::ApiHandler;
-use node_cluster::commit::Committer;
-use node_cluster::peers::admit::Joins;
-use node_cluster::peers::status::Cluster;
-use node_cluster::read::StateReader;
-use node_cluster::repair::Repair;
-use node_cluster::verify::Verifier;
 
 /// How long shutdown waits for its audit entry to be committed.
 const AUDIT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -146,6 +147,12 @@ impl Handle {
     /// Lists and tests alerts, and changes their settings.
     pub fn alerts(&self) -> Alerts<'_> {
         Alerts { state: &self.state, committer: &self.committer }
+    }
+
+    /// Changes the rules for access, and admits people.
+    pub fn access(&self) -> Access<'_> {
+        let (directory, node) = (&self.parts.directory, self.info.node);
+        Access { state: &self.state, committer: &self.committer, directory, node }
     }
 
     /// Sets and lists locks.

@@ -9,6 +9,7 @@
     reason = "`node` wires the parts field by field; their types say what they are"
 )]
 
+pub mod access;
 pub mod activity;
 pub mod alerts;
 mod awaited;

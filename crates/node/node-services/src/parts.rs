@@ -5,12 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use journal::Group;
-use output_reader::OutputSources;
-use query::events::Ring;
-use query::{HistoryReader, View, Watchers};
-use tokio::sync::{mpsc, watch};
-
-use crate::token_uses::TokenUses;
 use node_base::disk::Disk;
 use node_base::history_writer::HistoryWriter;
 use node_base::metrics::Metrics;
@@ -23,6 +17,12 @@ use node_cluster::health::HealthReport;
 use node_cluster::identity::NodeIdentity;
 use node_cluster::leader::LeaderClient;
 use node_cluster::peers::service::PeerService;
+use output_reader::OutputSources;
+use query::events::Ring;
+use query::{HistoryReader, View, Watchers};
+use tokio::sync::{mpsc, watch};
+
+use crate::token_uses::TokenUses;
 
 /// The parts of a control node.
 pub struct Parts {
@@ -42,6 +42,8 @@ pub struct Parts {
     pub metrics: Arc<Metrics>,
     pub traces: Option<Arc<Traces>>,
     pub token_uses: TokenUses,
+    /// The users of this machine, with the names of their groups.
+    pub directory: users::Directory,
     /// The number of attempts that run on this node, as counted by the worker part.
     pub running: Arc<AtomicU64>,
     /// Set to `true` once, to shut the node down.

@@ -240,12 +240,17 @@ impl Tokens<'_> {
     pub fn authenticate_task(&self, text: &[u8]) -> Option<TaskCaller> {
         let (caller, issued) = task_token::read(self.secrets, text)?;
         let is_issued = constant_time_eq(&Sha256::digest(text), &Sha256::digest(issued));
-        (is_issued && self.is_current(caller.parent)).then_some(caller)
+        (is_issued && self.is_current(caller.parent, &caller.narrowing)).then_some(caller)
     }
 
-    /// Whether the token of this attempt is still valid.
-    pub fn is_current(&self, parent: model::Parent) -> bool {
-        task_token::is_current(&self.state.applied_view().state, parent)
+    /// Whether the token of this attempt is still valid. That of a person's task ends with her admission.
+    pub fn is_current(&self, parent: model::Parent, Narrowing { person, .. }: &Narrowing) -> bool {
+        let state = &self.state.applied_view().state;
+        let may_submit = |rights: crate::access::Rights| {
+            rights.role >= Role::Submitter || !rights.narrowing.jobs.is_empty()
+        };
+        task_token::is_current(state, parent)
+            && (person.is_empty() || state.access().rights_by_id(person).is_some_and(may_submit))
     }
 
     fn status(&self, token: &Token) -> api::Token {
@@ -281,22 +286,30 @@ fn scheduled_jobs(state: &State) -> BTreeMap<&str, Vec<String>> {
     all
 }
 
+const LETTERS: &str = "letters from a to z and A to Z, digits, `-`, `_`, `.` and `@`";
+
+fn fits(name: &str) -> bool {
+    name.len() <= NAME_BYTES_MAX
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || "-_.@".contains(c))
+}
+
 fn check(new: &NewToken, because: &Cause) -> Result<(), Refused> {
-    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.@".contains(c);
-    let fits = |text: &str| text.len() <= NAME_BYTES_MAX && text.chars().all(is_allowed);
-    let letters = "letters from a to z and A to Z, digits, `-`, `_`, `.` and `@`";
-    let fault = |what: String| Err(Refused::Invalid(what));
     if new.name.is_empty() || !fits(&new.name) {
-        return fault(format!("name: takes 1 to {NAME_BYTES_MAX} {letters}"));
+        return Err(Refused::Invalid(format!("name: takes 1 to {NAME_BYTES_MAX} {LETTERS}")));
     }
-    if !fits(&new.owner) {
-        return fault(format!("owner: takes at most {NAME_BYTES_MAX} {letters}"));
-    }
-    if new.run_as.len() > RUN_AS_MAX || new.run_as.iter().any(|user| user.is_empty() || !fits(user))
-    {
-        return fault(format!("run_as: takes at most {RUN_AS_MAX} names of users"));
-    }
+    check_names(&new.owner, &new.run_as)?;
     check_lengths(because)
+}
+
+/// Checks the owner and the users of a token or a rule.
+pub fn check_names(owner: &str, run_as: &[String]) -> Result<(), Refused> {
+    if !fits(owner) {
+        return Err(Refused::Invalid(format!("owner: takes at most {NAME_BYTES_MAX} {LETTERS}")));
+    }
+    if run_as.len() > RUN_AS_MAX || run_as.iter().any(|user| user.is_empty() || !fits(user)) {
+        return Err(Refused::Invalid(format!("run_as: takes at most {RUN_AS_MAX} names of users")));
+    }
+    Ok(())
 }
 
 fn id_of(text: &[u8]) -> Option<&str> {

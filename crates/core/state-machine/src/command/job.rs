@@ -48,7 +48,14 @@ pub(crate) fn apply(
     }
     // The token was valid when the request arrived, but may have been revoked or expired since.
     let token = apply.from.as_ref().map_or("", |from| &from.token);
-    if !token.is_empty() && state.tokens.get(token).is_none() {
+    if state.access.person(token).is_some() {
+        scheduling::follow_rights(
+            state,
+            context,
+            Some(token),
+            &apply.because.clone().unwrap_or_default().into(),
+        );
+    } else if !token.is_empty() && state.tokens.get(token).is_none() {
         let why = "the token that the job was applied with is no longer valid";
         scheduling::pause_unauthorized(state, context, token, why);
     }

@@ -68,7 +68,7 @@ pub struct JobVersion {
     pub applied_ms: u64,
     /// Who applied it, and why.
     pub because: Arc<Cause>,
-    /// The id of the author's token; empty for that of a data directory.
+    /// The id of the author's token, or her own if a rule has admitted her; empty for the token of a data directory.
     pub token: Box<str>,
     /// Whether the author could change all jobs.
     pub is_operator: bool,

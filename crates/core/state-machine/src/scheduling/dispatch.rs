@@ -145,14 +145,18 @@ impl Outgoing<'_> {
             return Ok(());
         }
         let (token, author) = (state.tokens.get(&self.author.token), "the author of the alert");
-        let is_allowed = token.is_some_and(|token| token.allows_user(&job.run_as));
+        let rights = state.access.rights_by_id(&self.author.token);
+        let is_allowed = token.is_some_and(|token| token.allows_user(&job.run_as))
+            || rights.as_ref().is_some_and(|rights| rights.may_run_as(&job.run_as));
         if job.run_as != self.job.run_as && !is_allowed {
             return Err(match job.run_as.as_str() {
                 "" => format!("{author} may not start `{id}` as the node's own user"),
                 user => format!("{author} may not start `{id}` as `{user}`"),
             });
         }
-        let may_use_all = self.author.is_operator && token.is_some();
+        let may_use_all = self.author.is_operator
+            && (token.is_some()
+                || rights.is_some_and(|rights| rights.role >= model::Role::Operator));
         match job.used_secrets().find(|secret| !may_use_all && secret.owner != self.author.owner) {
             Some(SecretRef { name, .. }) => {
                 Err(format!("{author} may not start `{id}` with the secret `{name}`"))

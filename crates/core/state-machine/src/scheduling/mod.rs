@@ -34,7 +34,7 @@ use crate::runs::Runs;
 use crate::state::State;
 
 pub(crate) use dispatch::enqueue;
-pub(crate) use results::{mark_restored, pause_unauthorized, settle};
+pub(crate) use results::{follow_rights, mark_restored, pause_unauthorized, settle};
 
 /// Changes one schedule.
 pub(crate) struct Scheduler<'a> {
@@ -205,7 +205,7 @@ fn with_authors_rights(
     source: Source,
 ) -> Result<JobSpec, String> {
     if !state.is_authorized(version) {
-        return Err("the token of the job's author is no longer valid".to_owned());
+        return Err("the token or the rule of the job's author is no longer valid".to_owned());
     }
     if state.runs.len() >= Runs::MAX || state.runs.bytes() >= Runs::BYTES_MAX {
         return Err("the cluster has as many unfinished runs as it can hold".to_owned());

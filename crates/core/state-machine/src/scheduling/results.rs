@@ -63,12 +63,57 @@ pub(crate) fn pause_unauthorized(state: &mut State, context: &mut Context, token
     let jobs: Vec<(JobId, Arc<RegisteredJob>)> =
         of_token.map(|(id, job)| (id.clone(), job.clone())).collect();
     let reason = format!("{why}; apply the job again with a valid one");
-    for (id, job) in jobs {
-        // One that a person has paused stays so when the job is applied again.
-        for position in (0..job.schedules.len()).filter(|at| job.schedules[*at].paused.is_none()) {
-            let because = Cause::new(Actor::TokenRevoked, reason.clone());
-            Scheduler::with(state, context, &id, position, |scheduler| scheduler.pause(because));
+    jobs.iter().for_each(|(id, job)| pause_all(state, context, (id, job), &reason));
+}
+
+/// Pauses the schedules whose author, a person, has lost the rights for them, and resumes those whose author has them
+/// again. With an id it looks only at those of one person.
+pub(crate) fn follow_rights(
+    state: &mut State,
+    context: &mut Context,
+    only: Option<&str>,
+    because: &Cause,
+) {
+    for (id, job) in state.jobs.clone().iter().filter(|(_, job)| !job.schedules.is_empty()) {
+        let author = &*job.current().token;
+        let Some(person) =
+            state.access.person(author).filter(|_| only.is_none_or(|only| only == author))
+        else {
+            continue;
+        };
+        if state.is_authorized(job.current()) {
+            let is_waiting = |at: &usize| {
+                job.schedules[*at].paused.as_ref().is_some_and(|pause| pause.is_for_token())
+            };
+            for position in (0..job.schedules.len()).filter(is_waiting) {
+                Scheduler::with(state, context, id, position, |scheduler| {
+                    scheduler.resume(because)
+                });
+            }
+            continue;
         }
+        let why = state
+            .access
+            .rights(person)
+            .map_or_else(|why| why.to_string(), |_| "no longer has the rights for it".to_owned());
+        let reason = format!(
+            "`{}`, who has applied the job, {why}; it goes on when that changes, or when somebody else applies it",
+            crate::access::actor(person)
+        );
+        pause_all(state, context, (id, job), &reason);
+    }
+}
+
+/// One that a person has paused stays so when the job is applied again.
+fn pause_all(
+    state: &mut State,
+    context: &mut Context,
+    (id, job): (&JobId, &RegisteredJob),
+    reason: &str,
+) {
+    for position in (0..job.schedules.len()).filter(|at| job.schedules[*at].paused.is_none()) {
+        let because = Cause::new(Actor::TokenRevoked, reason);
+        Scheduler::with(state, context, id, position, |scheduler| scheduler.pause(because));
     }
 }
 

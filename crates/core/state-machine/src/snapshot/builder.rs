@@ -59,6 +59,7 @@ impl StateBuilder {
             Kind::Key(key) => self.key(key),
             Kind::Timer(timer) => self.timer(timer),
             Kind::Token(token) => self.token(&token),
+            Kind::Access(item) => crate::access::snapshot::add(&mut self.state.access, *item),
             Kind::Member(member) => self.member(&member),
             Kind::JoinToken(token) => self.join_token(&token),
             Kind::RevokedNode(revoked) => self.revoked(&revoked),

@@ -52,6 +52,7 @@ pub fn encode_with_unsuccessful<'a>(
             })
         }))
         .chain(state.tokens.iter().map(|token| Kind::Token(self::token(token))))
+        .chain(crate::access::snapshot::items(&state.access))
         .chain(members(state))
         .chain(jobs::items(state))
         .chain(crate::pools::snapshot::items(&state.pools))

@@ -5,11 +5,14 @@
 //! counts only with the data directory's token: its holder is a user of this machine, who says
 //! which one.
 
+use std::sync::Arc;
+
 use http::Extensions;
 use model::job::limits::{NAME_BYTES_MAX, REASON_BYTES_MAX};
 use model::{Actor, Cause, JobSpec, Narrowing, Observer, Parent, Role};
 use node_services::traces::SpanRef;
 use node_services::{Handle, Refused, TaskCaller, TokenText};
+use proto::record::Person;
 
 use super::credential::Credential;
 
@@ -17,7 +20,7 @@ use super::credential::Credential;
 const LOG_TARGET: &str = "api::caller";
 
 /// The caller of a request.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Caller {
     /// The token's name, for messages.
     pub name: String,
@@ -50,6 +53,8 @@ pub struct Caller {
     pub credential: Credential,
     /// What it may not do although its role allows it.
     pub narrowing: Narrowing,
+    /// Who it is, if a rule has admitted her. `token` is then her id, and `name` her name as an author.
+    pub person: Option<Arc<Person>>,
 }
 
 /// The login of a browser.
@@ -133,13 +138,21 @@ impl Caller {
             Credential::DataDirectory => self.name.clone(),
             Credential::Token(_) => format!("the token `{}`", self.name),
             Credential::Task => format!("a task of `{}`", self.name),
+            Credential::User { .. } => format!("`{}`", self.name),
         }
+    }
+
+    /// What gives the caller its rights, in a message.
+    fn rights_name(&self) -> String {
+        let what = if self.person.is_some() { "the rule for" } else { "the token" };
+        format!("{what} `{}`", self.name)
     }
 
     /// The narrowing that a job gets which this caller submits or changes with its own rights.
     pub(crate) fn narrow(&self, job: &mut JobSpec) {
         let is_own_details = self.narrowing.is_own_details || job.narrowing.is_own_details;
-        job.narrowing = Narrowing { is_own_details, ..Narrowing::default() }.into();
+        let person = self.narrowing.person.clone();
+        job.narrowing = Narrowing { is_own_details, person, ..Narrowing::default() }.into();
     }
 
     /// Denies callers that are neither submitters nor tasks.
@@ -187,6 +200,17 @@ impl Caller {
         }
         let Caller { name, role: has, address, .. } = self;
         tracing::warn!(target: LOG_TARGET, token = name, role = %has, address, needed = %role, what, "a call was refused for its role");
+        if self.person.is_some() {
+            let how = match self.credential {
+                Credential::User { .. } if role > Role::Submitter => {
+                    "a token from `windlass token create`, since a Unix user is at most a submitter"
+                }
+                _ => "that role, which `windlass access allow` gives",
+            };
+            return Err(Refused::Forbidden(format!(
+                "`{name}` has the role {has}, to {what} takes the role {role}\nhint: ask an admin for {how}"
+            )));
+        }
         Err(Refused::Forbidden(format!(
             "the token `{name}` is a {has}'s, to {what} takes the role {role}\nhint: ask an admin of the cluster for a token with it"
         )))
@@ -224,7 +248,7 @@ impl Caller {
     /// The author recorded for a change: `user:NAME` of this machine, or `token:NAME`.
     pub(crate) fn resolve_actor(&self, claimed: &str) -> Result<String, Refused> {
         match (&self.token, claimed) {
-            _ if self.task.is_some() => Ok(self.name.clone()),
+            _ if self.task.is_some() || self.person.is_some() => Ok(self.name.clone()),
             (Some(_), _) => Ok(format!("token:{}", self.name)),
             (None, "") => Ok(format!("user:{}", self.user())),
             (None, long) if long.len() > NAME_BYTES_MAX => {
@@ -277,8 +301,8 @@ impl Caller {
         match self.resolve_run_as(run_as)? == run_as {
             true => Ok(()),
             false => Err(Refused::Forbidden(format!(
-                "{what} runs as the node's own user, which the token `{}` does not allow",
-                self.name
+                "{what} runs as the node's own user, which {} does not allow",
+                self.rights_name()
             ))),
         }
     }
@@ -286,6 +310,10 @@ impl Caller {
     /// The user that a job runs as; a user that the token does not list is denied.
     pub(crate) fn resolve_run_as(&self, wanted: &str) -> Result<String, Refused> {
         match (&self.token, wanted, self.run_as.first()) {
+            (.., None) if self.person.is_some() => Err(Refused::Forbidden(format!(
+                "{} has no user that tasks could run as\nhint: ask an admin for a rule with `--run-as USER` or `--map-user`, or for a job with `--job`",
+                self.who()
+            ))),
             (None, ..) | (Some(_), "", None) => Ok(wanted.to_owned()),
             (Some(_), "", Some(first)) => Ok(first.clone()),
             (Some(_), user, _) if self.run_as.iter().any(|own| own == user) => Ok(user.to_owned()),
@@ -293,7 +321,8 @@ impl Caller {
                 let name = &self.name;
                 tracing::warn!(target: LOG_TARGET, token = name, user, "a job was refused for the user it runs as");
                 Err(Refused::Forbidden(format!(
-                    "the token `{name}` may not let jobs run as `{user}`\nhint: {}",
+                    "{} may not let jobs run as `{user}`\nhint: {}",
+                    self.rights_name(),
                     match &self.run_as[..] {
                         [] => "leave the user out, for the node's own".to_owned(),
                         users => format!("it may as {}", users.join(", ")),

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use model::NodeId;
 use node_services::TokenText;
 
 /// What a caller's rights hang on.
@@ -15,6 +16,25 @@ pub enum Credential {
     Token(TokenText),
     /// The token of an attempt.
     Task,
+    /// A Unix user whom a node has seen at its socket.
+    User {
+        /// Her name.
+        name: String,
+        /// That node, if it is a worker.
+        through: Option<NodeId>,
+    },
+}
+
+impl Credential {
+    /// Its kind, as `whoami` says it.
+    pub(crate) fn kind(&self) -> &'static str {
+        match self {
+            Credential::DataDirectory => "data-directory",
+            Credential::Token(_) => "token",
+            Credential::Task => "task",
+            Credential::User { .. } => "socket",
+        }
+    }
 }
 
 /// The form in a browser's login: one word. The first text of a token has the form of released versions.
@@ -25,6 +45,14 @@ impl fmt::Display for Credential {
             Credential::Token(TokenText { id, generation: 0 }) => f.write_str(id),
             Credential::Token(TokenText { id, generation }) => write!(f, "token:{id}:{generation}"),
             Credential::Task => f.write_str("task:"),
+            Credential::User { name, through } => {
+                write!(
+                    f,
+                    "user:{}:{}",
+                    through.map(|node| node.to_string()).unwrap_or_default(),
+                    hex::encode(name)
+                )
+            }
         }
     }
 }
@@ -39,6 +67,13 @@ impl FromStr for Credential {
             [""] => Credential::DataDirectory,
             [id] => token(id, 0),
             ["token", id, generation] => token(id, generation.parse().map_err(drop)?),
+            ["user", through, name] => Credential::User {
+                name: String::from_utf8(hex::decode(name).map_err(drop)?).map_err(drop)?,
+                through: (!through.is_empty())
+                    .then(|| through.parse())
+                    .transpose()
+                    .map_err(drop)?,
+            },
             _ => return Err(()),
         })
     }

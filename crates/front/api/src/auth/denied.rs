@@ -40,7 +40,7 @@ impl Denied {
             ),
             Denied::Token => (
                 "the token is missing, unknown, expired or revoked",
-                "send `authorization: Bearer TOKEN` with the content of the file `token` in the node's data directory, or with a token that `windlass token create` made",
+                "send `authorization: Bearer TOKEN` with a token from `windlass token create`, or ask an admin for one or for `windlass access allow`",
             ),
         }
     }

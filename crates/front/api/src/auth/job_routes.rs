@@ -6,7 +6,7 @@ use node_services::Refused;
 
 use super::caller::Caller;
 
-const GRPC: [&str; 19] = [
+const GRPC: [&str; 20] = [
     "Windlass/Submit",
     "Windlass/Run",
     "Windlass/Cancel",
@@ -26,11 +26,12 @@ const GRPC: [&str; 19] = [
     "Files/ListArtifacts",
     "Files/ReadArtifacts",
     "Logins/CreateTicket",
+    "Access/WhoAmI",
     // For the steps of a job of `sbatch`. No such token has the right to `exec` itself.
     "Exec/Exec",
 ];
 
-const GET: [&str; 28] = [
+const GET: [&str; 29] = [
     "/v1/runs",
     "/v1/runs/{id}",
     "/v1/runs/{id}/elements",
@@ -57,6 +58,7 @@ const GET: [&str; 28] = [
     "/v1/cluster",
     "/v1/cluster/members",
     "/v1/version",
+    "/v1/whoami",
     "/v1/openapi.json",
     "/healthz",
 ];

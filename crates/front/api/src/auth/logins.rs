@@ -33,7 +33,7 @@ const TEXT_BYTES_MAX: usize = 1024;
 
 /// Issues and checks tickets and logins.
 pub(crate) struct Logins {
-    handle: Handle,
+    pub(super) handle: Handle,
     directory: TokenCheck,
     /// By the hash of their text.
     tickets: Mutex<HashMap<[u8; 32], Ticket>>,
@@ -102,6 +102,9 @@ impl Logins {
             Credential::DataDirectory => Caller::from_data_directory(),
             Credential::Token(text) => Caller::from_text(&self.handle, text)?,
             Credential::Task => return None,
+            of_person => {
+                Caller::from_person(super::people::last_known(&self.handle, &of_person)?, of_person)
+            }
         };
         Some(Caller { login: Some(login), allow_exec: false, ..caller })
     }

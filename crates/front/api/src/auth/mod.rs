@@ -12,6 +12,7 @@ pub(crate) mod etcd;
 mod job_routes;
 pub(crate) mod logins;
 mod names;
+mod people;
 pub(crate) mod token;
 mod trace_parent;
 
@@ -27,6 +28,7 @@ use axum::middleware::Next;
 use axum::response::Response;
 pub(crate) use denied::Denied;
 use http::header::{AUTHORIZATION, HOST, ORIGIN};
+use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use http_body::{Frame, SizeHint};
 pub(crate) use names::HostNames;
@@ -77,9 +79,11 @@ impl TokenStore for node_services::Handle {
 
     fn has(&self, caller: &Caller) -> bool {
         match &caller.credential {
-            Credential::DataDirectory => false,
+            Credential::DataDirectory | Credential::User { .. } => false,
             Credential::Token(text) => self.tokens().find(text).is_some(),
-            Credential::Task => caller.task.is_some_and(|task| self.tokens().is_current(task)),
+            Credential::Task => {
+                caller.task.is_some_and(|task| self.tokens().is_current(task, &caller.narrowing))
+            }
         }
     }
 }
@@ -105,9 +109,38 @@ impl Authenticator {
     }
 
     /// Whether a caller that was accepted would still be.
-    fn still_accepts(&self, caller: &Caller) -> bool {
+    async fn still_accepts(&self, caller: &Caller) -> bool {
         caller.login.as_ref().is_none_or(|login| login.expires_ms > system::now_ms())
-            && (caller.token.is_none() || self.tokens.has(caller))
+            && match self.logins.as_ref().filter(|_| caller.person.is_some()) {
+                Some(logins) => people::still_has_rights(&logins.handle, caller).await,
+                None => caller.token.is_none() || self.tokens.has(caller),
+            }
+    }
+
+    /// The caller of a request. A token wins over the user at a socket.
+    async fn identify(&self, head: &Parts) -> Result<Caller, Response> {
+        let headers = &head.headers;
+        let with_reason = |mut response: Response, reason| {
+            response.extensions_mut().insert(RefusalReason(reason));
+            response
+        };
+        let denied = match self.check(&head.uri, headers) {
+            // The login of a browser outlasts a change of her groups.
+            Ok(caller) if caller.person.is_some() && !self.still_accepts(&caller).await => {
+                Denied::Token
+            }
+            Ok(caller) => return Ok(caller),
+            Err(denied) => denied,
+        };
+        if let Some(logins) = &self.logins
+            && denied == Denied::Token
+            && !headers.contains_key(AUTHORIZATION)
+            && let Some(admitted) = people::at_socket(&logins.handle, head).await
+        {
+            return admitted
+                .map_err(|refusal| with_reason(refused(&refusal, is_grpc(headers)), "rule"));
+        }
+        Err(with_reason(denied.response(headers), denied.name()))
     }
 
     fn check(&self, uri: &http::Uri, headers: &HeaderMap) -> Result<Caller, Denied> {
@@ -175,20 +208,18 @@ pub(crate) fn token_of(headers: &HeaderMap) -> Result<&[u8], Denied> {
 /// Passes an authenticated request on to its route, or responds with the reason for the denial.
 pub(crate) async fn authenticate(
     State(auth): State<Arc<Authenticator>>,
-    mut request: Request,
+    request: Request,
     next: Next,
 ) -> Response {
-    let mut caller = match auth.check(request.uri(), request.headers()) {
+    let (head, body) = request.into_parts();
+    let mut caller = match auth.identify(&head).await {
         Ok(caller) => caller,
-        Err(denied) => {
-            let mut response = denied.response(request.headers());
-            response.extensions_mut().insert(RefusalReason(denied.name()));
-            return response;
-        }
+        Err(response) => return response,
     };
+    let mut request = Request::from_parts(head, body);
     if let Some(peer) = request.extensions().get::<ConnectionInfo>() {
         peer.set_authenticated();
-        caller.address = peer.addr.map(|addr| addr.to_string()).unwrap_or_default();
+        caller.address = peer.addr.map_or_else(|| "socket".to_owned(), |addr| addr.to_string());
     }
     if let Some(address) = forwarded::address(request.extensions(), request.headers()) {
         caller.address = address;
@@ -224,7 +255,7 @@ async fn while_valid(
             // At the same moments for all calls, so that the node wakes once for them.
             let since_check_ms = system::now_ms() % CHECK_INTERVAL_MS;
             tokio::time::sleep(Duration::from_millis(CHECK_INTERVAL_MS - since_check_ms)).await;
-            if !auth.still_accepts(&caller) {
+            if !auth.still_accepts(&caller).await {
                 return;
             }
         }

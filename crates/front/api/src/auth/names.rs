@@ -26,6 +26,11 @@ impl HostNames {
         HostNames { listed, certificate }
     }
 
+    /// How a browser reaches the listener: its scheme.
+    pub(crate) fn base(&self) -> &str {
+        if self.certificate.is_some() { "https" } else { "http" }
+    }
+
     /// Whether this authority names the listener.
     pub(super) fn is_own(&self, authority: &[u8]) -> bool {
         let certificate = || self.certificate.as_ref().zip(host(authority));

@@ -1,7 +1,8 @@
 //! Requests that worker-only nodes have forwarded to this one.
 //!
 //! The other node has checked Host and Origin, because only it knows its names; the token is
-//! checked here. That a node of the cluster forwards a request gives the caller no rights.
+//! checked here. That a node of the cluster forwards a request gives the caller no rights, unless
+//! a rule lets that node vouch for its users.
 
 use std::net::SocketAddr;
 
@@ -15,6 +16,9 @@ use tower::ServiceExt;
 
 /// The caller's address, as reported by the forwarding node.
 const CALLER_ADDRESS: HeaderName = HeaderName::from_static("windlass-from");
+
+/// The user at the socket of the forwarding node. Older workers pass this on from any caller, but only with a token.
+const USER: HeaderName = HeaderName::from_static("windlass-user");
 
 /// Marks the response to a request with a valid token, for the forwarding node alone.
 const AUTHENTICATED: HeaderName = HeaderName::from_static("windlass-known");
@@ -30,6 +34,22 @@ pub(crate) fn set_caller_address(headers: &mut HeaderMap, from: Option<SocketAdd
     if let Some(from) = from.and_then(|from| HeaderValue::try_from(from.to_string()).ok()) {
         headers.insert(CALLER_ADDRESS, from);
     }
+}
+
+/// Names the user that this node vouches for; a name that the caller sent is removed.
+pub(crate) fn set_user(headers: &mut HeaderMap, name: Option<&str>) {
+    headers.remove(USER);
+    headers
+        .extend(name.and_then(|name| Some((USER, HeaderValue::from_bytes(name.as_bytes()).ok()?))));
+}
+
+/// The node that has forwarded a request, and the user that it vouches for.
+pub(crate) fn user<'a>(
+    extensions: &Extensions,
+    headers: &'a HeaderMap,
+) -> Option<(NodeId, &'a str)> {
+    let ForwardedBy(node) = extensions.get()?;
+    Some((*node, std::str::from_utf8(headers.get(USER)?.as_bytes()).ok()?))
 }
 
 /// The caller's address of a forwarded request; `None` for a direct one.

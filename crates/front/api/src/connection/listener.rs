@@ -16,9 +16,10 @@ use std::time::Duration;
 use futures::{Stream, StreamExt};
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, Sleep};
+use tokio_util::either::Either;
 use tonic::transport::server::Connected;
 
 use crate::metrics::InFlight;
@@ -42,7 +43,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// An accepted connection, which counts towards the limit.
 pub(crate) struct Connection {
-    stream: tls::Stream,
+    stream: Either<tls::Stream, UnixStream>,
     peer: ConnectionInfo,
     begun: Instant,
     has_received: bool,
@@ -56,6 +57,8 @@ pub(crate) struct Connection {
 #[derive(Clone, Debug)]
 pub(crate) struct ConnectionInfo {
     pub(crate) addr: Option<SocketAddr>,
+    /// The user at the other end of a Unix socket, as the kernel says.
+    pub(crate) uid: Option<u32>,
     authenticated: Arc<AtomicBool>,
     /// Requests whose token is being verified by another node.
     remote_checks: Arc<AtomicUsize>,
@@ -101,7 +104,7 @@ pub(crate) fn connections(
         async move {
             let from = stream.peer_addr().ok();
             match optional_tls.secure(stream).await {
-                Ok(stream) => Some(Ok(Connection::new(stream, permit, counted))),
+                Ok(stream) => Some(Ok(Connection::new(Either::Left(stream), permit, counted))),
                 // Logged at debug level only, since any client can cause it as often as it likes.
                 Err(error) => {
                     tracing::debug!(target: LOG_TARGET, ?from, %error, "a connection is not secured");
@@ -113,6 +116,33 @@ pub(crate) fn connections(
     secured.buffer_unordered(HANDSHAKES_MAX).filter_map(std::future::ready)
 }
 
+/// The connections to a Unix socket. They have a limit of their own.
+pub(crate) fn local_connections(
+    socket: std::os::unix::net::UnixListener,
+    open: Gauge,
+) -> io::Result<impl Stream<Item = io::Result<Connection>>> {
+    socket.set_nonblocking(true)?;
+    let state = (UnixListener::from_std(socket)?, Arc::new(Semaphore::new(CONNECTIONS_MAX)), open);
+    Ok(futures::stream::unfold(state, |(socket, permits, open)| async move {
+        let permit = Arc::clone(&permits).acquire_owned().await.ok()?;
+        let stream = loop {
+            match socket.accept().await {
+                Ok((stream, _)) => break stream,
+                Err(error) => pause_after(&error).await,
+            }
+        };
+        Some((
+            Ok(Connection::new(Either::Right(stream), permit, InFlight::new(&open))),
+            (socket, permits, open),
+        ))
+    }))
+}
+
+async fn pause_after(error: &io::Error) {
+    tracing::warn!(target: LOG_TARGET, %error, "cannot accept a connection");
+    tokio::time::sleep(ACCEPT_PAUSE).await;
+}
+
 async fn accept(listener: &TcpListener) -> TcpStream {
     loop {
         let accepted = match listener.accept().await {
@@ -122,18 +152,24 @@ async fn accept(listener: &TcpListener) -> TcpStream {
         };
         match accepted {
             Ok(stream) => return stream,
-            Err(error) => {
-                tracing::warn!(target: LOG_TARGET, %error, "cannot accept a connection");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
-            }
+            Err(error) => pause_after(&error).await,
         }
     }
 }
 
 impl Connection {
-    fn new(stream: tls::Stream, permit: OwnedSemaphorePermit, counted: InFlight) -> Connection {
+    fn new(
+        stream: Either<tls::Stream, UnixStream>,
+        permit: OwnedSemaphorePermit,
+        counted: InFlight,
+    ) -> Connection {
+        let (addr, uid) = match &stream {
+            Either::Left(stream) => (tls::tcp(stream).peer_addr().ok(), None),
+            Either::Right(stream) => (None, stream.peer_cred().ok().map(|peer| peer.uid())),
+        };
         let peer = ConnectionInfo {
-            addr: tls::tcp(&stream).peer_addr().ok(),
+            addr,
+            uid,
             authenticated: Arc::default(),
             remote_checks: Arc::default(),
         };

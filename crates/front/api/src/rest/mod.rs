@@ -10,6 +10,7 @@
 // A problem is created once per refused request and moved only a few times.
 #![allow(clippy::result_large_err)]
 
+mod access;
 mod openapi;
 mod routes;
 

@@ -10,9 +10,9 @@ use utoipa::openapi::{ContentBuilder, OpenApi, Ref, RefOr, Required, ResponseBui
 use utoipa::{Modify, OpenApi as _};
 
 use super::{
-    alerts, audit, elements, events, files, graph, hold, job_file, jobs, lists, locks, logins,
-    members, moves, negotiate, nodes, output, pools, runs, schedules, secrets, security, sharing,
-    signals, submit, summary,
+    access, alerts, audit, elements, events, files, graph, hold, job_file, jobs, lists, locks,
+    logins, members, moves, negotiate, nodes, output, pools, runs, schedules, secrets, security,
+    sharing, signals, submit, summary,
 };
 use crate::reply::problem::PROBLEM;
 
@@ -40,6 +40,7 @@ use crate::reply::problem::PROBLEM;
         summary::run::reruns, summary::run::output_end, summary::cluster::search, summary::cluster::usage,
         summary::job::grid, summary::job::latest, summary::job::changed_files,
         summary::cluster::queue, summary::preview::get, summary::changes::watch, job_file::plan,
+        access::get, access::change_rule, access::whoami,
         logins::create_ticket, logins::create,
         files::upload, files::list, files::download,
         nodes::list, nodes::add, nodes::get, nodes::elements, nodes::drain, nodes::resume, nodes::remove,
@@ -60,7 +61,7 @@ use crate::reply::problem::PROBLEM;
         (name = "files", description = "Files that travel with jobs, and artifacts"),
         (name = "nodes", description = "Nodes and the cluster"),
         (name = "sharing", description = "Shares, quotas and usage"),
-        (name = "security", description = "Tokens, named secrets, and the audit log"),
+        (name = "security", description = "Tokens, rules for access, named secrets, and the audit log"),
     ),
     modifiers(&Common),
 )]

@@ -15,9 +15,9 @@ use model::Role;
 use super::limiter::{self, Limiter};
 use super::state::Rest;
 use super::{
-    alerts, audit, elements, events, fallback, files, graph, hold, job_file, jobs, lists, locks,
-    logins, members, moves, negotiate, nodes, openapi, output, pools, runs, schedules, scripts,
-    secrets, security, sharing, signals, submit, summary, warnings,
+    access, alerts, audit, elements, events, fallback, files, graph, hold, job_file, jobs, lists,
+    locks, logins, members, moves, negotiate, nodes, openapi, output, pools, runs, schedules,
+    scripts, secrets, security, sharing, signals, submit, summary, warnings,
 };
 use crate::auth::caller::Caller;
 use crate::calls::Service;
@@ -128,6 +128,9 @@ fn routes_of_the_cluster() -> Vec<(&'static str, MethodRouter<Rest>)> {
         ("/v1/tokens", get(security::list).post(security::create)),
         ("/v1/tokens/{token}/revoke", post(security::revoke)),
         ("/v1/tokens/{token}/rotate", post(security::rotate)),
+        ("/v1/access", get(access::get)),
+        ("/v1/access/rules", post(access::change_rule)),
+        ("/v1/whoami", get(access::whoami)),
         ("/v1/tickets", post(logins::create_ticket)),
         (crate::auth::logins::PATH, post(logins::create)),
         ("/v1/audit", get(audit::list)),

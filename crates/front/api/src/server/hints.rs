@@ -21,6 +21,7 @@ use node_services::Handle;
 use tower::ServiceExt;
 
 use crate::auth::caller::Caller;
+use crate::auth::credential::Credential;
 use crate::connection::protocol::is_grpc;
 use crate::rest::is_node_local;
 
@@ -74,7 +75,10 @@ fn wants_redirect(request: &Request, by_default: bool) -> bool {
 }
 
 fn has_made_token(request: &Request) -> bool {
-    request.extensions().get::<Caller>().is_some_and(|caller| caller.token.is_some())
+    let is_valid_elsewhere = |caller: &Caller| {
+        caller.token.is_some() && !matches!(caller.credential, Credential::User { .. })
+    };
+    request.extensions().get().is_some_and(is_valid_elsewhere)
 }
 
 fn is_set(request: &Request, hint: &HeaderName) -> bool {

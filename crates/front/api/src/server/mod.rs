@@ -7,6 +7,7 @@ mod text_format;
 
 use std::future::Future;
 use std::net::{SocketAddr, TcpListener};
+use std::os::unix::net::UnixListener;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ use axum::Router;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use prometheus_client::metrics::gauge::Gauge;
+use proto::api::access_server::AccessServer;
 use proto::api::exec_server::ExecServer;
 use proto::api::files_server::FilesServer;
 use proto::api::jobs_server::JobsServer;
@@ -50,6 +52,9 @@ const PONG_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long running calls may continue after the node was told to stop.
 const SHUTDOWN_GRACE: Duration = Duration::from_millis(500);
 
+/// The port, and the sockets beside it.
+type Listeners = (TcpListener, Vec<UnixListener>);
+
 /// Why the server failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -79,6 +84,8 @@ pub struct ServerConfig {
     pub certificate: Option<SharedCertificate>,
     /// Whether REST redirects clients to the leader instead of forwarding their requests.
     pub redirects: bool,
+    /// The sockets at which users of this machine call without a token.
+    pub sockets: Vec<UnixListener>,
 }
 
 /// Serves a control node: on its listener, and for requests that other nodes forward.
@@ -89,7 +96,7 @@ pub(crate) async fn serve(
     tokens: Arc<dyn TokenStore>,
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> Result<(), Error> {
-    let ServerConfig { token, certificate: tls, redirects } = config;
+    let ServerConfig { token, certificate: tls, redirects, sockets } = config;
     let listening = listener.local_addr().map_err(Error::Listener)?;
     let handle = service.handle.clone();
     let requests = Arc::new(RequestMetrics::new(handle.metrics()));
@@ -101,7 +108,7 @@ pub(crate) async fn serve(
     let auth = Authenticator::new(HostNames::of(listening, tls.clone()), token, tokens);
     let auth = Arc::new(auth.with_logins(service.logins.clone()));
     let routes = routes(service, auth, requests, redirects).await?;
-    listen(listener, routes, tls, connections, shutdown).await
+    listen((listener, sockets), routes, tls, connections, shutdown).await
 }
 
 /// Serves calls of etcd's API, and nothing else.
@@ -113,12 +120,18 @@ pub(crate) fn serve_etcd(
 ) -> BoxFuture<'static, Result<(), Error>> {
     let authenticate = axum::middleware::from_fn_with_state(auth, auth::etcd::authenticate);
     let routes = routes.into_axum_router().layer(authenticate);
-    Box::pin(accept(listener, routes, tls, Gauge::default(), std::future::pending().boxed()))
+    Box::pin(accept(
+        (listener, Vec::new()),
+        routes,
+        tls,
+        Gauge::default(),
+        std::future::pending().boxed(),
+    ))
 }
 
 /// Serves these routes and the dashboard, until `shutdown` completes and running calls have had a moment to finish.
 pub(crate) async fn listen(
-    listener: TcpListener,
+    (listener, sockets): Listeners,
     routes: Router,
     tls: Option<SharedCertificate>,
     connections: Gauge,
@@ -127,11 +140,11 @@ pub(crate) async fn listen(
     let listening = listener.local_addr().map_err(Error::Listener)?;
     let names = Arc::new(HostNames::of(listening, tls.clone()));
     let routes = routes.layer(axum::middleware::from_fn_with_state(names, pages::serve));
-    accept(listener, routes, tls, connections, shutdown.boxed()).await
+    accept((listener, sockets), routes, tls, connections, shutdown.boxed()).await
 }
 
 async fn accept(
-    listener: TcpListener,
+    (listener, sockets): Listeners,
     routes: Router,
     tls: Option<SharedCertificate>,
     connections: Gauge,
@@ -141,6 +154,11 @@ async fn accept(
     let listener = tokio::net::TcpListener::from_std(listener).map_err(Error::Listener)?;
     let listening = listener.local_addr().map_err(Error::Listener)?;
     let optional_tls = optional_tls(listening, tls.as_ref())?;
+    let local = sockets
+        .into_iter()
+        .map(|socket| listener::local_connections(socket, connections.clone()).map(Box::pin));
+    let local =
+        futures::stream::select_all(local.collect::<Result<Vec<_>, _>>().map_err(Error::Listener)?);
     // Clients that drop off the network do not close their connections.
     let ping = tls.is_some().then_some(PING_INTERVAL);
     let shutdown = shutdown.shared();
@@ -151,7 +169,10 @@ async fn accept(
         .http2_keepalive_timeout(Some(PONG_TIMEOUT))
         .add_routes(routes.into())
         .serve_with_incoming_shutdown(
-            listener::connections(listener, optional_tls, connections),
+            futures::stream::select(
+                listener::connections(listener, optional_tls, connections),
+                local,
+            ),
             shutdown.clone(),
         );
     // A client that follows logs would delay a graceful shutdown forever.
@@ -223,6 +244,7 @@ fn calls(service: Arc<Service>) -> Routes {
     let exec = ExecServer::from_arc(service.clone()).max_decoding_message_size(1 << 20);
     let pools = PoolsServer::from_arc(service.clone());
     let sharing = SharingServer::from_arc(service.clone());
+    let access = AccessServer::from_arc(service.clone());
     let logins = LoginsServer::from_arc(service.clone());
     let jobs = JobsServer::from_arc(service)
         .max_decoding_message_size(REQUEST_BYTES_MAX)
@@ -234,6 +256,7 @@ fn calls(service: Arc<Service>) -> Routes {
         .add_service(exec)
         .add_service(pools)
         .add_service(sharing)
+        .add_service(access)
         .add_service(logins)
 }
 

@@ -10,9 +10,12 @@ use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Redirect, Response};
 use http::header::{ALLOW, CONTENT_TYPE, ETAG, IF_NONE_MATCH};
-use http::{Method, StatusCode};
+use http::{HeaderName, HeaderValue, Method, StatusCode};
 
 use crate::auth::{self, HostNames};
+
+/// Tells the client how a link begins, which only the node that it has called knows.
+const BASE: HeaderName = HeaderName::from_static("windlass-base");
 
 const HEADERS: [(&str, &str); 6] = [
     ("content-security-policy", dashboard::POLICY),
@@ -31,7 +34,11 @@ pub(crate) async fn serve(
 ) -> Response {
     let below = request.uri().path().strip_prefix("/ui");
     let Some(below) = below.filter(|below| below.is_empty() || below.starts_with('/')) else {
-        return next.run(request).await;
+        let is_for_link = request.uri().path() == "/windlass.v1.Logins/CreateTicket";
+        let mut response = next.run(request).await;
+        let base = is_for_link.then(|| HeaderValue::try_from(names.base()).ok()).flatten();
+        response.headers_mut().extend(base.map(|base| (BASE, base)));
+        return response;
     };
     if let Err(denied) = auth::check_host(&names, request.uri(), request.headers()) {
         return denied.response(request.headers());

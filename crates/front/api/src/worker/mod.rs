@@ -4,6 +4,7 @@
 //! ```text
 //!  the node's own token ──> handled here: version, health and `down`
 //!  any other token ───────> forwarded to a control node, which verifies the token
+//!  none, at the socket ───> forwarded with the name of the user
 //! ```
 //!
 //! The node's own token must never be sent to a control node nor be valid there: access to a worker
@@ -20,9 +21,10 @@ use axum::Router;
 use axum::extract::{Request, State};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
-use http::header::{CONNECTION, HOST, TE, TRANSFER_ENCODING, UPGRADE};
+use http::header::{AUTHORIZATION, CONNECTION, HOST, TE, TRANSFER_ENCODING, UPGRADE};
 use http::{HeaderMap, HeaderName, HeaderValue, Version};
 use node_services::WorkerHandle;
+use node_services::access::name_of;
 use prometheus_client::metrics::gauge::Gauge;
 use tonic::body::Body;
 
@@ -48,6 +50,7 @@ struct Frontend {
     names: HostNames,
     token: TokenCheck,
     handle: WorkerHandle,
+    directory: users::Directory,
 }
 
 /// Serves until `shutdown` completes.
@@ -57,13 +60,14 @@ pub(crate) async fn serve(
     config: ServerConfig,
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> Result<(), Error> {
-    let ServerConfig { token, certificate, .. } = config;
+    let ServerConfig { token, certificate, sockets, .. } = config;
     let listening = listener.local_addr().map_err(Error::Listener)?;
     let names = HostNames::of(listening, certificate.clone());
-    let frontend = Frontend { names, token, handle: handle.clone() };
+    let frontend =
+        Frontend { names, token, handle: handle.clone(), directory: users::Directory::default() };
     let routes: Router =
         local::router(handle).layer(from_fn_with_state(Arc::new(frontend), authenticate));
-    server::listen(listener, routes, certificate, Gauge::default(), shutdown).await
+    server::listen((listener, sockets), routes, certificate, Gauge::default(), shutdown).await
 }
 
 /// Denies requests that fail the checks, and forwards those that are not for this node.
@@ -72,12 +76,22 @@ async fn authenticate(
     request: Request,
     next: Next,
 ) -> Response {
-    let checked = auth::check_host_and_origin(&frontend.names, request.uri(), request.headers());
-    let is_own = match checked.and_then(|()| auth::token_of(request.headers())) {
-        Ok(text) => frontend.token.admits(text),
-        Err(denied) => return denied.response(request.headers()),
+    let (headers, peer) =
+        (request.headers(), request.extensions().get::<ConnectionInfo>().cloned());
+    if let Err(denied) = auth::check_host_and_origin(&frontend.names, request.uri(), headers) {
+        return denied.response(headers);
+    }
+    let is_own = match (auth::token_of(headers), peer.as_ref().and_then(|peer| peer.uid)) {
+        (Ok(text), _) => frontend.token.admits(text),
+        (Err(_), Some(uid)) if !headers.contains_key(AUTHORIZATION) => {
+            let (key, grpc) = (users::Key::Uid(uid), is_grpc(headers));
+            return match name_of(&frontend.directory, &key, &frontend.directory.find(&key).await) {
+                Ok(user) => frontend.forward_request(request, peer.as_ref(), Some(&user)).await,
+                Err(refusal) => refused(&refusal, grpc),
+            };
+        }
+        (Err(denied), _) => return denied.response(headers),
     };
-    let peer = request.extensions().get::<ConnectionInfo>().cloned();
     match is_own {
         true => {
             if let Some(peer) = peer {
@@ -85,12 +99,17 @@ async fn authenticate(
             }
             next.run(request).await
         }
-        false => frontend.forward_request(request, peer.as_ref()).await,
+        false => frontend.forward_request(request, peer.as_ref(), None).await,
     }
 }
 
 impl Frontend {
-    async fn forward_request(&self, request: Request, peer: Option<&ConnectionInfo>) -> Response {
+    async fn forward_request(
+        &self,
+        request: Request,
+        peer: Option<&ConnectionInfo>,
+        user: Option<&str>,
+    ) -> Response {
         let grpc = is_grpc(request.headers());
         if let Some(why) = local::refuse_forwarding(request.method(), request.uri()) {
             return refused(&why, grpc);
@@ -100,6 +119,7 @@ impl Frontend {
         let (mut parts, body) = request.into_parts();
         remove_hop_by_hop(&mut parts.headers);
         forwarded::set_caller_address(&mut parts.headers, peer.and_then(|peer| peer.addr));
+        forwarded::set_user(&mut parts.headers, user);
         let request = http::Request::from_parts(parts, Body::new(body));
         match self.handle.forward_request(request).await {
             Ok(mut answer) => {

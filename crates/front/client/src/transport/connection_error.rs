@@ -38,6 +38,9 @@ pub(crate) enum ConnectionError {
     /// The file given with `--ca` cannot be used.
     #[error("the file of the authority cannot be used: {why}")]
     Ca { path: PathBuf, why: String },
+    /// This user listens at the socket, or one without a name.
+    #[error("its socket belongs to another user")]
+    SocketOwner(Option<String>),
     /// Any other TLS error, in its own words.
     #[error("{0}")]
     Other(String),
@@ -120,6 +123,13 @@ impl ConnectionError {
                 format!("cannot read the authority from `{}`: {why}", path.display()),
                 "`windlass cluster ca` prints it on a node of the cluster".to_owned(),
             ),
+            ConnectionError::SocketOwner(user) => {
+                let user = user.unwrap_or_else(|| "?".to_owned());
+                let hint = format!(
+                    "ask an admin for a token from `windlass token create`; or, if `{user}` runs the node, for `windlass access allow`, and give `--socket-owner {user}`"
+                );
+                return Failure::new(format!("no token for the node at {addr}, and its socket belongs to `{user}`, not to root or you")).hint(hint);
+            }
             ConnectionError::Other(why) => (
                 format!("cannot establish a secure connection to the node at {addr}: {why}"),
                 "see the log of the node".to_owned(),

@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
@@ -32,10 +32,16 @@ pub(crate) struct Connector {
 
 impl Connector {
     async fn connect(self) -> io::Result<TokioIo<Stream>> {
+        if let Transport::Socket { owner } = &self.transport {
+            let stream = Either::Right(crate::socket::connect(&self.addr, owner.as_deref()).await?);
+            return Ok(TokioIo::new(Either::Left(ProtocolCheck::of(WatchedStream::new(
+                stream, self.watch,
+            )))));
+        }
         let stream = TcpStream::connect(&self.addr).await?;
         // Send small messages without delay.
         stream.set_nodelay(true)?;
-        let stream = WatchedStream::new(stream, self.watch);
+        let stream = WatchedStream::new(Either::Left(stream), self.watch);
         let Transport::Tls { name, ca } = self.transport else {
             return Ok(TokioIo::new(Either::Left(ProtocolCheck::of(stream))));
         };
@@ -66,5 +72,5 @@ impl tower::Service<Uri> for Connector {
 }
 
 /// A connection to a node, with or without TLS.
-pub(crate) type Stream =
-    Either<ProtocolCheck<WatchedStream<TcpStream>>, Box<TlsStream<WatchedStream<TcpStream>>>>;
+pub(crate) type Stream = Either<ProtocolCheck<Watched>, Box<TlsStream<Watched>>>;
+type Watched = WatchedStream<Either<TcpStream, UnixStream>>;

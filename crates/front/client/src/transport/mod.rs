@@ -3,6 +3,7 @@
 //! A token must not cross the network unencrypted, nor be sent to a server that is not the intended node.
 //!
 //! ```text
+//!  no token, a local node           its Unix socket
 //!  https://                         TLS
 //!  http://                          plain text, loopback only
 //!  no scheme, local node            as published by the node (see `token`, `pin`)
@@ -17,7 +18,9 @@ mod response_timer;
 mod selection;
 mod verifier;
 
-pub(crate) use connection_error::{connection_error, is_permanent, is_unresponsive};
+pub(crate) use connection_error::{
+    ConnectionError, connection_error, is_permanent, is_unresponsive,
+};
 pub(crate) use connector::Connector;
 pub(crate) use response_timer::{PING_INTERVAL, WatchedNode};
 pub(crate) use selection::Transport;

@@ -14,6 +14,8 @@ use crate::{pin, token};
 pub(crate) enum Transport {
     /// Plain text.
     Plain,
+    /// The node's Unix socket, which this user may own besides root and the caller.
+    Socket { owner: Option<String> },
     /// TLS, expecting a certificate for this name.
     Tls { name: ServerName<'static>, ca: Option<PathBuf> },
 }
@@ -35,7 +37,7 @@ impl Transport {
     /// The URL scheme.
     pub(crate) fn scheme(&self) -> &'static str {
         match self {
-            Transport::Plain => "http",
+            Transport::Plain | Transport::Socket { .. } => "http",
             Transport::Tls { .. } => "https",
         }
     }

@@ -18,7 +18,7 @@ const COMMANDS: [(&str, &str, &str); 8] = [
     ("Registered jobs and schedules", "apply plan job schedule secret", "alert import lock"),
     ("Machines", "node", "pool cluster"),
     ("Sharing a cluster", "", "share quota usage simulate"),
-    ("Administration", "", "token audit purge config"),
+    ("Administration", "", "access whoami token audit purge config"),
     ("This program", "", "help version completions slurm"),
 ];
 

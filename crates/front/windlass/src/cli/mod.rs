@@ -6,11 +6,11 @@ pub(crate) mod unknown;
 use clap::{CommandFactory, Parser, Subcommand};
 
 use crate::commands::{
-    alert, apply, approve, artifact, audit, cancel, cluster, completions, config, down, events,
-    exec, graph, help, history, hold, import, job, join, lock, logs, man, move_elements, node,
-    plan, pool, priority, ps, purge, quota, release, requeue, rerun, results, rsh, run, schedule,
-    secret, share, signal, simulate, slurm, status, tasks, token, top, ui, up, usage, version,
-    wait, why,
+    access, alert, apply, approve, artifact, audit, cancel, cluster, completions, config, down,
+    events, exec, graph, help, history, hold, import, job, join, lock, logs, man, move_elements,
+    node, plan, pool, priority, ps, purge, quota, release, requeue, rerun, results, rsh, run,
+    schedule, secret, share, signal, simulate, slurm, status, tasks, token, top, ui, up, usage,
+    version, wait, whoami, why,
 };
 use crate::global_flags::GlobalFlags;
 use crate::show::color;
@@ -131,6 +131,10 @@ pub(crate) enum Command {
     Top(top::Args),
     /// Print a link that opens the dashboard
     Ui(ui::Args),
+    /// Show who you are, and what you may do
+    Whoami(whoami::Args),
+    /// Admit Unix users and single sign-on by rules
+    Access(access::Args),
     /// Create, list, rotate and revoke tokens
     Token(token::Args),
     /// Show the audit log: who changed what, and when

@@ -1,7 +1,9 @@
 //! One module per command, with its flags and its implementation.
 
+pub(crate) mod access;
 pub(crate) mod ui;
 pub(crate) mod up;
+pub(crate) mod whoami;
 
 pub(crate) mod alert;
 pub(crate) mod apply;

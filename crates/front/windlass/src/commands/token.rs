@@ -164,7 +164,7 @@ async fn create(client: &mut Client, args: CreateArgs) -> Result<u8, Failure> {
     let made = made.map_err(|status| client.failure("create a token", &status))?.into_inner();
     match made.warning.as_str() {
         "" => {}
-        warning if !jobs.is_empty() => out::note(format!("warning: {warning}")),
+        warning if !warning.contains("as root") => out::note(format!("warning: {warning}")),
         warning => out::note(format!("WARNING: {warning}\nhint: {}", root_hint(&made))),
     }
     print_text(made, json)

@@ -51,8 +51,13 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let request = CreateTicketRequest { lasts_ms, actor: user::actor() };
     let link = async || {
         let made = client.logins().create_ticket(request.clone()).await;
-        let made = made.map_err(|status| client.failure("create a ticket", &status))?.into_inner();
-        let url = format!("{}/ui/#/{screen}?ticket={}", client.url(), made.ticket);
+        let made = made.map_err(|status| client.failure("create a ticket", &status))?;
+        let base = match made.metadata().get("windlass-base").and_then(|base| base.to_str().ok()) {
+            Some(scheme) => format!("{scheme}://{}", client.addr),
+            None => client.url(),
+        };
+        let made = made.into_inner();
+        let url = format!("{base}/ui/#/{screen}?ticket={}", made.ticket);
         Ok::<_, Failure>(json::Link {
             url,
             expires_at: model::instant::rfc3339_ms(made.expires_ms),

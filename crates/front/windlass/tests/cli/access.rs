@@ -50,13 +50,13 @@ fn an_invalid_token_is_rejected_with_a_message() {
     exit code: 1
     --- stderr ---
     error: cannot list runs: the node at [API] does not accept the token: it is unknown there, expired or revoked
-    hint: use the node's own with `--token-file DATA_DIR/token`, or ask an admin for a new one
+    hint: ask an admin for a new one from `windlass token create`
     ");
     check!(node, ["run", "--token-file", "wrong", "--", "true"], @r"
     exit code: 125
     --- stderr ---
     error: cannot submit: the node at [API] does not accept the token: it is unknown there, expired or revoked
-    hint: use the node's own with `--token-file DATA_DIR/token`, or ask an admin for a new one
+    hint: ask an admin for a new one from `windlass token create`
     ");
     check!(node, ["ps", "--token-file", "missing"], @r"
     exit code: 1
@@ -79,15 +79,10 @@ fn an_invalid_token_is_rejected_with_a_message() {
     ");
     let pointers = node.home().path().join("state/windlass/nodes");
     std::fs::remove_dir_all(pointers).unwrap();
-    check!(node, ["ps"], @r"
-    exit code: 1
-    --- stderr ---
-    error: no token for the node at [API]
-    hint: another user may have started it: give `--token-file DATA_DIR/token` or WINDLASS_TOKEN
-    ");
-    let token = node.token();
-    let shown = node.command(&["ps"]).env("WINDLASS_TOKEN", token.trim()).output().unwrap();
-    assert!(shown.status.success());
+    crate::jobs::refused(
+        node.windlass(&["ps"]),
+        "is admitted by no rule\nhint: ask an admin for `windlass access allow user:",
+    );
 }
 
 fn bearer<T>(node: &Node, message: T) -> Request<T> {

@@ -237,8 +237,14 @@ impl Jobs<'_> {
 /// A warning if the schedules of a job depend on another token than the caller's.
 fn other_author(view: &View, id: &JobId, own_token: &str) -> Option<String> {
     let job = view.state.jobs().get(id).filter(|job| job.has_ticks_to_come())?;
-    let token =
-        view.state.tokens().get(&job.current().token).filter(|token| *token.id != *own_token)?;
+    let author = Some(&*job.current().token).filter(|author| *author != own_token)?;
+    if let Some(person) = view.state.access().person(author) {
+        let who = crate::access::actor(person);
+        return Some(format!(
+            "`{id}` is unchanged, so it keeps the rights of `{who}`, and its schedules pause when she loses them; apply it again then"
+        ));
+    }
+    let token = view.state.tokens().get(author)?;
     Some(format!(
         "`{id}` is unchanged, so it keeps the rights of the token `{0}`, and its schedules pause when that token ends; apply it again then, or keep the token and replace its text with `windlass token rotate {0}`",
         token.name

@@ -144,6 +144,7 @@ pub(super) async fn start(
     spawn_until_stopped(&parts, crate::pools::run(parts.clone()));
     spawn_cluster(&config, data_dir, &parts, this_node.clone());
     spawn_rescue(&parts, &handle, data_dir);
+    spawn_access(&parts, handle.clone());
     let alerts = Alerts::new(&parts, handle.clone(), config.url());
     spawn_until_stopped(&parts, alerts.run(parts.journal.leadership()));
     let forwarder = worker_part.as_ref().and_then(|part| part.forwarder.clone());
@@ -156,6 +157,10 @@ pub(super) async fn start(
     };
     register_gauges(&parts, &info, last_contact_ms, supervisor_pid.clone());
     Ok((Control { handle, parts, traced, forwarder, publisher, removal_watch }, supervisor_pid))
+}
+
+fn spawn_access(parts: &Parts, handle: Handle) {
+    spawn_until_stopped(parts, async move { handle.access().watch_authors().await });
 }
 
 /// Only a journal in etcd can lose what this node still has.

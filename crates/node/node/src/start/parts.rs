@@ -9,15 +9,6 @@ use files::lists::Lists;
 use history::{History, Settings};
 use journal::{Group, Subscription};
 use model::{NodeId, level};
-use query::{HistoryReader, View};
-use segments::Store;
-use tokio::sync::{mpsc, watch};
-
-use super::open_journal::OpenJournal;
-use crate::config::Config;
-use crate::control;
-use crate::etcd::EtcdSettings;
-use crate::publish::{Publish, PublishSender, Publisher};
 use node_base::clock::Clock;
 use node_base::disk::Disk;
 use node_base::error::StartError;
@@ -46,6 +37,15 @@ use node_cluster::read::StateReader;
 use node_cluster::repair::{Kept, Repair};
 use node_cluster::session::SessionServer;
 use node_services::parts::{Parts, Stores};
+use query::{HistoryReader, View};
+use segments::Store;
+use tokio::sync::{mpsc, watch};
+
+use super::open_journal::OpenJournal;
+use crate::config::Config;
+use crate::control;
+use crate::etcd::EtcdSettings;
+use crate::publish::{Publish, PublishSender, Publisher};
 
 const INPUTS_MAX: usize = 4096;
 const PUBLISH_MAX: usize = 1024;
@@ -119,6 +119,7 @@ pub(super) fn build_parts(
         metrics,
         traces: traces.map(Arc::new),
         token_uses: Default::default(),
+        directory: users::Directory::with_group_names(),
         running: Arc::default(),
         down: watch::Sender::new(false),
         stopped: watch::Sender::new(None),

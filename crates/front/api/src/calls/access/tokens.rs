@@ -8,7 +8,6 @@ use node_services::{NewToken, Refused};
 use proto::api::*;
 
 use crate::auth::caller::Caller;
-use crate::auth::credential::Credential;
 use crate::calls::Service;
 use crate::reply::refusal::invalid;
 
@@ -43,7 +42,9 @@ impl Service {
         let new = NewToken { name, role, owner, run_as, allow_exec, lasts_ms, narrowing };
         let (text, token) = self.handle_for(caller).tokens().create(new, cause).await?;
         let warning = match token.jobs.is_empty() {
-            true => runs_as_root(role, &token.run_as).then(|| ROOT_WARNING.to_owned()),
+            true if runs_as_root(role, &token.run_as) => Some(ROOT_WARNING.to_owned()),
+            true if role < Role::Submitter => None,
+            true => self.handle.access().admitted_among(&token.run_as).await,
             false => self.missing_jobs(&token.jobs),
         };
         Ok(CreateTokenResponse { text, token: Some(token), warning: warning.unwrap_or_default() })
@@ -96,8 +97,7 @@ pub(super) fn require_rights(
     run_as: &[String],
     allow_exec: bool,
 ) -> Result<(), Refused> {
-    let is_token = matches!(caller.credential, Credential::Token(_));
-    if is_token && run_as.iter().any(|user| !caller.run_as.contains(user)) {
+    if caller.token.is_some() && run_as.iter().any(|user| !caller.run_as.contains(user)) {
         let may = "the users that your own token lists";
         return Err(Refused::Forbidden(format!("run_as: a token may list no more than {may}")));
     }
@@ -140,13 +140,18 @@ pub(super) fn narrowing(
         () => {
             let jobs = jobs.iter().map(|job| job.parse()).collect::<Result<BTreeSet<JobId>, _>>();
             let jobs = jobs.map_err(|error| invalid(format!("jobs: {error}")))?;
-            return Ok(Narrowing { jobs: Vec::from_iter(jobs), is_only_jobs, is_own_details });
+            return Ok(Narrowing {
+                jobs: Vec::from_iter(jobs),
+                is_only_jobs,
+                is_own_details,
+                ..Narrowing::default()
+            });
         }
     };
     Err(invalid(problem))
 }
 
-fn roles() -> String {
+pub(super) fn roles() -> String {
     Role::ALL.map(Role::name).join(", ")
 }
 

@@ -37,6 +37,13 @@ impl Service {
             return self.handle_for(caller).execs().start(&id, command, Some(own), cause).await;
         }
         caller.require_role(Role::Submitter, what)?;
+        if !caller.allow_exec && caller.person.is_some() {
+            let hint = "ask an admin for a rule with `--allow-exec`";
+            return Err(Refused::Forbidden(format!(
+                "{} may not {what}\nhint: {hint}",
+                caller.who()
+            )));
+        }
         if !caller.allow_exec {
             let hint = "an admin creates one that may with `windlass token create --allow-exec`";
             return Err(Refused::Forbidden(format!("this token may not {what}\nhint: {hint}")));

@@ -53,7 +53,7 @@ fn get(node: &Node, path: &str) -> Value {
 }
 
 /// Sends a request, which is a POST if it has a body. Returns the status, and the body if it is JSON.
-fn call(api: &str, token: &str, path: &str, body: Option<&str>) -> (u16, Value) {
+pub(crate) fn call(api: &str, token: &str, path: &str, body: Option<&str>) -> (u16, Value) {
     let agent: ureq::Agent =
         ureq::Agent::config_builder().http_status_as_error(false).build().into();
     let (url, bearer) = (format!("http://{api}{path}"), format!("Bearer {}", token.trim()));

@@ -4,6 +4,7 @@ mod directory;
 mod narrowed;
 mod rotation;
 mod routes;
+mod socket;
 
 use testkit::site::Site;
 use testkit::{CommandOutput, Home, Node};
@@ -12,7 +13,11 @@ use crate::jobs::{done, refused, write};
 
 /// A node that runs as root on a machine with a directory.
 fn up(site: &Site) -> Node {
-    Home::new().up_by(|command| {
+    up_in(Home::new(), site)
+}
+
+fn up_in(home: Home, site: &Site) -> Node {
+    home.up_by(|command| {
         *command = site.enter(command.args([
             "up",
             "--api=127.0.0.1:0",
@@ -52,6 +57,17 @@ fn token(node: &Node, name: &str, flags: &str) -> String {
 /// A command with the token in this file.
 fn with(node: &Node, token: &str, line: &str, script: &str) -> CommandOutput {
     node.windlass(&[&["--token-file", token], &words(line, script)[..]].concat())
+}
+
+/// Changes the ticket in a link of `windlass ui` for the token of a browser.
+fn log_in(api: &str, link: &str) -> String {
+    let (_, login) = crate::dashboard::call(
+        api,
+        link.split_once("ticket=").unwrap().1,
+        "/v1/logins",
+        Some("{}"),
+    );
+    login["token"].as_str().unwrap_or_else(|| panic!("{login}")).to_owned()
 }
 
 /// Applies a job with the token in this file.

@@ -14,8 +14,8 @@ use crate::jobs::read;
 use call::Answer;
 use table::{GRPC, REST, Who};
 
-/// The kinds of callers. The last three are narrowed, and the task is one of `own`.
-const CALLERS: [&str; 6] = ["viewer", "submitter", "operator", "own", "job", "task"];
+/// The kinds of callers. The last four are narrowed. The task is one of `own`, and the person a Unix user in a browser.
+const CALLERS: [&str; 7] = ["viewer", "submitter", "operator", "own", "job", "task", "person"];
 const NARROWED_FROM: usize = 3;
 const RUNS: [&str; 7] = ["1", "2", "3", "4", "5", "6", "7"];
 
@@ -75,7 +75,7 @@ fn with_work_of_bob() -> (Node, Vec<String>) {
     (node, hashes)
 }
 
-fn tokens(node: &Node) -> [String; 6] {
+fn tokens(node: &Node) -> [String; 7] {
     apply_with(node, "data/token", &nightly("restart"));
     let flags =
         ["viewer", "submitter", "operator", "submitter --details own", "submitter --job restart"];
@@ -85,6 +85,11 @@ fn tokens(node: &Node) -> [String; 6] {
     let script = format!("echo $WINDLASS_TOKEN > {}/task; sleep 600", node.home().path().display());
     done(with(node, "own", "run -d --cpus 0.1 --children", &script));
     find(|| read(node, "task").ends_with('\n'));
+    admin(node, &format!("access allow user:{} --role submitter", users::User::own().name), "");
+    let link = done(CommandOutput(
+        node.command(&["ui"]).env("XDG_STATE_HOME", "/nowhere").output().unwrap(),
+    ));
+    write(node, "person", &log_in(node.api(), &link));
     CALLERS.map(|name| read(node, name).trim().to_owned())
 }
 

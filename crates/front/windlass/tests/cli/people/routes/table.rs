@@ -6,16 +6,16 @@
 pub(super) type Who = &'static str;
 
 /// Lists and answers that each caller gets in its own form.
-const ALL: Who = "yyyyyy";
-const READERS: Who = "yyyy-y";
-const OUTPUT: Who = "yyy---";
-const SUBMITTERS: Who = "-yyy--";
-const SUBMITTERS_AND_TASKS: Who = "-yyy-y";
-const OPERATORS: Who = "--y---";
+const ALL: Who = "yyyyyyy";
+const READERS: Who = "yyyy-yy";
+const OUTPUT: Who = "yyy----";
+const SUBMITTERS: Who = "-yyy--y";
+const SUBMITTERS_AND_TASKS: Who = "-yyy-yy";
+const OPERATORS: Who = "--y----";
 /// The same for what would end the test.
-const DESTRUCTIVE: Who = "--?---";
-const ADMINS: Who = "------";
-const NOT_TASKS: Who = "yyyyy-";
+const DESTRUCTIVE: Who = "--?----";
+const ADMINS: Who = "-------";
+const NOT_TASKS_OR_LOGINS: Who = "yyyyy--";
 
 /// The method and the route, a query or a body, and who.
 pub(super) const REST: &[(&str, &str, Who)] = &[
@@ -75,7 +75,7 @@ pub(super) const REST: &[(&str, &str, Who)] = &[
         OPERATORS,
     ),
     ("GET /v1/jobs/{job}", "", READERS),
-    ("POST /v1/jobs/{job}/runs", r#"{"hold": true}"#, "-yy---"),
+    ("POST /v1/jobs/{job}/runs", r#"{"hold": true}"#, "-yy----"),
     ("POST /v1/jobs/{job}/remove", "{}", DESTRUCTIVE),
     ("GET /v1/schedules", "", READERS),
     ("GET /v1/schedules/{schedule}", "", READERS),
@@ -118,8 +118,11 @@ pub(super) const REST: &[(&str, &str, Who)] = &[
     ("POST /v1/tokens", "{}", ADMINS),
     ("POST /v1/tokens/{token}/revoke", "{}", ADMINS),
     ("POST /v1/tokens/{token}/rotate", "{}", ADMINS),
-    ("POST /v1/tickets", "{}", NOT_TASKS),
-    ("POST /v1/logins", "{}", "??????"),
+    ("GET /v1/access", "", ADMINS),
+    ("POST /v1/access/rules", "{}", ADMINS),
+    ("GET /v1/whoami", "", ALL),
+    ("POST /v1/tickets", "{}", NOT_TASKS_OR_LOGINS),
+    ("POST /v1/logins", "{}", "???????"),
     ("GET /v1/audit", "", ADMINS),
     ("GET /v1/audit/events", "", ADMINS),
     ("GET /v1/cluster", "", ALL),
@@ -132,7 +135,7 @@ pub(super) const REST: &[(&str, &str, Who)] = &[
     ("GET /processor/job/{id}/status", "", READERS),
     ("POST /processor/job/{id}/status", "{}", READERS),
     ("GET /processor/job/{id}/log", "", READERS),
-    ("POST /processor/job/{id}/kill", "{}", "-????-"),
+    ("POST /processor/job/{id}/kill", "{}", "-????-?"),
     ("GET /scheduler/jobs", "", READERS),
     ("POST /scheduler/jobs/new", "{}", SUBMITTERS_AND_TASKS),
     ("GET /scheduler/jobs/{id}/status", "", READERS),
@@ -220,5 +223,8 @@ pub(super) const GRPC: &[(&str, &str, Who)] = &[
     ("Sharing/SetQuota", "", OPERATORS),
     ("Sharing/GetUsage", "3=job", READERS),
     ("Sharing/GetWorkload", "", READERS),
-    ("Logins/CreateTicket", "", NOT_TASKS),
+    ("Access/GetAccess", "", ADMINS),
+    ("Access/ChangeRule", "", ADMINS),
+    ("Access/WhoAmI", "", ALL),
+    ("Logins/CreateTicket", "", NOT_TASKS_OR_LOGINS),
 ];

@@ -1,0 +1,104 @@
+//! Who gets in without a token: the rules, and what is known of the people whom they have admitted.
+//!
+//! Rights are never stored. They follow from the rules and a person's groups each time, so a change of either counts
+//! at once, for calls and schedules alike.
+
+pub(crate) mod command;
+mod rights;
+pub(crate) mod snapshot;
+
+use std::sync::Arc;
+
+use imbl::{OrdMap, OrdSet};
+use model::{NodeId, SubjectKind};
+use proto::job::AccessRule;
+use proto::record::Person;
+
+pub use rights::{Rights, Unadmitted, is_named_by};
+
+/// The rules and the people.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Access {
+    /// By subject, and by whether they name jobs.
+    rules: OrdMap<(String, bool), Arc<AccessRule>>,
+    people: OrdMap<String, Arc<Person>>,
+    /// The owners of former tokens that did not run as the user of that name. Their runs and secrets may still be there.
+    foreign_owners: OrdSet<String>,
+}
+
+impl Access {
+    /// The most rules.
+    pub const RULES_MAX: usize = 2_000;
+    /// The most people.
+    pub const PEOPLE_MAX: usize = 100_000;
+
+    /// All rules, by subject.
+    pub fn rules(&self) -> impl Iterator<Item = &AccessRule> {
+        self.rules.values().map(|rule| &**rule)
+    }
+
+    /// The rules that go when this one is set. One that denies stands alone.
+    pub fn replaced_by<'a>(&'a self, new: &'a AccessRule) -> impl Iterator<Item = &'a AccessRule> {
+        self.rules_of(&new.subject)
+            .filter(|old| new.is_denied || old.is_denied || has_jobs(old) == has_jobs(new))
+    }
+
+    /// The rules with this subject.
+    pub fn rules_of(&self, subject: &str) -> impl Iterator<Item = &AccessRule> + use<'_> {
+        let keys = [false, true].map(|has_jobs| (subject.to_owned(), has_jobs));
+        keys.into_iter().filter_map(|key| self.rules.get(&key).map(|rule| &**rule))
+    }
+
+    /// Somebody who has been admitted once.
+    pub fn person(&self, id: &str) -> Option<&Arc<Person>> {
+        self.people.get(id)
+    }
+
+    /// All who have been admitted once.
+    pub fn people(&self) -> impl Iterator<Item = &Arc<Person>> {
+        self.people.values()
+    }
+
+    /// What somebody may do.
+    pub fn rights(&self, person: &Person) -> Result<Rights, Unadmitted> {
+        rights::of(self.rules(), person)
+    }
+
+    /// What the person with this id may do, if she is admitted.
+    pub fn rights_by_id(&self, id: &str) -> Option<Rights> {
+        self.rights(self.person(id)?).ok()
+    }
+
+    /// Whether the word of this worker about its users counts.
+    pub fn may_vouch(&self, node: NodeId) -> bool {
+        let id = node.to_string();
+        let is_for_node = |rule: &&AccessRule| {
+            rule.id == id
+                && matches!(SubjectKind::split(&rule.subject), Some((SubjectKind::Node, _)))
+        };
+        let mut rules = self.rules().filter(is_for_node).peekable();
+        rules.peek().is_some() && rules.all(|rule| !rule.is_denied)
+    }
+
+    fn insert_rule(&mut self, rule: AccessRule) -> Option<Arc<AccessRule>> {
+        self.rules.insert(key(&rule), Arc::new(rule))
+    }
+}
+
+fn has_jobs(rule: &AccessRule) -> bool {
+    rule.narrowing.as_ref().is_some_and(|narrowing| narrowing.is_only_jobs)
+}
+
+fn key(rule: &AccessRule) -> (String, bool) {
+    (rule.subject.clone(), has_jobs(rule))
+}
+
+/// The id of a Unix user as a person.
+pub fn user_id(name: &str) -> String {
+    format!("user:{name}")
+}
+
+/// A person as the author of a change: `user:NAME` or `oidc:NAME`.
+pub fn actor(person: &Person) -> String {
+    if person.issuer.is_empty() { user_id(&person.name) } else { format!("oidc:{}", person.name) }
+}

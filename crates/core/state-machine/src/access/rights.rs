@@ -1,0 +1,247 @@
+//! What follows from the rules for one person.
+
+use std::collections::BTreeSet;
+
+use model::{JobId, JobSpec, Narrowing, Role, SubjectKind};
+use proto::job::AccessRule;
+use proto::record::Person;
+
+use super::{actor, has_jobs};
+
+/// What all rules that name somebody allow her together.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Rights {
+    /// The highest of their roles.
+    pub role: Role,
+    /// The owner of her runs.
+    pub owner: String,
+    /// The user that they run as. Without one she can start only the jobs that she is given.
+    pub run_as: Option<String>,
+    /// Whether she may run commands inside of tasks.
+    pub allow_exec: bool,
+    /// What she may not do although her role allows it.
+    pub narrowing: Narrowing,
+    /// The subjects of the rules.
+    pub rules: Vec<String>,
+}
+
+/// Why somebody has no rights. The text follows her name.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Unadmitted {
+    /// No rule names her.
+    #[error("is admitted by no rule")]
+    NoRule,
+    /// The rule with this subject keeps her out.
+    #[error("is denied by the rule for `{0}`")]
+    Denied(String),
+    /// Her account is gone.
+    #[error("is no longer in the directory of users")]
+    Left,
+}
+
+impl Rights {
+    /// Whether she could register this job now.
+    pub fn may_author(&self, job: &JobSpec) -> bool {
+        let is_own =
+            job.owner == self.owner && job.used_secrets().all(|secret| secret.owner == self.owner);
+        self.may_run_as(&job.run_as) && (is_own || self.role >= Role::Operator)
+    }
+
+    /// Whether she may run her own commands as this user.
+    pub fn may_run_as(&self, user: &str) -> bool {
+        self.role >= Role::Submitter
+            && !self.narrowing.is_only_jobs
+            && self.run_as.as_deref() == Some(user)
+    }
+}
+
+/// Whether a subject means this person. Groups never mean root or a system user, who are in many by accident.
+pub fn is_named_by(person: &Person, subject: &str) -> bool {
+    let Some((kind, name)) = SubjectKind::split(subject) else { return false };
+    kind.is_oidc() != person.issuer.is_empty()
+        && match kind {
+            SubjectKind::User => person.name == name,
+            SubjectKind::OidcUser => person.aliases.iter().any(|alias| alias == name),
+            SubjectKind::Group | SubjectKind::OidcGroup => {
+                !person.is_system
+                    && person.groups.binary_search_by(|group| group.as_str().cmp(name)).is_ok()
+            }
+            SubjectKind::Node => false,
+        }
+}
+
+pub(super) fn of<'a>(
+    all: impl Iterator<Item = &'a AccessRule>,
+    person: &Person,
+) -> Result<Rights, Unadmitted> {
+    let is_unix = person.issuer.is_empty();
+    if is_unix && person.user.is_empty() {
+        return Err(Unadmitted::Left);
+    }
+    let is_hers = |rule: &&AccessRule| match rule.id.as_str() {
+        "" => is_named_by(person, &rule.subject),
+        id => id == person.id,
+    };
+    let mut rules: Vec<_> = all.filter(is_hers).collect();
+    if let Some(rule) = rules.iter().find(|rule| rule.is_denied) {
+        return Err(Unadmitted::Denied(rule.subject.clone()));
+    }
+    let role_of = |rule: &AccessRule| rule.role.parse().unwrap_or(Role::Viewer);
+    // Where rules disagree, that for herself counts, and then that with the higher role.
+    let is_group = |rule: &AccessRule| {
+        matches!(
+            SubjectKind::split(&rule.subject),
+            Some((SubjectKind::Group | SubjectKind::OidcGroup, _))
+        )
+    };
+    rules.sort_by_key(|rule| (is_group(rule), has_jobs(rule), std::cmp::Reverse(role_of(rule))));
+    let whole = || rules.iter().filter(|rule| !has_jobs(rule));
+    let narrowings = || rules.iter().filter_map(|rule| rule.narrowing.as_ref());
+    let jobs: BTreeSet<JobId> =
+        narrowings().flat_map(|of| &of.jobs).filter_map(|job| job.parse().ok()).collect();
+    let role = match whole().map(|rule| role_of(rule)).max() {
+        Some(role) if is_unix => role.min(Role::Submitter),
+        Some(role) => role,
+        None if rules.is_empty() => return Err(Unadmitted::NoRule),
+        None => Role::Submitter,
+    };
+    let (run_as, own_owner) =
+        match rules.iter().find(|rule| is_unix || rule.maps_user || !rule.run_as.is_empty()) {
+            Some(rule) if !rule.run_as.is_empty() => (Some(rule.run_as.clone()), actor(person)),
+            Some(_) if !person.user.is_empty() => (Some(person.user.clone()), person.owner.clone()),
+            _ => (None, actor(person)),
+        };
+    let is_own_details =
+        whole().all(|rule| rule.narrowing.as_ref().is_some_and(|of| of.is_own_details));
+    Ok(Rights {
+        role,
+        owner: rules
+            .iter()
+            .find(|rule| !rule.owner.is_empty())
+            .map_or(own_owner, |rule| rule.owner.clone()),
+        run_as,
+        allow_exec: whole().any(|rule| rule.allow_exec),
+        narrowing: Narrowing {
+            jobs: Vec::from_iter(jobs),
+            is_only_jobs: whole().next().is_none(),
+            is_own_details,
+            person: person.id.clone(),
+        },
+        rules: rules.iter().map(|rule| rule.subject.clone()).collect(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rule(subject: &str, role: &str) -> AccessRule {
+        AccessRule {
+            subject: subject.into(),
+            role: role.into(),
+            is_denied: role.is_empty(),
+            ..AccessRule::default()
+        }
+    }
+
+    fn narrowed(subject: &str, jobs: &[&str]) -> AccessRule {
+        let (is_only_jobs, jobs) =
+            (!jobs.is_empty(), jobs.iter().map(|job| (*job).to_owned()).collect());
+        let narrowing = proto::job::Narrowing {
+            jobs,
+            is_only_jobs,
+            is_own_details: true,
+            ..Default::default()
+        };
+        AccessRule { narrowing: Some(narrowing), ..rule(subject, "submitter") }
+    }
+
+    fn ann() -> Person {
+        let name = || "ann".to_owned();
+        Person {
+            id: "user:ann".into(),
+            name: name(),
+            user: name(),
+            owner: name(),
+            groups: vec!["lab".into()],
+            ..Person::default()
+        }
+    }
+
+    fn signed_on() -> Person {
+        Person {
+            id: "oidc:1".into(),
+            issuer: "https://id".into(),
+            aliases: vec!["u7".into()],
+            ..ann()
+        }
+    }
+
+    #[test]
+    fn a_rule_names_only_people_of_its_own_kind() {
+        for (subject, unix, oidc) in [
+            ("user:ann", true, false),
+            ("group:lab", true, false),
+            ("group:ann", false, false),
+            ("oidc-group:lab", false, true),
+            ("oidc-user:u7", false, true),
+            // She may have chosen that name herself.
+            ("oidc-user:ann", false, false),
+            ("node:ann", false, false),
+        ] {
+            let admits = |person| of([rule(subject, "viewer")].iter(), &person).is_ok();
+            assert_eq!((admits(ann()), admits(signed_on())), (unix, oidc), "{subject}");
+        }
+    }
+
+    #[test]
+    fn a_system_user_is_admitted_only_by_name_and_no_unix_user_above_submitter() {
+        let system = Person { is_system: true, ..ann() };
+        assert_eq!(of([rule("group:lab", "submitter")].iter(), &system), Err(Unadmitted::NoRule));
+        assert_eq!(of([rule("user:ann", "admin")].iter(), &system).unwrap().role, Role::Submitter);
+    }
+
+    #[test]
+    fn a_denial_wins() {
+        let rules = [rule("user:ann", "submitter"), rule("group:lab", "")];
+        assert_eq!(of(rules.iter(), &ann()), Err(Unadmitted::Denied("group:lab".into())));
+        assert_eq!(
+            of(rules[..1].iter(), &Person { user: String::new(), ..ann() }),
+            Err(Unadmitted::Left)
+        );
+    }
+
+    #[test]
+    fn a_rule_for_jobs_raises_no_role() {
+        let restart = narrowed("user:ann", &["restart"]);
+        let alone = of([&restart].into_iter(), &ann()).unwrap();
+        assert!(alone.narrowing.is_only_jobs && !alone.may_run_as("ann"));
+        let both = of([&restart, &rule("group:lab", "viewer")].into_iter(), &ann()).unwrap();
+        assert_eq!(
+            (both.role, both.narrowing.hides_any(), both.narrowing.jobs.len()),
+            (Role::Viewer, false, 1)
+        );
+        let own = of([&restart, &narrowed("group:lab", &[])].into_iter(), &ann()).unwrap();
+        assert!(own.narrowing.is_own_details && own.may_run_as("ann"));
+    }
+
+    #[test]
+    fn with_single_sign_on_only_a_mapping_makes_her_the_unix_user() {
+        let with = |rule: AccessRule, person| {
+            let Rights { owner, run_as, .. } = of([rule].iter(), &person).unwrap();
+            (owner, run_as.unwrap_or_default())
+        };
+        let lab = || rule("oidc-group:lab", "submitter");
+        assert_eq!(with(lab(), signed_on()), ("oidc:ann".into(), String::new()));
+        assert_eq!(
+            with(AccessRule { run_as: "ci".into(), ..lab() }, signed_on()),
+            ("oidc:ann".into(), "ci".into())
+        );
+        let maps = || AccessRule { maps_user: true, ..lab() };
+        assert_eq!(with(maps(), signed_on()), ("ann".into(), "ann".into()));
+        assert_eq!(
+            with(maps(), Person { user: String::new(), ..signed_on() }),
+            ("oidc:ann".into(), String::new())
+        );
+    }
+}

@@ -1,0 +1,24 @@
+//! The rules and the people in a snapshot.
+
+use std::sync::Arc;
+
+use proto::record::snapshot_access::Kind;
+use proto::record::{SnapshotAccess, snapshot_item};
+
+use super::Access;
+
+pub(crate) fn items(access: &Access) -> impl Iterator<Item = snapshot_item::Kind> + '_ {
+    (access.rules().cloned().map(Kind::Rule))
+        .chain(access.people().map(|person| Kind::Person((**person).clone())))
+        .chain(access.foreign_owners.iter().cloned().map(Kind::ForeignOwner))
+        .map(|kind| snapshot_item::Kind::Access(Box::new(SnapshotAccess { kind: Some(kind) })))
+}
+
+pub(crate) fn add(access: &mut Access, item: SnapshotAccess) -> Result<(), String> {
+    let is_twice = match item.kind.ok_or("an item about access is empty")? {
+        Kind::Rule(rule) => access.insert_rule(rule).is_some(),
+        Kind::Person(person) => access.people.insert(person.id.clone(), Arc::new(person)).is_some(),
+        Kind::ForeignOwner(owner) => access.foreign_owners.insert(owner).is_some(),
+    };
+    if is_twice { Err("an item about access occurs twice".to_owned()) } else { Ok(()) }
+}

@@ -1,0 +1,172 @@
+//! The calls about the rules for access, and `whoami`.
+
+use model::{Details, Role, Subject, SubjectKind};
+use node_services::Refused;
+use node_services::access::RuleChange;
+use node_services::tokens::check_names;
+use proto::api::access_server::Access;
+use proto::api::*;
+use proto::job::AccessRule;
+use tonic::{Request, Response, Status};
+
+use super::tokens::{narrowing, require_rights, roles};
+use crate::auth::caller::Caller;
+use crate::calls::Service;
+use crate::calls::unary::{respond, unpack};
+use crate::reply::refusal::invalid;
+
+impl Service {
+    pub(crate) async fn get_access(&self, caller: &Caller) -> Result<GetAccessResponse, Refused> {
+        caller.require_role(Role::Admin, "list the rules for access")?;
+        self.handle.access().get().await
+    }
+
+    pub(crate) async fn change_rule(
+        &self,
+        caller: &Caller,
+        request: ChangeRuleRequest,
+    ) -> Result<ChangeRuleResponse, Refused> {
+        caller.require_role(Role::Admin, "change the rules for access")?;
+        let subject: Subject =
+            request.subject.parse().map_err(|why| invalid(format!("subject: {why}")))?;
+        let cause = caller.cause(&request.actor, request.reason.clone())?;
+        let change = change(subject.kind, &request)?;
+        require_rights(
+            caller,
+            &Vec::from_iter(Some(request.run_as).filter(|user| !user.is_empty())),
+            request.allow_exec,
+        )?;
+        let warnings = match &change {
+            RuleChange::Set(rule) => {
+                [self.missing_jobs(&request.jobs), about_users(subject.kind, rule)]
+            }
+            RuleChange::Remove => [None, None],
+        };
+        let mut answer = self
+            .handle_for(caller)
+            .access()
+            .change_rule(subject, change, cause, request.dry_run)
+            .await?;
+        answer.warnings.extend(warnings.into_iter().flatten());
+        Ok(answer)
+    }
+
+    pub(crate) fn who_am_i(
+        &self,
+        caller: &Caller,
+        claimed: &str,
+    ) -> Result<WhoAmIResponse, Refused> {
+        let (actor, person) = (caller.resolve_actor(claimed)?, caller.person.as_deref());
+        let admitted =
+            person.map(|person| self.handle.access().admitted(&person.id)).transpose()?;
+        Ok(WhoAmIResponse {
+            owner: caller.owner_acting_as(&actor),
+            actor,
+            known_by: caller.credential.kind().to_owned(),
+            role: caller.role.to_string(),
+            run_as: caller.run_as.clone(),
+            allow_exec: caller.allow_exec,
+            details: Details::of(caller.narrowing.is_own_details).to_string(),
+            jobs: caller.narrowing.jobs.iter().map(ToString::to_string).collect(),
+            only_jobs: caller.narrowing.is_only_jobs,
+            groups: person.map(|person| person.groups.clone()).unwrap_or_default(),
+            rules: admitted.map(|admitted| admitted.rights.rules).unwrap_or_default(),
+        })
+    }
+}
+
+/// What a request asks for, if its fields fit each other and its subject.
+fn change(kind: SubjectKind, request: &ChangeRuleRequest) -> Result<RuleChange, Refused> {
+    let ChangeRuleRequest {
+        effect, role, jobs, details, allow_exec, owner, run_as, map_user, ..
+    } = request;
+    let says_more = [role, details, owner, run_as].iter().any(|text| !text.is_empty())
+        || !jobs.is_empty()
+        || *allow_exec
+        || *map_user;
+    let plain =
+        |is_denied| RuleChange::Set(Box::new(AccessRule { is_denied, ..AccessRule::default() }));
+    match (effect.as_str(), kind) {
+        ("allow", SubjectKind::Node) if says_more => {
+            return Err(invalid(
+                "a node only vouches for its users; their own rules give them a role and rights",
+            ));
+        }
+        ("allow", SubjectKind::Node) => return Ok(plain(false)),
+        ("allow", _) => {}
+        ("deny" | "remove", _) if says_more => {
+            return Err(invalid(format!("`{effect}` takes nothing but a subject")));
+        }
+        ("deny", _) => return Ok(plain(true)),
+        ("remove", _) => return Ok(RuleChange::Remove),
+        _ => return Err(invalid(format!("effect: `{effect}` is none of allow, deny, remove"))),
+    }
+    let role: Role =
+        role.parse().map_err(|()| invalid(format!("role: needs one of {}", roles())))?;
+    if !kind.is_oidc() && role > Role::Submitter {
+        return Err(invalid(format!(
+            "role: a Unix user is at most a submitter, since any task that runs as her can call as her\nhint: make an {role} with `windlass token create`, or with a rule for `oidc-group:NAME`"
+        )));
+    }
+    if !kind.is_oidc() && (*map_user || !run_as.is_empty()) {
+        return Err(invalid(
+            "the tasks of a Unix user run as herself; `run_as` and `map_user` are for single sign-on",
+        ));
+    }
+    if *map_user && !run_as.is_empty() {
+        return Err(invalid("`run_as` and `map_user` exclude each other"));
+    }
+    let users = Vec::from_iter(Some(run_as.clone()).filter(|user| !user.is_empty()));
+    check_names(owner, &users)?;
+    let details =
+        if details.is_empty() && role == Role::Submitter { Details::Own.name() } else { details };
+    let narrowing = narrowing(role, jobs, details, *allow_exec, &users)?;
+    Ok(RuleChange::Set(Box::new(AccessRule {
+        role: role.to_string(),
+        narrowing: Some((&narrowing).into()),
+        allow_exec: *allow_exec,
+        owner: owner.clone(),
+        run_as: run_as.clone(),
+        maps_user: *map_user,
+        ..AccessRule::default()
+    })))
+}
+
+/// A warning about the user that tasks run as by a rule for single sign-on.
+fn about_users(kind: SubjectKind, rule: &AccessRule) -> Option<String> {
+    let submits = rule.role.parse().is_ok_and(|role: Role| role >= Role::Submitter)
+        && rule.narrowing.as_ref()?.jobs.is_empty();
+    let text = match rule.run_as.as_str() {
+        _ if !kind.is_oidc() || !submits || rule.maps_user => return None,
+        "" => "the rule names no user for tasks, so it lets nobody submit any; `--run-as USER` or `--map-user` does".to_owned(),
+        "root" => "whoever the rule admits can do everything on the nodes: tasks run as root".to_owned(),
+        user => format!("whoever the rule admits can act as the Unix user `{user}`, and reach the files and running tasks of all others who do"),
+    };
+    Some(text)
+}
+
+#[tonic::async_trait]
+impl Access for Service {
+    async fn get_access(
+        &self,
+        request: Request<GetAccessRequest>,
+    ) -> Result<Response<GetAccessResponse>, Status> {
+        respond(Service::get_access(self, &unpack(request)?.0).await)
+    }
+
+    async fn change_rule(
+        &self,
+        request: Request<ChangeRuleRequest>,
+    ) -> Result<Response<ChangeRuleResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::change_rule(self, &caller, request).await)
+    }
+
+    async fn who_am_i(
+        &self,
+        request: Request<WhoAmIRequest>,
+    ) -> Result<Response<WhoAmIResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::who_am_i(self, &caller, &request.actor))
+    }
+}

@@ -1,0 +1,45 @@
+//! The rules for access, and who a caller is.
+
+use axum::Json;
+use axum::extract::State;
+use json::{Access, ChangeRule, ChangedRule};
+use proto::api::WhoAmIResponse;
+
+use super::request::Body;
+use super::state::Rest;
+use crate::auth::caller::Caller;
+use crate::reply::problem::Problem;
+use crate::reply::refusal::invalid;
+
+/// List the rules for access
+///
+/// Requires the role admin.
+#[utoipa::path(get, path = "/v1/access", tag = "security", operation_id = "get_access",
+    responses((status = 200, description = "Who gets in without a token", body = Access)))]
+pub(super) async fn get(State(rest): State<Rest>, caller: Caller) -> Result<Json<Access>, Problem> {
+    Ok(Json(Access::from(&rest.service.get_access(&caller).await?)))
+}
+
+/// Set or remove the rule of a subject
+///
+/// This takes effect at once, also on logins and streams. Requires the role admin.
+#[utoipa::path(post, path = "/v1/access/rules", tag = "security", operation_id = "change_rule",
+    request_body = ChangeRule,
+    responses((status = 200, description = "The rule, and the schedules that this pauses", body = ChangedRule)))]
+pub(super) async fn change_rule(
+    State(rest): State<Rest>,
+    caller: Caller,
+    body: Body<ChangeRule>,
+) -> Result<Json<ChangedRule>, Problem> {
+    Ok(Json(ChangedRule::from(&rest.service.change_rule(&caller, body.validated()?.into()).await?)))
+}
+
+/// Show who the caller is, and what it may do
+#[utoipa::path(get, path = "/v1/whoami", tag = "security", operation_id = "whoami",
+    responses((status = 200, description = "The caller", body = WhoAmIResponse)))]
+pub(super) async fn whoami(
+    State(rest): State<Rest>,
+    caller: Caller,
+) -> Result<Json<WhoAmIResponse>, Problem> {
+    Ok(Json(rest.service.who_am_i(&caller, "")?))
+}

@@ -1,0 +1,64 @@
+//! `windlass access ls`, and a rule in words.
+
+use client::Client;
+use json::AccessRule;
+use proto::api::GetAccessRequest;
+
+use crate::failure::Failure;
+use crate::show::out;
+use crate::show::table::{Align, Table};
+
+#[derive(clap::Args, Debug)]
+#[group(skip)]
+pub(super) struct Args {
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+pub(super) async fn execute(client: &Client, args: &Args) -> Result<u8, Failure> {
+    let access = client.access().get_access(GetAccessRequest {}).await;
+    let access = json::Access::from(
+        access.map_err(|status| client.failure("list the rules", &status))?.get_ref(),
+    );
+    if args.json {
+        return out::json(&access).map(|()| 0);
+    }
+    let mut table =
+        Table::new(&[("SUBJECT", Align::Left), ("BY", Align::Left), ("RULE", Align::Left)]);
+    for rule in &access.rules {
+        table.row(vec![
+            rule.subject.clone(),
+            rule.created_by.clone().unwrap_or_default(),
+            describe(rule),
+        ]);
+    }
+    out::data(table.render())?;
+    if access.rules.is_empty() {
+        out::note(
+            "there are no rules, so only tokens get in; `windlass access allow group:NAME --role submitter` makes one",
+        );
+    }
+    Ok(0)
+}
+
+/// What follows "`SUBJECT` is".
+pub(super) fn describe(rule: &AccessRule) -> String {
+    let first = match &rule.role {
+        _ if rule.effect == "deny" => "denied".to_owned(),
+        None => "allowed to vouch for its users".to_owned(),
+        Some(_) if !rule.jobs.is_empty() => format!("allowed to start {}", rule.jobs.join(" and ")),
+        Some(role) => format!("allowed as {role}"),
+    };
+    let more = [
+        rule.details
+            .as_ref()
+            .filter(|_| rule.jobs.is_empty())
+            .map(|whose| format!("sees {whose} details")),
+        rule.allow_exec.then(|| "may exec".to_owned()),
+        rule.owner.as_ref().map(|owner| format!("shares the owner {owner}")),
+        rule.run_as.as_ref().map(|user| format!("runs as {user}")),
+        rule.map_user.then(|| "maps to Unix users".to_owned()),
+    ];
+    [first].into_iter().chain(more.into_iter().flatten()).collect::<Vec<_>>().join(", ")
+}

@@ -1,0 +1,154 @@
+//! `windlass access`: the rules by which people get in without a token.
+
+mod list;
+
+use client::{Client, Target};
+use model::{Details, JobId, Role, Subject};
+use proto::api::ChangeRuleRequest;
+
+use super::token::{details, note_paused, role};
+use crate::failure::Failure;
+use crate::show::out;
+use crate::user;
+
+const EXAMPLES: &str = "\
+Examples:
+  windlass access allow group:lab --role submitter
+  windlass access allow user:eve --role submitter --job restart-app
+  windlass access allow oidc-group:ops --role operator --map-user
+  windlass access allow node:login1
+  windlass access deny user:bob --reason 'has left the lab'
+  windlass access rm group:lab --dry-run
+
+A subject is `user:NAME` or `group:NAME` for Unix users on the machines of the
+cluster, `oidc-user:NAME` or `oidc-group:NAME` for single sign-on, or
+`node:NAME` for a worker whose users count like those of a control node.
+Somebody has the rights of all rules that name her, unless one denies her.";
+
+#[derive(clap::Args, Debug)]
+#[command(args_conflicts_with_subcommands = true, after_long_help = EXAMPLES)]
+pub(crate) struct Args {
+    #[command(subcommand)]
+    command: Option<Command>,
+    #[command(flatten)]
+    list: list::Args,
+}
+
+#[derive(clap::Subcommand, Debug)]
+enum Command {
+    /// List the rules (the default)
+    Ls(list::Args),
+    /// Admit people, or let a worker vouch for its users
+    Allow(AllowArgs),
+    /// Keep people out, whatever other rules say
+    Deny(ChangeArgs),
+    /// Remove the rules of a subject
+    Rm(ChangeArgs),
+}
+
+#[derive(clap::Args, Debug)]
+struct ChangeArgs {
+    /// `user:NAME`, `group:NAME`, `oidc-user:NAME`, `oidc-group:NAME` or `node:NAME`
+    subject: Subject,
+    /// Record a reason in the audit log
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
+    reason: String,
+    /// Only show what would change, and which schedules would pause
+    #[arg(long)]
+    dry_run: bool,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(clap::Args, Debug)]
+#[command(after_long_help = EXAMPLES)]
+struct AllowArgs {
+    /// Role: `viewer`, `submitter`, `operator` or `admin`
+    ///
+    /// A Unix user is at most a submitter.
+    #[arg(long, value_name = "ROLE", value_parser = role)]
+    #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::roles))]
+    role: Option<Role>,
+    /// Let them start JOB as it is, and follow and cancel those runs (can be repeated)
+    ///
+    /// The rule then allows nothing else. A subject can have one such rule beside one without jobs.
+    #[arg(long = "job", value_name = "JOB")]
+    #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::jobs))]
+    jobs: Vec<JobId>,
+    /// Whose commands, variables and output they see: `own` (default for submitters) or `all`
+    #[arg(long, value_name = "WHOSE", value_parser = details)]
+    details: Option<Details>,
+    /// Let them run commands inside of their tasks, with `windlass exec`
+    #[arg(long)]
+    allow_exec: bool,
+    /// Let them share the runs, jobs and secrets of this owner (default: each her own)
+    #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
+    owner: String,
+    /// With single sign-on, run their tasks as USER
+    #[arg(long, value_name = "USER", default_value = "", hide_default_value = true)]
+    run_as: String,
+    /// With single sign-on, take each for the Unix user that the provider names
+    #[arg(long)]
+    map_user: bool,
+    #[command(flatten)]
+    change: ChangeArgs,
+}
+
+pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
+    let client = Client::connect(&target).await?;
+    let only = |effect: &str| ChangeRuleRequest {
+        effect: effect.to_owned(),
+        ..ChangeRuleRequest::default()
+    };
+    match args.command.unwrap_or(Command::Ls(args.list)) {
+        Command::Ls(args) => list::execute(&client, &args).await,
+        Command::Deny(args) => change(&client, args, only("deny")).await,
+        Command::Rm(args) => change(&client, args, only("remove")).await,
+        Command::Allow(args) => {
+            let request = ChangeRuleRequest {
+                role: args.role.map(|role| role.to_string()).unwrap_or_default(),
+                jobs: args.jobs.iter().map(JobId::to_string).collect(),
+                details: args.details.map(|details| details.to_string()).unwrap_or_default(),
+                allow_exec: args.allow_exec,
+                owner: args.owner,
+                run_as: args.run_as,
+                map_user: args.map_user,
+                ..only("allow")
+            };
+            change(&client, args.change, request).await
+        }
+    }
+}
+
+async fn change(
+    client: &Client,
+    args: ChangeArgs,
+    request: ChangeRuleRequest,
+) -> Result<u8, Failure> {
+    let ChangeArgs { subject, reason, dry_run, json } = args;
+    let what = format!("{} `{subject}`", request.effect);
+    let request = ChangeRuleRequest {
+        subject: subject.to_string(),
+        reason,
+        dry_run,
+        actor: user::actor(),
+        ..request
+    };
+    let changed = client.access().change_rule(request).await;
+    let changed = json::ChangedRule::from(
+        changed.map_err(|status| client.failure(&what, &status))?.get_ref(),
+    );
+    changed.warnings.iter().for_each(|warning| out::note(format!("warning: {warning}")));
+    if json {
+        return out::json(&changed).map(|()| 0);
+    }
+    let is = if dry_run { "would be" } else { "is" };
+    let new = changed.rule.as_ref().map(list::describe);
+    for old in changed.removed.iter().map(list::describe).filter(|old| Some(old) != new.as_ref()) {
+        out::line(format!("{subject} {is} no longer {old}"))?;
+    }
+    new.iter().try_for_each(|new| out::line(format!("{subject} {is} {new}")))?;
+    note_paused(&changed.paused, dry_run);
+    Ok(0)
+}

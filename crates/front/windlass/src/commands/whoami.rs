@@ -1,0 +1,63 @@
+//! `windlass whoami`: who the node takes the caller for, and what that allows.
+
+use client::{Client, Target};
+use proto::api::{WhoAmIRequest, WhoAmIResponse};
+
+use crate::failure::Failure;
+use crate::show::out;
+use crate::user;
+
+const EXAMPLES: &str = "\
+Examples:
+  windlass whoami
+  windlass whoami --json";
+
+#[derive(clap::Args, Debug)]
+#[command(after_long_help = EXAMPLES)]
+pub(crate) struct Args {
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
+    let me = ask(&Client::connect(&target).await?).await?;
+    match args.json {
+        true => out::json(&me)?,
+        false => lines(&me).into_iter().try_for_each(out::line)?,
+    }
+    Ok(0)
+}
+
+/// Who the caller is.
+pub(crate) async fn ask(client: &Client) -> Result<WhoAmIResponse, Failure> {
+    let me = client.access().who_am_i(WhoAmIRequest { actor: user::actor() }).await;
+    Ok(me.map_err(|status| client.failure("tell who you are", &status))?.into_inner())
+}
+
+fn lines(me: &WhoAmIResponse) -> Vec<String> {
+    let (known_by, runs_as) = match me.known_by.as_str() {
+        "data-directory" => ("the token of the node's data directory", "any user"),
+        "token" => ("a token", "the node's own user"),
+        "task" => ("the token of a task", "the node's own user"),
+        "socket" => ("the node's socket", ""),
+        _ => ("single sign-on", "nobody, so you can submit no commands"),
+    };
+    let runs_as = if me.run_as.is_empty() { runs_as.to_owned() } else { me.run_as.join(", ") };
+    let unless_only_jobs = |text: String| if me.only_jobs { String::new() } else { text };
+    let facts = [
+        ("known by", known_by.to_owned()),
+        ("role", format!("{}{}", me.role, if me.allow_exec { ", with exec" } else { "" })),
+        ("owner", me.owner.clone()),
+        ("runs as", unless_only_jobs(runs_as)),
+        ("details", unless_only_jobs(me.details.clone())),
+        (if me.only_jobs { "only jobs" } else { "also jobs" }, me.jobs.join(", ")),
+        ("groups", me.groups.join(", ")),
+        ("rules", me.rules.join(", ")),
+    ];
+    let facts = facts.into_iter().filter(|(_, text)| !text.is_empty());
+    [me.actor.clone()]
+        .into_iter()
+        .chain(facts.map(|(name, text)| format!("  {name:<11}{text}")))
+        .collect()
+}

@@ -1,0 +1,298 @@
+//! Unix users who call without a token, by the rules of an admin.
+
+use std::os::unix::net::UnixListener;
+use std::process::{Command, Stdio};
+
+use testkit::Daemon;
+use testkit::site::uid;
+
+use super::*;
+
+/// A cluster whose users are in LDAP.
+struct Lab {
+    node: Node,
+    site: Site,
+}
+
+impl Lab {
+    fn start() -> Lab {
+        let site = Site::start();
+        Lab { node: up(&site), site }
+    }
+
+    fn admitting_its_group() -> Lab {
+        let lab = Lab::start();
+        let allowed = lab.admin("access allow group:lab --role submitter");
+        assert_eq!(allowed, "group:lab is allowed as submitter, sees own details");
+        lab
+    }
+
+    #[track_caller]
+    fn admin(&self, line: &str) -> String {
+        admin(&self.node, line, "")
+    }
+
+    fn command(&self, user: &str, line: &str, script: &str) -> Command {
+        let mut command = self.site.command_of(user, &self.site.program());
+        command.env("WINDLASS_NODE", self.node.api()).args(words(line, script));
+        command
+    }
+
+    fn by(&self, user: &str, line: &str, script: &str) -> CommandOutput {
+        CommandOutput(self.command(user, line, script).output().unwrap())
+    }
+
+    fn apply(&self, user: &str, job: &str) {
+        std::fs::write(self.site.home(user).join("job.yaml"), nightly(job)).unwrap();
+        done(self.by(user, "apply job.yaml", ""));
+    }
+}
+
+#[test]
+fn a_rule_admits_users_as_themselves_and_nobody_else() {
+    let lab = Lab::start();
+    let hint = "`user:ann` is admitted by no rule\nhint: ask an admin for `windlass access allow user:ann --role submitter`";
+    refused(lab.by("ann", "ps", ""), hint);
+    lab.admin("access allow group:lab --role submitter");
+
+    let claimed = lab.command("ann", "run", "id -u").env("USER", "bob").output().unwrap();
+    assert_eq!(done(CommandOutput(claimed)), format!("{}\n", uid("ann")));
+    let me = lab.by("ann", "whoami --json", "").json();
+    assert_eq!(
+        [&me["actor"], &me["owner"], &me["known_by"], &me["rules"][0]],
+        ["user:ann", "ann", "socket", "group:lab"]
+    );
+    refused(lab.by("ann", "run --run-as bob", "id"), "may not let jobs run as `bob`");
+    refused(lab.by("ann", "access ls", ""), "a Unix user is at most a submitter");
+    refused(lab.by("eve", "ps", ""), "admitted by no rule");
+
+    let listed = done(lab.by("bob", "ps --all", ""));
+    assert!(listed.contains("succeeded") && !listed.contains("id -u"), "{listed}");
+    refused(lab.by("bob", "logs 1", ""), "only the details of its own");
+
+    let viewer = token(&lab.node, "screen", "--role viewer");
+    let with_token =
+        lab.command("ann", "whoami", "").env("WINDLASS_TOKEN", viewer).output().unwrap();
+    assert!(done(CommandOutput(with_token)).starts_with("token:screen"));
+    let wrong = lab.command("ann", "ps", "").env("WINDLASS_TOKEN", "wrong").output().unwrap();
+    refused(CommandOutput(wrong), "does not accept the token");
+}
+
+#[test]
+fn a_rule_that_cannot_be_meant_is_refused_or_gets_a_warning() {
+    let lab = Lab::start();
+    for (line, text) in [
+        ("allow group:lab --role operator", "at most a submitter"),
+        ("allow group:lab", "needs one of"),
+        ("allow lab --role viewer", "`group:NAME`"),
+        ("allow user:ann --role submitter --run-as bob", "run as herself"),
+        ("allow node:alpha", "always vouches"),
+        ("rm group:lab", "there is no rule"),
+        ("allow group:lba --role viewer", "warning: this node knows no group `lba`"),
+        ("allow user:anne --role viewer", "warning: this node knows no user `anne`"),
+    ] {
+        let said = said(lab.node.windlass(&words(&format!("access {line}"), "")));
+        assert!(said.contains(text), "{line}: {said}");
+    }
+}
+
+#[test]
+fn root_is_admitted_only_by_name() {
+    let lab = Lab::start();
+    let without_token = || {
+        CommandOutput(
+            lab.node.command(&["whoami"]).env("XDG_STATE_HOME", "/nowhere").output().unwrap(),
+        )
+    };
+    lab.admin("access allow group:root --role submitter");
+    refused(without_token(), "admitted by no rule");
+    lab.admin("access allow user:root --role viewer");
+    assert!(done(without_token()).contains("viewer"));
+}
+
+#[test]
+fn slurms_commands_and_python_need_no_token() {
+    let lab = Lab::admitting_its_group();
+    done(lab.by("bob", "slurm link bin", ""));
+    let as_bob = |program: &std::path::Path, args: &[&str]| {
+        let mut command = lab.site.command_of("bob", program);
+        done(CommandOutput(
+            command.env("WINDLASS_NODE", lab.node.api()).args(args).output().unwrap(),
+        ))
+    };
+    let home = lab.site.home("bob");
+    as_bob(
+        &home.join("bin/sbatch"),
+        &["--wait", "-o", "out", "--wrap", "id -un; bin/squeue -h -o %u"],
+    );
+    assert_eq!(std::fs::read_to_string(home.join("out")).unwrap(), "bob\nbob\n");
+
+    let package = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../clients/python/windlass");
+    assert!(Command::new("cp").args(["-r", package]).arg(&home).status().unwrap().success());
+    let script = "import windlass; windlass.Client().run(['sh', '-c', 'id -un > python'], cwd='HOME').wait()";
+    as_bob("/usr/bin/python3".as_ref(), &["-c", &script.replace("HOME", home.to_str().unwrap())]);
+    assert_eq!(std::fs::read_to_string(home.join("python")).unwrap(), "bob\n");
+}
+
+#[test]
+fn a_denial_ends_streams_logins_and_the_tokens_of_tasks_at_once() {
+    let lab = Lab::admitting_its_group();
+    let file = lab.site.home("ann").join("task");
+    done(lab.by(
+        "ann",
+        "run -d --children",
+        &format!("echo $WINDLASS_TOKEN > {}; echo; sleep 600", file.display()),
+    ));
+    let of_task =
+        testkit::find(|| std::fs::read_to_string(&file).ok().filter(|text| text.ends_with('\n')));
+    let link = done(lab.by("ann", "ui", ""));
+    let tokens = [of_task, log_in(lab.node.api(), &link)];
+    let statuses = || {
+        tokens
+            .each_ref()
+            .map(|token| crate::dashboard::call(lab.node.api(), token, "/v1/runs", None).0)
+    };
+    assert_eq!(statuses(), [200; 2]);
+    let mut stream = lab
+        .command("ann", "logs -f 1", "")
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap();
+    std::io::Read::read_exact(stream.stdout.as_mut().unwrap(), &mut [0]).unwrap();
+
+    lab.admin("access deny user:ann");
+    assert_eq!(statuses(), [401; 2]);
+    assert!(!testkit::find(|| stream.try_wait().unwrap()).success());
+    refused(lab.by("ann", "ps", ""), "is denied by the rule for `user:ann`");
+    done(lab.by("bob", "ps", ""));
+    assert!(lab.admin("audit").contains("deny"));
+}
+
+#[test]
+fn a_schedule_pauses_with_the_rule_of_its_author_and_goes_on_with_it() {
+    let lab = Lab::admitting_its_group();
+    lab.apply("ann", "backup");
+    let tried = said(lab.node.windlass(&words("access rm group:lab --dry-run", "")));
+    assert!(
+        tried.contains("would pause the schedules of backup")
+            && pause_of(&lab.node, "backup").is_none(),
+        "{tried}"
+    );
+    for (line, why) in [
+        ("rm group:lab", "admitted by no rule"),
+        ("allow group:lab --role viewer", "no longer has the rights"),
+        ("deny group:lab", "is denied"),
+    ] {
+        let said = said(lab.node.windlass(&words(&format!("access {line}"), "")));
+        assert!(said.contains("has paused the schedules of backup"), "{said}");
+        assert!(pause_of(&lab.node, "backup").unwrap().contains(why));
+        lab.admin("access allow group:lab --role submitter");
+        assert_eq!(pause_of(&lab.node, "backup"), None);
+    }
+    assert_eq!(done(lab.by("ann", "run backup", "")), "ann\n");
+}
+
+#[test]
+fn a_schedule_outlasts_an_absent_directory_but_not_its_author() {
+    let mut lab = Lab::admitting_its_group();
+    lab.apply("ann", "of-ann");
+    lab.apply("bob", "of-bob");
+    // A restart forgets all that the directory has said.
+    lab.site.stop_server();
+    lab.admin("down");
+    let restart = |Lab { node, site }| Lab { node: up_in(node.into_home(), &site), site };
+    let mut lab = restart(lab);
+    lab.admin("access allow user:root --role viewer");
+    assert_eq!([pause_of(&lab.node, "of-ann"), pause_of(&lab.node, "of-bob")], [None, None]);
+
+    lab.site.start_server();
+    lab.site.change("dn: uid=bob,dc=lab\nchangetype: delete\n");
+    let why = testkit::find(|| pause_of(&lab.node, "of-bob"));
+    assert!(
+        why.contains("`user:bob`, who has applied the job, is no longer in the directory"),
+        "{why}"
+    );
+    // She is looked up before him.
+    assert_eq!(pause_of(&lab.node, "of-ann"), None);
+}
+
+#[test]
+fn a_person_shares_the_owner_of_a_token_only_if_that_runs_as_her() {
+    let lab = Lab::admitting_its_group();
+    let made =
+        said(lab.node.windlass(&words("token create bob --role submitter --run-as bob", "")));
+    assert!(made.contains("can act as `bob`"), "{made}");
+    token(&lab.node, "ann", "--role submitter --run-as nobody");
+    write(&lab.node, "key", "sesame");
+    done(with(&lab.node, "ann", "secret set key --file key", ""));
+    lab.admin("token revoke ann");
+
+    let owner = |user| lab.by(user, "whoami --json", "").json()["owner"].clone();
+    assert_eq!([owner("ann"), owner("bob")], ["user:ann", "bob"]);
+    refused(lab.by("ann", "run --secret KEY=key", "true"), "of another user");
+    refused(
+        lab.node.windlass(&words("token create other --role viewer --owner bob", "")),
+        "`--run-as bob`",
+    );
+    lab.admin("access allow user:ann --role submitter --owner ann");
+    assert_eq!(done(lab.by("ann", "run --secret KEY=key", "echo $KEY")), "sesame\n");
+}
+
+#[test]
+fn a_worker_vouches_for_its_users_only_if_a_rule_says_so() {
+    let lab = Lab::admitting_its_group();
+    let token = lab.admin("cluster token --roles worker");
+    let peer = lab.node.ready["peer"].as_str().unwrap();
+    let join = lab.node.home().command(&[
+        "join",
+        peer,
+        "--token",
+        &token,
+        "--name=login",
+        "--api=127.0.0.1:0",
+    ]);
+    let worker = Daemon::start(lab.node.home().path().join("login"), &mut lab.site.enter(&join));
+    let whoami = format!("whoami -N {}", worker.api());
+    refused(lab.by("ann", &whoami, ""), "ask an admin for `windlass access allow node:login`");
+
+    lab.admin("access allow node:login");
+    assert!(done(lab.by("ann", &whoami, "")).starts_with("user:ann"));
+    refused(lab.by("eve", &whoami, ""), "admitted by no rule");
+    for api in [worker.api(), lab.node.api()] {
+        let claim = || ureq::get(format!("http://{api}/v1/whoami")).header("windlass-user", "ann");
+        for answer in [claim().call(), claim().header("authorization", "Bearer none").call()] {
+            assert!(matches!(answer, Err(ureq::Error::StatusCode(401))), "{answer:?}");
+        }
+    }
+    let login = log_in(worker.api(), &done(lab.by("ann", &format!("ui -N {}", worker.api()), "")));
+    lab.admin("access rm node:login");
+    assert_eq!(crate::dashboard::call(lab.node.api(), &login, "/v1/runs", None).0, 401);
+}
+
+#[test]
+fn a_client_tells_nothing_to_the_socket_of_another_user() {
+    let site = Site::start();
+    let mut up = site.command_of("eve", &site.program());
+    let node = Daemon::start(
+        site.home("eve").join("data"),
+        &mut site.enter_as("eve", up.args(["up", "--api=127.0.0.1:0"])),
+    );
+    let by_ann = |flags: &[&str]| {
+        let mut ps = site.command_of("ann", &site.program());
+        CommandOutput(
+            site.enter_as("ann", ps.args(["ps", "-N", node.api()]).args(flags)).output().unwrap(),
+        )
+    };
+    refused(by_ann(&[]), "its socket belongs to `eve`");
+    refused(by_ann(&["--socket-owner", "bob"]), "its socket belongs to `eve`");
+    refused(by_ann(&["--socket-owner", "eve"]), "admitted by no rule");
+}
+
+#[test]
+fn a_node_whose_socket_is_taken_serves_its_port() {
+    let addr = testkit::unique_addr();
+    let _taken =
+        UnixListener::bind_addr(&client::socket::address(&addr.to_string()).unwrap()).unwrap();
+    assert_eq!(admin(&Home::new().up_at(addr), "run", "echo served"), "served");
+}

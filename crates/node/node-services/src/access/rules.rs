@@ -1,0 +1,160 @@
+//! Sets and removes rules.
+
+use model::{Cause, Refused, Role, Subject, SubjectKind};
+use proto::api::{ChangeRuleResponse, GetAccessResponse};
+use proto::job::AccessRule;
+use proto::record::change_access::Kind;
+use state_machine::State;
+use users::{Error, Key};
+
+use super::Access;
+
+/// What becomes of the rules of a subject.
+#[derive(Clone, Debug)]
+pub enum RuleChange {
+    /// It gets this one, whose subject is filled in.
+    Set(Box<AccessRule>),
+    /// They go.
+    Remove,
+}
+
+impl Access<'_> {
+    /// The rules.
+    pub async fn get(&self) -> Result<GetAccessResponse, Refused> {
+        let view = self.state.view().await?;
+        Ok(GetAccessResponse { rules: view.state.access().rules().cloned().collect() })
+    }
+
+    /// Changes the rules of a subject.
+    pub async fn change_rule(
+        &self,
+        subject: Subject,
+        change: RuleChange,
+        because: Cause,
+        is_dry_run: bool,
+    ) -> Result<ChangeRuleResponse, Refused> {
+        let view = self.state.view().await?;
+        let (access, mut answer) = (view.state.access(), ChangeRuleResponse::default());
+        let kind = match change {
+            RuleChange::Remove => {
+                answer.removed = access.rules_of(&subject.to_string()).cloned().collect();
+                if answer.removed.is_empty() {
+                    return Err(Refused::Conflict(format!(
+                        "there is no rule for `{subject}`\nhint: `windlass access ls` shows the rules; `windlass access deny` keeps out somebody whom a group's rule admits"
+                    )));
+                }
+                Kind::RemoveRules(subject.to_string())
+            }
+            RuleChange::Set(rule) => {
+                let (id, subject) = resolve(&view.state, subject)?;
+                let (created_ms, creator) = (system::now_ms(), because.actor.to_string());
+                let rule =
+                    AccessRule { subject: subject.to_string(), id, created_ms, creator, ..*rule };
+                answer.removed = access.replaced_by(&rule).cloned().collect();
+                answer.warnings.extend(self.doubt(&view.state, &subject, &rule).await);
+                answer.warnings.extend(impersonators(&view.state, &subject, &rule));
+                answer.rule = Some(rule.clone());
+                Kind::SetRule(rule)
+            }
+        };
+        answer.paused = self.change(kind, because, is_dry_run).await?;
+        Ok(answer)
+    }
+
+    /// A warning if a rule may not mean anybody.
+    async fn doubt(
+        &self,
+        state: &State,
+        Subject { kind, name }: &Subject,
+        rule: &AccessRule,
+    ) -> Option<String> {
+        let is_known = |name: &str| {
+            state.access().people().any(|person| person.aliases.iter().any(|alias| alias == name))
+        };
+        match kind {
+            SubjectKind::User => match self.directory.find(&Key::Name(name.clone())).await.user {
+                Err(Error::Unknown) => Some(format!("this node knows no user `{name}`")),
+                Ok(user) if user.name != *name => {
+                    Some(format!("that user is spelled `{}`, so the rule means nobody", user.name))
+                }
+                _ => None,
+            },
+            SubjectKind::Group => {
+                let group = name.clone();
+                let is_missing =
+                    tokio::task::spawn_blocking(move || users::lacks_group(&group)).await;
+                is_missing.ok()?.then(|| format!("this node knows no group `{name}`"))
+            }
+            SubjectKind::OidcUser
+                if rule.id.is_empty() && !name.contains('@') && !is_known(name) =>
+            {
+                Some(format!(
+                    "nobody named `{name}` has logged in yet, so the rule is for the person whose subject that is; a verified mail address works too"
+                ))
+            }
+            _ => None,
+        }
+    }
+
+    /// A warning if the tasks of a token would run as somebody whom a rule admits.
+    pub async fn admitted_among(&self, users: &[String]) -> Option<String> {
+        let own = [Key::own()].into_iter().filter(|_| users.is_empty());
+        for key in users.iter().cloned().map(Key::Name).chain(own) {
+            let view = self.state.applied_view();
+            view.state.access().rules().next()?;
+            let lookup = self.directory.find(&key).await;
+            let Ok(user) = &lookup.user else { continue };
+            if view.state.access().rights(&self.unix_person(&user.name, &lookup)).is_ok() {
+                return Some(format!(
+                    "whoever has this token can act as `{}`, whom a rule admits: a task that runs as her can call the node as her",
+                    user.name
+                ));
+            }
+        }
+        None
+    }
+}
+
+/// The id of the one who has this name now, since somebody else could take it later.
+fn resolve(state: &State, subject: Subject) -> Result<(String, Subject), Refused> {
+    let name = subject.name.as_str();
+    match subject.kind {
+        SubjectKind::Node => {
+            let found = state
+                .members()
+                .iter()
+                .find(|(id, member)| member.name == name || id.to_string() == name);
+            match found.ok_or_else(|| Refused::no_such(model::Missing::Node, name))? {
+                (_, member) if member.roles.control => Err(Refused::Invalid(format!(
+                    "`{name}` is a control node, which always vouches for its users"
+                ))),
+                (id, member) => {
+                    Ok((id.to_string(), Subject { name: member.name.clone(), ..subject }))
+                }
+            }
+        }
+        SubjectKind::OidcUser => {
+            let mut people = state.access().people().filter(|person| !person.issuer.is_empty());
+            // A mail address means whoever has proved it, not somebody who calls herself that.
+            let named = people.find(|person| person.name == name && !name.contains('@'));
+            Ok((named.map(|person| person.id.clone()).unwrap_or_default(), subject))
+        }
+        _ => Ok((String::new(), subject)),
+    }
+}
+
+/// A warning if tokens can run commands as the user whom a rule admits.
+fn impersonators(state: &State, subject: &Subject, rule: &AccessRule) -> Option<String> {
+    let can = |token: &&std::sync::Arc<state_machine::Token>| {
+        token.role >= Role::Submitter && token.run_as.contains(&subject.name)
+    };
+    let token = state
+        .tokens()
+        .iter()
+        .find(can)
+        .filter(|_| subject.kind == SubjectKind::User && !rule.is_denied)?;
+    Some(format!(
+        "the token `{}` runs commands as `{}`, so whoever has it can act as her",
+        token.name, subject.name
+    ))
+}
