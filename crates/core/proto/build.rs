@@ -47,7 +47,7 @@ const FILES: [&str; 25] = [
 
 /// Answers of the API that are also their JSON, with their names in the schemas. A field that is added to one of them
 /// is in REST and `--json` at once. An answer with a time or an empty text needs a type in `json` instead.
-const AS_JSON: [(&str, &str); 14] = [
+const AS_JSON: [(&str, &str); 16] = [
     ("HoldRunsResponse", "HeldRuns"),
     ("HeldRun", "HeldRun"),
     ("ReleaseRunsResponse", "ReleasedRuns"),
@@ -61,6 +61,8 @@ const AS_JSON: [(&str, &str); 14] = [
     ("OwnerShare", "OwnerShare"),
     ("ElementItem", "ElementItem"),
     ("Usual", "Usual"),
+    ("BeginLoginResponse", "BegunLogin"),
+    ("SetProviderResponse", "ProviderSet"),
     ("WhoAmIResponse", "WhoAmI"),
 ];
 

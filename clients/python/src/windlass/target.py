@@ -49,10 +49,10 @@ class Address:
         except ValueError:
             return False
 
-    def published(self, suffix: str) -> Path:
-        """The file in which a node of this user on this machine has its token or its certificate."""
+    def published(self, suffix: str, kind: str = "nodes") -> Path:
+        """The file with the token or the certificate of this user's node, or with the user's login there."""
         state = _user_directory("XDG_STATE_HOME", ".local/state")
-        return state / "windlass/nodes" / (str(self).replace(":", "_") + suffix)
+        return state / "windlass" / kind / (str(self).replace(":", "_") + suffix)
 
 
 class Target:
@@ -66,6 +66,8 @@ class Target:
         self._ca = ca or settings.get("ca")
         token_file = token_file or settings.get("token-file")
         self._token = token or (_read_token(token_file) if token_file else os.environ.get("WINDLASS_TOKEN"))
+        login = self.address.published(".token", "logins")
+        self._token = self._token or (_read_token(login) if login.exists() else None)
         self._socket_owner = settings.get("socket-owner")
 
     def token(self, address: Address) -> str | None:
@@ -107,7 +109,7 @@ class Target:
     def _at_socket(self, address: Address, timeout: float) -> socket.socket:
         """Connects to the node's Unix socket. Any user can take its name, so this checks who listens."""
         problem = f"no token for the node at {address}"
-        hint = "ask an admin for one from `windlass token create`, and give `token_file=` or set WINDLASS_TOKEN"
+        hint = "run `windlass login`, or ask an admin for `windlass token create` and set WINDLASS_TOKEN"
         with contextlib.ExitStack() as closing:
             stream = closing.enter_context(socket.socket(socket.AF_UNIX))
             stream.settimeout(timeout)

@@ -44,6 +44,14 @@ model::named_enum! {
         Deny = "deny",
         /// The rules of a subject were removed.
         RemoveRule = "remove-rule",
+        /// The provider for single sign-on was set.
+        SetProvider = "set-provider",
+        /// That provider was removed.
+        RemoveProvider = "remove-provider",
+        /// Somebody has logged in by single sign-on.
+        LogIn = "log-in",
+        /// Such a login has ended.
+        LogOut = "log-out",
         /// A node was shut down.
         Down = "down",
         /// A node, or a new supervisor of one, was registered.

@@ -12,11 +12,16 @@ use crate::format::{at_ms, text};
 pub struct Access {
     /// The rules, ordered by subject.
     pub rules: Vec<AccessRule>,
+    /// The provider for single sign-on; `null` if there is none.
+    pub provider: Option<Provider>,
 }
 
 impl From<&api::GetAccessResponse> for Access {
     fn from(access: &api::GetAccessResponse) -> Access {
-        Access { rules: access.rules.iter().map(AccessRule::from).collect() }
+        Access {
+            provider: access.provider.clone().map(Provider::from),
+            rules: access.rules.iter().map(AccessRule::from).collect(),
+        }
     }
 }
 
@@ -146,5 +151,88 @@ impl From<&api::ChangeRuleResponse> for ChangedRule {
             paused: changed.paused.clone(),
             warnings: changed.warnings.clone(),
         }
+    }
+}
+
+/// A provider of OpenID Connect.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = SignOnProvider)]
+pub struct Provider {
+    /// Its URL, exactly as its tokens have it.
+    pub issuer: String,
+    /// The id that it has given to Windlass.
+    pub client_id: String,
+    /// The scopes besides `openid`; if empty, those of `profile`, `email`, `groups` and `offline_access` that it has.
+    #[serde(default)]
+    pub scopes: Vec<String>,
+    /// Further parameters of a request for authorization, as `NAME=VALUE`.
+    #[serde(default)]
+    pub params: Vec<String>,
+    /// The claim with a person's groups; `groups` by default.
+    pub groups_claim: Option<String>,
+    /// The claim with her name; `preferred_username` by default.
+    pub user_claim: Option<String>,
+    /// The authorities for its certificate, in PEM; by default the system's.
+    pub ca: Option<String>,
+}
+
+impl From<job::SignOnProvider> for Provider {
+    fn from(provider: job::SignOnProvider) -> Provider {
+        let job::SignOnProvider { issuer, client_id, scopes, params, groups_claim, user_claim, ca } =
+            provider;
+        Provider {
+            issuer,
+            client_id,
+            scopes,
+            params,
+            groups_claim: text(&groups_claim),
+            user_claim: text(&user_claim),
+            ca: text(&ca),
+        }
+    }
+}
+
+/// A request to set or remove the provider for single sign-on.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SetProvider {
+    /// The provider.
+    pub provider: Option<Provider>,
+    /// Removes the provider instead.
+    #[serde(default)]
+    pub remove: bool,
+    /// The client's secret; none for a public client.
+    pub client_secret: Option<String>,
+    /// A human-readable reason.
+    pub reason: Option<String>,
+    /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
+    pub actor: Option<String>,
+}
+
+impl crate::RequestBody for SetProvider {}
+
+impl From<SetProvider> for api::SetProviderRequest {
+    fn from(
+        SetProvider { provider, client_secret, reason, actor }: SetProvider,
+    ) -> api::SetProviderRequest {
+        let provider = provider.map(
+            |Provider { issuer, client_id, scopes, params, groups_claim, user_claim, ca }| {
+                let [groups_claim, user_claim, ca] =
+                    [groups_claim, user_claim, ca].map(Option::unwrap_or_default);
+                job::SignOnProvider {
+                    issuer,
+                    client_id,
+                    scopes,
+                    params,
+                    groups_claim,
+                    user_claim,
+                    ca,
+                }
+            },
+        );
+        let [client_secret, reason, actor] =
+            [client_secret, reason, actor].map(Option::unwrap_or_default);
+        api::SetProviderRequest { provider, client_secret, reason, actor }
     }
 }

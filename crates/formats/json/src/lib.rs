@@ -70,7 +70,7 @@ mod verify;
 mod why;
 
 // These messages of the API are their own JSON; `build.rs` of `proto` lists them.
-pub use access::{Access, AccessRule, ChangeRule, ChangedRule};
+pub use access::{Access, AccessRule, ChangeRule, ChangedRule, Provider, SetProvider};
 pub use proto::api::{
     ApproveResponse as Approved, GetAuthorityResponse as ClusterAuthority, HeldRun,
     HoldRunsResponse as HeldRuns, MoveElementsResponse as Moving, OwnerShare,
@@ -102,7 +102,9 @@ pub use ledger::{
 };
 pub use limits::{Enforce, Enforcement, EngineEnforcement, IoRates, Limits, Load, OnOom, Usage};
 pub use lock::{Lock, Locks, SetLock};
-pub use login::{CreateTicket, Link, Login, Ticket};
+pub use login::{
+    BeginLogin, CreateTicket, FinishLogin, FinishedLogin, Link, Login, SignOn, Ticket,
+};
 pub use members::{ClusterStatus, CreateJoinToken, JoinToken, Member};
 pub use node::{
     AddNode, Drain, Draining, Node, NodeDetail, Nodes, Remove, Removed, Resume, Resumed,

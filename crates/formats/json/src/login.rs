@@ -1,4 +1,4 @@
-//! How a browser logs in to the dashboard. What holds a secret has no `Debug`.
+//! How people log in. What holds a secret has no `Debug`.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -35,7 +35,7 @@ pub struct Link {
     pub expires_at: String,
 }
 
-/// A short-lived token with the rights of the one that its ticket was created with.
+/// A short-lived token, with the rights of the creator of its ticket or of a person with single sign-on.
 #[derive(Clone, PartialEq, Eq, Serialize, ToSchema)]
 pub struct Login {
     /// The text that callers send as `authorization: Bearer TEXT`.
@@ -56,4 +56,44 @@ pub struct Login {
     pub only_jobs: bool,
     /// Whose commands, variables, output and results it sees: `own` or `all`.
     pub details: String,
+    /// Whether it comes from single sign-on, so that `POST /v1/logout` ends it.
+    pub single_sign_on: bool,
+}
+
+/// Whether people can log in by single sign-on.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct SignOn {
+    /// Whether the cluster has a provider.
+    pub enabled: bool,
+}
+
+/// A request to begin a login by single sign-on.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct BeginLogin {
+    /// Where the provider sends a browser back to. Without it, the person confirms a code on any device.
+    pub redirect_uri: Option<String>,
+}
+
+impl crate::RequestBody for BeginLogin {}
+
+/// A request to finish such a login.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct FinishLogin {
+    /// What its beginning has returned.
+    pub flow: String,
+    /// What a browser has brought back.
+    pub code: Option<String>,
+}
+
+impl crate::RequestBody for FinishLogin {}
+
+/// How far such a login is.
+#[derive(Clone, PartialEq, Eq, Serialize, ToSchema)]
+pub struct FinishedLogin {
+    /// The login; `null` while the person has not confirmed the code.
+    pub login: Option<Login>,
+    /// Whether the caller must wait five seconds longer between its requests from now on.
+    pub slow_down: bool,
 }

@@ -85,6 +85,11 @@ fn of_runs_and_nodes() -> Vec<CommandSchema> {
         one("access allow", schema::<crate::ChangedRule>("access allow")),
         one("access deny", schema::<crate::ChangedRule>("access deny")),
         one("access ls", schema::<crate::Access>("access ls")),
+        one("access provider rm", schema::<proto::api::SetProviderResponse>("access provider rm")),
+        one(
+            "access provider set",
+            schema::<proto::api::SetProviderResponse>("access provider set"),
+        ),
         one("access rm", schema::<crate::ChangedRule>("access rm")),
         one("whoami", schema::<proto::api::WhoAmIResponse>("whoami")),
         one("token create", schema::<CreatedToken>("token create")),

@@ -4,7 +4,7 @@
 //! alike. Only this crate turns requests into calls of [`node_services::Handle`], and refusals into status codes.
 //!
 //! It must never make decisions that belong to the node, hold state of jobs, or let an
-//! unauthenticated call through. Only the files of the dashboard are public.
+//! unauthenticated call through. Only the files of the dashboard and single sign-on are public.
 
 #[doc(hidden)]
 pub mod fuzz;

@@ -149,7 +149,7 @@ impl Client {
         AccessClient::new(self.channel.clone())
     }
 
-    /// The call for tickets of the dashboard.
+    /// The calls for logins.
     pub fn logins(&self) -> LoginsClient<AuthorizedChannel> {
         LoginsClient::new(self.channel.clone())
     }
@@ -196,8 +196,9 @@ impl Client {
     async fn switch_node(&mut self) -> bool {
         for addr in self.other_nodes.except(&self.addr) {
             let target = Target { node: addr, ..(*self.target).clone() };
-            let Ok(other) =
-                Client::connect_with(&target, target.find_token(), self.other_nodes.clone()).await
+            let token =
+                self.channel.login().map_or_else(|| target.find_token(), |login| Ok(Some(login)));
+            let Ok(other) = Client::connect_with(&target, token, self.other_nodes.clone()).await
             else {
                 continue;
             };
@@ -247,6 +248,10 @@ impl Client {
             return unreachable(&self.addr, self.target.ca.as_deref(), status);
         }
         match status.code() {
+            Code::Unauthenticated if self.channel.login().is_some() => {
+                Failure::new(format!("cannot {what}: your login has ended, or your rights have changed"))
+                    .hint("run `windlass login` again, or `windlass logout` to go on without a login")
+            }
             Code::Unauthenticated if !self.channel.has_token() => {
                 Failure::new(format!("cannot {what}: an admin has changed your rights")).hint("`windlass whoami` shows what you may do now")
             }

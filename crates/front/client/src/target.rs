@@ -32,7 +32,7 @@ impl Target {
         self.find_token()?.ok_or_else(|| self.no_token())
     }
 
-    /// The token from the file, from the environment, or as published by a local node.
+    /// The token from the file, from the environment, from a login, or as published by a local node.
     pub(crate) fn find_token(&self) -> Result<Option<String>, Failure> {
         if let Some(path) = &self.token_file {
             return token::read(path).map(Some);
@@ -42,16 +42,15 @@ impl Target {
             _ => {}
         }
         let addr = Address::parse(&self.node)?.text;
-        token::published_path(&addr)
-            .filter(|path| path.exists())
-            .map(|path| token::read(&path))
-            .transpose()
+        let mut paths =
+            [token::login_path(&addr), token::published_path(&addr)].into_iter().flatten();
+        paths.find(|path| path.exists()).map(|path| token::read(&path)).transpose()
     }
 
     pub(crate) fn no_token(&self) -> Failure {
         let addr =
             Address::parse(&self.node).map_or_else(|_| self.node.clone(), |address| address.text);
         Failure::new(format!("no token for the node at {addr}"))
-            .hint("ask an admin for one from `windlass token create`, and give it in WINDLASS_TOKEN or with `--token-file`")
+            .hint("run `windlass login`; or ask an admin for one from `windlass token create`, and give it in WINDLASS_TOKEN or with `--token-file`")
     }
 }

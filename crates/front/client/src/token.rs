@@ -36,8 +36,17 @@ fn read_text(path: &Path) -> io::Result<String> {
 
 /// The file for the node at `addr`; `None` if the user has no state directory.
 pub fn published_path(addr: &str) -> Option<PathBuf> {
+    path_in("nodes", addr)
+}
+
+/// The file in which `windlass login` keeps the login at the node at `addr`.
+pub fn login_path(addr: &str) -> Option<PathBuf> {
+    path_in("logins", addr)
+}
+
+fn path_in(directory: &str, addr: &str) -> Option<PathBuf> {
     let name = addr.replace([':', '/'], "_");
-    Some(state_home()?.join("windlass/nodes").join(format!("{name}.token")))
+    Some(state_home()?.join("windlass").join(directory).join(format!("{name}.token")))
 }
 
 /// `$XDG_STATE_HOME`, or `~/.local/state`.

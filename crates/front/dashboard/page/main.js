@@ -2,8 +2,9 @@
 
 import { logInWithTicket } from "./lib/api.js";
 import { isConnected } from "./lib/changes.js";
-import { askOtherTabs, end, hasRole, isOnlyForJobs, login, notice } from "./lib/login.js";
+import { askOtherTabs, hasRole, isOnlyForJobs, login, notice } from "./lib/login.js";
 import { link, route, setQuery } from "./lib/route.js";
+import { logOut, returnFromProvider } from "./lib/sign-on.js";
 import { useValue } from "./lib/value.js";
 import { Empty, Heading } from "./parts/basics.js";
 import { Screen } from "./parts/screen.js";
@@ -47,7 +48,7 @@ function Page() {
       </nav>
       <div class="who">
         <span>${who.actor}<small>${who.role}</small></span>
-        <button type="button" class="small" onClick=${() => end(who.token, "You have logged out.")}>Log out</button>
+        <button type="button" class="small" onClick=${logOut}>Log out</button>
       </div>
     </header>
     <main key=${who.token}>
@@ -71,6 +72,7 @@ async function redeem({ query: { ticket } }) {
   );
 }
 
+await returnFromProvider().catch(({ message, hint }) => notice.set(hint ? `${message}; ${hint}` : message));
 await redeem(route.value);
 route.watch(redeem);
 askOtherTabs();

@@ -22,7 +22,7 @@ pub(crate) struct GlobalFlags {
     ca: Option<PathBuf>,
     /// Read the token from FILE (or set WINDLASS_TOKEN)
     ///
-    /// Default: the token in WINDLASS_TOKEN, or else the one that `up` has saved.
+    /// Default: the token in WINDLASS_TOKEN, or else the one that `login` or `up` has saved.
     #[arg(long, value_name = "FILE", global = true)]
     token_file: Option<PathBuf>,
     /// Trust the socket of a node that runs as USER

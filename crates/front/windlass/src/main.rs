@@ -30,10 +30,10 @@ use clap::error::ErrorKind;
 use cli::{Cli, Command};
 use commands::{
     access, alert, apply, approve, artifact, audit, cancel, cluster, completions, config, down,
-    events, exec, graph, help, history, hold, import, job, join, lock, logs, man, move_elements,
-    node, plan, pool, priority, ps, purge, quota, release, requeue, rerun, results, rsh, run,
-    schedule, secret, share, signal, simulate, status, tasks, token, top, ui, up, usage, version,
-    wait, whoami, why,
+    events, exec, graph, help, history, hold, import, job, join, lock, login, logs, man,
+    move_elements, node, plan, pool, priority, ps, purge, quota, release, requeue, rerun, results,
+    rsh, run, schedule, secret, share, signal, simulate, status, tasks, token, top, ui, up, usage,
+    version, wait, whoami, why,
 };
 use failure::{Failure, for_task_command};
 
@@ -144,6 +144,8 @@ fn execute(line: Cli) -> Result<u8, Failure> {
         Command::Pool(args) => client(pool::execute(args, target)),
         Command::Cluster(args) => client(cluster::execute(args, target)),
         Command::Audit(args) => client(audit::execute(args, target)),
+        Command::Login(_) => client(login::log_in(target)),
+        Command::Logout(_) => client(login::log_out(target)),
         Command::Whoami(args) => client(whoami::execute(args, target)),
         Command::Access(args) => client(access::execute(args, target)),
         Command::Token(args) => client(token::execute(args, target)),

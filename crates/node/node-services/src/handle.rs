@@ -152,7 +152,14 @@ impl Handle {
     /// Changes the rules for access, and admits people.
     pub fn access(&self) -> Access<'_> {
         let (directory, node) = (&self.parts.directory, self.info.node);
-        Access { state: &self.state, committer: &self.committer, directory, node }
+        Access {
+            state: &self.state,
+            committer: &self.committer,
+            directory,
+            node,
+            secrets: &self.parts.stores.secrets,
+            provider: &self.parts.provider,
+        }
     }
 
     /// Sets and lists locks.

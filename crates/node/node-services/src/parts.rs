@@ -44,6 +44,7 @@ pub struct Parts {
     pub token_uses: TokenUses,
     /// The users of this machine, with the names of their groups.
     pub directory: users::Directory,
+    pub provider: crate::access::ProviderCache,
     /// The number of attempts that run on this node, as counted by the worker part.
     pub running: Arc<AtomicU64>,
     /// Set to `true` once, to shut the node down.

@@ -319,7 +319,7 @@ fn id_of(text: &[u8]) -> Option<&str> {
 }
 
 /// Compares without an early exit, so that the time taken does not depend on the contents.
-fn constant_time_eq(a: &[u8], b: &[u8]) -> bool {
+pub(crate) fn constant_time_eq(a: &[u8], b: &[u8]) -> bool {
     let different = a.iter().zip(b).fold(0, |different, (a, b)| black_box(different | (a ^ b)));
     a.len() == b.len() && different == 0
 }

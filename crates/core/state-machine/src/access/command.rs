@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use model::{Cause, level};
-use proto::job::AccessRule;
+use proto::job::{AccessRule, SignOnProvider};
 use proto::record::change_access::Kind;
-use proto::record::{ChangeAccess, Person};
+use proto::record::{ChangeAccess, Login, Person, SignOn};
 
-use super::{Access, key, user_id};
+use super::{Access, actor, key, user_id};
 use crate::answer::{Answer, Refusal};
 use crate::change::{Action, Change};
 use crate::context::Context;
@@ -41,11 +41,32 @@ pub(crate) fn apply(
             set_person(state, person.clone())?;
             None
         }
+        Kind::SetSignOn(sign_on) => Some(set_sign_on(&mut state.access, sign_on)),
+        Kind::BeginLogin(login) => {
+            begin_login(&mut state.access, login)?.map(|who| (Action::LogIn, who))
+        }
+        Kind::RenewLogin(login) => {
+            state
+                .access
+                .logins
+                .get_mut(&login.id)
+                .into_iter()
+                .for_each(|old| *old = Arc::new(login.clone()));
+            return Ok(Answer::Done);
+        }
+        Kind::EndLogin(id) => {
+            let ended = state.access.logins.remove(id);
+            ended
+                .and_then(|login| state.access.person(&login.person))
+                .map(|person| (Action::LogOut, actor(person)))
+        }
     };
     if let Some((action, on)) = audited {
         context.record_change(Change::new(action, on, &because, change.from.as_ref()));
     }
-    scheduling::follow_rights(state, context, only, &Cause::from(because));
+    if !matches!(change.kind, Some(Kind::BeginLogin(_) | Kind::EndLogin(_))) {
+        scheduling::follow_rights(state, context, only, &Cause::from(because));
+    }
     Ok(Answer::Done)
 }
 
@@ -67,6 +88,41 @@ fn set_rule(access: &mut Access, rule: AccessRule) -> Result<(Action, String), R
     Ok((action, on))
 }
 
+fn set_sign_on(access: &mut Access, new: &SignOn) -> (Action, String) {
+    let client = |provider: Option<&SignOnProvider>| {
+        provider.map(|it| (it.issuer.clone(), it.client_id.clone()))
+    };
+    let (before, after) = (client(access.provider()), client(new.provider.as_ref()));
+    if before != after {
+        access.logins.clear();
+    }
+    access.sign_on = after.is_some().then(|| Arc::new(new.clone()));
+    match after {
+        Some((issuer, _)) => (Action::SetProvider, issuer),
+        None => (Action::RemoveProvider, before.unwrap_or_default().0),
+    }
+}
+
+/// Returns who has logged in, unless that is known already.
+fn begin_login(access: &mut Access, login: &Login) -> Result<Option<String>, Refusal> {
+    let who = actor(access.person(&login.person).ok_or(proto::InvalidField("login.person"))?);
+    if access.logins.contains_key(&login.id) {
+        return Ok(None);
+    }
+    let hers = || access.logins().filter(|other| other.person == login.person);
+    match hers().min_by_key(|other| other.ends_ms).map(|first| first.id.clone()) {
+        Some(first) if hers().count() >= Access::LOGINS_OF_PERSON_MAX => {
+            _ = access.logins.remove(&first)
+        }
+        _ if access.logins.len() >= Access::LOGINS_MAX => {
+            return Err(Refusal::Full { what: "logins" });
+        }
+        _ => {}
+    }
+    access.logins.insert(login.id.clone(), Arc::new(login.clone()));
+    Ok(Some(who))
+}
+
 /// What was asked earlier than what is known changes nothing.
 fn set_person(state: &mut State, mut person: Person) -> Result<(), Refusal> {
     match state.access.person(&person.id) {
@@ -75,7 +131,13 @@ fn set_person(state: &mut State, mut person: Person) -> Result<(), Refusal> {
         None if state.access.people.len() >= Access::PEOPLE_MAX => {
             return Err(Refusal::Full { what: "people" });
         }
-        None => person.owner.clear(),
+        None => {
+            person.owner.clear();
+            // Her name is the owner of her runs, and two people at a provider may have the same.
+            if state.access.people().any(|other| actor(other) == actor(&person)) {
+                person.name = format!("{}+{}", person.name, state.access.people.len());
+            }
+        }
     }
     let user = person.user.as_str();
     if !user.is_empty() && person.owner != user && person.owner != user_id(user) {

@@ -11,8 +11,8 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 use model::{NodeId, SubjectKind};
-use proto::job::AccessRule;
-use proto::record::Person;
+use proto::job::{AccessRule, SignOnProvider};
+use proto::record::{Login, Person, SignOn};
 
 pub use rights::{Rights, Unadmitted, is_named_by};
 
@@ -24,6 +24,8 @@ pub struct Access {
     people: OrdMap<String, Arc<Person>>,
     /// The owners of former tokens that did not run as the user of that name. Their runs and secrets may still be there.
     foreign_owners: OrdSet<String>,
+    sign_on: Option<Arc<SignOn>>,
+    logins: OrdMap<String, Arc<Login>>,
 }
 
 impl Access {
@@ -31,6 +33,10 @@ impl Access {
     pub const RULES_MAX: usize = 2_000;
     /// The most people.
     pub const PEOPLE_MAX: usize = 100_000;
+    /// The most logins by single sign-on.
+    pub const LOGINS_MAX: usize = 20_000;
+    /// The most of those that one person has. A further one replaces the one that ends first.
+    pub const LOGINS_OF_PERSON_MAX: usize = 32;
 
     /// All rules, by subject.
     pub fn rules(&self) -> impl Iterator<Item = &AccessRule> {
@@ -61,7 +67,32 @@ impl Access {
 
     /// What somebody may do.
     pub fn rights(&self, person: &Person) -> Result<Rights, Unadmitted> {
+        if !person.issuer.is_empty()
+            && self.provider().is_none_or(|provider| provider.issuer != person.issuer)
+        {
+            return Err(Unadmitted::OtherProvider);
+        }
         rights::of(self.rules(), person)
+    }
+
+    /// The provider for single sign-on, with the client's secret.
+    pub fn sign_on(&self) -> Option<&Arc<SignOn>> {
+        self.sign_on.as_ref()
+    }
+
+    /// The settings of that provider.
+    pub fn provider(&self) -> Option<&SignOnProvider> {
+        self.sign_on.as_ref()?.provider.as_ref()
+    }
+
+    /// A login by single sign-on.
+    pub fn login(&self, id: &str) -> Option<&Arc<Login>> {
+        self.logins.get(id)
+    }
+
+    /// All of those.
+    pub fn logins(&self) -> impl Iterator<Item = &Arc<Login>> {
+        self.logins.values()
     }
 
     /// What the person with this id may do, if she is admitted.

@@ -37,6 +37,9 @@ pub enum Unadmitted {
     /// Her account is gone.
     #[error("is no longer in the directory of users")]
     Left,
+    /// Her provider for single sign-on has been removed or replaced.
+    #[error("is known to a provider that is no longer used")]
+    OtherProvider,
 }
 
 impl Rights {
@@ -82,8 +85,15 @@ pub(super) fn of<'a>(
         "" => is_named_by(person, &rule.subject),
         id => id == person.id,
     };
-    let mut rules: Vec<_> = all.filter(is_hers).collect();
-    if let Some(rule) = rules.iter().find(|rule| rule.is_denied) {
+    let denies_her_user = |rule: &&AccessRule| {
+        rule.is_denied && rule.subject.strip_prefix("user:") == Some(&person.user)
+    };
+    let (mut rules, of_her_user): (Vec<_>, Vec<_>) =
+        all.filter(|rule| is_hers(rule) || denies_her_user(rule)).partition(is_hers);
+    let is_mapped = rules.iter().any(|rule| rule.maps_user);
+    if let Some(rule) =
+        rules.iter().find(|rule| rule.is_denied).or(of_her_user.first().filter(|_| is_mapped))
+    {
         return Err(Unadmitted::Denied(rule.subject.clone()));
     }
     let role_of = |rule: &AccessRule| rule.role.parse().unwrap_or(Role::Viewer);
@@ -239,6 +249,8 @@ mod tests {
         );
         let maps = || AccessRule { maps_user: true, ..lab() };
         assert_eq!(with(maps(), signed_on()), ("ann".into(), "ann".into()));
+        assert!(of([maps(), rule("user:ann", "")].iter(), &signed_on()).is_err());
+        assert!(of([lab(), rule("user:ann", "")].iter(), &signed_on()).is_ok());
         assert_eq!(
             with(maps(), Person { user: String::new(), ..signed_on() }),
             ("oidc:ann".into(), String::new())

@@ -11,6 +11,8 @@ pub(crate) fn items(access: &Access) -> impl Iterator<Item = snapshot_item::Kind
     (access.rules().cloned().map(Kind::Rule))
         .chain(access.people().map(|person| Kind::Person((**person).clone())))
         .chain(access.foreign_owners.iter().cloned().map(Kind::ForeignOwner))
+        .chain(access.sign_on().map(|sign_on| Kind::SignOn((**sign_on).clone())))
+        .chain(access.logins().map(|login| Kind::Login((**login).clone())))
         .map(|kind| snapshot_item::Kind::Access(Box::new(SnapshotAccess { kind: Some(kind) })))
 }
 
@@ -19,6 +21,8 @@ pub(crate) fn add(access: &mut Access, item: SnapshotAccess) -> Result<(), Strin
         Kind::Rule(rule) => access.insert_rule(rule).is_some(),
         Kind::Person(person) => access.people.insert(person.id.clone(), Arc::new(person)).is_some(),
         Kind::ForeignOwner(owner) => access.foreign_owners.insert(owner).is_some(),
+        Kind::SignOn(sign_on) => access.sign_on.replace(Arc::new(sign_on)).is_some(),
+        Kind::Login(login) => access.logins.insert(login.id.clone(), Arc::new(login)).is_some(),
     };
     if is_twice { Err("an item about access occurs twice".to_owned()) } else { Ok(()) }
 }

@@ -138,7 +138,7 @@ impl Caller {
             Credential::DataDirectory => self.name.clone(),
             Credential::Token(_) => format!("the token `{}`", self.name),
             Credential::Task => format!("a task of `{}`", self.name),
-            Credential::User { .. } => format!("`{}`", self.name),
+            Credential::User { .. } | Credential::SignOn(_) => format!("`{}`", self.name),
         }
     }
 

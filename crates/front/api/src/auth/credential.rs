@@ -23,6 +23,8 @@ pub enum Credential {
         /// That node, if it is a worker.
         through: Option<NodeId>,
     },
+    /// The login by single sign-on with this id.
+    SignOn(String),
 }
 
 impl Credential {
@@ -33,6 +35,7 @@ impl Credential {
             Credential::Token(_) => "token",
             Credential::Task => "task",
             Credential::User { .. } => "socket",
+            Credential::SignOn(_) => "single-sign-on",
         }
     }
 }
@@ -45,6 +48,7 @@ impl fmt::Display for Credential {
             Credential::Token(TokenText { id, generation: 0 }) => f.write_str(id),
             Credential::Token(TokenText { id, generation }) => write!(f, "token:{id}:{generation}"),
             Credential::Task => f.write_str("task:"),
+            Credential::SignOn(id) => write!(f, "sso:{id}"),
             Credential::User { name, through } => {
                 write!(
                     f,
@@ -67,6 +71,7 @@ impl FromStr for Credential {
             [""] => Credential::DataDirectory,
             [id] => token(id, 0),
             ["token", id, generation] => token(id, generation.parse().map_err(drop)?),
+            ["sso", id] => Credential::SignOn(id.to_owned()),
             ["user", through, name] => Credential::User {
                 name: String::from_utf8(hex::decode(name).map_err(drop)?).map_err(drop)?,
                 through: (!through.is_empty())

@@ -6,7 +6,7 @@ use node_services::Refused;
 
 use super::caller::Caller;
 
-const GRPC: [&str; 20] = [
+const GRPC: [&str; 21] = [
     "Windlass/Submit",
     "Windlass/Run",
     "Windlass/Cancel",
@@ -26,6 +26,7 @@ const GRPC: [&str; 20] = [
     "Files/ListArtifacts",
     "Files/ReadArtifacts",
     "Logins/CreateTicket",
+    "Logins/Logout",
     "Access/WhoAmI",
     // For the steps of a job of `sbatch`. No such token has the right to `exec` itself.
     "Exec/Exec",
@@ -63,8 +64,8 @@ const GET: [&str; 29] = [
     "/healthz",
 ];
 
-const POST: [&str; 4] =
-    ["/v1/jobs/{job}/runs", "/v1/runs/{id}/cancel", "/v1/tickets", "/v1/logins"];
+const POST: [&str; 5] =
+    ["/v1/jobs/{job}/runs", "/v1/runs/{id}/cancel", "/v1/tickets", "/v1/logins", "/v1/logout"];
 
 /// Denies such a caller all other routes.
 pub(super) fn check(caller: &Caller, request: &Request) -> Result<(), Refused> {

@@ -31,6 +31,7 @@ use http::header::{AUTHORIZATION, HOST, ORIGIN};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use http_body::{Frame, SizeHint};
+use http_body_util::Limited;
 pub(crate) use names::HostNames;
 
 use crate::connection::forwarded;
@@ -48,6 +49,20 @@ const SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
 /// How often the token of a running call is checked again.
 const CHECK_INTERVAL_MS: u64 = 500;
+
+/// The routes by which somebody without a token gets one, and the largest body for them.
+const PUBLIC: [&str; 5] = [
+    "/v1/sign-on",
+    "/v1/sign-on/begin",
+    "/v1/sign-on/finish",
+    "/windlass.v1.Logins/BeginLogin",
+    "/windlass.v1.Logins/FinishLogin",
+];
+pub(crate) const PUBLIC_BYTES_MAX: usize = 64 << 10;
+
+pub(crate) fn is_public(uri: &http::Uri) -> bool {
+    PUBLIC.contains(&uri.path())
+}
 
 /// Checks the callers of one listener.
 pub(crate) struct Authenticator {
@@ -74,12 +89,19 @@ impl TokenStore for node_services::Handle {
         if let Some(task) = self.tokens().authenticate_task(text) {
             return Some(Caller::from_task(task));
         }
+        if let Some(credential) = self.access().authenticate(text).map(Credential::SignOn) {
+            return Some(Caller::from_person(people::last_known(self, &credential)?, credential));
+        }
         Caller::from_text(self, self.tokens().authenticate(text)?)
     }
 
     fn has(&self, caller: &Caller) -> bool {
         match &caller.credential {
-            Credential::DataDirectory | Credential::User { .. } => false,
+            Credential::DataDirectory => false,
+            Credential::User { .. } | Credential::SignOn(_) => {
+                people::last_known(self, &caller.credential)
+                    .is_some_and(|now| caller.is_within(&now.rights))
+            }
             Credential::Token(text) => self.tokens().find(text).is_some(),
             Credential::Task => {
                 caller.task.is_some_and(|task| self.tokens().is_current(task, &caller.narrowing))
@@ -211,6 +233,18 @@ pub(crate) async fn authenticate(
     request: Request,
     next: Next,
 ) -> Response {
+    if is_public(request.uri()) {
+        let checked = auth
+            .names
+            .iter()
+            .try_for_each(|names| check_host_and_origin(names, request.uri(), request.headers()));
+        return match checked {
+            Ok(()) => {
+                next.run(request.map(|body| Body::new(Limited::new(body, PUBLIC_BYTES_MAX)))).await
+            }
+            Err(denied) => denied.response(request.headers()),
+        };
+    }
     let (head, body) = request.into_parts();
     let mut caller = match auth.identify(&head).await {
         Ok(caller) => caller,

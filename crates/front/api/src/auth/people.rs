@@ -1,4 +1,4 @@
-//! Callers whom a rule admits: users at a node's socket, and their logins in browsers.
+//! Callers whom a rule admits: users at a node's socket, and people with single sign-on.
 
 use std::sync::Arc;
 
@@ -7,6 +7,7 @@ use model::Role;
 use node_services::access::{Admitted, Rights, actor, user_id};
 use node_services::{Handle, Refused};
 
+use super::TokenStore;
 use super::caller::Caller;
 use super::credential::Credential;
 use crate::connection::forwarded;
@@ -34,7 +35,7 @@ impl Caller {
     }
 
     /// Whether all that this caller may do is among these rights.
-    fn is_within(&self, now: &Rights) -> bool {
+    pub(super) fn is_within(&self, now: &Rights) -> bool {
         let (had, has) = (&self.narrowing, &now.narrowing);
         let role = if had.is_only_jobs { Role::Viewer } else { self.role };
         (role <= now.role
@@ -64,9 +65,14 @@ pub(super) async fn at_socket(handle: &Handle, head: &Parts) -> Option<Result<Ca
 
 /// The person behind a credential, by what was last heard about her.
 pub(super) fn last_known(handle: &Handle, credential: &Credential) -> Option<Admitted> {
-    let Credential::User { name, through } = credential else { return None };
-    through.iter().try_for_each(|node| handle.access().require_vouching(*node)).ok()?;
-    handle.access().admitted(&user_id(name)).ok()
+    match credential {
+        Credential::User { name, through } => {
+            through.iter().try_for_each(|node| handle.access().require_vouching(*node)).ok()?;
+            handle.access().admitted(&user_id(name)).ok()
+        }
+        Credential::SignOn(id) => handle.access().signed_on(id),
+        Credential::DataDirectory | Credential::Token(_) | Credential::Task => None,
+    }
 }
 
 /// Whether a person still has the rights that she had when her call began. Her groups are looked up again.
@@ -76,5 +82,5 @@ pub(super) async fn still_has_rights(handle: &Handle, caller: &Caller) -> bool {
     {
         return false;
     }
-    last_known(handle, &caller.credential).is_some_and(|now| caller.is_within(&now.rights))
+    handle.has(caller)
 }

@@ -2,8 +2,8 @@
 
 use axum::Json;
 use axum::extract::State;
-use json::{Access, ChangeRule, ChangedRule};
-use proto::api::WhoAmIResponse;
+use json::{Access, ChangeRule, ChangedRule, SetProvider};
+use proto::api::{SetProviderResponse, WhoAmIResponse};
 
 use super::request::Body;
 use super::state::Rest;
@@ -42,4 +42,22 @@ pub(super) async fn whoami(
     caller: Caller,
 ) -> Result<Json<WhoAmIResponse>, Problem> {
     Ok(Json(rest.service.who_am_i(&caller, "")?))
+}
+
+/// Set or remove the provider for single sign-on
+///
+/// The provider must answer. All logins end if its issuer or its client changes. Requires the role admin.
+#[utoipa::path(post, path = "/v1/access/provider", tag = "security", operation_id = "set_provider",
+    request_body = SetProvider,
+    responses((status = 200, description = "The schedules that this pauses", body = SetProviderResponse)))]
+pub(super) async fn set_provider(
+    State(rest): State<Rest>,
+    caller: Caller,
+    body: Body<SetProvider>,
+) -> Result<Json<SetProviderResponse>, Problem> {
+    let request = body.validated()?;
+    if request.provider.is_some() == request.remove {
+        return Err(invalid("provider: is needed, unless there is `remove` instead").into());
+    }
+    Ok(Json(rest.service.set_provider(&caller, request.into()).await?))
 }

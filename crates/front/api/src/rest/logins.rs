@@ -1,15 +1,16 @@
-//! Tickets, and the logins that they are changed for.
+//! Logins, by a ticket or by single sign-on.
 
 use axum::Json;
 use axum::extract::State;
 use http::StatusCode;
-use json::{CreateTicket, Login, Ticket};
+use json::{BeginLogin, CreateTicket, FinishLogin, FinishedLogin, Login, SignOn, Ticket};
 use model::instant::rfc3339_ms;
 use node_services::Refused;
 use proto::api;
 
 use super::request::Body;
 use super::state::Rest;
+use crate::auth::TokenStore;
 use crate::auth::caller::Caller;
 use crate::reply::problem::Problem;
 
@@ -43,15 +44,74 @@ pub(super) async fn create(
 ) -> Result<(StatusCode, Json<Login>), Problem> {
     let login = caller.login.as_ref();
     let login = login.ok_or_else(|| Refused::Forbidden("a login takes a ticket".to_owned()))?;
-    let login = Login {
-        token: rest.service.logins.text(&caller.credential, login),
+    let token = rest.service.logins.text(&caller.credential, login);
+    Ok((StatusCode::CREATED, Json(described(&caller, token, login.expires_ms)?)))
+}
+
+/// Show whether people can log in by single sign-on
+///
+/// It needs no token.
+#[utoipa::path(get, path = "/v1/sign-on", tag = "security", operation_id = "get_sign_on", security(()),
+    responses((status = 200, description = "Whether there is a provider", body = SignOn)))]
+pub(super) async fn sign_on(State(rest): State<Rest>) -> Json<SignOn> {
+    Json(SignOn { enabled: rest.service.handle.access().has_provider() })
+}
+
+/// Begin a login by single sign-on
+///
+/// It needs no token.
+#[utoipa::path(post, path = "/v1/sign-on/begin", tag = "security", operation_id = "begin_login", security(()),
+    request_body = BeginLogin,
+    responses((status = 200, description = "Where the person logs in", body = api::BeginLoginResponse)))]
+pub(super) async fn begin(
+    State(rest): State<Rest>,
+    body: Body<BeginLogin>,
+) -> Result<Json<api::BeginLoginResponse>, Problem> {
+    let redirect_uri = body.validated()?.redirect_uri.unwrap_or_default();
+    Ok(Json(rest.service.handle.access().begin_login(&redirect_uri).await?))
+}
+
+/// Finish a login by single sign-on
+///
+/// It needs no token, and any node can do it. A device asks again and again, until it has the login.
+#[utoipa::path(post, path = "/v1/sign-on/finish", tag = "security", operation_id = "finish_login", security(()),
+    request_body = FinishLogin,
+    responses((status = 200, description = "The login, or that it is not confirmed yet", body = FinishedLogin)))]
+pub(super) async fn finish(
+    State(rest): State<Rest>,
+    body: Body<FinishLogin>,
+) -> Result<Json<FinishedLogin>, Problem> {
+    let (FinishLogin { flow, code }, handle) = (body.validated()?, &rest.service.handle);
+    let api::FinishLoginResponse { token, ends_ms, slow_down } =
+        handle.access().finish_login(&flow, &code.unwrap_or_default()).await?;
+    let login = handle
+        .find(token.as_bytes())
+        .map(|caller| described(&caller, token, ends_ms))
+        .transpose()?;
+    Ok(Json(FinishedLogin { login, slow_down }))
+}
+
+/// End the caller's login by single sign-on
+#[utoipa::path(post, path = "/v1/logout", tag = "security", operation_id = "log_out",
+    responses((status = 204, description = "It has ended")))]
+pub(super) async fn log_out(
+    State(rest): State<Rest>,
+    caller: Caller,
+) -> Result<StatusCode, Problem> {
+    rest.service.log_out(&caller).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+fn described(caller: &Caller, token: String, expires_ms: u64) -> Result<Login, Refused> {
+    Ok(Login {
+        token,
         role: caller.role.to_string(),
         jobs: caller.narrowing.jobs.iter().map(ToString::to_string).collect(),
         only_jobs: caller.narrowing.is_only_jobs,
         details: model::Details::of(caller.narrowing.is_own_details).to_string(),
         owner: caller.resolve_owner(""),
         actor: caller.resolve_actor("")?,
-        expires_at: rfc3339_ms(login.expires_ms),
-    };
-    Ok((StatusCode::CREATED, Json(login)))
+        expires_at: rfc3339_ms(expires_ms),
+        single_sign_on: caller.login.is_none(),
+    })
 }

@@ -40,7 +40,8 @@ use crate::reply::problem::PROBLEM;
         summary::run::reruns, summary::run::output_end, summary::cluster::search, summary::cluster::usage,
         summary::job::grid, summary::job::latest, summary::job::changed_files,
         summary::cluster::queue, summary::preview::get, summary::changes::watch, job_file::plan,
-        access::get, access::change_rule, access::whoami,
+        access::get, access::change_rule, access::set_provider, access::whoami,
+        logins::sign_on, logins::begin, logins::finish, logins::log_out,
         logins::create_ticket, logins::create,
         files::upload, files::list, files::download,
         nodes::list, nodes::add, nodes::get, nodes::elements, nodes::drain, nodes::resume, nodes::remove,
@@ -117,6 +118,7 @@ const BODY_OPTIONAL: &[&str] = &[
     "run_schedule",
     "remove_secret",
     "create_ticket",
+    "begin_login",
     "upload_list",
 ];
 
@@ -131,20 +133,22 @@ fn refusals(path: &str, operation: &mut Operation) {
         ("500", "An internal error"),
         ("503", "The node cannot answer now; try again after `Retry-After`"),
     ];
-    if path.contains('{') {
+    let id = operation.operation_id.as_deref().unwrap_or_default();
+    if path.contains('{') || ["find_elements", "change_rule"].contains(&id) {
         common.push(("404", "The object does not exist"));
     }
-    if operation.operation_id.as_deref() == Some("add_node") {
-        common.push(("409", "Another node has that name"));
-    }
-    if operation.operation_id.as_deref() == Some("resume_node") {
-        common.push(("409", "A pool is ending its machine"));
-    }
-    if operation.operation_id.as_deref() == Some("remove_node") {
-        common.push(("409", "Tasks may still be running on the node"));
-    }
+    let conflict = match id {
+        "add_node" => Some("Another node has that name"),
+        "resume_node" => Some("A pool is ending its machine"),
+        "remove_node" => Some("Tasks may still be running on the node"),
+        "create_token" => Some("Its owner is a person whom it does not run as"),
+        "change_rule" => Some("There is no such rule, or no room for another"),
+        "set_provider" | "begin_login" | "finish_login" => Some("The cluster has no provider"),
+        "log_out" => Some("The caller has no such login"),
+        _ => None,
+    };
+    common.extend(conflict.map(|description| ("409", description)));
     if let Some(body) = &mut operation.request_body {
-        let id = operation.operation_id.as_deref().unwrap_or_default();
         if let (true, RefOr::T(body)) = (BODY_OPTIONAL.contains(&id), body) {
             body.required = Some(Required::False);
         }

@@ -245,7 +245,8 @@ fn calls(service: Arc<Service>) -> Routes {
     let pools = PoolsServer::from_arc(service.clone());
     let sharing = SharingServer::from_arc(service.clone());
     let access = AccessServer::from_arc(service.clone());
-    let logins = LoginsServer::from_arc(service.clone());
+    let logins =
+        LoginsServer::from_arc(service.clone()).max_decoding_message_size(auth::PUBLIC_BYTES_MAX);
     let jobs = JobsServer::from_arc(service)
         .max_decoding_message_size(REQUEST_BYTES_MAX)
         .max_encoding_message_size(RESPONSE_BYTES_MAX);

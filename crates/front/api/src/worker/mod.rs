@@ -82,6 +82,7 @@ async fn authenticate(
         return denied.response(headers);
     }
     let is_own = match (auth::token_of(headers), peer.as_ref().and_then(|peer| peer.uid)) {
+        _ if auth::is_public(request.uri()) => false,
         (Ok(text), _) => frontend.token.admits(text),
         (Err(_), Some(uid)) if !headers.contains_key(AUTHORIZATION) => {
             let (key, grpc) = (users::Key::Uid(uid), is_grpc(headers));

@@ -1,9 +1,9 @@
 // One run: its heading and its tabs.
 
 import { get } from "../lib/api.js";
+import { jobId } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
 import { hasJob, login, mayChange } from "../lib/login.js";
-import { jobId } from "../lib/format.js";
 import { link } from "../lib/route.js";
 import { allTasks, hasIndices } from "../lib/tasks.js";
 import { Heading, Loaded, Tabs } from "../parts/basics.js";
@@ -33,10 +33,12 @@ export default function Run({ id, rest: [tab = "summary", task], query }) {
   const offered = TABS.filter(([name]) =>
     run?.details_hidden ? OF_OUTLINE.includes(name) : !(isAsItIs && name === "Specification"),
   );
-  const tabs = offered.filter(([, test]) => !test || (job && allTasks(job).some(test))).map(([text]) => {
-    const name = text.toLowerCase();
-    return [name, text, link(["runs", run?.run ?? id, name])];
-  });
+  const tabs = offered
+    .filter(([, test]) => !test || (job && allTasks(job).some(test)))
+    .map(([text]) => {
+      const name = text.toLowerCase();
+      return [name, text, link(["runs", run?.run ?? id, name])];
+    });
   if (task) tabs.push(["tasks", "Task", link(["runs", id, "tasks", task])]);
   const isOther = tab !== "summary" && tabs.some(([name]) => name === tab);
   const show = (detail) =>

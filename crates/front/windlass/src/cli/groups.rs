@@ -17,8 +17,8 @@ const COMMANDS: [(&str, &str, &str); 8] = [
     ),
     ("Registered jobs and schedules", "apply plan job schedule secret", "alert import lock"),
     ("Machines", "node", "pool cluster"),
-    ("Sharing a cluster", "", "share quota usage simulate"),
-    ("Administration", "", "access whoami token audit purge config"),
+    ("Sharing a cluster", "", "login logout whoami share quota usage simulate"),
+    ("Administration", "", "access token audit purge config"),
     ("This program", "", "help version completions slurm"),
 ];
 

@@ -7,10 +7,10 @@ use clap::{CommandFactory, Parser, Subcommand};
 
 use crate::commands::{
     access, alert, apply, approve, artifact, audit, cancel, cluster, completions, config, down,
-    events, exec, graph, help, history, hold, import, job, join, lock, logs, man, move_elements,
-    node, plan, pool, priority, ps, purge, quota, release, requeue, rerun, results, rsh, run,
-    schedule, secret, share, signal, simulate, slurm, status, tasks, token, top, ui, up, usage,
-    version, wait, whoami, why,
+    events, exec, graph, help, history, hold, import, job, join, lock, login, logs, man,
+    move_elements, node, plan, pool, priority, ps, purge, quota, release, requeue, rerun, results,
+    rsh, run, schedule, secret, share, signal, simulate, slurm, status, tasks, token, top, ui, up,
+    usage, version, wait, whoami, why,
 };
 use crate::global_flags::GlobalFlags;
 use crate::show::color;
@@ -131,6 +131,10 @@ pub(crate) enum Command {
     Top(top::Args),
     /// Print a link that opens the dashboard
     Ui(ui::Args),
+    /// Log in by single sign-on
+    Login(login::Args),
+    /// End that login
+    Logout(login::Args),
     /// Show who you are, and what you may do
     Whoami(whoami::Args),
     /// Admit Unix users and single sign-on by rules

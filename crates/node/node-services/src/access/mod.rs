@@ -1,11 +1,14 @@
 //! The rules for access, and the people whom they admit.
 
+mod logins;
+mod provider;
 mod rules;
 mod unix;
 
 use std::sync::Arc;
 
 use model::{Cause, NodeId, Refused, level};
+use node_base::secrets::Secrets;
 use node_cluster::commit::{Committer, check_lengths};
 use node_cluster::read::StateReader;
 use proto::record::command::Kind;
@@ -14,6 +17,7 @@ pub use state_machine::access::{Rights, Unadmitted, actor, is_named_by, user_id}
 use users::Directory;
 
 use crate::tokens::PAUSED_MAX;
+pub use provider::ProviderCache;
 pub use rules::RuleChange;
 pub use unix::name_of;
 
@@ -24,6 +28,8 @@ pub struct Access<'a> {
     pub(crate) committer: &'a Committer,
     pub(crate) directory: &'a Directory,
     pub(crate) node: NodeId,
+    pub(crate) secrets: &'a Secrets,
+    pub(crate) provider: &'a ProviderCache,
 }
 
 /// Somebody whom a rule admits.
@@ -104,6 +110,14 @@ fn refusal(person: &Person, why: &Unadmitted) -> Refused {
     let allow =
         model::words::shell_line(["windlass", "access", "allow", &subject, "--role", "submitter"]);
     let hint = match why {
+        Unadmitted::NoRule if !person.issuer.is_empty() => {
+            let groups = match &person.groups[..] {
+                [] => "the provider names no group of yours".to_owned(),
+                all => format!("your groups there are {}", all[..all.len().min(20)].join(", ")),
+            };
+            format!("ask an admin for `{allow}`, or for a rule for `oidc-group:NAME`; {groups}")
+        }
+        Unadmitted::OtherProvider => "log in again".to_owned(),
         Unadmitted::NoRule => {
             format!("ask an admin for `{allow}`, or for a token from `windlass token create`")
         }

@@ -22,7 +22,10 @@ impl Access<'_> {
     /// The rules.
     pub async fn get(&self) -> Result<GetAccessResponse, Refused> {
         let view = self.state.view().await?;
-        Ok(GetAccessResponse { rules: view.state.access().rules().cloned().collect() })
+        Ok(GetAccessResponse {
+            rules: view.state.access().rules().cloned().collect(),
+            provider: view.state.access().provider().cloned(),
+        })
     }
 
     /// Changes the rules of a subject.
@@ -72,6 +75,9 @@ impl Access<'_> {
             state.access().people().any(|person| person.aliases.iter().any(|alias| alias == name))
         };
         match kind {
+            _ if kind.is_oidc() && state.access().provider().is_none() => {
+                Some("there is no provider for single sign-on yet; `windlass access provider set` names one".to_owned())
+            }
             SubjectKind::User => match self.directory.find(&Key::Name(name.clone())).await.user {
                 Err(Error::Unknown) => Some(format!("this node knows no user `{name}`")),
                 Ok(user) if user.name != *name => {
@@ -134,7 +140,9 @@ fn resolve(state: &State, subject: Subject) -> Result<(String, Subject), Refused
             }
         }
         SubjectKind::OidcUser => {
-            let mut people = state.access().people().filter(|person| !person.issuer.is_empty());
+            let mut people = state.access().people().filter(|person| {
+                state.access().provider().is_some_and(|it| it.issuer == person.issuer)
+            });
             // A mail address means whoever has proved it, not somebody who calls herself that.
             let named = people.find(|person| person.name == name && !name.contains('@'));
             Ok((named.map(|person| person.id.clone()).unwrap_or_default(), subject))

@@ -160,7 +160,14 @@ pub(super) async fn start(
 }
 
 fn spawn_access(parts: &Parts, handle: Handle) {
-    spawn_until_stopped(parts, async move { handle.access().watch_authors().await });
+    let leadership = parts.journal.leadership();
+    spawn_until_stopped(parts, async move {
+        let access = handle.access();
+        tokio::join!(
+            access.watch_authors(),
+            journal::while_leading(leadership, || access.renew_logins())
+        );
+    });
 }
 
 /// Only a journal in etcd can lose what this node still has.

@@ -119,6 +119,7 @@ pub(super) fn build_parts(
         metrics,
         traces: traces.map(Arc::new),
         token_uses: Default::default(),
+        provider: Default::default(),
         directory: users::Directory::with_group_names(),
         running: Arc::default(),
         down: watch::Sender::new(false),

@@ -1,12 +1,13 @@
-//! The call that creates a ticket for the dashboard.
+//! The calls by which people log in and out.
 
 use node_services::Refused;
 use proto::api::logins_server::Logins;
-use proto::api::{CreateTicketRequest, CreateTicketResponse};
+use proto::api::*;
 use system::now_ms;
 use tonic::{Request, Response, Status};
 
 use crate::auth::caller::{Caller, Login};
+use crate::auth::credential::Credential;
 use crate::calls::Service;
 use crate::calls::unary::{respond, unpack};
 use crate::reply::refusal::invalid;
@@ -34,6 +35,20 @@ impl Service {
         let (ticket, expires_ms) = self.logins.issue(caller.credential.clone(), login)?;
         Ok(CreateTicketResponse { ticket, expires_ms })
     }
+
+    pub(crate) async fn log_out(&self, caller: &Caller) -> Result<(), Refused> {
+        match &caller.credential {
+            Credential::SignOn(id) if caller.login.is_none() => {
+                self.handle_for(caller)
+                    .access()
+                    .end_login(id, caller.cause("", String::new())?)
+                    .await
+            }
+            _ => {
+                Err(Refused::Conflict("the caller has not logged in by single sign-on".to_owned()))
+            }
+        }
+    }
 }
 
 #[tonic::async_trait]
@@ -44,5 +59,27 @@ impl Logins for Service {
     ) -> Result<Response<CreateTicketResponse>, Status> {
         let (caller, request) = unpack(request)?;
         respond(Service::create_ticket(self, &caller, request))
+    }
+
+    async fn begin_login(
+        &self,
+        request: Request<BeginLoginRequest>,
+    ) -> Result<Response<BeginLoginResponse>, Status> {
+        respond(self.handle.access().begin_login(&request.into_inner().redirect_uri).await)
+    }
+
+    async fn finish_login(
+        &self,
+        request: Request<FinishLoginRequest>,
+    ) -> Result<Response<FinishLoginResponse>, Status> {
+        let FinishLoginRequest { flow, code } = request.into_inner();
+        respond(self.handle.access().finish_login(&flow, &code).await)
+    }
+
+    async fn logout(
+        &self,
+        request: Request<LogoutRequest>,
+    ) -> Result<Response<LogoutResponse>, Status> {
+        respond(self.log_out(&unpack(request)?.0).await.map(|()| LogoutResponse {}))
     }
 }

@@ -51,6 +51,19 @@ impl Service {
         Ok(answer)
     }
 
+    pub(crate) async fn set_provider(
+        &self,
+        caller: &Caller,
+        request: SetProviderRequest,
+    ) -> Result<SetProviderResponse, Refused> {
+        caller.require_role(Role::Admin, "change the provider for single sign-on")?;
+        let SetProviderRequest { provider, client_secret, reason, actor } = request;
+        self.handle_for(caller)
+            .access()
+            .set_provider(provider, &client_secret, caller.cause(&actor, reason)?)
+            .await
+    }
+
     pub(crate) fn who_am_i(
         &self,
         caller: &Caller,
@@ -160,6 +173,14 @@ impl Access for Service {
     ) -> Result<Response<ChangeRuleResponse>, Status> {
         let (caller, request) = unpack(request)?;
         respond(Service::change_rule(self, &caller, request).await)
+    }
+
+    async fn set_provider(
+        &self,
+        request: Request<SetProviderRequest>,
+    ) -> Result<Response<SetProviderResponse>, Status> {
+        let (caller, request) = unpack(request)?;
+        respond(Service::set_provider(self, &caller, request).await)
     }
 
     async fn who_am_i(

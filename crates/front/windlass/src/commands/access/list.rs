@@ -34,6 +34,9 @@ pub(super) async fn execute(client: &Client, args: &Args) -> Result<u8, Failure>
         ]);
     }
     out::data(table.render())?;
+    if let Some(json::Provider { issuer, client_id, .. }) = &access.provider {
+        out::note(format!("people log in at {issuer}, where Windlass is the client `{client_id}`"));
+    }
     if access.rules.is_empty() {
         out::note(
             "there are no rules, so only tokens get in; `windlass access allow group:NAME --role submitter` makes one",

@@ -1,6 +1,7 @@
 //! `windlass access`: the rules by which people get in without a token.
 
 mod list;
+mod provider;
 
 use client::{Client, Target};
 use model::{Details, JobId, Role, Subject};
@@ -44,6 +45,9 @@ enum Command {
     Deny(ChangeArgs),
     /// Remove the rules of a subject
     Rm(ChangeArgs),
+    /// Set or remove the provider for single sign-on
+    #[command(subcommand)]
+    Provider(provider::Command),
 }
 
 #[derive(clap::Args, Debug)]
@@ -103,6 +107,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     };
     match args.command.unwrap_or(Command::Ls(args.list)) {
         Command::Ls(args) => list::execute(&client, &args).await,
+        Command::Provider(command) => provider::execute(&client, command).await,
         Command::Deny(args) => change(&client, args, only("deny")).await,
         Command::Rm(args) => change(&client, args, only("remove")).await,
         Command::Allow(args) => {

@@ -4,6 +4,7 @@ mod directory;
 mod narrowed;
 mod rotation;
 mod routes;
+mod sign_on;
 mod socket;
 
 use testkit::site::Site;

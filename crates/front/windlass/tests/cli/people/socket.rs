@@ -123,13 +123,24 @@ fn slurms_commands_and_python_need_no_token() {
     let home = lab.site.home("bob");
     as_bob(
         &home.join("bin/sbatch"),
-        &["--wait", "-o", "out", "--wrap", "id -un; bin/squeue -h -o %u"],
+        &["--wait", "-o", "out", "--wrap", "echo $USER; bin/squeue -h -o %u"],
     );
     assert_eq!(std::fs::read_to_string(home.join("out")).unwrap(), "bob\nbob\n");
 
-    let package = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../clients/python/windlass");
-    assert!(Command::new("cp").args(["-r", package]).arg(&home).status().unwrap().success());
-    let script = "import windlass; windlass.Client().run(['sh', '-c', 'id -un > python'], cwd='HOME').wait()";
+    let package = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../clients/python/src/windlass");
+    let mut find = Command::new(testkit::needs::python("package"));
+    let needed = done(CommandOutput(
+        find.args(["-c", "import cloudpickle; print(*cloudpickle.__path__)"]).output().unwrap(),
+    ));
+    assert!(
+        Command::new("cp")
+            .args(["-r", package, needed.trim()])
+            .arg(&home)
+            .status()
+            .unwrap()
+            .success()
+    );
+    let script = "import windlass; windlass.Client().submit(['sh', '-c', 'echo $USER > python'], cwd='HOME').wait()";
     as_bob("/usr/bin/python3".as_ref(), &["-c", &script.replace("HOME", home.to_str().unwrap())]);
     assert_eq!(std::fs::read_to_string(home.join("python")).unwrap(), "bob\n");
 }

@@ -53,8 +53,8 @@ fn every_response_is_documented() {
         .args(["--exclude-path", "/v1/node/down", "--request-timeout", "40"])
         // One takes only a ticket, and the other never ends.
         .args(["--exclude-path", "/v1/logins", "--exclude-path", "/v1/changes"])
-        // Its random settings could make the node call AWS.
-        .args(["--exclude-operation-id", "add_pool"])
+        // Their random settings could make the node call AWS, or any host.
+        .args(["--exclude-operation-id", "add_pool", "--exclude-operation-id", "set_provider"])
         .args(["--generation-database", "none", "--warnings", "off"])
         .output()
         .unwrap();

@@ -111,8 +111,8 @@ fn each_caller_gets_what_the_table_says_and_no_marker() {
         for run in runs {
             let (filled, more) = (fill(name, run), more.replace("{id}", run));
             faults.extend(
-                (!call("none", &filled, &more).is_unknown)
-                    .then(|| format!("{filled}: needs no token")),
+                (call("none", &filled, &more).is_unknown == (who == table::ANYBODY))
+                    .then(|| format!("{filled}: without a token")),
             );
             for (at, expected) in who.chars().enumerate().filter(|(_, expected)| *expected != '?') {
                 let answer = call(&tokens[at], &filled, &more);

@@ -7,6 +7,8 @@ pub(super) type Who = &'static str;
 
 /// Lists and answers that each caller gets in its own form.
 const ALL: Who = "yyyyyyy";
+/// Also without a token.
+pub(super) const ANYBODY: Who = "*******";
 const READERS: Who = "yyyy-yy";
 const OUTPUT: Who = "yyy----";
 const SUBMITTERS: Who = "-yyy--y";
@@ -48,7 +50,7 @@ pub(super) const REST: &[(&str, &str, Who)] = &[
     ("POST /v1/runs/{id}/approve", "{}", DESTRUCTIVE),
     ("POST /v1/runs/{id}/cancel", "{}", DESTRUCTIVE),
     ("POST /v1/runs/{id}/move", "{}", OPERATORS),
-    ("POST /v1/runs/{id}/signal", r#"{"signal": "CONT"}"#, OPERATORS),
+    ("POST /v1/runs/{id}/signal", r#"{"signal": 18}"#, OPERATORS),
     ("POST /v1/runs/{id}/requeue", "{}", DESTRUCTIVE),
     ("POST /v1/runs/{id}/hold", "{}", DESTRUCTIVE),
     ("POST /v1/runs/{id}/release", "{}", DESTRUCTIVE),
@@ -85,11 +87,15 @@ pub(super) const REST: &[(&str, &str, Who)] = &[
     ("POST /v1/schedules/{schedule}/run", "{}", OPERATORS),
     ("POST /v1/schedules/{schedule}/backfill", r#"{"cancel": true}"#, OPERATORS),
     ("GET /v1/alerts", "", READERS),
-    ("POST /v1/alerts/test", r#"{"receiver": "none"}"#, SUBMITTERS),
+    ("POST /v1/alerts/test", r#"{"receiver": {"webhook": "http://127.0.0.1:1/"}}"#, SUBMITTERS),
     ("GET /v1/receivers", "", READERS),
-    ("POST /v1/receivers/{receiver}", r#"{"receiver": "none"}"#, OPERATORS),
+    (
+        "POST /v1/receivers/{receiver}",
+        r#"{"receiver": {"webhook": "http://127.0.0.1:1/"}}"#,
+        OPERATORS,
+    ),
     ("POST /v1/receivers/{receiver}/remove", "{}", OPERATORS),
-    ("POST /v1/mail-server", "{}", OPERATORS),
+    ("POST /v1/mail-server", r#"{"remove": true}"#, OPERATORS),
     ("GET /v1/secrets", "", READERS),
     ("POST /v1/secrets/{secret}", r#"{"value": "new"}"#, OPERATORS),
     ("POST /v1/secrets/{secret}/remove", "{}", DESTRUCTIVE),
@@ -119,7 +125,12 @@ pub(super) const REST: &[(&str, &str, Who)] = &[
     ("POST /v1/tokens/{token}/revoke", "{}", ADMINS),
     ("POST /v1/tokens/{token}/rotate", "{}", ADMINS),
     ("GET /v1/access", "", ADMINS),
-    ("POST /v1/access/rules", "{}", ADMINS),
+    ("POST /v1/access/rules", r#"{"subject": "user:ann", "effect": "deny"}"#, ADMINS),
+    ("POST /v1/access/provider", r#"{"remove": true}"#, ADMINS),
+    ("GET /v1/sign-on", "", ANYBODY),
+    ("POST /v1/sign-on/begin", "{}", ANYBODY),
+    ("POST /v1/sign-on/finish", r#"{"flow": ""}"#, ANYBODY),
+    ("POST /v1/logout", "", ALL),
     ("GET /v1/whoami", "", ALL),
     ("POST /v1/tickets", "{}", NOT_TASKS_OR_LOGINS),
     ("POST /v1/logins", "{}", "???????"),
@@ -129,13 +140,13 @@ pub(super) const REST: &[(&str, &str, Who)] = &[
     ("GET /v1/cluster/members", "", ALL),
     ("GET /v1/cluster/ca", "", READERS),
     ("GET /v1/cluster/snapshot", "", ADMINS),
-    ("POST /v1/cluster/join-tokens", "{}", ADMINS),
+    ("POST /v1/cluster/join-tokens", r#"{"roles": "worker"}"#, ADMINS),
     ("POST /v1/cluster/verify", "{}", OPERATORS),
     ("POST /processor/job/new", "{}", SUBMITTERS_AND_TASKS),
     ("GET /processor/job/{id}/status", "", READERS),
     ("POST /processor/job/{id}/status", "{}", READERS),
     ("GET /processor/job/{id}/log", "", READERS),
-    ("POST /processor/job/{id}/kill", "{}", "-????-?"),
+    ("POST /processor/job/{id}/kill", "{}", "-???-??"),
     ("GET /scheduler/jobs", "", READERS),
     ("POST /scheduler/jobs/new", "{}", SUBMITTERS_AND_TASKS),
     ("GET /scheduler/jobs/{id}/status", "", READERS),
@@ -225,6 +236,10 @@ pub(super) const GRPC: &[(&str, &str, Who)] = &[
     ("Sharing/GetWorkload", "", READERS),
     ("Access/GetAccess", "", ADMINS),
     ("Access/ChangeRule", "", ADMINS),
+    ("Access/SetProvider", "", ADMINS),
+    ("Logins/BeginLogin", "", ANYBODY),
+    ("Logins/FinishLogin", "", ANYBODY),
+    ("Logins/Logout", "", ALL),
     ("Access/WhoAmI", "", ALL),
     ("Logins/CreateTicket", "", NOT_TASKS_OR_LOGINS),
 ];

@@ -1,0 +1,146 @@
+//! `windlass login` and `logout`: single sign-on in a terminal.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use client::addr::Address;
+use client::{Client, Target};
+use proto::api::{
+    BeginLoginRequest, BeginLoginResponse, FinishLoginRequest, FinishLoginResponse, LogoutRequest,
+};
+use system::private_file::{make_private_dir, write_atomic};
+use tonic::Code;
+
+use super::whoami;
+use crate::failure::Failure;
+use crate::show::{out, time};
+
+const EXAMPLES: &str = "\
+Examples:
+  windlass login --node windlass.example.org
+  windlass logout
+
+It prints a link, which you can open on any device. The login then serves all
+commands and Python at that node, for as long as the provider agrees.";
+
+/// Polls in a row that may fail while a node or the provider is away.
+const FAILURES_MAX: u32 = 6;
+
+#[derive(clap::Args, Debug)]
+#[command(after_long_help = EXAMPLES)]
+pub(crate) struct Args {}
+
+pub(crate) async fn log_in(target: Target) -> Result<u8, Failure> {
+    let (path, client) = (path(&target)?, without_token(&target).await?);
+    let begun =
+        client.logins().begin_login(BeginLoginRequest::default()).await.map_err(|status| {
+            match status.code() {
+                Code::Unauthenticated => {
+                    client.failure("log in", &tonic::Status::unimplemented(""))
+                }
+                _ => client.failure("log in", &status),
+            }
+        })?;
+    let BeginLoginResponse { flow, url, user_code, interval_ms, .. } = begun.into_inner();
+    out::note(format!("to log in, open {url} on any device; the code is {user_code}"));
+    let FinishLoginResponse { token, ends_ms, .. } =
+        poll(&target, flow, Duration::from_millis(interval_ms)).await?;
+    // The earlier one could never be ended otherwise.
+    let _ = end(&target, &path).await;
+    let kept = path
+        .parent()
+        .map_or(Ok(()), make_private_dir)
+        .and_then(|()| write_atomic(&path, token.as_bytes()));
+    kept.map_err(|error| {
+        Failure::new(format!("cannot keep the login in `{}`: {error}", path.display()))
+    })?;
+    let me = whoami::ask(&Client::connect_as(&target, token).await?).await?;
+    out::line(format!(
+        "logged in as {}, with the role {}, until {} at the latest",
+        me.actor,
+        me.role,
+        time::human_utc_ms(ends_ms)
+    ))?;
+    if target.token_file.is_some()
+        || std::env::var_os("WINDLASS_TOKEN").is_some_and(|token| !token.is_empty())
+    {
+        out::note(
+            "warning: the token in WINDLASS_TOKEN or `token-file` is used instead, for as long as it is set",
+        );
+    }
+    Ok(0)
+}
+
+async fn poll(
+    target: &Target,
+    flow: String,
+    mut interval: Duration,
+) -> Result<FinishLoginResponse, Failure> {
+    let (request, mut failures) = (FinishLoginRequest { flow, code: String::new() }, 0);
+    loop {
+        tokio::time::sleep(interval).await;
+        // A node closes a connection that shows no token for long.
+        let failure = match without_token(target).await {
+            Ok(client) => match client
+                .logins()
+                .finish_login(request.clone())
+                .await
+                .map(tonic::Response::into_inner)
+            {
+                Ok(finished) if !finished.token.is_empty() => return Ok(finished),
+                Ok(FinishLoginResponse { slow_down, .. }) => {
+                    (interval, failures) =
+                        (interval + Duration::from_secs(if slow_down { 5 } else { 0 }), 0);
+                    continue;
+                }
+                Err(status) if status.code() == Code::Unavailable => {
+                    client.failure("log in", &status)
+                }
+                Err(status) => return Err(client.failure("log in", &status)),
+            },
+            Err(failure) => failure,
+        };
+        failures += 1;
+        if failures == FAILURES_MAX {
+            return Err(failure);
+        }
+    }
+}
+
+pub(crate) async fn log_out(target: Target) -> Result<u8, Failure> {
+    let path = path(&target)?;
+    if !path.exists() {
+        out::note(format!("you are not logged in at {}", target.node));
+        return Ok(0);
+    }
+    let ended = end(&target, &path).await;
+    std::fs::remove_file(&path)
+        .map_err(|error| Failure::new(format!("cannot remove `{}`: {error}", path.display())))?;
+    ended.map_err(|failure| {
+        failure
+            .hint("the login is gone from this machine, but a copy of it would work until it ends")
+    })?;
+    out::line("logged out").map(|()| 0)
+}
+
+/// Ends the login in this file at the node, unless it has ended.
+async fn end(target: &Target, path: &std::path::Path) -> Result<(), Failure> {
+    let client = Client::connect_as(target, client::token::read(path)?).await?;
+    match client.logins().logout(LogoutRequest {}).await {
+        Err(status) if status.code() != Code::Unauthenticated => {
+            Err(client.failure("log out", &status))
+        }
+        _ => Ok(()),
+    }
+}
+
+async fn without_token(target: &Target) -> Result<Client, Failure> {
+    Client::connect_as(target, "none".to_owned()).await
+}
+
+fn path(target: &Target) -> Result<PathBuf, Failure> {
+    let path = client::token::login_path(&Address::parse(&target.node)?.text);
+    path.ok_or_else(|| {
+        Failure::new("there is no directory to keep a login in").hint("set HOME or XDG_STATE_HOME")
+    })
+}

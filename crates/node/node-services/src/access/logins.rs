@@ -1,0 +1,302 @@
+//! Logins by single sign-on.
+//!
+//! The provider's tokens never leave the cluster. A person gets a text of its own, which works for as long as the
+//! leader gets the provider's word for it again, so clients need not know of renewals.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::StreamExt;
+use model::{Actor, Cause, Refused};
+use node_base::random::random_bytes;
+use oidc::{CodeFlow, Identity, Tokens};
+use proto::api::{BeginLoginResponse, FinishLoginResponse};
+use proto::record::change_access::Kind;
+use proto::record::{Login, Person, Sealed};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use system::now_ms;
+use users::{Error, Key};
+
+use super::{Access, Admitted, actor};
+use crate::tokens::constant_time_eq;
+
+const PREFIX: &str = "windlass-sso-";
+const FLOW: &str = "flow of a login";
+const REFRESH_TOKEN: &str = "refresh token";
+
+const MINUTE_MS: u64 = 60_000;
+const FLOW_MS: u64 = 30 * MINUTE_MS;
+/// How long the provider's word counts, at least and at most. Without a refresh token it may count for an hour.
+const AGREED_MS: (u64, u64) = (10_000, 15 * MINUTE_MS);
+const UNRENEWED_MS: u64 = 60 * MINUTE_MS;
+/// When a login ends in any case.
+const OF_BROWSER_MS: u64 = 12 * 60 * MINUTE_MS;
+const OF_DEVICE_MS: u64 = 7 * 24 * 60 * MINUTE_MS;
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// The pause after the provider has not answered.
+const RETRY_MS: u64 = 10_000;
+const RENEWALS_MAX: usize = 8;
+
+/// What a login that has begun needs. The client keeps it, sealed, so that any control node can finish.
+#[derive(Deserialize, Serialize)]
+enum Flow {
+    Code(CodeFlow),
+    Device(String),
+}
+
+impl Access<'_> {
+    /// Begins a login: of a browser that comes back to `redirect_uri`, or without that of a device.
+    pub async fn begin_login(&self, redirect_uri: &str) -> Result<BeginLoginResponse, Refused> {
+        let ((issuer, provider), mut begun) = (self.provider()?, BeginLoginResponse::default());
+        let flow = if redirect_uri.is_empty() {
+            let device = provider.begin_device_flow().await.map_err(refusal)?;
+            begun.url = device.verification_uri_complete.unwrap_or(device.verification_uri);
+            (begun.user_code, begun.interval_ms) =
+                (device.user_code, device.interval.unwrap_or(5).clamp(1, 60) * 1000);
+            Flow::Device(device.device_code)
+        } else {
+            let (url, code) = provider.begin_code_flow(redirect_uri).await.map_err(refusal)?;
+            (begun.url, begun.state) = (url, code.state.clone());
+            Flow::Code(code)
+        };
+        let Sealed { key, value } =
+            self.seal(FLOW, &serde_json::json!((now_ms() + FLOW_MS, issuer, flow)).to_string())?;
+        Ok(BeginLoginResponse { flow: format!("{key}.{}", hex::encode(value)), ..begun })
+    }
+
+    /// Finishes a login if the provider agrees and a rule admits the person.
+    pub async fn finish_login(
+        &self,
+        flow: &str,
+        code: &str,
+    ) -> Result<FinishLoginResponse, Refused> {
+        let (issuer, provider) = self.provider()?;
+        let open = || {
+            let (key, value) = flow.split_once('.')?;
+            let text = self
+                .unseal(FLOW, &Sealed { key: key.parse().ok()?, value: hex::decode(value).ok()? })
+                .ok()?;
+            let (until_ms, of, flow): (u64, String, Flow) = serde_json::from_str(&text).ok()?;
+            (now_ms() < until_ms && of == issuer).then_some(flow)
+        };
+        let flow = open().ok_or_else(|| {
+            Refused::Forbidden(
+                "this login has taken too long, or was not begun here\nhint: begin it again"
+                    .to_owned(),
+            )
+        })?;
+        let (granted, nonce) = match &flow {
+            Flow::Code(flow) => {
+                (provider.exchange_code(flow, code).await, Some(flow.nonce.as_str()))
+            }
+            Flow::Device(code) => (provider.poll_device(code).await, None),
+        };
+        let tokens = match granted {
+            Err(oidc::Error::Pending { is_too_early }) => {
+                return Ok(FinishLoginResponse { slow_down: is_too_early, ..Default::default() });
+            }
+            other => other.map_err(refusal)?,
+        };
+        let identity = provider.identify(&tokens, nonce).await.map_err(refusal)?;
+        let person = self.record_identity(issuer, identity).await?;
+        let who = actor(&self.admitted(&person)?.person);
+        let (id, is_of_browser) = (hex::encode(random_bytes::<8>()?), nonce.is_some());
+        let token = format!("{PREFIX}{id}-{}", hex::encode(random_bytes::<32>()?));
+        let ends_ms = now_ms() + if is_of_browser { OF_BROWSER_MS } else { OF_DEVICE_MS };
+        let login = Login {
+            id,
+            person,
+            hash: Sha256::digest(&token).to_vec(),
+            is_of_browser,
+            ends_ms,
+            ..Login::default()
+        };
+        let login = agreed(self.with_refresh_token(login, &tokens)?, &tokens);
+        let ends_ms = login.ends_ms;
+        self.commit(Kind::BeginLogin(login), Cause::new(Actor::parse(who), "")).await?;
+        Ok(FinishLoginResponse { token, ends_ms, slow_down: false })
+    }
+
+    /// Ends a login.
+    pub async fn end_login(&self, id: &str, because: Cause) -> Result<(), Refused> {
+        self.commit(Kind::EndLogin(id.to_owned()), because).await
+    }
+
+    /// The id of the login with this text.
+    pub fn authenticate(&self, text: &[u8]) -> Option<String> {
+        let (id, _) = std::str::from_utf8(text).ok()?.strip_prefix(PREFIX)?.split_once('-')?;
+        let view = self.state.applied_view();
+        constant_time_eq(&view.state.access().login(id)?.hash, &Sha256::digest(text))
+            .then(|| id.to_owned())
+    }
+
+    /// The person of a login, while the provider agrees and a rule admits her.
+    pub fn signed_on(&self, id: &str) -> Option<Admitted> {
+        let view = self.state.applied_view();
+        let login =
+            view.state.access().login(id).filter(|login| now_ms() < login.agreed_until_ms)?;
+        let mut admitted = self.admitted(&login.person).ok()?;
+        admitted.rights.allow_exec &= !login.is_of_browser;
+        Some(admitted)
+    }
+
+    /// Renews logins, and ends those that are over. This never returns, and only the leader runs it: a provider may
+    /// end a login whose refresh token is used twice.
+    pub async fn renew_logins(&self) {
+        let mut retry_at_ms = BTreeMap::new();
+        loop {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            retry_at_ms.retain(|_, at_ms| *at_ms > now_ms());
+            let is_due = |login: &&std::sync::Arc<Login>| {
+                login.renew_ms <= now_ms() && !retry_at_ms.contains_key(&login.id)
+            };
+            let due: Vec<_> = self
+                .state
+                .applied_view()
+                .state
+                .access()
+                .logins()
+                .filter(is_due)
+                .map(|login| login.id.clone())
+                .collect();
+            let renew =
+                |id: String| async move { self.renew(&id).await.err().map(|why| (id, why)) };
+            let failed: Vec<_> = futures::stream::iter(due)
+                .map(renew)
+                .buffer_unordered(RENEWALS_MAX)
+                .filter_map(std::future::ready)
+                .collect()
+                .await;
+            if let Some((_, why)) = failed.first() {
+                tracing::warn!(logins = failed.len(), %why, "cannot renew logins");
+            }
+            retry_at_ms.extend(failed.into_iter().map(|(id, _)| (id, now_ms() + RETRY_MS)));
+        }
+    }
+
+    async fn renew(&self, id: &str) -> Result<(), Refused> {
+        let view = self.state.view().await?;
+        let Some(login) = view.state.access().login(id).filter(|login| login.renew_ms <= now_ms())
+        else {
+            return Ok(());
+        };
+        let subject =
+            view.state.access().person(&login.person).and_then(|person| person.aliases.first());
+        let Some((sealed, subject)) =
+            login.refresh_token.as_ref().zip(subject).filter(|_| now_ms() < login.ends_ms)
+        else {
+            return self.end_login(id, Cause::new(Actor::Timeout, "its time was over")).await;
+        };
+        let ((issuer, provider), mut renewed) = (self.provider()?, Login::clone(login));
+        let found = match provider.refresh(&self.unseal(REFRESH_TOKEN, sealed)?).await {
+            Ok(tokens) => {
+                // The old one may be used up, whatever follows.
+                renewed = self.with_refresh_token(renewed, &tokens)?;
+                provider.identify_again(&tokens, subject).await.map(|identity| (identity, tokens))
+            }
+            Err(error) => Err(error),
+        };
+        let outcome = match found {
+            Err(error @ oidc::Error::Refused(_)) => {
+                return self.end_login(id, Cause::new(Actor::Timeout, error.to_string())).await;
+            }
+            Err(away) => Err(refusal(away)),
+            Ok((Some(identity), tokens)) => {
+                self.record_identity(issuer, identity).await.map(|_| tokens)
+            }
+            Ok((None, tokens)) => Ok(tokens),
+        };
+        if let Ok(tokens) = &outcome {
+            renewed = agreed(renewed, tokens);
+        }
+        if renewed != **login {
+            self.commit(Kind::RenewLogin(renewed), Cause::default()).await?;
+        }
+        outcome.map(drop)
+    }
+
+    fn with_refresh_token(&self, login: Login, tokens: &Tokens) -> Result<Login, Refused> {
+        let new = tokens
+            .refresh_token
+            .as_ref()
+            .map(|token| self.seal(REFRESH_TOKEN, token))
+            .transpose()?;
+        Ok(Login { refresh_token: new.or(login.refresh_token), ..login })
+    }
+
+    /// Records what the provider says about somebody, and returns her id.
+    async fn record_identity(
+        &self,
+        issuer: String,
+        Identity { subject, name, email, groups }: Identity,
+    ) -> Result<String, Refused> {
+        let id =
+            format!("oidc:{}", hex::encode(&Sha256::digest(format!("{issuer}\0{subject}"))[..16]));
+        let known =
+            self.state.applied_view().state.access().person(&id).map(|known| known.user.clone());
+        let (claimed, mut user) = (name.clone().unwrap_or_default(), String::new());
+        if !claimed.is_empty() {
+            let lookup = self.directory.find(&Key::Name(claimed.clone())).await;
+            user = match lookup.user {
+                Ok(found)
+                    if found.name == claimed
+                        && !lookup.is_system
+                        && Key::Uid(found.uid) != Key::own() =>
+                {
+                    claimed
+                }
+                Err(Error::Away(_)) => known.filter(|known| *known == claimed).unwrap_or_default(),
+                Ok(_) | Err(Error::Unknown) => user,
+            };
+        }
+        let plain = |c: char| if c.is_alphanumeric() || "-_.@".contains(c) { c } else { '_' };
+        let name = name
+            .as_ref()
+            .or(email.as_ref())
+            .unwrap_or(&subject)
+            .chars()
+            .map(plain)
+            .take(40)
+            .collect();
+        let (groups, aliases) =
+            (Vec::from_iter(groups), [subject].into_iter().chain(email).collect());
+        let (seen_ms, seen_by) = (now_ms(), self.node.to_bytes().to_vec());
+        self.record(Person {
+            id: id.clone(),
+            name,
+            groups,
+            user,
+            seen_ms,
+            seen_by,
+            issuer,
+            aliases,
+            ..Person::default()
+        })
+        .await?;
+        Ok(id)
+    }
+}
+
+/// A login to which the provider has just agreed.
+fn agreed(login: Login, tokens: &Tokens) -> Login {
+    let (now_ms, is_renewed) = (now_ms(), login.refresh_token.is_some());
+    let life_ms = tokens.life().map_or(u64::MAX, |life| life.as_secs().saturating_mul(1000));
+    let life_ms = life_ms.clamp(AGREED_MS.0, if is_renewed { AGREED_MS.1 } else { UNRENEWED_MS });
+    let agreed_until_ms = login.ends_ms.min(now_ms + life_ms);
+    match is_renewed {
+        true => {
+            Login { agreed_until_ms, renew_ms: agreed_until_ms.min(now_ms + life_ms / 2), ..login }
+        }
+        false => {
+            Login { agreed_until_ms, renew_ms: agreed_until_ms, ends_ms: agreed_until_ms, ..login }
+        }
+    }
+}
+
+fn refusal(error: oidc::Error) -> Refused {
+    match error {
+        oidc::Error::Away(_) => Refused::Unavailable(error.to_string()),
+        _ => Refused::Forbidden(error.to_string()),
+    }
+}
