@@ -17,7 +17,7 @@ const FLAGS: [&str; 8] = [
     "--disable-dev-shm-usage",
     "--disable-component-update",
     "--no-proxy-server",
-    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.*",
+    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE *.localhost, EXCLUDE 127.*",
     "--window-size=1600,900",
 ];
 

@@ -27,6 +27,11 @@ pub(super) fn ldap(dir: &Path, _: &str) -> Result<()> {
     debian::unpack(&["slapd", "ldap-utils", "nslcd", "libnss-ldapd", "libltdl7", "libwrap0"], dir)
 }
 
+/// Installing it would start a service.
+pub(super) fn nginx(dir: &Path, _: &str) -> Result<()> {
+    debian::unpack(&["nginx"], dir)
+}
+
 /// That of Debian 12 does not start on new kernels, so this is the one of Debian 13.
 pub(super) fn criu(dir: &Path, _: &str) -> Result<()> {
     debian::make_with(include_str!("criu.sh"), &[], dir)

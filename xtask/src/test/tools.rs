@@ -59,7 +59,7 @@ const fn python(dir: &'static str, list: &'static str) -> Fetched {
 /// The one that only long tests use.
 const FOR_LONG_TESTS: &str = "python/workflows";
 
-const FETCHED: [Fetched; 16] = [
+const FETCHED: [Fetched; 17] = [
     python("python/client", "docs/examples/python/requirements.txt"),
     python("python/etcd3", "xtask/src/test/etcd3.txt"),
     python("python/moto", "xtask/src/test/moto.txt"),
@@ -75,6 +75,7 @@ const FETCHED: [Fetched; 16] = [
     Fetched { dir: "etcd", list: "", make: fetch::etcd },
     Fetched { dir: "rsyslog", list: "", make: fetch::rsyslog },
     Fetched { dir: "ldap", list: "", make: fetch::ldap },
+    Fetched { dir: "nginx", list: "", make: fetch::nginx },
     Fetched { dir: "minio", list: "", make: fetch::minio },
 ];
 

@@ -114,7 +114,7 @@ impl ApiServer {
         node: &Node,
         api_listener: ApiListener,
         advertised: Option<String>,
-        redirects: bool,
+        (redirects, public_url): (bool, Option<String>),
     ) -> Result<ApiServer, Failure> {
         let token = load_or_create(&node.info().data_dir)?;
         let (stop, stopped) = oneshot::channel::<()>();
@@ -129,6 +129,7 @@ impl ApiServer {
             token: api::TokenCheck::new(&token),
             certificate,
             redirects,
+            public_url,
             sockets,
         };
         let task = match node.part() {

@@ -74,6 +74,7 @@ async fn run_node(
     }
     // From here on signals are handled instead of killing the process.
     let mut signals = Signals::new()?;
+    let public_url = config.node.public_url.clone();
     let (addr, advertised) = (api_listener.addr, advertised_host(&config.node.cluster_config));
     config.node.api_address = api_listener.advertised_address(&config.node.cluster_config);
     config.node.local_api = api_listener.local_api();
@@ -86,7 +87,7 @@ async fn run_node(
     };
     let traces = Traces::start(&mut node, config.collector);
     let keyspace = keyspace.map(|listener| listener.open(&node, advertised.clone())).transpose()?;
-    let mut api = ApiServer::open(&node, api_listener, advertised, config.redirect)?;
+    let mut api = ApiServer::open(&node, api_listener, advertised, (config.redirect, public_url))?;
     let keyspace_url = keyspace.as_ref().map(|keyspace| keyspace.url.clone());
     on_ready(&announce(config.ready_file.as_deref(), &node, addr, api.speaks_tls(), keyspace_url)?);
     notify_systemd(&[NotifyState::Ready]);

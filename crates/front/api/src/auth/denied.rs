@@ -28,11 +28,11 @@ impl Denied {
         match self {
             Denied::Host => (
                 "the request names another host than this node",
-                "call it by the address it listens on, such as 127.0.0.1 or localhost with its port, or over TLS by a name of its certificate",
+                "call it by the address it listens on, such as 127.0.0.1 or localhost with its port, or over TLS by a name of its certificate; behind a reverse proxy, start it with `--public-url URL`",
             ),
             Denied::Origin => (
                 "the request comes from a web page of another origin",
-                "use the `windlass` command or a program of your own",
+                "use the `windlass` command or a program of your own; behind a reverse proxy, start the node with `--public-url URL`",
             ),
             Denied::Page => (
                 "the request was made by a web page of another site",

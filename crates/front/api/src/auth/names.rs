@@ -9,11 +9,14 @@ use std::net::SocketAddr;
 use crate::tls::SharedCertificate;
 
 /// The host names of a listener.
+#[derive(Clone)]
 pub(crate) struct HostNames {
     /// Names such as `127.0.0.1:7400`, which are valid whatever the certificate says.
     listed: Vec<String>,
     /// With TLS, the certificate whose names are valid as well.
-    certificate: Option<SharedCertificate>,
+    pub(crate) certificate: Option<SharedCertificate>,
+    /// The scheme and the authority under which a reverse proxy serves this listener.
+    public: Option<String>,
 }
 
 impl HostNames {
@@ -23,25 +26,52 @@ impl HostNames {
         if ip.is_loopback() || ip.is_unspecified() {
             listed.extend(["localhost", "127.0.0.1", "[::1]"].map(|n| format!("{n}:{port}")));
         }
-        HostNames { listed, certificate }
+        HostNames { listed, certificate, public: None }
     }
 
-    /// How a browser reaches the listener: its scheme.
+    /// Also the name in this URL, if browsers reach the dashboard at its root.
+    pub(crate) fn with_public_url(self, url: Option<&str>) -> HostNames {
+        let origin = |url: &str| {
+            let (scheme, authority) =
+                url.split_once("://").filter(|(_, rest)| !rest.contains('/'))?;
+            let usual_port = if scheme.eq_ignore_ascii_case("https") { ":443" } else { ":80" };
+            Some(
+                format!("{scheme}://{}", authority.strip_suffix(usual_port).unwrap_or(authority))
+                    .to_ascii_lowercase(),
+            )
+        };
+        HostNames { public: url.and_then(origin), ..self }
+    }
+
+    /// nginx's `$host` has no port.
+    fn is_public(&self, authority: &[u8]) -> bool {
+        let own =
+            self.public.as_ref().and_then(|origin| host(origin.split_once("://")?.1.as_bytes()));
+        own.zip(host(authority)).is_some_and(|(own, named)| own.eq_ignore_ascii_case(named))
+    }
+
+    /// How a browser reaches the listener: its public origin, or else its scheme.
     pub(crate) fn base(&self) -> &str {
-        if self.certificate.is_some() { "https" } else { "http" }
+        self.public.as_deref().unwrap_or(if self.certificate.is_some() { "https" } else { "http" })
+    }
+
+    fn is_listed(&self, authority: &[u8]) -> bool {
+        self.listed.iter().any(|own| own.as_bytes().eq_ignore_ascii_case(authority))
     }
 
     /// Whether this authority names the listener.
     pub(super) fn is_own(&self, authority: &[u8]) -> bool {
         let certificate = || self.certificate.as_ref().zip(host(authority));
-        self.listed.iter().any(|own| own.as_bytes().eq_ignore_ascii_case(authority))
+        self.is_listed(authority)
+            || self.is_public(authority)
             || certificate().is_some_and(|(certificate, host)| certificate.is_for(host))
     }
 
     /// Whether an origin is a page of this listener, for a request that named these hosts.
     pub(super) fn is_own_origin(&self, origin: &[u8], hosts: &[&[u8]]) -> bool {
         match &self.certificate {
-            None => origin.strip_prefix(b"http://").is_some_and(|one| self.is_own(one)),
+            _ if self.public.as_ref().is_some_and(|public| public.as_bytes() == origin) => true,
+            None => origin.strip_prefix(b"http://").is_some_and(|one| self.is_listed(one)),
             // Another port of this machine may belong to somebody else, so the name alone proves
             // nothing.
             Some(_) => origin
@@ -142,5 +172,19 @@ mod tests {
         assert!(!names.is_own(b"alpha.example:7400"));
         assert!(names.is_own_origin(b"http://localhost:7400", &called));
         assert!(!names.is_own_origin(b"https://localhost:7400", &called));
+    }
+
+    #[test]
+    fn a_public_url_adds_its_host_and_only_its_own_origin() {
+        let names = HostNames::of("127.0.0.1:7400".parse().unwrap(), None)
+            .with_public_url(Some("https://Jobs.example:443"));
+        assert!(
+            names.is_own(b"jobs.example")
+                && names.is_own(b"127.0.0.1:7400")
+                && !names.is_own(b"example")
+        );
+        let is_own = |origin: &str| names.is_own_origin(origin.as_bytes(), &[b"jobs.example"]);
+        assert!(is_own("https://jobs.example"));
+        assert!(!is_own("http://jobs.example") && !is_own("https://jobs.example:8443"));
     }
 }

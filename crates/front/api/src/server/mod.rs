@@ -86,6 +86,8 @@ pub struct ServerConfig {
     pub redirects: bool,
     /// The sockets at which users of this machine call without a token.
     pub sockets: Vec<UnixListener>,
+    /// Where a reverse proxy serves the node.
+    pub public_url: Option<String>,
 }
 
 /// Serves a control node: on its listener, and for requests that other nodes forward.
@@ -96,7 +98,7 @@ pub(crate) async fn serve(
     tokens: Arc<dyn TokenStore>,
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> Result<(), Error> {
-    let ServerConfig { token, certificate: tls, redirects, sockets } = config;
+    let ServerConfig { token, certificate: tls, redirects, sockets, public_url } = config;
     let listening = listener.local_addr().map_err(Error::Listener)?;
     let handle = service.handle.clone();
     let requests = Arc::new(RequestMetrics::new(handle.metrics()));
@@ -105,10 +107,11 @@ pub(crate) async fn serve(
         Arc::new(Authenticator::for_forwarded(tokens.clone()).with_logins(service.logins.clone()));
     let forwarded = routes(service.clone(), forwarded_auth, requests.clone(), false).await?;
     handle.set_api_handler(Arc::new(RouterHandler(forwarded)));
-    let auth = Authenticator::new(HostNames::of(listening, tls.clone()), token, tokens);
+    let names = HostNames::of(listening, tls).with_public_url(public_url.as_deref());
+    let auth = Authenticator::new(names.clone(), token, tokens);
     let auth = Arc::new(auth.with_logins(service.logins.clone()));
     let routes = routes(service, auth, requests, redirects).await?;
-    listen((listener, sockets), routes, tls, connections, shutdown).await
+    listen((listener, sockets), routes, names, connections, shutdown).await
 }
 
 /// Serves calls of etcd's API, and nothing else.
@@ -133,13 +136,12 @@ pub(crate) fn serve_etcd(
 pub(crate) async fn listen(
     (listener, sockets): Listeners,
     routes: Router,
-    tls: Option<SharedCertificate>,
+    names: HostNames,
     connections: Gauge,
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> Result<(), Error> {
-    let listening = listener.local_addr().map_err(Error::Listener)?;
-    let names = Arc::new(HostNames::of(listening, tls.clone()));
-    let routes = routes.layer(axum::middleware::from_fn_with_state(names, pages::serve));
+    let tls = names.certificate.clone();
+    let routes = routes.layer(axum::middleware::from_fn_with_state(Arc::new(names), pages::serve));
     accept((listener, sockets), routes, tls, connections, shutdown.boxed()).await
 }
 

@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use axum::body::HttpBody;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Redirect, Response};
@@ -38,6 +39,10 @@ pub(crate) async fn serve(
         let mut response = next.run(request).await;
         let base = is_for_link.then(|| HeaderValue::try_from(names.base()).ok()).flatten();
         response.headers_mut().extend(base.map(|base| (BASE, base)));
+        // nginx would hold back the events and the output of a stream.
+        if response.body().size_hint().exact().is_none() {
+            response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
+        }
         return response;
     };
     if let Err(denied) = auth::check_host(&names, request.uri(), request.headers()) {

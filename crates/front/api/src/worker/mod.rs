@@ -60,14 +60,18 @@ pub(crate) async fn serve(
     config: ServerConfig,
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> Result<(), Error> {
-    let ServerConfig { token, certificate, sockets, .. } = config;
+    let ServerConfig { token, certificate, sockets, public_url, .. } = config;
     let listening = listener.local_addr().map_err(Error::Listener)?;
-    let names = HostNames::of(listening, certificate.clone());
-    let frontend =
-        Frontend { names, token, handle: handle.clone(), directory: users::Directory::default() };
+    let names = HostNames::of(listening, certificate).with_public_url(public_url.as_deref());
+    let frontend = Frontend {
+        names: names.clone(),
+        token,
+        handle: handle.clone(),
+        directory: users::Directory::default(),
+    };
     let routes: Router =
         local::router(handle).layer(from_fn_with_state(Arc::new(frontend), authenticate));
-    server::listen((listener, sockets), routes, certificate, Gauge::default(), shutdown).await
+    server::listen((listener, sockets), routes, names, Gauge::default(), shutdown).await
 }
 
 /// Denies requests that fail the checks, and forwards those that are not for this node.

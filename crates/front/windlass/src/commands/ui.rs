@@ -53,6 +53,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         let made = client.logins().create_ticket(request.clone()).await;
         let made = made.map_err(|status| client.failure("create a ticket", &status))?;
         let base = match made.metadata().get("windlass-base").and_then(|base| base.to_str().ok()) {
+            Some(origin) if origin.contains("://") => origin.to_owned(),
             Some(scheme) => format!("{scheme}://{}", client.addr),
             None => client.url(),
         };

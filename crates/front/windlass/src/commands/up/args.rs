@@ -106,7 +106,9 @@ pub(crate) struct Args {
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = timeout)]
     #[arg(hide_short_help = true)]
     on_leader_timeout: Duration,
-    /// Begin the links in alerts with URL (default: the address of the API)
+    /// Where people reach this node, such as behind a reverse proxy
+    ///
+    /// The node then answers under that name, and links in alerts and from `windlass ui` begin with it.
     #[arg(long, value_name = "URL", value_parser = public_url, hide_short_help = true)]
     public_url: Option<String>,
     /// Create a snapshot whenever the journal has grown by SIZE

@@ -37,7 +37,7 @@ fn logged_in(node: &Node) -> Result<Browser> {
 }
 
 /// Clicks a button, and the same in its dialog.
-fn confirm(browser: &Browser, name: &str) -> Result<()> {
+pub(crate) fn confirm(browser: &Browser, name: &str) -> Result<()> {
     browser.click(name)?;
     browser.until("document.querySelector('dialog[open]')")?;
     browser.click(name)?;

@@ -1,4 +1,4 @@
-//! The button in the dashboard.
+//! The button in the dashboard, also behind a reverse proxy.
 
 use ::browser::Browser;
 use anyhow::Result;
@@ -36,4 +36,60 @@ fn the_answer_to_another_login_logs_nobody_in() -> Result<()> {
     provider.set_fault("nonce");
     sign_on(&browser, "u1")?;
     browser.until_shown("it is for another login")
+}
+
+/// nginx with the settings of the guide. It ends on drop.
+struct Nginx(std::process::Child);
+
+impl Nginx {
+    fn start(addr: std::net::SocketAddr, node: &Node) -> Nginx {
+        let location = include_str!("../../../../../../../docs/examples/nginx.conf")
+            .replace("127.0.0.1:7400", node.api());
+        let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
+            .map(|kind| format!("{kind}_temp_path {kind};"))
+            .concat();
+        let http = format!("access_log off; {temporary} server {{ listen {addr}; {location} }}");
+        write(
+            node,
+            "nginx.conf",
+            &format!(
+                "daemon off; master_process off; pid nginx.pid; events {{}} http {{ {http} }}"
+            ),
+        );
+        let mut nginx = std::process::Command::new(testkit::needs::fetched("nginx/usr/sbin/nginx"));
+        let nginx = Nginx(
+            nginx
+                .args(["-e", "stderr", "-c", "nginx.conf", "-p"])
+                .arg(node.home().path())
+                .spawn()
+                .unwrap(),
+        );
+        until("it listens", || std::net::TcpStream::connect(addr).is_ok());
+        nginx
+    }
+}
+
+impl Drop for Nginx {
+    fn drop(&mut self) {
+        let _ = (self.0.kill(), self.0.wait());
+    }
+}
+
+#[test]
+fn the_dashboard_works_behind_nginx_under_a_name_of_its_own() -> Result<()> {
+    let addr = std::net::TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+    let origin = format!("http://windlass.localhost:{}", addr.port());
+    let node = Home::new().up_with(&["--public-url", &origin]);
+    let (_nginx, _provider, browser) =
+        (Nginx::start(addr, &node), Provider::of(&node, &origin), Browser::start()?);
+    admin(&node, "access allow oidc-group:ops --role operator", "");
+    assert!(admin(&node, "ui", "").starts_with(&format!("{origin}/ui/")));
+    admin(&node, "run -d", "echo $((6 * 7))nd line; sleep 600");
+
+    browser.go(&format!("{origin}/ui/#/runs/1/log"))?;
+    sign_on(&browser, "u1")?;
+    // The task still runs, so this has come through a stream that is open.
+    browser.until_shown("42nd line")?;
+    crate::dashboard::confirm(&browser, "Cancel run")?;
+    browser.until_shown("canceled")
 }
