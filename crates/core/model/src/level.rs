@@ -113,6 +113,8 @@ levels! {
         OCCUPANCY,
         /// A task waits for the directory of users for as long as that is away.
         POSTPONED_STARTS,
+        /// Any task can have its variables in one secret.
+        SEALED_VARIABLES,
         /// Names in a sweep that differ only beyond ASCII, or that stand in a script of another language.
         SWEEPS_WITH_ANY_NAMES,
     }

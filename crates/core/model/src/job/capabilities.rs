@@ -48,6 +48,8 @@ impl Capabilities {
     pub const OUTPUT_FILES: Self = Self(1 << 17);
     /// It runs the jobs of Slurm's commands.
     pub const SLURM: Self = Self(1 << 18);
+    /// Variables in one secret.
+    pub const SEALED_VARIABLES: Self = Self(1 << 19);
 
     /// It runs a command that names no container.
     pub const NO_IMAGE: Self = Self(1 << 24);
@@ -70,10 +72,11 @@ impl Capabilities {
     pub const ALL: Self = Self(u32::MAX);
 
     /// Those that a task can need, as users know them.
-    const NAMES: [(Self, &str); 18] = [
+    const NAMES: [(Self, &str); 19] = [
         (Self::RUN_AS, "`--run-as`"),
         (Self::RESULTS, "jobs with several tasks"),
         (Self::SECRETS, "secrets"),
+        (Self::SEALED_VARIABLES, "`--secret-env-all`"),
         (Self::FILES, "files"),
         (Self::STDIN, "standard input"),
         (Self::CONTAINERS, "containers"),
@@ -166,6 +169,7 @@ impl Capabilities {
         let needed = Self::needed_by_process(process)
             .with(container.get().map_or(Self::NO_IMAGE, Self::needed_by_container), true)
             .with(Self::SECRETS, !secrets.is_empty() || !named_secrets.is_empty())
+            .with(Self::SEALED_VARIABLES, task.has_sealed_variables())
             .with(Self::FILES, *has_directory)
             .with(Self::NOOP, *runner != Runner::Process)
             .with(Self::LIMITS, limits.get().is_some())

@@ -404,10 +404,17 @@ impl TaskSpec {
             self.container.mounts_parts().then_some(level::MOUNTED_PARTS),
             self.checkpoint.is_some().then_some(level::CHECKPOINTS),
             self.gang.is_some().then_some(level::SHARING),
+            self.has_sealed_variables().then_some(level::SEALED_VARIABLES),
             self.warn.filter(|warn| warn.to != SignalTarget::All).map(|_| level::SIGNALS),
             (self.files.optional_count > 0).then_some(level::OPTIONAL_ARTIFACTS),
         ];
         levels.into_iter().flatten().max().unwrap_or(level::FIRST)
+    }
+
+    /// Whether it has the variables of its submitter in one secret, and is no job of Slurm's commands.
+    pub fn has_sealed_variables(&self) -> bool {
+        self.process.slurm.is_none()
+            && self.secrets.iter().any(|secret| secret.name == slurm::ENVIRONMENT)
     }
 
     /// Whether its attempts have a directory or a container of their own.

@@ -82,6 +82,7 @@ impl PreparedTask {
         let mut settings = Settings::new(limits, reserved, options.nice).map_err(refused)?;
         let (fence, mut container) = (Fence(start.fence), None);
         let (of_job, mut of_daemon) = (pairs(std::mem::take(&mut spec.env)), start.env);
+        let of_job = prologue::take_exported(&mut of_daemon).into_iter().chain(of_job);
         let checkpoint = spec.checkpoint.as_deref().map(Checkpoint::from);
         let merge =
             |all: &mut dyn Iterator<Item = _>| task_variables::merge(all, host.node_id.to_string());
@@ -102,7 +103,6 @@ impl PreparedTask {
                 .and_then(|mut template| template.through_shim().map(|()| template))
         } else {
             add_directories(staged, &mut spec.cwd, &mut of_daemon);
-            let of_job = prologue::take_exported(&mut of_daemon).into_iter().chain(of_job);
             let defaults = user::variables(&user, &spec.cwd).into_iter();
             let env = merge(&mut defaults.chain(of_job).chain(pairs(of_daemon)));
             let (user, has_items) =

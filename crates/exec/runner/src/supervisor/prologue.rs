@@ -23,7 +23,7 @@ pub(super) fn order(spec: &Task, options: &mut ProcessOptions, user: &User) -> O
     })
 }
 
-/// Takes the variables that `sbatch` has exported out of the one secret that they have come in.
+/// Takes the variables of `sbatch` or `--secret-env-all` out of the one secret that they have come in.
 pub(super) fn take_exported(variables: &mut Vec<Variable>) -> Vec<(String, String)> {
     let Some(at) = variables.iter().position(|variable| variable.name == ENVIRONMENT) else {
         return Vec::new();

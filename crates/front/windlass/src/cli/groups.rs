@@ -37,7 +37,7 @@ const RUN_FLAGS: [(&str, &str); 12] = [
     ),
     (
         "Variables and files",
-        "env env-all secret secret-env secret-file cwd upload get get-optional stdin merge-output output error append",
+        "env env-all secret secret-env secret-env-all secret-file cwd upload get get-optional stdin merge-output output error append",
     ),
     (
         "Containers",

@@ -8,12 +8,12 @@ use crate::job::{Secret, SignalTarget, TaskSpec};
 
 /// The secrets of a task that are one variable each.
 pub(super) fn own_secrets(task: &TaskSpec) -> impl Iterator<Item = &Secret> {
-    let is_slurm = task.process.slurm.is_some();
-    task.secrets.iter().filter(move |secret| !is_slurm || secret.name != ENVIRONMENT)
+    task.secrets.iter().filter(|secret| secret.name != ENVIRONMENT)
 }
 
 impl Faults {
     pub(super) fn prologue(&mut self, task: &TaskSpec) {
+        self.exported(task);
         let has_shim = task.has_shim();
         let not_with_shim = "cannot be used with a container or with CRIU";
         let is_for_some = task.warn.is_some_and(|warn| warn.to != SignalTarget::All);
@@ -44,9 +44,16 @@ impl Faults {
         );
         let is_script = slurm.script.is_empty() || slurm.script.starts_with(b"#!");
         self.check(is_script, field, "the script must begin with `#!`");
-        let names: usize = slurm.exported.iter().map(String::len).sum();
+    }
+
+    fn exported(&mut self, task: &TaskSpec) {
+        let slurm = task.process.slurm.as_ref();
+        let field = if slurm.is_some() { "process.slurm" } else { "secrets" };
+        let names: usize = slurm.iter().flat_map(|slurm| &slurm.exported).map(String::len).sum();
+        let all = task.secrets.iter().filter(|one| one.name == ENVIRONMENT);
+        self.check(all.clone().count() <= 1, field, "the exported variables are there twice");
         // A sealed value was checked before it was sealed.
-        let plain = task.secrets.iter().filter(|one| one.name == ENVIRONMENT && one.key == 0);
+        let plain = all.filter(|one| one.key == 0);
         let values: usize = plain.clone().map(|one| one.value.len()).sum();
         let problem = "the exported variables are larger than 1 MiB";
         self.check(names.max(values) <= ENVIRONMENT_BYTES_MAX, field, problem);
@@ -73,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_job_of_slurm_has_an_environment_and_that_has_a_limit_of_its_own() {
+    fn variables_in_one_secret_have_a_limit_of_their_own() {
         let with = |bytes: usize, is_slurm: bool| {
             move |task: &mut TaskSpec| {
                 task.secrets =
@@ -83,6 +90,7 @@ mod tests {
         };
         check(with(ENVIRONMENT_BYTES_MAX, true), &[]);
         check(with(ENVIRONMENT_BYTES_MAX + 1, true), &["tasks[0].process.slurm"]);
-        check(with(1, false), &["tasks[0].secrets"]);
+        check(with(ENVIRONMENT_BYTES_MAX, false), &[]);
+        check(with(ENVIRONMENT_BYTES_MAX + 1, false), &["tasks[0].secrets"]);
     }
 }

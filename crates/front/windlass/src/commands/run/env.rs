@@ -2,6 +2,9 @@
 
 use std::ffi::{OsStr, OsString};
 
+use model::Secret;
+use model::job::slurm::ENVIRONMENT;
+
 use crate::failure::Failure;
 use crate::show::out;
 
@@ -43,10 +46,13 @@ pub(super) struct EnvArgs {
     /// Set a variable, or without VALUE pass on yours
     #[arg(short, long, value_name = "NAME[=VALUE]")]
     env: Vec<String>,
-    /// Pass on all your variables, except those of the terminal and login
+    /// Pass on all your variables as secrets, except those of the terminal and login
     ///
     /// HOME, USER, LOGNAME and SHELL remain those of the user that the task runs as. `--env` overrides a variable that
     /// is passed on, and variables that are given as secrets are not passed on.
+    #[arg(long, hide_short_help = true)]
+    secret_env_all: bool,
+    /// Pass them on in plain text, where every viewer can see them
     #[arg(long, hide_short_help = true)]
     env_all: bool,
 }
@@ -54,26 +60,40 @@ pub(super) struct EnvArgs {
 impl EnvArgs {
     /// Whether no variable is asked for.
     pub(super) fn is_empty(&self) -> bool {
-        self.env.is_empty() && !self.env_all
+        self.env.is_empty() && !self.env_all && !self.secret_env_all
     }
 
     /// The variables, each name once. `secrets` are the names of those that are passed in secret.
     pub(super) fn variables(&self, secrets: &[&str]) -> Result<Vec<(String, String)>, Failure> {
         let given: Vec<_> = self.env.iter().map(|text| variable(text)).collect::<Result<_, _>>()?;
-        if !self.env_all {
+        if !self.env_all || self.secret_env_all {
             return Ok(given);
         }
+        out::note(
+            "warning: with `--env-all` every viewer can see your variables, also keys and passwords; `--secret-env-all` seals them",
+        );
         let is_given =
             |name: &str| secrets.contains(&name) || given.iter().any(|(own, _)| own == name);
-        let (mut all, skipped) = inherited(std::env::vars_os());
+        let mut all = own_variables();
         all.retain(|(name, _)| !is_given(name));
-        if !skipped.is_empty() {
-            let names = skipped.join("`, `");
-            out::note(format!("not passed on, because they are not UTF-8: `{names}`"));
-        }
         all.extend(given);
         Ok(all)
     }
+
+    /// The one secret with all variables, if they are asked for so. Those that a task sets itself come before them.
+    pub(super) fn sealed(&self) -> Option<Secret> {
+        let all = self.secret_env_all.then(own_variables)?;
+        let value: String = all.iter().flat_map(|(name, value)| [name, "=", value, "\0"]).collect();
+        Some(Secret { name: ENVIRONMENT.to_owned(), key: 0, value: value.into() })
+    }
+}
+
+fn own_variables() -> Vec<(String, String)> {
+    let (all, skipped) = inherited(std::env::vars_os());
+    if !skipped.is_empty() {
+        out::note(format!("not passed on, because they are not UTF-8: `{}`", skipped.join("`, `")));
+    }
+    all
 }
 
 /// The variables that a task can use, and the names of those that cannot be sent.

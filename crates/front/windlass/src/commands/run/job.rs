@@ -149,7 +149,9 @@ impl JobArgs {
         let secrets = job.tasks.iter().flat_map(|task| &task.secrets);
         let variables =
             self.env.variables(&secrets.map(|secret| secret.name.as_str()).collect::<Vec<_>>())?;
+        let sealed = self.env.sealed();
         for task in &mut job.tasks {
+            task.secrets.extend(sealed.clone());
             task.env.retain(|(name, _)| variables.iter().all(|(other, _)| other != name));
             variables.iter().for_each(|(name, value)| task.add_variable(name, value));
             replace(&mut task.named_secrets, &named);
@@ -206,6 +208,7 @@ impl JobArgs {
         task.secrets = self.secrets.secrets()?;
         let secrets: Vec<_> = task.secrets.iter().map(|secret| secret.name.as_str()).collect();
         task.env = self.env.variables(&secrets)?;
+        task.secrets.extend(self.env.sealed());
         task.named_secrets = self.secrets.named();
         task.files = self.files.files().into();
         task.container = self.container.container()?.into();

@@ -27,7 +27,7 @@ const OF_JOB: [&str; 10] = [
     "raw",
     "json",
 ];
-const OF_FILE: [&str; 10] = [
+const OF_FILE: [&str; 11] = [
     "file",
     "only",
     "name",
@@ -37,6 +37,7 @@ const OF_FILE: [&str; 10] = [
     "env-all",
     "secret",
     "secret-env",
+    "secret-env-all",
     "secret-file",
 ];
 

@@ -122,3 +122,15 @@ fn a_narrowing_that_does_not_fit_is_refused() {
             .contains("no job `a` yet")
     );
 }
+
+#[test]
+fn all_variables_are_passed_on_sealed_or_with_a_warning() {
+    let node = Home::new().up();
+    let run = |flags: &str| {
+        let mut run = node.command(&words(flags, "echo $KEY $SIZE ${WINDLASS_ENVIRONMENT-none}"));
+        CommandOutput(run.env("KEY", "made-up").env("SIZE", "1").output().unwrap())
+    };
+    assert_eq!(done(run("run --secret-env-all --env SIZE=2")), "made-up 2 none\n");
+    assert!(!admin(&node, "status 1 --json", "").contains("made-up"));
+    assert!(said(run("run --env-all")).contains("every viewer can see"));
+}
